@@ -1,40 +1,38 @@
 import type { NodeId } from './ids.ts';
-import type { MembershipEvent, Side } from './membership.ts';
+import type { MembershipEvent } from './membership.ts';
 import { unreachable } from './unreachable.ts';
-import { compareViews, formatAddress, hasMember, numberOf, type View, type ViewNumber } from './view.ts';
+import type { View } from './view.ts';
 
-/** How often a keeper thread says that its process runs, in milliseconds. Shorter: a pause is noticed no earlier, each member costs more. */
+/** How often a worker's event loop sends a heartbeat, in milliseconds. Shorter: a pause is noticed no earlier, each member costs more. */
 export const beatMs = 100;
 /** Silent for so long, a process or a loop is suspect: it gets no new sessions. In milliseconds. */
 export const suspectMs = 1_000;
-/** A process silent for so long is confirmed. Higher: a write waits longer for a stopped buddy; keep it well below the deadline. */
+/** A stopped process is killed after so many milliseconds. Its users wait that long: keep it well below the deadline. */
 export const confirmMs = 3_000;
-/** The only custodian of some session is given so long to come back, in milliseconds. */
+/** A member whose sessions would end with it (`--store memory`) is given so long to come back, in milliseconds. */
 export const custodyMs = 30_000;
 /** The supervisor's own timers may come so late, in milliseconds, before it distrusts what it has not heard. */
 export const lagMsMax = 200;
-/** Of one gap between two beats at most so much counts against the loop: a process that was stopped had no loop to turn. */
-const beatGapMsMax = beatMs + lagMsMax;
 
-/** Which of a member's two clocks: its process (the keeper's heartbeat) or the loop that runs the app. */
+/** Why a member is silent: its process is stopped, or its event loop is blocked. */
 export type Clock = 'process' | 'loop';
 
-/** What the supervisor saw. `ready`, `died`, `left` and `done` are the membership machine's own events. */
+/** What the supervisor saw. `ready`, `died` and `left` are the membership machine's own events. */
 export type HealthEvent =
   /** The clocks count from here. */
   | Extract<MembershipEvent, { readonly kind: 'ready' }>
   | Extract<MembershipEvent, { readonly kind: 'died' }>
   /** It has ended in order: nobody is to wait for its beats. */
   | Extract<MembershipEvent, { readonly kind: 'left' }>
-  /** Where a member's copies stand: what it held when this view came is held elsewhere too. */
-  | Extract<MembershipEvent, { readonly kind: 'done' }>
   | { readonly kind: 'view'; readonly view: View }
-  /** `turns`: how often the app's loop has come round; only whether it changes matters. `inspected`: a debugger may hold the loop. */
+  /** `inspected`: a debugger may hold the loop. */
+  | { readonly kind: 'beat'; readonly node: NodeId; readonly incarnation: number; readonly inspected: boolean }
+  /** What the operating system says of a member that `silent` names. `inspected`: it listens on its debugger port. */
   | {
-      readonly kind: 'beat';
+      readonly kind: 'observed';
       readonly node: NodeId;
       readonly incarnation: number;
-      readonly turns: number;
+      readonly isStopped: boolean;
       readonly inspected: boolean;
     }
   /** Every `beatMs`. `lagMs`: how much later than that it came. */
@@ -44,13 +42,13 @@ export type HealthEvent =
 export type Guard =
   /** A debugger is open: the loop may stand at a breakpoint. */
   | 'inspector'
-  /** Several are silent at once, or were a moment ago, or this process itself was late: the machine is slow. */
+  /** Several are stopped at once, or were a moment ago, or this process itself was late: the machine is slow. */
   | 'machine'
-  /** Another one is being killed, or its process is silent itself. */
+  /** Another one is being killed. */
   | 'another'
   /** Nobody else is in the ring. */
   | 'last'
-  /** Some session may have no other copy. */
+  /** Its sessions have no buddy, and would end with it. */
   | 'custody';
 
 interface About {
@@ -80,14 +78,10 @@ interface Watched {
   readonly incarnation: number;
   /** When its process was last heard, or the count of its silence began anew. */
   heardAtMs: number;
-  turns: number | null;
-  /** Time in which the process was heard and its loop did not come round. */
-  loopSilentMs: number;
+  isStopped: boolean;
   inspected: boolean;
   suspicion: Clock | null;
   sparedBy: Guard | null;
-  /** The newest view in which each side was done. */
-  readonly done: Map<Side, ViewNumber>;
 }
 
 /**
@@ -101,15 +95,11 @@ export class HealthMachine {
   readonly #isHolding: boolean;
   readonly #watched = new Map<NodeId, Watched>();
   #view: View | null = null;
-  /** The newest view that took a member away: whoever has not been done since may hold the only copy of something. */
-  #shrunkIn: ViewNumber | null = null;
-  /** Members that have been in the ring, or that a supervisor before this one may have taken out of it. A joiner holds nothing alone. */
-  readonly #holders = new Set<string>();
   /** Since when nothing has spoken for a slow machine. */
   #calmSinceMs = Number.NEGATIVE_INFINITY;
   #killing: Watched | null = null;
 
-  /** `hangKillMs`: a loop silent for so long is hung; 0: never. `isHolding`: false where members hold no session that is nowhere else. */
+  /** `hangKillMs`: a loop silent for so long is hung; 0: never. `isHolding`: false where sessions are in a repository or in cookies. */
   constructor({ hangKillMs, isHolding = true }: { readonly hangKillMs: number; readonly isHolding?: boolean }) {
     this.#hangKillMs = hangKillMs;
     this.#isHolding = isHolding;
@@ -123,6 +113,11 @@ export class HealthMachine {
     });
   }
 
+  /** Members that have missed several heartbeats: the caller looks at their processes and reports `observed`. */
+  silent(nowMs: number): readonly Pick<About, 'node' | 'incarnation'>[] {
+    return [...this.#watched.values()].filter(({ heardAtMs }) => nowMs - heardAtMs >= suspectMs / 2);
+  }
+
   step(event: HealthEvent, nowMs: number): readonly HealthEffect[] {
     switch (event.kind) {
       case 'ready':
@@ -134,11 +129,11 @@ export class HealthMachine {
       case 'left':
         this.#forget(event.node, event.incarnation);
         return [];
-      case 'done':
-        this.#find(event.node, event.incarnation)?.done.set(event.side, event.view);
+      case 'observed':
+        this.#observe(event, nowMs);
         return [];
       case 'view':
-        this.#enter(event.view);
+        this.#view = event.view;
         return [];
       case 'beat':
         return this.#hear(event, nowMs);
@@ -160,12 +155,10 @@ export class HealthMachine {
       node,
       incarnation,
       heardAtMs: nowMs,
-      turns: null,
-      loopSilentMs: 0,
+      isStopped: false,
       inspected: false,
       suspicion: null,
       sparedBy: null,
-      done: new Map(),
     });
   }
 
@@ -173,48 +166,47 @@ export class HealthMachine {
     const member = this.#find(node, incarnation);
     if (member === null) return;
     this.#watched.delete(node);
-    this.#holders.delete(formatAddress({ id: member.node, incarnation: member.incarnation }));
     if (this.#killing === member) this.#killing = null;
   }
 
-  #enter(view: View): void {
-    const former = this.#view;
-    this.#view = view;
-    const isWhole =
-      former !== null && Object.values(former.members).every(({ id, incarnation }) => hasMember(view, id, incarnation));
-    if (!isWhole) this.#shrunkIn = numberOf(view);
-    for (const member of Object.values(view.members)) {
-      if (former === null || view.ring.includes(member.id)) this.#holders.add(formatAddress(member));
-    }
+  #observe(
+    { node, incarnation, isStopped, inspected }: HealthEvent & { readonly kind: 'observed' },
+    nowMs: number,
+  ): void {
+    const member = this.#find(node, incarnation);
+    if (member === null) return;
+    // The time in which a process was stopped does not count against its loop.
+    if (member.isStopped && !isStopped) member.heardAtMs = nowMs;
+    // Nor does the time of a blocked loop shorten the wait for a stopped process.
+    if (!member.isStopped && isStopped) member.heardAtMs = Math.max(member.heardAtMs, nowMs - suspectMs);
+    member.isStopped = isStopped;
+    member.inspected ||= inspected;
   }
 
   #hear(beat: HealthEvent & { readonly kind: 'beat' }, nowMs: number): readonly HealthEffect[] {
     const member = this.#find(beat.node, beat.incarnation);
     if (member === null) return [];
-    const gapMs = Math.min(nowMs - member.heardAtMs, beatGapMsMax);
-    member.loopSilentMs = beat.turns === member.turns ? member.loopSilentMs + gapMs : 0;
     member.heardAtMs = nowMs;
-    member.turns = beat.turns;
+    member.isStopped = false;
     member.inspected = beat.inspected;
-    return suspectBy(member, member.loopSilentMs >= suspectMs ? 'loop' : null, nowMs);
+    return suspectBy(member, null, nowMs);
   }
 
   #judge(lagMs: number, nowMs: number): readonly HealthEffect[] {
+    const members = [...this.#watched.values()];
     if (lagMs > lagMsMax) {
-      // Stopped, or starved: what was said meanwhile has not been read yet. Everyone's silence counts anew.
-      for (const member of this.#watched.values()) member.heardAtMs = nowMs;
+      // The supervisor was stopped or starved, and heartbeats may be unread. Only a loop that was blocked before keeps its count.
+      for (const member of members) {
+        member.heardAtMs = member.suspicion === 'loop' ? Math.min(nowMs, member.heardAtMs + lagMs) : nowMs;
+      }
       this.#calmSinceMs = nowMs;
       return [];
     }
-    const silent = [...this.#watched.values()].filter((member) => nowMs - member.heardAtMs >= suspectMs);
-    if (silent.length > 1) this.#calmSinceMs = nowMs;
-    const suspected = silent.flatMap((member) => suspectBy(member, 'process', nowMs));
-    return [...suspected, ...this.#longestSilentFirst(nowMs).flatMap((member) => this.#act(member, nowMs))];
-  }
-
-  #longestSilentFirst(nowMs: number): readonly Watched[] {
-    const silence = (member: Watched) => Math.max(nowMs - member.heardAtMs, member.loopSilentMs);
-    return [...this.#watched.values()].sort((a, b) => silence(b) - silence(a));
+    const silent = members.filter(({ heardAtMs }) => nowMs - heardAtMs >= suspectMs);
+    if (silent.filter(({ isStopped }) => isStopped).length > 1) this.#calmSinceMs = nowMs;
+    const suspected = silent.flatMap((member) => suspectBy(member, clockOf(member), nowMs));
+    const longestFirst = members.sort((a, b) => a.heardAtMs - b.heardAtMs);
+    return [...suspected, ...longestFirst.flatMap((member) => this.#act(member, nowMs))];
   }
 
   #act(member: Watched, nowMs: number): readonly HealthEffect[] {
@@ -233,7 +225,7 @@ export class HealthMachine {
   }
 
   #decide(member: Watched, nowMs: number): Verdict {
-    const clock: Clock = nowMs - member.heardAtMs >= suspectMs ? 'process' : 'loop';
+    const clock = clockOf(member);
     const { silentMs } = aboutOf(member, clock, nowMs);
     if (clock === 'loop' && (this.#hangKillMs === 0 || silentMs < this.#hangKillMs)) return { kind: 'wait' };
     if (clock === 'process' && silentMs < confirmMs) return { kind: 'wait' };
@@ -245,42 +237,17 @@ export class HealthMachine {
     if (clock === 'loop' && member.inspected) return 'inspector';
     // Also for a while after: a machine that wakes does not wake everyone at once.
     if (nowMs - this.#calmSinceMs < confirmMs) return 'machine';
-    if (this.#killing !== null || (clock === 'loop' && this.#isAnySilent(nowMs))) return 'another';
+    if (this.#killing !== null) return 'another';
     if (this.#view?.ring.some((id) => id !== member.node) !== true) return 'last';
-    if (this.#isHolding && silentMs < custodyMs && this.#mayBeOnlyCustodian(member)) return 'custody';
+    if (this.#isHolding && silentMs < custodyMs && this.#view.copies < 2) return 'custody';
     return null;
-  }
-
-  /** A process that may never be heard again: what it holds, the one whose loop hangs beside it may hold alone. */
-  #isAnySilent(nowMs: number): boolean {
-    return [...this.#watched.values()].some(({ heardAtMs }) => nowMs - heardAtMs >= suspectMs);
-  }
-
-  /**
-   * A member that was done after the last one was taken away holds nothing alone: a later write is acknowledged by its
-   * whole write set before anyone is told of it, and a join takes no copy away before there are others. One outside the ring
-   * may be on its way out with what nobody has taken over yet, or on its way back from there.
-   */
-  #mayBeOnlyCustodian(member: Watched): boolean {
-    const view = this.#view;
-    const since = this.#shrunkIn;
-    if (
-      view === null ||
-      since === null ||
-      !this.#holders.has(formatAddress({ id: member.node, incarnation: member.incarnation }))
-    )
-      return false;
-    if (view.copies < 2) return true;
-    return !(['app', 'keeper'] as const).every((side) => {
-      const done = member.done.get(side);
-      return done !== undefined && compareViews(done, since) >= 0;
-    });
   }
 }
 
-function aboutOf(member: Watched, clock: Clock, nowMs: number): About {
-  const silentMs = clock === 'process' ? nowMs - member.heardAtMs : member.loopSilentMs;
-  return { node: member.node, incarnation: member.incarnation, clock, silentMs };
+const clockOf = ({ isStopped }: Watched): Clock => (isStopped ? 'process' : 'loop');
+
+function aboutOf({ node, incarnation, heardAtMs }: Watched, clock: Clock, nowMs: number): About {
+  return { node, incarnation, clock, silentMs: nowMs - heardAtMs };
 }
 
 /** Notes the suspicion; the effect, when it is another than before. */

@@ -17,26 +17,21 @@ export interface Layout {
   readonly isPlain: boolean;
 }
 
-/** Both rings of a joint view, else one. Made once: a view is frozen. */
-const layouts = new WeakMap<View, Layouts>();
+/** Computed once for each view: a view is frozen. */
+const layouts = new WeakMap<View, Layout>();
 
-type Layouts = readonly [Layout, ...Layout[]];
-
-/** The layout of the ring, and behind it that of the ring being moved to, if there is one. */
-export function layoutsOf(view: View): Layouts {
+export function layoutOf(view: View): Layout {
   const known = layouts.get(view);
   if (known !== undefined) return known;
-  const { ring, next, homing = plainHoming, nextHoming = homing } = view;
-  const now = layOut(view, ring, homing);
-  const made: Layouts = next === null ? [now] : [now, layOut(view, next, nextHoming)];
+  const made = layOut(view);
   layouts.set(view, made);
   return made;
 }
 
-function layOut(view: View, members: readonly NodeId[], homing: Homing): Layout {
-  // An array of its own: ranking keeps what it has worked out for one, and both rings of a joint view may be the same.
-  // Frozen, it need not be compared with what it was.
-  const ring = Object.freeze([...members]);
+function layOut(view: View): Layout {
+  const { homing = plainHoming } = view;
+  // Ranking caches its work for each array, and does not have to check a frozen one for changes.
+  const ring = Object.freeze([...view.ring]);
   const arms = new Map(ring.map((node) => [node, view.members[node]?.arm ?? 0]));
   const isPlain = new Set(arms.values()).size <= 1 && homing.exceptions.length === 0;
   const exceptions = new Map(homing.exceptions.map((exception) => [exception.family, exception]));

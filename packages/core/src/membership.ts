@@ -1,22 +1,13 @@
 import { type Homing, isSameHoming, plainHoming } from './homing.ts';
 import type { NodeId } from './ids.ts';
-import {
-  departing,
-  draining,
-  joining,
-  rehoming,
-  sorted,
-  stayed,
-  switched,
-  withoutMember,
-} from './membership/content.ts';
+import { draining, joining, sorted, withoutMember } from './membership/content.ts';
 import type { MembershipEffect, MembershipEvent, MembershipOptions } from './membership/events.ts';
 import { decideMove, type Move } from './membership/moves.ts';
 import type { Death } from './messages.ts';
 import { assert, unreachable } from './unreachable.ts';
 import { compareViews, formatAddress, hasMember, type Member, type View } from './view.ts';
 
-export type { MembershipEffect, MembershipEvent, MembershipOptions, Side } from './membership/events.ts';
+export type { MembershipEffect, MembershipEvent, MembershipOptions } from './membership/events.ts';
 export { rejoinWaitMs } from './membership/moves.ts';
 
 /** How long the first view waits for the other nodes once one is ready, in milliseconds. */
@@ -27,9 +18,8 @@ type Candidate = Omit<Member, 'id'>;
 /**
  * Decides who is a member (P7, P9, P11). The only source of views; holds no socket, clock or disk.
  *
- * Invariants: views only go up; `next` is null or differs from `ring`, in its members or in its homing; a node joins only
- * by way of `next`, unless the ring is empty; a node leaves the ring by decision only by way of `next`, and never as the
- * last; a member is `drained` only when it holds nothing that anyone could need.
+ * Invariants: views only go up; the last member of the ring is never drained; a member is `drained` only when the others have
+ * taken over its sessions.
  */
 export class Membership {
   readonly #options: MembershipOptions;
@@ -45,8 +35,8 @@ export class Membership {
   readonly #givenUp = new Set<NodeId>();
   /** Nodes that have been in a ring. */
   readonly #known = new Set<NodeId>();
-  /** The sides that reported done for the current view, as `n1 app`. */
-  readonly #done = new Set<string>();
+  /** The members that are done with the current view. */
+  readonly #done = new Set<NodeId>();
   /** Addresses that were declared drained. */
   readonly #drained = new Set<string>();
   /** Addresses of members that a former supervisor let go, and may have told to end. */
@@ -68,8 +58,8 @@ export class Membership {
     if (adopt === null) return;
     for (const id of adopt.ring) this.#known.add(id);
     // What is under way goes on, until the operator's wishes are told.
-    for (const id of [...departing(adopt), ...adopt.leaving]) this.#out.add(id);
     for (const id of adopt.leaving) {
+      this.#out.add(id);
       const member = adopt.members[id];
       if (member !== undefined) this.#ending.add(formatAddress(member));
     }
@@ -86,8 +76,6 @@ export class Membership {
         return [...this.#adopt(event.dead, nowMs), ...this.#move(nowMs)];
       case 'ready':
         return this.#takeReady(event, nowMs);
-      case 'start':
-        return this.#start(event, nowMs);
       case 'died':
         return this.#bury(event.death, nowMs);
       case 'left':
@@ -116,21 +104,12 @@ export class Membership {
     }
   }
 
-  #start({ nodes }: MembershipEvent & { kind: 'start' }, nowMs: number): readonly MembershipEffect[] {
-    for (const candidate of nodes) this.#candidates.set(candidate.node, candidateOf(candidate));
-    const effects = this.#replan(nowMs);
-    const starts = this.#view === null && this.#candidates.size > 0;
-    return [...effects, ...(starts ? [this.#publishFirst(null)] : this.#move(nowMs))];
-  }
-
   /** The first view of this term: what the former supervisor left, without those that died meanwhile. */
   #adopt(dead: readonly Death[], nowMs: number): readonly MembershipEffect[] {
     const adopted = this.#view;
     assert(adopted !== null && this.#awaitsAdoption, 'a view is adopted once');
     assert(this.#options.term > adopted.term, 'a new supervisor has a new term');
     this.#awaitsAdoption = false;
-    // Where sessions were on their way to is where they go, even if a death has stopped them.
-    if (adopted.nextHoming !== undefined) this.#homing ??= { wish: adopted.nextHoming, sinceMs: nowMs };
     const deaths = dead.filter(({ node, incarnation }) => hasMember(adopted, node, incarnation));
     const rest = deaths.reduce((view, { node }) => withoutMember(view, node), adopted);
     if (rest.ring.length === 0) this.#firstReadyAt = nowMs;
@@ -152,7 +131,7 @@ export class Membership {
   }
 
   #drain(node: NodeId, nowMs: number): readonly MembershipEffect[] {
-    const ring = this.#view?.next ?? this.#view?.ring ?? [];
+    const ring = this.#view?.ring ?? [];
     const serving = ring.length > 0 ? ring : this.#wanted;
     const others = serving.filter((id) => id !== node && this.#isWanted(id));
     if (serving.includes(node) && others.length === 0) {
@@ -181,7 +160,6 @@ export class Membership {
     const view = this.#view;
     if (view === null || this.#awaitsAdoption) return effects;
     this.#queueLeavers(view, nowMs);
-    if (departing(view).some((id) => this.#isWanted(id))) effects.push(this.#publish(stayed(view)));
     for (const id of view.leaving) this.#takeBack(view, id);
     return effects;
   }
@@ -205,14 +183,13 @@ export class Membership {
     this.#candidates.set(id, candidateOf(member));
   }
 
-  /** Begins the next join or drain, when the view is stable. */
+  /** Makes the next join, drain or change of homing that is due. */
   #move(nowMs: number): readonly MembershipEffect[] {
     const view = this.#view;
     if (this.#awaitsAdoption) return [];
     if (view === null || view.ring.length === 0) {
       return this.#candidates.size > 0 && this.#mayStart(nowMs) ? [this.#publishFirst(view)] : [];
     }
-    if (view.next !== null) return [];
     this.#queueLeavers(view, nowMs);
     if (this.#homing !== null && isSameHoming(this.#homing.wish, view.homing ?? plainHoming)) this.#homing = null;
     const move = decideMove({
@@ -232,13 +209,15 @@ export class Membership {
 
   #contentOf(move: Exclude<Move, { kind: 'wait' }>, view: View): View {
     if (move.kind === 'drain') return draining(view, move.node);
-    return move.kind === 'join' ? this.#joining(view, move.node) : rehoming(view, this.#homing?.wish ?? plainHoming);
+    return move.kind === 'join'
+      ? this.#joining(view, move.node)
+      : { ...view, homing: this.#homing?.wish ?? plainHoming };
   }
 
   /** A wish that changes before its turn has come has waited since the first one. */
   #wishHoming(wish: Homing, nowMs: number): void {
-    const { homing = plainHoming, nextHoming = homing } = this.#view ?? {};
-    const waiting = this.#homing !== null && !isSameHoming(this.#homing.wish, nextHoming) ? this.#homing : null;
+    const { homing = plainHoming } = this.#view ?? {};
+    const waiting = this.#homing !== null && !isSameHoming(this.#homing.wish, homing) ? this.#homing : null;
     this.#homing = { wish, sinceMs: waiting?.sinceMs ?? nowMs };
   }
 
@@ -266,10 +245,7 @@ export class Membership {
     );
   }
 
-  /**
-   * No ring yet (or any more): every candidate enters it at once, nobody in it could transfer anything. Members that were
-   * leaving when the ring died stay: what they had not handed over exists nowhere else.
-   */
+  /** The ring is empty: all candidates enter it at once. Members that are leaving stay until they have ended. */
   #publishFirst(empty: View | null): MembershipEffect {
     const members: Record<string, Member> = { ...empty?.members };
     const leaving = (empty?.leaving ?? []).filter((id) => !this.#candidates.has(id));
@@ -280,7 +256,7 @@ export class Membership {
     const number = empty?.number ?? 0;
     const homing = this.#homing?.wish ?? empty?.homing;
     const rules = { copies, keyId, hashVersion: 1, ...(homing !== undefined && { homing }) } as const;
-    return this.#publish({ term: 0, number, ring, next: null, leaving, members, ...rules });
+    return this.#publish({ term: 0, number, ring, leaving, members, ...rules });
   }
 
   #bury(death: Death, nowMs: number): readonly MembershipEffect[] {
@@ -302,8 +278,6 @@ export class Membership {
     if (view === null || this.#awaitsAdoption || !hasMember(view, node, incarnation)) return [];
     const rest = withoutMember(view, node);
     if (rest.ring.length === 0) this.#firstReadyAt = nowMs;
-    // A drain that a death has put an end to waits its time anew: the dead goes first, when it comes back.
-    for (const id of departing(view)) if (rest.ring.includes(id)) this.#leavers.set(id, nowMs);
     return [this.#publish(rest, deaths), ...this.#move(nowMs)];
   }
 
@@ -313,17 +287,16 @@ export class Membership {
     if (view === null || compareViews(event.view, view) !== 0 || !hasMember(view, event.node, event.incarnation)) {
       return [];
     }
-    this.#done.add(`${event.node} ${event.side}`);
+    this.#done.add(event.node);
     return this.#settle();
   }
 
-  /** All done that hold anything: the joint view becomes stable, or the stable one is settled and who leaves is drained. */
+  /** When all members are done, the view is settled and the leaving members are drained. */
   #settle(): readonly MembershipEffect[] {
     const view = this.#view;
     if (view === null || view.ring.length === 0 || this.#awaitsAdoption) return [];
-    // Whoever joins, too: it may hold all that is left of a session whose primary has died since (decision 0048).
     const holders = Object.values(view.members).filter(({ id }) => !this.#isDrained(view, id));
-    if (!holders.every(({ id }) => this.#done.has(`${id} app`) && this.#done.has(`${id} keeper`))) return [];
+    if (!holders.every(({ id }) => this.#done.has(id))) return [];
     const effects: MembershipEffect[] = [];
     for (const node of view.leaving) {
       const member = view.members[node];
@@ -331,7 +304,6 @@ export class Membership {
       this.#drained.add(formatAddress(member));
       effects.push({ kind: 'drained', node, incarnation: member.incarnation });
     }
-    if (view.next !== null) return [...effects, this.#publish(switched(view, view.next))];
     const whole = this.#wanted.every(
       (node) => !this.#isWanted(node) || view.ring.includes(node) || this.#givenUp.has(node),
     );

@@ -15,10 +15,7 @@ export type Route =
 /** What a balancer routes by: one immutable object, swapped by one assignment when a view comes. */
 export interface RoutingTable {
   readonly view: View;
-  /**
-   * By arm: members for requests without a session. While the ring moves, those that stay: a new id is homed in both rings
-   * (P15).
-   */
+  /** By arm: members for requests without a session. */
   readonly open: ReadonlyMap<number, readonly NodeId[]>;
   readonly rank: Rank;
 }
@@ -26,9 +23,8 @@ export interface RoutingTable {
 /** The routing table of a view. `isSuspect`: takes no new sessions while its arm has a member that is not (P8). */
 export function planRoutes(view: View, rank: Rank, isSuspect: (member: Member) => boolean = () => false): RoutingTable {
   const homes = view.ring.filter((node) => takesNew(view, node));
-  const staying = homes.filter((node) => view.next === null || view.next.includes(node));
   const open = new Map<number, readonly NodeId[]>();
-  for (const node of staying.length > 0 ? staying : homes) {
+  for (const node of homes) {
     const arm = view.members[node]?.arm ?? 0;
     open.set(arm, [...(open.get(arm) ?? []), node]);
   }

@@ -48,7 +48,7 @@ export const emptyDistribution: Distribution = { counts: [], sum: 0 };
 export const latencyBoundsMs: readonly number[] = [
   0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000,
 ];
-/** Bounds of how long answers wait for the copies of what they have changed, in milliseconds. */
+/** Bounds of how long a response waits until its change is stored, in milliseconds. */
 export const replicationBoundsMs: readonly number[] = [0.1, 0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 1_000, 10_000];
 /** Bounds of what a session takes, in bytes. */
 export const sessionBoundsBytes: readonly number[] = [256, 1_024, 4_096, 16_384, 65_536, 262_144, 1_048_576];
@@ -104,9 +104,23 @@ export const addRepositoryTallies = (one: RepositoryTally, other: RepositoryTall
   lost: one.lost + other.lost,
 });
 
+/** The state of one worker's session log. */
+export interface LogStats {
+  /** Of its files. */
+  readonly bytes: number;
+  /** Of the records in them that are still needed. */
+  readonly liveBytes: number;
+  /** Torn or damaged records that this worker has skipped. Every worker reads every log, so several workers count the same record. */
+  readonly damaged: number;
+  /** Changes refused because the log could not be written. */
+  readonly refused: number;
+  /** Why the log cannot be written, read or synced at present; null when it works. */
+  readonly error: string | null;
+}
+
 /** What a worker has counted. */
 export interface WorkTally {
-  /** Sessions that requests have asked for here and that another member had to give. */
+  /** Sessions that requests have asked for here and that were read from another worker's log. */
   readonly claims: number;
   /** Sessions that were not begun because the node has as many, or such large ones, as it may. */
   readonly refused?: number;

@@ -23,17 +23,13 @@ export interface Member {
 export interface View extends ViewNumber {
   /** Members that may be primary. */
   readonly ring: readonly NodeId[];
-  /** The ring being moved to (a join or a drain), null when stable. */
-  readonly next: readonly NodeId[] | null;
   /** What decides, beside the hash, where sessions live; nothing when absent. */
   readonly homing?: Homing;
-  /** The same for `next`; absent: it stays. */
-  readonly nextHoming?: Homing;
   /** Members that finish what they run and take nothing new. */
   readonly leaving: readonly NodeId[];
-  /** Every member of ring, next and leaving. */
+  /** Every member of `ring` and `leaving`. */
   readonly members: { readonly [id: string]: Member };
-  /** Copies of each session, the primary's included: 1, 2 or 3. */
+  /** The primary and its buddies: 1, 2 or 3. With 1 there is no buddy, and sessions end when their node dies. */
   readonly copies: number;
   /** Which key ranks placements: its number only, never the key. */
   readonly keyId: number;

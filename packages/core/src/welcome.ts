@@ -37,8 +37,8 @@ export interface Welcome {
   readonly orphanMs: number;
   /** Worker: when the machine's clock stood at zero, in milliseconds since the epoch; absent: by each process's own start. */
   readonly clockZeroMs?: number;
-  /** Worker: the folder that sessions are saved to at a full stop; null or absent: they are not. */
-  readonly savedFolder?: string | null;
+  /** Worker: the folder of all session logs, and how often its own is synced to disk (0: never). Absent where the store has no log. */
+  readonly sessionLog?: { readonly folder: string; readonly syncMs: number };
   /** Balancer: addresses and CIDR blocks whose X-Forwarded-* are believed; none when absent. */
   readonly trustProxy?: readonly string[];
   /** Balancer: connections from these addresses begin with a header of the PROXY protocol. */

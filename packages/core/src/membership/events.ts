@@ -3,8 +3,6 @@ import type { NodeId } from '../ids.ts';
 import type { Death } from '../messages.ts';
 import type { View, ViewNumber } from '../view.ts';
 
-export type Side = 'app' | 'keeper';
-
 interface Ready {
   readonly node: NodeId;
   readonly incarnation: number;
@@ -19,20 +17,17 @@ export type MembershipEvent =
    * `dead`: members of the adopted view that live no more; a death told before this event and not in it is lost.
    */
   | { readonly kind: 'adopted'; readonly dead: readonly Death[] }
-  /** The worker listens and both its sides (app loop and keeper) are connected. */
+  /** The worker has read the session logs, and its app listens. */
   | ({ readonly kind: 'ready' } & Ready)
-  /** The same of nodes that have taken in the saved sessions for a ring of exactly them: they start, whoever is missing. */
-  | { readonly kind: 'start'; readonly nodes: readonly Ready[] }
   /** Proven dead (P7). */
   | { readonly kind: 'died'; readonly death: Death }
   /** It was drained, was told to end, and has ended: proven like a death, but nobody's loss (P11). */
   | { readonly kind: 'left'; readonly node: NodeId; readonly incarnation: number }
-  /** One side of a member has nothing left to do in this view (P9). Repeated while true. */
+  /** The member has taken over every session that this view gives it. Repeated while true. */
   | {
       readonly kind: 'done';
       readonly node: NodeId;
       readonly incarnation: number;
-      readonly side: Side;
       readonly view: ViewNumber;
     }
   /** It will not be started again. */
@@ -52,7 +47,7 @@ export type MembershipEvent =
 export type MembershipEffect =
   /** Write to disk, then send to every process. */
   | { readonly kind: 'publish'; readonly view: View; readonly deaths: readonly Death[] }
-  /** Every session has its copies in this view; `whole`: and every node that should be in the ring and was not given up is in it. */
+  /** Every member is done with this view; `whole`: and every node that should be in the ring and was not given up is in it. */
   | { readonly kind: 'settled'; readonly view: ViewNumber; readonly whole: boolean }
   /** Outside the ring, and nobody needs anything of it any more: have it finish what it runs and end. */
   | { readonly kind: 'drained'; readonly node: NodeId; readonly incarnation: number }
@@ -67,7 +62,7 @@ export interface MembershipOptions {
   /** The nodes that should be in the ring. */
   readonly wanted: readonly NodeId[];
   /**
-   * The newest view of a former supervisor's life, null when there is none. Ring, next, leaving, members, copies and key
+   * The newest view of a former supervisor's life, null when there is none. Ring, leaving, members, copies and key
    * go on as they were; nothing is published until `adopted` is told. Nodes of it that are not `wanted` are drained.
    */
   readonly adopt: View | null;

@@ -17,7 +17,7 @@ export interface MoveInput {
   readonly leaver: { readonly node: NodeId; readonly sinceMs: number } | null;
   /** Since when sessions should live elsewhere than they do; null: they need not. */
   readonly rehomeSinceMs: number | null;
-  /** Every session has its copies. */
+  /** Every member is done with the view. */
   readonly settled: boolean;
   /** A member drained before has not ended yet. */
   readonly leaving: boolean;
@@ -28,7 +28,7 @@ export interface MoveInput {
 }
 
 /**
- * Decides what a stable view does next. Whoever comes back from a death goes first: until then sessions are more
+ * Decides the next change of the ring. A node that returns after a crash goes first: until then sessions are more
  * crowded than they need be. Otherwise joins and drains take turns, and after `rejoinWaitMs` a drain takes its turn even
  * though some node does nothing but die and return. Of a drain and sessions that should live elsewhere, what was asked for
  * first goes first: either may be asked for again and again.
