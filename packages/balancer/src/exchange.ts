@@ -71,6 +71,7 @@ const verdicts: ReadonlySet<string> = new Set<WorkerVerdict>([
   'reused',
   'schema',
   'full',
+  'unwritable',
   'too-large',
 ]);
 

@@ -231,6 +231,8 @@ export class Journey<To extends Destination = Upstream> implements Way {
         if (result.outcome === 'not-executed') return this.#giveUp('LIMPET_NOT_EXECUTED');
         if (result.outcome === 'schema') return this.#giveUp('LIMPET_SESSION_SCHEMA');
         if (result.outcome === 'reused') return { kind: 'page', code: 'LIMPET_KEY_REUSED', outcome: 'not-executed' };
+        if (result.outcome === 'unwritable')
+          return { kind: 'page', code: 'LIMPET_SESSION_LOG_FULL', outcome: 'full', retryAfter: 1 };
         return endOf(result.outcome, result.isLate);
       case 'ended':
         this.#passage.skipSession?.();

@@ -6,6 +6,7 @@ import { linkTable } from './link-errors.ts';
 import { refusalTable } from './refusals.ts';
 import { repositoryTable } from './repository-errors.ts';
 import { runDirectoryTable } from './run-directory-errors.ts';
+import { sessionWriteTable } from './session-write-errors.ts';
 
 export type { ErrorEntry } from './error-entry.ts';
 
@@ -191,6 +192,7 @@ export const errorTable = {
   ...linkTable,
   ...refusalTable,
   ...repositoryTable,
+  ...sessionWriteTable,
   ...adminTable,
   LIMPET_PORT_IN_USE: {
     fault: 'operator',

@@ -40,7 +40,7 @@ export const outcomeHeader = 'limpet-outcome';
  * `not-executed`: certain that nothing ran, 503 with Retry-After. `unknown`: cannot be known, 502 (worker died) or 504
  * (deadline). `executed`: it ran and its answer is lost, 502. Both 503 with Retry-After where it is harmless to run it
  * again. `gone`: the session ended while the request ran, 409. `overtaken`: it ran, and another node had changed the same data of the session: nothing of its change was saved, 409. `running`: an earlier request with the same
- * Idempotency-Key still runs, 409. `full`: it ran, and there was no room for the new session it would have begun, 503 with
+ * Idempotency-Key still runs, 409. `full`: it ran, and there was no room for the new session it would have begun, or for its change in the session log, 503 with
  * Retry-After. `too-large`: it ran, and its session would have been too large to be kept: nothing of it was changed, 500.
  */
 export type Outcome = 'not-executed' | 'unknown' | 'executed' | 'gone' | 'overtaken' | 'running' | 'full' | 'too-large';
@@ -48,5 +48,6 @@ export type Outcome = 'not-executed' | 'unknown' | 'executed' | 'gone' | 'overta
 /**
  * What a worker says in the place of its app. `reused`: this Idempotency-Key was another request's, nothing was executed, 422.
  * `schema`: another version of the app has written the session, and this one cannot read it, 503.
+ * `unwritable`: the session log could not take the change, 503 with the outcome `full`.
  */
-export type WorkerVerdict = Outcome | 'reused' | 'schema';
+export type WorkerVerdict = Outcome | 'reused' | 'schema' | 'unwritable';

@@ -10,7 +10,7 @@ export interface CurrentExchange {
 
 /**
  * A worker runs each request of the app inside this channel's stores. It may start a request in the turn of another one
- * (pace.ts in the worker), where what Node's own channel has told would name the wrong one.
+ * (after waiting for a view or a session), where what Node's own channel has told would name the wrong one.
  */
 export const exchangeChannel = 'limpet.exchange';
 

@@ -39,6 +39,8 @@ export type Verdict =
   | { readonly kind: 'too-large' }
   /** The commit would have begun a session, and the node has no room for another. Said at once. */
   | { readonly kind: 'full' }
+  /** The session log could not take the change. Nothing was changed, and earlier commits stay. Never the result of a promise. */
+  | { readonly kind: 'unwritable' }
   /** The session could not be loaded, in time, at this node or by this version of the app: nothing has run on it. */
   | { readonly kind: 'unloaded'; readonly why: 'deadline' | 'moved' | 'schema' }
   /** Cannot be known in time, or no longer ours to commit: 504 or 502 `unknown`. */

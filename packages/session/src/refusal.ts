@@ -17,6 +17,8 @@ function refusalBy({ code, status }: LimpetError): Refusal {
       return { kind: 'too-large' };
     case 'LIMPET_NODE_FULL':
       return { kind: 'full' };
+    case 'LIMPET_SESSION_LOG_FULL':
+      return { kind: 'unwritable' };
     case 'LIMPET_SESSION_SCHEMA':
       return { kind: 'unloaded', why: 'schema' };
     case 'LIMPET_DEADLINE':

@@ -66,6 +66,8 @@ function errorOf(verdict: Verdict): LimpetError | null {
       return new LimpetError('LIMPET_NOT_KEPT');
     case 'full':
       return new LimpetError('LIMPET_NODE_FULL');
+    case 'unwritable':
+      return new LimpetError('LIMPET_SESSION_LOG_FULL');
     case 'duplicate':
       return new LimpetError('LIMPET_REPEATED');
     case 'unloaded':
@@ -78,7 +80,7 @@ function errorOf(verdict: Verdict): LimpetError | null {
         ? new LimpetError('LIMPET_HANDED_OVER')
         : new LimpetError('LIMPET_DEADLINE', {
             ms: 'the given',
-            what: 'a copy of the session has not been acknowledged',
+            what: 'the change to the session has not been confirmed',
           });
   }
 }

@@ -9,7 +9,6 @@ import type { Front } from './app-server.ts';
 import { type Exchange, Gate } from './gate.ts';
 import { findRequestId, type InternalHead, takeInternalHead } from './internal-head.ts';
 import type { LastAnswer } from './last-answer.ts';
-import type { Pace } from './pace.ts';
 import { type OwnAnswer, Reception, type ReceptionOptions } from './reception.ts';
 import { internalLines, noSessionsLine, ownResponse } from './response-head.ts';
 import type { WebSockets } from './websockets.ts';
@@ -17,7 +16,6 @@ import type { WebSockets } from './websockets.ts';
 export interface AdmissionOptions extends ReceptionOptions {
   /** Where the balancer names no deadline. */
   readonly deadlineMs: number;
-  readonly pace: Pace;
   readonly lastAnswer: LastAnswer;
   readonly webSockets: WebSockets;
   /** Whether the app has asked for Limpet's sessions; absent: it has. */
@@ -45,8 +43,8 @@ interface Arrival {
 }
 
 /**
- * What every request passes before the app sees it: internal headers off, its context for `session()`, its turn
- * (pace.ts), then whatever the reception decides.
+ * What every request passes before the app sees it: internal headers off, its context for `session()`,
+ * then whatever the reception decides.
  */
 export class Admission implements Front {
   readonly #options: AdmissionOptions;
@@ -69,15 +67,13 @@ export class Admission implements Front {
 
   connection(socket: Socket, port: number): void {
     presentPeer(socket, port);
-    this.#gates.set(socket, new Gate(socket, () => this.#options.pace.hold()));
+    this.#gates.set(socket, new Gate(socket));
   }
 
   request(req: IncomingMessage, res: ServerResponse, proceed: () => void): void {
     const arrival = this.#arrive(req, res, req.socket, proceed);
     if (arrival !== null) {
-      this.#options.pace.start(() => {
-        if (!req.socket.destroyed) this.#admit(arrival);
-      });
+      if (!req.socket.destroyed) this.#admit(arrival);
       return;
     }
     res.writeHead(400, { connection: 'close' });

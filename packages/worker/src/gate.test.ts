@@ -274,6 +274,7 @@ describe('gate: what the commit is given', () => {
 describe('gate: verdicts', () => {
   const verdicts: readonly (readonly [Verdict, number, string])[] = [
     [{ kind: 'gone' }, 409, 'gone'],
+    [{ kind: 'unwritable' }, 503, 'unwritable'],
     [{ kind: 'unloaded', why: 'deadline' }, 503, 'not-executed'],
     [{ kind: 'unloaded', why: 'moved' }, 421, 'not-executed'],
     [{ kind: 'unloaded', why: 'schema' }, 503, 'schema'],

@@ -69,12 +69,8 @@ export class Gate {
   /** How much longer the head is than the app has written it: other lines for caches may stand in it. */
   #headGrowth = 0;
 
-  readonly #hold: () => () => void;
-
-  /** `hold`: told that an answer waits; its result is called when that is over. */
-  constructor(socket: Socket, hold: () => () => void = () => () => {}) {
+  constructor(socket: Socket) {
     this.#socket = socket;
-    this.#hold = hold;
     socket._write = (chunk, encoding, done) => this.#take([{ chunk, encoding }], done);
     socket._writev = (pieces, done) => this.#take(pieces, done);
   }
@@ -206,14 +202,12 @@ export class Gate {
     const isHead = !this.#headOut;
     const from = performance.now();
     let open = true;
-    const letGo = this.#hold();
     const decide = (found: Verdict): void => {
       if (!open) return;
       open = false;
       deadlines.takeBack(due);
       if (isHead) context.waitLeftMs -= performance.now() - from;
       this.#obey(exchange, found, pieces, done);
-      letGo();
     };
     // The deadline is one of waiting: the app's own work does not count. Once the head is out each piece has its own.
     const waitMs = isHead ? Math.max(0, context.waitLeftMs) : exchange.pieceWaitMs;

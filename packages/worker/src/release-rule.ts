@@ -1,4 +1,4 @@
-import { unreachable } from '@limpet/core';
+import { unreachable, type WorkerVerdict } from '@limpet/core';
 import type { Refusal, Verdict } from '@limpet/session';
 import { isOwnStatus, type OwnStatus } from './response-head.ts';
 
@@ -13,16 +13,7 @@ export type Release =
       readonly kind: 'answer';
       readonly status: OwnStatus;
       /** Null: nothing is known but the status. */
-      readonly verdict:
-        | null
-        | 'gone'
-        | 'overtaken'
-        | 'unknown'
-        | 'executed'
-        | 'not-executed'
-        | 'full'
-        | 'too-large'
-        | 'schema';
+      readonly verdict: WorkerVerdict | null;
     };
 
 /** `isOut`: some of the response has left already. */
@@ -37,7 +28,8 @@ export function decideRelease(verdict: Verdict | Refusal, isOut: boolean): Relea
     case 'too-large':
       return { kind: 'answer', status: 500, verdict: 'too-large' };
     case 'full':
-      return { kind: 'answer', status: 503, verdict: 'full' };
+    case 'unwritable':
+      return { kind: 'answer', status: 503, verdict: verdict.kind };
     case 'unloaded':
       if (verdict.why === 'schema') return { kind: 'answer', status: 503, verdict: 'schema' };
       return { kind: 'answer', status: verdict.why === 'moved' ? 421 : 503, verdict: 'not-executed' };
