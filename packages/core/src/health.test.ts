@@ -11,7 +11,6 @@ function viewOf(number: number, ring: readonly NodeId[], parts: Partial<View> = 
     term: 1,
     number,
     ring,
-    next: null,
     leaving: [],
     members,
     copies: 2,
@@ -21,7 +20,7 @@ function viewOf(number: number, ring: readonly NodeId[], parts: Partial<View> = 
   };
 }
 
-/** Who does not beat, and whose loop does not turn, for a while. */
+/** Members that send no heartbeat for a while, and why. */
 interface Trouble {
   readonly stopped?: readonly NodeId[];
   readonly blocked?: readonly NodeId[];
@@ -34,7 +33,6 @@ class Story {
   readonly lines: string[] = [];
   nowMs = 0;
   #view: View;
-  readonly #turns = new Map<NodeId, number>();
   readonly #living: Set<NodeId>;
 
   constructor(
@@ -48,32 +46,23 @@ class Story {
     this.#living = new Set(ring);
     for (const node of ring) this.machine.step({ kind: 'ready', node, incarnation: 1 }, 0);
     this.machine.step({ kind: 'view', view: this.#view }, 0);
-    for (const node of ring) this.done(node);
-  }
-
-  done(node: NodeId): void {
-    for (const side of ['app', 'keeper'] as const) {
-      this.machine.step({ kind: 'done', node, incarnation: 1, side, view: this.#view }, this.nowMs);
-    }
   }
 
   pass(ms: number, trouble: Trouble = {}): this {
     for (const end = this.nowMs + ms; this.nowMs < end; ) {
       this.nowMs += beatMs;
       for (const node of this.#living) {
-        if (trouble.stopped?.includes(node)) continue;
-        if (!trouble.blocked?.includes(node)) this.#turns.set(node, (this.#turns.get(node) ?? 0) + 1);
+        if (trouble.stopped?.includes(node) || trouble.blocked?.includes(node)) continue;
+        this.#say(this.machine.step({ kind: 'beat', node, incarnation: 1, inspected: false }, this.nowMs));
+      }
+      for (const { node, incarnation } of this.machine.silent(this.nowMs)) {
+        const isStopped = trouble.stopped?.includes(node) ?? false;
         const inspected = trouble.inspected?.includes(node) ?? false;
-        this.beat(node, inspected);
+        this.machine.step({ kind: 'observed', node, incarnation, isStopped, inspected }, this.nowMs);
       }
       this.#say(this.machine.step({ kind: 'tick', lagMs: 0 }, this.nowMs));
     }
     return this;
-  }
-
-  beat(node: NodeId, inspected = false): void {
-    const turns = this.#turns.get(node) ?? 0;
-    this.#say(this.machine.step({ kind: 'beat', node, incarnation: 1, turns, inspected }, this.nowMs));
   }
 
   /** The supervisor itself does not run for so long. */
@@ -83,14 +72,13 @@ class Story {
     return this;
   }
 
-  /** The proof of a death and the view without it; the survivors are done unless `copying`. */
-  dies(node: NodeId, copying = false): this {
+  /** The proof of a death and the view without it. */
+  dies(node: NodeId): this {
     this.#living.delete(node);
     const death = { node, incarnation: 1, cause: 'killed', how: 'SIGKILL', running: null } as const;
     this.machine.step({ kind: 'died', death }, this.nowMs);
     this.#view = viewOf(this.#view.number + 1, [...this.#living]);
     this.machine.step({ kind: 'view', view: this.#view }, this.nowMs);
-    if (!copying) for (const survivor of this.#living) this.done(survivor);
     return this;
   }
 
@@ -100,7 +88,6 @@ class Story {
     this.machine.step({ kind: 'left', node, incarnation: 1 }, this.nowMs);
     this.#view = viewOf(this.#view.number + 1, [...this.#living]);
     this.machine.step({ kind: 'view', view: this.#view }, this.nowMs);
-    for (const survivor of this.#living) this.done(survivor);
     return this;
   }
 
@@ -120,7 +107,7 @@ class Story {
 }
 
 describe('health: the two clocks', () => {
-  test('everyone beats and turns: nothing is said', () => {
+  test('everyone beats: nothing is said', () => {
     expect(new Story().pass(60_000).lines).toEqual([]);
   });
 
@@ -140,18 +127,19 @@ describe('health: the two clocks', () => {
 
   test('a loop blocks: suspect after 1 s, killed at the hang limit', () => {
     const story = new Story().pass(31_000, { blocked: [n3] });
-    expect(story.lines).toEqual(['1.1 s suspect n3 loop', '30.1 s kill n3 loop']);
+    expect(story.lines).toEqual(['1.0 s suspect n3 loop', '30.0 s kill n3 loop']);
   });
 
   test('a loop blocks and the hang limit is 0: suspect for ever, never killed', () => {
-    expect(new Story([n1, n2], 0).pass(120_000, { blocked: [n2] }).lines).toEqual(['1.1 s suspect n2 loop']);
+    expect(new Story([n1, n2], 0).pass(120_000, { blocked: [n2] }).lines).toEqual(['1.0 s suspect n2 loop']);
   });
 
   test('a process was stopped for long: its loop is not held to have been blocked meanwhile', () => {
     const story = new Story([n1, n2], 5_000);
-    story.enter(viewOf(2, [n1])); // Somebody left: n1 may hold the only copy, so it is not killed at once.
+    story.enter(viewOf(2, [n1])); // The last member is not killed.
     story
       .pass(20_000, { stopped: [n1] })
+      .enter(viewOf(3, [n1, n2]))
       .pass(4_000, { blocked: [n1] })
       .pass(1_000);
     expect(story.lines.filter((line) => line.includes('kill'))).toEqual([]);
@@ -163,20 +151,20 @@ describe('health: the two clocks', () => {
     story.pass(900);
     expect(story.lines).toEqual([]);
     story.pass(200);
-    expect(story.lines).toEqual(['61.0 s suspect n3 process']);
+    expect(story.lines).toEqual(['61.0 s suspect n3 loop']);
   });
 
   test('a beat of a former incarnation: says nothing about the present one', () => {
     const story = new Story([n1, n2]);
     story.pass(1_500, { stopped: [n2] });
-    const beat = { kind: 'beat', node: n2, incarnation: 7, turns: 1, inspected: false } as const;
+    const beat = { kind: 'beat', node: n2, incarnation: 7, inspected: false } as const;
     expect(story.machine.step(beat, story.nowMs)).toEqual([]);
     expect(story.machine.suspects(story.nowMs).map(({ node }) => node)).toEqual([n2]);
   });
 
   test('a blocked loop in a process that then stops: the reason changes, the process decides', () => {
     const story = new Story().pass(2_000, { blocked: [n1] }).pass(4_000, { stopped: [n1] });
-    expect(story.lines).toEqual(['1.1 s suspect n1 loop', '3.0 s suspect n1 process', '5.0 s kill n1 process']);
+    expect(story.lines).toEqual(['1.0 s suspect n1 loop', '2.1 s suspect n1 process', '4.1 s kill n1 process']);
   });
 });
 
@@ -192,12 +180,12 @@ describe('health: the guards', () => {
 
   test('inspector: a loop stands at a breakpoint for an hour: not killed, and told once', () => {
     const story = new Story().pass(3_600_000, { blocked: [n2], inspected: [n2] });
-    expect(story.lines).toEqual(['1.1 s suspect n2 loop', '30.1 s spared n2 loop inspector']);
+    expect(story.lines).toEqual(['1.0 s suspect n2 loop', '30.0 s spared n2 loop inspector']);
   });
 
-  test('inspector: closed while the loop is still blocked: killed', () => {
-    const story = new Story().pass(40_000, { blocked: [n2], inspected: [n2] }).pass(200, { blocked: [n2] });
-    expect(story.lines.at(-1)).toBe('40.1 s kill n2 loop');
+  test('inspector: closed, and then the loop blocks: killed', () => {
+    const story = new Story().pass(40_000, { blocked: [n2], inspected: [n2] }).pass(100);
+    expect(story.pass(30_000, { blocked: [n2] }).lines.at(-1)).toBe('70.1 s kill n2 loop');
   });
 
   test('machine: everyone is silent at once and wakes one after the other: nobody is killed', () => {
@@ -253,22 +241,9 @@ describe('health: the guards', () => {
 
   test('another: two loops hang: one is killed, the other only when that death is proven', () => {
     const story = new Story().pass(32_000, { blocked: [n1, n2] });
-    expect(story.lines.slice(-2)).toEqual(['30.1 s kill n1 loop', '30.1 s spared n2 loop another']);
+    expect(story.lines.slice(-2)).toEqual(['30.0 s kill n1 loop', '30.0 s spared n2 loop another']);
     story.dies(n1).pass(200, { blocked: [n2] });
     expect(story.lines.at(-1)).toBe('32.1 s kill n2 loop');
-  });
-
-  test('another: a loop hangs beside a silent process that custody spares: it lives until that one is dead', () => {
-    const story = new Story([n1, n2, n3, n4], 4_000).dies(n4, true);
-    story.done(n2);
-    story.pass(31_000, { stopped: [n1], blocked: [n2] });
-    expect(story.lines.slice(-3)).toEqual([
-      '3.0 s spared n1 process custody',
-      '4.1 s spared n2 loop another',
-      '30.0 s kill n1 process',
-    ]);
-    story.dies(n1).pass(200, { blocked: [n2] });
-    expect(story.lines.at(-1)).toBe('31.1 s kill n2 loop');
   });
 
   test('last: nobody else is in the ring: never killed, stopped or blocked', () => {
@@ -276,81 +251,30 @@ describe('health: the guards', () => {
     expect(story.lines).toEqual([
       '1.0 s suspect n1 process',
       '3.0 s spared n1 process last',
-      '120.1 s cleared n1',
       '121.1 s suspect n1 loop',
-      '150.1 s spared n1 loop last',
     ]);
   });
 
-  test('custody: a neighbour died and the copies are still being made: not before 30 s', () => {
-    const story = new Story().dies(n4, true).pass(31_000, { stopped: [n1] });
-    expect(story.lines).toEqual([
-      '1.0 s suspect n1 process',
-      '3.0 s spared n1 process custody',
-      '30.0 s kill n1 process',
-    ]);
-  });
-
-  test('custody: sessions are in a repository: a neighbour has just died, and it is killed after 3 s all the same', () => {
-    const story = new Story([n1, n2, n3, n4], 30_000, { copies: 1 }, false).dies(n4, true);
+  test('custody: sessions are in a repository: killed after 3 s, although there is one copy', () => {
+    const story = new Story([n1, n2, n3, n4], 30_000, { copies: 1 }, false);
     expect(story.pass(5_000, { stopped: [n1] }).lines.at(-1)).toBe('3.0 s kill n1 process');
   });
 
-  test('custody: one side is done and the other is not: still the only custodian', () => {
-    const story = new Story().dies(n4, true);
-    const view = viewOf(2, [n1, n2, n3]);
-    story.machine.step({ kind: 'done', node: n1, incarnation: 1, side: 'app', view }, 0);
-    expect(story.pass(5_000, { stopped: [n1] }).lines.at(-1)).toBe('3.0 s spared n1 process custody');
-  });
-
-  test('custody: the copies were made before it stopped: killed after 3 s', () => {
+  test('custody: two copies, and another member has just died: killed after 3 s', () => {
     const story = new Story().dies(n4).pass(4_000, { stopped: [n1] });
     expect(story.lines.at(-1)).toBe('3.0 s kill n1 process');
   });
 
-  test('custody: a report of an older view: says nothing about what that death left alone', () => {
-    const story = new Story().dies(n4, true);
-    const old = viewOf(1, [n1, n2, n3, n4]);
-    for (const side of ['app', 'keeper'] as const) {
-      story.machine.step({ kind: 'done', node: n1, incarnation: 1, side, view: old }, 0);
-    }
-    expect(story.pass(5_000, { stopped: [n1] }).lines.at(-1)).toBe('3.0 s spared n1 process custody');
+  test('custody: one copy, stopped while it leaves: not before 30 s', () => {
+    const story = new Story([n1, n2]).enter(viewOf(2, [n1, n2], { copies: 1, ring: [n1], leaving: [n2] }));
+    expect(story.pass(31_000, { stopped: [n2] }).lines.slice(-2)).toEqual([
+      '3.0 s spared n2 process custody',
+      '30.0 s kill n2 process',
+    ]);
   });
 
-  test('custody: stopped during a join, having been done before: nothing it holds is alone', () => {
-    const ring = [n1, n2, n3];
-    const story = new Story(ring);
-    const joiner = { id: n4, incarnation: 1 };
-    const { members } = viewOf(1, ring);
-    story.enter(viewOf(2, ring, { next: [n1, n2, n3, n4], members: { ...members, [n4]: joiner } }));
-    expect(story.pass(4_000, { stopped: [n1] }).lines.at(-1)).toBe('3.0 s kill n1 process');
-  });
-
-  test('custody: a joiner stops: it holds nothing that the ring has not', () => {
-    const ring = [n1, n2, n3];
-    const story = new Story(ring);
-    story.machine.step({ kind: 'ready', node: n4, incarnation: 2 }, 0);
-    const joiner = { id: n4, incarnation: 2 };
-    const { members } = viewOf(1, ring);
-    story.enter(viewOf(2, ring, { next: [n1, n2, n3, n4], members: { ...members, [n4]: joiner } }));
-    story.pass(4_000);
-    expect(story.lines.at(-1)).toBe('3.0 s kill n4 process');
-  });
-
-  test('custody: stopped on its way out, or back in again, with what nobody has taken over: not before 30 s', () => {
-    const { members } = viewOf(1, [n1, n2]);
-    for (const parts of [{ leaving: [n2] }, { next: [n1, n2] }]) {
-      const story = new Story([n1, n2], 30_000, { copies: 1 });
-      story.enter(viewOf(2, [n1], { copies: 1, members, ...parts }));
-      expect(story.pass(31_000, { stopped: [n2] }).lines.slice(-2)).toEqual([
-        '3.0 s spared n2 process custody',
-        '30.0 s kill n2 process',
-      ]);
-    }
-  });
-
-  test('custody: one copy of each session: everyone is an only custodian', () => {
+  test('custody: one copy, a loop blocks: not before 30 s', () => {
     const story = new Story([n1, n2], 5_000, { copies: 1 }).pass(31_000, { blocked: [n2] });
-    expect(story.lines).toEqual(['1.1 s suspect n2 loop', '5.1 s spared n2 loop custody', '30.1 s kill n2 loop']);
+    expect(story.lines).toEqual(['1.0 s suspect n2 loop', '5.0 s spared n2 loop custody', '30.0 s kill n2 loop']);
   });
 });

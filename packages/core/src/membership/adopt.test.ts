@@ -44,7 +44,7 @@ test('adoption: nobody lives: the ring is empty, and who is started afresh makes
 test('adoption: nothing is published before it is told', () => {
   const membership = adopting(settledWith([n1, n2]).view);
   expect(told(membership.step(ready(n3), 0))).toEqual([]);
-  expect(told(membership.step({ kind: 'adopted', dead: [] }, 0))).toEqual(['n1,n2', 'n1,n2 → n1,n2,n3']);
+  expect(told(membership.step({ kind: 'adopted', dead: [] }, 0))).toEqual(['n1,n2', 'n1,n2,n3']);
 });
 
 test('adoption: in the middle of a join: it goes on', () => {
@@ -52,30 +52,20 @@ test('adoption: in the middle of a join: it goes on', () => {
   before.step({ kind: 'want', nodes: three }, 0);
   before.step(ready(n3), 0);
   const membership = adopting(before.view);
-  expect(told(membership.step({ kind: 'adopted', dead: [] }, 0))).toEqual(['n1,n2 → n1,n2,n3']);
-  expect(told(reportAll(membership))).toEqual(['n1,n2,n3']);
+  expect(told(membership.step({ kind: 'adopted', dead: [] }, 0))).toEqual(['n1,n2,n3']);
+  expect(told(reportAll(membership))).toEqual(['settled']);
 });
 
-test('adoption: in the middle of a drain: it goes on, and is called off only by a wish', () => {
+test('adoption: in the middle of a drain, a survivor is dead: the drain goes on', () => {
   const before = settledWith(three);
   before.step(drain(n2), 0);
   const membership = adopting(before.view);
-  expect(told(membership.step({ kind: 'adopted', dead: [] }, 0))).toEqual(['n1,n2,n3 → n1,n3']);
-  expect(told(membership.step(drain(n2), 0))).toEqual([]);
-  expect(told(membership.step(undrain(n2), 0))).toEqual(['n1,n2,n3']);
-});
-
-test('adoption: in the middle of a drain, a survivor is dead: called off', () => {
-  const before = settledWith(three);
-  before.step(drain(n2), 0);
-  const membership = adopting(before.view);
-  expect(told(membership.step({ kind: 'adopted', dead: [deathOf(n3)] }, 0))).toEqual(['n1,n2']);
+  expect(told(membership.step({ kind: 'adopted', dead: [deathOf(n3)] }, 0))).toEqual(['n1 (n2 leaves)']);
 });
 
 test('adoption: one is leaving: it is declared drained again, and may have ended already', () => {
   const before = settledWith(three);
   before.step(drain(n2), 0);
-  reportAll(before);
   reportAll(before);
   const membership = adopting(before.view);
   expect(told(membership.step({ kind: 'adopted', dead: [] }, 0))).toEqual(['n1,n3 (n2 leaves)']);
@@ -92,14 +82,14 @@ test('adoption: one is leaving and wanted again: it may have been told to end, s
   expect(told(membership.step(undrain(n2), 0))).toEqual([]);
   expect(told(reportAll(membership))).toEqual(['drained n2.1', 'settled, not whole']);
   expect(told(membership.step(left(n2), 0))).toEqual(['n1,n3']);
-  expect(told(membership.step(ready(n2, 2), 0))).toEqual(['n1,n3 → n1,n2,n3']);
+  expect(told(membership.step(ready(n2, 2), 0))).toEqual(['n1,n2,n3']);
 });
 
 test('adoption: with fewer nodes wanted: the others are drained', () => {
   const membership = adopting(settledWith(three).view, [n1, n2]);
   membership.step({ kind: 'adopted', dead: [] }, 0);
   reportAll(membership);
-  expect(told(membership.step({ kind: 'tick' }, 0))).toEqual(['n1,n2,n3 → n1,n2']);
+  expect(told(membership.step({ kind: 'tick' }, 0))).toEqual(['n1,n2 (n3 leaves)']);
 });
 
 test('adoption: a drain goes on that would leave nobody now: refused, and the node is wanted again', () => {

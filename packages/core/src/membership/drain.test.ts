@@ -20,29 +20,27 @@ import {
 const three = [n1, n2, n3];
 
 describe('drain', () => {
-  test('a settled ring: by way of next, then leaving, then drained, and out once it has ended', () => {
+  test('a settled ring: leaving at once, then drained, and out once it has ended', () => {
     const membership = settledWith(three);
-    expect(told(membership.step(drain(n2), 0))).toEqual(['n1,n2,n3 → n1,n3']);
-    expect(told(reportAll(membership))).toEqual(['n1,n3 (n2 leaves)']);
+    expect(told(membership.step(drain(n2), 0))).toEqual(['n1,n3 (n2 leaves)']);
     expect(membership.view?.members['n2']?.incarnation).toBe(1);
     expect(told(reportAll(membership))).toEqual(['drained n2.1', 'settled']);
     expect(told(membership.step(left(n2), 0))).toEqual(['n1,n3']);
     expect(membership.view?.members['n2']).toBeUndefined();
   });
 
-  test('the leaving member has not handed everything over: it is not drained before it has', () => {
+  test('another member has not taken over its sessions: it is not drained before that', () => {
     const membership = settledWith(three);
     membership.step(drain(n2), 0);
-    reportAll(membership);
-    expect(told(reportAll(membership, (node) => node !== n2))).toEqual([]);
-    expect(told(reportAll(membership, (node) => node === n2))).toEqual(['drained n2.1', 'settled']);
+    expect(told(reportAll(membership, (node) => node !== n3))).toEqual([]);
+    expect(told(reportAll(membership, (node) => node === n3))).toEqual(['drained n2.1', 'settled']);
   });
 
-  test('sessions still lack copies: it waits until they have them', () => {
+  test('the view is not settled: it waits until it is', () => {
     const membership = startedWith(three);
     expect(told(membership.step(drain(n2), 0))).toEqual([]);
     expect(told(reportAll(membership))).toEqual(['settled']);
-    expect(told(membership.step({ kind: 'tick' }, 0))).toEqual(['n1,n2,n3 → n1,n3']);
+    expect(told(membership.step({ kind: 'tick' }, 0))).toEqual(['n1,n3 (n2 leaves)']);
   });
 
   test('two at once: the second when the first has ended', () => {
@@ -50,11 +48,10 @@ describe('drain', () => {
     membership.step(drain(n2), 0);
     expect(told(membership.step(drain(n3), 0))).toEqual([]);
     reportAll(membership);
-    reportAll(membership);
     expect(told(membership.step({ kind: 'tick' }, 0))).toEqual([]);
     expect(told(membership.step(left(n2), 0))).toEqual(['n1,n3']);
     reportAll(membership);
-    expect(told(membership.step({ kind: 'tick' }, 0))).toEqual(['n1,n3 → n1']);
+    expect(told(membership.step({ kind: 'tick' }, 0))).toEqual(['n1 (n3 leaves)']);
   });
 
   test('it would leave nobody: refused, also when the others are only about to leave', () => {
@@ -74,16 +71,13 @@ describe('drain', () => {
     expect(told(membership.step(ready(n1), 0))).toEqual(['n1']);
   });
 
-  test('a survivor dies meanwhile: called off, and begun anew when the dead is back', () => {
+  test('another member dies meanwhile: the drain goes on, and earlier reports do not count', () => {
     const membership = settledWith(three);
     membership.step(drain(n2), 0);
-    expect(told(membership.step(killed(n3), 5))).toEqual(['n1,n2']);
-    reportAll(membership);
-    expect(told(membership.step({ kind: 'tick' }, 10))).toEqual([]);
-    expect(told(membership.step(ready(n3, 2), 10))).toEqual(['n1,n2 → n1,n2,n3']);
-    reportAll(membership);
-    reportAll(membership);
-    expect(told(membership.step({ kind: 'tick' }, 20))).toEqual(['n1,n2,n3 → n1,n3']);
+    reportAll(membership, (node) => node === n1);
+    expect(told(membership.step(killed(n3), 5))).toEqual(['n1 (n2 leaves)']);
+    expect(told(reportAll(membership, (node) => node === n2))).toEqual([]);
+    expect(told(reportAll(membership))).toEqual(['drained n2.1', 'settled, not whole']);
   });
 
   test('the dead does not come back: the drain goes on without it after a while', () => {
@@ -92,27 +86,20 @@ describe('drain', () => {
     membership.step(drain(n2), 0);
     reportAll(membership);
     expect(told(membership.step({ kind: 'tick' }, rejoinWaitMs - 1))).toEqual([]);
-    expect(told(membership.step({ kind: 'tick' }, rejoinWaitMs))).toEqual(['n1,n2 → n1']);
+    expect(told(membership.step({ kind: 'tick' }, rejoinWaitMs))).toEqual(['n1 (n2 leaves)']);
   });
 
-  test('all survivors die: whoever was to leave is the ring and stays', () => {
-    const membership = settledWith([n1, n2]);
+  test('all survivors die: a node that waits for its drain is the ring and stays', () => {
+    const membership = startedWith([n1, n2]);
     membership.step(drain(n2), 0);
     expect(told(membership.step(killed(n1), 0))).toEqual(['n2']);
     reportAll(membership);
     expect(told(membership.step({ kind: 'tick' }, rejoinWaitMs))).toEqual([]);
   });
 
-  test('it dies itself: the ring is without it, nothing is called off', () => {
-    const membership = settledWith(three);
-    membership.step(drain(n2), 0);
-    expect(told(membership.step(killed(n2), 0))).toEqual(['n1,n3']);
-  });
-
   test('it dies while it leaves: out, as one that has died', () => {
     const membership = settledWith(three);
     membership.step(drain(n2), 0);
-    reportAll(membership);
     const [effect] = membership.step(killed(n2), 0);
     expect(effect).toMatchObject({ kind: 'publish', view: { ring: [n1, n3], leaving: [] }, deaths: [{ node: n2 }] });
   });
@@ -120,7 +107,6 @@ describe('drain', () => {
   test('all survivors die while it leaves: it stays a member, for what it has not handed over', () => {
     const membership = settledWith([n1, n2]);
     membership.step(drain(n2), 0);
-    reportAll(membership);
     expect(told(membership.step(killed(n1), 0))).toEqual([' (n2 leaves)']);
     expect(told(membership.step(ready(n1, 2), 0))).toEqual(['n1 (n2 leaves)']);
     expect(membership.view?.members).toMatchObject({ n1: { incarnation: 2 }, n2: { incarnation: 1 } });
@@ -130,18 +116,9 @@ describe('drain', () => {
   test('all survivors die while it leaves, and it is wanted again: it is the ring with them', () => {
     const membership = settledWith([n1, n2]);
     membership.step(drain(n2), 0);
-    reportAll(membership);
     membership.step(killed(n1), 0);
     membership.step(undrain(n2), 0);
     expect(told(membership.step(ready(n1, 2), 0))).toEqual(['n1,n2']);
-  });
-
-  test('undrain while it hands over: the ring is as before', () => {
-    const membership = settledWith(three);
-    membership.step(drain(n2), 0);
-    expect(told(membership.step(undrain(n2), 0))).toEqual(['n1,n2,n3']);
-    reportAll(membership);
-    expect(told(membership.step({ kind: 'tick' }, 0))).toEqual([]);
   });
 
   test('undrain while it waits its turn: it stays', () => {
@@ -155,9 +132,8 @@ describe('drain', () => {
   test('undrain while it leaves: it joins again as it is', () => {
     const membership = settledWith(three);
     membership.step(drain(n2), 0);
-    reportAll(membership);
-    expect(told(membership.step(undrain(n2), 0))).toEqual(['n1,n3 → n1,n2,n3']);
-    expect(told(reportAll(membership))).toEqual(['n1,n2,n3']);
+    expect(told(membership.step(undrain(n2), 0))).toEqual(['n1,n2,n3']);
+    expect(told(reportAll(membership))).toEqual(['settled']);
     expect(membership.view?.members['n2']?.incarnation).toBe(1);
   });
 
@@ -165,10 +141,9 @@ describe('drain', () => {
     const membership = settledWith(three);
     membership.step(drain(n2), 0);
     reportAll(membership);
-    reportAll(membership);
     expect(told(membership.step(undrain(n2), 0))).toEqual(['settled, not whole']);
     expect(told(membership.step(left(n2), 0))).toEqual(['n1,n3']);
-    expect(told(membership.step(ready(n2, 2), 0))).toEqual(['n1,n3 → n1,n2,n3']);
+    expect(told(membership.step(ready(n2, 2), 0))).toEqual(['n1,n2,n3']);
   });
 
   test('of a node that is joining: when it has joined', () => {
@@ -177,15 +152,14 @@ describe('drain', () => {
     membership.step(ready(n3), 0);
     expect(told(membership.step(drain(n3), 0))).toEqual([]);
     reportAll(membership);
-    reportAll(membership);
-    expect(told(membership.step({ kind: 'tick' }, 0))).toEqual(['n1,n2,n3 → n1,n2']);
+    expect(told(membership.step({ kind: 'tick' }, 0))).toEqual(['n1,n2 (n3 leaves)']);
   });
 
   test('of a node outside: one that is ready, or comes to be, may end at once', () => {
     const membership = startedWith(three);
     membership.step(killed(n3), 0);
     membership.step(killed(n2), 0);
-    membership.step(ready(n2, 2), 0);
+    membership.step(killed(n1), 0);
     membership.step(ready(n3, 2), 0);
     expect(told(membership.step(drain(n3), 0))).toEqual(['drained n3.2']);
     expect(told(membership.step(ready(n3, 3), 0))).toEqual(['drained n3.3']);
@@ -195,7 +169,6 @@ describe('drain', () => {
     const membership = settledWith(three);
     membership.step(drain(n2), 0);
     reportAll(membership);
-    reportAll(membership);
     membership.step(left(n2), 0);
     expect(told(reportAll(membership))).toEqual(['settled']);
   });
@@ -204,10 +177,9 @@ describe('drain', () => {
     const membership = settledWith(three);
     membership.step(drain(n2), 0);
     reportAll(membership);
-    reportAll(membership);
     membership.step({ kind: 'want', nodes: [...three, n4] }, 0);
-    expect(told(membership.step(ready(n4), 0))).toEqual(['n1,n3 → n1,n3,n4 (n2 leaves)']);
-    expect(told(reportAll(membership, (node) => node !== n2))).toEqual(['n1,n3,n4 (n2 leaves)']);
+    expect(told(membership.step(ready(n4), 0))).toEqual(['n1,n3,n4 (n2 leaves)']);
+    expect(told(reportAll(membership, (node) => node !== n2))).toEqual(['settled']);
     expect(told(membership.step(left(n2), 0))).toEqual(['n1,n3,n4']);
   });
 });
@@ -215,22 +187,19 @@ describe('drain', () => {
 describe('scale', () => {
   test('fewer: the last go first, one after the other', () => {
     const membership = settledWith([n1, n2, n3, n4]);
-    expect(told(membership.step({ kind: 'want', nodes: [n1, n2] }, 0))).toEqual(['n1,n2,n3,n4 → n1,n2,n3']);
-    reportAll(membership);
+    expect(told(membership.step({ kind: 'want', nodes: [n1, n2] }, 0))).toEqual(['n1,n2,n3 (n4 leaves)']);
     expect(told(reportAll(membership))).toEqual(['drained n4.1', 'settled']);
     membership.step(left(n4), 0);
     reportAll(membership);
-    expect(told(membership.step({ kind: 'tick' }, 0))).toEqual(['n1,n2,n3 → n1,n2']);
+    expect(told(membership.step({ kind: 'tick' }, 0))).toEqual(['n1,n2 (n3 leaves)']);
   });
 
   test('more: they join when they are ready, and the ring is whole when all are in it', () => {
     const membership = settledWith([n1]);
     expect(told(membership.step({ kind: 'want', nodes: [n1, n2, n3] }, 0))).toEqual(['settled, not whole']);
-    expect(told(membership.step(ready(n2), 0))).toEqual(['n1 → n1,n2']);
-    reportAll(membership);
+    expect(told(membership.step(ready(n2), 0))).toEqual(['n1,n2']);
     expect(told(reportAll(membership))).toEqual(['settled, not whole']);
     membership.step(ready(n3), 0);
-    reportAll(membership);
     expect(told(reportAll(membership))).toEqual(['settled']);
   });
 
@@ -250,15 +219,14 @@ describe('scale', () => {
     const membership = settledWith([n1, n2]);
     membership.step({ kind: 'want', nodes: [n1, n2, n3, n4] }, 0);
     membership.step(ready(n3), 0);
-    membership.step(ready(n4), 0);
     membership.step(drain(n2), 0);
-    reportAll(membership);
+    membership.step(ready(n4), 0);
     // It is the drain's turn, and it needs a settled view: the other join waits for it.
     expect(told(membership.step({ kind: 'tick' }, 0))).toEqual([]);
     reportAll(membership);
-    expect(told(membership.step({ kind: 'tick' }, 0))).toEqual(['n1,n2,n3 → n1,n3']);
+    expect(told(membership.step({ kind: 'tick' }, 0))).toEqual(['n1,n3 (n2 leaves)']);
     reportAll(membership);
-    expect(told(membership.step({ kind: 'tick' }, 0))).toEqual(['n1,n3 → n1,n3,n4 (n2 leaves)']);
+    expect(told(membership.step({ kind: 'tick' }, 0))).toEqual(['n1,n3,n4 (n2 leaves)']);
   });
 
   test('a node does nothing but die and return: a drain takes its turn all the same', () => {
@@ -269,6 +237,6 @@ describe('scale', () => {
     membership.step(killed(n3, 2), 2);
     reportAll(membership);
     expect(told(membership.step({ kind: 'tick' }, 3))).toEqual([]);
-    expect(told(membership.step(ready(n3, 3), rejoinWaitMs))).toEqual(['n1,n2 → n1']);
+    expect(told(membership.step(ready(n3, 3), rejoinWaitMs))).toEqual(['n1 (n2 leaves)']);
   });
 });

@@ -13,15 +13,14 @@ export const drain = (node: NodeId) => ({ kind: 'drain', node }) as const;
 export const undrain = (node: NodeId) => ({ kind: 'undrain', node }) as const;
 export const left = (node: NodeId, incarnation = 1) => ({ kind: 'left', node, incarnation }) as const;
 
-/** What came of a step, short: `n1,n2`, `n1,n2 → n1,n2,n3`, `n1 (n2 leaves)`, `settled`, `drained n2.1`. */
+/** What came of a step, short: `n1,n2`, `n1 (n2 leaves)`, `settled`, `drained n2.1`. */
 export const told = (effects: readonly MembershipEffect[]): readonly string[] => effects.map(format);
 
 function format(effect: MembershipEffect): string {
   switch (effect.kind) {
     case 'publish': {
-      const { ring, next, leaving } = effect.view;
-      const moved = next === null ? '' : ` → ${next}`;
-      return `${ring}${moved}${leaving.length > 0 ? ` (${leaving} leaves)` : ''}`;
+      const { ring, leaving } = effect.view;
+      return `${ring}${leaving.length > 0 ? ` (${leaving} leaves)` : ''}`;
     }
     case 'settled':
       return effect.whole ? 'settled' : 'settled, not whole';
@@ -32,7 +31,7 @@ function format(effect: MembershipEffect): string {
   }
 }
 
-/** Both sides of these members (everyone) report done for the present view. */
+/** These members (by default all) report done for the present view. */
 export function reportAll(
   membership: Membership,
   who: (node: NodeId) => boolean = () => true,
@@ -40,9 +39,7 @@ export function reportAll(
 ): readonly MembershipEffect[] {
   const { view } = membership;
   return Object.values(view?.members ?? {}).flatMap(({ id: node, incarnation }) =>
-    (['app', 'keeper'] as const).flatMap((side) =>
-      view === null || !who(node) ? [] : membership.step({ kind: 'done', node, incarnation, side, view }, nowMs),
-    ),
+    view === null || !who(node) ? [] : membership.step({ kind: 'done', node, incarnation, view }, nowMs),
   );
 }
 
@@ -53,7 +50,7 @@ export function startedWith(nodes: readonly NodeId[]): Membership {
   return membership;
 }
 
-/** The same, every session with its copies. */
+/** The same, with that view settled. */
 export function settledWith(nodes: readonly NodeId[]): Membership {
   const membership = startedWith(nodes);
   reportAll(membership);

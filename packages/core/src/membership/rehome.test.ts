@@ -23,36 +23,29 @@ const rest = (membership: Membership, nowMs = 0) =>
   told([...reportAll(membership, undefined, nowMs), ...membership.step({ kind: 'tick' }, nowMs)]);
 const light: Homing = { ...plainHoming, weights: { n1: 0.5 } };
 
-test('sessions that are to live elsewhere: their state goes first, and the route when all members are done', () => {
+test('a change of homing: one view, settled when all members are done', () => {
   const membership = settledWith(three);
-  expect(told(membership.step(home(heavy), 0))).toEqual(['n1,n2,n3 → n1,n2,n3']);
-  expect(membership.view).toMatchObject({ nextHoming: heavy });
-  expect(membership.view?.homing ?? plainHoming).toEqual(plainHoming);
-  expect(told(reportAll(membership, (node) => node !== n3))).toEqual([]);
-  expect(told(reportAll(membership))).toEqual(['n1,n2,n3']);
+  expect(told(membership.step(home(heavy), 0))).toEqual(['n1,n2,n3']);
   expect(membership.view?.homing).toEqual(heavy);
-  expect(membership.view).not.toHaveProperty('nextHoming');
+  expect(told(reportAll(membership, (node) => node !== n3))).toEqual([]);
+  expect(told(reportAll(membership))).toEqual(['settled']);
 });
 
 test('what is wished meanwhile goes together, in the next view; what is so already makes none', () => {
   const membership = settledWith(three);
   membership.step(home(heavy), 0);
   expect(told(membership.step(home(light), 0))).toEqual([]);
-  expect(rest(membership)).toEqual(['n1,n2,n3']);
-  expect(rest(membership)).toEqual(['settled', 'n1,n2,n3 → n1,n2,n3']);
-  expect(membership.view).toMatchObject({ homing: heavy, nextHoming: light });
-  expect(rest(membership)).toEqual(['n1,n2,n3']);
+  expect(rest(membership)).toEqual(['settled', 'n1,n2,n3']);
+  expect(membership.view).toMatchObject({ homing: light });
   expect(rest(membership)).toEqual(['settled']);
   expect(told(membership.step(home(light), 0))).toEqual([]);
 });
 
-test('a death in the middle: the survivors go on where they are, and the sessions move after it', () => {
+test('a death in the middle: the homing stays', () => {
   const membership = settledWith(three);
   membership.step(home(heavy), 0);
   expect(told(membership.step(killed(n2), 0))).toEqual(['n1,n3']);
   membership.step(ready(n2, 2), 0);
-  const steps = Array.from({ length: 6 }, () => rest(membership)).flat();
-  expect(steps).toContain('n1,n2,n3 → n1,n2,n3');
   expect(membership.view?.homing).toEqual(heavy);
 });
 
@@ -62,9 +55,7 @@ test('a new supervisor in the middle: it goes on, also when somebody has died me
   for (const dead of [[], [deathOf(n3)]]) {
     const membership = new Membership({ ...basics, term: 2, wanted: three, adopt: before.view });
     membership.step({ kind: 'adopted', dead }, 0);
-    for (let round = 0; round < 4; round += 1) rest(membership);
     membership.step(ready(n3, 2), 0);
-    for (let round = 0; round < 6; round += 1) rest(membership);
     expect(membership.view?.homing).toEqual(heavy);
   }
 });
@@ -74,6 +65,5 @@ test('a drain that was asked for first goes first', () => {
   membership.step(home(heavy), 0);
   membership.step(drain(n2), 1);
   membership.step(home(light), 2);
-  rest(membership, 3);
-  expect(rest(membership, 3)).toEqual(['settled', 'n1,n2,n3 → n1,n3']);
+  expect(rest(membership, 3)).toEqual(['settled', 'n1,n3 (n2 leaves)']);
 });
