@@ -1,4 +1,3 @@
-import type { ControlRole } from './messages.ts';
 import { unreachable } from './unreachable.ts';
 import { compareViews, type Member, type View, type ViewNumber } from './view.ts';
 
@@ -17,13 +16,8 @@ export interface LeftProcess {
 type Who = Pick<LeftProcess, 'name' | 'incarnation'>;
 
 export type AdoptionEvent =
-  /** It has come back and proven that it knows the cluster's key. `settled`: the last view it was told is settled. */
-  | ({
-      readonly kind: 'greeted';
-      readonly side: ControlRole;
-      readonly view: View | null;
-      readonly settled: ViewNumber | null;
-    } & Who)
+  /** It has come back and proven that it knows the cluster's key. */
+  | ({ readonly kind: 'greeted'; readonly view: View | null } & Who)
   /** Proven dead (P7). */
   | ({ readonly kind: 'died' } & Who)
   | { readonly kind: 'tick' };
@@ -31,7 +25,7 @@ export type AdoptionEvent =
 export type AdoptionEffect =
   /** A view that is not on disk, though a process has it: it goes to disk, and to those that lack it. */
   | { readonly kind: 'learned'; readonly view: View }
-  /** Silent, and nothing can be lost with it: SIGKILL, and wait for the proof. */
+  /** Silent, and not a member: SIGKILL, and wait for the proof. */
   | ({ readonly kind: 'kill' } & Who)
   /** Over. `dead`: members of `adopt` that live no more; the first view of `term` is published without them. */
   | { readonly kind: 'begin'; readonly term: number; readonly adopt: View | null; readonly dead: readonly Member[] };
@@ -49,9 +43,7 @@ export interface AdoptionOptions {
  * Decides how a new supervisor takes over what an earlier one has left (P17): which view is the newest, who is dead, who
  * is silent, and when its own first view is due. Holds no socket, clock or disk.
  *
- * A silent member is killed only when that cannot lose a session: it is alone in its silence, the cluster was settled in
- * the newest view, and with it fewer members go than a session has copies. Any other one stays a member, and the rules
- * of a hung process (P8) decide about it later.
+ * A silent member stays a member: its app may only be busy. The health machine decides about it later.
  */
 export class Adoption {
   readonly #term: number;
@@ -60,7 +52,6 @@ export class Adoption {
   readonly #greeted = new Set<string>();
   readonly #killed = new Set<string>();
   #newest: View | null;
-  #settled: ViewNumber | null = null;
   #judgedAt: number | null = null;
   #begun = false;
 
@@ -97,9 +88,7 @@ export class Adoption {
   }
 
   #greet(event: AdoptionEvent & { readonly kind: 'greeted' }): readonly AdoptionEffect[] {
-    // A worker's app may be busy for a while; its keeper answers for the process (P8).
-    if (event.side !== 'app') this.#greeted.add(nameOf(event));
-    if (event.settled !== null && isNewer(event.settled, this.#settled)) this.#settled = event.settled;
+    this.#greeted.add(nameOf(event));
     if (event.view === null || !isNewer(event.view, this.#newest)) return [];
     this.#newest = event.view;
     return [{ kind: 'learned', view: event.view }];
@@ -124,18 +113,13 @@ export class Adoption {
   }
 
   #safeToKill(silent: readonly LeftProcess[]): readonly LeftProcess[] {
-    const members = silent.filter((left) => this.#isMember(left));
-    const copies = Math.min(this.#newest?.copies ?? 0, this.#newest?.ring.length ?? 0);
-    const isSettled =
-      this.#settled !== null && this.#newest !== null && compareViews(this.#settled, this.#newest) === 0;
-    const maySpareOne = isSettled && members.length === 1 && this.#deadMembers().length + 1 < copies;
     // Whoever holds the port is killed only while another one does.
     const hasBalancer = [...this.#alive.values()].some(
       (left) => left.role === 'balancer' && this.#greeted.has(nameOf(left)),
     );
     return silent.filter((left) => {
       if (left.role !== 'worker') return hasBalancer;
-      return !this.#isMember(left) || maySpareOne;
+      return !this.#isMember(left);
     });
   }
 

@@ -191,7 +191,12 @@ export type ToSupervisor =
   /** The app listens. `listening`: other ports of the app and where they went. */
   | { readonly kind: 'ready'; readonly notes: readonly string[] }
   /** Repeated while true: the worker has taken over every session that this view gives it. */
-  | { readonly kind: 'done'; readonly view: ViewNumber }
+  | {
+      readonly kind: 'done';
+      readonly view: ViewNumber;
+      /** Sessions that it has taken over from dead workers, by their address. */
+      readonly took?: { readonly [address: string]: number };
+    }
   | {
       readonly kind: 'stats';
       readonly view: ViewNumber | null;

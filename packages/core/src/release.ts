@@ -11,7 +11,7 @@ export interface Release {
 }
 
 /** This one. Every package of a release carries the same version; a test compares. */
-export const release: Release = { version: '0.1.0', contract: 1 };
+export const release: Release = { version: '0.1.0', contract: 2 };
 
 /** The version of a release that this one could misunderstand, null when it could not. `written`: its `release`, as it was left. */
 export function findOtherRelease(written: unknown): string | null {

@@ -4,7 +4,7 @@ import { Desk } from './api/desk.ts';
 import { loadToken, Token } from './api/token.ts';
 import { portError, urlOf } from './listener.ts';
 import type { Places } from './places.ts';
-import { copiesOf, type NodeStatus, type Tight } from './status.ts';
+import type { NodeStatus, Tight } from './status.ts';
 
 /** Each takes memory of the process that must not die: more are closed at once. */
 const connectionsMax = 200;
@@ -28,7 +28,7 @@ export async function openAdmin({ options, run, trouble }: AdminPlace, parts: Bo
   const desk = new Desk({ host, token, board, dashboard: options.dashboard });
   const server = createServer((req, res) => void desk.take(req, res));
   server.maxConnections = connectionsMax;
-  const tightest: Admin['tightest'] = (members) => board.tightest(members, copiesOf(options));
+  const tightest: Admin['tightest'] = (members) => board.tightest(members);
   const close = async (): Promise<void> => {
     board.close();
     desk.close();

@@ -1,4 +1,4 @@
-import { type Death, LimpetError, type View } from '@limpet/core';
+import { type Death, LimpetError, type NodeId, Repository, type View } from '@limpet/core';
 import { type Admin, openAdmin } from './admin.ts';
 import { Answers } from './answers.ts';
 import { failureOf } from './balancer-failure.ts';
@@ -11,12 +11,13 @@ import { DeathReports } from './deaths.ts';
 import { defer } from './deferred.ts';
 import type { ClusterEvent, DeathReport } from './events.ts';
 import { FigureBook } from './figures.ts';
+import { Flush } from './flush.ts';
 import { Health } from './health.ts';
-import { KeptSessions } from './kept-sessions.ts';
 import { Kills } from './kills.ts';
 import type { Left } from './left-processes.ts';
 import { Losses } from './losses.ts';
 import type { Operations } from './operations.ts';
+import { hasSessionLog } from './options.ts';
 import { removeTraces } from './orphans.ts';
 import type { Places } from './places.ts';
 import type { Upstreams } from './pools/upstreams.ts';
@@ -27,7 +28,6 @@ import { type Difference, recordOptions } from './recorded-options.ts';
 import { Records } from './records.ts';
 import { Reload } from './reload.ts';
 import { Reports } from './reports.ts';
-import type { Entrant } from './restore.ts';
 import { removeSocketsFolder } from './run-directory.ts';
 import { RunDirectoryGuard } from './run-directory-guard.ts';
 import type { Slot } from './slot.ts';
@@ -52,7 +52,7 @@ export class ClusterRun implements Cluster {
   readonly #workers: Workers;
   readonly #health: Health;
   readonly #balancers: Balancers;
-  readonly #kept: KeptSessions;
+  readonly #flush = new Flush();
   readonly #standing: StandingWishes;
   readonly #deaths: DeathReports;
   readonly #losses: Losses;
@@ -86,10 +86,9 @@ export class ClusterRun implements Cluster {
     this.#workers = new Workers(this.#places, wanted, {
       emit,
       run: (slot, life) => this.#standing.instances.letRun(slot, life),
-      ready: ({ id: node }, { incarnation }) => this.#kept.ready({ node, incarnation }),
+      ready: ({ id: node }, { incarnation }) => this.#enter(node, incarnation),
       died: (corpse) => this.#died(corpse),
       left: ({ id: node }, { incarnation }) => {
-        this.#kept.died({ node, incarnation });
         this.#kills.gone({ node, incarnation });
         for (const part of [this.#health, this.#loop]) part.step({ kind: 'left', node, incarnation });
       },
@@ -98,31 +97,18 @@ export class ClusterRun implements Cluster {
       ended: (slot) => this.operations.ended(slot),
       givenUp: (slot, reason) => this.#givenUp(slot, reason),
     });
-    const { hangKillMs, store } = options;
-    const isHolding = store === 'buddy' || store === 'memory';
+    const { hangKillMs } = options;
+    const isHolding = hasSessionLog(options);
     this.#health = new Health({ hangKillMs, isHolding, workers: this.#workers, control: this.#control, emit });
     this.#balancers = new Balancers(this.#places, this.#port, {
       emit,
       ready: () => this.#checkReady(),
       failed: (slot, reason) => this.#serving.reject(failureOf(slot, reason, this.#places, this.#port.number)),
     });
-    this.#kept = new KeptSessions({
-      ...{ isOn: options.keepSessions, store: options.store },
-      run,
-      files: parts.saved,
-      wanted,
-      copies: copiesOf(options),
-      keyId: keys.keyId,
-      control: this.#control,
-      emit,
-      start: (nodes) => this.#enter(nodes, 'start'),
-      join: (node) => this.#enter([node], 'ready'),
-      kill: ({ node, incarnation }) => this.#workers.lifeOf(node, incarnation)?.life.running.kill('SIGKILL'),
-    });
     this.#loop = new ViewLoop({ copies: copiesOf(options), keyId: keys.keyId, wanted }, parts.views, this.#control, {
       published: (view, before, deaths, diskMs) => this.#published(view, before, deaths, diskMs),
       whole: (view) => {
-        this.#losses.whole(view);
+        this.#deaths.whole(view);
         if (this.#loop.settled) this.#progress.settled();
         this.operations.advance();
       },
@@ -130,19 +116,19 @@ export class ClusterRun implements Cluster {
       refused: (node) => this.operations.refused(node),
       trouble: this.#places.trouble,
       unusable: (why) => {
-        this.#kept.leave();
         this.#serving.reject(new LimpetError('LIMPET_RUN_DIRECTORY', { dir: run.path, why }));
       },
     });
     this.#standing = openStandingWishes({
-      ...{ ...parts, workers: this.#workers, loop: this.#loop, figures: this.#figures, kept: this.#kept, emit },
+      ...{ ...parts, workers: this.#workers, loop: this.#loop, figures: this.#figures, emit },
       told: () => this.#reports?.welcomeBalancers(),
     });
     this.#losses = new Losses({
       loop: this.#loop,
       control: this.#control,
       deaths: this.#deaths,
-      hasCopies: copiesOf(options) > 1,
+      hasBuddies: copiesOf(options) > 1,
+      losesSessions: isHolding && copiesOf(options) === 1,
     });
     this.#answers = new Answers({ options, keys, control: this.#control, loop: this.#loop, cluster: this });
   }
@@ -182,16 +168,15 @@ export class ClusterRun implements Cluster {
     try {
       signal?.throwIfAborted();
       this.#emit({ kind: 'starting', nodes: options.nodes, balancers: options.balancers, pid: process.pid });
-      this.#kept.begin();
-      const shown = { cluster: this, losses: this.#losses, figures: this.#figures, timeline: this.#parts.timeline };
+      const shown = { cluster: this, loop: this.#loop, figures: this.#figures, timeline: this.#parts.timeline };
       this.#admin = await openAdmin(this.#places, { ...shown, answers: this.#answers });
       const takeover = adoption === null ? null : await this.#meet(adoption.left);
       signal?.throwIfAborted();
       isTaken = true;
       const reports = new Reports({
         ...{ options, keys, control: this.#control, loop: this.#loop, workers: this.#workers, port: this.#port },
-        ...{ balancers: this.#balancers, deaths: this.#deaths, losses: this.#losses, health: this.#health },
-        ...{ kept: this.#kept, answers: this.#answers, figures: this.#figures, places: this.#places },
+        ...{ balancers: this.#balancers, deaths: this.#deaths, health: this.#health },
+        ...{ flush: this.#flush, answers: this.#answers, figures: this.#figures, places: this.#places },
         ...this.#standing,
       });
       this.#reports = reports;
@@ -280,7 +265,7 @@ export class ClusterRun implements Cluster {
       // Balancers first: what they have in flight still needs the workers.
       await stopProcesses(this.#port.processes, 'holder', this.#control, holderGraceMs);
       await stopProcesses(this.#balancers.processes, 'balancer', this.#control, balancerGraceMs);
-      await this.#kept.save(this.#workers.slots);
+      await this.#flush.run(this.#workers.slots, this.#control, this.#parts.options.store instanceof Repository);
       const { ownEndMs = 0 } = this.#parts.options.app ?? {};
       await stopProcesses(this.#workers.processes, 'app', this.#control, workerGraceMs, { ownEndMs });
     });
@@ -290,7 +275,6 @@ export class ClusterRun implements Cluster {
   async abort(): Promise<void> {
     const killed = () =>
       killProcesses([...this.#port.processes, ...this.#balancers.processes, ...this.#workers.processes]);
-    this.#kept.abort(this.#workers.slots);
     if (this.#stopping !== null) await killed();
     this.#stopping ??= this.#end(killed);
     return this.#stopping;
@@ -313,7 +297,7 @@ export class ClusterRun implements Cluster {
     this.#loop.close();
     this.#places.close();
     // Whoever asked over the control socket is answered before it goes.
-    this.#stopped.resolve(this.#kept.outcome);
+    this.#stopped.resolve(null);
     await new Promise((resolve) => setImmediate(resolve));
     await Promise.all([this.#control.close(), this.#admin?.close()]);
     await this.#guard?.close();
@@ -325,16 +309,13 @@ export class ClusterRun implements Cluster {
     this.#serving.resolve();
   }
 
-  #enter(nodes: readonly Entrant[], how: 'start' | 'ready'): void {
-    for (const candidate of nodes) this.#health.step({ kind: 'ready', ...candidate });
-    const armed = nodes.map((one) => ({ ...one, arm: versionAt(this.#parts.wishes.now, one.node).arm }));
-    if (how === 'start') this.#loop.step({ kind: 'start', nodes: armed });
-    else for (const candidate of armed) this.#loop.step({ kind: 'ready', ...candidate });
+  #enter(node: NodeId, incarnation: number): void {
+    this.#health.step({ kind: 'ready', node, incarnation });
+    this.#loop.step({ kind: 'ready', node, incarnation, arm: versionAt(this.#parts.wishes.now, node).arm });
   }
 
   #died(corpse: Corpse): void {
-    this.#kept.died(corpse.death);
-    // Once the balancers have ended nobody asks any more: no view, no copies made for the last seconds.
+    // Once the balancers have ended no request comes, so no node has to take over.
     if (this.#phase === 'stopping' && this.#balancers.processes.length === 0) return;
     this.#health.step({ kind: 'died', death: corpse.death });
     if (corpse.death.cause === 'self') this.versions.died(corpse.slot.id);
@@ -344,9 +325,8 @@ export class ClusterRun implements Cluster {
   }
 
   #published(view: View, before: View | null, deaths: readonly Death[], diskMs: number): void {
-    this.#kept.published();
     if (deaths.length > 0) this.#losses.published(view, diskMs);
-    this.#progress.published(view, performance.now());
+    this.#progress.published(view, before, performance.now());
     this.#parts.timeline.view(view);
     this.#health.step({ kind: 'view', view });
     for (const id of view.ring) {
@@ -365,7 +345,6 @@ export class ClusterRun implements Cluster {
 
   #givenUp(slot: Slot, reason: string): void {
     this.#deaths.silent(slot.id, true);
-    this.#kept.givenUp(slot.id);
     this.#loop.step({ kind: 'givenUp', node: slot.id });
     if (!this.#workers.slots.every(({ givenUp }) => givenUp)) return;
     this.#emit({ kind: 'all-failed', reason });

@@ -1,9 +1,8 @@
-import type { DeathReport } from './events.ts';
+import type { DeathReport, SaveOutcome } from './events.ts';
 import type { Operations } from './operations.ts';
 import type { Upstreams } from './pools/upstreams.ts';
 import type { Audience } from './reason.ts';
 import type { Difference } from './recorded-options.ts';
-import type { SaveOutcome } from './save.ts';
 import type { Status } from './status.ts';
 import type { Versions } from './versions.ts';
 

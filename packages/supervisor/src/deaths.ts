@@ -1,12 +1,5 @@
-import {
-  compareViews,
-  formatAddress,
-  type Loss,
-  type NodeId,
-  type Promotion,
-  type View,
-  type ViewNumber,
-} from '@limpet/core';
+import { compareViews, formatAddress, type NodeId, type View, type ViewNumber } from '@limpet/core';
+import type { Report } from './control.ts';
 import type { DeathReport } from './events.ts';
 
 /** How long the figures of a death are waited for before the report is given without the missing ones. */
@@ -23,9 +16,8 @@ interface Open {
   readonly servedFrom: number;
   /** Survivors that have not yet said what they took over. */
   readonly waiting: Set<string>;
-  readonly lossNow: () => Loss | null;
   probe: number | null;
-  copiesKnown: boolean;
+  isSettled: boolean;
   backKnown: boolean;
   timer: NodeJS.Timeout | null;
 }
@@ -34,16 +26,14 @@ interface Open {
 export interface FreshDeath {
   readonly report: Pick<
     DeathReport,
-    'node' | 'incarnation' | 'pid' | 'how' | 'cause' | 'error' | 'publishedMs' | 'diskMs'
+    'node' | 'incarnation' | 'pid' | 'how' | 'cause' | 'error' | 'publishedMs' | 'diskMs' | 'lost' | 'lostIsExact'
   >;
   /** Without the dead node. */
   readonly view: View;
   readonly proofAt: number;
   readonly signalAt: number | null;
-  /** Whether its sessions had copies elsewhere. */
-  readonly hadCopies: boolean;
-  /** What went with it as far as is known when asked; null when that has been told by `lost`. */
-  readonly lossNow: () => Loss | null;
+  /** Whether other nodes take its sessions over. */
+  readonly hasBuddies: boolean;
   /** The sequence number of the probe that was sent, null when there was nobody to send it. */
   readonly probe: number | null;
 }
@@ -55,7 +45,7 @@ export interface DeathHooks {
   done(report: DeathReport): void;
 }
 
-/** Collects what each death did. Figures come from the workers and balancers themselves; nothing here is estimated. */
+/** Collects what each death did. Figures come from the workers and balancers themselves. */
 export class DeathReports {
   readonly #open = new Set<Open>();
   readonly #all: Open[] = [];
@@ -71,9 +61,7 @@ export class DeathReports {
   }
 
   begin(death: FreshDeath): DeathReport {
-    const { view, proofAt, signalAt, hadCopies } = death;
-    const survivors: readonly NodeId[] = hadCopies ? view.ring : [];
-    const noCopies = survivors.length === 0;
+    const { view, proofAt, signalAt, hasBuddies } = death;
     const open: Open = {
       draft: {
         ...death.report,
@@ -81,8 +69,6 @@ export class DeathReports {
         view: { term: view.term, number: view.number },
         sessions: null,
         took: {},
-        lost: null,
-        lostIsExact: false,
         detectedMs: signalAt === null ? null : round(proofAt - signalAt),
         servedAfterMs: null,
         copiesAfterMs: null,
@@ -91,10 +77,9 @@ export class DeathReports {
       },
       proofAt,
       servedFrom: signalAt ?? proofAt,
-      waiting: new Set(survivors),
-      lossNow: death.lossNow,
+      waiting: new Set(hasBuddies ? view.ring : []),
       probe: death.probe,
-      copiesKnown: noCopies,
+      isSettled: !hasBuddies,
       backKnown: false,
       timer: null,
     };
@@ -105,26 +90,18 @@ export class DeathReports {
     return copyOf(open.draft);
   }
 
-  /** A keeper has brought every copy to `swept`: those that a death has promoted are counted. */
-  promoted(
-    node: string,
-    { swept, promotions }: { readonly swept: ViewNumber; readonly promotions: readonly Promotion[] },
-  ): void {
+  /** A worker has taken over all sessions that `view` gives it. */
+  done(node: string, { view, took = {} }: Report & { readonly kind: 'done' }): void {
     for (const open of this.#open) {
-      if (compareViews(swept, open.draft.view) < 0 || !open.waiting.delete(node)) continue;
-      open.draft.took[node] = promotions.find(({ view }) => compareViews(view, open.draft.view) === 0)?.sessions ?? 0;
-      open.draft.sessions = tookOf(open);
-      if (open.waiting.size === 0) this.#hooks.promoted(copyOf(open.draft));
-      this.#check(open);
-    }
-  }
-
-  /** What went with it is settled: told before every session has its copies again. */
-  lost(address: string, loss: Loss): void {
-    for (const open of this.#open) {
-      if (formatAddress({ id: open.draft.node as NodeId, incarnation: open.draft.incarnation }) === address) {
-        setLoss(open.draft, loss);
-      }
+      const { draft, waiting } = open;
+      if (open.isSettled || compareViews(view, draft.view) < 0) continue;
+      const count = took[formatAddress({ id: draft.node as NodeId, incarnation: draft.incarnation })] ?? 0;
+      const wasAwaited = waiting.delete(node);
+      // A worker that has started since takes over, too: after the death of all workers there is no other.
+      if (!wasAwaited && count === 0) continue;
+      draft.took[node] = count;
+      draft.sessions = tookOf(open);
+      if (wasAwaited && waiting.size === 0) this.#hooks.promoted(copyOf(draft));
     }
   }
 
@@ -137,11 +114,12 @@ export class DeathReports {
     }
   }
 
-  /** Every session has all its copies as of this view. */
+  /** Every member has taken over its sessions in this view. */
   whole(view: ViewNumber): void {
     for (const open of this.#open) {
-      if (open.copiesKnown || compareViews(view, open.draft.view) < 0) continue;
-      open.copiesKnown = true;
+      if (open.isSettled || compareViews(view, open.draft.view) < 0) continue;
+      open.isSettled = true;
+      open.waiting.clear();
       open.draft.copiesAfterMs = round(performance.now() - open.proofAt);
       this.#check(open);
     }
@@ -172,7 +150,7 @@ export class DeathReports {
   }
 
   #check(open: Open): void {
-    if (open.waiting.size > 0 || open.probe !== null || !open.copiesKnown || !open.backKnown) return;
+    if (open.waiting.size > 0 || open.probe !== null || !open.isSettled || !open.backKnown) return;
     open.draft.complete = true;
     this.#finish(open);
   }
@@ -180,8 +158,6 @@ export class DeathReports {
   #finish(open: Open): void {
     if (!this.#open.delete(open)) return;
     if (open.timer !== null) clearTimeout(open.timer);
-    const loss = open.draft.lost === null ? open.lossNow() : null;
-    if (loss !== null) setLoss(open.draft, loss);
     const isSilent = open.waiting.size > 0 && Object.keys(open.draft.took).length === 0;
     open.draft.sessions = isSilent ? null : tookOf(open) + (open.draft.lost ?? 0);
     this.#hooks.done(copyOf(open.draft));
@@ -189,11 +165,6 @@ export class DeathReports {
 }
 
 const tookOf = ({ draft }: Open): number => Object.values(draft.took).reduce((sum, count) => sum + count, 0);
-
-function setLoss(draft: Draft, { sessions, isExact }: Loss): void {
-  draft.lost = sessions;
-  draft.lostIsExact = isExact;
-}
 
 const copyOf = (draft: Draft): DeathReport => ({ ...draft, took: { ...draft.took } });
 const round = (ms: number): number => Math.round(ms * 10) / 10;

@@ -17,29 +17,32 @@ export interface DeathReport {
   readonly at: number;
   /** The view without it. */
   readonly view: ViewNumber;
-  /** Sessions whose primary it was, and others lost with it. */
+  /** Sessions whose primary it was. */
   readonly sessions: number | null;
   /** How many of them each survivor took over. */
   readonly took: Readonly<Record<string, number>>;
-  /** Sessions of which nobody holds a copy any more, of this node and of those that died shortly before it. */
+  /** Sessions that ended with it; 0 where they have buddies. */
   readonly lost: number | null;
-  /** Whether `lost` was counted while nothing was changing; else it is about so many. */
+  /** False when `lost` is an estimate from its last report. */
   readonly lostIsExact: boolean;
   /** From the signal to the proof, when the signal was ours. */
   readonly detectedMs: number | null;
   /** From the proof until the next view was on disk and sent. */
   readonly publishedMs: number;
-  /** The disk's share of that: both fsyncs of the view file, its own and its folder's. */
+  /** The disk's share of that: writing the view file. */
   readonly diskMs: number;
   /** From the signal when it was ours, else from the proof, until a request for one of its users was served. */
   readonly servedAfterMs: number | null;
-  /** From the proof until every session had all its copies again. */
+  /** From the proof until the new primaries had written all its sessions to their own logs. */
   readonly copiesAfterMs: number | null;
   /** From the proof until the node's next incarnation was in the ring. */
   readonly backAfterMs: number | null;
   /** Nothing more will become known. */
   readonly complete: boolean;
 }
+
+/** What became of the sessions at a stop. */
+export type SaveOutcome = Omit<Extract<ClusterEvent, { kind: 'sessions-saved' }>, 'kind'>;
 
 /** What happens in a cluster, in the order it happens. */
 export type ClusterEvent =

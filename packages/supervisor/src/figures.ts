@@ -81,7 +81,7 @@ export class FigureBook implements Figures {
 
   worker(name: string, incarnation: number, stats: WorkerStats): void {
     this.#stats.set(name, stats);
-    const { use, work } = stats.app ?? {};
+    const { use, work } = stats;
     if (use === undefined || work === undefined) return;
     this.#use(name, use);
     const lives = this.#works.get(name) ?? new Lives(noWork, addWork);

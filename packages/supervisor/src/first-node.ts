@@ -12,7 +12,7 @@ export interface Run {
 export function decideRuns(slots: readonly Slot[], together: boolean): readonly Run[] {
   const starts = slots.flatMap((slot) => (slot.life === null ? [] : [{ slot, life: slot.life }]));
   return starts.filter(({ slot, life }) => {
-    if (life.runsApp || life.readyAt !== null || !life.sides.has('app')) return false;
+    if (life.runsApp || life.readyAt !== null || !life.isConnected) return false;
     const same = starts.filter((other) => other.slot.version.name === slot.version.name);
     if (together || same.some((other) => other.life.readyAt !== null)) return true;
     const running = same.find((other) => other.life.runsApp) ?? same[0];

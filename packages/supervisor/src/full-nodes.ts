@@ -29,12 +29,12 @@ export class FullNodes {
   }
 
   /** What a worker has said of itself. */
-  note(node: string, incarnation: number, { app }: WorkerStats, nowMs: number): void {
-    const count = app?.work?.refused ?? 0;
+  note(node: string, incarnation: number, { work, primary }: WorkerStats, nowMs: number): void {
+    const count = work?.refused ?? 0;
     const before = this.#nodes.get(node);
     const known = before?.incarnation === incarnation ? before.count : 0;
-    if (app === undefined || count <= known) return;
-    const why = `it has refused new sessions: ${this.#whyFull(app.primary)}`;
+    if (count <= known) return;
+    const why = `it has refused new sessions: ${this.#whyFull(primary)}`;
     this.#nodes.set(node, { incarnation, count, atMs: nowMs, why });
     const isNews = nowMs - this.#toldAtMs >= quietMs;
     this.#toldAtMs = nowMs;

@@ -10,8 +10,16 @@ import {
 } from '@limpet/core';
 import { every } from '@limpet/transport';
 import type { Control, Peer } from './control.ts';
+import { isListening } from './debugger-port.ts';
 import type { ClusterEvent } from './events.ts';
+import { isStopped } from './proc.ts';
+import type { Life } from './slot.ts';
 import type { Workers } from './workers.ts';
+
+/** How often the process of a silent member is inspected, in milliseconds. */
+const observeMs = 250;
+/** Node's default. */
+const debuggerPortDefault = 9229;
 
 export interface HealthParts {
   /** A loop that stands for so long is hung; 0: never. */
@@ -29,6 +37,8 @@ export class Health {
   readonly #parts: HealthParts;
   readonly #stopTicks: () => void;
   #tickedAt = performance.now();
+  /** When each process may be inspected again. */
+  readonly #observeAt = new WeakMap<Life, number>();
 
   constructor(parts: HealthParts) {
     this.#parts = parts;
@@ -42,6 +52,17 @@ export class Health {
     const lagMs = now - this.#tickedAt - beatMs;
     this.#tickedAt = now;
     this.step({ kind: 'tick', lagMs });
+    for (const { node, incarnation } of this.#machine.silent(now)) void this.#observe(node, incarnation);
+  }
+
+  async #observe(node: NodeId, incarnation: number): Promise<void> {
+    const life = this.#parts.workers.lifeOf(node, incarnation)?.life;
+    if (life === undefined || performance.now() < (this.#observeAt.get(life) ?? 0)) return;
+    this.#observeAt.set(life, Number.POSITIVE_INFINITY);
+    const { pid } = life.running;
+    const inspected = await isListening(pid, life.debuggerPort ?? debuggerPortDefault);
+    this.step({ kind: 'observed', node, incarnation, isStopped: await isStopped(pid), inspected });
+    this.#observeAt.set(life, performance.now() + observeMs);
   }
 
   step(event: HealthEvent): void {
@@ -117,5 +138,5 @@ const guards: { readonly [guard in Guard]: string } = {
   machine: 'several were silent at once, so the machine is slow',
   another: 'another node is being killed',
   last: 'there is no other',
-  custody: 'it may hold the only copy of some session',
+  custody: 'its sessions have no buddy and would end with it',
 };

@@ -50,7 +50,7 @@ export class Instances {
     );
     const changed = workers.slots.flatMap(({ id, life }) => {
       const number = order.indexOf(id);
-      if (life === null || number < 0 || !life.sides.has('app') || this.#told.get(life) === number) return [];
+      if (life === null || number < 0 || !life.isConnected || this.#told.get(life) === number) return [];
       return [{ id, life, number }];
     });
     // The node that loses the 0 is told before the node that gets it.

@@ -1,14 +1,4 @@
-import {
-  type CustodyReport,
-  type Death,
-  formatAddress,
-  type Holding,
-  type Loss,
-  LossLedger,
-  type Side,
-  type View,
-  type ViewNumber,
-} from '@limpet/core';
+import type { Death, View } from '@limpet/core';
 import type { Control } from './control.ts';
 import type { DeathReports } from './deaths.ts';
 import type { DeathReport } from './events.ts';
@@ -20,14 +10,17 @@ export interface LossesParts {
   readonly loop: ViewLoop;
   readonly control: Control;
   readonly deaths: DeathReports;
-  /** Whether sessions have copies on other nodes. */
-  readonly hasCopies: boolean;
+  /** Whether other nodes take over the sessions of a dead node. */
+  readonly hasBuddies: boolean;
+  /** Whether the sessions of a dead node end with it. */
+  readonly losesSessions: boolean;
 }
 
 /** What follows the proof of a worker's death, in the same turn: the view without it, a probe, a report begun. */
 export class Losses {
   readonly #parts: LossesParts;
-  readonly #ledger = new LossLedger();
+  /** Sessions lost since this supervisor began: an estimate from the last report of each dead worker. */
+  readonly total = { sessions: 0, isExact: true };
   /** Of incarnations that are gone. */
   #unheldBefore = 0;
   #probes = 0;
@@ -42,67 +35,46 @@ export class Losses {
     this.#removedIn = { view, diskMs: round(diskMs) };
   }
 
-  /** Sessions lost since this supervisor began. */
-  get total(): Loss {
-    return this.#ledger.total;
-  }
-
-  /** Sessions that lost their primary with a death, before their next one has counted them. */
-  get uncounted(): number {
-    return this.#ledger.uncounted;
-  }
-
   /** Sessions that users asked for, with an id once given out, and that nobody held any more. */
   unheld(slots: readonly Slot[]): number {
-    return slots.reduce((sum, { life }) => sum + (life?.stats.app?.unheld ?? 0), this.#unheldBefore);
-  }
-
-  /** Who holds the sessions of each member besides it, as it has said last. By address. */
-  get holdings(): ReadonlyMap<string, readonly Holding[]> {
-    return this.#ledger.holdings;
-  }
-
-  report(address: string, side: Side, report: CustodyReport): void {
-    this.#ledger.report(address, side, report);
-  }
-
-  /** Every session has its copies in this view. */
-  whole(view: ViewNumber): void {
-    for (const { address, loss } of this.#ledger.settled(view)) this.#parts.deaths.lost(address, loss);
-    this.#parts.deaths.whole(view);
+    return slots.reduce((sum, { life }) => sum + (life?.stats.unheld ?? 0), this.#unheldBefore);
   }
 
   /** The report as far as it is known, null when the dead was no member. */
   died({ slot, life, death, error, at }: Corpse): DeathReport | null {
-    const { loop, deaths, hasCopies } = this.#parts;
+    const { loop, deaths, hasBuddies } = this.#parts;
     const { node, incarnation, how, cause } = death;
     const wasMember = loop.isMember(node, incarnation);
     loop.step({ kind: 'died', death });
     const publishedMs = round(performance.now() - at);
     deaths.silent(node, false);
     const removed = this.#removedIn;
-    const address = formatAddress({ id: node, incarnation });
-    this.#unheldBefore += life.stats.app?.unheld ?? 0;
-    if (!wasMember || removed === null) {
-      this.#ledger.forget(address);
-      return null;
-    }
+    this.#unheldBefore += life.stats.unheld;
+    if (!wasMember || removed === null) return null;
     const { view, diskMs } = removed;
-    this.#ledger.died(address, view);
     return deaths.begin({
-      report: { node, incarnation, pid: life.running.pid, how, cause, error, publishedMs, diskMs },
+      report: {
+        node,
+        incarnation,
+        pid: life.running.pid,
+        how,
+        cause,
+        error,
+        publishedMs,
+        diskMs,
+        ...this.#count(life.stats.primary),
+      },
       view,
       proofAt: at,
       signalAt: life.signal?.at ?? null,
-      hadCopies: hasCopies,
-      lossNow: () => this.#ledger.lossOf(address),
+      hasBuddies,
       probe: this.#sendProbe(slot.id),
     });
   }
 
   /** The first view of this supervisor: without those that died while there was none. Gives a report for each. */
   takeOver(dead: readonly { readonly death: Death; readonly error: string | null }[]): readonly DeathReport[] {
-    const { loop, deaths, hasCopies } = this.#parts;
+    const { loop, deaths, hasBuddies } = this.#parts;
     const proofAt = performance.now();
     loop.step({ kind: 'adopted', dead: dead.map(({ death }) => death) });
     const publishedMs = round(performance.now() - proofAt);
@@ -112,16 +84,22 @@ export class Losses {
     return dead.map(({ death, error }) => {
       const { node, incarnation, how, cause } = death;
       return deaths.begin({
-        report: { node, incarnation, pid: null, how, cause, error, publishedMs, diskMs },
+        report: { node, incarnation, pid: null, how, cause, error, publishedMs, diskMs, ...this.#count(null) },
         view,
         proofAt,
         signalAt: null,
-        // Nobody heard what it said last.
-        lossNow: () => null,
-        hadCopies: hasCopies,
+        hasBuddies,
         probe: this.#sendProbe(node),
       });
     });
+  }
+
+  /** `sessions`: what the dead worker last reported; null when no supervisor was there to hear it. */
+  #count(sessions: number | null): Pick<DeathReport, 'lost' | 'lostIsExact'> {
+    if (!this.#parts.losesSessions) return { lost: 0, lostIsExact: true };
+    this.total.sessions += sessions ?? 0;
+    this.total.isExact = false;
+    return { lost: sessions, lostIsExact: false };
   }
 
   /** A balancer asks, as one of the dead node's users would, until it is served. */

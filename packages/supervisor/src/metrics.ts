@@ -9,7 +9,7 @@ import {
   type WorkTally,
 } from '@limpet/core';
 import type { UpstreamStatus } from './pools/pool-status.ts';
-import { total, type WorkerStats } from './stats.ts';
+import type { WorkerStats } from './stats.ts';
 import type { Status } from './status.ts';
 
 /** What the metrics are read from: all of it is at hand. */
@@ -89,8 +89,8 @@ const atRepository =
 const byRole =
   (read: (stats: WorkerStats) => readonly [primary: number, buddy: number]) =>
   ({ stats }: MetricSource): readonly Sample[] =>
-    [...stats].flatMap(([node, sides]): readonly Sample[] => {
-      const [primary, buddy] = read(sides);
+    [...stats].flatMap(([node, worker]): readonly Sample[] => {
+      const [primary, buddy] = read(worker);
       return [
         [{ node, role: 'primary' }, primary],
         [{ node, role: 'buddy' }, buddy],
@@ -162,12 +162,12 @@ export const metrics: { readonly [name: string]: Metric } = {
   limpet_sessions: plain(
     'gauge',
     'Sessions held, by role.',
-    byRole((sides) => [total(sides, 'primary'), total(sides, 'buddy')]),
+    byRole(({ primary, buddy }) => [primary, buddy]),
   ),
   limpet_sessions_bytes: plain(
     'gauge',
     'Attributes of the sessions held, by role.',
-    byRole(({ app, keeper }) => [app?.bytes ?? 0, keeper?.bytes ?? 0]),
+    byRole(({ bytes }) => [bytes, 0]),
   ),
   limpet_unprotected_sessions: plain(
     'gauge',

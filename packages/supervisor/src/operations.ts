@@ -205,7 +205,7 @@ export class Operations {
     this.#refused = node;
     if (this.#restarting !== node) return;
     const slot = this.#parts.workers.slots.find(({ id }) => id === node);
-    if (slot !== undefined && slot.life !== null && this.#parts.onlyNode.mayRestart(slot, slot.life)) {
+    if (slot !== undefined && slot.life !== null && this.#parts.onlyNode.mayRestart()) {
       this.#refused = null;
       // Not in the step of the machine that is about to be replaced.
       queueMicrotask(() => void this.#restartOnly(slot));
@@ -276,7 +276,7 @@ export class Operations {
     this.advance();
   }
 
-  /** Goes on with the restarts, one node at a time, the next when every session has its copies again. */
+  /** Goes on with the restarts, one node at a time, the next when the view is settled. */
   advance(): void {
     if (this.#closed) return;
     for (let [head] = this.#wishes.restarts; head !== undefined; [head] = this.#wishes.restarts) {
@@ -296,7 +296,7 @@ export class Operations {
       }
       const { view, settled } = this.#parts.loop;
       const isBack = view?.ring.includes(node) === true && view.members[node]?.incarnation === slot.incarnation;
-      if (!isBack || !settled || view.next !== null) return;
+      if (!isBack || !settled) return;
       this.#dropRestart(node);
       this.#say(node, 'restarted', `${node} was started anew (incarnation ${slot.incarnation})`);
     }

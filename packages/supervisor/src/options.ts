@@ -33,7 +33,7 @@ export interface ClusterOptions {
   readonly store: Store;
   /** With a repository: what becomes of sessions while it does not answer; `fail` when absent. */
   readonly storeTrouble?: StoreTrouble;
-  /** Copies of each session, the primary's included: 1, 2 or 3. */
+  /** The primary of a session and its buddies: 1, 2 or 3. */
   readonly copies: number;
   readonly cookieName: string;
   readonly headerName: string | null;
@@ -46,6 +46,10 @@ export interface ClusterOptions {
   readonly secretFile: string | null;
   /** Sessions are saved to the run directory at a full stop, and loaded at the next start. */
   readonly keepSessions: boolean;
+  /** The directory for the session log; null or absent: shared memory, or else the run directory. */
+  readonly sessionLog?: string | null;
+  /** How often the session log is synced to disk, in milliseconds; 0 or absent: never. */
+  readonly sessionSyncMs?: number;
   /** Addresses whose `X-Forwarded-*` are believed. */
   readonly trustProxy: readonly string[];
   /** Connections from these addresses begin with a PROXY header. */
@@ -117,3 +121,7 @@ export interface AppOptions {
   /** Port of the first node's debugger, the next node has the next one; null: none is opened. */
   readonly inspectPort: number | null;
 }
+
+/** Whether the store keeps sessions in the session log. */
+export const hasSessionLog = ({ store, app }: Pick<ClusterOptions, 'store' | 'app'>): boolean =>
+  app !== null && (store === 'buddy' || store === 'memory');

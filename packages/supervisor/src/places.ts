@@ -11,6 +11,8 @@ export class Places {
   readonly run: RunDirectory;
   /** The sockets folder. */
   readonly sockets: string;
+  /** The folder of the workers' session logs; null where the store has none. */
+  readonly sessionLog: string | null;
   /** Of the clock that all processes of the cluster share, also with those that an earlier supervisor has started. */
   readonly clockZeroMs: number;
   readonly watch = new DeathWatch();
@@ -21,11 +23,14 @@ export class Places {
   readonly trouble: (why: string) => void;
 
   constructor(
-    parts: Pick<Places, 'options' | 'run' | 'sockets' | 'clockZeroMs' | 'trouble'> & { readonly left: LeftTable },
+    parts: Pick<Places, 'options' | 'run' | 'sockets' | 'sessionLog' | 'clockZeroMs' | 'trouble'> & {
+      readonly left: LeftTable;
+    },
   ) {
     this.options = parts.options;
     this.run = parts.run;
     this.sockets = parts.sockets;
+    this.sessionLog = parts.sessionLog;
     this.clockZeroMs = parts.clockZeroMs;
     this.trouble = parts.trouble;
     this.table = new ProcessTable(parts.run.processes, parts.trouble, parts.left);

@@ -1,3 +1,4 @@
+import { execFile } from 'node:child_process';
 import { closeSync, openSync, readFileSync, readSync } from 'node:fs';
 import { every } from '@limpet/transport';
 import { type Ending, endingOfEvent, endingOfStatus } from './ending.ts';
@@ -15,6 +16,7 @@ const manyProcesses = 16;
 const lookCalmMs = 100;
 /** How long a dead process may keep its exit status to itself before it is reported without. */
 const statusWaitMs = 50;
+const psMsMax = 2_000;
 
 /** One process under watch. */
 export interface Watch {
@@ -176,6 +178,18 @@ export function startTimeOf(pid: number): string | null {
     return stat === null || isDead(stat) ? null : stat.startTime;
   } catch {
     return null;
+  }
+}
+
+/** Whether a signal or a tracer has stopped the process. Asks `ps` where there is no /proc; false when neither can tell. */
+export async function isStopped(pid: number): Promise<boolean> {
+  const isStoppedState = (state = ''): boolean => /^t/i.test(state.trim());
+  try {
+    return isStoppedState(parseProcStat(readFileSync(`/proc/${pid}/stat`, 'latin1'))?.state);
+  } catch {
+    return new Promise<string>((resolve) => {
+      execFile('ps', ['-o', 'state=', '-p', String(pid)], { timeout: psMsMax }, (_, state) => resolve(state));
+    }).then(isStoppedState, () => false);
   }
 }
 

@@ -58,9 +58,15 @@ export function answerSession(keys: Keys, view: View | null, cookieName: string,
   if (id === null) {
     throw new LimpetError('LIMPET_BAD_COMMAND', { why: 'this is not the id of a session of this cluster' });
   }
-  const { primary, writeSet } =
-    view === null ? { primary: null, writeSet: [] } : assign(createRank(sipKey(keys.rankKey)), view, id);
-  return { id, hash: shortHash(id), cookie: `${cookieName}=${id}`, primary, writeSet };
+  const { primary, buddies } =
+    view === null ? { primary: null, buddies: [] } : assign(createRank(sipKey(keys.rankKey)), view, id);
+  return {
+    id,
+    hash: shortHash(id),
+    cookie: `${cookieName}=${id}`,
+    primary,
+    writeSet: primary === null ? [] : [primary, ...buddies],
+  };
 }
 
 function freshId(macKey: ReturnType<typeof sipKey>): SessionId {

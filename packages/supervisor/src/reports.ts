@@ -1,4 +1,4 @@
-import { type FromSupervisor, Repository, type Side, unreachable } from '@limpet/core';
+import { type FromSupervisor, Repository, unreachable } from '@limpet/core';
 import type { Answers } from './answers.ts';
 import { bodyOf } from './ask.ts';
 import type { Balancers } from './balancers.ts';
@@ -6,11 +6,10 @@ import type { Control, ControlHooks, Hello, Peer, Report } from './control.ts';
 import type { DeathReports } from './deaths.ts';
 import type { FigureBook } from './figures.ts';
 import { reasonOf } from './files.ts';
+import type { Flush } from './flush.ts';
 import type { FullNodes } from './full-nodes.ts';
 import type { Health } from './health.ts';
-import type { KeptSessions } from './kept-sessions.ts';
 import type { Keys } from './keys.ts';
-import type { Losses } from './losses.ts';
 import type { ClusterOptions } from './options.ts';
 import type { Places } from './places.ts';
 import { PinExchange } from './pools/pin-exchange.ts';
@@ -31,16 +30,15 @@ export interface ReportsParts {
   readonly balancers: Balancers;
   readonly port: Port;
   readonly deaths: DeathReports;
-  readonly losses: Losses;
   readonly health: Health;
-  readonly kept: KeptSessions;
+  readonly flush: Flush;
   readonly answers: Answers;
   readonly figures: FigureBook;
   readonly upstreams: Upstreams;
   readonly versions: Pick<Versions, 'plan' | 'put'>;
   readonly rebalancer: Pick<Rebalancer, 'told'>;
   readonly fullNodes: Pick<FullNodes, 'note'>;
-  readonly places: Pick<Places, 'clockZeroMs' | 'logOf' | 'trouble' | 'watch'>;
+  readonly places: Pick<Places, 'clockZeroMs' | 'logOf' | 'sessionLog' | 'trouble' | 'watch'>;
 }
 
 /** Without a request for so long the processes are looked at less often, in milliseconds. */
@@ -71,14 +69,14 @@ export class Reports implements ControlHooks {
     }
     peer.send(this.#welcome(hello.role));
     if (!this.#parts.loop.catchUp(peer)) {
-      // A worker whose copies are that old holds nothing of worth; its next incarnation joins anew.
+      // It has missed more views than are kept; its next incarnation joins anew.
       this.#parts.workers.lifeOf(hello.name, hello.incarnation)?.life.running.kill('SIGKILL');
       return false;
     }
     if (hello.role === 'balancer') this.#parts.health.tell(peer);
     if (hello.role === 'balancer' || hello.role === 'holder') return true;
     const found = this.#parts.workers.lifeOf(hello.name, hello.incarnation);
-    if (found !== null) this.#parts.workers.connected(found.slot, found.life, hello.role);
+    if (found !== null) this.#parts.workers.connected(found.life);
     return true;
   }
 
@@ -101,7 +99,7 @@ export class Reports implements ControlHooks {
   }
 
   #welcome(role: Hello['role']): FromSupervisor {
-    const { options, keys, kept, port, places, versions } = this.#parts;
+    const { options, keys, port, places, versions } = this.#parts;
     const { cookieName, headerName, store, storeTrouble = 'fail', tls, http2, replayable } = options;
     const { trustProxy, proxyProtocol, healthPath, keepAliveMs, clientLimits, lane, pools = [], balancers } = options;
     const { deadlineMs, idleMs, absoluteMs, keyLifeMs, orphanMs, nodeStickiness } = options;
@@ -127,9 +125,11 @@ export class Reports implements ControlHooks {
       findsBusy: options.rebalance,
     };
     const accessLog = options.accessLog && { ...options.accessLog, file: places.logOf('access') };
-    const rest = { replayable, savedFolder: kept.folder, sessionLimits: options.sessionLimits, ...door };
+    const rest = { replayable, sessionLimits: options.sessionLimits, ...door };
     const { waitReady = false } = options.app ?? {};
-    const turn = role === 'app' ? { awaitsRun: true } : {};
+    const { sessionLog: folder } = places;
+    const log = folder === null ? {} : { sessionLog: { folder, syncMs: options.sessionSyncMs ?? 0 } };
+    const turn = role === 'app' ? { awaitsRun: true, ...log } : {};
     const tickets = role === 'balancer' && tls.length > 0 ? { ticketKey: this.#tickets.key } : {};
     return {
       kind: 'welcome',
@@ -152,8 +152,7 @@ export class Reports implements ControlHooks {
   message(peer: Peer, message: Report): void {
     switch (peer.role) {
       case 'app':
-      case 'keeper':
-        this.#fromWorker(peer, peer.role, message);
+        this.#fromWorker(peer, message);
         return;
       case 'balancer':
         this.#fromBalancer(peer, message);
@@ -173,37 +172,33 @@ export class Reports implements ControlHooks {
   gone(peer: Peer): void {
     const { role, name, incarnation } = peer;
     this.#parts.answers.survey.gone(peer);
+    this.#parts.flush.gone(peer);
     if (role === 'app' || role === 'balancer') this.#parts.figures.ended(name);
     if (role === 'balancer') this.#parts.upstreams.ended(name);
     this.#parts.workers.lifeOf(name, incarnation)?.life.running.look();
     this.#parts.balancers.slotOf(name, incarnation)?.running?.look();
   }
 
-  #fromWorker(peer: Peer, side: Side, message: Report): void {
-    const { workers, loop, deaths, health, kept, losses, figures } = this.#parts;
-    // The last word of the dead counts, too.
-    if (message.kind === 'custody') losses.report(`${peer.name}.${peer.incarnation}`, side, message);
+  #fromWorker(peer: Peer, message: Report): void {
+    const { workers, loop, deaths, health, flush, figures } = this.#parts;
     const found = workers.lifeOf(peer.name, peer.incarnation);
     if (found === null) return;
     const { slot, life } = found;
     switch (message.kind) {
       case 'ready':
-        if (side === 'app') workers.listening(slot, life, message.notes);
+        workers.listening(slot, life, message.notes);
         return;
-      case 'done': {
-        const done = { kind: 'done', node: slot.id, incarnation: life.incarnation, side, view: message.view } as const;
-        health.step(done);
-        loop.step(done);
+      case 'done':
+        deaths.done(slot.id, message);
+        loop.step({ kind: 'done', node: slot.id, incarnation: life.incarnation, view: message.view });
         return;
-      }
-      case 'beat': {
-        const { kind, turns, inspected } = message;
-        if (side === 'keeper') health.step({ kind, node: slot.id, incarnation: life.incarnation, turns, inspected });
+      case 'beat':
+        life.debuggerPort = message.debuggerPort;
+        health.step({ kind: 'beat', node: slot.id, incarnation: life.incarnation, inspected: message.inspected });
         return;
-      }
       case 'stats': {
         const { kind: _, ...stats } = message;
-        life.stats[side] = stats;
+        life.stats = stats;
         figures.worker(slot.id, life.incarnation, life.stats);
         this.#parts.fullNodes.note(slot.id, life.incarnation, life.stats, performance.now());
         return;
@@ -212,12 +207,8 @@ export class Reports implements ControlHooks {
       case 'found':
         this.#parts.answers.survey.answered(message);
         return;
-      case 'promoted':
-        deaths.promoted(slot.id, message);
-        return;
-      case 'saved':
-      case 'restored':
-        kept.message({ node: slot.id, incarnation: life.incarnation }, side, message);
+      case 'flushed':
+        flush.flushed(peer, message);
         return;
       case 'failed':
         life.complaint = message.message;

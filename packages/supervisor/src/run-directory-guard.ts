@@ -98,9 +98,7 @@ export class RunDirectoryGuard {
     mkdirSync(sockets, { recursive: true, mode: 0o700 });
     follower.renew();
     await this.#control.renew();
-    for (const role of ['keeper', 'app'] as const) {
-      for (const peer of this.#control.of(role)) peer.send({ kind: 'renew-sockets' });
-    }
+    for (const peer of this.#control.of('app')) peer.send({ kind: 'renew-sockets' });
     for (const path of this.#files) {
       const text = this.#copies.get(path)?.text;
       if (text !== undefined && !existsSync(path)) replaceFile(path, text, false);

@@ -1,10 +1,10 @@
-import type { Clock, NodeId, Side } from '@limpet/core';
+import type { Clock, NodeId } from '@limpet/core';
 import type { AppVersion } from './app-version.ts';
 import type { Running } from './launch.ts';
 import type { OutputFile } from './output.ts';
 import type { Reason } from './reason.ts';
 import type { HeldOutput } from './start-output.ts';
-import type { SideStats } from './stats.ts';
+import type { WorkerStats } from './stats.ts';
 
 /** A node's place in the supervisor: what is known of it over all its incarnations, and of the present one. */
 export interface Slot {
@@ -34,7 +34,9 @@ export interface Life {
   readonly running: Running;
   readonly held: HeldOutput;
   readonly timer: NodeJS.Timeout;
-  readonly sides: Set<Side>;
+  isConnected: boolean;
+  /** Where its debugger would listen; null before its first heartbeat. */
+  debuggerPort: number | null;
   /** It was told to run the app's code. */
   runsApp: boolean;
   listening: boolean;
@@ -49,7 +51,7 @@ export interface Life {
   leaving: boolean;
   /** Somebody has stopped it with SIGSTOP, by `limpet pause`. */
   paused: boolean;
-  stats: Partial<Record<Side, SideStats>>;
+  stats: WorkerStats;
   /** Why the supervisor killed it of its own accord, null when it did not (P8). */
   hung: { readonly clock: Clock; readonly why: string } | null;
   /** The last signal the supervisor sent it on somebody's wish. */

@@ -3,7 +3,6 @@ import type { ClusterEvent } from './events.ts';
 import type { Figures } from './figures.ts';
 import { FullNodes } from './full-nodes.ts';
 import { Instances } from './instances.ts';
-import type { KeptSessions } from './kept-sessions.ts';
 import { OnlyNode } from './only-node.ts';
 import { Operations } from './operations.ts';
 import { Upstreams } from './pools/upstreams.ts';
@@ -21,7 +20,6 @@ export interface StandingWishesParts
   readonly loop: ViewLoop;
   readonly figures: Pick<Figures, 'nodeTraffic' | 'process'>;
   readonly emit: (event: ClusterEvent) => void;
-  readonly kept: KeptSessions;
   /** What the balancers are welcomed with has changed. */
   readonly told: () => void;
 }
@@ -45,7 +43,7 @@ export function openStandingWishes(parts: StandingWishesParts): StandingWishes {
     ...parts,
     times: options,
     trouble,
-    onlyNode: new OnlyNode({ ...parts, trouble }),
+    onlyNode: new OnlyNode(parts),
   });
   const book = new VersionBook(figures);
   const versions = new Versions({ ...parts, operations, book });

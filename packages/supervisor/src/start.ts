@@ -1,6 +1,14 @@
 import { existsSync } from 'node:fs';
 import { LimpetError, planClientConnections } from '@limpet/core';
-import { Certificates, clockZeroNow, readOpenFilesMax, trustOf } from '@limpet/transport';
+import {
+  Certificates,
+  clockZeroNow,
+  placeLogs,
+  readOpenFilesMax,
+  removeAbandonedLogs,
+  retireLogs,
+  trustOf,
+} from '@limpet/transport';
 import { Timeline } from './api/timeline.ts';
 import type { Cluster } from './cluster.ts';
 import type { ClusterParts } from './cluster-parts.ts';
@@ -12,7 +20,7 @@ import { loadKeys } from './keys.ts';
 import { type Left, readLeft } from './left-processes.ts';
 import { bindPorts } from './listener.ts';
 import { lockRunDirectory } from './lock.ts';
-import type { ClusterOptions } from './options.ts';
+import { type ClusterOptions, hasSessionLog } from './options.ts';
 import { Places } from './places.ts';
 import { Port } from './port.ts';
 import { startTimeOf } from './proc.ts';
@@ -109,7 +117,18 @@ async function prepareNew(options: ClusterOptions, run: RunDirectory, left: Left
   const listeners = await bindPorts(options.host, { clients: options.port, redirect: options.redirectPort });
   try {
     const sockets = openSocketsFolder(run);
-    const places = new Places({ options, run, sockets, clockZeroMs: clockZeroNow() + saved.aheadMs, left, trouble });
+    removeAbandonedLogs();
+    const sessionLog = hasSessionLog(options) ? placeLogs({ runDirectory: run.path, wanted: null }).folder : null;
+    if (sessionLog !== null) retireLogs(sessionLog, term);
+    const places = new Places({
+      options,
+      run,
+      sessionLog,
+      sockets,
+      clockZeroMs: clockZeroNow() + saved.aheadMs,
+      left,
+      trouble,
+    });
     const control = new Control(keys.proofKey);
     const port = new Port(places, control, listeners, listeners.ports);
     const adoption = null;
@@ -147,7 +166,8 @@ async function prepareAdoption(
   const term = takeTerm(run, views, 0);
   const former = readClusterFile(run);
   const clockZeroMs = former?.clockZeroMs ?? clockZeroNow();
-  const places = new Places({ options, run, sockets: left.sockets, clockZeroMs, left, trouble });
+  const sessionLog = hasSessionLog(options) ? placeLogs({ runDirectory: run.path, wanted: null }).folder : null;
+  const places = new Places({ options, run, sessionLog, sockets: left.sockets, clockZeroMs, left, trouble });
   const control = new Control(keys.proofKey);
   const { url, redirectUrl } = former ?? { url: null, redirectUrl: null };
   const port = new Port(places, control, null, {

@@ -22,7 +22,7 @@ import type { MoveProgress, Progress } from './progress.ts';
 import { type Audience, openReport } from './reason.ts';
 import type { RunDirectory } from './run-directory.ts';
 import type { Slot } from './slot.ts';
-import { total } from './stats.ts';
+import { noStats } from './stats.ts';
 import type { VersionBook, VersionFigures } from './version-book.ts';
 import type { Versions } from './versions.ts';
 import type { ViewLoop } from './view-loop.ts';
@@ -36,7 +36,7 @@ export interface Status {
   readonly balancers: readonly BalancerStatus[];
   readonly nodes: readonly NodeStatus[];
   readonly ring: readonly string[];
-  /** The ring being moved to, null when stable. */
+  /** Always null: a join or drain changes the ring at once. */
   readonly next: readonly string[] | null;
   /** The join or drain that is under way, null when none is. */
   readonly moving: MoveProgress | null;
@@ -50,15 +50,15 @@ export interface Status {
   readonly exceptions: number;
   /** Nodes that are being started anew by `limpet restart`, in that order. */
   readonly restarts: readonly string[];
-  /** Every session has all its copies. */
+  /** Every member has taken over its sessions. */
   readonly settled: boolean;
-  /** Sessions with fewer copies than wanted. */
+  /** Always 0: a change is in the session log before its response leaves. */
   readonly unprotected: number;
   /** The death that would leave a survivor with more than 85 % of a processor core to do; null: none would. */
   readonly tight: Tight | null;
-  /** Sessions lost with all their copies since this supervisor began. */
+  /** Sessions that ended with their node since this supervisor began; only without buddies. */
   readonly lost: number;
-  /** Whether `lost` was counted while nothing was changing; else it is about so many. */
+  /** False when `lost` is an estimate from the last reports of the dead workers. */
   readonly lostIsExact: boolean;
   /** Sessions that users came back for and nobody held: lost ones, and others that had ended long before. */
   readonly unheld: number;
@@ -158,7 +158,7 @@ export interface StatusParts {
   readonly fullNodes: Pick<FullNodes, 'whyOf'>;
   readonly progress: Pick<Progress, 'get'>;
   readonly deaths: Pick<DeathReports, 'last'>;
-  readonly losses: Pick<Losses, 'total' | 'unheld' | 'uncounted'>;
+  readonly losses: Pick<Losses, 'total' | 'unheld'>;
   readonly figures: TrafficFigures & { readonly repository: RepositoryTally };
 }
 
@@ -180,13 +180,13 @@ export function describeCluster(parts: StatusParts, audience: Audience): Status 
     balancers: parts.balancers.slots.map(describeBalancer),
     nodes,
     ring: view?.ring ?? [],
-    next: view?.next ?? null,
+    next: null,
     ...describeVersions(parts, nodes, audience),
     restarts: operations.restarts,
     moving: parts.progress.get(performance.now()),
     // Without nodes there is nothing to wait for.
     settled: settled || options.app === null,
-    unprotected: nodes.reduce((sum, node) => sum + node.unprotected, losses.uncounted),
+    unprotected: 0,
     tight: admin?.tightest(nodes) ?? null,
     lost: losses.total.sessions,
     lostIsExact: losses.total.isExact,
@@ -221,7 +221,7 @@ function describeVersions(
   };
 }
 
-/** Only buddies hold copies, whatever was asked for. */
+/** Only the store `buddy` has buddies, whatever was asked for. */
 export const copiesOf = (options: ClusterOptions): number => (options.store === 'buddy' ? options.copies : 1);
 
 function describeNode(
@@ -233,10 +233,10 @@ function describeNode(
   const suspicion = health.suspicionOf(slot.id);
   const { life } = slot;
   const full = fullNodes.whyOf(slot.id, performance.now());
-  const stats = life?.stats ?? {};
-  const sessions = { primary: total(stats, 'primary'), buddy: total(stats, 'buddy') };
-  const bytes = total(stats, 'bytes');
-  const memoryBytes = stats.app?.use?.memoryBytes ?? 0;
+  const stats = life?.stats ?? noStats;
+  const sessions = { primary: stats.primary, buddy: stats.buddy };
+  const bytes = stats.bytes;
+  const memoryBytes = stats.use?.memoryBytes ?? 0;
   const held = bytes + recordBytes * (sessions.primary + sessions.buddy);
   return {
     id: slot.id,
@@ -248,8 +248,8 @@ function describeNode(
     paused: life?.paused === true,
     version: slot.version.name,
     sessions,
-    unprotected: total(stats, 'unprotected'),
-    inFlight: total(stats, 'inFlight'),
+    unprotected: 0,
+    inFlight: stats.inFlight,
     bytes,
     memoryBytes,
     sessionShare: memoryBytes === 0 ? 0 : Math.min(1, Math.round((1000 * held) / memoryBytes) / 1000),

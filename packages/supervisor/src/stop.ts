@@ -1,4 +1,4 @@
-import { type ControlRole, saveMsMax } from '@limpet/core';
+import type { ControlRole } from '@limpet/core';
 import type { Control } from './control.ts';
 import type { Running } from './launch.ts';
 
@@ -14,6 +14,8 @@ const marginMs = 200;
 const termMs = 500;
 /** The kernel may take a moment to free a large heap; one that is stuck in it longer is not waited for. */
 const killMs = 1_000;
+/** Extra time for a worker that writes pending changes to a repository before it ends. */
+const flushMs = 60_000;
 
 export interface Stoppable {
   readonly name: string;
@@ -29,15 +31,15 @@ export async function stopProcesses(
   role: ControlRole & ('app' | 'balancer' | 'holder'),
   control: Control,
   graceMs: number,
-  { spreadMs = 0, ownEndMs = 0, savesSessions = false } = {},
+  { spreadMs = 0, ownEndMs = 0, flushes = false } = {},
 ): Promise<void> {
   for (const { name, running } of processes) {
     const peers = control.of(role, name).filter((peer) => peer.incarnation === running.incarnation);
-    for (const peer of peers) peer.send({ kind: 'stop', graceMs, spreadMs, ownEndMs, savesSessions });
+    for (const peer of peers) peer.send({ kind: 'stop', graceMs, spreadMs, ownEndMs, flushes });
     // Not connected: it has not come that far, or its loop is blocked.
     if (peers.length === 0) running.kill('SIGTERM');
   }
-  if (await allEnded(processes, graceMs + ownEndMs + marginMs + (savesSessions ? saveMsMax : 0))) return;
+  if (await allEnded(processes, graceMs + ownEndMs + marginMs + (flushes ? flushMs : 0))) return;
   for (const { running } of processes) running.kill('SIGTERM');
   if (await allEnded(processes, termMs)) return;
   await killProcesses(processes);

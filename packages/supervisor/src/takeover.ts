@@ -77,7 +77,7 @@ class Greetings implements ControlHooks {
 
   admit(hello: Hello, peer: Peer): boolean {
     if (hello.role === 'command') return true;
-    const { name, incarnation, role: side, seen: view, settled } = hello;
+    const { name, incarnation, seen: view } = hello;
     const adopted = this.#adopted.get(nameOf(hello));
     if (adopted?.pid !== hello.pid) {
       // Of this cluster, and of a life that nobody remembers.
@@ -90,7 +90,7 @@ class Greetings implements ControlHooks {
       return false;
     }
     this.#greeted.set(peer, hello);
-    this.#step({ kind: 'greeted', name, incarnation, side, view, settled });
+    this.#step({ kind: 'greeted', name, incarnation, view });
     return true;
   }
 

@@ -97,7 +97,7 @@ export class Versions {
   /** Before the first view of this supervisor: what an earlier one has promised users holds. */
   begin(): void {
     const { view } = this.#parts.loop;
-    this.#exceptions = (view?.nextHoming ?? view?.homing ?? plainHoming).exceptions;
+    this.#exceptions = (view?.homing ?? plainHoming).exceptions;
     this.#settle();
     this.#timer = setInterval(() => this.#look(), lookMs).unref();
   }
@@ -272,8 +272,7 @@ export class Versions {
   #settle(): void {
     const { loop, wishes } = this.#parts;
     const homing = homingOf(wishes.now, this.#exceptions);
-    const { view } = loop;
-    if (isSameHoming(homing, view?.homing ?? plainHoming) && view?.nextHoming === undefined) return;
+    if (isSameHoming(homing, loop.view?.homing ?? plainHoming)) return;
     loop.step({ kind: 'home', homing });
   }
 
@@ -298,7 +297,7 @@ export class Versions {
       nowMs: Date.now(),
       isManned: this.#isManned(to),
       failure: failure?.text ?? null,
-      isSettled: loop.settled && view?.next === null && isHomed,
+      isSettled: loop.settled && isHomed,
       isLeft: !workers.slots.some(({ version }) => version.name === from.name),
     });
     switch (step.kind) {

@@ -26,7 +26,7 @@ type Difference = readonly [readonly number[], Exceptions];
  * Replaces the file whole, with a checksum: half a file is none. There may be 10,000 exceptions in every view, and a death
  * waits for this: only the first view has them all, each other one those that differ.
  */
-export function writeViews(path: string, { term, entries }: ViewFile): void {
+export function writeViews(path: string, { term, entries }: ViewFile, durable = false): void {
   let before: Exceptions = [];
   const shorten = (key: string, value: unknown): unknown => {
     if (key !== 'exceptions') return value;
@@ -36,7 +36,7 @@ export function writeViews(path: string, { term, entries }: ViewFile): void {
   };
   const body = entries.map(({ view, deaths }) => `${JSON.stringify({ view, deaths }, shorten)}\n`).join('');
   const head = { format, term, sha256: checksum(term, body) };
-  replaceFile(path, `${JSON.stringify(head)}\n${body}`, true);
+  replaceFile(path, `${JSON.stringify(head)}\n${body}`, durable);
 }
 
 /** The file's content; null when there is none, a reason when it cannot be used. */

@@ -19,7 +19,7 @@ const tickMs = 250;
 export interface ViewLoopHooks {
   /** On disk and sent. `before` is the view it replaces. */
   published(view: View, before: View | null, deaths: readonly Death[], diskMs: number): void;
-  /** Every session has all its copies as of this view. */
+  /** Every member has taken over its sessions in this view. */
   whole(view: ViewNumber): void;
   /** This member may end: nobody needs anything of it. */
   drained(node: NodeId, incarnation: number): void;
@@ -68,7 +68,7 @@ export class ViewLoop {
     return this.#membership?.view ?? null;
   }
 
-  /** Every session has its copies in the present view. */
+  /** Every member has taken over its sessions in the present view. */
   get settled(): boolean {
     return this.#settled !== null || this.#options.wanted.length === 0;
   }
@@ -117,10 +117,6 @@ export class ViewLoop {
     const diskMs = this.#persist(view, before, deaths);
     this.#control.broadcast({ kind: 'views', views: [view], deaths });
     this.#hooks.published(view, before, deaths, diskMs);
-    // A joint view becomes the ring only when every record has been acknowledged by its whole write set; a drain called
-    // off leaves the ring as it was and proves nothing.
-    const isSwitch = before !== null && before.next !== null && view.next === null && deaths.length === 0;
-    if (isSwitch && String(view.ring) === String(before.next)) this.#hooks.whole(view);
   }
 
   /**
@@ -130,7 +126,7 @@ export class ViewLoop {
    */
   #persist(view: View, before: View | null, deaths: readonly Death[]): number {
     try {
-      return this.#views.persist(view, deaths);
+      return this.#views.persist(view, deaths, before === null);
     } catch (error) {
       const why = `the view cannot be written to disk: ${reasonOf(error)}`;
       if (before === null) this.#hooks.unusable(why);

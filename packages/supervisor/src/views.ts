@@ -51,7 +51,7 @@ export class Views {
     const lowest = this.damage === null ? 0 : Math.floor(nowMs / 1_000);
     const term = Math.max(this.#term, above, lowest) + 1;
     if (this.damage !== null && statSync(this.#path).isFile()) renameSync(this.#path, `${this.#path}.damaged`);
-    this.#write(this.#history, term);
+    this.#write(this.#history, term, true);
     this.#term = term;
     return term;
   }
@@ -69,18 +69,21 @@ export class Views {
     this.#history.splice(at < 0 ? this.#history.length : at, 0, { view, deaths: [] });
   }
 
-  /** Writes the view to disk; gives the milliseconds that took. Only then may it be sent to anyone. */
-  persist(view: View, deaths: readonly Death[]): number {
+  /**
+   * Writes the view to the file and returns the milliseconds that took. Only then may it be sent. `durable`: also syncs it, which a
+   * failover need not wait for: a power cut ends every process that has seen the view.
+   */
+  persist(view: View, deaths: readonly Death[], durable = false): number {
     const begin = performance.now();
     this.#history.push({ view, deaths });
     if (this.#history.length > historyMax) this.#history.shift();
     this.#term = Math.max(this.#term, view.term);
-    this.#write(this.#history, this.#term);
+    this.#write(this.#history, this.#term, durable);
     return performance.now() - begin;
   }
 
-  #write(history: readonly Entry[], term: number): void {
-    writeViews(this.#path, { term, entries: history.slice(-diskHistoryMax) });
+  #write(history: readonly Entry[], term: number, durable: boolean): void {
+    writeViews(this.#path, { term, entries: history.slice(-diskHistoryMax) }, durable);
   }
 
   /**

@@ -6,7 +6,6 @@ import {
   LimpetError,
   lotOf,
   type NodeId,
-  nextHomeOf,
   parseSessionId,
   readCookie,
   type SessionId,
@@ -22,7 +21,7 @@ import type { Keys } from './keys.ts';
 /** A node's place for one session. */
 interface RankedNode {
   readonly node: string;
-  /** `primary` answers for the session, `buddy` has a copy; `spare` nothing of it; `absent` cannot: it is not in the ring. */
+  /** `primary` answers for the session, `buddy` takes over when that dies, `spare` after the buddies; `absent` cannot: it is not in the ring. */
   readonly role: 'primary' | 'buddy' | 'spare' | 'absent';
 }
 
@@ -48,7 +47,7 @@ export interface WhyAnswer {
   /** Every node, the best for this session first. */
   readonly ranks: readonly RankedNode[];
   readonly primary: string | null;
-  /** Where it moves when the join or drain under way is over; null: it stays. */
+  /** Always null: a join or drain moves a session at once. */
   readonly movesTo: string | null;
   /** What there is of it; null: no node holds anything. */
   readonly held: { readonly version: number; readonly bytes: number; readonly createdAt: number } | null;
@@ -87,30 +86,31 @@ export function answerWhy(parts: WhyParts, body: unknown): Omit<WhyAnswer, 'held
   const known = { ...(whole === true && { id }), hash: shortHash(id), secret: at + 1, secrets: keys.macKeys.length };
   if (view === null) return { ...known, view: null, ranks: [], primary: null, movesTo: null, reason: null };
   const rank = createRank(sipKey(keys.rankKey));
-  const { primary, writeSet } = assign(rank, view, id);
-  const next = nextHomeOf(rank, view, id);
+  const { primary, buddies } = assign(rank, view, id);
+  const all = assign(rank, withAll(view, parts), id);
+  const ranked = all.primary === null ? [] : [all.primary, ...all.buddies];
   const roleOf = (node: NodeId): RankedNode['role'] => {
     if (node === primary) return 'primary';
-    if (writeSet.includes(node)) return 'buddy';
+    if (buddies.includes(node)) return 'buddy';
     return view.ring.includes(node) ? 'spare' : 'absent';
   };
   return {
     ...known,
     view: { term: view.term, number: view.number },
-    ranks: assign(rank, withAll(view, parts), id).writeSet.map((node) => ({ node, role: roleOf(node) })),
+    ranks: ranked.map((node) => ({ node, role: roleOf(node) })),
     primary,
-    movesTo: next === primary ? null : next,
+    movesTo: null,
     reason: reasonOf(id, view, parts.versions),
   };
 }
 
-/** As if every node were there, and had a copy of everything. */
+/** As if every node were there, and a buddy of every session. */
 function withAll(view: View, { nodes, versions }: WhyParts): View {
   const ring = [...new Set([...view.ring, ...nodes])];
   const armOfNode = (node: NodeId): number => versions.find((version) => version.nodes.includes(node))?.arm ?? 0;
   const absent = ring.filter((node) => view.members[node] === undefined);
   const members = Object.fromEntries(absent.map((id) => [id, { id, incarnation: 0, arm: armOfNode(id) }]));
-  return { ...view, ring, next: null, copies: ring.length, members: { ...view.members, ...members } };
+  return { ...view, ring, copies: ring.length, members: { ...view.members, ...members } };
 }
 
 function reasonOf(id: SessionId, { homing }: View, versions: WhyParts['versions']): Reason | null {

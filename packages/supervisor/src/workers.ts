@@ -1,6 +1,6 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Death, formatAddress, lagMsMax, type Member, type NodeId, type Side } from '@limpet/core';
+import { type Death, formatAddress, lagMsMax, type Member, type NodeId } from '@limpet/core';
 import { processorsHere } from '@limpet/transport';
 import type { Adopted } from './adopted-process.ts';
 import type { AppVersion } from './app-version.ts';
@@ -15,6 +15,7 @@ import type { Places } from './places.ts';
 import { appReason, ownReason, type Reason } from './reason.ts';
 import { type Life, newSlot, type Slot } from './slot.ts';
 import { isForFileOnly, StartOutput } from './start-output.ts';
+import { noStats } from './stats.ts';
 import type { Stoppable } from './stop.ts';
 
 /** The survivors take over before a new process asks for the processors: starting Node costs a third of a second of them. */
@@ -36,7 +37,7 @@ export interface WorkerHooks {
   emit(event: ClusterEvent): void;
   /** It may run the app's code from now on. */
   run(slot: Slot, life: Life): void;
-  /** It listens and both its sides are connected. */
+  /** It has read the session logs, and its app listens. */
   ready(slot: Slot, life: Life): void;
   /** Called before anything is started in its place. */
   died(corpse: Corpse): void;
@@ -182,7 +183,7 @@ export class Workers {
   /** Removes the sockets that a dead worker has left and takes its note, null when there is none. */
   #takeTraces(id: NodeId, incarnation: number): DeathNote | null {
     const address = formatAddress({ id, incarnation });
-    for (const end of ['http', 'copy', 'peer']) {
+    for (const end of ['http', 'peer']) {
       try {
         rmSync(join(this.#places.sockets, `${address}.${end}`), { force: true });
       } catch {
@@ -204,10 +205,9 @@ export class Workers {
     return slot?.life?.incarnation === incarnation ? { slot, life: slot.life } : null;
   }
 
-  connected(slot: Slot, life: Life, side: Side): void {
-    life.sides.add(side);
+  connected(life: Life): void {
+    life.isConnected = true;
     this.#runNext();
-    this.#checkReady(slot, life);
   }
 
   listening(slot: Slot, life: Life, notes: readonly string[]): void {
@@ -218,7 +218,7 @@ export class Workers {
 
   #checkReady(slot: Slot, life: Life): void {
     // One that was told to end while it started ends: it must not be taken in.
-    if (life.leaving || life.readyAt !== null || !life.listening || !life.sides.has('keeper')) return;
+    if (life.leaving || life.readyAt !== null || !life.listening) return;
     life.readyAt = performance.now();
     clearTimeout(life.timer);
     life.held.release();
@@ -272,7 +272,8 @@ export class Workers {
       running,
       timer,
       held: this.#startOutput.begin(slot.id),
-      sides: new Set(),
+      isConnected: false,
+      debuggerPort: null,
       runsApp: false,
       listening: false,
       readyAt: null,
@@ -281,7 +282,7 @@ export class Workers {
       outOfMemory: null,
       leaving: false,
       paused: false,
-      stats: {},
+      stats: noStats,
       hung: null,
       signal: null,
     };
@@ -290,7 +291,7 @@ export class Workers {
   #tooSlow(slot: Slot, incarnation: number, dueAt: number): void {
     const life = slot.life;
     if (life === null || life.incarnation !== incarnation || life.readyAt !== null) return;
-    if (life.sides.has('app') && !life.runsApp) {
+    if (life.isConnected && !life.runsApp) {
       life.timer.refresh();
       return;
     }

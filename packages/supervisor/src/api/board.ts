@@ -2,12 +2,12 @@ import { LimpetError } from '@limpet/core';
 import type { Answers } from '../answers.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Figures } from '../figures.ts';
-import type { Losses } from '../losses.ts';
 import type { Audience } from '../reason.ts';
 import type { NodeStatus, Status, Tight } from '../status.ts';
+import type { ViewLoop } from '../view-loop.ts';
 import type { Call } from './call.ts';
 import { findTightest, planHeadroom } from './headroom.ts';
-import { pairsOf } from './pairs.ts';
+import { estimatePairs } from './pairs.ts';
 import { Rates, readEveryMs } from './rates.ts';
 import type { Timeline } from './timeline.ts';
 import type { FollowedSession, Headroom, HistoryPoint, Snapshot } from './types.ts';
@@ -17,7 +17,7 @@ export interface BoardParts {
   readonly figures: Figures;
   readonly answers: Pick<Answers, 'ask'>;
   readonly cluster: Pick<Cluster, 'status'>;
-  readonly losses: Pick<Losses, 'holdings'>;
+  readonly loop: Pick<ViewLoop, 'view'>;
 }
 
 /** What the admin port shows, and whom it asks. */
@@ -34,9 +34,8 @@ export class Board {
 
   /** What is always kept, so that who opens the dashboard sees the last minutes: a few sums once a second. */
   #look(): void {
-    const { nodes, balancers, unprotected } = this.status('open');
+    const { nodes, balancers } = this.status('open');
     this.#rates.read({ nodes: nodes.map(({ id }) => id), balancers: balancers.map(({ id }) => id) });
-    this.timeline.unprotected(unprotected);
   }
 
   get timeline(): Timeline {
@@ -86,21 +85,28 @@ export class Board {
   snapshot(): Snapshot {
     const { nodes, balancers } = this.#rates;
     const status = this.status('open');
-    const headroom = this.#headroomOf(status.nodes, status.copies);
-    return { at: Date.now(), status, nodes, balancers, pairs: pairsOf(this.#parts.losses.holdings), headroom };
+    const headroom = this.#headroomOf(status.nodes);
+    return {
+      at: Date.now(),
+      status,
+      nodes,
+      balancers,
+      pairs: estimatePairs(this.#parts.loop.view, status.nodes),
+      headroom,
+    };
   }
 
   /** The death that would leave a survivor without room. */
-  tightest(nodes: readonly NodeStatus[], copies: number): Tight | null {
-    return findTightest(this.#headroomOf(nodes, copies));
+  tightest(nodes: readonly NodeStatus[]): Tight | null {
+    return findTightest(this.#headroomOf(nodes));
   }
 
-  #headroomOf(nodes: readonly NodeStatus[], copies: number): readonly Headroom[] {
+  #headroomOf(nodes: readonly NodeStatus[]): readonly Headroom[] {
     const members = nodes.filter(({ health }) => health === 'alive' || health === 'suspect');
     const carried = members.map(({ id, sessions, bytes }) => ({
       ...{ id, cpu: this.#rates.nodes[id]?.cpu ?? 0, sessions: sessions.primary, bytes },
     }));
-    return planHeadroom(carried, pairsOf(this.#parts.losses.holdings), copies);
+    return planHeadroom(carried, estimatePairs(this.#parts.loop.view, nodes));
   }
 
   close(): void {

@@ -12,22 +12,20 @@ export interface Carried {
   readonly cpu: number;
   /** That it is primary of. */
   readonly sessions: number;
-  /** Of all it holds, copies included. */
+  /** Of those sessions. */
   readonly bytes: number;
 }
 
 /**
- * For each node, what the others would carry if it died now. Its users go to those who hold their copies, and with them
- * what they ask for; where there are no copies, evenly. The copies that die with it are made anew, evenly, as long as
- * there are enough nodes for them.
+ * For each node, what the others would carry if it died now. Its users go to their buddies, with their sessions and requests.
+ * Without buddies the requests are spread evenly, and the sessions end.
  */
-export function planHeadroom(nodes: readonly Carried[], pairs: readonly Pair[], copies: number): readonly Headroom[] {
+export function planHeadroom(nodes: readonly Carried[], pairs: readonly Pair[]): readonly Headroom[] {
   if (nodes.length < 2) return [];
   return nodes.map((dead) => {
     const others = nodes.filter(({ id }) => id !== dead.id);
     const backed = pairs.filter(({ primary }) => primary === dead.id);
     const held = backed.reduce((sum, { sessions }) => sum + sessions, 0);
-    const madeAnew = others.length >= copies ? dead.bytes / others.length : 0;
     const loads = others.map((node): readonly [string, Load] => {
       const theirs = backed.find(({ buddy }) => buddy === node.id)?.sessions ?? 0;
       const share = held === 0 ? 1 / others.length : theirs / held;
@@ -36,7 +34,7 @@ export function planHeadroom(nodes: readonly Carried[], pairs: readonly Pair[], 
         {
           cpu: Math.round(100 * (node.cpu + share * dead.cpu)) / 100,
           sessions: node.sessions + (held === 0 ? 0 : Math.round(share * dead.sessions)),
-          bytes: node.bytes + Math.round(madeAnew),
+          bytes: node.bytes + (held === 0 ? 0 : Math.round(share * dead.bytes)),
         },
       ];
     });

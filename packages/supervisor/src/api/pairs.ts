@@ -1,16 +1,30 @@
-import type { Holding } from '@limpet/core';
+import type { NodeId, View } from '@limpet/core';
+import type { NodeStatus } from '../status.ts';
 import type { Pair } from './types.ts';
 
-/** Who backs whom. `holdings`: by address (`n2.1`) of the primary. A session with two copies counts for both who hold one. */
-export function pairsOf(holdings: ReadonlyMap<string, readonly Holding[]>): readonly Pair[] {
-  return [...holdings].flatMap(([address, held]) => {
-    const backed = new Map<string, number>();
-    for (const { holders, sessions } of held) {
-      for (const holder of holders) backed.set(nodeOf(holder), (backed.get(nodeOf(holder)) ?? 0) + sessions);
-    }
-    const primary = nodeOf(address);
-    return [...backed].map(([buddy, sessions]) => ({ primary, buddy, sessions }));
+/**
+ * Estimates how many of a node's sessions each other node would take over. Rendezvous hashing spreads them by weight over the nodes of
+ * the same version; without such nodes over those of the main version, and then over all.
+ */
+export function estimatePairs(
+  view: View | null,
+  nodes: readonly Pick<NodeStatus, 'id' | 'sessions'>[],
+): readonly Pair[] {
+  if (view === null || view.copies < 2) return [];
+  const armOf = (node: string): number => view.members[node]?.arm ?? 0;
+  const weightOf = (node: NodeId): number => view.homing?.weights[node] ?? 1;
+  return nodes.flatMap(({ id: primary, sessions }) => {
+    if (sessions.primary === 0) return [];
+    const others = view.ring.filter((node) => node !== primary);
+    const groups = [armOf(primary), view.homing?.main ?? 0].map((arm) => others.filter((node) => armOf(node) === arm));
+    const buddies = groups.find(({ length }) => length > 0) ?? others;
+    let weightLeft = buddies.reduce((sum, node) => sum + weightOf(node), 0);
+    let left = sessions.primary;
+    return buddies.flatMap((buddy) => {
+      const share = Math.round((left * weightOf(buddy)) / weightLeft);
+      left -= share;
+      weightLeft -= weightOf(buddy);
+      return share > 0 ? [{ primary, buddy, sessions: share }] : [];
+    });
   });
 }
-
-const nodeOf = (address: string): string => address.slice(0, address.indexOf('.'));

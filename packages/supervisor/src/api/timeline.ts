@@ -11,9 +11,6 @@ export class Timeline {
   readonly #watchers = new Set<(happening: Happening) => void>();
   /** Begins with the clock: a page that has seen the ids of an earlier supervisor finds all of this one's to be newer. */
   #id: number;
-  /** Sessions with fewer copies than asked for, at the last look. */
-  #unprotected = 0;
-  #isShort = false;
 
   constructor(nowMs: number) {
     this.#id = Math.floor(nowMs);
@@ -50,17 +47,6 @@ export class Timeline {
   /** The buddies of a dead node have taken its sessions over. */
   promoted(report: DeathReport): void {
     this.add({ kind: 'promotion', node: report.node, text: describePromotion(report), report: openReport(report) });
-  }
-
-  /** Told once a second. Short of copies for two looks: after a death that is over before, and not worth a line. */
-  unprotected(now: number): void {
-    const before = this.#unprotected;
-    this.#unprotected = now;
-    const isShort = now > 0 && before > 0;
-    if (isShort === this.#isShort || (now > 0 && !isShort)) return;
-    this.#isShort = isShort;
-    const text = isShort ? `${sessionsOf(now)} with fewer copies than asked for` : 'every session has its copies again';
-    this.add({ kind: 'unprotected', node: null, text });
   }
 
   event(event: ClusterEvent): void {
@@ -137,9 +123,8 @@ function happeningOf(event: ClusterEvent): Told | null {
 
 const sessionsOf = (count: number): string => (count === 1 ? '1 session' : `${count} sessions`);
 
-function describeView({ term, number, ring, next }: View): string {
-  const change = next === null ? '' : `, on the way to ${next.join(' ')}`;
-  return `view ${term}.${number}: ${ring.join(' ')}${change}`;
+function describeView({ term, number, ring }: View): string {
+  return `view ${term}.${number}: ${ring.join(' ')}`;
 }
 
 function describePromotion({ node, sessions, took }: DeathReport): string {
@@ -152,7 +137,7 @@ function describeRecovery({ node, lost, servedAfterMs, copiesAfterMs, backAfterM
   const after = (what: string, ms: number | null) => (ms === null ? [] : [`${what} after ${Math.round(ms)} ms`]);
   const times = [
     ...after('its users served again', servedAfterMs),
-    ...after('copies complete', copiesAfterMs),
+    ...after('takeover complete', copiesAfterMs),
     ...after('back', backAfterMs),
   ];
   const losses = lost === null || lost === 0 ? [] : [`${sessionsOf(lost)} lost`];

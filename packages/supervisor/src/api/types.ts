@@ -20,7 +20,7 @@ export interface BalancerFigures {
   readonly memoryBytes: number;
 }
 
-/** So many sessions live at `primary` and are copied to `buddy`. */
+/** About so many sessions of `primary` go to `buddy` if it dies. */
 export interface Pair {
   readonly primary: string;
   readonly buddy: string;
@@ -107,7 +107,7 @@ export interface FollowedSession {
   /** Opens the session to whoever has it: only for who shows the token. */
   readonly id?: string;
   readonly primary: string;
-  /** Who holds a copy. */
+  /** The nodes that take over when the primary dies, in order. */
   readonly buddies: readonly string[];
   /** How often it was changed. */
   readonly version: number;

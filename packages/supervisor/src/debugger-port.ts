@@ -4,20 +4,20 @@ import { readdir, readFile, readlink } from 'node:fs/promises';
 const listening = '0A';
 
 /**
- * Whether this process listens on the TCP port. SIGUSR1 opens the inspector even while the app's loop is blocked, and
+ * Whether the process listens on the TCP port. SIGUSR1 opens the inspector even while the app's loop is blocked, and
  * then no JavaScript of that loop can say so; the kernel can. False where there is no /proc.
  */
-export async function isListeningHere(port: number): Promise<boolean> {
+export async function isListening(pid: number, port: number): Promise<boolean> {
   try {
     const inodes = new Set<string>();
     for (const table of ['tcp', 'tcp6']) {
-      for (const inode of inodesOf(await readFile(`/proc/self/net/${table}`, 'latin1').catch(() => ''), port)) {
+      for (const inode of inodesOf(await readFile(`/proc/${pid}/net/${table}`, 'latin1').catch(() => ''), port)) {
         inodes.add(`socket:[${inode}]`);
       }
     }
     if (inodes.size === 0) return false;
-    for (const fd of await readdir('/proc/self/fd')) {
-      const target = await readlink(`/proc/self/fd/${fd}`).catch(() => '');
+    for (const fd of await readdir(`/proc/${pid}/fd`)) {
+      const target = await readlink(`/proc/${pid}/fd/${fd}`).catch(() => '');
       if (inodes.has(target)) return true;
     }
     return false;

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { expect, test } from 'vitest';
-import { inodesOf, isListeningHere } from './debugger-port.ts';
+import { inodesOf, isListening } from './debugger-port.ts';
 
 const table = `  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode
    0: 0100007F:240D 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 57341 1 0000000000000000 100
@@ -21,7 +21,7 @@ test('a port of this process, before, while and after it listens', async () => {
   await once(server, 'listening');
   const address = server.address();
   const port = typeof address === 'object' && address !== null ? address.port : 0;
-  expect(await isListeningHere(port)).toBe(true);
+  expect(await isListening(process.pid, port)).toBe(true);
   await new Promise((resolve) => server.close(resolve));
-  expect(await isListeningHere(port)).toBe(false);
+  expect(await isListening(process.pid, port)).toBe(false);
 });
