@@ -10,8 +10,8 @@ export const keptKeysMax = 1_000;
 export const keptBytesMax = 256 * 1024;
 
 /**
- * The answers of a session's requests with an Idempotency-Key, oldest first (P2). Changed by commits only, by the same function on
- * primary and copy: equal inputs, equal tables.
+ * The answers of a session's requests with an Idempotency-Key, oldest first (P2). Changed by commits only, so that
+ * reading the session log again gives the same table.
  */
 export type KeptAnswers = Map<KeyName, KeptAnswer>;
 

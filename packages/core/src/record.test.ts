@@ -1,70 +1,54 @@
-import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { bytesOfAll } from './attribute-bytes.ts';
-import type { SessionId } from './ids.ts';
-import type { Mark } from './messages.ts';
-import { packAttributes, packedBytesMax, unpackAttributes } from './packed.ts';
-import { commitOf, nextRequest } from './primary/members.test-suite.ts';
-import { applyCommit, emptyRecord, snapshot, tidy, type WorkingRecord } from './record.ts';
+import type { RequestId, SessionId } from './ids.ts';
+import { applyCommit, dropAnswer, emptyRecord, noMark, snapshot, type WorkingRecord, workingRecord } from './record.ts';
 
 const id = 'a'.repeat(40) as SessionId;
-const limits = { logEntriesMax: 100, logAnswerBytesMax: 1_000 };
-const markOf = (version: number): Mark => ({ version, view: { term: 1, number: 1 }, by: 'n1.1' });
+const limits = { logEntriesMax: 3, logAnswerBytesMax: 20 };
 
-function commit(record: WorkingRecord, values: Readonly<Record<string, Uint8Array>>): void {
-  const change = { set: new Map(Object.entries(values)), remove: [] };
-  applyCommit(record, markOf(record.mark.version + 1), commitOf(nextRequest(), 1_000, { change }), 0, limits);
+/** A commit whose time is its version, with a response of 10 bytes. */
+function commit(record: WorkingRecord, request: string, keptFrom = 0): void {
+  const at = record.mark.version + 1;
+  const change = { set: new Map([['n', Uint8Array.of(at)]]), remove: [] };
+  const plain = { ordinal: 1, destroy: false, carries: [], kept: [], create: null, bury: null };
+  const made = { ...plain, request: request as RequestId, change, answer: new Uint8Array(10), at };
+  applyCommit(record, { ...noMark, version: at }, made, keptFrom, limits);
 }
 
-test('packed attributes: any names and bytes: come back as they were', () => {
-  const attributes = fc.array(
-    fc.tuple(
-      fc.string({ unit: fc.constantFrom('a', 'é', 'ÿ', 'Ā', '🐚', '\0', '\ud800') }),
-      fc.uint8Array({ maxLength: 40 }),
-    ),
-    {
-      maxLength: 12,
-    },
-  );
-  fc.assert(
-    fc.property(attributes, (entries) => {
-      const given = new Map(entries);
-      fc.pre(bytesOfAll(given) <= packedBytesMax);
-      expect(unpackAttributes(packAttributes(given))).toEqual(given);
-    }),
-    { numRuns: 100 },
-  );
-});
-
-test('packed attributes: as many and as large as may be packed: come back as they were', () => {
-  const many = new Map(Array.from({ length: 800 }, (_, n) => [`a${n}`, new Uint8Array([n])] as const));
-  const large = new Map([['', new Uint8Array(packedBytesMax).fill(255)]]);
-  for (const given of [many, large]) {
-    expect(bytesOfAll(given)).toBeLessThanOrEqual(packedBytesMax);
-    expect(unpackAttributes(packAttributes(given))).toEqual(given);
-  }
-});
-
-test('a record at rest: looked at, it stays so; changed, it goes on from what it was', () => {
+function recordAfter(requests: string): WorkingRecord {
   const record = emptyRecord(id);
-  commit(record, { a: new Uint8Array([1, 2]), b: new Uint8Array([3]) });
-  tidy(record, 1_000, limits);
-  expect(record.isAtRest).toBe(false); // Its request may still be repeated.
-  tidy(record, 1_001, limits);
-  expect(record.isAtRest).toBe(true);
-  const before = snapshot(record);
-  expect([record.isAtRest, [...before.attributes.keys()], before.log]).toEqual([true, ['a', 'b'], []]);
-  commit(record, { b: new Uint8Array([4, 5]) });
-  expect([...record.attributes]).toEqual([
-    ['a', new Uint8Array([1, 2])],
-    ['b', new Uint8Array([4, 5])],
-  ]);
-  expect([record.bytes, record.mark.version, record.log.size]).toEqual([6, 2, 1]);
+  for (const request of requests) commit(record, request);
+  return record;
+}
+
+const logged = (record: WorkingRecord): string => [...record.log.keys()].join('');
+
+test('request log: more requests than it may hold: those with the oldest commits go', () => {
+  expect(['abcde', 'abcad', 'aabcd', 'abcbde'].map(recordAfter).map(logged)).toEqual(['cde', 'cad', 'bcd', 'bde']);
 });
 
-test('a record heavier than is worth packing: stays as it is', () => {
-  const record = emptyRecord(id);
-  commit(record, { a: new Uint8Array(packedBytesMax) });
-  tidy(record, 1_001, limits);
-  expect([record.isAtRest, record.attributes.get('a')?.length]).toEqual([false, packedBytesMax]);
+test('request log: requests too old for a retry: they go, also after the log was empty', () => {
+  const record = recordAfter('abc');
+  commit(record, 'd', 3);
+  expect(logged(record)).toBe('cd');
+  commit(record, 'e', 100);
+  expect([logged(record), record.answerBytes]).toEqual(['', 0]);
+  for (const request of 'fghi') commit(record, request);
+  expect(logged(record)).toBe('ghi');
+});
+
+test('request log: responses over the limit, or delivered: their bytes go and their ids stay', () => {
+  const record = recordAfter('abc');
+  dropAnswer(record, 'c' as RequestId);
+  expect([...record.log.values()].map(({ answer }) => answer?.length)).toEqual([undefined, 10, undefined]);
+  expect(record.answerBytes).toBe(10);
+});
+
+test('snapshot: later commits do not change it, and a record made of it goes on alike', () => {
+  const record = recordAfter('abc');
+  const taken = snapshot(record);
+  commit(record, 'd');
+  const loaded = workingRecord(taken);
+  expect(loaded.attributes.get('n')).toEqual(Uint8Array.of(3));
+  commit(loaded, 'd');
+  expect(snapshot(loaded)).toEqual(snapshot(record));
 });

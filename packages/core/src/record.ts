@@ -4,22 +4,11 @@ import type { RequestId, SessionId } from './ids.ts';
 import { type KeptAnswers, keep } from './kept.ts';
 import type { Commit, Encoded, LogEntry, Mark, SessionRecord } from './messages.ts';
 import { lifeAttribute, readLife } from './own-life.ts';
-import { type Packed, packAttributes, packedBytesMax, unpackAttributes } from './packed.ts';
 import { compareViews } from './view.ts';
 
 type LogBounds = Pick<Bounds, 'logEntriesMax' | 'logAnswerBytesMax'>;
 
-/** What a request needs of a session and an idle one does without. */
-interface Contents {
-  readonly attributes: Map<string, Encoded>;
-  readonly log: Map<RequestId, LogEntry>;
-  readonly kept: KeptAnswers;
-}
-
-/**
- * A session as a member holds it: what SessionRecord has, changed in place by the functions of this file only. Most sessions
- * are idle: `rest` folds one up, and whoever asks for its contents unfolds it.
- */
+/** A session in use: what SessionRecord has, changed in place by the functions of this file only. */
 export class WorkingRecord {
   readonly id: SessionId;
   mark: Mark = noMark;
@@ -35,70 +24,21 @@ export class WorkingRecord {
   answerBytes = 0;
   /** The session layer's: what requests that run on it here have decoded of it. Null while none does. */
   live: unknown = null;
-  #contents: Contents | Packed = '';
+  readonly attributes = new Map<string, Encoded>();
+  /** The requests that have committed, oldest first. */
+  readonly log = new Map<RequestId, LogEntry>();
+  readonly kept: KeptAnswers = new Map();
 
   constructor(id: SessionId) {
     this.id = id;
   }
-
-  get attributes(): Map<string, Encoded> {
-    return this.#unfolded().attributes;
-  }
-  get log(): Map<RequestId, LogEntry> {
-    return this.#unfolded().log;
-  }
-  get kept(): KeptAnswers {
-    return this.#unfolded().kept;
-  }
-
-  get isAtRest(): boolean {
-    return typeof this.#contents === 'string';
-  }
-
-  /** For whoever only reads: a record at rest stays so. */
-  look(): Contents {
-    return typeof this.#contents === 'string' ? unfold(this.#contents) : this.#contents;
-  }
-
-  /** Does nothing while a request of it may be repeated. */
-  rest(): void {
-    if (typeof this.#contents === 'string' || this.bytes > packedBytesMax) return;
-    const { attributes, log, kept } = this.#contents;
-    if (log.size > 0 || kept.size > 0) return;
-    this.#contents = packAttributes(attributes);
-    this.mark = sharedMark(this.mark);
-  }
-
-  #unfolded(): Contents {
-    if (typeof this.#contents === 'string') this.#contents = unfold(this.#contents);
-    return this.#contents;
-  }
 }
-
-const unfold = (packed: Packed): Contents => ({
-  attributes: unpackAttributes(packed),
-  log: new Map(),
-  kept: new Map(),
-});
 
 /** The mark before the first version. */
 export const noMark: Mark = { version: 0, view: { term: 0, number: 0 }, by: '' };
 
 export const sameMark = (a: Mark, b: Mark): boolean =>
   a.version === b.version && a.by === b.by && compareViews(a.view, b.view) === 0;
-
-/** Many sessions rest at equal marks: one object for all of them. Begun anew when it is full. */
-const marks = new Map<string, Mark>();
-const marksMax = 10_000;
-
-function sharedMark(mark: Mark): Mark {
-  const name = `${mark.version} ${mark.by} ${mark.view.term}.${mark.view.number}`;
-  const shared = marks.get(name);
-  if (shared !== undefined) return shared;
-  if (marks.size >= marksMax) marks.clear();
-  marks.set(name, mark);
-  return mark;
-}
 
 /** A session before its first commit. */
 export const emptyRecord = (id: SessionId): WorkingRecord => new WorkingRecord(id);
@@ -121,10 +61,10 @@ export function workingRecord(given: SessionRecord): WorkingRecord {
   return record;
 }
 
-/** What is sent to a member that lacks the session: a copy, so that later commits do not change it under way. */
+/** A copy that later commits do not change. */
 export function snapshot(record: WorkingRecord, hasLog = true): SessionRecord {
   const { id, mark, deleted, createdAt, expiresAt, touchedAt } = record;
-  const { attributes, log, kept } = record.look();
+  const { attributes, log, kept } = record;
   return {
     id,
     mark,
@@ -145,7 +85,7 @@ export function snapshot(record: WorkingRecord, hasLog = true): SessionRecord {
 export const snapshotWithoutLog = (record: WorkingRecord): SessionRecord => snapshot(record, false);
 
 /**
- * Makes `mark` out of the version before it. The same function on primary and copy: equal inputs, equal records.
+ * Makes `mark` out of the version before it. Used for a new commit and for one read from the session log: equal inputs, equal records.
  * `keptFrom`: requests logged before that are forgotten.
  */
 export function applyCommit(
@@ -179,7 +119,7 @@ export function touch(record: WorkingRecord, at: number): void {
 }
 
 /**
- * A tombstone keeps its log, its kept answers and its end of life, nothing else (P13). It is kept until a copy that has missed the burial is over
+ * A tombstone keeps its log, its kept answers and its end of life, nothing else (P13). It is kept until every older record of the session is past
  * its idle limit: where the session had one of its own, it counts from its end.
  */
 export function bury(record: WorkingRecord): void {
@@ -217,17 +157,11 @@ function remember(record: WorkingRecord, version: number, commit: Commit, keptFr
   }
   keep(record.kept, commit.kept, at);
   forgetRequests(record, keptFrom, limits);
+  if (record.answerBytes <= limits.logAnswerBytesMax) return;
   for (const id of record.log.keys()) {
     if (record.answerBytes <= limits.logAnswerBytesMax) return;
     dropAnswer(record, id);
   }
-}
-
-/** What is looked at now and then of every session: old requests go, and one that has none left is laid to rest. */
-export function tidy(record: WorkingRecord, keptFrom: number, limits: LogBounds): void {
-  if (record.isAtRest) return;
-  forgetRequests(record, keptFrom, limits);
-  record.rest();
 }
 
 /** Drops what is older than any retry can be: else the log of an idle session would stay as long as the session. */
@@ -239,7 +173,9 @@ export function forgetRequests(record: WorkingRecord, keptFrom: number, { logEnt
 }
 
 function forget(record: WorkingRecord, request: RequestId): void {
-  record.answerBytes -= bytesOf(record.log.get(request)?.answer ?? null);
+  const entry = record.log.get(request);
+  if (entry === undefined) return;
+  record.answerBytes -= bytesOf(entry.answer);
   record.log.delete(request);
 }
 

@@ -86,6 +86,14 @@ export function decode(bytes: Encoded): unknown {
   return reader.readValue();
 }
 
+/** Up to this length a loop is faster than a call into Node. */
+const shortBytesMax = 64;
+
 /** Whether two encoded values are equal byte by byte. */
-export const isSameEncoding = (a: Encoded, b: Encoded): boolean =>
-  a === b || (a.byteLength === b.byteLength && Buffer.compare(a, b) === 0);
+export function isSameEncoding(a: Encoded, b: Encoded): boolean {
+  if (a === b) return true;
+  if (a.length !== b.length) return false;
+  if (a.length > shortBytesMax) return Buffer.compare(a, b) === 0;
+  for (let at = 0; at < a.length; at++) if (a[at] !== b[at]) return false;
+  return true;
+}

@@ -48,6 +48,11 @@ export type Verdict =
   /** Another attempt of the same request has committed: its answer, when it is known (P2). */
   | { readonly kind: 'duplicate'; readonly answer: Uint8Array | null };
 
+export const safe: Verdict = { kind: 'safe' };
+export const gone: Verdict = { kind: 'gone' };
+export const unwritable: Verdict = { kind: 'unwritable' };
+export const unknown: Verdict = { kind: 'unknown', why: 'handed-over' };
+
 /** What a client gets instead of an answer of the app. `refused`: nothing more is known than the status of the error. */
 export type Refusal =
   | Exclude<Verdict, { readonly kind: 'safe' }>
@@ -80,8 +85,8 @@ export interface Sealer {
 }
 
 /**
- * What the session layer needs of whoever keeps sessions. Two implementations pass one compliance suite: the memory
- * engine (one process, one copy) and the replicated engine of a worker.
+ * What the session layer needs of a store. One compliance suite tests the implementations: the session log of a worker, a repository,
+ * and the memory of an app that runs alone.
  */
 export interface Engine {
   /** Where the clients have the sessions themselves: `parse` then reads one out of its cookie, for the `open` that follows at once. */
@@ -96,8 +101,8 @@ export interface Engine {
   /** The id spelled by `text` when its MAC is right, else null. */
   parse(text: string): SessionId | null;
   /**
-   * The session, or null when there is none (unknown, expired or destroyed). At once when it is held here, else after
-   * a claim (P6), for which `waitMs` are waited at most. Rejects with LIMPET_DEADLINE, and with LIMPET_MOVED when another
+   * The session, or null when there is none (unknown, expired or destroyed). Synchronous, unless it has to come from
+   * a repository or is moving here, for which `waitMs` are waited at most. Rejects with LIMPET_DEADLINE, and with LIMPET_MOVED when another
    * node serves it; never throws. `request` counts as running here until `close`.
    */
   open(id: SessionId, request: RequestId, waitMs?: number): Held | null | Promise<Held | null>;

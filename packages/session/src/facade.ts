@@ -51,12 +51,15 @@ const facadePrototype: object = Object.create(Object.prototype, {
   },
 });
 
+/** The target of every facade. It can be shared because no trap changes it. */
+const emptyTarget: object = Object.create(facadePrototype);
+
 /**
  * Calls back, or gives a promise that nobody has to catch: an app may ignore how its `destroy()` went. What is refused at once is thrown, unless
  * there is a callback to hear of it.
  */
 function answer(
-  facade: () => Session,
+  facade: Session,
   refuse: Part['refuse'],
   work: () => Promise<void>,
   callback: SessionCallback | undefined,
@@ -73,10 +76,10 @@ function answer(
       process.nextTick(callback, error);
     },
   );
-  return facade();
+  return facade;
 }
 
-function createMethods(owner: FacadeOwner, { refuse }: Part, facade: () => Session): ReadonlyMap<string, unknown> {
+function createMethods(owner: FacadeOwner, { refuse }: Part, facade: Session): ReadonlyMap<string, unknown> {
   const answering = (work: () => Promise<void>) => (callback?: SessionCallback) =>
     answer(facade, refuse, work, callback);
   return new Map<string, unknown>([
@@ -91,7 +94,7 @@ function createMethods(owner: FacadeOwner, { refuse }: Part, facade: () => Sessi
       'touch',
       () => {
         owner.touch();
-        return facade();
+        return facade;
       },
     ],
   ]);
@@ -99,25 +102,22 @@ function createMethods(owner: FacadeOwner, { refuse }: Part, facade: () => Sessi
 
 /** `req.session`: notes every attribute that is read, written, deleted or listed, for this request alone (P16). */
 export function createFacade(owner: FacadeOwner, part: Part): Session {
-  const facade = new Proxy(Object.create(facadePrototype), new SessionHandler(owner, part, () => facade)) as Session;
-  return facade;
+  return new SessionHandler(owner, part).facade as Session;
 }
 
 /** The attributes alone, without the methods of a session. */
 export function createAttributesFacade(owner: AttributeOwner, part: Part): Partial<SessionData> {
-  const facade: object = new Proxy(Object.create(facadePrototype), new AttributesHandler(owner, part, () => facade));
-  return facade;
+  return new AttributesHandler(owner, part).facade;
 }
 
 class AttributesHandler implements ProxyHandler<object> {
   readonly #owner: AttributeOwner;
   readonly #part: Part;
-  readonly #facade: () => object;
+  readonly facade: object = new Proxy(emptyTarget, this);
 
-  constructor(owner: AttributeOwner, part: Part, facade: () => object) {
+  constructor(owner: AttributeOwner, part: Part) {
     this.#owner = owner;
     this.#part = part;
-    this.#facade = facade;
   }
 
   get(target: object, name: string | symbol): unknown {
@@ -129,7 +129,7 @@ class AttributesHandler implements ProxyHandler<object> {
 
   set(_target: object, name: string | symbol, value: unknown, receiver: unknown): boolean {
     // An object that inherits from the session gets a property of its own, as with any other prototype.
-    if (receiver !== this.#facade())
+    if (receiver !== this.facade)
       return Reflect.defineProperty(receiver as object, name, {
         value,
         writable: true,
@@ -181,33 +181,34 @@ class AttributesHandler implements ProxyHandler<object> {
   }
 
   #write(name: string | symbol, value: unknown): void {
-    orRefuse(this.#part.refuse, () => {
+    try {
       if (typeof name === 'symbol')
         throw new LimpetError('LIMPET_NOT_COPYABLE', { path: String(name), what: 'a value named by a symbol' });
       const why = reservedNames.get(name);
       if (why !== undefined) throw new LimpetError('LIMPET_RESERVED_NAME', { name, why });
       this.#owner.write(this.#part, name, value, assertCopyable(name, value));
-    });
+    } catch (error) {
+      assignError(error, this.#part.refuse);
+      throw error;
+    }
   }
 }
 
 class SessionHandler extends AttributesHandler {
   readonly #session: FacadeOwner;
   readonly #shown: Part;
-  readonly #self: () => Session;
   #methods: ReadonlyMap<string, unknown> | null = null;
 
-  constructor(session: FacadeOwner, shown: Part, self: () => Session) {
-    super(session, shown, self);
+  constructor(session: FacadeOwner, shown: Part) {
+    super(session, shown);
     this.#session = session;
     this.#shown = shown;
-    this.#self = self;
   }
 
   protected override reserved(target: object, name: string): unknown {
     if (name === 'id') return this.#session.idOf(this.#shown);
     if (name === 'cookie') return this.#session.cookie;
-    this.#methods ??= createMethods(this.#session, this.#shown, this.#self);
+    this.#methods ??= createMethods(this.#session, this.#shown, this.facade as Session);
     return this.#methods.get(name) ?? super.reserved(target, name);
   }
 }

@@ -1,4 +1,4 @@
-import type { Touches } from './live.ts';
+import type { Touches } from './touches.ts';
 
 /** What a request has in its session's log, and what it could put there now. */
 export interface LogState {
@@ -10,12 +10,9 @@ export interface LogState {
 }
 
 /** Whether a commit that changes nothing is made all the same, for the request's id or its answer (P2, P16). */
-export function isForTheLog(
-  { hasWritten, carried }: Touches,
-  { isKeyed, isLogged, isEnd, hasAnswer }: LogState,
-): boolean {
+export function isForTheLog(touches: Touches, { isKeyed, isLogged, isEnd, hasAnswer }: LogState): boolean {
   // A key is known before a byte of its answer is out: whoever repeats it later must not make it run again.
   if (isKeyed && !isLogged) return true;
-  const belongsThere = hasWritten || carried.size > 0 || isLogged;
+  const belongsThere = touches.hasWritten || isLogged || touches.isCarried;
   return belongsThere && (hasAnswer || (isEnd && !isLogged));
 }

@@ -18,10 +18,11 @@ let hasWarned = false;
  * it there, which `HttpOnly` is to prevent.
  */
 export function idHeaderFor(
-  { headers }: IncomingMessage,
+  req: IncomingMessage,
   { name, cookieName, crossSite }: { readonly name: string | null; readonly cookieName: string; crossSite: boolean },
 ): IdHeader | null {
   if (name === null) return null;
+  const { headers } = req;
   const isSent = headers[name.toLowerCase()] !== undefined;
   if (crossSite || !isCrossSite(headers)) {
     return { name, isSent, isAnswered: isSent || readCookie(headers.cookie, cookieName).length === 0 };

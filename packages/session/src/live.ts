@@ -1,62 +1,10 @@
-import {
-  type Carried,
-  type Change,
-  type Encoded,
-  type Keyed,
-  lifeAttribute,
-  type RequestId,
-  sessionLimitsDefault,
-} from '@limpet/core';
+import { type Carried, type Change, type Encoded, lifeAttribute } from '@limpet/core';
 import { assertCopyable, decode, encodeChecked, isSameEncoding, settle } from './codec.ts';
 import type { Held } from './engine.ts';
-import { lifeAfterChange, type WantedLife, warnOfCutLife } from './life.ts';
+import { lifeAfterChange, warnOfCutLife } from './life.ts';
 import { schemaAfterChange, schemaAttribute } from './schema.ts';
-import { assertAttributeFits, assertSessionFits, type SizeLimits, watchSize } from './size-limits.ts';
-
-/** What one request has done to one session's attributes (P16). */
-export class Touches {
-  readonly request: RequestId;
-  readonly keyed: Keyed | null;
-  /** Read, written, deleted or listed: what a commit of this request may contain. */
-  readonly seen = new Set<string>();
-  /** Written or deleted, and in no commit yet. */
-  readonly wrote = new Set<string>();
-  /** The request has a reference to the object in it and may change it at any time, unnoticed. */
-  readonly holds = new Set<string>();
-  hasWritten = false;
-  /** Attributes in which another request's commit has published what may be this one's unfinished changes. */
-  readonly carried = new Set<string>();
-  /** Something was touched since the last commit point. */
-  isFresh = false;
-
-  readonly sizeLimits: SizeLimits;
-
-  /** What the app says of the session's life by now; null: nothing. */
-  readonly wantedLife: () => WantedLife | null;
-
-  constructor(
-    request: RequestId,
-    keyed: Keyed | null,
-    sizeLimits: SizeLimits = sessionLimitsDefault,
-    wantedLife: () => WantedLife | null = () => null,
-  ) {
-    this.request = request;
-    this.keyed = keyed;
-    this.sizeLimits = sizeLimits;
-    this.wantedLife = wantedLife;
-  }
-
-  note(name: string): void {
-    this.seen.add(name);
-    this.isFresh = true;
-  }
-
-  noteWrite(name: string): void {
-    this.note(name);
-    this.wrote.add(name);
-    this.hasWritten = true;
-  }
-}
+import { assertAttributeFits, assertSessionFits, watchSize } from './size-limits.ts';
+import { mayHaveChanged, type Touches } from './touches.ts';
 
 /** What a commit of one request contains. */
 export interface Collected {
@@ -78,8 +26,16 @@ interface Slot {
   isDirty: boolean;
 }
 
+function assign(slot: Slot, value: unknown, isPresent: boolean): void {
+  slot.value = value;
+  slot.isPresent = isPresent;
+  slot.isDirty = true;
+}
+
 /** Of a commit that changes no attribute. */
 export const noChange: Collected = { change: { set: new Map(), remove: [] }, carries: [] };
+
+export const isEmpty = ({ set, remove }: Change): boolean => set.size === 0 && remove.length === 0;
 
 const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;
 
@@ -91,7 +47,8 @@ const isObject = (value: unknown): value is object => typeof value === 'object' 
 export class Live {
   readonly #held: Held;
   readonly #slots = new Map<string, Slot>();
-  readonly #running = new Map<RequestId, Touches>();
+  /** One entry for each request id: a retry replaces the earlier attempt. Rarely more than a few. */
+  #running: Touches[] = [];
 
   private constructor(held: Held) {
     this.#held = held;
@@ -106,21 +63,25 @@ export class Live {
   }
 
   join(touches: Touches): void {
-    this.#running.set(touches.request, touches);
+    const at = this.#running.findIndex(({ request }) => request === touches.request);
+    if (at === -1) this.#running.push(touches);
+    else this.#running[at] = touches;
   }
 
   leave(touches: Touches): void {
     watchSize(this.#held, touches.sizeLimits);
     warnOfCutLife(this.#held);
-    if (this.#running.get(touches.request) === touches) this.#running.delete(touches.request);
-    if (this.#running.size === 0 && this.#held.live === this) this.#held.live = null;
+    // It may have changed a shared object after its commit was refused.
+    if (touches.isAborted) this.abort(touches);
+    this.#running = this.#running.filter((other) => other !== touches);
+    if (this.#running.length === 0 && this.#held.live === this) this.#held.live = null;
   }
 
   get(touches: Touches, name: string): unknown {
-    touches.note(name);
+    const use = touches.note(name);
     const slot = this.#current(name);
     if (slot === undefined || !slot.isPresent) return undefined;
-    if (isObject(slot.value)) touches.holds.add(name);
+    if (isObject(slot.value)) use.isReferenced = true;
     return slot.value;
   }
 
@@ -135,8 +96,8 @@ export class Live {
    */
   set(touches: Touches, name: string, value: unknown, mostBytes: number): void {
     assertAttributeFits(name, value, mostBytes, touches.sizeLimits);
-    touches.noteWrite(name);
-    if (isObject(value)) touches.holds.add(name);
+    const use = touches.noteWrite(name);
+    if (isObject(value)) use.isReferenced = true;
     const slot = this.#current(name);
     if (slot === undefined)
       this.#slots.set(name, {
@@ -147,7 +108,7 @@ export class Live {
         candidate: undefined,
         isDirty: true,
       });
-    else Object.assign(slot, { value, isPresent: true, isDirty: true });
+    else assign(slot, value, true);
   }
 
   delete(touches: Touches, name: string): void {
@@ -157,7 +118,7 @@ export class Live {
       return;
     }
     touches.noteWrite(name);
-    Object.assign(slot, { value: undefined, isPresent: false, isDirty: true });
+    assign(slot, undefined, false);
   }
 
   /** The names there are. Listing touches all of them, and those whose absence is not committed yet. */
@@ -184,15 +145,14 @@ export class Live {
   collect(touches: Touches): Collected {
     const set = new Map<string, Encoded>();
     const remove: string[] = [];
-    for (const name of touches.seen) this.#compare(name, set, remove);
+    for (const name of touches.seen.keys()) this.#compare(name, set, remove);
     const schema = schemaAfterChange(this.#held);
     const isRaised = schema !== undefined && schema !== this.#held.attributes.get(schemaAttribute);
     if (isRaised && (set.size > 0 || remove.length > 0)) set.set(schemaAttribute, schema);
     const wanted = touches.wantedLife();
     const life = lifeAfterChange(this.#held, wanted);
     if (life !== undefined && (wanted?.isOwn || set.size > 0 || remove.length > 0)) set.set(lifeAttribute, life);
-    assertSessionFits(this.#held, { set, remove }, touches.sizeLimits);
-    return { change: { set, remove }, carries: this.#unfinished(touches, [...set.keys(), ...remove]) };
+    return this.#collected(touches, { set, remove });
   }
 
   /** Every attribute, for a session that goes on under a new id. */
@@ -209,26 +169,32 @@ export class Live {
     if (schema !== undefined) set.set(schemaAttribute, schema);
     const life = lifeAfterChange(this.#held, touches.wantedLife()) ?? this.#held.attributes.get(lifeAttribute);
     if (life !== undefined) set.set(lifeAttribute, life);
-    assertSessionFits(this.#held, { set, remove: [] }, touches.sizeLimits);
-    return { change: { set, remove: [] }, carries: this.#unfinished(touches, [...set.keys()]) };
+    return this.#collected(touches, { set, remove: [] });
   }
 
   /** The engine has made a version out of what was collected: the live values are the committed ones now. */
-  published(collected: Collected): void {
-    const names = [...collected.change.set.keys(), ...collected.change.remove];
-    for (const { request } of collected.carries) {
-      const other = this.#running.get(request);
-      for (const name of names) if (other?.wrote.has(name) || other?.holds.has(name)) other.carried.add(name);
-    }
-    for (const [name, bytes] of collected.change.set) {
+  published({ change, carries }: Collected): void {
+    for (const [name, bytes] of change.set) {
+      this.#notePublished(name, carries);
       const slot = this.#slots.get(name);
       if (slot === undefined) continue;
       slot.base = bytes;
       slot.own = slot.candidate ?? bytes;
       slot.isDirty = false;
     }
-    for (const name of collected.change.remove) this.#slots.delete(name);
-    for (const other of this.#running.values()) for (const name of names) other.wrote.delete(name);
+    for (const name of change.remove) {
+      this.#notePublished(name, carries);
+      this.#slots.delete(name);
+    }
+  }
+
+  #notePublished(name: string, carries: readonly Carried[]): void {
+    for (const { request, seen } of this.#running) {
+      const use = seen.get(name);
+      if (use === undefined) continue;
+      if (mayHaveChanged(use) && carries.some((carried) => carried.request === request)) use.isCarried = true;
+      use.isWritten = false;
+    }
   }
 
   /**
@@ -236,9 +202,10 @@ export class Live {
    * that another request on the former id may still change: its changes are refused, and must not come in by a reference.
    */
   adopt(former: Live): void {
-    const others = [...former.#running.values()];
+    const others = former.#running;
     for (const [name, slot] of former.#slots) {
-      if (slot.isPresent && !others.some(({ holds }) => holds.has(name))) this.#slots.set(name, { ...slot });
+      if (slot.isPresent && !others.some(({ seen }) => seen.get(name)?.isReferenced))
+        this.#slots.set(name, { ...slot });
     }
   }
 
@@ -247,8 +214,8 @@ export class Live {
    * looks: the commit that follows encodes, and refuses the little that only the serialiser sees.
    */
   assertCopyable(touches: Touches): void {
-    for (const name of touches.holds) {
-      const slot = this.#slots.get(name);
+    for (const { name, isReferenced } of touches.seen.values()) {
+      const slot = isReferenced ? this.#slots.get(name) : undefined;
       if (!slot?.isPresent) continue;
       try {
         assertCopyable(name, slot.value);
@@ -260,21 +227,23 @@ export class Live {
   }
 
   /** Whether something this request has written, or an object that it can change, differs from what was last committed of it. */
-  hasUnpublished({ wrote, holds }: Touches): boolean {
-    return [...wrote, ...holds].some((name) => this.#isUnpublished(name));
+  hasUnpublished(touches: Touches): boolean {
+    return touches.some((use) => mayHaveChanged(use) && this.#isUnpublished(use.name));
   }
 
   /** Puts back to the committed value what only this request has used. Gives the names it had to leave, changed. */
   restore(touches: Touches): readonly string[] {
-    const left = new Set(touches.carried);
-    for (const name of new Set([...touches.wrote, ...touches.holds])) {
+    const left = new Set<string>();
+    for (const [name, use] of touches.seen) {
+      if (use.isCarried) left.add(name);
+      if (!mayHaveChanged(use)) continue;
       if (this.#isUsedByAnother(touches, name)) {
         if (this.#isUnpublished(name)) left.add(name);
         continue;
       }
       this.#slots.delete(name);
-      touches.wrote.delete(name);
-      touches.holds.delete(name);
+      use.isWritten = false;
+      use.isReferenced = false;
     }
     return [...left];
   }
@@ -286,8 +255,35 @@ export class Live {
   withdraw(touches: Touches): void {
     this.restore(touches);
     touches.seen.clear();
-    touches.wrote.clear();
-    touches.holds.clear();
+  }
+
+  /**
+   * The session log has refused the request's commit: its uncommitted changes are dropped, so that no later request reads or commits them.
+   * Running requests that have used a dropped attribute are aborted too, because their responses and changes may depend on it.
+   */
+  abort(first: Touches): void {
+    const aborted = new Set([first]);
+    for (const touches of aborted) {
+      touches.isAborted = true;
+      for (const [name, use] of touches.seen) {
+        if (!mayHaveChanged(use)) continue;
+        const others = this.#running.filter((other) => other !== touches && other.seen.has(name));
+        use.isWritten = false;
+        if (others.length > 0 && !this.#differs(name)) continue;
+        use.isReferenced = false;
+        this.#slots.delete(name);
+        for (const other of others) aborted.add(other);
+      }
+    }
+  }
+
+  /** `#isUnpublished` without throwing: a value that cannot be encoded is not the committed one. */
+  #differs(name: string): boolean {
+    try {
+      return this.#isUnpublished(name);
+    } catch {
+      return true;
+    }
   }
 
   #allNames(): string[] {
@@ -375,20 +371,22 @@ export class Live {
     return (slot.isDirty || isObject(slot.value)) && this.#changed(name, slot) !== null;
   }
 
-  #unfinished(touches: Touches, names: readonly string[]): Carried[] {
+  #collected(touches: Touches, change: Change): Collected {
+    assertSessionFits(this.#held, change, touches.sizeLimits);
+    return { change, carries: this.#unfinished(touches, change) };
+  }
+
+  #unfinished(touches: Touches, { set, remove }: Change): Carried[] {
     const found: Carried[] = [];
-    for (const other of this.#running.values()) {
+    for (const other of this.#running) {
       if (other.request === touches.request) continue;
-      if (names.some((name) => other.wrote.has(name) || other.holds.has(name)))
+      if ([...set.keys(), ...remove].some((name) => mayHaveChanged(other.seen.get(name))))
         found.push({ request: other.request, keyed: other.keyed });
     }
     return found;
   }
 
   #isUsedByAnother(touches: Touches, name: string): boolean {
-    for (const other of this.#running.values()) {
-      if (other !== touches && other.seen.has(name)) return true;
-    }
-    return false;
+    return this.#running.some((other) => other !== touches && other.seen.has(name));
   }
 }

@@ -4,8 +4,9 @@ import type { AddressInfo } from 'node:net';
 import express from 'express';
 import { afterEach, expect, test, vi } from 'vitest';
 import { lock, waitersMax } from './lock.ts';
-import { lingerMs, session } from './middleware.ts';
+import { session } from './middleware.ts';
 import type { Loose } from './request-harness.test-suite.ts';
+import { lingerMs } from './response-end.ts';
 
 let server: Server | null = null;
 afterEach(() => {

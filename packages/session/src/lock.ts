@@ -1,9 +1,10 @@
 import type { ServerResponse } from 'node:http';
 import { LimpetError } from '@limpet/core';
 import type { Held } from './engine.ts';
-import { lingerMs, requestSessionOf, type SessionMiddleware } from './middleware.ts';
+import { requestSessionOf, type SessionMiddleware } from './middleware.ts';
 import { assignError } from './own-errors.ts';
 import { refuseRequest } from './refusal.ts';
+import { lingerMs } from './response-end.ts';
 import { onHead } from './response-head.ts';
 import { currentRuntime } from './standalone.ts';
 

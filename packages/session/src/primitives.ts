@@ -15,7 +15,14 @@ const tag = { null: 0x30, undefined: 0x5f, true: 0x54, false: 0x46, int32: 0x49,
 /** Characters of a string: as many as fit into the smallest memory that V8 gives a byte array, next to all else. */
 const lengthMax = 61;
 
-const ofTag = (what: number): Encoded => Uint8Array.of(mark, version, what);
+/** The start of a value, with room for `more` bytes. */
+function ofTag(what: number, more = 0): Uint8Array {
+  const bytes = new Uint8Array(headBytes + 1 + more);
+  bytes[0] = mark;
+  bytes[1] = version;
+  bytes[2] = what;
+  return bytes;
+}
 
 /** Null: not one of them. */
 export function encodePrimitive(value: unknown): Encoded | null {
@@ -35,17 +42,16 @@ export function encodePrimitive(value: unknown): Encoded | null {
 
 /** In groups of seven bits, the lowest first, the sign in the lowest of all. */
 function encodeInt32(value: number): Encoded {
-  const groups: number[] = [];
   let left = ((value << 1) ^ (value >> 31)) >>> 0;
-  for (; left > 127; left >>>= 7) groups.push((left & 127) | 128);
-  return Uint8Array.of(mark, version, tag.int32, ...groups, left);
+  const bytes = ofTag(tag.int32, Math.ceil((32 - Math.clz32(left | 1)) / 7));
+  let at = headBytes + 1;
+  for (; left > 127; left >>>= 7) bytes[at++] = (left & 127) | 128;
+  bytes[at] = left;
+  return bytes;
 }
 
 function encodeLatin1(text: string): Encoded | null {
-  const bytes = new Uint8Array(headBytes + 2 + text.length);
-  bytes[0] = mark;
-  bytes[1] = version;
-  bytes[2] = tag.latin1;
+  const bytes = ofTag(tag.latin1, 1 + text.length);
   bytes[3] = text.length;
   for (let at = 0; at < text.length; at++) {
     const unit = text.charCodeAt(at);

@@ -37,6 +37,8 @@ export class Harness {
   /** The requests that waited for what another had committed. */
   readonly waits: RequestId[] = [];
   readonly engine: Engine;
+  /** Every commit is refused, as by a session log without room. */
+  isLogFull = false;
   readonly #memory = createMemoryEngine({ macKeys: [sipKey(randomBytes(16))], idleMs: 60_000, absoluteMs: 600_000 });
 
   readonly sizeLimits: SizeLimits | undefined;
@@ -44,7 +46,9 @@ export class Harness {
   constructor(sizeLimits?: SizeLimits) {
     this.sizeLimits = sizeLimits;
     const commit = (held: Held, request: RequestId, input: CommitInput): Verdict => {
-      const verdict = this.#memory.commit(held, request, input) as Verdict;
+      const verdict: Verdict = this.isLogFull
+        ? { kind: 'unwritable' }
+        : (this.#memory.commit(held, request, input) as Verdict);
       this.commits.push({ request, id: held.id, input, verdict: verdict.kind });
       return verdict;
     };

@@ -1,19 +1,16 @@
 import { type Keyed, LimpetError, type RequestId, type SessionId } from '@limpet/core';
 import type { Participant, RequestContext } from './context.ts';
 import { updateSession } from './draft.ts';
-import type { CommitInput, Engine, Held, Verdict } from './engine.ts';
+import { type CommitInput, type Engine, gone, type Held, safe, unknown, unwritable, type Verdict } from './engine.ts';
 import { createFacade, type FacadeOwner } from './facade.ts';
 import { isForTheLog } from './for-the-log.ts';
 import { warnLateChange } from './late-change.ts';
-import { type Collected, Live, noChange, Touches } from './live.ts';
-import { newPart, type Part } from './part.ts';
+import { type Collected, isEmpty, Live, noChange } from './live.ts';
+import { abortPart, assertChangeable, newPart, type Part } from './part.ts';
 import type { ResponseCookie } from './session-cookie.ts';
 import type { Announcement, Surroundings } from './surroundings.ts';
 import type { SessionData } from './types.ts';
 import { combineVerdicts, isTooLarge, type Pending, rejectUnsafe, warnFailed } from './verdict.ts';
-
-const safe: Verdict = { kind: 'safe' };
-const gone: Verdict = { kind: 'gone' };
 
 /** The answer that a commit keeps, and the id that ends with it: that of the session itself makes a tombstone. */
 type Written = Pick<CommitInput, 'answer' | 'bury'>;
@@ -26,7 +23,7 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
   readonly #presented: SessionId | null;
   readonly #surroundings: Surroundings;
   /** Every id the engine counts this request as running on. */
-  readonly #opened = new Set<SessionId>();
+  readonly #opened: SessionId[];
   #part: Part;
   #cookie: ResponseCookie | null = null;
   /** `regenerate` has been called: this session ends in the write that makes the new one. */
@@ -58,8 +55,8 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
     this.#surroundings = surroundings;
     this.#hasReached = surroundings.isHeadSent();
     // What `open` was asked for counts as running here whether or not it led to a session.
-    if (presented !== null) this.#opened.add(presented);
-    this.#part = this.#newPart(held === null ? presented : null);
+    this.#opened = presented === null ? [] : [presented];
+    this.#part = newPart(request, keyed, surroundings, held === null ? presented : null);
     if (held !== null) this.#enter(this.#part, held);
     surroundings.show(createFacade(this, this.#part));
   }
@@ -163,6 +160,8 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
   async reload(): Promise<void> {
     if (this.#part.held?.deleted) throw new LimpetError('LIMPET_SESSION_GONE', { attribute: '*' });
     this.rollback();
+    // A WebSocket keeps its session for hours: it may start again from the committed values.
+    if (this.#hasReached) this.#part.touches.isAborted = false;
   }
 
   rollback(): readonly string[] {
@@ -204,7 +203,9 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
   reach(answer: Uint8Array | null, isUnheard = false): Pending {
     this.#hasReached = true;
     try {
-      return this.#reach(answer, isUnheard);
+      const verdict = this.#reach(answer, isUnheard);
+      // `unwritable` tells the client that nothing was saved, which is untrue after an earlier commit.
+      return verdict === unwritable && (this.#isLogged || this.#part.touches.isCarried) ? unknown : verdict;
     } catch (error) {
       return this.refuse(error);
     }
@@ -214,7 +215,7 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
   refuse(error: unknown): Verdict {
     const { live, touches } = this.#part;
     warnFailed(this.#request, error);
-    if (!isTooLarge(error)) return { kind: 'unknown', why: 'handed-over' };
+    if (!isTooLarge(error)) return unknown;
     live?.withdraw(touches);
     this.#failure = { kind: 'too-large' };
     return this.#failure;
@@ -224,7 +225,7 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
     if (this.#failure !== null) return this.#failure;
     const { touches } = this.#part;
     const made = this.#commit(answer, isUnheard);
-    const hasTouched = touches.isFresh || touches.holds.size > 0;
+    const hasTouched = touches.isFresh || touches.some((use) => use.isReferenced);
     touches.isFresh = false;
     if (made !== null) return this.#destroying === null ? made : combineVerdicts(this.#destroying, made);
     if (this.#destroying !== null) return this.#destroying;
@@ -243,7 +244,6 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
     this.#isFinished = true;
     this.#part.live?.leave(this.#part.touches);
     for (const id of this.#opened) this.#engine.close(id, this.#request);
-    this.#opened.clear();
   }
 
   /**
@@ -268,16 +268,11 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
     }
   }
 
-  #newPart(kin: SessionId | null): Part {
-    const { sizeLimits, wantedLife, refuse } = this.#surroundings;
-    return newPart(new Touches(this.#request, this.#keyed, sizeLimits, wantedLife), kin, refuse);
-  }
-
   #enter(part: Part, held: Held): void {
     part.held = held;
     part.live = Live.of(held);
     part.live.join(part.touches);
-    this.#opened.add(held.id);
+    if (!this.#opened.includes(held.id)) this.#opened.push(held.id);
   }
 
   /** `req.session` is over and another, empty one begins. A session that was committed is to be buried. */
@@ -287,7 +282,8 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
     former.live?.leave(former.touches);
     if (former.held !== null && !former.isDraft) this.#bury = former.held;
     this.#renewing = null;
-    this.#part = this.#newPart(former.held?.id ?? former.kin);
+    this.#part = newPart(this.#request, this.#keyed, this.#surroundings, former.held?.id ?? former.kin);
+    this.#part.former = former;
   }
 
   #liveFor(part: Part): Live {
@@ -301,10 +297,7 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
   }
 
   #isTooLate(part: Part, name: string): boolean {
-    if (part.isOver || part.held?.deleted) {
-      part.touches.hasWritten = true;
-      throw new LimpetError('LIMPET_SESSION_GONE', { attribute: name });
-    }
+    assertChangeable(part, name);
     if (this.#engine.sealer !== undefined) this.#assertHeadNotSent('changed'); // The session went with the head.
     if (this.#isFinished) warnLateChange(name);
     return this.#isFinished;
@@ -322,6 +315,7 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
   /** One version out of what this request has touched and differs; null when there is nothing to commit. */
   #commit(answer: Uint8Array | null, isEnd: boolean): Pending | null {
     const { held, live, isDraft, touches } = this.#part;
+    if (touches.isAborted) return unwritable;
     const isUntold = isEnd && !this.#isHeadDecided;
     if (held === null || live === null) return isUntold ? null : this.#buryAlone(answer);
     if (isDraft) return isUntold ? null : this.#commitDraft(held, live, answer);
@@ -331,9 +325,8 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
     }
     if (this.#renewing !== null && !isUntold) return this.#commitRenewal(held, live, this.#renewing, answer);
     const collected = live.collect(touches);
-    const { set, remove } = collected.change;
     const log = { isKeyed: this.#keyed !== null, isLogged: this.#isLogged, isEnd, hasAnswer: answer !== null };
-    if (set.size === 0 && remove.length === 0 && !isForTheLog(touches, log)) return null;
+    if (isEmpty(collected.change) && !isForTheLog(touches, log)) return null;
     return this.#make(held, collected, { answer, bury: null }, () => live.published(collected));
   }
 
@@ -367,7 +360,7 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
   #commitRenewal(held: Held, live: Live, id: SessionId, answer: Uint8Array | null): Pending {
     const collected = live.collectAll(this.#part.touches);
     const next = this.#engine.create(id, this.#request);
-    this.#opened.add(id);
+    if (!this.#opened.includes(id)) this.#opened.push(id);
     return this.#make(next, collected, { answer, bury: held.id }, () => {
       live.published(collected);
       live.leave(this.#part.touches);
@@ -385,8 +378,14 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
     const isRefused = !(verdict instanceof Promise) && verdict.kind !== 'safe';
     if (!isRefused) {
       this.#isLogged = true;
-      this.#part.touches.carried.clear();
+      this.#part.touches.noteCommit();
       onMade?.();
+    }
+    if (isRefused && verdict.kind === 'unwritable') {
+      // Its changes and its id are in the log already: only the response is not kept for a retry.
+      if (this.#isLogged && bury === null && isEmpty(change) && held.mark.version > 0) return safe;
+      abortPart(this.#part);
+      return unwritable;
     }
     // Whatever room there is later: this answer will have said that there is no session.
     if (isRefused && verdict.kind === 'full') this.#failure = verdict;

@@ -10,6 +10,9 @@ export interface HeadAddition {
   readonly status: number | null;
 }
 
+/** Leaves the head as the app has written it. */
+export const noAddition: HeadAddition = { setCookie: null, headers: [], status: null };
+
 type HeadersArgument = OutgoingHttpHeaders | readonly unknown[] | undefined;
 
 const isSetCookie = (name: unknown): boolean => typeof name === 'string' && name.toLowerCase() === 'set-cookie';
@@ -25,21 +28,22 @@ export function onHead(
 ): void {
   const original = res.writeHead;
   let isDecided = false;
-  const writeHead = function (this: ServerResponse, status: number, ...rest: unknown[]): ServerResponse {
-    const pass = (code: number, args: unknown[]): ServerResponse =>
-      Reflect.apply(original, this, [code, ...args]) as ServerResponse;
-    if (isDecided || this.headersSent) return pass(status, rest);
-    const reason = typeof rest[0] === 'string' ? [rest[0]] : [];
-    const asked = (typeof rest[0] === 'string' ? rest[1] : (rest[0] ?? rest[1])) as HeadersArgument;
+  const writeHead = function (this: ServerResponse, ...args: [status: number, ...rest: unknown[]]): ServerResponse {
+    if (isDecided || this.headersSent) return Reflect.apply(original, this, args);
+    const status = args[0];
+    const hasReason = typeof args[1] === 'string';
+    const asked = (hasReason ? args[2] : (args[1] ?? args[2])) as HeadersArgument;
     const addition = decide(status, () => readCacheControl(this, asked));
     isDecided = true;
+    if (addition === noAddition && (hasReason || args.length < 3)) return Reflect.apply(original, this, args);
     const isForOne = addition.setCookie !== null || addition.headers.length > 0;
     const given = isForOne ? keepFromSharedCaches(this, asked) : asked;
     for (const [name, value] of addition.headers) this.setHeader(name, value);
     const headers = addition.setCookie === null ? given : withCookie(this, given, addition.setCookie);
-    const args = headers === undefined || headers === null ? [] : [headers];
-    if (addition.status === null) return pass(status, [...reason, ...args]);
-    return pass(addition.status, args);
+    const passed: unknown[] = [addition.status ?? status];
+    if (hasReason && addition.status === null) passed.push(args[1]);
+    if (headers !== undefined && headers !== null) passed.push(headers);
+    return Reflect.apply(original, this, passed);
   };
   res.writeHead = writeHead as typeof res.writeHead;
 }

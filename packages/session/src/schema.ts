@@ -50,14 +50,16 @@ export function openReadable(
   waitMs?: number,
 ): ReturnType<Engine['open']> {
   const opened = engine.open(id, request, waitMs);
-  const check = (held: Held | null): Held | null | Promise<never> => {
-    if (held === null || canRead(schemaOf(held))) return held;
-    // Its user is there, and is to find it when a version comes that can read it.
-    engine.touch(held);
-    engine.close(id, request);
-    return Promise.reject(new LimpetError('LIMPET_SESSION_SCHEMA'));
-  };
-  return opened instanceof Promise ? opened.then(check) : check(opened);
+  if (opened instanceof Promise) return opened.then((held) => ifReadable(engine, held, request));
+  return ifReadable(engine, opened, request);
+}
+
+function ifReadable(engine: Engine, held: Held | null, request: RequestId): Held | null | Promise<never> {
+  if (held === null || canRead(schemaOf(held))) return held;
+  // The user is active: the session must still exist when a version of the app comes that can read it.
+  engine.touch(held);
+  engine.close(held.id, request);
+  return Promise.reject(new LimpetError('LIMPET_SESSION_SCHEMA'));
 }
 
 /** The schema of the session once this app has changed it. Never a lower one: what a newer version has written may still be there. */

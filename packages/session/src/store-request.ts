@@ -4,10 +4,10 @@ import { assertCopyable, decode, encode, isSameEncoding } from './codec.ts';
 import type { RequestContext } from './context.ts';
 import type { Engine, Held } from './engine.ts';
 import type { WantedLife } from './life.ts';
-import { endWith } from './middleware.ts';
 import { orRefuse } from './own-errors.ts';
 import { refuseRequest, warnUncaught } from './refusal.ts';
 import { RequestSession } from './request-session.ts';
+import { ResponseEnd } from './response-end.ts';
 import { schemaAttribute } from './schema.ts';
 import { ResponseCookie } from './session-cookie.ts';
 import { cookieName, currentRuntime } from './standalone.ts';
@@ -169,7 +169,7 @@ export class StoreRequest {
     this.#machine.touch();
   }
 
-  /** Resolves when everything written is on every copy. Null: nobody need wait, because the answer itself does. */
+  /** Resolves when everything written is saved. Null: nobody need wait, because the answer itself does. */
   save(): Promise<void> | null {
     return this.#isHeldBack ? null : this.#machine.save();
   }
@@ -207,7 +207,7 @@ export class StoreRequest {
 
   #follow(context: StoreExchange['context'], response: ServerResponse): void {
     const machine = this.#machine;
-    const ending = endWith(response, machine);
+    const ending = new ResponseEnd(response, machine);
     const over = (): void => {
       this.isOver = true;
     };
@@ -223,14 +223,14 @@ export class StoreRequest {
       }
     } as typeof response.end;
     if (!this.#isGated) {
-      response.once('close', () => ending(over));
+      response.once('close', () => ending.closed(over));
       return;
     }
     context.participant = {
       reach: (answer) => machine.reach(answer),
       delivered: () => machine.delivered(),
       end: (told) =>
-        ending(() => {
+        ending.closed(() => {
           over();
           told();
         }),

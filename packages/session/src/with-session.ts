@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { LimpetError } from '@limpet/core';
-import type { Verdict } from './engine.ts';
-import { findId } from './middleware.ts';
+import { safe } from './engine.ts';
+import { findId } from './exchange.ts';
 import { assignError } from './own-errors.ts';
 import type { Part } from './part.ts';
 import { refuseRequest } from './refusal.ts';
@@ -12,12 +12,10 @@ import { cookieName, currentRuntime, drawRequestId, standaloneEngine } from './s
 import type { Session } from './types.ts';
 import { rejectUnsafe } from './verdict.ts';
 
-const safe: Verdict = { kind: 'safe' };
-
 /**
  * The session of a client for something that is no request of its own: a message of its socket, a job it has begun.
- * `request` is the one that opened the socket. What `use` changes is one write, like that of a request: resolved when every
- * copy has it, and taken back when `use` throws. No cookie can follow, so the session cannot begin, end or change its id here.
+ * `request` is the one that opened the socket. What `use` changes is one write, like that of a request: resolved when it is
+ * saved, and taken back when `use` throws. No cookie can follow, so the session cannot begin, end or change its id here.
  *
  * Rejects with LIMPET_NO_SESSION when the client has none or has logged out, and with LIMPET_MOVED when another node has
  * it by now: close the connection then, and the client comes back to that node. With LIMPET_SESSION_SCHEMA when this version of the

@@ -1,4 +1,4 @@
-import { channel } from 'node:diagnostics_channel';
+import { channel, subscribe } from 'node:diagnostics_channel';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
@@ -6,7 +6,7 @@ import type { RequestId } from '@limpet/core';
 import { exchangeChannel, type RequestContext } from '@limpet/session';
 import { keepClient, presentClient, presentPeer } from './app-peer.ts';
 import type { Front } from './app-server.ts';
-import { type Exchange, Gate } from './gate.ts';
+import { type Exchange, Gate, type Upgrade } from './gate.ts';
 import { findRequestId, type InternalHead, takeInternalHead } from './internal-head.ts';
 import type { LastAnswer } from './last-answer.ts';
 import { type OwnAnswer, Reception, type ReceptionOptions } from './reception.ts';
@@ -30,7 +30,8 @@ const exchanges = channel(exchangeChannel);
  * back to its request, so that all of every request would stay until the next full one.
  */
 const met = Symbol('limpet.context');
-type Met = IncomingMessage & { [met]?: RequestContext };
+const taken = Symbol('limpet.head');
+type Met = IncomingMessage & { [met]?: RequestContext; [taken]?: InternalHead | null };
 
 /** One request between its head and its first listener in the app. */
 interface Arrival {
@@ -54,6 +55,11 @@ export class Admission implements Front {
   constructor(options: AdmissionOptions) {
     this.#options = options;
     this.#reception = new Reception(options);
+    // Node publishes this before it builds `req.headers`: with the internal headers removed here, they are built once instead of twice.
+    subscribe('http.server.request.start', (started) => {
+      const { request, socket } = started as { readonly request: Met; readonly socket: Socket };
+      if (this.#gates.has(socket)) request[taken] = takeInternalHead(request);
+    });
   }
 
   contextOf(req: IncomingMessage): RequestContext | null {
@@ -101,8 +107,9 @@ export class Admission implements Front {
   }
 
   #arrive(req: IncomingMessage, res: ServerResponse | null, socket: Duplex, proceed: () => void): Arrival | null {
-    const { engine, views, webSockets, hasSessions } = this.#options;
-    const head = takeInternalHead(req);
+    const { engine, views, hasSessions } = this.#options;
+    const early = (req as Met)[taken];
+    const head = early === undefined ? takeInternalHead(req) : early;
     const gate = this.#gates.get(socket);
     if (head === null || gate === undefined || !(socket instanceof Socket)) return null;
     presentClient(socket, head.client);
@@ -118,45 +125,42 @@ export class Admission implements Front {
       refuse: (refusal) => gate.refuse(exchange, refusal),
     };
     const lastLine = this.#options.lastAnswer.meet(req, context);
-    const leave = this.#enter(context, res, socket);
+    const leave = this.#reception.enter(context);
     const exchange: Exchange = {
       context,
       response: res,
       lines: () =>
         internalLines(head.request, views.current) + (hasSessions?.() === false ? noSessionsLine : '') + lastLine(),
       pieceWaitMs: waitMs,
-      ...(res === null && { headPassed: leave, upgraded: (bytes: Buffer) => webSockets.follow(socket, bytes) }),
+      upgrade: res === null ? this.#followUpgrade(socket, leave) : undefined,
     };
     (req as Met)[met] = context;
     gate.begin(exchange);
-    res?.once('close', () => {
+    res?.on('finish', () => {
+      // The connection has taken the whole response: it need not be kept for a retry.
+      if (!gate.cut) context.participant?.delivered();
+      if (gate.missingBytes > 0) endShort(context.request, gate.missingBytes, socket);
+    });
+    res?.on('close', () => {
+      if (context.isOver) return;
+      leave();
       gate.finish(exchange);
       keepClient(req, head.client);
     });
     return { head, req, res, gate, exchange, proceed };
   }
 
-  /** Counts it as running until its response is over, or the connection, whichever comes first. */
-  #enter(context: RequestContext, res: ServerResponse | null, socket: Socket): () => void {
-    const over = this.#reception.enter(context);
+  /** An upgrade counts as running until the head of its response is written, or its connection ends. */
+  #followUpgrade(socket: Socket, leave: () => void): Upgrade {
     // The balancer has given up by then. An app that ignores an upgrade does not read from the socket, and would never notice its end.
-    const unanswered = res === null ? setTimeout(() => socket.destroy(), upgradeAnswerMs).unref() : null;
-    const leave = (): void => {
-      if (unanswered !== null) clearTimeout(unanswered);
-      socket.removeListener('close', leave);
-      over();
+    const unanswered = setTimeout(() => socket.destroy(), upgradeAnswerMs).unref();
+    const headPassed = (): void => {
+      clearTimeout(unanswered);
+      socket.removeListener('close', headPassed);
+      leave();
     };
-    if (res === null) socket.once('close', leave);
-    else {
-      // All of it was accepted by the connection: the buddy need not keep it (P2).
-      res.once('finish', () => {
-        const gate = this.#gates.get(socket);
-        if (!gate?.cut) context.participant?.delivered();
-        if (gate !== undefined && gate.missingBytes > 0) endShort(context.request, gate.missingBytes, socket);
-      });
-      res.once('close', leave);
-    }
-    return leave;
+    socket.once('close', headPassed);
+    return { headPassed, upgraded: (bytes) => this.#options.webSockets.follow(socket, bytes) };
   }
 
   #admit({ head, req, res, gate, exchange, proceed }: Arrival): void {

@@ -43,15 +43,21 @@ export interface Exchange {
   readonly lines: () => string;
   /** Milliseconds that Limpet may hold each piece once the head is out. */
   readonly pieceWaitMs: number;
-  /** Told once for the answer of an upgrade, whose end no ServerResponse tells: its first bytes, about to be written. */
-  readonly upgraded?: (head: Buffer) => void;
-  /** Told when they are. */
-  readonly headPassed?: () => void;
+  readonly upgrade?: Upgrade | undefined;
+}
+
+/** Told about the response to an upgrade, which has no ServerResponse. */
+export interface Upgrade {
+  /** Its first bytes are about to be written. */
+  readonly upgraded: (head: Buffer) => void;
+  /** They have been written. */
+  readonly headPassed: () => void;
 }
 
 /**
  * The release gate of one connection from a balancer (P4): no byte of a response leaves before everything its request
- * has touched is committed and acknowledged. It overrides `_write` and `_writev` of the accepted socket, below
+ * has touched is committed. With the session log that is a synchronous step; a response waits only for a repository, or for the new home of a
+ * session that has moved. It overrides `_write` and `_writev` of the accepted socket, below
  * ServerResponse, so that `headersSent`, back-pressure, `pipe` and `finish` are Node's own: a held write is a write whose
  * callback has not been called. The balancer never pipelines, so one socket has one response at a time.
  */
@@ -72,7 +78,8 @@ export class Gate {
   constructor(socket: Socket) {
     this.#socket = socket;
     socket._write = (chunk, encoding, done) => this.#take([{ chunk, encoding }], done);
-    socket._writev = (pieces, done) => this.#take(pieces, done);
+    // Node ends a response with an empty piece. Without it most responses are one string, which is cheaper to write than a list.
+    socket._writev = (pieces, done) => this.#take(pieces.filter(hasBytes), done);
   }
 
   /** The next bytes written are the answer of this request. */
@@ -194,10 +201,11 @@ export class Gate {
     const pieces = this.#headOut ? written : keepForOneUser(written, participant.cookieName, exchange.lines());
     if (!this.#headOut) this.#headGrowth = (pieces[0]?.chunk.length ?? 0) - (written[0]?.chunk.length ?? 0);
     const verdict = reach(participant, exchange.context.request, isWhole ? smallAnswer(pieces) : null);
-    if (!(verdict instanceof Promise)) {
-      this.#obey(exchange, verdict, pieces, done);
-      return;
-    }
+    if (verdict instanceof Promise) this.#await(exchange, verdict, pieces, done);
+    else this.#obey(exchange, verdict, pieces, done);
+  }
+
+  #await(exchange: Exchange, verdict: Promise<Verdict>, pieces: readonly Piece[], done: Done): void {
     const { context } = exchange;
     const isHead = !this.#headOut;
     const from = performance.now();
@@ -254,15 +262,15 @@ export class Gate {
     this.#rest = injected.rest;
     this.#headOut = injected.head;
     this.#released = injected.head;
-    const passed = injected.head ? exchange.headPassed : undefined;
-    if (passed === undefined) {
+    const upgrade = injected.head ? exchange.upgrade : undefined;
+    if (upgrade === undefined) {
       this.#native(injected.pieces, done);
       return;
     }
     this.#stepAside();
-    exchange.upgraded?.(joinPieces(injected.pieces));
+    upgrade.upgraded(joinPieces(injected.pieces));
     this.#native(injected.pieces, (error) => {
-      passed();
+      upgrade.headPassed();
       done(error);
     });
   }
@@ -284,7 +292,7 @@ export class Gate {
   }
 
   #native(pieces: readonly Piece[], done: Done): void {
-    const [first] = pieces;
+    const first = pieces[0];
     if (first === undefined) {
       done();
       return;
@@ -295,6 +303,8 @@ export class Gate {
     else nativeWritev.call(this.#socket, [...pieces], done);
   }
 }
+
+const hasBytes = ({ chunk }: Piece): boolean => chunk.length > 0;
 
 function smallAnswer(pieces: readonly Piece[]): Buffer | null {
   const bytes = joinPieces(pieces);

@@ -22,7 +22,7 @@ export async function findHeaviest(records: Iterable<WorkingRecord>, count: numb
 
 /** Names and sizes, never values. */
 export function describeSession(record: WorkingRecord, attributesMax: number): HeavySession {
-  const attributes = [...record.look().attributes].map(([name, value]) => [name, attributeBytes(name, value)] as const);
+  const attributes = [...record.attributes].map(([name, value]) => [name, attributeBytes(name, value)] as const);
   attributes.sort(([, a], [, b]) => b - a);
   return {
     id: record.id,

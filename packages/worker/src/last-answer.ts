@@ -9,6 +9,8 @@ import type { Engine, RequestContext } from '@limpet/session';
  */
 export const settlingMs = 10_000;
 
+const noLine = (): string => '';
+
 export interface LastAnswerOptions {
   readonly engine: Pick<Engine, 'doubt'>;
   readonly cookieName: string;
@@ -38,7 +40,7 @@ export class LastAnswer {
   /** Before anything is opened for the request. Gives the line for the head of its answer, asked for when that leaves. */
   meet(req: IncomingMessage, context: RequestContext): () => string {
     const { engine } = this.#options;
-    if (engine.doubt === undefined) return () => '';
+    if (engine.doubt === undefined) return noLine;
     const [process, since = ''] = (readCookie(req.headers.cookie, this.#name)[0] ?? '').split('.');
     const wasHere = process === this.#process;
     const isSettled = wasHere && this.#now() - Number.parseInt(since, 36) * 1_000 >= settlingMs;

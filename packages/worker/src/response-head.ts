@@ -76,13 +76,20 @@ export function injectLines(pieces: readonly Piece[], lines: string): Injected {
     }
     const lineEnd = piece.chunk.indexOf(crlf, headAt);
     if (lineEnd < 0) return injectBroken([...out], [piece, ...pieces.slice(at + 1)], lines);
-    out.push(...splice(piece, lineEnd + crlf.length, lines), ...pieces.slice(at + 1));
+    const spliced = splice(piece, lineEnd + crlf.length, lines);
+    for (const one of spliced) out.push(one);
+    for (at += 1; at < pieces.length; at++) out.push(pieces[at] as Piece);
     return { pieces: out, head: true, rest: null };
   }
   return { pieces: out, head: false, rest: null };
 }
 
 const cacheLine = new RegExp(`^(?:cache-control|${sharedCacheHeaders.join('|')}):`, 'i');
+
+const anyCookie = /set-cookie: /i;
+
+const setsCookie = (head: string, name: string): boolean =>
+  anyCookie.test(head) && head.toLowerCase().includes(`set-cookie: ${name.toLowerCase()}`);
 
 /**
  * The same answer, kept from shared caches when it gives a client its session: the app's own session layer may have written that cookie, and
@@ -93,17 +100,15 @@ export function keepForOneUser(
   cookieName: string | undefined,
   lines: string,
 ): readonly Piece[] {
-  const [first, ...others] = pieces;
+  const first = pieces[0];
   if (cookieName === undefined || typeof first?.chunk !== 'string') return pieces;
   const end = first.chunk.indexOf(crlf + crlf, skipInterim(first));
-  const cookie = `set-cookie: ${cookieName}`.toLowerCase();
-  const hasCookie = (text: string): boolean => text.toLowerCase().includes(cookie);
-  if (end < 0 || !(hasCookie(first.chunk.slice(0, end)) || hasCookie(lines))) return pieces;
+  if (end < 0 || !(setsCookie(first.chunk.slice(0, end), cookieName) || setsCookie(lines, cookieName))) return pieces;
   const head = first.chunk.slice(0, end).split(crlf);
   const control = head.filter((line) => /^cache-control:/i.test(line)).map((line) => line.slice(line.indexOf(':') + 1));
   const kept = head.filter((line) => !cacheLine.test(line));
   const chunk = [...kept, `Cache-Control: ${forOneUser(control.join())}`].join(crlf) + first.chunk.slice(end);
-  return [{ chunk, encoding: first.encoding }, ...others];
+  return [{ chunk, encoding: first.encoding }, ...pieces.slice(1)];
 }
 
 /** Whether all of it is interim responses: nothing of the app's answer yet. */
@@ -117,7 +122,7 @@ export const isSwitching = ([first]: readonly Piece[]): boolean =>
 
 /** What an app's `writeContinue()` has put in front is gone. */
 function withoutContinue(piece: Piece | undefined): Piece | undefined {
-  if (piece === undefined || startOf(piece, 0) !== 'HTTP/1.1 100') return piece;
+  if (piece === undefined || !startsInterim(piece, 0) || startOf(piece, 0) !== 'HTTP/1.1 100') return piece;
   const end = piece.chunk.indexOf(crlf + crlf);
   if (end < 0) return piece;
   const at = end + 2 * crlf.length;
@@ -141,6 +146,8 @@ const startOf = ({ chunk }: Piece, at: number): string =>
 
 function startsInterim(piece: Piece, at: number): boolean {
   // The first digit of the status stands at 9: `HTTP/1.1 1`.
+  const { chunk } = piece;
+  if (typeof chunk === 'string' && chunk[at + 9] !== '1') return false;
   const start = startOf(piece, at);
   return start.startsWith('HTTP/1.1 1') && start !== 'HTTP/1.1 101';
 }
@@ -165,7 +172,10 @@ function injectBroken(before: readonly Piece[], broken: readonly Piece[], lines:
 }
 
 /** All bytes of the pieces in one buffer. */
-export const joinPieces = (pieces: readonly Piece[]): Buffer =>
-  Buffer.concat(
+export function joinPieces(pieces: readonly Piece[]): Buffer {
+  const first = pieces[0];
+  if (pieces.length === 1 && typeof first?.chunk === 'string') return Buffer.from(first.chunk, first.encoding);
+  return Buffer.concat(
     pieces.map(({ chunk, encoding }) => (typeof chunk === 'string' ? Buffer.from(chunk, encoding) : chunk)),
   );
+}

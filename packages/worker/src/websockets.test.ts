@@ -24,8 +24,10 @@ async function serve(onConnection: (socket: WebSocket) => void): Promise<{ url: 
       response: null,
       lines: () => '',
       pieceWaitMs: 1_000,
-      headPassed: () => {},
-      upgraded: (head) => webSockets.follow(socket, head),
+      upgrade: {
+        headPassed: () => {},
+        upgraded: (head) => webSockets.follow(socket, head),
+      },
     });
     sockets.handleUpgrade(req, socket, early, onConnection);
   });
