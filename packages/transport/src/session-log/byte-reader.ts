@@ -1,3 +1,5 @@
+import { wideBit } from './byte-writer.ts';
+
 /** Reads what ByteWriter has written. Throws a RangeError where the bytes end too soon. Nothing that it gives refers to them. */
 export class ByteReader {
   readonly #buffer: Buffer;
@@ -21,9 +23,10 @@ export class ByteReader {
   }
 
   text(): string {
-    const length = this.count();
+    const count = this.count();
+    const length = count >= wideBit ? count - wideBit : count;
     const begin = this.#skip(length);
-    return this.#buffer.toString('utf8', begin, begin + length);
+    return this.#buffer.toString(count >= wideBit ? 'utf16le' : 'utf8', begin, begin + length);
   }
 
   bytes(): Uint8Array {

@@ -1,10 +1,13 @@
 const bytesAtFirst = 64 * 1024;
 /** Longer texts are left to the platform: below, its call costs more than the characters. */
 const shortText = 48;
+/** Set in the length of a text that is written as UTF-16: UTF-8 cannot hold half of a surrogate pair. */
+export const wideBit = 2 ** 31;
 
 /** Writes values one behind the other into memory that it keeps for the next record. */
 export class ByteWriter {
   #buffer = Buffer.allocUnsafeSlow(bytesAtFirst);
+  #view = new DataView(this.#buffer.buffer);
   #at = 0;
 
   get length(): number {
@@ -34,12 +37,14 @@ export class ByteWriter {
   /** 0 to 2³² − 1. */
   count(value: number): void {
     this.#reserve(4);
-    this.#at = this.#buffer.writeUInt32LE(value, this.#at);
+    this.#view.setUint32(this.#at, value, true);
+    this.#at += 4;
   }
 
   number(value: number): void {
     this.#reserve(8);
-    this.#at = this.#buffer.writeDoubleLE(value, this.#at);
+    this.#view.setFloat64(this.#at, value, true);
+    this.#at += 8;
   }
 
   text(value: string): void {
@@ -57,8 +62,10 @@ export class ByteWriter {
         this.#buffer[at++] = code;
       }
     }
-    if (at - begin !== length) at = begin + this.#buffer.write(value, begin, 'utf8');
-    this.#buffer.writeUInt32LE(at - begin, this.#at);
+    const isWritten = at - begin === length;
+    const isWide = !isWritten && /\p{Surrogate}/u.test(value);
+    if (!isWritten) at = begin + this.#buffer.write(value, begin, isWide ? 'utf16le' : 'utf8');
+    this.#view.setUint32(this.#at, at - begin + (isWide ? wideBit : 0), true);
     this.#at = at;
   }
 
@@ -74,5 +81,6 @@ export class ByteWriter {
     const larger = Buffer.allocUnsafeSlow(Math.max(2 * this.#buffer.length, this.#at + bytes));
     this.#buffer.copy(larger, 0, 0, this.#at);
     this.#buffer = larger;
+    this.#view = new DataView(larger.buffer);
   }
 }

@@ -1,46 +1,74 @@
-import { LogReader } from './log-reader.ts';
 import type { LogWriter } from './log-writer.ts';
-import type { Segments } from './segments.ts';
+import type { SessionIndex } from './session-index.ts';
 
-/**
- * Keeps a log at about twice of what is live in it: takes the oldest segment, has what is live there written anew, and deletes it. In slices,
- * since this is done beside requests.
- */
+export interface CompactionParts {
+  readonly index: SessionIndex;
+  /** The number of the own log in the index. */
+  readonly log: number;
+  readonly writer: LogWriter;
+  /** Whether the log has enough outdated records. */
+  readonly isDue: () => boolean;
+  /** Calls back when everything written or read so far is as durable as it has to be; with false when that failed. */
+  readonly whenDurable: (done: (isDurable: boolean) => void) => void;
+}
+
+/** Looking at one index entry takes as long as rewriting about so many bytes. */
+const lookBytes = 2;
+/** What rewriting a session costs beyond its bytes. */
+const rewriteBytes = 1_024;
+
+/** Rewrites the sessions that need the oldest segment, and deletes it. It works in slices, between requests. */
 export class Compaction {
-  readonly #segments: Segments;
-  readonly #writer: LogWriter;
-  readonly #slackBytes: number;
-  #reader: LogReader | null = null;
-  #oldest = 0;
+  readonly #parts: CompactionParts;
+  /** The segment that is being emptied. */
+  #segment: number | null = null;
+  /** The next table of the index; null after the last. */
+  #table: number | null = null;
+  readonly #keys: Uint8Array[] = [];
+  #isDeleting = false;
 
-  /** `slackBytes`: so much may be outdated in any case. */
-  constructor(segments: Segments, writer: LogWriter, slackBytes: number) {
-    this.#segments = segments;
-    this.#writer = writer;
-    this.#slackBytes = slackBytes;
+  constructor(parts: CompactionParts) {
+    this.#parts = parts;
   }
 
-  /**
-   * Looks at about `bytesMax` bytes. `rescue` writes anew what is live of a record of that segment; false: there is no room for it.
-   * True when there is more to do.
-   */
-  step(bytesMax: number, liveBytes: number, rescue: (record: Buffer, oldest: number) => boolean): boolean {
-    const { oldest } = this.#writer;
-    if (oldest === null) return false;
-    if (this.#reader === null || this.#oldest !== oldest) {
-      if (this.#writer.bytes < 2 * liveBytes + this.#slackBytes) return false;
-      this.#oldest = oldest;
-      this.#reader = new LogReader(this.#segments, oldest);
+  /** Does work worth about `bytesMax`. `rewrite` appends a session whole, or gives false. True when there is more to do at once. */
+  step(bytesMax: number, rewrite: (key: Uint8Array) => boolean): boolean {
+    const { index, log } = this.#parts;
+    const segment = this.#isDeleting ? null : (this.#segment ?? this.#begin());
+    if (segment === null) return false;
+    for (let left = bytesMax; left > 0; ) {
+      const key = this.#keys.at(-1);
+      if (key !== undefined) {
+        const entry = index.get(key);
+        if (entry?.log === log && entry.base <= segment && !rewrite(key)) return false;
+        left -= rewriteBytes + (entry?.chain ?? 0);
+        this.#keys.pop();
+      } else if (this.#table === null) return this.#delete(segment);
+      else {
+        left -= lookBytes * index.sizeOf(this.#table);
+        this.#table = index.findNeeding(this.#table, log, segment, this.#keys) || null;
+      }
     }
-    const reader = this.#reader;
-    let hasRoom = true;
-    reader.read(bytesMax, (record, segment) => {
-      if (segment === oldest && hasRoom) hasRoom = rescue(record, oldest);
+    return true;
+  }
+
+  #begin(): number | null {
+    const { writer, isDue } = this.#parts;
+    if (!writer.hasMissing && !isDue()) return null;
+    if (writer.oldest === null) writer.roll();
+    this.#segment = writer.oldest;
+    this.#table = 0;
+    return this.#segment;
+  }
+
+  #delete(segment: number): boolean {
+    const { writer, whenDurable } = this.#parts;
+    this.#isDeleting = true;
+    whenDurable((isDurable) => {
+      this.#isDeleting = false;
+      // The state first: a reader that has missed the segment must not keep what it knew before it.
+      if (isDurable && writer.publish({ firstSegment: segment + 1 }) && writer.delete(segment)) this.#segment = null;
     });
-    // Without room it begins anew later: what has been written twice by then is no harm.
-    if (hasRoom && reader.segment === oldest) return true;
-    this.#reader = null;
-    if (hasRoom) this.#writer.delete(oldest);
-    return hasRoom;
+    return this.#segment === null;
   }
 }

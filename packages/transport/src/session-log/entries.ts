@@ -1,4 +1,5 @@
 import {
+  assert,
   bytesOfAll,
   type Encoded,
   lifeAttribute,
@@ -7,16 +8,17 @@ import {
   type SessionRecord,
   type WorkingRecord,
 } from '@limpet/core';
-import type { Note } from './notes.ts';
-import { nowhere, type RecordHead, recordKinds } from './record-head.ts';
-import type { LoggedChange } from './session-body.ts';
+import type { ByteWriter } from './byte-writer.ts';
+import { type Note, writeNote } from './notes.ts';
+import { idBytes, nowhere, type RecordHead, recordKinds, toSeconds } from './record-head.ts';
+import { type LoggedChange, writeChange, writeWhole } from './session-body.ts';
 import type { IndexEntry } from './session-index.ts';
 
-/** What is written in one piece: all of it is in the log, or nothing. */
+/** What a record is made from. */
 export type Entry =
   /** The next version of a session whose version before is in the own log, or its first. `bytes`: of all attributes that it has then. */
   | { readonly kind: 'change'; readonly id: SessionId; readonly change: LoggedChange; readonly bytes: number }
-  /** A session as it is, whatever is known of it here. `epoch`: of the record that this one stands for; that of the write when absent. */
+  /** A whole session. One that is in another log is taken over by this, under the next epoch. `epoch`: for a copy that keeps its own. */
   | { readonly kind: 'whole'; readonly record: SessionRecord; readonly epoch?: number }
   /** Last uses, in milliseconds since the epoch, of sessions in the own log. */
   | { readonly kind: 'touches'; readonly sessions: readonly (readonly [SessionId, number])[] }
@@ -28,65 +30,95 @@ export function idOf(entry: Entry): SessionId | null {
   return entry.kind === 'change' ? entry.id : null;
 }
 
-/**
- * What is known of a record without its body. `before`: the newest record of the session that a change goes on from. Written out for each
- * kind: this is done for every change, and copying what they have in common took longer than all else here.
- */
-export function headOf(
-  entry: Entry,
-  epoch: number,
+const raw = Buffer.alloc(idBytes);
+let rawOf: SessionId | null = null;
+
+/** The bytes of an id, valid until the next call. */
+export function rawId(id: SessionId): Uint8Array {
+  if (id !== rawOf) raw.write(id, 'base64url');
+  rawOf = id;
+  return raw;
+}
+
+export function writeBody(to: ByteWriter, entry: Entry): void {
+  if (entry.kind === 'change') writeChange(to, entry.change);
+  else if (entry.kind === 'whole') writeWhole(to, entry.record);
+  else if (entry.kind === 'note') writeNote(to, entry.note);
+  else {
+    to.count(entry.sessions.length);
+    for (const [id, at] of entry.sessions) {
+      to.bytes(rawId(id));
+      to.number(at);
+    }
+  }
+}
+
+/** `before`: the newest record of the session so far. `isTakeover`: that record is in another log. */
+export function headOf(entry: Entry, segment: number, length: number, before: IndexEntry | null, isTakeover: boolean): RecordHead {
+  if (entry.kind === 'whole') return headOfWhole(entry, segment, length, before, isTakeover);
+  if (entry.kind !== 'change') return { ...noSession, kind: recordKinds[entry.kind] };
+  const { mark, commit } = entry.change;
+  assert(before === null ? mark.version === 1 : !isTakeover, 'a change follows on a version in the own log');
+  return {
+    kind: recordKinds.change,
+    isDeleted: commit.destroy,
+    epoch: before?.epoch ?? commit.at,
+    touchedAt: commit.at,
+    expiresAt: commit.create?.expiresAt ?? before?.expiresAt ?? 0,
+    version: mark.version,
+    previous: before ?? nowhere,
+    base: before?.base ?? segment,
+    chain: (before?.chain ?? 0) + length,
+    bytes: commit.destroy ? 0 : entry.bytes,
+    lifeSeconds: lifeIn(commit.change.set) ?? before?.lifeSeconds ?? 0,
+    formerLifeSeconds: before?.formerLifeSeconds ?? 0,
+  };
+}
+
+function headOfWhole(
+  { record, epoch }: Entry & { readonly kind: 'whole' },
   segment: number,
   length: number,
   before: IndexEntry | null,
+  isTakeover: boolean,
 ): RecordHead {
-  if (entry.kind === 'change') {
-    const { mark, commit } = entry.change;
-    return {
-      kind: recordKinds.change,
-      isDeleted: commit.destroy,
-      epoch,
-      touchedAt: commit.at,
-      version: mark.version,
-      previous: before ?? nowhere,
-      base: before?.base ?? segment,
-      chain: (before?.chain ?? 0) + length,
-      bytes: commit.destroy ? 0 : entry.bytes,
-      lifeSeconds: lifeIn(commit.change.set) ?? before?.lifeSeconds ?? 0,
-    };
-  }
-  if (entry.kind === 'whole') {
-    const { deleted, touchedAt, mark, attributes } = entry.record;
-    return {
-      kind: recordKinds.whole,
-      isDeleted: deleted,
-      epoch: entry.epoch ?? epoch,
-      touchedAt,
-      version: mark.version,
-      previous: nowhere,
-      base: segment,
-      chain: length,
-      bytes: bytesOfAll(attributes),
-      lifeSeconds: lifeIn(attributes) ?? 0,
-    };
-  }
+  const leftBehind = isTakeover ? Math.max(1, before?.lifeSeconds ?? 0) : 0;
   return {
-    kind: recordKinds[entry.kind],
-    isDeleted: false,
-    epoch,
-    touchedAt: 0,
-    version: 0,
+    kind: recordKinds.whole,
+    isDeleted: record.deleted,
+    // Compaction keeps the epoch: another worker may have taken over the session meanwhile.
+    epoch: epoch ?? (before?.epoch ?? Math.floor(record.touchedAt)) + (isTakeover ? 1 : 0),
+    touchedAt: record.touchedAt,
+    expiresAt: record.expiresAt,
+    version: record.mark.version,
     previous: nowhere,
     base: segment,
     chain: length,
-    bytes: 0,
-    lifeSeconds: 0,
+    bytes: bytesOfAll(record.attributes),
+    lifeSeconds: lifeIn(record.attributes) ?? 0,
+    formerLifeSeconds: Math.max(leftBehind, before?.formerLifeSeconds ?? 0),
   };
 }
+
+const noSession: RecordHead = {
+  kind: recordKinds.note,
+  isDeleted: false,
+  epoch: 0,
+  touchedAt: 0,
+  expiresAt: 0,
+  version: 0,
+  previous: nowhere,
+  base: 0,
+  chain: 0,
+  bytes: 0,
+  lifeSeconds: 0,
+  formerLifeSeconds: 0,
+};
 
 /** The idle limit that these attributes give their session, in whole seconds; null when they say nothing of it. */
 function lifeIn(attributes: ReadonlyMap<string, Encoded>): number | null {
   const encoded = attributes.get(lifeAttribute);
-  return encoded === undefined ? null : Math.ceil((readLife(encoded) ?? 0) / 1_000);
+  return encoded === undefined ? null : toSeconds(readLife(encoded) ?? 0);
 }
 
 /** About what a session takes when it is written whole. One in use remembers thousands of requests. */

@@ -26,8 +26,10 @@ export function loadSession(segments: Segments, id: SessionId, newest: Place, bo
       if (record === null && previous.length === 0) record = emptyRecord(id);
       place = previous;
     }
-  } catch {
-    return null;
+  } catch (error) {
+    // A failed read says nothing about the record.
+    if (error instanceof RangeError) return null;
+    throw error;
   }
   for (const { mark, commit, keptFrom } of changes.reverse()) applyCommit(record, mark, commit, keptFrom, bounds);
   return record;

@@ -1,133 +1,119 @@
-import { readSync } from 'node:fs';
-import { isSound, lengthOfRecord, recordHeadBytes, recordKinds } from './record-head.ts';
+import { bytesAfter, isSound, lengthOfRecord, recordHeadBytes } from './record-head.ts';
 import { segmentHeadBytes } from './segment.ts';
 import type { Segment, Segments } from './segments.ts';
 
-const bytesAtFirst = 256 * 1024;
-/** One for all logs of this thread: a record is looked at while it is read, and not kept. */
-let chunk = Buffer.allocUnsafeSlow(bytesAtFirst);
+const chunkBytes = 256 * 1024;
+/** One for all logs: a record is looked at while it is read, and not kept. */
+let chunk = Buffer.allocUnsafeSlow(chunkBytes);
 const syncBytes = Buffer.alloc(4);
-const kindAt = 12;
 
 /** `record` is valid until this returns. */
 export type EachRecord = (record: Buffer, segment: number, offset: number) => void;
 
-/** Reads a log from its oldest segment on, and goes on where it stopped when there is more. */
+/** Reads a log from its oldest segment on, and continues where it stopped. */
 export class LogReader {
   readonly #segments: Segments;
   #segment: Segment | null = null;
-  /** Behind the last segment that was read to its end. */
-  #next: number;
+  /** Once the next segment exists, the current one is final: it is read to its end once more, and then left. */
+  #next: Segment | null = null;
   #offset = 0;
   #hasTail = false;
-  /** There is a next segment, and what leads there is damaged. */
-  #isLeaving = false;
-  /** Records that are not what was written. */
+  /** Damaged records that were skipped. */
   damaged = 0;
 
-  /** Begins at the segment `from`, or the first after it that there is. */
-  constructor(segments: Segments, from = 0) {
+  constructor(segments: Segments) {
     this.#segments = segments;
-    this.#next = from;
   }
 
-  /** Whether a part of a record stands at the end: its writer is at it, or has ended in the middle of it. */
+  /** Whether the log ends with an incomplete write: it is under way, or its process was killed in it. */
   get hasTail(): boolean {
     return this.#hasTail;
   }
 
-  /** The segment that it is in; null before the first. */
-  get segment(): number | null {
-    return this.#segment?.number ?? null;
+  /** The number of the segment that it is in; 0 before the first. */
+  get segment(): number {
+    return this.#segment?.number ?? 0;
   }
 
-  /** Reads about so many bytes at most. True when there is no more for now. */
-  read(bytesMax: number, each: EachRecord): boolean {
+  /**
+   * Reads about `bytesMax` bytes at most; true when it has reached the end. `isQuick`: a segment without new records is taken for the
+   * last one, which saves listing the folder of an idle log.
+   */
+  read(bytesMax: number, each: EachRecord, isQuick = false): boolean {
     for (let left = bytesMax; left > 0; ) {
-      const segment = this.#segment ?? this.#enter();
-      if (segment === null) return true;
-      const wanted = Math.min(chunk.length, Math.max(left, recordHeadBytes));
-      const available = readSync(segment.file, chunk, 0, wanted, this.#offset);
-      const used = this.#take(segment, available, each);
-      left -= Math.max(used, 1);
-      if (this.#segment === null) continue;
-      this.#hasTail = used < available;
-      if (available < wanted && !this.#skipDamage(segment, used, available) && !this.#leave(segment)) return true;
-      if (used === 0 && available === wanted) left = Math.max(left, makeRoom(segment));
+      const { used, isAtEnd } = this.#readChunk(Math.min(left, chunkBytes), each);
+      left -= used;
+      if (!isAtEnd) continue;
+      if (this.#next === null) {
+        if (isQuick && left === bytesMax && this.#segment !== null) return true;
+        this.#next = this.#segments.openAfter(this.segment);
+        if (this.#next === null) return true;
+      } else this.#enterNext();
     }
     return false;
   }
 
-  /** Gives the bytes of all records that are whole. */
-  #take(segment: Segment, available: number, each: EachRecord): number {
-    const begin = this.#offset;
-    let at = 0;
-    while (at + recordHeadBytes <= available) {
-      const length = lengthOfRecord(chunk, at, segment.sync);
-      if (length !== null && at + length > available) break;
-      const record = length === null ? null : chunk.subarray(at, at + length);
-      if (length === null || record === null || !isSound(record)) {
-        this.damaged += 1;
-        at = findNext(segment, at + 1, available);
-        continue;
-      }
-      if (record[kindAt] === recordKinds.next) {
-        this.#next = segment.number + 1;
-        this.#segment = null;
-        return at + length;
-      }
-      each(record, segment.number, begin + at);
-      at += length;
-    }
-    this.#offset = begin + at;
-    return at;
-  }
-
-  /** A record that seems to reach beyond the end although others stand behind it has a damaged length. */
-  #skipDamage({ sync }: Segment, used: number, available: number): boolean {
-    if (available - used < recordHeadBytes) return false;
-    const next = findNext({ sync }, used + 1, available);
-    if (next + 4 > available) return false;
-    this.damaged += 1;
-    this.#offset += next - used;
-    return true;
-  }
-
-  /**
-   * Goes on in the next segment although nothing leads there. Only once this one was read to its end after the next was seen: its writer
-   * may have added to it before it began the next.
-   */
-  #leave({ number }: Segment): boolean {
-    if (this.damaged === 0 || this.#segments.open(number + 1) === null) return false;
-    if (this.#isLeaving) {
-      this.#next = number + 1;
-      this.#segment = null;
-    }
-    this.#isLeaving = !this.#isLeaving;
-    return true;
-  }
-
-  #enter(): Segment | null {
-    const number = this.#segments.open(this.#next)?.number ?? this.#segments.list().find((one) => one >= this.#next);
-    const segment = number === undefined ? null : this.#segments.open(number);
-    if (segment === null) return null;
-    this.#segment = segment;
+  #enterNext(): void {
+    if (this.#hasTail) this.damaged += 1;
+    this.#segment = this.#next;
+    this.#next = null;
     this.#offset = segmentHeadBytes;
     this.#hasTail = false;
-    return segment;
+  }
+
+  #readChunk(bytes: number, each: EachRecord): { readonly used: number; readonly isAtEnd: boolean } {
+    const segment = this.#segment;
+    if (segment === null) return { used: 0, isAtEnd: true };
+    let damagedBytes = 0;
+    for (let wanted = bytes; ; ) {
+      if (wanted > chunk.length) chunk = Buffer.allocUnsafeSlow(wanted);
+      const available = this.#segments.files.readSync(segment.file, chunk, 0, wanted, this.#offset);
+      const used = this.#take(segment, available, each);
+      this.#hasTail = used < available;
+      if (used > 0 || available === 0) return { used, isAtEnd: used === available && available < wanted };
+      const sound = findSound(segment, available);
+      if (sound > 0 && sound === damagedBytes) return this.#skip(sound);
+      // Damage counts when a second read shows it, too: the first may have overlapped a write.
+      if (sound > 0) damagedBytes = sound;
+      else if (available < wanted) return { used: 0, isAtEnd: true };
+      else wanted = Math.max(2 * wanted, chunkBytes);
+    }
+  }
+
+  #skip(bytes: number): { readonly used: number; readonly isAtEnd: false } {
+    this.damaged += 1;
+    this.#offset += bytes;
+    return { used: bytes, isAtEnd: false };
+  }
+
+  /** Passes on the records of all complete writes at the start of the chunk, and gives their bytes. */
+  #take(segment: Segment, available: number, each: EachRecord): number {
+    let at = 0;
+    for (;;) {
+      const record = recordAt(segment, at, available);
+      // The records of one write count together or not at all: a regenerated session never has two ids, nor none.
+      if (record === null || at + record.length + bytesAfter(record) > available) return at;
+      each(record, segment.number, this.#offset);
+      segment.isDirty = true;
+      at += record.length;
+      this.#offset += record.length;
+    }
   }
 }
 
-/** The next record is larger than what was asked for: gives its length, and makes the chunk as long. */
-function makeRoom({ sync }: Segment): number {
-  const length = lengthOfRecord(chunk, 0, sync) ?? recordHeadBytes;
-  if (length > chunk.length) chunk = Buffer.allocUnsafeSlow(length);
-  return length;
+/** Null unless a complete and sound record begins there. */
+function recordAt({ sync }: Segment, at: number, available: number): Buffer | null {
+  const length = at + recordHeadBytes > available ? null : lengthOfRecord(chunk, at, sync);
+  if (length === null || at + length > available) return null;
+  const record = chunk.subarray(at, at + length);
+  return isSound(record) ? record : null;
 }
 
-/** Where the next record may begin; short of the end when there is none, so that one that is half there is found later. */
-function findNext({ sync }: Pick<Segment, 'sync'>, from: number, available: number): number {
-  syncBytes.writeUInt32LE(sync);
-  const found = chunk.subarray(0, available).indexOf(syncBytes, from);
-  return found >= 0 ? found : Math.max(from, available - syncBytes.length + 1);
+/** Where the first sound record of the chunk begins; -1 when there is none. */
+function findSound(segment: Segment, available: number): number {
+  syncBytes.writeUInt32LE(segment.sync);
+  const read = chunk.subarray(0, available);
+  let at = read.indexOf(syncBytes);
+  while (at >= 0 && recordAt(segment, at, available) === null) at = read.indexOf(syncBytes, at + 1);
+  return at;
 }

@@ -1,128 +1,161 @@
-import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { ByteReader } from './byte-reader.ts';
-import { type EachRecord, LogReader } from './log-reader.ts';
+import { type LogFiles, reasonOf, unlessMissing } from './log-files.ts';
+import { LogReader } from './log-reader.ts';
+import { type LogState, readState } from './log-state.ts';
 import { type Note, readNote } from './notes.ts';
-import { parseRecordHead, recordHeadBytes, recordKinds } from './record-head.ts';
+import { kindOf, recordHeadBytes, recordKinds } from './record-head.ts';
 import { Segments } from './segments.ts';
 
-/** What a log says. */
+/** A note, and the name of the log that it was read in. */
 export interface LogNews {
   readonly log: string;
   readonly note: Note;
 }
 
-export interface FollowedLog {
-  readonly name: string;
-  readonly segments: Segments;
-  /** Null for the log of this process: it knows what it has written. */
-  readonly reader: LogReader | null;
-  /** Bytes of the records that the index needs of it. */
-  live: number;
-  /** Sessions whose newest record is in it, ended ones left out. */
-  sessions: number;
-  /** Of the attributes of those sessions. */
-  bytes: number;
-  /** Told once the log has been read to its end: what was moved behind a note is known by then, too. */
-  notes: Note[];
+/** The result of one pass over the logs of the other workers. */
+export interface Followed {
+  /** Every log that existed at the start of the pass has been read to its end. */
+  readonly isAtEnd: boolean;
+  readonly news: readonly LogNews[];
+  /** By name, of the logs that were read to their ends. */
+  readonly states: ReadonlyMap<string, LogState>;
 }
 
-/** All logs of a cluster, under the numbers that the index of this process has for them. */
+export interface FollowedLog {
+  /** Stands for the log in the index of this process. From 1. */
+  readonly number: number;
+  readonly name: string;
+  readonly segments: Segments;
+  /** Null for the log of this process. */
+  readonly reader: LogReader | null;
+  /** Index entries that point below this segment are void. */
+  firstSegment: number;
+  /** Bytes of the records that the index needs of it. */
+  live: number;
+  /** Of the index entries that point into it: sessions, the bytes of their attributes, and tombstones. */
+  sessions: number;
+  bytes: number;
+  tombstones: number;
+  /** Its writer was killed in the middle of a write. */
+  isTorn: boolean;
+}
+
+type Learn = (log: FollowedLog, record: Buffer, segment: number, offset: number) => void;
+
+/** Whether the log is from an earlier run of the cluster. Only its sessions count. */
+export const isRetiredLog = (name: string): boolean => name.includes('-');
+
+/** All logs of a cluster. */
 export class LogSet {
+  readonly own: FollowedLog;
+  readonly #files: LogFiles;
   readonly #folder: string;
   readonly #logs = new Map<number, FollowedLog>();
-  readonly #names = new Set<string>();
+  #listed: readonly string[] = [];
   #numbers = 0;
-  #unreadable = 0;
+  /** Of logs that are gone, and notes that could not be read. */
+  #damaged = 0;
+  /** Why the last full pass failed; null when it did not. */
+  why: string | null = null;
 
-  constructor(folder: string) {
+  constructor(files: LogFiles, folder: string, ownName: string) {
+    this.#files = files;
     this.#folder = folder;
+    this.own = this.#add(ownName, true);
   }
 
-  /** Records that are not what was written. */
+  get all(): readonly FollowedLog[] {
+    return [...this.#logs.values()];
+  }
+
+  /** Torn and damaged records so far. */
   get damaged(): number {
-    return [...this.#logs.values()].reduce((sum, { reader }) => sum + (reader?.damaged ?? 0), this.#unreadable);
-  }
-
-  get names(): readonly string[] {
-    return [...this.#logs.values()].flatMap(({ name, reader }) => (reader === null ? [] : [name]));
+    return this.all.reduce((sum, log) => sum + damageOf(log), this.#damaged);
   }
 
   get(number: number): FollowedLog | undefined {
     return this.#logs.get(number);
   }
 
-  /** Gives the number of the log of this process. */
-  addOwn(name: string): number {
-    const segments = new Segments(join(this.#folder, name));
-    return this.#add({ name, segments, reader: null, live: 0, sessions: 0, bytes: 0, notes: [] });
-  }
-
-  /**
-   * Reads on in every log, about `bytesMax` of each. True when all that there were when this was called have been read to an end after that.
-   * `each` is given all records but notes.
-   */
-  follow(bytesMax: number, each: (log: number, ...record: Parameters<EachRecord>) => void, news: LogNews[]): boolean {
-    this.#discover();
-    let isAtEnd = true;
-    for (const [number, log] of this.#logs) {
-      const isDone = log.reader?.read(bytesMax, (record, segment, offset) => {
-        if (parseRecordHead(record).kind === recordKinds.note) this.#note(log, record);
-        else each(number, record, segment, offset);
+  /** Reads about `bytesMax` of each log. `learn` is given all records but notes. */
+  follow(bytesMax: number, isQuick: boolean, learn: Learn): Followed {
+    const followed = { isAtEnd: true, news: [] as LogNews[], states: new Map<string, LogState>() };
+    const attempt = (act: () => boolean): void => {
+      try {
+        if (act()) return;
+      } catch (error) {
+        this.why = reasonOf(error);
+      }
+      followed.isAtEnd = false;
+    };
+    if (!isQuick) attempt(() => this.#discover());
+    for (const log of this.#logs.values()) {
+      const { reader, name, segments } = log;
+      if (reader === null) continue;
+      const each = (record: Buffer, segment: number, offset: number): void => {
+        if (kindOf(record) !== recordKinds.note) learn(log, record, segment, offset);
+        else if (!isRetiredLog(name)) this.#readNote(name, record, followed.news);
+      };
+      attempt(() => {
+        const state = isQuick || isRetiredLog(name) ? null : readState(this.#files, segments.folder);
+        if (!reader.read(bytesMax, each, isQuick)) return false;
+        if (state !== null) followed.states.set(name, applyState(log, state));
+        return true;
       });
-      if (isDone === undefined) continue;
-      isAtEnd &&= isDone;
-      if (!isDone) continue;
-      for (const note of log.notes) news.push({ log: log.name, note });
-      log.notes = [];
     }
-    return isAtEnd;
+    return followed;
   }
 
-  /** Closes what nobody needs any more. To be called when `follow` has come to the end. */
-  tidy(): void {
-    for (const [number, log] of this.#logs) {
-      if (log.reader === null) continue;
-      log.segments.closeDeleted();
-      if (!log.segments.isGone) continue;
-      this.#logs.delete(number);
-      this.#names.delete(log.name);
+  /** After a full pass that reached the end: counts the torn records of workers that have ended, and closes logs that are gone. */
+  tidy(hasEnded: (name: string) => boolean): void {
+    for (const log of this.#logs.values()) {
+      if (log.reader === null || !hasEnded(log.name)) continue;
+      log.isTorn = log.reader.hasTail;
+      if (log.live > 0 || this.#listed.includes(log.name)) continue;
+      log.segments.closeBelow(Number.POSITIVE_INFINITY);
+      this.#damaged += damageOf(log);
+      this.#logs.delete(log.number);
     }
   }
 
   close(): void {
-    for (const { segments } of this.#logs.values()) segments.closeAll();
+    for (const { segments } of this.#logs.values()) segments.closeBelow(Number.POSITIVE_INFINITY);
   }
 
-  #note(log: FollowedLog, record: Buffer): void {
+  #readNote(log: string, record: Buffer, news: LogNews[]): void {
     try {
-      log.notes.push(readNote(new ByteReader(record, recordHeadBytes)));
+      news.push({ log, note: readNote(new ByteReader(record, recordHeadBytes)) });
     } catch {
-      this.#unreadable += 1;
+      this.#damaged += 1;
     }
   }
 
-  #discover(): void {
-    for (const name of namesIn(this.#folder)) {
-      if (this.#names.has(name)) continue;
-      const segments = new Segments(join(this.#folder, name));
-      this.#add({ name, segments, reader: new LogReader(segments), live: 0, sessions: 0, bytes: 0, notes: [] });
-    }
+  #discover(): true {
+    this.why = null;
+    this.#listed = unlessMissing(() => this.#files.readdirSync(this.#folder)) ?? [];
+    const known = new Set(this.all.map(({ name }) => name));
+    for (const name of this.#listed) if (!known.has(name)) this.#add(name, false);
+    return true;
   }
 
-  #add(log: FollowedLog): number {
+  #add(name: string, isOwn: boolean): FollowedLog {
     this.#numbers += 1;
-    this.#logs.set(this.#numbers, log);
-    this.#names.add(log.name);
-    return this.#numbers;
+    const segments = new Segments(this.#files, join(this.#folder, name));
+    const reader = isOwn ? null : new LogReader(segments);
+    const counts = { firstSegment: 0, live: 0, sessions: 0, bytes: 0, tombstones: 0 };
+    const log = { number: this.#numbers, name, segments, reader, isTorn: false, ...counts };
+    this.#logs.set(log.number, log);
+    return log;
   }
 }
 
-/** Empty where nobody has written anything. */
-function namesIn(folder: string): readonly string[] {
-  try {
-    return readdirSync(folder);
-  } catch {
-    return [];
-  }
+function applyState(log: FollowedLog, state: LogState): LogState {
+  // A log that was deleted during the pass has no later segment to read: the open one must stay open.
+  log.firstSegment = Math.min(state.firstSegment, log.reader?.segment ?? 0);
+  log.segments.closeBelow(log.firstSegment);
+  return state;
 }
+
+const damageOf = ({ reader, segments, isTorn }: FollowedLog): number =>
+  (reader?.damaged ?? 0) + segments.damaged + (isTorn ? 1 : 0);

@@ -1,158 +1,180 @@
-import { closeSync, fdatasync, ftruncateSync, mkdirSync, openSync, unlinkSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
-import { nowhere, recordHeadBytes, recordKinds, sealRecord } from './record-head.ts';
-import { makeSegmentHead, segmentHeadBytes, segmentName } from './segment.ts';
+import { type LogFiles, reasonOf, unlessMissing } from './log-files.ts';
+import { formatState, initialState, type LogState, stateName } from './log-state.ts';
+import { makeSegmentHead, segmentHeadBytes } from './segment.ts';
 import type { Segment, Segments } from './segments.ts';
 
-/** Where the next bytes go. */
-export interface WritePlace {
-  readonly segment: number;
-  readonly offset: number;
-  readonly sync: number;
-}
+/** Offsets are stored in 32 bits. */
+const offsetMax = 2 ** 31;
 
-const nextRecord = Buffer.alloc(recordHeadBytes);
-
-/**
- * Appends to the log of this process. What `append` has returned for belongs to the kernel: no signal can take it back. A part of a record
- * that could not be written whole is cut off again.
- */
+/** Appends to the log of this process. Bytes that `append` has accepted belong to the kernel: no signal can take them back. */
 export class LogWriter {
   readonly #segments: Segments;
+  readonly #files: LogFiles;
   readonly #segmentBytes: () => number;
   #current: Segment | null = null;
   #offset = 0;
+  /** A failed write may have left bytes behind `#offset`. */
+  #isTorn = false;
   #isClosed = false;
-  /** Bytes of each segment that there is. */
-  readonly #sizes = new Map<number, number>();
-  #bytes = 0;
-  readonly #unsynced = new Set<number>();
-  /** Why the last append failed; null when it did not. */
+  /** The bytes of each earlier segment, oldest first. */
+  readonly #sealed = new Map<number, number>();
+  #sealedBytes = 0;
+  #state = initialState;
+  #published: LogState | null = initialState;
+  #stateFile: number | null = null;
+  /** Segments below this number were deleted by another program. They are still open here. */
+  #missingBelow = 0;
+  /** Why the last write failed; null when it did not. */
   why: string | null = null;
 
   /** `segmentBytes`: how large a segment should become. */
   constructor(segments: Segments, segmentBytes: () => number) {
     this.#segments = segments;
+    this.#files = segments.files;
     this.#segmentBytes = segmentBytes;
   }
 
   /** Of all segments. */
   get bytes(): number {
-    return this.#bytes;
+    return this.#sealedBytes + this.#offset;
+  }
+
+  /** Where the next append goes in the segment that `prepare` has given. */
+  get offset(): number {
+    return this.#offset;
   }
 
   /** The oldest segment that is no longer written to. */
   get oldest(): number | null {
-    for (const number of this.#sizes.keys()) return number === this.#current?.number ? null : number;
-    return null;
+    return this.#sealed.keys().next().value ?? null;
   }
 
-  /** Its files are closed: their numbers may be those of other files by now. */
-  close(): void {
-    this.#isClosed = true;
+  /** Whether sessions are in deleted files, where a new worker cannot find them until compaction has rewritten them. */
+  get hasMissing(): boolean {
+    return this.#state.firstSegment < this.#missingBelow;
   }
 
-  /** Where `append` will put so many bytes; null when there is no room for them. Nothing may be appended in between. */
-  reserve(bytes: number): WritePlace | null {
+  /** The segment for the next append of so many bytes; null when there is none. */
+  prepare(bytes: number): Segment | null {
     if (this.#isClosed) return null;
-    const isFull = this.#offset > segmentHeadBytes && this.#offset + bytes + recordHeadBytes > this.#segmentBytes();
-    if (this.#current === null || isFull) if (!this.#begin()) return null;
-    if (this.#current === null) return null;
-    return { segment: this.#current.number, offset: this.#offset, sync: this.#current.sync };
+    const isLarge = this.#offset > segmentHeadBytes && this.#offset + bytes > this.#segmentBytes();
+    // Without a file descriptor for a new segment, the current one grows on.
+    if (this.#current === null || isLarge) this.roll();
+    return this.#offset > offsetMax ? null : this.#current;
   }
 
-  /** False when it could not be written: then nothing of it is in the log. */
-  append(bytes: Buffer): boolean {
-    const segment = this.#current;
-    if (segment === null || !this.#write(segment.file, bytes, this.#offset)) return false;
-    this.#grow(segment.number, bytes.length);
-    this.#offset += bytes.length;
-    this.#unsynced.add(segment.file);
-    return true;
-  }
-
-  /** Whatever was live in it has been written anew. */
-  delete(number: number): void {
-    this.#bytes -= this.#sizes.get(number) ?? 0;
-    this.#sizes.delete(number);
-    unlinkSync(join(this.#segments.folder, segmentName(number)));
-    this.#segments.close(number);
-  }
-
-  /** Has the kernel bring everything appended so far to the disk. Rejects with what the disk says. */
-  async sync(): Promise<void> {
-    const files = [...this.#unsynced];
-    this.#unsynced.clear();
-    await Promise.all(
-      files.map(
-        (file) =>
-          new Promise<void>((resolve, reject) => {
-            // A segment that was deleted meanwhile is closed, and nobody needs it.
-            fdatasync(file, (error) => (error === null || error.code === 'EBADF' ? resolve() : reject(error)));
-          }),
-      ),
-    );
-  }
-
-  /** The next file is there before the last record of the one before points to it. */
-  #begin(): boolean {
-    const before = this.#current;
-    const number = (before?.number ?? 0) + 1;
-    const path = join(this.#segments.folder, segmentName(number));
-    let file: number;
+  /** False when it could not be written: then no reader takes any of it. */
+  append(segment: Segment, bytes: Buffer): boolean {
     try {
-      if (before === null) mkdirSync(this.#segments.folder, { recursive: true, mode: 0o700 });
-      file = openSync(path, 'wx+', 0o600);
+      this.#cutTorn();
+      this.#write(segment.file, bytes, this.#offset);
     } catch (error) {
+      this.#isTorn = true;
+      this.#attempt(() => this.#cutTorn());
       this.why = reasonOf(error);
       return false;
     }
-    const { head, sync } = makeSegmentHead();
-    if (!this.#write(file, head, 0) || (before !== null && !this.#end(before))) {
-      closeSync(file);
-      unlinkSync(path);
-      return false;
+    this.#offset += bytes.length;
+    segment.isDirty = true;
+    this.why = null;
+    return true;
+  }
+
+  /** Begins the next segment. As soon as its head is complete, readers take the one before for final. */
+  roll(): boolean {
+    return this.#attempt(() => {
+      const number = (this.#current?.number ?? 0) + 1;
+      const { head, sync } = makeSegmentHead();
+      const file = this.#create(this.#segments.pathOf(number));
+      try {
+        this.#write(file, head, 0);
+      } catch (error) {
+        this.#files.closeSync(file);
+        throw error;
+      }
+      if (this.#current !== null) this.#sealed.set(this.#current.number, this.#offset);
+      this.#sealedBytes += this.#offset;
+      this.#current = this.#segments.add(number, file, sync);
+      this.#offset = segmentHeadBytes;
+    });
+  }
+
+  /** Deletes the oldest segment, whose live records have been rewritten. */
+  delete(number: number): boolean {
+    // A segment must not outlast a later one: that may have the tombstone of a session in it.
+    if (!this.#attempt(() => unlessMissing(() => this.#files.unlinkSync(this.#segments.pathOf(number))))) return false;
+    this.#sealedBytes -= this.#sealed.get(number) ?? 0;
+    this.#sealed.delete(number);
+    this.#segments.closeBelow(number + 1);
+    return true;
+  }
+
+  /** Changes the state file; false when that failed, and `repair` will try again. */
+  publish(change: Partial<LogState>): boolean {
+    this.#state = { ...this.#state, ...change };
+    // Without a state a new worker waits, and does not take an incomplete log for the whole.
+    if (this.hasMissing) return true;
+    return this.#attempt(() => {
+      this.#stateFile ??= this.#create(join(this.#segments.folder, stateName));
+      this.#write(this.#stateFile, formatState(this.#state), 0);
+      this.#published = this.#state;
+    });
+  }
+
+  /** Begins the log anew if another program has deleted its files, and publishes a state that is overdue. */
+  repair(): void {
+    this.#attempt(() => {
+      const names = unlessMissing(() => this.#files.readdirSync(this.#segments.folder)) ?? [];
+      const present = this.#segments.list();
+      const current = this.#current?.number ?? 0;
+      const isGone = (number: number) => number > 0 && number >= this.#missingBelow && !present.includes(number);
+      if ([...this.#sealed.keys(), current].some(isGone)) {
+        if (!this.roll()) return;
+        this.#missingBelow = current + 1;
+      }
+      if (!names.includes(stateName)) this.#closeState();
+      if (this.#published !== this.#state) this.publish({});
+    });
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#closeState();
+  }
+
+  #closeState(): void {
+    if (this.#stateFile === null) return;
+    this.#files.closeSync(this.#stateFile);
+    this.#stateFile = null;
+    this.#published = null;
+  }
+
+  #create(path: string): number {
+    this.#files.mkdirSync(this.#segments.folder, { recursive: true, mode: 0o700 });
+    return this.#files.openSync(path, 'w+', 0o600);
+  }
+
+  #cutTorn(): void {
+    if (this.#isTorn && this.#current !== null) this.#files.ftruncateSync(this.#current.file, this.#offset);
+    this.#isTorn = false;
+  }
+
+  #write(file: number, bytes: Buffer, at: number): void {
+    // A disk that is nearly full takes a part, and fails at the next write.
+    for (let done = 0; done < bytes.length; ) {
+      done += this.#files.writeSync(file, bytes, done, bytes.length - done, at + done);
     }
-    this.#current = this.#segments.take({ number, file, sync });
-    this.#grow(number, segmentHeadBytes);
-    this.#offset = segmentHeadBytes;
-    return true;
   }
 
-  #end({ file, sync, number }: Segment): boolean {
-    const head = { kind: recordKinds.next, isDeleted: false, epoch: 0, touchedAt: 0, version: 0, previous: nowhere };
-    sealRecord(nextRecord, sync, { ...head, base: 0, chain: 0, bytes: 0, lifeSeconds: 0 }, null);
-    if (!this.#write(file, nextRecord, this.#offset)) return false;
-    this.#grow(number, nextRecord.length);
-    this.#unsynced.add(file);
-    return true;
-  }
-
-  #write(file: number, bytes: Buffer, at: number): boolean {
+  #attempt(act: () => unknown): boolean {
+    if (this.#isClosed) return false;
     try {
-      // A disk that is nearly full takes a part, and says so at the next write.
-      for (let done = 0; done < bytes.length; ) done += writeSync(file, bytes, done, bytes.length - done, at + done);
-      this.why = null;
+      act();
       return true;
     } catch (error) {
       this.why = reasonOf(error);
-      cut(file, at);
       return false;
     }
   }
-
-  #grow(number: number, bytes: number): void {
-    this.#sizes.set(number, (this.#sizes.get(number) ?? 0) + bytes);
-    this.#bytes += bytes;
-  }
 }
-
-function cut(file: number, at: number): void {
-  try {
-    ftruncateSync(file, at);
-  } catch {
-    // A reader takes it for a record that is not finished, and the next one is written over it.
-  }
-}
-
-const reasonOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));

@@ -1,15 +1,14 @@
-import type { Commit, Mark, RequestId, SessionId, ViewNumber } from '@limpet/core';
+import type { Commit, Encoded, Mark, RequestId, SessionId, ViewNumber } from '@limpet/core';
 import type { ByteReader } from './byte-reader.ts';
 import type { ByteWriter } from './byte-writer.ts';
-import { epochOf, viewOf } from './record-head.ts';
-import { readCommit, readMark, writeCommit, writeMark } from './session-body.ts';
+import { readCommit, readMark, readView, writeCommit, writeMark, writeView } from './session-body.ts';
 
-/** What a member says in its log, to whoever reads it. */
+/** A message in a worker's log, for the workers that follow it. */
 export type Note =
-  /** It has entered the view, and commits nothing of what that has taken from it. */
-  | { readonly kind: 'released'; readonly view: ViewNumber }
-  /** Every session with its home at it in this view is in its own log. */
-  | { readonly kind: 'adopted'; readonly view: ViewNumber }
+  /** End all sessions with this value under this name. */
+  | { readonly kind: 'end-all'; readonly view: ViewNumber; readonly sequence: number; readonly attribute: string; readonly value: Encoded }
+  /** The answer. `isWhole`: the worker has looked at all its sessions in the view of the question, and ended each that matched. */
+  | { readonly kind: 'ended-all'; readonly to: string; readonly sequence: number; readonly sessions: number; readonly isWhole: boolean }
   /** These requests run here on a session that has moved. They may still change it. */
   | { readonly kind: 'running'; readonly id: SessionId; readonly requests: readonly RequestId[] }
   /** One of them has ended. */
@@ -26,7 +25,7 @@ export type Note =
       /** The same of the session that `commit.bury` ends. */
       readonly buriedBase: Mark | null;
     }
-  /** What has become of a `forward` of the member with this address. */
+  /** The result of a `forward` of the member with this address. */
   | {
       readonly kind: 'settled';
       readonly to: string;
@@ -37,15 +36,23 @@ export type Note =
     };
 
 /** In files by their place here: what is added goes to the end. */
-const kinds = ['released', 'adopted', 'running', 'finished', 'forward', 'settled'] as const;
+const kinds = ['end-all', 'ended-all', 'running', 'finished', 'forward', 'settled'] as const;
 const verdicts = ['safe', 'refused', 'gone'] as const;
 
 export function writeNote(to: ByteWriter, note: Note): void {
   to.byte(kinds.indexOf(note.kind));
   switch (note.kind) {
-    case 'released':
-    case 'adopted':
-      to.number(epochOf(note.view));
+    case 'end-all':
+      writeView(to, note.view);
+      to.count(note.sequence);
+      to.text(note.attribute);
+      to.bytes(note.value);
+      return;
+    case 'ended-all':
+      to.text(note.to);
+      to.count(note.sequence);
+      to.count(note.sessions);
+      to.byte(note.isWhole ? 1 : 0);
       return;
     case 'running':
       to.text(note.id);
@@ -58,7 +65,7 @@ export function writeNote(to: ByteWriter, note: Note): void {
       return;
     case 'forward':
       to.text(note.id);
-      to.number(epochOf(note.view));
+      writeView(to, note.view);
       to.count(note.sequence);
       writeCommit(to, note.commit);
       writeMark(to, note.base);
@@ -76,15 +83,16 @@ export function writeNote(to: ByteWriter, note: Note): void {
 export function readNote(from: ByteReader): Note {
   const kind = kinds[from.byte()];
   switch (kind) {
-    case 'released':
-    case 'adopted':
-      return { kind, view: viewOf(from.number()) };
+    case 'end-all':
+      return { kind, view: readView(from), sequence: from.count(), attribute: from.text(), value: from.bytes() };
+    case 'ended-all':
+      return { kind, to: from.text(), sequence: from.count(), sessions: from.count(), isWhole: from.byte() === 1 };
     case 'running':
       return { kind, id: from.text() as SessionId, requests: from.list(() => from.text() as RequestId) };
     case 'finished':
       return { kind, id: from.text() as SessionId, request: from.text() as RequestId };
     case 'forward': {
-      const [id, view, sequence] = [from.text() as SessionId, viewOf(from.number()), from.count()];
+      const [id, view, sequence] = [from.text() as SessionId, readView(from), from.count()];
       return {
         kind,
         id,

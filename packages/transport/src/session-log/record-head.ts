@@ -1,5 +1,4 @@
 import { crc32 } from 'node:zlib';
-import type { ViewNumber } from '@limpet/core';
 
 /** What a record is. The numbers are in files: none is ever used for something else. */
 export const recordKinds = {
@@ -9,19 +8,17 @@ export const recordKinds = {
   whole: 2,
   /** When sessions were last used. */
   touches: 3,
-  /** What the writer says of itself or to others (notes.ts). */
+  /** A message to other workers (notes.ts). */
   note: 4,
-  /** The log goes on in the next segment. */
-  next: 5,
 } as const;
 
 export type RecordKind = (typeof recordKinds)[keyof typeof recordKinds];
 
 /** Bytes of a session id, its MAC included. */
 export const idBytes = 30;
-export const recordHeadBytes = 96;
-/** A session of 1 MB with the answers it keeps, with room. */
-export const recordBytesMax = 64 * 1024 * 1024;
+export const recordHeadBytes = 108;
+/** Far above the largest session with its stored responses. */
+const recordBytesMax = 2 ** 30;
 
 const sumAt = 4;
 const lengthAt = 8;
@@ -38,18 +35,27 @@ const baseAt = 80;
 const chainAt = 84;
 const bytesAt = 88;
 const lifeAt = 92;
+const formerLifeAt = 96;
+const expiresAt = 100;
+const afterAt = 104;
 
 /** What is known of a record without reading its body. */
-export interface RecordHead {
+export interface RecordHead extends SessionSummary {
   readonly kind: RecordKind;
-  readonly isDeleted: boolean;
-  /** The view in which the writer wrote it: of two records of a session the one of the newer epoch is right, then that of the higher version. */
-  readonly epoch: number;
-  /** Milliseconds since the epoch. */
-  readonly touchedAt: number;
-  readonly version: number;
   /** Where the record is that a change is to be applied to; length 0: nowhere. */
   readonly previous: Place;
+}
+
+/** What the head of a record, and the index, say of a session. */
+export interface SessionSummary {
+  readonly isDeleted: boolean;
+  /** The time of the session's creation, plus 1 for each move to another log. The higher epoch is newer, then the higher version. */
+  readonly epoch: number;
+  readonly version: number;
+  /** The last use, in Unix milliseconds. */
+  readonly touchedAt: number;
+  /** The absolute limit, in Unix milliseconds, rounded up to a second. */
+  readonly expiresAt: number;
   /** Segment of the newest whole record that is needed. */
   readonly base: number;
   /** Bytes of all records that are needed, this one included. */
@@ -58,6 +64,11 @@ export interface RecordHead {
   readonly bytes: number;
   /** Its own idle limit, in seconds; 0: that of the cluster. */
   readonly lifeSeconds: number;
+  /**
+   * 0 if the session has never been in another log; else the longest `lifeSeconds` that it left behind in one, and at least 1. Its
+   * newest record must be kept until those records are past their idle limit.
+   */
+  readonly formerLifeSeconds: number;
 }
 
 /** Where a record is in its log. */
@@ -69,28 +80,43 @@ export interface Place {
 
 export const nowhere: Place = { segment: 0, offset: 0, length: 0 };
 
-/** One number that orders views: a term has fewer than 2³² of them. */
-export const epochOf = ({ term, number }: ViewNumber): number => term * 2 ** 32 + number;
-export const viewOf = (epoch: number): ViewNumber => ({ term: Math.floor(epoch / 2 ** 32), number: epoch % 2 ** 32 });
+/** Whole seconds, as 32 bits hold them. */
+export const toSeconds = (ms: number): number => Math.min(Math.ceil(ms / 1_000), 2 ** 32 - 1);
 
-/** Fills in the head of a record whose body stands behind it. `id` has the raw bytes of one, or null. */
-export function sealRecord(record: Buffer, sync: number, head: RecordHead, id: Uint8Array | null): void {
-  record.writeUInt32LE(sync, 0);
-  record.writeUInt32LE(record.length, lengthAt);
-  record.writeUInt32LE(head.kind | (head.isDeleted ? 0x100 : 0), kindAt);
-  record.fill(0, idAt, epochAt);
+let lastView: DataView = new DataView(new ArrayBuffer(0));
+
+/** A DataView is several times faster than the methods of Buffer, and successive records are in the same memory. */
+function viewOf({ buffer }: Buffer): DataView {
+  if (lastView.buffer !== buffer) lastView = new DataView(buffer);
+  return lastView;
+}
+
+const sumOf = (record: Buffer): number =>
+  crc32(new Uint8Array(record.buffer, record.byteOffset + lengthAt, record.length - lengthAt));
+
+/** Fills in the head of a record whose body is behind it. `id`: raw bytes. `after`: bytes of the later records of the same write. */
+export function sealRecord(record: Buffer, sync: number, head: RecordHead, id: Uint8Array | null, after: number): void {
+  const view = viewOf(record);
+  const at = record.byteOffset;
+  view.setUint32(at, sync, true);
+  view.setUint32(at + lengthAt, record.length, true);
+  view.setUint32(at + kindAt, head.kind | (head.isDeleted ? 0x100 : 0), true);
+  for (let word = idAt; word < epochAt; word += 4) view.setUint32(at + word, 0);
   if (id !== null) record.set(id, idAt);
-  record.writeDoubleLE(head.epoch, epochAt);
-  record.writeDoubleLE(head.touchedAt, touchedAt);
-  record.writeUInt32LE(head.version, versionAt);
-  record.writeUInt32LE(head.previous.segment, previousSegmentAt);
-  record.writeUInt32LE(head.previous.offset, previousOffsetAt);
-  record.writeUInt32LE(head.previous.length, previousLengthAt);
-  record.writeUInt32LE(head.base, baseAt);
-  record.writeUInt32LE(head.chain, chainAt);
-  record.writeUInt32LE(head.bytes, bytesAt);
-  record.writeUInt32LE(head.lifeSeconds, lifeAt);
-  record.writeUInt32LE(crc32(record.subarray(lengthAt)), sumAt);
+  view.setFloat64(at + epochAt, head.epoch, true);
+  view.setFloat64(at + touchedAt, head.touchedAt, true);
+  view.setUint32(at + versionAt, head.version, true);
+  view.setUint32(at + previousSegmentAt, head.previous.segment, true);
+  view.setUint32(at + previousOffsetAt, head.previous.offset, true);
+  view.setUint32(at + previousLengthAt, head.previous.length, true);
+  view.setUint32(at + baseAt, head.base, true);
+  view.setUint32(at + chainAt, head.chain, true);
+  view.setUint32(at + bytesAt, head.bytes, true);
+  view.setUint32(at + lifeAt, head.lifeSeconds, true);
+  view.setUint32(at + formerLifeAt, head.formerLifeSeconds, true);
+  view.setUint32(at + expiresAt, toSeconds(head.expiresAt), true);
+  view.setUint32(at + afterAt, after, true);
+  view.setUint32(at + sumAt, sumOf(record), true);
 }
 
 /** Bytes of the record that begins at `at`; null when none of this segment does. */
@@ -101,22 +127,32 @@ export function lengthOfRecord(buffer: Buffer, at: number, sync: number): number
 }
 
 /** Whether a whole record is what was written. */
-export const isSound = (record: Buffer): boolean => record.readUInt32LE(sumAt) === crc32(record.subarray(lengthAt));
+export const isSound = (record: Buffer): boolean => record.readUInt32LE(sumAt) === sumOf(record);
 
-/** `at`: where the record begins. */
-export const parseRecordHead = (buffer: Buffer, at = 0): RecordHead => ({
-  kind: buffer.readUInt8(at + kindAt) as RecordKind,
-  isDeleted: buffer.readUInt8(at + deletedAt) === 1,
-  epoch: buffer.readDoubleLE(at + epochAt),
-  touchedAt: buffer.readDoubleLE(at + touchedAt),
-  version: buffer.readUInt32LE(at + versionAt),
-  previous: {
-    segment: buffer.readUInt32LE(at + previousSegmentAt),
-    offset: buffer.readUInt32LE(at + previousOffsetAt),
-    length: buffer.readUInt32LE(at + previousLengthAt),
-  },
-  base: buffer.readUInt32LE(at + baseAt),
-  chain: buffer.readUInt32LE(at + chainAt),
-  bytes: buffer.readUInt32LE(at + bytesAt),
-  lifeSeconds: buffer.readUInt32LE(at + lifeAt),
-});
+export const kindOf = (record: Buffer): RecordKind => record[kindAt] as RecordKind;
+
+/** Bytes of the later records of the same write. */
+export const bytesAfter = (record: Buffer): number => record.readUInt32LE(afterAt);
+
+export function parseRecordHead(record: Buffer): RecordHead {
+  const view = viewOf(record);
+  const at = record.byteOffset;
+  return {
+    kind: kindOf(record),
+    isDeleted: record[deletedAt] === 1,
+    epoch: view.getFloat64(at + epochAt, true),
+    touchedAt: view.getFloat64(at + touchedAt, true),
+    expiresAt: 1_000 * view.getUint32(at + expiresAt, true),
+    version: view.getUint32(at + versionAt, true),
+    previous: {
+      segment: view.getUint32(at + previousSegmentAt, true),
+      offset: view.getUint32(at + previousOffsetAt, true),
+      length: view.getUint32(at + previousLengthAt, true),
+    },
+    base: view.getUint32(at + baseAt, true),
+    chain: view.getUint32(at + chainAt, true),
+    bytes: view.getUint32(at + bytesAt, true),
+    lifeSeconds: view.getUint32(at + lifeAt, true),
+    formerLifeSeconds: view.getUint32(at + formerLifeAt, true),
+  };
+}

@@ -6,7 +6,7 @@ import { crc32 } from 'node:zlib';
  * what is live in them has been written anew.
  */
 
-/** Goes up when a reader of before could not read what is written now. */
+/** Goes up when an earlier version could not read the records. The head of a segment is the same in all formats. */
 export const logFormat = 1;
 export const segmentHeadBytes = 32;
 
@@ -34,20 +34,21 @@ export function makeSegmentHead(): { readonly head: Buffer; readonly sync: numbe
 }
 
 export type SegmentHead =
-  | { readonly kind: 'segment'; readonly sync: number }
-  /** Its writer is at it, or was when it ended. */
+  | { readonly kind: 'segment'; readonly sync: number; readonly isDamaged: boolean }
+  /** It is being written, or its writer was killed in that. */
   | { readonly kind: 'unfinished' }
   | { readonly kind: 'unreadable'; readonly why: string };
 
+/** `head`: the start of the file, with the first four bytes of the first record where there is one. */
 export function parseSegmentHead(head: Buffer): SegmentHead {
   if (head.length < segmentHeadBytes) return { kind: 'unfinished' };
-  if (!head.subarray(0, magic.length).equals(magic)) return { kind: 'unreadable', why: 'it does not begin like one' };
+  if (head.readUInt32LE(sumAt) !== crc32(head.subarray(0, sumAt))) {
+    const at = head.length >= segmentHeadBytes + 4 ? segmentHeadBytes : syncAt;
+    return { kind: 'segment', sync: head.readUInt32LE(at), isDamaged: true };
+  }
   const format = head.readUInt16LE(formatAt);
   if (format !== logFormat) {
     return { kind: 'unreadable', why: `it has format ${format}, and this version of Limpet reads format ${logFormat}` };
   }
-  if (head.readUInt32LE(sumAt) !== crc32(head.subarray(0, sumAt))) {
-    return { kind: 'unreadable', why: 'its head does not match its checksum' };
-  }
-  return { kind: 'segment', sync: head.readUInt32LE(syncAt) };
+  return { kind: 'segment', sync: head.readUInt32LE(syncAt), isDamaged: false };
 }

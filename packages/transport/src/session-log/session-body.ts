@@ -8,10 +8,10 @@ import type {
   RequestId,
   SessionId,
   SessionRecord,
+  ViewNumber,
 } from '@limpet/core';
 import type { ByteReader } from './byte-reader.ts';
 import type { ByteWriter } from './byte-writer.ts';
-import { epochOf, viewOf } from './record-head.ts';
 
 /* The order of the fields is the format (segment.ts): what is added goes behind what there is, under a new format number. */
 
@@ -115,14 +115,18 @@ export function readWhole(from: ByteReader, id: SessionId): SessionRecord {
 
 export function writeMark(to: ByteWriter, { version, view, by }: Mark): void {
   to.count(version);
-  to.number(epochOf(view));
+  writeView(to, view);
   to.text(by);
 }
 
-export const readMark = (from: ByteReader): Mark => {
-  const [version, epoch] = [from.count(), from.number()];
-  return { version, view: viewOf(epoch), by: from.text() };
-};
+export const readMark = (from: ByteReader): Mark => ({ version: from.count(), view: readView(from), by: from.text() });
+
+export function writeView(to: ByteWriter, { term, number }: ViewNumber): void {
+  to.number(term);
+  to.count(number);
+}
+
+export const readView = (from: ByteReader): ViewNumber => ({ term: from.number(), number: from.count() });
 
 function writeAttributes(to: ByteWriter, attributes: ReadonlyMap<string, Encoded>): void {
   to.count(attributes.size);

@@ -1,23 +1,9 @@
-/** Where the newest record of a session is, and what is asked of it without reading it. */
-export interface IndexEntry {
+import { type Place, type SessionSummary, toSeconds } from './record-head.ts';
+
+/** Where the newest record of a session is, and what is known without reading it. */
+export interface IndexEntry extends Place, SessionSummary {
   /** The number that this process has given to the log. From 1. */
   readonly log: number;
-  readonly segment: number;
-  readonly offset: number;
-  readonly length: number;
-  /** The first segment that is needed to read the session: where its newest whole record is. */
-  readonly base: number;
-  /** Bytes of all records that are needed to read the session. */
-  readonly chain: number;
-  readonly version: number;
-  /** Of all attributes, names included. */
-  readonly bytes: number;
-  /** Its own idle limit, in seconds; 0: that of the cluster. */
-  readonly lifeSeconds: number;
-  readonly epoch: number;
-  /** Milliseconds since the epoch. */
-  readonly touchedAt: number;
-  readonly isDeleted: boolean;
 }
 
 /** Bytes of an id that tell it from all others: everything but its MAC, less two that are random. */
@@ -26,9 +12,10 @@ export const keyBytes = 20;
 const keyWords = keyBytes / 4;
 const logAt = keyWords;
 const [segmentAt, offsetAt, lengthAt, baseAt, chainAt, versionAt, bytesAt, lifeAt] = [6, 7, 8, 9, 10, 11, 12, 13];
-const entryWords = 18;
+const [formerLifeAt, expiresAt] = [14, 15];
+const entryWords = 20;
 /** The last four words of an entry, as two numbers. */
-const [epochAt, touchedAt] = [7, 8];
+const [epochAt, touchedAt] = [8, 9];
 const entryFloats = entryWords / 2;
 const deletedBit = 0x8000_0000;
 /** Enough that to enlarge or to go through one of them, at a million sessions, takes less than a millisecond. */
@@ -42,11 +29,11 @@ interface Shard {
 }
 
 /**
- * All sessions of a cluster in tables of numbers: 72 bytes each, about 100 with their free places, and nothing of it in the heap, so that
+ * All sessions of a cluster in tables of numbers: 80 bytes each, about 115 with their free places, and nothing of it in the heap, so that
  * no collection ever looks at it.
  */
 export class SessionIndex {
-  readonly #shards: (Shard | undefined)[] = Array.from({ length: shardCount }, () => undefined);
+  readonly #shards: (Shard | undefined)[] = new Array(shardCount).fill(undefined);
   readonly #sizes = new Uint32Array(shardCount);
   readonly #key = new Uint32Array(keyWords);
   #size = 0;
@@ -70,31 +57,33 @@ export class SessionIndex {
     return isFree(shard, place) ? null : entryAt(shard, place);
   }
 
-  set(id: Uint8Array, at: number, entry: IndexEntry): void {
+  set(id: Uint8Array, at: number, entry: Pick<IndexEntry, keyof Place | 'log' | 'touchedAt'>, summary: SessionSummary): void {
     const number = this.#take(id, at);
     const size = this.#sizes[number] ?? 0;
     const before = this.#shards[number];
     let shard = before ?? makeShard(capacityMin);
-    if (size + 1 > shard.capacity * 0.85) shard = this.#enlarged(shard);
+    if (size + 1 > shard.capacity * 0.85) shard = this.#resized(shard, Math.ceil(shard.capacity * 1.5));
     this.#shards[number] = shard;
     this.#places += shard.capacity - (before?.capacity ?? 0);
     const place = this.#find(shard);
     if (isFree(shard, place)) {
       this.#sizes[number] = size + 1;
       this.#size += 1;
+      shard.words.set(this.#key, place * entryWords);
     }
     const word = place * entryWords;
-    shard.words.set(this.#key, word);
-    shard.words[word + logAt] = entry.isDeleted ? entry.log | deletedBit : entry.log;
+    shard.words[word + logAt] = summary.isDeleted ? entry.log | deletedBit : entry.log;
     shard.words[word + segmentAt] = entry.segment;
     shard.words[word + offsetAt] = entry.offset;
     shard.words[word + lengthAt] = entry.length;
-    shard.words[word + baseAt] = entry.base;
-    shard.words[word + chainAt] = entry.chain;
-    shard.words[word + versionAt] = entry.version;
-    shard.words[word + bytesAt] = entry.bytes;
-    shard.words[word + lifeAt] = entry.lifeSeconds;
-    shard.floats[place * entryFloats + epochAt] = entry.epoch;
+    shard.words[word + baseAt] = summary.base;
+    shard.words[word + chainAt] = summary.chain;
+    shard.words[word + versionAt] = summary.version;
+    shard.words[word + bytesAt] = summary.bytes;
+    shard.words[word + lifeAt] = summary.lifeSeconds;
+    shard.words[word + formerLifeAt] = summary.formerLifeSeconds;
+    shard.words[word + expiresAt] = toSeconds(summary.expiresAt);
+    shard.floats[place * entryFloats + epochAt] = summary.epoch;
     shard.floats[place * entryFloats + touchedAt] = entry.touchedAt;
   }
 
@@ -116,6 +105,11 @@ export class SessionIndex {
     closeGap(shard, place);
     this.#sizes[number] = (this.#sizes[number] ?? 0) - 1;
     this.#size -= 1;
+    if (shard.capacity >= 2 * capacityMin && 4 * this.sizeOf(number) < shard.capacity) {
+      const capacity = Math.floor(shard.capacity / 2);
+      this.#shards[number] = this.#resized(shard, capacity);
+      this.#places += capacity - shard.capacity;
+    }
     return true;
   }
 
@@ -133,7 +127,31 @@ export class SessionIndex {
       }
       for (const [key, entry] of found) visit(key, entry);
     }
-    return (number + 1) % shardCount;
+    return this.#after(number);
+  }
+
+  /** Entries in the table `number`. */
+  sizeOf(number: number): number {
+    return this.#sizes[number] ?? 0;
+  }
+
+  /** Adds the keys of the table whose sessions need this segment of the log, or an earlier one. Gives the next table, as `visit` does. */
+  findNeeding(number: number, log: number, segment: number, keys: Uint8Array[]): number {
+    const shard = this.#shards[number];
+    for (let place = 0; shard !== undefined && place < shard.capacity; place += 1) {
+      const word = place * entryWords;
+      const isInLog = ((shard.words[word + logAt] ?? 0) & ~deletedBit) === log;
+      if (isInLog && (shard.words[word + baseAt] ?? 0) <= segment) keys.push(keyAt(shard, place));
+    }
+    return this.#after(number);
+  }
+
+  /** The next table that has entries; 0 when there is none. */
+  #after(number: number): number {
+    const sizes = this.#sizes;
+    let next = number + 1;
+    while (next < shardCount && sizes[next] === 0) next += 1;
+    return next % shardCount;
   }
 
   /** Reads the key, and gives the number of its table. The bytes that choose are random: ids are drawn, not chosen. */
@@ -160,16 +178,16 @@ export class SessionIndex {
     }
   }
 
-  #enlarged(shard: Shard): Shard {
-    const larger = makeShard(Math.ceil(shard.capacity * 1.5));
+  #resized(shard: Shard, capacity: number): Shard {
+    const resized = makeShard(capacity);
     for (let place = 0; place < shard.capacity; place += 1) {
       if (isFree(shard, place)) continue;
       const word = place * entryWords;
-      let free = (shard.words[word + 3] ?? 0) % larger.capacity;
-      while (!isFree(larger, free)) free = free + 1 === larger.capacity ? 0 : free + 1;
-      larger.words.set(shard.words.subarray(word, word + entryWords), free * entryWords);
+      let free = (shard.words[word + 3] ?? 0) % resized.capacity;
+      while (!isFree(resized, free)) free = free + 1 === resized.capacity ? 0 : free + 1;
+      resized.words.set(shard.words.subarray(word, word + entryWords), free * entryWords);
     }
-    return larger;
+    return resized;
   }
 }
 
@@ -202,6 +220,8 @@ function entryAt({ words, floats }: Shard, place: number): IndexEntry {
     version: words[word + versionAt] ?? 0,
     bytes: words[word + bytesAt] ?? 0,
     lifeSeconds: words[word + lifeAt] ?? 0,
+    formerLifeSeconds: words[word + formerLifeAt] ?? 0,
+    expiresAt: 1_000 * (words[word + expiresAt] ?? 0),
     epoch: floats[place * entryFloats + epochAt] ?? 0,
     touchedAt: floats[place * entryFloats + touchedAt] ?? 0,
     isDeleted: log >= deletedBit,

@@ -1,34 +1,24 @@
-import { rm } from 'node:fs/promises';
-import { join } from 'node:path';
 import {
+  assert,
   type Bounds,
   bounds as boundsDefault,
   forgetRequests,
   type SessionId,
   snapshot,
   touch,
-  type ViewNumber,
   type WorkingRecord,
 } from '@limpet/core';
 import { ByteReader } from './byte-reader.ts';
 import { ByteWriter } from './byte-writer.ts';
 import { Compaction } from './compaction.ts';
-import { type Entry, headOf, idOf, weigh } from './entries.ts';
+import { type Entry, headOf, idOf, rawId, weigh, writeBody } from './entries.ts';
+import { FreeSpace } from './free-space.ts';
 import { idOfRecord, loadSession } from './load-session.ts';
-import { type FollowedLog, type LogNews, LogSet } from './log-set.ts';
+import { type LogFiles, nodeFiles, reasonOf } from './log-files.ts';
+import { type Followed, type FollowedLog, LogSet } from './log-set.ts';
+import type { LogState } from './log-state.ts';
 import { LogWriter } from './log-writer.ts';
-import { writeNote } from './notes.ts';
-import {
-  epochOf,
-  idAt,
-  idBytes,
-  parseRecordHead,
-  type RecordHead,
-  recordHeadBytes,
-  recordKinds,
-  sealRecord,
-} from './record-head.ts';
-import { writeChange, writeWhole } from './session-body.ts';
+import { idAt, parseRecordHead, type RecordHead, recordHeadBytes, recordKinds, sealRecord } from './record-head.ts';
 import { type IndexEntry, SessionIndex } from './session-index.ts';
 
 export interface SessionLogOptions {
@@ -39,6 +29,9 @@ export interface SessionLogOptions {
   readonly bounds?: Bounds;
   /** How large a segment becomes at least, in bytes. */
   readonly segmentBytesMin?: number;
+  /** The logs must survive a power cut: no file is deleted before the records that replace it are on disk. */
+  readonly isSynced?: boolean;
+  readonly files?: LogFiles;
 }
 
 const segmentBytesMinDefault = 4 * 1024 * 1024;
@@ -47,279 +40,298 @@ const segmentBytesMax = 256 * 1024 * 1024;
 const chainBytesMin = 4 * 1024;
 
 /**
- * The log of this process, and an index over the logs of all processes of the cluster. Nothing waits: what `write` has returned true for
+ * The log of this process, and an index over the logs of all processes of the cluster. Nothing waits: a record that `write` has accepted
  * outlives the process.
  */
 export class SessionLog {
-  readonly #folder: string;
   readonly #bounds: Bounds;
+  readonly #isSynced: boolean;
   readonly #index = new SessionIndex();
   readonly #logs: LogSet;
-  readonly #ownNumber: number;
-  readonly #own: FollowedLog;
   readonly #writer: LogWriter;
+  readonly #space: FreeSpace;
   readonly #compaction: Compaction;
   readonly #bytes = new ByteWriter();
-  readonly #id = Buffer.alloc(idBytes);
   #unreadable = 0;
+  #lastSync: Promise<void> = Promise.resolve();
+  #whyUnsynced: string | null = null;
 
-  constructor({ folder, name, bounds = boundsDefault, segmentBytesMin = segmentBytesMinDefault }: SessionLogOptions) {
-    this.#folder = folder;
-    this.#bounds = bounds;
-    this.#logs = new LogSet(folder);
-    this.#ownNumber = this.#logs.addOwn(name);
-    const own = this.#logs.get(this.#ownNumber);
-    if (own === undefined) throw new Error('broken invariant: a log that was added is there');
-    this.#own = own;
-    const wanted = () => Math.min(segmentBytesMax, Math.max(segmentBytesMin, own.live / 8));
-    this.#writer = new LogWriter(own.segments, wanted);
-    this.#compaction = new Compaction(own.segments, this.#writer, segmentBytesMin);
+  constructor(options: SessionLogOptions) {
+    const { folder, name, files = nodeFiles, segmentBytesMin = segmentBytesMinDefault } = options;
+    this.#bounds = options.bounds ?? boundsDefault;
+    this.#isSynced = options.isSynced ?? false;
+    this.#logs = new LogSet(files, folder, name);
+    const { own } = this.#logs;
+    const segmentBytes = () => Math.min(segmentBytesMax, Math.max(segmentBytesMin, own.live / 8));
+    this.#writer = new LogWriter(own.segments, segmentBytes);
+    this.#space = new FreeSpace(files, folder, () => (1 + this.#logs.all.length) * segmentBytes());
+    const outdatedMax = () => (this.#space.why === null ? own.live + segmentBytesMin : own.live / 8 + chainBytesMin);
+    this.#compaction = new Compaction({
+      index: this.#index,
+      log: own.number,
+      writer: this.#writer,
+      isDue: () => this.#writer.bytes - own.live > outdatedMax(),
+      whenDurable: (done) => this.#whenDurable(done),
+    });
   }
 
-  /** Sessions of the whole cluster, ended ones that are still remembered included. */
+  /** Sessions and tombstones of the whole cluster. */
   get size(): number {
     return this.#index.size;
   }
 
-  /** Sessions whose newest record is in the own log, ended ones left out, and the bytes of their attributes. */
+  /** Sessions whose newest record is in the own log, without tombstones, and the bytes of their attributes. */
   get own(): { readonly sessions: number; readonly bytes: number } {
-    const { sessions, bytes } = this.#own;
-    return { sessions, bytes };
+    return this.#logs.own;
   }
 
-  /** Bytes of the own log, how many of them are needed, and what the index takes. */
+  /** Bytes of the own log, of its live records, and of the index. */
   get sizes(): { readonly log: number; readonly live: number; readonly index: number } {
-    return { log: this.#writer.bytes, live: this.#own.live, index: this.#index.bytes };
+    return { log: this.#writer.bytes, live: this.#logs.own.live, index: this.#index.bytes };
   }
 
-  /** Records that were not what was written, in all logs. */
+  /** Torn and damaged records, in all logs. */
   get damaged(): number {
     return this.#logs.damaged + this.#unreadable;
   }
 
-  /** Why the last write failed; null when it did not. */
+  /** Why the own log cannot be written or synced; null when it can. */
   get why(): string | null {
-    return this.#writer.why;
+    return this.#space.why ?? this.#writer.why ?? this.#whyUnsynced;
+  }
+
+  /** Why `follow` cannot reach the end of the logs; null when it can. */
+  get whyUnread(): string | null {
+    return this.#logs.why;
+  }
+
+  /** The segments in the format of a later version, one for each log, with the reason. Such a log is never deleted. */
+  get unknown(): readonly string[] {
+    return this.#logs.all.flatMap(({ segments }) => segments.unknown ?? []);
   }
 
   /** The names of all logs but the own one. */
   get others(): readonly string[] {
-    return this.#logs.names;
+    return this.#logs.all.flatMap(({ name, reader }) => (reader === null ? [] : [name]));
   }
 
   find(id: SessionId): IndexEntry | null {
-    return this.#index.get(this.#raw(id));
+    return this.findByKey(rawId(id));
+  }
+
+  /** `key`: as `visit` shows it. */
+  findByKey(key: Uint8Array): IndexEntry | null {
+    const entry = this.#index.get(key);
+    return entry === null || this.#dropIfVoid(key, entry) ? null : entry;
   }
 
   /** Whether the newest record of the session is in the own log. */
   isOwn({ log }: IndexEntry): boolean {
-    return log === this.#ownNumber;
+    return log === this.#logs.own.number;
   }
 
-  /** The name of the log that the newest record of the session is in; null when that is gone. */
-  logOf({ log }: IndexEntry): string | null {
-    return this.#logs.get(log)?.name ?? null;
+  /** The log with the newest record of the session. */
+  logOf(entry: IndexEntry): Readonly<Pick<FollowedLog, 'name' | 'tombstones'>> {
+    return this.#logOf(entry);
   }
 
-  /** `view`: the one that this member is in. False when there is no room: then nothing has changed. */
-  write(entries: readonly Entry[], view: ViewNumber): boolean {
+  /**
+   * Appends all entries, or none and gives false. `usesReserve`: for records that free space or end a session, which are written as long
+   * as any space is left.
+   */
+  write(entries: readonly Entry[], usesReserve = false): boolean {
     const bytes = this.#bytes;
     bytes.clear();
-    const begins = entries.map((entry) => {
-      const begin = bytes.length;
+    const ends: number[] = [];
+    for (const entry of entries) {
       bytes.skip(recordHeadBytes);
-      this.#writeBody(entry);
-      return begin;
-    });
-    const { length } = bytes;
-    const place = this.#writer.reserve(length);
-    if (place === null) return false;
-    const heads = entries.map((entry, at) => {
-      const record = bytes.from(begins[at] ?? 0, begins[at + 1]);
-      const id = idOf(entry);
-      const before = entry.kind === 'change' ? this.#before(entry.id) : null;
-      const head = headOf(entry, epochOf(view), place.segment, record.length, before);
-      sealRecord(record, place.sync, head, id === null ? null : this.#raw(id));
-      return head;
-    });
-    const written = bytes.from(0, length);
-    if (!this.#writer.append(written)) return false;
-    for (const [at, head] of heads.entries()) {
-      const begin = begins[at] ?? 0;
-      const record = written.subarray(begin, begins[at + 1]);
-      this.#learn(this.#ownNumber, record, head, place.segment, place.offset + begin);
+      writeBody(bytes, entry);
+      ends.push(bytes.length);
     }
+    if (!usesReserve && !this.#space.take(bytes.length)) return false;
+    const segment = this.#writer.prepare(bytes.length);
+    if (segment === null) return false;
+    const written = bytes.from(0);
+    const sealed = entries.map((entry, at) => {
+      const [begin, end] = [at === 0 ? 0 : (ends[at - 1] ?? 0), ends[at] ?? 0];
+      const record = entries.length === 1 ? written : written.subarray(begin, end);
+      const id = idOf(entry);
+      const key = id === null ? null : rawId(id);
+      const before = key === null ? null : this.#index.get(key);
+      const head = headOf(entry, segment.number, record.length, before, before !== null && !this.isOwn(before));
+      sealRecord(record, segment.sync, head, key, written.length - end);
+      return { record, head, offset: this.#writer.offset + begin };
+    });
+    if (!this.#writer.append(segment, written)) return false;
+    for (const { record, head, offset } of sealed) this.#learn(this.#logs.own, record, head, segment.number, offset);
     return true;
   }
 
-  /** The session as its newest record has it, with the last use that is known; null when there is none, or none that can be read. */
+  /** Tells the other workers of a view that this one has released or adopted. */
+  publish(state: Partial<Pick<LogState, 'released' | 'adopted'>>): void {
+    this.#writer.publish(state);
+  }
+
+  /** The newest version of the session; null when there is none, or its records are damaged. Throws when the file system fails. */
   load(id: SessionId): WorkingRecord | null {
     const entry = this.find(id);
     if (entry === null) return null;
-    const segments = this.#logs.get(entry.log)?.segments;
-    const record = segments === undefined ? null : loadSession(segments, id, entry, this.#bounds);
-    if (record === null) this.#unreadable += 1;
+    const record = loadSession(this.#logOf(entry).segments, id, entry, this.#bounds);
+    if (record === null) this.#dropDamaged(rawId(id));
     else touch(record, entry.touchedAt);
     return record;
   }
 
-  /**
-   * Writes the session whole when too many records are needed to read it. When there is no room it stays as it is: nothing promised depends
-   * on it.
-   */
-  shorten(record: WorkingRecord, view: ViewNumber): void {
-    const entry = this.find(record.id);
-    if (entry === null || entry.chain < chainBytesMin || entry.chain < chainBytesMin + 2 * weigh(record)) return;
-    this.write([{ kind: 'whole', record: snapshot(record) }], view);
+  /** Writes the session whole when too many records are needed to read it. A failure does no harm. */
+  shorten(record: WorkingRecord): void {
+    const chain = this.#index.get(rawId(record.id))?.chain ?? 0;
+    if (chain < chainBytesMin || chain < chainBytesMin + 2 * weigh(record)) return;
+    this.write([{ kind: 'whole', record: snapshot(record) }]);
   }
 
-  /** The session is over. `id`: its raw bytes, or what `visit` has shown of them. */
-  forget(id: Uint8Array): void {
-    const entry = this.#index.get(id);
+  /** Notes a use in the index only: for a use that could not be written. */
+  touch(id: SessionId, at: number): void {
+    this.#index.touch(rawId(id), 0, at);
+  }
+
+  /** Removes a session that has ended from the index. */
+  forget(key: Uint8Array): void {
+    const entry = this.#index.get(key);
     if (entry === null) return;
-    this.#free(entry);
-    this.#index.delete(id);
+    count(this.#logOf(entry), entry, -1);
+    this.#index.delete(key);
   }
 
-  /** `SessionIndex.visit`. */
+  /** As `SessionIndex.visit`. */
   visit(table: number, visit: (key: Uint8Array, entry: IndexEntry) => void): number {
-    return this.#index.visit(table, visit);
-  }
-
-  /** The id of a session that `visit` has shown; null when its record is gone. */
-  idAt(entry: IndexEntry): SessionId | null {
-    const record = this.#logs.get(entry.log)?.segments.read(entry) ?? null;
-    return record === null ? null : idOfRecord(record);
-  }
-
-  /**
-   * Reads on in all other logs, about `bytesMax` of each, and tells what they say. `isAtEnd`: every log that there was when this was called has
-   * been read to an end after that.
-   */
-  follow(bytesMax: number): { readonly isAtEnd: boolean; readonly news: readonly LogNews[] } {
-    const news: LogNews[] = [];
-    const take = (log: number, record: Buffer, segment: number, offset: number): void =>
-      this.#learn(log, record, parseRecordHead(record), segment, offset);
-    const isAtEnd = this.#logs.follow(bytesMax, take, news);
-    return { isAtEnd, news };
-  }
-
-  /** Closes files that nobody needs any more. To be called when `follow` has come to the end. */
-  tidy(): void {
-    this.#logs.tidy();
-  }
-
-  /** Deletes the log of a process that has ended; what does not work is done by the next that tries. */
-  async deleteLog(name: string): Promise<void> {
-    await rm(join(this.#folder, name), { recursive: true, force: true }).catch(() => {});
-  }
-
-  /**
-   * Frees what is outdated in the own log, looking at about `bytesMax` bytes; true when there is more to do. Requests logged before `keptFrom`
-   * are forgotten.
-   */
-  compact(bytesMax: number, view: ViewNumber, keptFrom: number): boolean {
-    return this.#compaction.step(bytesMax, this.#own.live, (record, oldest) => {
-      const { kind } = parseRecordHead(record);
-      if (kind !== recordKinds.change && kind !== recordKinds.whole) return true;
-      const entry = this.#index.get(record, idAt);
-      if (entry === null || !this.isOwn(entry) || entry.base > oldest) return true;
-      const session = this.load(idOfRecord(record));
-      if (session === null) return true;
-      forgetRequests(session, keptFrom, this.#bounds);
-      // Under its own epoch: another member may have gone on with it meanwhile.
-      return this.write([{ kind: 'whole', record: snapshot(session), epoch: entry.epoch }], view);
+    return this.#index.visit(table, (key, entry) => {
+      if (!this.#dropIfVoid(key, entry)) visit(key, entry);
     });
   }
 
-  /** Has the kernel bring the own log to the disk. */
-  sync(): Promise<void> {
-    return this.#writer.sync();
+  /** The id of a session that `visit` has shown; null when it has gone since, or its record is damaged. */
+  idOf(key: Uint8Array): SessionId | null {
+    const entry = this.findByKey(key);
+    if (entry === null) return null;
+    const { segment, offset } = entry;
+    const head = this.#logOf(entry).segments.read({ segment, offset, length: recordHeadBytes });
+    if (head !== null && key.every((byte, at) => head[idAt + at] === byte)) return idOfRecord(head);
+    this.#dropDamaged(key);
+    return null;
   }
 
-  /** Nothing can be written or read any more. */
+  /**
+   * Reads about `bytesMax` of each other log. A quick pass reads no states and may miss a new file: it keeps the index fresh, and no
+   * takeover may rely on it.
+   */
+  follow(bytesMax: number, isQuick = false): Followed {
+    return this.#logs.follow(bytesMax, isQuick, (log, record, segment, offset) =>
+      this.#learn(log, record, parseRecordHead(record), segment, offset),
+    );
+  }
+
+  /** As `LogSet.tidy`. */
+  tidy(hasEnded: (name: string) => boolean): void {
+    this.#logs.tidy(hasEnded);
+  }
+
+  /** Notices that files of the own log were deleted, and how much space is free. */
+  check(): void {
+    this.#writer.repair();
+    this.#space.measure();
+  }
+
+  /** Deletes the log of a worker that has ended. If that fails, the log stays listed and the caller tries again. */
+  deleteLog(name: string): void {
+    const segments = this.#logs.all.find((log) => log.name === name)?.segments;
+    if (segments === undefined || segments.unknown !== null) return;
+    this.#whenDurable((isDurable) => isDurable && segments.deleteAll());
+  }
+
+  /**
+   * Frees outdated records of the own log, with work worth about `bytesMax`; true when there is more to do. Requests logged before
+   * `keptFrom` are forgotten. `cached` gives a session that is in memory, which saves reading it.
+   */
+  compact(bytesMax: number, keptFrom: number, cached: (id: SessionId) => WorkingRecord | null = () => null): boolean {
+    return this.#compaction.step(bytesMax, (key) => {
+      const id = this.idOf(key);
+      if (id === null) return true;
+      const known = cached(id);
+      const record = known ?? this.load(id);
+      if (record === null) return true;
+      if (known === null) forgetRequests(record, keptFrom, this.#bounds);
+      return this.write([{ kind: 'whole', record: snapshot(record) }], true);
+    });
+  }
+
+  /** Brings all records written or read so far to disk: a worker that was killed cannot sync its own. Rejects when the disk fails. */
+  sync(): Promise<void> {
+    const sync = this.#lastSync.then(async () => {
+      for (const { segments } of this.#logs.all) await segments.sync();
+      this.#whyUnsynced = null;
+    });
+    this.#lastSync = sync.catch((error: unknown) => {
+      this.#whyUnsynced = reasonOf(error);
+    });
+    return sync;
+  }
+
   close(): void {
     this.#writer.close();
     this.#logs.close();
   }
 
-  #writeBody(entry: Entry): void {
-    const bytes = this.#bytes;
-    switch (entry.kind) {
-      case 'change':
-        writeChange(bytes, entry.change);
-        return;
-      case 'whole':
-        writeWhole(bytes, entry.record);
-        return;
-      case 'touches':
-        bytes.count(entry.sessions.length);
-        for (const [id, at] of entry.sessions) {
-          bytes.bytes(this.#raw(id));
-          bytes.number(at);
-        }
-        return;
-      case 'note':
-        writeNote(bytes, entry.note);
-    }
+  #whenDurable(done: (isDurable: boolean) => void): void {
+    if (!this.#isSynced) done(true);
+    else this.sync().then(() => done(true), () => done(false));
   }
 
-  /** The newest record of the session, which a change of it goes on from. */
-  #before(id: SessionId): IndexEntry | null {
-    const before = this.find(id);
-    if (before === null || this.isOwn(before)) return before;
-    throw new Error('broken invariant: a change follows on a version in the own log');
+  #logOf(entry: IndexEntry): FollowedLog {
+    const log = this.#logs.get(entry.log);
+    assert(log !== undefined, 'a log stays open while the index points into it');
+    return log;
   }
 
-  /** Takes up what a record says of where sessions are. */
-  #learn(log: number, record: Buffer, head: RecordHead, segment: number, offset: number): void {
+  /** An entry is void when its segment was compacted without it: the session has ended or moved. */
+  #dropIfVoid(key: Uint8Array, entry: IndexEntry): boolean {
+    if (entry.base >= this.#logOf(entry).firstSegment) return false;
+    this.forget(key);
+    return true;
+  }
+
+  #dropDamaged(key: Uint8Array): void {
+    this.#unreadable += 1;
+    this.forget(key);
+  }
+
+  /** Puts a record into the index, unless a newer one of its session is there. */
+  #learn(log: FollowedLog, record: Buffer, head: RecordHead, segment: number, offset: number): void {
     if (head.kind === recordKinds.touches) {
       const from = new ByteReader(record, recordHeadBytes);
       for (let left = from.count(); left > 0; left -= 1) this.#index.touch(from.bytes(), 0, from.number());
-      return;
     }
     if (head.kind !== recordKinds.change && head.kind !== recordKinds.whole) return;
     const known = this.#index.get(record, idAt);
     if (known !== null) {
-      // What is later in the same log is newer: it goes on from what was there, or was written anew.
-      const order = known.log === log ? 1 : head.epoch - known.epoch || head.version - known.version;
-      if (order < 0) return;
-      this.#free(known);
+      if (!supersedes(head, log.number, known)) return;
+      count(this.#logOf(known), known, -1);
     }
-    const { epoch, version, base, chain, isDeleted, bytes, lifeSeconds } = head;
     const touchedAt = Math.max(head.touchedAt, known?.touchedAt ?? 0);
-    const { length } = record;
-    this.#index.set(record, idAt, {
-      bytes,
-      lifeSeconds,
-      log,
-      segment,
-      offset,
-      length,
-      base,
-      chain,
-      version,
-      epoch,
-      touchedAt,
-      isDeleted,
-    });
-    const written = this.#logs.get(log);
-    if (written === undefined) return;
-    written.live += chain;
-    written.bytes += bytes;
-    if (!isDeleted) written.sessions += 1;
+    this.#index.set(record, idAt, { log: log.number, segment, offset, length: record.length, touchedAt }, head);
+    count(log, head, 1);
   }
+}
 
-  #free({ log, chain, isDeleted, bytes }: IndexEntry): void {
-    const written = this.#logs.get(log);
-    if (written === undefined) return;
-    written.live -= chain;
-    written.bytes -= bytes;
-    if (!isDeleted) written.sessions -= 1;
-  }
+function supersedes(head: RecordHead, log: number, known: IndexEntry): boolean {
+  if ((head.epoch - known.epoch || head.version - known.version) < 0) return false;
+  if (head.previous.length === 0 || head.isDeleted) return true;
+  // A change cannot be read without the record before it. If a power cut took that, the last readable version stays.
+  return known.log === log && known.segment === head.previous.segment && known.offset === head.previous.offset;
+}
 
-  #raw(id: SessionId): Buffer {
-    this.#id.write(id, 'base64url');
-    return this.#id;
-  }
+function count(log: FollowedLog, { chain, bytes, isDeleted }: RecordHead | IndexEntry, sign: 1 | -1): void {
+  log.live += sign * chain;
+  log.bytes += sign * bytes;
+  if (isDeleted) log.tombstones += sign;
+  else log.sessions += sign;
 }
