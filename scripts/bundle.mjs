@@ -27,7 +27,6 @@ const bundle = join(face, 'bundle');
 const started = {
   cli: 'limpet/dist/cli.js',
   'balancer-main': 'balancer/dist/balancer-main.js',
-  'keeper-thread': 'worker/dist/keeper-thread.js',
   'drill-app': 'limpet/dist/drill/app.js',
   'usual-node': 'limpet/dist/compare/usual-node.js',
 };

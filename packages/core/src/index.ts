@@ -49,6 +49,7 @@ export * from './saved.ts';
 export * from './session-id.ts';
 export * from './session-limits.ts';
 export * from './session-log/decide-commit.ts';
+export * from './session-log/expiry.ts';
 export * from './session-log/ownership.ts';
 export * from './shared-caches.ts';
 export * from './siphash.ts';

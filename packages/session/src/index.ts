@@ -8,7 +8,6 @@ export { lock } from './lock.ts';
 export { noteBegun, type SessionMiddleware, session } from './middleware.ts';
 export type { SessionOptions } from './options.ts';
 export { refuseUncaught } from './own-errors.ts';
-export { ReplicatedEngine } from './replicated-engine.ts';
 export type { RepositoryEngine, RepositoryEngineOptions } from './repository/open.ts';
 export { RequestSession } from './request-session.ts';
 export type { SchemaOptions } from './schema.ts';

@@ -1,6 +1,5 @@
 import { Histogram, replicationBoundsMs, sessionBoundsBytes, type WorkTally } from '@limpet/core';
 import type { Verdict } from './engine.ts';
-import type { Wait } from './verdict.ts';
 
 /** Counts what an engine does. */
 export class Work {
@@ -9,10 +8,14 @@ export class Work {
   readonly #replication = new Histogram(replicationBoundsMs);
   readonly #sessionBytes = new Histogram(sessionBoundsBytes);
 
-  /** A request has waited: for a session that somebody else had, or for the copies of one. */
-  waited({ what, sinceMs }: Pick<Wait, 'what' | 'sinceMs'>, nowMs: number): void {
-    if (what === 'opening') this.#claims += 1;
-    else this.#replication.note(nowMs - sinceMs);
+  /** A request needed a session from another worker's log. */
+  claimed(): void {
+    this.#claims += 1;
+  }
+
+  /** A response has waited so long for another worker to store its change; 0 where this one has stored it. */
+  waited(ms: number): void {
+    this.#replication.note(ms);
   }
 
   /** A session was changed, and now has so many bytes. */

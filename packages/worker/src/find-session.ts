@@ -1,29 +1,23 @@
-import { setImmediate as turn } from 'node:timers/promises';
-import { type HeldSession, type SessionId, shortHash, type WorkingRecord } from '@limpet/core';
-import type { ReplicatedEngine } from '@limpet/session';
+import { type HeldSession, type SessionId, shortHash } from '@limpet/core';
 import { describeSession } from './heaviest.ts';
+import { eachInSlices, type SessionSource } from './session-source.ts';
 
-/** Ids hashed in one turn of the loop: about a millisecond. */
-const slice = 500;
 const attributesMax = 100;
 
-/** Whoever knows the sessions of this node. */
-export type Finder = Pick<ReplicatedEngine, 'record' | 'records' | 'isPrimary' | 'holdersOf'>;
-
-/** The session of this id or short hash, without standing in the way of requests. Null when this node is not primary of it. */
-export async function findSession(engine: Finder, name: string): Promise<HeldSession | null> {
-  const record = /^[0-9a-f]{8}$/.test(name) ? await findHash(engine, name) : engine.record(name as SessionId);
-  if (record === null || record.deleted || !engine.isPrimary(record.id)) return null;
-  const { id, mark, createdAt } = record;
-  return { ...describeSession(record, attributesMax), version: mark.version, createdAt, buddies: engine.holdersOf(id) };
+/** The session of this id or short hash. Null when this node is not its primary. */
+export async function findSession(source: SessionSource, name: string): Promise<HeldSession | null> {
+  const id = /^[0-9a-f]{8}$/.test(name) ? await findHash(source, name) : (name as SessionId);
+  const record = id === null ? null : source.record(id);
+  if (record === null || record.deleted) return null;
+  const { mark, createdAt } = record;
+  const buddies = source.buddiesOf(record.id);
+  return { ...describeSession(record, attributesMax), version: mark.version, createdAt, buddies };
 }
 
-async function findHash(engine: Finder, hash: string): Promise<WorkingRecord | null> {
-  let looked = 0;
-  for (const record of engine.records()) {
-    looked += 1;
-    if (looked % slice === 0) await turn();
-    if (shortHash(record.id) === hash) return record;
-  }
-  return null;
+async function findHash(source: SessionSource, hash: string): Promise<SessionId | null> {
+  let found: SessionId | null = null;
+  await eachInSlices(source.ids(() => found === null), (id) => {
+    if (shortHash(id) === hash) found = id;
+  });
+  return found;
 }

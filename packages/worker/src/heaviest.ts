@@ -1,22 +1,19 @@
-import { setImmediate as turn } from 'node:timers/promises';
 import { attributeBytes, type HeavySession, type WorkingRecord } from '@limpet/core';
+import { eachInSlices, type SessionSource } from './session-source.ts';
 
-/** Records looked at in one turn of the loop: a fraction of a millisecond. */
-const slice = 5_000;
 const attributesMax = 5;
 
-/** The heaviest sessions among `records`, the heaviest first, without standing in the way of requests. */
-export async function findHeaviest(records: Iterable<WorkingRecord>, count: number): Promise<readonly HeavySession[]> {
+/** The heaviest sessions of this node, the heaviest first, without standing in the way of requests. */
+export async function findHeaviest(source: SessionSource, count: number): Promise<readonly HeavySession[]> {
   const found: WorkingRecord[] = [];
-  let looked = 0;
-  for (const record of records) {
-    looked += 1;
-    if (looked % slice === 0) await turn();
-    if (found.length === count && record.bytes <= (found.at(-1)?.bytes ?? 0)) continue;
+  const isWanted = (bytes: number) => found.length < count || bytes > (found.at(-1)?.bytes ?? 0);
+  await eachInSlices(source.ids(isWanted), (id) => {
+    const record = source.record(id);
+    if (record === null || record.deleted || !isWanted(record.bytes)) return;
     const place = found.findIndex(({ bytes }) => bytes < record.bytes);
     found.splice(place === -1 ? found.length : place, 0, record);
     found.length = Math.min(found.length, count);
-  }
+  });
   return found.map((record) => describeSession(record, attributesMax)).sort((a, b) => b.bytes - a.bytes);
 }
 

@@ -1,7 +1,5 @@
 /** What `--import` is given to make a worker of a process that the supervisor started. */
 export const preloadEntry: URL = new URL('./preload.js', import.meta.url);
-export { DialledLinks } from './dialled-links.ts';
-export { MemberLinks } from './member-links.ts';
 export { createMint } from './mint.ts';
 export { type OwnAnswer, Reception } from './reception.ts';
 export { decideRelease } from './release-rule.ts';

@@ -31,8 +31,8 @@ function fillAtRandom(bytes: Uint8Array<ArrayBuffer>): Uint8Array {
 }
 
 /**
- * Makes session ids whose home is `node` (P15): placement bytes are drawn until it is rank 1 in the ring, and in the
- * ring being moved to. A node that is home to nothing finishes what runs: its ids find theirs wherever they fall. `fill`
+ * Makes session ids whose home is `node` (P15): placement bytes are drawn until it is rank 1 in the ring.
+ * A node that is home to nothing finishes what runs: its ids find theirs wherever they fall. `fill`
  * must come from a cryptographic source: ids are secret.
  */
 export function createMint(

@@ -16,8 +16,8 @@ interface Envelope {
 }
 
 /**
- * Messages between the apps of the nodes. They have links of their own, made when an app first asks for them, so that no flood
- * of them stands in the way of a session's copy. Nothing is repeated: what a member does not get is lost.
+ * Messages between the apps of the nodes. Their links are made when an app first asks for them.
+ * Nothing is repeated: what a member does not get is lost.
  */
 export class AppPeers implements Peers {
   readonly #run: Run;

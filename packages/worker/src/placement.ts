@@ -25,10 +25,10 @@ export class Placement {
     const held = this.#contextOf(req)?.participant?.held() ?? null;
     const view = this.#views.current;
     if (held === null || view === null) return null;
-    const [node, buddy] = assign(this.#rank, view, held.id).writeSet;
+    const { primary, buddies } = assign(this.#rank, view, held.id);
     let bytes = 0;
     for (const value of held.attributes.values()) bytes += value.byteLength;
-    return { node: node ?? null, buddy: buddy ?? null, version: held.mark.version, bytes };
+    return { node: primary, buddy: buddies[0] ?? null, version: held.mark.version, bytes };
   }
 
   /** Milliseconds since the node last died, null when no death of it is known here. */

@@ -1,15 +1,18 @@
 import { closeSync, openSync } from 'node:fs';
 import { join } from 'node:path';
-import { formatAddress, LimpetError, numberOf, parseReplayables, saveMsMax, sessionLimitsDefault } from '@limpet/core';
+import { createHomeTest, createRank, formatAddress, LimpetError, parseReplayables, parseSessionId, sessionLimitsDefault, sipKey } from '@limpet/core';
 import { contract, loadedFrom, type Runtime, runtimeSymbol, version } from '@limpet/session';
-import { every, watchUse } from '@limpet/transport';
 import { Admission } from './admission.ts';
 import { DoorPath } from './app-door.ts';
 import type { Front } from './app-server.ts';
 import { type Control, connectControl } from './control.ts';
 import { leaveDeathNote } from './death-note.ts';
 import { DrillDoor } from './drill-door.ts';
-import { createEngine, type EngineSeat } from './engine.ts';
+import { openExternalStore } from './external-stores.ts';
+import { findSession } from './find-session.ts';
+import { findHeaviest } from './heaviest.ts';
+import { openLogStore } from './log-store.ts';
+import { createMint } from './mint.ts';
 import { yieldToLoops } from './helper-threads.ts';
 import { LastAnswer } from './last-answer.ts';
 import { patchListen } from './listen-patch.ts';
@@ -18,11 +21,11 @@ import { followFiles, OverwrittenFiles } from './overwritten-files.ts';
 import { shareDatagramPorts } from './own-datagrams.ts';
 import { outliveFullDisk } from './own-output.ts';
 import { OwnPorts } from './own-port.ts';
-import { startPace } from './pace.ts';
 import { AppPeers } from './peers.ts';
 import { Placement } from './placement.ts';
 import { Readiness } from './readiness.ts';
-import { seatOf } from './repository-seat.ts';
+import { startReports } from './reports.ts';
+import type { StoreOptions, WorkerStore } from './store.ts';
 import type { Run } from './run.ts';
 import { Running } from './running.ts';
 import { Stopper } from './stop.ts';
@@ -33,12 +36,8 @@ import { WebSockets } from './websockets.ts';
 const welcomeMs = 10_000;
 /** What running requests get when a worker without a supervisor is told to stop. */
 const orphanGraceMs = 10_000;
-/** How long a save waits for requests that still run. */
-const saveIdleMs = 1_000;
-/** How often the supervisor is told what goes on here. */
-const statsEveryMs = 500;
-/** The same while members join or leave: whoever waits for that sees how far it is. */
-const movingStatsMs = 100;
+/** How long a flush waits for requests that still run. */
+const flushIdleMs = 1_000;
 /** How long the app may go on opening servers before the first one is taken for the app's. */
 const graceMs = 300;
 
@@ -63,7 +62,7 @@ export async function startWorker(run: Run): Promise<void> {
   const orphaned = (): void => void stopper.stopAlone(orphanGraceMs);
   const control = await connectControl(run, views, { version, welcomeMs, orphaned }).catch(endWithout);
   const { welcome } = control;
-  const seat = await seatOf(await createEngine(welcome, { ...run, version }, views, control), welcome, run);
+  const { store, rank } = await openStore(run, control, views, running);
   const { node, incarnation } = run;
   const { deadlineMs, cookieName, headerName, secureCookie } = welcome;
   let hasSessions = false;
@@ -72,34 +71,33 @@ export async function startWorker(run: Run): Promise<void> {
     node,
     incarnation,
     views,
-    engine: seat.engine,
-    rank: seat.rank,
+    engine: store.engine,
+    rank,
     running,
     replayable: parseReplayables(welcome.replayable ?? []),
     deadlineMs,
-    pace: startPace(),
-    lastAnswer: new LastAnswer({ engine: seat.engine, cookieName, secureCookie }),
+    lastAnswer: new LastAnswer({ engine: store.engine, cookieName, secureCookie }),
     webSockets,
     hasSessions: () => hasSessions,
   });
-  const placement = new Placement(views, seat.rank, (req) => admission.contextOf(req));
+  const placement = new Placement(views, rank, (req) => admission.contextOf(req));
   const runtime: Runtime = {
     contract,
     version,
     path: loadedFrom,
     node,
-    engine: seat.engine,
+    engine: store.engine,
     cookieName,
     headerName,
     secureCookie,
-    endAll: (attribute, value) => seat.endAll(attribute, value),
+    endAll: (attribute, value) => store.endAll(attribute, value),
     sizeLimits: welcome.sessionLimits ?? sessionLimitsDefault,
     noteSessions: () => {
       hasSessions = true;
     },
     contextOf: (req) => admission.contextOf(req),
     peers,
-    ids: () => seat.ids(),
+    ids: () => [...store.sessions.ids()].filter((id) => id !== null),
     placement: (req) => placement.of(req),
     diedAgoMs: (node) => placement.diedAgoMs(node),
   };
@@ -108,24 +106,23 @@ export async function startWorker(run: Run): Promise<void> {
     admission,
     () => control.connected,
     orphanGraceMs,
-    () => seat.saveAll(saveMsMax),
+    () => store.flush(),
   );
   control.onMessage((message) => {
-    if (message.kind === 'save') void save(message.limitMs, seat, running, control);
+    if (message.kind === 'flush') void flush(store, running, control);
     if (message.kind === 'heaviest') {
       const { kind, sequence, count } = message;
-      void seat.heaviest(count).then((sessions) => control.send({ kind, sequence, sessions }));
+      void findHeaviest(store.sessions, count).catch(() => []).then((sessions) => control.send({ kind, sequence, sessions }));
     }
     if (message.kind === 'find') {
       const { sequence, name } = message;
-      void seat.find(name).then((session) => control.send({ kind: 'found', sequence, session }));
+      void findSession(store.sessions, name).catch(() => null).then((session) => control.send({ kind: 'found', sequence, session }));
     }
     if (message.kind === 'stop') {
-      const last = message.savesSessions ? () => seat.saveAll(saveMsMax) : () => seat.leave();
+      const last = message.flushes ? () => store.flush() : () => store.leave();
       void stopper.stop(message.graceMs, { ...message, last });
     }
   });
-  reportState(control, views, seat, running);
   const notes = new Notes();
   const note = (text: string): void => {
     notes.add(text);
@@ -184,12 +181,30 @@ export async function startWorker(run: Run): Promise<void> {
 /** The drill's own operations stand before the app only where the supervisor has said so. */
 const frontOf = (admission: Admission, token: string | undefined, address: string): Front =>
   token === undefined ? admission : new DrillDoor(admission, token, address);
-/** Full stop: what still runs has nobody left to answer, and gets a moment to commit. */
-async function save(limitMs: number, seat: EngineSeat, running: Running, control: Control): Promise<void> {
-  const begin = performance.now();
-  await running.idle(Math.min(saveIdleMs, limitMs / 2));
-  const report = await seat.save(limitMs - (performance.now() - begin));
-  control.send({ kind: 'saved', report });
+
+async function openStore(run: Run, control: Control, views: ViewFeed, running: Running) {
+  const { welcome } = control;
+  const [rankKey, macKeys] = [sipKey(welcome.rankKey), welcome.macKeys.map(sipKey)];
+  const rank = createRank(rankKey);
+  let reportDone: StoreOptions['done'] = () => {};
+  const options: StoreOptions = {
+    run,
+    welcome,
+    views,
+    mint: createMint(run.node, createHomeTest(rankKey), macKeys, () => views.current),
+    parse: (text) => parseSessionId(text, macKeys),
+    done: (view, took) => reportDone(view, took),
+  };
+  const { sessionLog } = welcome;
+  const store = sessionLog === undefined ? await openExternalStore(options) : openLogStore(options, sessionLog, rank);
+  reportDone = startReports(control, views, store, running);
+  return { store, rank };
+}
+
+/** At a full stop, requests that still run have no client any more, and get a moment to commit. */
+async function flush(store: WorkerStore, running: Running, control: Control): Promise<void> {
+  await running.idle(flushIdleMs);
+  control.send({ kind: 'flushed', ...(await store.flush()) });
 }
 
 /** One line in the life of a cluster: the node that makes the mark says it. */
@@ -217,24 +232,4 @@ function endWithout(error: unknown): never {
 function readPort(text: string | undefined): number | null {
   const port = Number(text);
   return Number.isInteger(port) && port > 0 ? port : null;
-}
-
-function reportState(control: Control, views: ViewFeed, seat: EngineSeat, running: Running): void {
-  const use = watchUse();
-  let toldAt = 0;
-  const tell = (): void => {
-    const { current } = views;
-    toldAt = performance.now();
-    const at = { view: current && numberOf(current), inFlight: running.size };
-    control.send({ kind: 'stats', ...at, ...seat.counts(), use: use(), work: seat.work() });
-  };
-  every(movingStatsMs, () => {
-    const { current } = views;
-    const isMoving = current !== null && (current.next !== null || current.leaving.length > 0);
-    if (isMoving || performance.now() - toldAt >= statsEveryMs) tell();
-  });
-  // Copies went with the dead: how many is known at once, and not only when the next report is due.
-  views.subscribe((_, deaths) => {
-    if (deaths.length > 0) tell();
-  });
 }

@@ -27,7 +27,7 @@ export class Stopper {
   #graceMs = 0;
   readonly #own = (): void => this.#signalled();
   #isSupervised: () => boolean = () => true;
-  #saveSessions: () => Promise<void> = async () => {};
+  #flush: () => Promise<unknown> = async () => {};
   #beforeStop: () => void = () => {};
 
   constructor(door: DoorPath, running: Running, webSockets: WebSockets) {
@@ -54,11 +54,11 @@ export class Stopper {
    * cluster, and workers that went at once would take the requests with them that the supervisor is about to drain. Without a supervisor they stop the worker.
    * The app's own listeners for a signal run as the app wrote them.
    */
-  watch(admission: Admission, isSupervised: () => boolean, graceMs: number, saveSessions: () => Promise<void>): void {
+  watch(admission: Admission, isSupervised: () => boolean, graceMs: number, flush: () => Promise<unknown>): void {
     this.#admission = admission;
     this.#isSupervised = isSupervised;
     this.#graceMs = graceMs;
-    this.#saveSessions = saveSessions;
+    this.#flush = flush;
     process.on('SIGTERM', this.#own);
     process.on('SIGINT', this.#own);
   }
@@ -67,9 +67,9 @@ export class Stopper {
     if (!this.#isSupervised()) void this.stopAlone(this.#graceMs);
   }
 
-  /** The same where no supervisor sees to the sessions: the cluster ends, as far as anyone here knows, and they are saved. */
+  /** The same without a supervisor: the whole cluster is taken to end, so the store is flushed. */
   stopAlone(graceMs: number): Promise<void> {
-    return this.stop(graceMs, { last: this.#saveSessions });
+    return this.stop(graceMs, { last: this.#flush });
   }
 
   /**
@@ -79,7 +79,7 @@ export class Stopper {
    */
   async stop(
     graceMs: number,
-    { spreadMs = 0, ownEndMs = ownEndMsDefault, last }: StopTimes & { readonly last?: () => Promise<void> } = {},
+    { spreadMs = 0, ownEndMs = ownEndMsDefault, last }: StopTimes & { readonly last?: () => Promise<unknown> } = {},
   ): Promise<void> {
     if (this.#stopping) return;
     this.#stopping = true;

@@ -59,8 +59,10 @@ export class FormerSessions {
     this.#options = options;
   }
 
-  get size(): number {
-    return this.#sessions.size;
+  /** Whether a change waits for its home. */
+  get isWaiting(): boolean {
+    for (const { pending } of this.#sessions.values()) if (pending.size > 0) return true;
+    return false;
   }
 
   /** The session has moved while these requests run on it, or was begun here although its home is elsewhere. */
@@ -79,10 +81,15 @@ export class FormerSessions {
     return this.#sessions.get(id)?.running.has(request) === true;
   }
 
+  /** Whether a request runs on the session here, and it has not ended. */
+  isLive(id: SessionId): boolean {
+    return this.#sessions.get(id)?.record.deleted === false;
+  }
+
   /** Whether the session, which has come back here, has to wait for requests that began before it went. */
-  isRunning(id: SessionId, nowMs: number): boolean {
+  isRunning(id: SessionId, now: () => number): boolean {
     const former = this.#sessions.get(id);
-    return former !== undefined && former.running.size > 0 && nowMs < former.since + handoverMs;
+    return former !== undefined && former.running.size > 0 && now() < former.since + handoverMs;
   }
 
   commit(id: SessionId, commit: Commit): Verdict | Promise<Verdict> {

@@ -29,20 +29,17 @@ export class Handovers {
     if (handover?.running.delete(request) && handover.running.size === 0) this.#handovers.delete(id);
   }
 
-  /** Its writer has ended, and with it what ran there. */
-  ended(isEnded: (log: string) => boolean): void {
-    for (const [id, { running }] of this.#handovers) {
+  /** Forgets the requests of workers that have ended, and handovers whose time is over. */
+  sweep(isEnded: (log: string) => boolean, nowMs: number): void {
+    for (const [id, { running, untilMs }] of this.#handovers) {
       for (const [request, log] of running) if (isEnded(log)) running.delete(request);
-      if (running.size === 0) this.#handovers.delete(id);
+      if (running.size === 0 || nowMs >= untilMs) this.#handovers.delete(id);
     }
   }
 
   /** Whether the session has to wait: another change would keep those of the running requests from being made. */
-  isOpen(id: SessionId, nowMs: number): boolean {
+  isOpen(id: SessionId, now: () => number): boolean {
     const handover = this.#handovers.get(id);
-    if (handover === undefined) return false;
-    if (nowMs < handover.untilMs) return true;
-    this.#handovers.delete(id);
-    return false;
+    return handover !== undefined && now() < handover.untilMs;
   }
 }

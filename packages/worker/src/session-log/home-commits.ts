@@ -1,7 +1,9 @@
 import {
   applyCommit,
   type Bounds,
+  bury,
   buryUnder,
+  touch,
   bytesAdded,
   type Commit,
   type CommitDecision,
@@ -9,8 +11,6 @@ import {
   logKeptFrom,
   type Mark,
   numberOf,
-  type RequestId,
-  type SessionId,
   snapshot,
   type View,
   type WorkingRecord,
@@ -19,15 +19,12 @@ import {
 import type { SessionLog } from '@limpet/transport';
 import type { LiveSession } from './live-sessions.ts';
 
-/** What has become of a commit. */
+/** The result of a commit. */
 export type CommitOutcome =
   | Exclude<CommitDecision, { readonly kind: 'make' }>
   | { readonly kind: 'new'; readonly mark: Mark }
   /** The log has no room: nothing has changed. */
-  | { readonly kind: 'full' };
-
-/** The request named by changes that no request made: the end of an idle session. */
-const noRequest = '0'.repeat(32) as RequestId;
+  | { readonly kind: 'unwritable' };
 
 /** Makes the versions of sessions whose home is here. Each is in the log when this returns. */
 export class HomeCommits {
@@ -35,14 +32,18 @@ export class HomeCommits {
   readonly #address: string;
   readonly #bounds: Bounds;
   readonly #logKeptMs: number;
+  readonly #adopted: (log: string) => void;
 
   constructor(options: {
     readonly log: SessionLog;
     readonly address: string;
     readonly bounds: Bounds;
     readonly logKeptMs: number;
+    /** A live session was copied from this log. */
+    readonly adopted: (log: string) => void;
   }) {
     this.#log = options.log;
+    this.#adopted = options.adopted;
     this.#address = options.address;
     this.#bounds = options.bounds;
     this.#logKeptMs = options.logKeptMs;
@@ -59,33 +60,41 @@ export class HomeCommits {
     const buried = old === null ? null : this.#next(old.record, view);
     const grave = old === null || buried === null ? null : workingRecord(snapshot(old.record));
     if (grave !== null && buried !== null) buryUnder(grave, buried, made, keptFrom, this.#bounds);
-    if (!this.adopt(record, view)) return { kind: 'full' };
+    if (!this.adopt(session, made.destroy)) return { kind: 'unwritable' };
     const bytes = record.bytes + bytesAdded(record.attributes, made.change);
     const change = { kind: 'change', id: record.id, change: { mark, commit: made, keptFrom }, bytes } as const;
     // In one piece: never both ids of a user, nor none.
     const entries = grave === null ? [change] : [change, { kind: 'whole', record: snapshot(grave) } as const];
-    if (!this.#log.write(entries, numberOf(view))) return { kind: 'full' };
+    if (!this.#log.write(entries, made.destroy)) return { kind: 'unwritable' };
     applyCommit(record, mark, made, keptFrom, this.#bounds);
-    session.toldAt = made.at;
+    session.loggedUseAt = record.touchedAt;
     if (old !== null && buried !== null) buryUnder(old.record, buried, made, keptFrom, this.#bounds);
-    this.#log.shorten(record, numberOf(view));
+    this.#log.shorten(record);
     return { kind: 'new', mark };
   }
 
-  /** Has the session in the own log. False when that has no room. */
-  adopt(record: WorkingRecord, view: View): boolean {
-    if (record.mark.version === 0) return true;
+  /** Copies the session into the own log, unless it is there. False when the log has no room. */
+  adopt(session: LiveSession, usesReserve = false): boolean {
+    if (session.isAdopted) return true;
+    const { record } = session;
     const entry = this.#log.find(record.id);
-    if (entry !== null && this.#log.isOwn(entry)) return true;
-    return this.#log.write([{ kind: 'whole', record: snapshot(record) }], numberOf(view));
+    const from = entry === null || this.#log.isOwn(entry) ? null : this.#log.logOf(entry).name;
+    if (!this.#log.write([{ kind: 'whole', record: snapshot(record) }], usesReserve)) return false;
+    session.isAdopted = true;
+    session.loggedUseAt = record.touchedAt;
+    if (from !== null && !record.deleted) this.#adopted(from);
+    return true;
   }
 
-  /** An idle session ends with a record of its own: else a death could bring it back before its user's eyes. */
+  /** Ends a session that no request has ended. It gets a tombstone: the next home grants a longer idle time, and could bring it back. */
   end(session: LiveSession, view: View, at: number): void {
-    const change = { set: new Map(), remove: [] };
-    const ordinal = (session.record.log.get(noRequest)?.commits ?? 0) + 1;
-    const plain = { carries: [], answer: null, kept: [], create: null, bury: null as SessionId | null };
-    this.make(session, null, { ...plain, request: noRequest, ordinal, change, destroy: true, at }, view);
+    const { record } = session;
+    record.mark = this.#next(record, view);
+    bury(record);
+    record.kept.clear();
+    touch(record, at);
+    session.isAdopted = false;
+    this.adopt(session, true);
   }
 
   #next = ({ mark }: WorkingRecord, view: View): Mark => ({

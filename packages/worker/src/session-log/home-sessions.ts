@@ -1,6 +1,7 @@
 import {
   type Commit,
   compareViews,
+  type Expiry,
   emptyRecord,
   goesOnFrom,
   type Lifetimes,
@@ -17,7 +18,7 @@ import {
   type ViewNumber,
   type WorkingRecord,
 } from '@limpet/core';
-import type { Note, SessionLog } from '@limpet/transport';
+import { type IndexEntry, isRetiredLog, type Note, type SessionLog } from '@limpet/transport';
 import type { CommitOutcome, HomeCommits } from './home-commits.ts';
 import { type LiveSession, LiveSessions } from './live-sessions.ts';
 
@@ -31,7 +32,14 @@ export interface HomeSessionsOptions extends Lifetimes {
   readonly now: () => number;
   /** Whether the session has to wait for requests that run at its former home. */
   readonly isHandedOver: (id: SessionId) => boolean;
+  /** A request needed a session from another worker's log. */
+  readonly claimed: () => void;
+  /** A session has got this new id. */
+  readonly renewed: (id: SessionId) => void;
 }
+
+/** A session leaves the heap when it was not used for one to two times so many milliseconds. */
+const rotateEveryMs = 30_000;
 
 /** Sessions whose home is here. */
 export class HomeSessions {
@@ -39,8 +47,8 @@ export class HomeSessions {
   /** Made, and not committed: nobody else can open them. */
   readonly unborn = new Map<SessionId, LiveSession>();
   readonly #options: HomeSessionsOptions;
-  readonly #used = new Set<LiveSession>();
-  #toldAtMs = 0;
+  #usesLoggedAtMs = 0;
+  #rotatedAtMs = 0;
   /** The first view with this member: what was forwarded before was meant for another. */
   #since: ViewNumber | null = null;
 
@@ -50,7 +58,7 @@ export class HomeSessions {
 
   get #view(): View {
     const { view } = this.#options.ownership;
-    if (view === null) throw new Error('broken invariant: who has a session has a view');
+    if (view === null) throw new Error('broken invariant: a worker with sessions has a view');
     return view;
   }
 
@@ -58,10 +66,10 @@ export class HomeSessions {
   enter(view: View): readonly LiveSession[] {
     const { ownership } = this.#options;
     this.#since ??= numberOf(view);
-    const lost = [...this.live.busy, ...this.unborn.values()].filter((session) => {
-      const claim = ownership.may(session.record.id);
-      if (claim === 'yes') session.seen = view;
-      return claim === 'no';
+    const lost = [...this.live, ...this.unborn.values()].filter((session) => {
+      if (session.running.length === 0) return false;
+      session.seen = view;
+      return ownership.may(session.record.id) === 'no';
     });
     for (const { record } of lost) {
       this.live.delete(record.id);
@@ -75,57 +83,64 @@ export class HomeSessions {
    * `isForwarded`: for a change of one of the requests that others wait for.
    */
   take(id: SessionId, isForwarded = false): LiveSession | null | undefined {
-    const { ownership, log, isHandedOver } = this.#options;
+    const { ownership, isHandedOver, claimed } = this.#options;
     const known = this.live.get(id);
     const isHeldUp = !isForwarded && isHandedOver(id);
     if (known !== undefined && known.seen === ownership.view && !isHeldUp) return known;
-    const claim = ownership.may(id);
-    if (claim === 'no') throw new LimpetError('LIMPET_MOVED');
-    if (claim === 'wait' || isHeldUp) return undefined;
-    const entry = log.find(id);
-    if (known !== undefined && entry?.version === known.record.mark.version) {
-      known.seen = ownership.view;
-      touch(known.record, entry.touchedAt);
-      return known;
-    }
-    // It was elsewhere meanwhile, and has changed there.
-    this.live.delete(id);
-    const record = entry === null ? null : log.load(id);
-    if (entry === null || record === null) return null;
-    const graceMs = log.isOwn(entry) ? 0 : touchGraceMs(this.#options);
-    return this.live.add(this.#liveOf(record, graceMs));
+    const permission = ownership.may(id);
+    if (permission === 'no') throw new LimpetError('LIMPET_MOVED');
+    if (permission === 'wait' || isHeldUp) return undefined;
+    const session = this.#load(id);
+    if (session === null) return null;
+    if (!session.isAdopted) claimed();
+    return this.live.add(session);
   }
 
-  /**
-   * Has the session in the own log; false when that has no room, or when it is not this member's to write. What was in use here lately may have
-   * been changed elsewhere since: written again under this view, it would win over those changes.
-   */
-  adopt(id: SessionId): boolean {
-    if (this.#options.ownership.may(id) === 'no') return false;
-    const session = this.take(id, true);
-    return session != null && this.#options.commits.adopt(session.record, this.#view);
+  /** The session if it is in memory, and is the version that the index has. */
+  cached(id: SessionId): WorkingRecord | null {
+    const record = this.live.peek(id)?.record;
+    const entry = record === undefined ? null : this.#options.log.find(id);
+    if (record === undefined || entry?.version !== record.mark.version) return null;
+    touch(record, entry.touchedAt);
+    return record;
+  }
+
+  /** For housekeeping: forgets or ends a session that the index shows as expired, or else adopts it. It is not cached by this. */
+  maintain(key: Uint8Array, expiry: Expiry): void {
+    const { log, ownership, commits, isHandedOver } = this.#options;
+    const id = log.idOf(key);
+    if (id === null || ownership.may(id) !== 'yes') return;
+    const isInUse = isHandedOver(id) || (this.live.peek(id)?.running.length ?? 0) > 0;
+    if (expiry === 'forget' && !isInUse) {
+      this.live.delete(id);
+      log.forget(key);
+      return;
+    }
+    const session = this.#load(id);
+    if (session === null) return;
+    if (!isInUse) this.endIfOver(session);
+    commits.adopt(session);
   }
 
   create(id: SessionId): LiveSession {
-    const session = this.#liveOf(emptyRecord(id), 0);
+    const session = this.#liveOf(emptyRecord(id), true);
     this.unborn.set(id, session);
     return session;
   }
 
   /** The object that a request was given, when the session is still here. */
   of(record: WorkingRecord): LiveSession | null {
-    const session = this.live.get(record.id) ?? this.unborn.get(record.id);
+    const session = this.live.peek(record.id) ?? this.unborn.get(record.id);
     return session?.record === record ? session : null;
   }
 
   commit(session: LiveSession, old: LiveSession | null, commit: Commit): CommitOutcome {
+    const { id, bytes, mark } = session.record;
     const outcome = this.#options.commits.make(session, old, commit, this.#view);
-    const { id } = session.record;
-    if (outcome.kind === 'new' && this.unborn.delete(id)) {
-      const requests = [...session.running];
-      this.live.add(session);
-      for (const request of requests) this.live.run(session, request);
-    }
+    if (outcome.kind !== 'new') return outcome;
+    if (mark.version === 0 && this.unborn.delete(id)) this.live.add(session);
+    else this.live.grown(session.record.bytes - bytes + commit.kept.length * (commit.answer?.length ?? 0));
+    if (old !== null) this.#options.renewed(id);
     return outcome;
   }
 
@@ -135,47 +150,65 @@ export class HomeSessions {
     if (record.deleted) return;
     const { now, idleMs, commits } = this.#options;
     const at = now();
-    const isIdle = running.size === 0 && at - record.touchedAt > (record.lifeMs ?? idleMs) + graceMs;
+    const isIdle = running.length === 0 && at - record.touchedAt > (record.lifeMs ?? idleMs) + graceMs;
     if (isIdle || at > record.expiresAt) commits.end(session, this.#view, at);
   }
 
   /**
-   * The session is being used. The log has it with the next batch, unless it was not used for longer than the grace: that is written at once,
-   * before an answer can leave. What a death then keeps from the next home is never more than it grants.
+   * Notes a use. It is logged with the next batch, or at once if the logged use is older than the grace: so a death never hides more from
+   * the next home than that one grants.
    */
   use(session: LiveSession): void {
     const { record } = session;
     if (record.deleted || record.mark.version === 0) return;
-    touch(record, this.#options.now());
+    const { now, idleMs, commits } = this.#options;
+    touch(record, now());
     session.graceMs = 0;
-    this.#used.add(session);
-    if (record.touchedAt - session.toldAt > touchGraceMs(this.#options)) this.#tellUses([session]);
+    const unloggedMs = record.touchedAt - session.loggedUseAt;
+    // After so long other workers may have forgotten the session, and only a whole record reminds them.
+    if (unloggedMs > (record.lifeMs ?? idleMs)) session.isAdopted = false;
+    commits.adopt(session);
+    if (unloggedMs > touchGraceMs(this.#options)) this.logUses([session]);
   }
 
-  /** Every so often: writes the last uses since. */
-  tellUses(): void {
-    const { now: nowOf, idleMs } = this.#options;
-    const now = nowOf();
-    if (now - this.#toldAtMs < touchEveryMs(this.#options)) return;
-    this.#toldAtMs = now;
-    // A request that runs for longer than the idle limit uses its session all the time: no member may forget it.
-    for (const session of this.live.busy) {
-      const { touchedAt, lifeMs } = session.record;
-      if (now - touchedAt > (lifeMs ?? idleMs) / 2) this.use(session);
+  /** In every turn: logs uses and shrinks the cache when that is due. */
+  tick(): void {
+    const now = this.#options.now();
+    if (this.live.isFull || now - this.#rotatedAtMs >= rotateEveryMs) {
+      this.#rotatedAtMs = now;
+      this.logUses(this.live.rotate());
     }
-    if (this.#used.size === 0) return;
-    this.#tellUses([...this.#used]);
+    if (now - this.#usesLoggedAtMs < touchEveryMs(this.#options)) return;
+    this.#usesLoggedAtMs = now;
+    // A request that runs for longer than the idle limit uses its session all the time.
+    for (const session of this.live) {
+      const { touchedAt, lifeMs } = session.record;
+      if (session.running.length > 0 && now - touchedAt > (lifeMs ?? this.#options.idleMs) / 2) this.use(session);
+    }
+    this.logUses(this.live);
   }
 
-  /** What has become of a change from the session's former home; null when it is another's to settle, undefined when it must wait. */
+  /** Writes the last uses that the log does not have. */
+  logUses(sessions: Iterable<LiveSession>): void {
+    const { log } = this.#options;
+    const used = [...sessions].filter(({ record, loggedUseAt }) => !record.deleted && record.touchedAt > loggedUseAt);
+    if (used.length === 0) return;
+    const uses = used.map(({ record }) => [record.id, record.touchedAt] as const);
+    if (log.write([{ kind: 'touches', sessions: uses }])) {
+      for (const session of used) session.loggedUseAt = session.record.touchedAt;
+    } else for (const [id, at] of uses) log.touch(id, at);
+  }
+
+  /** The result of a change from the session's former home; null when it is another's to settle, undefined when it must wait. */
   forwarded(from: string, { id, view, sequence, commit, base, buriedBase }: Forward): Settled | null | undefined {
     const { ownership } = this.#options;
-    if (this.#since === null || ownership.view === null || compareViews(view, ownership.view) > 0) return undefined;
-    if (compareViews(view, this.#since) < 0 || ownership.may(id) === 'no') return null;
+    if (ownership.view === null || compareViews(view, ownership.view) > 0) return undefined;
+    if (this.#since === null || compareViews(view, this.#since) < 0 || ownership.may(id) === 'no') return null;
+    const settled = { kind: 'settled', to: from, sequence } as const;
+    if (commit.bury !== null && ownership.may(commit.bury) === 'no') return { ...settled, verdict: 'refused', mark: null };
     const found = this.take(id, true);
     const old = commit.bury === null ? null : this.take(commit.bury, true);
     if (found === undefined || old === undefined) return undefined;
-    const settled = { kind: 'settled', to: from, sequence } as const;
     const session = found ?? (commit.create === null ? null : this.create(id));
     if (session === null) return { ...settled, verdict: 'gone', mark: null };
     const { record, taken } = session;
@@ -187,7 +220,7 @@ export class HomeSessions {
     }
     const before = record.mark;
     const outcome = this.commit(session, old, commit);
-    if (session.running.size === 0) this.unborn.delete(id);
+    if (session.running.length === 0) this.unborn.delete(id);
     if (outcome.kind === 'new') {
       session.taken = takenBy(before, taken, from, base, outcome.mark);
       return { ...settled, verdict: 'safe', mark: outcome.mark };
@@ -198,25 +231,33 @@ export class HomeSessions {
     return { ...settled, verdict: outcome.kind === 'gone' ? 'gone' : 'refused', mark: null };
   }
 
-  #tellUses(sessions: readonly LiveSession[]): void {
-    const told: LiveSession[] = [];
-    for (const session of sessions) {
-      const { record, toldAt } = session;
-      const isHere = this.of(record) !== null && this.#options.ownership.may(record.id) !== 'no';
-      const isNews = isHere && !record.deleted && record.touchedAt > toldAt;
-      // The use of a session is read behind it: it has to be in this log.
-      if (isNews && !this.adopt(record.id)) continue;
-      this.#used.delete(session);
-      if (isNews && this.of(record) !== null) told.push(session);
-    }
-    const uses = told.map(({ record }) => [record.id, record.touchedAt] as const);
-    if (uses.length === 0 || !this.#options.log.write([{ kind: 'touches', sessions: uses }], numberOf(this.#view)))
-      return;
-    for (const session of told) session.toldAt = session.record.touchedAt;
+  /** The newest version, from the cache or from the logs. The caller has checked that this worker may serve it. */
+  #load(id: SessionId): LiveSession | null {
+    const { log, ownership, commits, now } = this.#options;
+    const known = this.live.peek(id);
+    if (known?.seen === ownership.view) return known;
+    const entry = log.find(id);
+    const record = this.cached(id) ?? log.load(id);
+    // It was at another home meanwhile, and has changed there.
+    if (known?.record !== record) this.live.delete(id);
+    if (entry === null || record === null) return null;
+    const isAdopted = log.isOwn(entry);
+    const session = known?.record === record ? known : this.#liveOf(record, isAdopted);
+    session.seen = ownership.view;
+    session.isAdopted = isAdopted;
+    if (!isAdopted || (session !== known && entry.formerLifeSeconds > 0)) session.graceMs = touchGraceMs(this.#options);
+    if (!record.deleted && this.#endsWithItsNode(entry)) commits.end(session, this.#view, now());
+    return session;
   }
 
-  #liveOf(record: WorkingRecord, graceMs: number): LiveSession {
+  /** Without a buddy (`--store memory`), a session is not taken over from a worker that has died. */
+  #endsWithItsNode(entry: IndexEntry): boolean {
+    const { name } = this.#options.log.logOf(entry);
+    return this.#view.copies < 2 && !isRetiredLog(name) && this.#options.ownership.hasEnded(name);
+  }
+
+  #liveOf(record: WorkingRecord, isAdopted: boolean): LiveSession {
     const { view: seen } = this.#options.ownership;
-    return { record, running: new Set(), seen, taken: null, toldAt: record.touchedAt, graceMs };
+    return { record, running: [], seen, isAdopted, taken: null, loggedUseAt: record.touchedAt, graceMs: 0 };
   }
 }

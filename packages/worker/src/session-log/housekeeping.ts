@@ -1,120 +1,145 @@
-import {
-  assign,
-  compareViews,
-  type Lifetimes,
-  type NodeId,
-  type Rank,
-  type SessionId,
-  tombstoneKeptMs,
-  touchGraceMs,
-  type View,
-} from '@limpet/core';
+import { assign, decideExpiry, type Lifetimes, type NodeId, type Rank, type SessionId, type View } from '@limpet/core';
 import type { IndexEntry, SessionLog } from '@limpet/transport';
+import type { HomeSessions } from './home-sessions.ts';
+import { looksPerTurn } from './turns.ts';
 
 export interface HousekeepingOptions extends Lifetimes {
   readonly self: NodeId;
   readonly rank: Rank;
   readonly log: SessionLog;
+  readonly sessions: HomeSessions;
   readonly now: () => number;
-  /** Has the session in the own log; false when that has no room. */
-  readonly adopt: (id: SessionId) => boolean;
-  /** Every session at home here in this view is in the own log. */
-  readonly adopted: (view: View) => void;
 }
 
-/** Characters of an id that say where its home is. */
-const familyBytes = 6;
-/** Others may know of a later use than this member. */
+/** What one round through the index has found. */
+interface Census {
+  readonly view: View;
+  /** It began when every session of this worker was known, so it misses none. */
+  readonly isComplete: boolean;
+  readonly adopts: boolean;
+  primary: number;
+  buddy: number;
+  /** Sessions and tombstones whose home is here, and which are still in another log. */
+  unadopted: number;
+  /** Sessions in the own log whose home is elsewhere. */
+  departed: number;
+}
+
+/** The home may know of a later use than other workers, so they keep a session longer, by so many milliseconds. */
 const marginMs = 60_000;
+/** Reading and writing a session takes as long as so many looks, and one more for each so many bytes. */
+const [looksPerWrite, bytesPerLook] = [5, 256];
+/** The pause after a round that has nothing to follow up, in milliseconds. */
+const restMs = 200;
+/** Adoption waits at most so long after a view change, in milliseconds: a node that crashed is usually back by then, and takes its sessions itself. */
+const adoptAfterMsMax = 1_000;
+
+/** As much of an id as decides its home. */
+export const placementOfKey = (key: Uint8Array): SessionId =>
+  Buffer.from(key).toString('base64url', 0, 6) as SessionId;
 
 /**
- * Goes round through all sessions of the cluster: forgets what is over, has those at home here in the own log, so that the logs of members
- * that have ended can go, and counts.
+ * Goes round through the index: ends and forgets expired sessions, counts the others, and copies this worker's sessions into its own log,
+ * so that the logs of workers that have ended can be deleted.
  */
 export class Housekeeping {
   readonly #options: HousekeepingOptions;
-  #table = 0;
-  /** The view that the present round was begun in; null: not in one that this member knows all sessions of. */
-  #round: View | null = null;
-  #adopted: View | null = null;
-  #strange: IndexEntry[] = [];
-  #left = 0;
-  #counting = { primary: 0, buddy: 0 };
-  #counted = { primary: 0, buddy: 0 };
+  #round: Census | null = null;
+  #last: Census | null = null;
+  /** The next table of the index; null after the last. */
+  #table: number | null = null;
+  readonly #keys: Uint8Array[] = [];
+  #restUntilMs = 0;
+  #unadopted = 0;
+  /** The newest view in which all sessions of this worker were in its log. */
+  adopted: View | null = null;
+  /** The same, or the rest did not fit into the log. */
+  done: View | null = null;
 
   constructor(options: HousekeepingOptions) {
     this.#options = options;
   }
 
-  /** At the end of the last round. */
-  get counts(): { readonly primary: number; readonly buddy: number } {
-    return this.#counted;
+  /** `buddy` is of the last round, and so is `primary` while sessions move. */
+  get counts(): Readonly<Record<'primary' | 'buddy' | 'unadopted', number>> {
+    const last = this.#last;
+    const isMoving = last !== null && last.unadopted + last.departed > 0;
+    const primary = isMoving ? last.primary : this.#options.log.own.sessions;
+    return { primary, buddy: last?.buddy ?? 0, unadopted: Math.min(primary, this.#unadopted) };
   }
 
-  /** Whether there may be sessions at home here that are in another log. */
-  isBusy(view: View | null): boolean {
-    return view !== null && this.#adopted !== view;
-  }
-
-  /** Goes on for about `budgetMs`. `isClear`: this member knows every session at home here. */
-  step(view: View, isClear: boolean, budgetMs: number): void {
-    const until = performance.now() + budgetMs;
-    do {
-      if (this.#adoptNext()) continue;
-      if (this.#table === 0) this.#begin(view, isClear);
-      this.#table = this.#options.log.visit(this.#table, (key, entry) => this.#look(view, key, entry));
-      if (this.#table === 0) {
-        this.#counted = this.#counting;
-        if (this.#strange.length === 0) this.#end(view);
-        return;
-      }
-    } while (performance.now() < until);
-  }
-
-  #begin(view: View, isClear: boolean): void {
-    this.#counting = { primary: 0, buddy: 0 };
-    this.#left = 0;
-    this.#round = isClear ? view : null;
-  }
-
-  /** A round in one view that has found nothing of its own elsewhere. */
-  #end(view: View): void {
-    if (this.#round === null || compareViews(this.#round, view) !== 0 || this.#left > 0 || this.#adopted === view)
-      return;
-    this.#adopted = view;
-    this.#options.adopted(view);
-  }
-
-  #adoptNext(): boolean {
-    const entry = this.#strange.pop();
-    if (entry === undefined) return false;
-    const id = this.#options.log.idAt(entry);
-    if (id === null || !this.#options.adopt(id)) this.#left += 1;
-    return true;
-  }
-
-  #look(view: View, key: Uint8Array, entry: IndexEntry): void {
-    const { log, self, rank } = this.#options;
-    if (this.#isOver(entry)) {
-      log.forget(key);
-      return;
+  /** Does one slice; true when the next should follow soon. `isClear`: this worker knows all its sessions. */
+  step(view: View, isClear: boolean): boolean {
+    const round = this.#roundOf(view, isClear);
+    if (round === null) return false;
+    const { log } = this.#options;
+    const [size, sessions] = [log.size, log.own.sessions];
+    for (let left = looksPerTurn; left > 0; ) {
+      const key = this.#keys.at(-1);
+      if (key !== undefined) {
+        left -= this.#look(round, key);
+        // Only now: a session whose read has thrown must not count as adopted.
+        this.#keys.pop();
+      } else if (this.#table !== null) this.#table = log.visit(this.#table, (one) => this.#keys.push(one)) || null;
+      else return this.#finish(round);
     }
-    const family = Buffer.from(key.buffer, 0, familyBytes).toString('base64url');
-    const { primary, writeSet } = assign(rank, view, family as SessionId);
-    if (!entry.isDeleted) {
-      if (primary === self) this.#counting.primary += 1;
-      else if (writeSet.includes(self)) this.#counting.buddy += 1;
-    }
-    if (primary !== self || log.isOwn(entry)) return;
-    this.#left += 1;
-    if (this.#round !== null) this.#strange.push(entry);
+    const expired = Math.max(size - log.size, sessions - log.own.sessions);
+    return (isClear && this.done !== view) || expired > looksPerTurn / 10;
   }
 
-  #isOver({ isDeleted, touchedAt, lifeSeconds }: IndexEntry): boolean {
-    const ownMs = 1_000 * lifeSeconds;
-    const idleMs = (ownMs || this.#options.idleMs) + 2 * touchGraceMs(this.#options);
-    // An ended one is remembered until what others may have of it is over.
-    const keptMs = isDeleted ? tombstoneKeptMs(this.#options) + ownMs : idleMs;
-    return this.#options.now() - touchedAt > keptMs + marginMs;
+  #roundOf(view: View, isClear: boolean): Census | null {
+    const isCurrent = (census: Census | null) => census?.view === view && census.isComplete === isClear;
+    if (isCurrent(this.#round)) return this.#round;
+    const isCounted = isCurrent(this.#last);
+    if (isCounted && this.#options.now() < this.#restUntilMs) return null;
+    this.#table = 0;
+    this.#keys.length = 0;
+    const counts = { primary: 0, buddy: 0, unadopted: 0, departed: 0 };
+    this.#round = { view, isComplete: isClear, adopts: isClear && isCounted, ...counts };
+    return this.#round;
+  }
+
+  #finish(round: Census): false {
+    const { view, isComplete, adopts, unadopted } = round;
+    this.#round = null;
+    this.#last = round;
+    this.#unadopted = unadopted;
+    if (isComplete && unadopted === 0) this.adopted = view;
+    if (this.adopted === view || adopts) this.done = view;
+    const pauseMs = isComplete && this.done !== view ? Math.min(adoptAfterMsMax, unadopted / 2) : restMs;
+    this.#restUntilMs = this.#options.now() + pauseMs;
+    return false;
+  }
+
+  /** Gives the cost, in looks. */
+  #look(round: Census, key: Uint8Array): number {
+    const { log, self, rank, now } = this.#options;
+    const entry = log.findByKey(key);
+    if (entry === null) return 1;
+    const { primary, buddies } = assign(rank, round.view, placementOfKey(key));
+    if (primary === self) return this.#lookAtOwn(round, key, entry);
+    if (this.#expiryOf(entry, now() - marginMs) === 'forget') log.forget(key);
+    else if (!entry.isDeleted && this.#expiryOf(entry, now()) === 'keep') {
+      if (buddies.includes(self)) round.buddy += 1;
+      if (log.isOwn(entry)) round.departed += 1;
+    }
+    return 1;
+  }
+
+  #lookAtOwn(round: Census, key: Uint8Array, found: IndexEntry): number {
+    const { log, sessions, now } = this.#options;
+    const expiry = this.#expiryOf(found, now());
+    const isToAdopt = round.adopts && !log.isOwn(found);
+    const isDue = expiry !== 'keep' || isToAdopt;
+    if (isDue) sessions.maintain(key, expiry);
+    if (isToAdopt) this.#unadopted = Math.max(0, this.#unadopted - 1);
+    const entry = isDue ? log.findByKey(key) : found;
+    if (entry?.isDeleted === false) round.primary += 1;
+    if (entry !== null && !log.isOwn(entry)) round.unadopted += 1;
+    return isDue ? looksPerWrite + found.chain / bytesPerLook : 1;
+  }
+
+  #expiryOf(entry: IndexEntry, nowMs: number) {
+    return decideExpiry(entry, this.#options.log.logOf(entry).tombstones, this.#options, nowMs);
   }
 }

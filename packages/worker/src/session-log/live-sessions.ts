@@ -3,83 +3,95 @@ import type { RequestId, SessionId, Taken, View, WorkingRecord } from '@limpet/c
 /** A session in use: one object for all requests on it. */
 export interface LiveSession {
   readonly record: WorkingRecord;
-  readonly running: Set<RequestId>;
-  /** The view in which it was last known that nobody else has gone on with it. */
+  readonly running: RequestId[];
+  /** The view in which it was last checked that no other worker has changed it. */
   seen: View | null;
+  /** Whether its newest record is in the own log. */
+  isAdopted: boolean;
   taken: Taken | null;
   /** The last use that the log has. */
-  toldAt: number;
-  /** The idle limit is so much longer: its last use may have died with its former home. */
+  loggedUseAt: number;
+  /** The idle limit is so much longer: a former home may have died before it wrote the last use. */
   graceMs: number;
 }
 
-/** Sessions that were in use a moment ago are kept: most requests come in bursts. */
-const idleMax = 5_000;
-const idleBytesMax = 16 * 1024 * 1024;
+const generationSessionsMax = 5_000;
+const generationBytesMax = 16 * 1024 * 1024;
 
-/** The sessions in use, and some that were lately. All others are in the log only, and cost nothing in the heap. */
+/**
+ * The sessions in use, and a cache of those used lately. All others are in the log only. Two generations take the place of an LRU list,
+ * so that a request on a cached session changes no table.
+ */
 export class LiveSessions {
-  readonly #sessions = new Map<SessionId, LiveSession>();
-  /** Least lately used first. */
-  readonly #idle = new Set<LiveSession>();
-  /** Sessions with requests: what a view change looks at. */
-  readonly #busy = new Set<LiveSession>();
-  #idleBytes = 0;
+  #young = new Map<SessionId, LiveSession>();
+  #old = new Map<SessionId, LiveSession>();
+  #youngBytes = 0;
 
-  get size(): number {
-    return this.#sessions.size;
+  /** Whether `rotate` is due. */
+  get isFull(): boolean {
+    return this.#young.size >= generationSessionsMax || this.#youngBytes >= generationBytesMax;
   }
 
-  /** Those that requests run on. */
-  get busy(): Iterable<LiveSession> {
-    return this.#busy;
+  *[Symbol.iterator](): Generator<LiveSession> {
+    yield* this.#young.values();
+    yield* this.#old.values();
   }
 
+  /** Counts as a use. */
   get(id: SessionId): LiveSession | undefined {
-    return this.#sessions.get(id);
+    const young = this.#young.get(id);
+    if (young !== undefined) return young;
+    const old = this.#old.get(id);
+    return old === undefined ? undefined : this.add(old);
+  }
+
+  peek(id: SessionId): LiveSession | undefined {
+    return this.#young.get(id) ?? this.#old.get(id);
   }
 
   add(session: LiveSession): LiveSession {
-    this.delete(session.record.id);
-    this.#sessions.set(session.record.id, session);
-    this.#rest(session);
+    const { id, bytes, answerBytes } = session.record;
+    this.#old.delete(id);
+    this.#young.set(id, session);
+    this.grown(bytes + answerBytes);
     return session;
   }
 
+  /** A session here has become larger by so many bytes. */
+  grown(bytes: number): void {
+    this.#youngBytes += Math.max(0, bytes);
+  }
+
   delete(id: SessionId): void {
-    const session = this.#sessions.get(id);
-    if (session === undefined) return;
-    this.#sessions.delete(id);
-    this.#busy.delete(session);
-    this.#wake(session);
+    if (!this.#young.delete(id)) this.#old.delete(id);
   }
 
-  run(session: LiveSession, request: RequestId): void {
-    this.#wake(session);
-    session.running.add(request);
-    this.#busy.add(session);
-  }
-
-  end(session: LiveSession, request: RequestId): void {
-    if (!session.running.delete(request) || session.running.size > 0) return;
-    this.#busy.delete(session);
-    if (this.#sessions.get(session.record.id) === session) this.#rest(session);
-  }
-
-  #wake(session: LiveSession): void {
-    if (this.#idle.delete(session)) this.#idleBytes -= session.record.bytes;
-  }
-
-  #rest(session: LiveSession): void {
-    this.#idle.add(session);
-    this.#idleBytes += session.record.bytes;
-    // What requests have decoded of it is made again by the next one.
-    session.record.live = null;
-    for (const oldest of this.#idle) {
-      if (this.#idle.size <= idleMax && this.#idleBytes <= idleBytesMax) return;
-      // Its last use is not in the log yet: it goes with the next round.
-      if (oldest.record.touchedAt > oldest.toldAt) continue;
-      this.delete(oldest.record.id);
+  /** Drops the sessions that were not used since the last call and have no running request, and gives them. */
+  rotate(): readonly LiveSession[] {
+    const dropped: LiveSession[] = [];
+    for (const [id, session] of this.#old) {
+      if (session.running.length === 0) dropped.push(session);
+      else this.#young.set(id, session);
     }
+    this.#old = this.#young;
+    this.#young = new Map();
+    this.#youngBytes = 0;
+    return dropped;
   }
+}
+
+export function beginRequest({ running }: LiveSession, request: RequestId): void {
+  if (!running.includes(request)) running.push(request);
+}
+
+/** True when it was the last request on the session. */
+export function endRequest({ running, record }: LiveSession, request: RequestId): boolean {
+  const at = running.indexOf(request);
+  if (at < 0) return false;
+  const last = running.pop() ?? request;
+  if (at < running.length) running[at] = last;
+  if (running.length > 0) return false;
+  // The next request decodes the attributes again, so that it sees no change that was not committed.
+  record.live = null;
+  return true;
 }

@@ -19,8 +19,8 @@ export interface LogEngineOptions {
   readonly now: () => number;
   readonly limits?: SessionLimits;
   readonly bounds?: Bounds;
-  /** This member knows every session at home here: whoever leaves may end as far as it is concerned. */
+  /** Repeated while true: this worker has taken over its sessions of the view. */
   readonly done: (view: View) => void;
-  /** A change was refused because the log has no room. */
-  readonly full: (why: string) => void;
+  /** Calls `act` every `ms` until the result is called; the shared timer of the process when absent. */
+  readonly every?: (ms: number, act: () => void) => () => void;
 }

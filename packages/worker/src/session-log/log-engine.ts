@@ -3,11 +3,11 @@ import {
   bytesOfAll,
   type Commit,
   dropAnswer,
+  type Encoded,
+  type LogStats,
   findKept,
   formatAddress,
-  hasMember,
   hasRoom,
-  homeOf,
   type KeyName,
   keptBy,
   type LogEntry,
@@ -30,24 +30,30 @@ import {
   type Verdict,
   Work,
 } from '@limpet/session';
-import { every, type SessionLog } from '@limpet/transport';
+import type { SessionLog } from '@limpet/transport';
+import { Background } from './background.ts';
+import { EndAll } from './end-all.ts';
 import { FormerSessions } from './former-sessions.ts';
 import { Handovers } from './handovers.ts';
 import { type CommitOutcome, HomeCommits } from './home-commits.ts';
 import { HomeSessions } from './home-sessions.ts';
 import { Housekeeping } from './housekeeping.ts';
-import type { LiveSession } from './live-sessions.ts';
+import { beginRequest, endRequest, type LiveSession } from './live-sessions.ts';
 import type { LogEngineOptions } from './log-engine-options.ts';
 import { NoteExchange } from './note-exchange.ts';
 import { SessionSurvey } from './session-survey.ts';
-import { compactBytes, followBytes, houseMs, reportAgainMs, tidyEveryMs, turnMs, turnSoonMs } from './turns.ts';
-import { notLoaded, Waits } from './waits.ts';
+import { Waits } from './waits.ts';
+
+/** So many ids are drawn at most, to find one that waits for no other worker. */
+const mintsMax = 8;
+/** For so many workers that have ended it is remembered how many of their sessions were taken over. */
+const tookMax = 32;
 
 const safe: Verdict = { kind: 'safe' };
 const handedOver: Verdict = { kind: 'unknown', why: 'handed-over' };
 
 /**
- * Keeps sessions in the session log. A commit is in the log before `commit` returns, so that nothing a client hears waits for another process.
+ * Keeps sessions in the session log. A commit is in the log before `commit` returns, so no response waits for another process.
  * Which sessions may be served is decided by `Ownership`.
  */
 export class LogEngine implements Engine {
@@ -57,19 +63,17 @@ export class LogEngine implements Engine {
   readonly #ownership: Ownership;
   readonly #sessions: HomeSessions;
   readonly #formers: FormerSessions;
-  readonly #handovers = new Handovers();
   readonly #housekeeping: Housekeeping;
-  readonly #notes: NoteExchange;
   readonly #waits: Waits;
   readonly #unheld = new UnheldIds();
   readonly #work = new Work();
   /** Commits made so far by each request that runs here. */
   readonly #ordinals = new Map<RequestId, number>();
-  readonly #stopTurns: () => void;
-  #timer: NodeJS.Timeout | null = null;
-  #isStopped = false;
-  #reportedAtMs = 0;
-  #tidiedAtMs = 0;
+  readonly #endAll: EndAll;
+  readonly #background: Background;
+  readonly #took = new Map<string, number>();
+  #unwritable = 0;
+  readonly survey: SessionSurvey;
 
   constructor(options: LogEngineOptions) {
     const { node: id, incarnation, rank, log, now, deadlineMs, idleMs, bounds = boundsDefault } = options;
@@ -77,44 +81,34 @@ export class LogEngine implements Engine {
     this.#options = options;
     this.#address = formatAddress(self);
     this.#log = log;
-    this.#waits = new Waits(now);
-    this.#ownership = new Ownership({ self, rank });
-    const commits = new HomeCommits({ log, bounds, address: this.#address, logKeptMs: logKeptMs(options) });
-    const isHandedOver = (session: SessionId) =>
-      this.#handovers.isOpen(session, now()) || this.#formers.isRunning(session, now());
-    const lifetimes = { idleMs, deadlineMs };
-    this.#sessions = new HomeSessions({ ...lifetimes, ownership: this.#ownership, log, commits, now, isHandedOver });
-    this.#notes = new NoteExchange({
-      address: this.#address,
-      log,
-      ownership: this.#ownership,
-      handovers: this.#handovers,
-      now,
-      full: () => this.#tellFull(),
+    this.#waits = new Waits(now, deadlineMs);
+    const [address, ownership, handovers] = [this.#address, new Ownership({ self, rank }), new Handovers()];
+    const notes = new NoteExchange({ address, log, handovers, now });
+    const say: NoteExchange['say'] = (note, to) => {
+      notes.say(note, to);
+      this.#background.soon();
+    };
+    const homeOf = (session: SessionId) => ownership.homeOf(session);
+    const formers = new FormerSessions({ homeOf, say, view: () => numberOf(this.#view), bounds, deadlineMs, now });
+    const adopted = (name: string) => this.#countTaken(name);
+    const sessions = new HomeSessions({
+      ...{ idleMs, deadlineMs, ownership, log, now },
+      commits: new HomeCommits({ log, bounds, address, logKeptMs: logKeptMs(options), adopted }),
+      isHandedOver: (session) => handovers.isOpen(session, now) || formers.isRunning(session, now),
+      claimed: () => this.#work.claimed(),
+      renewed: (session) => this.#endAll.renewed(session),
     });
-    this.#formers = new FormerSessions({
-      homeOf: (session) => this.#homeOf(session),
-      say: (note, home) => this.#notes.say(note, home),
-      view: () => numberOf(this.#view),
-      bounds,
-      deadlineMs,
-      now,
-    });
-    this.#housekeeping = new Housekeeping({
-      ...lifetimes,
-      self: id,
-      rank,
-      log,
-      now,
-      adopt: (session) => this.#sessions.adopt(session),
-      adopted: (view) => {
-        this.#notes.say({ kind: 'adopted', view: numberOf(view) });
-        this.#ownership.adopted(this.#address, view);
-      },
-    });
-    // With all that this thread does every so often: an idle worker wakes up no more for it.
-    this.#stopTurns = every(turnMs, () => this.#turn());
-    this.#turnSoon();
+    const housekeeping = new Housekeeping({ idleMs, deadlineMs, self: id, rank, log, sessions, now });
+    const survey = new SessionSurvey({ log, rank, ownership, sessions });
+    const endAll = new EndAll({ address, engine: this, survey, ownership, say, deadlineMs, now });
+    this.#ownership = ownership;
+    this.#sessions = sessions;
+    this.#formers = formers;
+    this.#housekeeping = housekeeping;
+    this.#endAll = endAll;
+    this.survey = survey;
+    const parts = { ownership, sessions, formers, handovers, housekeeping, notes, endAll };
+    this.#background = new Background(options, { ...parts, waits: this.#waits });
   }
 
   // ——— What the runtime of the worker feeds in, and asks ———
@@ -123,8 +117,8 @@ export class LogEngine implements Engine {
     return this.#ownership.view;
   }
 
-  /** Sessions at home here, and those that this member is the buddy of, as of the last round through all of them. */
-  count(): Readonly<Record<'primary' | 'buddy' | 'bytes', number>> {
+  /** Sessions whose primary or buddy this worker is. */
+  count(): Readonly<Record<'primary' | 'buddy' | 'unadopted' | 'bytes', number>> {
     return { ...this.#housekeeping.counts, bytes: this.#log.own.bytes };
   }
 
@@ -133,7 +127,7 @@ export class LogEngine implements Engine {
     return [this.#address, ...this.#log.others];
   }
 
-  /** Sessions that requests asked for, with a genuine id, and that nobody has: ended long ago, or lost. */
+  /** Sessions that requests asked for, with a genuine id, and that no log has. */
   get unheld(): number {
     return this.#unheld.count;
   }
@@ -142,14 +136,15 @@ export class LogEngine implements Engine {
     return this.#work.read();
   }
 
-  /** For whoever watches: nothing is brought up to date by a look. */
-  get survey(): SessionSurvey {
-    return new SessionSurvey({
-      log: this.#log,
-      rank: this.#options.rank,
-      view: this.view,
-      isHome: (id) => this.isPrimary(id),
-    });
+  /** By the address of a worker that has ended: how many of its sessions this one has copied. */
+  get took(): Readonly<Record<string, number>> {
+    return Object.fromEntries(this.#took);
+  }
+
+  get logStats(): LogStats {
+    const { sizes, damaged, why, whyUnread } = this.#log;
+    const error = why ?? whyUnread ?? this.#background.why;
+    return { bytes: sizes.log, liveBytes: sizes.live, damaged, refused: this.#unwritable, error };
   }
 
   /** Whether the home of the session is here. */
@@ -160,27 +155,38 @@ export class LogEngine implements Engine {
   /** Views in order, none skipped. */
   enter(view: View): void {
     if (!this.#ownership.enter(view)) return;
-    const { node, incarnation } = this.#options;
-    if (hasMember(view, node, incarnation)) {
+    if (this.#ownership.isMember) {
       for (const { record, running } of this.#sessions.enter(view)) this.#formers.add(record, running);
       this.#formers.entered();
-      this.#notes.say({ kind: 'released', view: numberOf(view) });
+      this.#log.publish({ released: numberOf(view) });
     }
-    this.#turn();
+    this.#endAll.entered();
+    this.#background.entered();
+  }
+
+  /** As `EndAll.everywhere`. */
+  endAll(attribute: string, value: Encoded): Promise<number> {
+    return this.#endAll.everywhere(attribute, value);
+  }
+
+  /** Before the process ends: logs the last uses of sessions. */
+  flush(): void {
+    this.#sessions.logUses(this.#sessions.live);
   }
 
   stop(): void {
-    this.#isStopped = true;
-    this.#stopTurns();
-    if (this.#timer !== null) clearTimeout(this.#timer);
+    this.#background.stop();
   }
 
   // ——— Engine ———
 
   mint(kin: SessionId | null): SessionId {
-    // One that has ended binds its user only to the place where he was put, and to that while it is here.
-    const isBinding = kin !== null && (this.isPrimary(kin) || this.#sessions.live.get(kin)?.record.deleted === false);
-    return this.#options.mint(isBinding ? kin : null);
+    // A session that has ended keeps its user on this node, but only while its home is here.
+    if (kin !== null && (this.isPrimary(kin) || this.#formers.isLive(kin))) return this.#options.mint(kin);
+    for (let mints = 1; ; mints += 1) {
+      const id = this.#options.mint(null);
+      if (this.#ownership.isClear || mints === mintsMax || this.#ownership.may(id) !== 'wait') return id;
+    }
   }
 
   parse(text: string): SessionId | null {
@@ -193,9 +199,9 @@ export class LogEngine implements Engine {
 
   create(id: SessionId, request: RequestId): Held {
     const session = this.#sessions.create(id);
-    session.running.add(request);
-    if (this.#ownership.may(id) !== 'no') return session.record;
-    // A member that leaves finishes what it runs, and has no home for new sessions.
+    beginRequest(session, request);
+    if (this.#ownership.may(id) === 'yes') return session.record;
+    // Its home is elsewhere, or a worker in an earlier view still takes itself for the home and would deny that the session exists.
     this.#sessions.unborn.delete(id);
     this.#formers.add(session.record, [request]);
     return session.record;
@@ -204,7 +210,7 @@ export class LogEngine implements Engine {
   commit(held: Held, request: RequestId, input: CommitInput): Verdict | Promise<Verdict> {
     const record = held as WorkingRecord;
     const commit = this.#commitOf(record, request, input);
-    if (this.#formers.has(record.id, request)) return this.#formers.commit(record.id, commit);
+    if (this.#formers.has(record.id, request)) return this.#forward(record.id, commit);
     const session = this.#sessions.of(record);
     if (session === null) return handedOver;
     const isNew = commit.create !== null && input.bury === null;
@@ -245,10 +251,8 @@ export class LogEngine implements Engine {
   close(id: SessionId, request: RequestId): void {
     this.#ordinals.delete(request);
     const { live, unborn } = this.#sessions;
-    const session = live.get(id);
-    if (session !== undefined) live.end(session, request);
-    const fresh = unborn.get(id);
-    if (fresh?.running.delete(request) && fresh.running.size === 0) unborn.delete(id);
+    const session = live.peek(id) ?? unborn.get(id);
+    if (session !== undefined && endRequest(session, request) && session.record.mark.version === 0) unborn.delete(id);
     this.#formers.close(id, request);
   }
 
@@ -259,18 +263,20 @@ export class LogEngine implements Engine {
     waitMs: number,
     use: (session: LiveSession | null) => Found,
   ): Found | Promise<Found> {
-    const sinceMs = this.#options.now();
     const find = (): Found | undefined => {
       const session = this.#sessions.take(id);
       return session === undefined ? undefined : use(session);
     };
-    const late = (): never => {
-      throw notLoaded(this.#options.deadlineMs);
-    };
-    const found = this.#waits.for(find, waitMs, late);
-    if (this.#waits.size === 0 || !(found instanceof Promise)) return found;
-    this.#turnSoon();
-    return found.finally(() => this.#work.waited({ what: 'opening', sinceMs }, this.#options.now()));
+    const found = this.#waits.for(find, waitMs);
+    if (this.#waits.size > 0) this.#background.soon();
+    return found;
+  }
+
+  #forward(id: SessionId, commit: Commit): Verdict | Promise<Verdict> {
+    const { now } = this.#options;
+    const [sinceMs, verdict] = [now(), this.#formers.commit(id, commit)];
+    if (verdict instanceof Promise) void verdict.then(() => this.#work.waited(now() - sinceMs));
+    return verdict;
   }
 
   #opened(id: SessionId, session: LiveSession | null, request: RequestId): Held | null {
@@ -279,7 +285,7 @@ export class LogEngine implements Engine {
       if (session === null) this.#unheld.note(id);
       return null;
     }
-    this.#sessions.live.run(session, request);
+    beginRequest(session, request);
     this.#sessions.use(session);
     return session.record;
   }
@@ -313,87 +319,29 @@ export class LogEngine implements Engine {
   #verdictOf(outcome: CommitOutcome): Verdict {
     switch (outcome.kind) {
       case 'new':
+        this.#work.waited(0);
         return safe;
       case 'made':
       case 'rival':
         return { kind: 'duplicate', answer: outcome.answer };
-      case 'full':
-        this.#tellFull();
+      case 'unwritable':
+        this.#unwritable += 1;
         return outcome;
       case 'gone':
         return outcome;
     }
   }
 
-  #tellFull(): void {
-    this.#options.full(this.#log.why ?? 'no reason was given');
+  #countTaken(log: string): void {
+    if (!this.#ownership.hasEnded(log)) return;
+    this.#took.set(log, (this.#took.get(log) ?? 0) + 1);
+    const [oldest = ''] = this.#took.keys();
+    if (this.#took.size > tookMax) this.#took.delete(oldest);
   }
-
-  // ——— Views and other members ———
 
   get #view(): View {
     const { view } = this.#ownership;
     if (view === null) throw new Error('broken invariant: a member has a view');
     return view;
-  }
-
-  #homeOf(id: SessionId): string | null {
-    const home = homeOf(this.#options.rank, this.#view, id);
-    const member = home === null ? undefined : this.#view.members[home];
-    return member === undefined ? null : formatAddress(member);
-  }
-
-  #turnSoon(): void {
-    if (this.#isStopped) return;
-    this.#timer ??= setTimeout(() => {
-      this.#timer = null;
-      this.#turn();
-    }, turnSoonMs).unref();
-  }
-
-  /** Reads what others have written since, and does a little of all that no request waits for. */
-  #turn(): void {
-    this.#notes.sayAll();
-    const { isAtEnd, news } = this.#log.follow(followBytes);
-    for (const one of news) this.#notes.hear(one);
-    if (isAtEnd) this.#ownership.readAll();
-    // Before anyone is given a session that they change.
-    this.#notes.settle(this.#sessions, this.#formers);
-    const { view } = this.#ownership;
-    if (view !== null) this.#keep(view, isAtEnd);
-    this.#formers.endLate();
-    this.#waits.look();
-    const isWaiting = this.#waits.size > 0 || this.#formers.size > 0 || this.#notes.isBusy || !isAtEnd;
-    if (isWaiting || (view !== null && !this.#ownership.isClear)) this.#turnSoon();
-  }
-
-  #keep(view: View, isAtEnd: boolean): void {
-    const { now } = this.#options;
-    if (isAtEnd) {
-      const living = new Set(Object.values(view.members).map(formatAddress));
-      this.#handovers.ended((log) => !living.has(log));
-      this.#tidy();
-    }
-    if (!hasMember(view, this.#options.node, this.#options.incarnation)) return;
-    const { isClear } = this.#ownership;
-    if (isClear && now() - this.#reportedAtMs >= reportAgainMs) {
-      this.#reportedAtMs = now();
-      this.#options.done(view);
-    }
-    this.#sessions.tellUses();
-    this.#housekeeping.step(view, isClear, houseMs);
-    this.#log.compact(compactBytes, numberOf(view), now() - logKeptMs(this.#options));
-  }
-
-  #tidy(): void {
-    const now = this.#options.now();
-    if (now - this.#tidiedAtMs < tidyEveryMs) return;
-    this.#tidiedAtMs = now;
-    this.#log.tidy();
-    for (const log of this.#log.others) {
-      if (!this.#ownership.isObsolete(log)) continue;
-      void this.#log.deleteLog(log);
-      this.#ownership.forget(log);
-    }
   }
 }

@@ -1,4 +1,3 @@
-import { numberOf, type Ownership } from '@limpet/core';
 import type { LogNews, Note, SessionLog } from '@limpet/transport';
 import type { FormerSessions } from './former-sessions.ts';
 import type { Handovers } from './handovers.ts';
@@ -7,12 +6,12 @@ import type { HomeSessions } from './home-sessions.ts';
 export interface NoteExchangeOptions {
   readonly address: string;
   readonly log: SessionLog;
-  readonly ownership: Ownership;
   readonly handovers: Handovers;
   readonly now: () => number;
-  /** The log has no room. */
-  readonly full: () => void;
 }
+
+/** A note that is dropped costs its request a wait or a timeout, never a change that was acknowledged. */
+const unsaidMax = 256;
 
 /** What members tell each other: each writes it into its own log, and reads it in those of the others. */
 export class NoteExchange {
@@ -39,18 +38,15 @@ export class NoteExchange {
   }
 
   sayAll(): void {
-    const { ownership, log, full } = this.#options;
-    if (ownership.view === null || this.#unsaid.length === 0) return;
+    if (this.#unsaid.length === 0) return;
     const entries = this.#unsaid.map((note) => ({ kind: 'note', note }) as const);
-    if (log.write(entries, numberOf(ownership.view))) this.#unsaid = [];
-    else full();
+    this.#unsaid = this.#options.log.write(entries, true) ? [] : this.#unsaid.slice(-unsaidMax);
   }
 
   hear(news: LogNews): void {
-    const { ownership, handovers, address, now } = this.#options;
+    const { handovers, address, now } = this.#options;
     const { log, note } = news;
-    if (note.kind === 'released' || note.kind === 'adopted') ownership[note.kind](log, note.view);
-    else if (note.kind === 'forward' || (note.kind === 'settled' && note.to === address)) {
+    if (note.kind === 'forward' || (note.kind === 'settled' && note.to === address)) {
       this.#forwards = [...this.#forwards, news];
     }
     // What runs here is known here.

@@ -1,58 +1,44 @@
-import { setImmediate as turn } from 'node:timers/promises';
-import { assign, type NodeId, type Rank, type SessionId, type View, type WorkingRecord } from '@limpet/core';
-import type { IndexEntry, SessionLog } from '@limpet/transport';
-
-/** How long a look through the sessions holds up the loop at a time, in milliseconds. */
-const lookMs = 1;
+import { assign, type NodeId, type Ownership, type Rank, type SessionId, type WorkingRecord } from '@limpet/core';
+import type { SessionLog } from '@limpet/transport';
+import type { SessionSource } from '../session-source.ts';
+import type { HomeSessions } from './home-sessions.ts';
+import { placementOfKey } from './housekeeping.ts';
 
 export interface SessionSurveyOptions {
   readonly log: SessionLog;
   readonly rank: Rank;
-  readonly view: View | null;
-  /** Whether the home of the session is at this member. */
-  readonly isHome: (id: SessionId) => boolean;
+  readonly ownership: Ownership;
+  readonly sessions: HomeSessions;
 }
 
-/** The sessions of a member, for commands and pages that show them. */
-export class SessionSurvey {
+/** Reads the sessions whose home is here, without counting as a use of them. */
+export class SessionSurvey implements SessionSource {
   readonly #options: SessionSurveyOptions;
 
   constructor(options: SessionSurveyOptions) {
     this.#options = options;
   }
 
-  /** Every session at home here, as it is now. Gives way to requests in between. */
-  async *records(): AsyncGenerator<WorkingRecord, void> {
-    const { log, isHome } = this.#options;
+  *ids(isWanted: (bytes: number) => boolean = () => true): Generator<SessionId | null> {
+    const { log, ownership } = this.#options;
     let table = 0;
-    let sinceMs = performance.now();
     do {
-      const found: IndexEntry[] = [];
-      table = log.visit(table, (_, entry) => {
-        if (!entry.isDeleted) found.push(entry);
+      const keys: Uint8Array[] = [];
+      table = log.visit(table, (key, { isDeleted, bytes }) => {
+        if (!isDeleted && isWanted(bytes) && ownership.may(placementOfKey(key)) !== 'no') keys.push(key);
       });
-      for (const entry of found) {
-        if (performance.now() - sinceMs > lookMs) {
-          await turn();
-          sinceMs = performance.now();
-        }
-        const id = log.idAt(entry);
-        const record = id === null || !isHome(id) ? null : this.record(id);
-        if (record !== null && !record.deleted) yield record;
-      }
+      for (const key of keys) yield log.idOf(key);
+      yield null;
     } while (table !== 0);
   }
 
-  /** The session as it is known here; null when it is not. */
   record(id: SessionId): WorkingRecord | null {
-    return this.#options.log.load(id);
+    const { log, ownership, sessions } = this.#options;
+    return ownership.may(id) === 'no' ? null : (sessions.cached(id) ?? log.load(id));
   }
 
-  /** The members that go on with the session when its home dies, the first first. */
-  holdersOf(id: SessionId): readonly NodeId[] {
-    const { rank, view } = this.#options;
-    if (view === null) return [];
-    const { primary, writeSet } = assign(rank, view, id);
-    return writeSet.filter((node) => node !== primary);
+  buddiesOf(id: SessionId): readonly NodeId[] {
+    const { rank, ownership } = this.#options;
+    return ownership.view === null ? [] : assign(rank, ownership.view, id).buddies;
   }
 }

@@ -1,16 +1,20 @@
-/* How much a worker does at a time of what no request waits for. */
+/* The pace of a worker's background work on the session log. Each amount takes about a millisecond. */
 
-/** Bytes read of each other log in one turn: about a millisecond. */
+/** Bytes read of each other log in one turn. */
 export const followBytes = 256 * 1024;
-/** Looked at for compaction in one turn. */
-export const compactBytes = 16 * 1024;
-/** How long one turn keeps house, in milliseconds. */
-export const houseMs = 0.5;
+/** Bytes compacted in one turn, besides twice the bytes written since the turn before. */
+export const compactBytes = 96 * 1024;
+/** Index entries that housekeeping looks at in one turn. */
+export const looksPerTurn = 250;
 /** Between two turns, in milliseconds. */
 export const turnMs = 50;
-/** The same while somebody waits for what others write. */
+/** The same while there is a backlog of background work. */
+export const turnBusyMs = 4;
+/** The same while a request waits for another worker's log. */
 export const turnSoonMs = 1;
-/** How often it is looked for files that nobody needs any more, in milliseconds. */
+/** For so many milliseconds after a view change the other workers are expected to release it any moment. */
+export const releaseExpectedMs = 250;
+/** How often files are checked and deleted, in milliseconds. */
 export const tidyEveryMs = 1_000;
 /** A view is reported done again this often, in milliseconds: the supervisor may have been down. */
 export const reportAgainMs = 250;

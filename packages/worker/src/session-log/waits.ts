@@ -7,12 +7,14 @@ interface Wait {
   readonly late: () => void;
 }
 
-/** Requests that wait until something is known here. Whoever learns something calls `look`. */
+/** Requests that wait until something is known here. `look` is called after the logs were read. */
 export class Waits {
   readonly #waits = new Set<Wait>();
   readonly #now: () => number;
+  readonly #deadlineMs: number;
 
-  constructor(now: () => number) {
+  constructor(now: () => number, deadlineMs: number) {
+    this.#deadlineMs = deadlineMs;
     this.#now = now;
   }
 
@@ -21,10 +23,10 @@ export class Waits {
   }
 
   /**
-   * What `find` gives, at once when it can, else as soon as it gives anything but undefined; at the deadline what `late` gives. Rejects
-   * with what either throws.
+   * What `find` gives, at once when it can, else as soon as it gives anything but undefined. Rejects with what it throws,
+   * or with LIMPET_DEADLINE after `waitMs`.
    */
-  for<Found>(find: () => Found | undefined, waitMs: number, late: () => Found): Found | Promise<Found> {
+  for<Found>(find: () => Found | undefined, waitMs: number): Found | Promise<Found> {
     try {
       const found = find();
       if (found !== undefined) return found;
@@ -32,9 +34,9 @@ export class Waits {
       return Promise.reject(error);
     }
     return new Promise<Found>((resolve, reject) => {
-      const attempt = (act: () => Found | undefined): boolean => {
+      const look = (): boolean => {
         try {
-          const found = act();
+          const found = find();
           if (found === undefined) return false;
           resolve(found);
         } catch (error) {
@@ -42,7 +44,8 @@ export class Waits {
         }
         return true;
       };
-      this.#waits.add({ untilMs: this.#now() + waitMs, look: () => attempt(find), late: () => void attempt(late) });
+      const late = () => reject(new LimpetError('LIMPET_DEADLINE', { ms: this.#deadlineMs, what: 'the session could not be loaded' }));
+      this.#waits.add({ untilMs: this.#now() + waitMs, look, late });
     });
   }
 
@@ -56,7 +59,3 @@ export class Waits {
     }
   }
 }
-
-/** Nobody else can say either where the session is by now. */
-export const notLoaded = (ms: number): LimpetError =>
-  new LimpetError('LIMPET_DEADLINE', { ms, what: 'the session could not be loaded' });

@@ -1,9 +1,8 @@
-import { LimpetError, parseStore, Repository, type SessionId, sessionLimitsDefault, type Welcome } from '@limpet/core';
-import { loadStores, matcherOf, type RepositoryEngine, type RepositoryEngineOptions } from '@limpet/session';
-import type { EngineSeat } from './engine.ts';
-import { findSession } from './find-session.ts';
-import { findHeaviest } from './heaviest.ts';
-import type { Run } from './run.ts';
+import { hasMember, LimpetError, parseStore, Repository, sessionLimitsDefault } from '@limpet/core';
+import { loadStores, matcherOf, type RepositoryEngine, type RepositoryEngineOptions, Work } from '@limpet/session';
+import { every } from '@limpet/transport';
+import { reportAgainMs } from './session-log/turns.ts';
+import type { StoreOptions, WorkerStore } from './store.ts';
 
 /** How often the same trouble is told at most, in milliseconds. */
 const tellEveryMs = 10_000;
@@ -18,20 +17,29 @@ const settleMs = 5_000;
 /** A worker that ends waits so long for what the repository does not have yet. */
 const leaveMs = 2_000;
 
-/**
- * The seat of a worker: the one given, or, when sessions are in a repository, one with its engine. The replicated engine then
- * stays where it was, without sessions: views, joins and drains go on as ever, and have nothing to hand over.
- */
-export async function seatOf(seat: EngineSeat, welcome: Welcome, { node, incarnation }: Run): Promise<EngineSeat> {
-  const repository = parseStore(welcome.store);
-  if (repository === 'sealed') return await sealedSeat(seat, welcome);
-  if (!(repository instanceof Repository)) return seat;
+const noStats = { primary: 0, buddy: 0, unadopted: 0, bytes: 0, unheld: 0, work: new Work().read() };
+
+/** A repository, or sealed cookies. A view change moves no data, so the worker is done with each view at once. */
+export async function openExternalStore(options: StoreOptions): Promise<WorkerStore> {
+  const { run, views, welcome, done } = options;
+  const store = parseStore(welcome.store);
+  if (store !== 'sealed' && !(store instanceof Repository)) throw new Error('broken invariant: this store has a session log');
+  const report = (): void => {
+    if (views.current !== null && hasMember(views.current, run.node, run.incarnation)) done(views.current, {});
+  };
+  views.subscribe(report);
+  every(reportAgainMs, report);
+  return await (store === 'sealed' ? openSealed(options) : openRepositoryStore(store, options));
+}
+
+async function openRepositoryStore(repository: Repository, { run, welcome, mint, parse }: StoreOptions): Promise<WorkerStore> {
+  const { node, incarnation } = run;
   const { deadlineMs, idleMs, absoluteMs, keyLifeMs, sessionLimits, storeTrouble } = welcome;
   const { nodeSessions, nodeBytes } = sessionLimits ?? sessionLimitsDefault;
   const options: RepositoryEngineOptions = {
     writer: `${node}.${incarnation}.${process.pid.toString(36)}${Date.now().toString(36)}`,
-    mint: (kin) => seat.engine.mint(kin),
-    parse: (text) => seat.engine.parse(text),
+    mint,
+    parse,
     ...{ deadlineMs, idleMs, absoluteMs, ...(keyLifeMs !== undefined && { keyLifeMs }) },
     near: { sessions: Math.min(nodeSessions, nearSessions), bytes: Math.min(nodeBytes, nearBytes) },
     trouble: storeTrouble ?? 'fail',
@@ -40,41 +48,25 @@ export async function seatOf(seat: EngineSeat, welcome: Welcome, { node, incarna
   const { openRepository } = await loadStores();
   const engine = await openRepository(repository.place, options);
   return {
-    ...seat,
     engine,
     endAll: (attribute, value) => engine.endAll(attribute, matcherOf(value)),
-    counts: () => ({
-      ...seat.counts(),
+    stats: () => ({
+      ...noStats,
       primary: engine.counts.sessions,
       bytes: engine.counts.bytes,
       unheld: engine.unheld,
+      work: { ...noStats.work, refused: engine.refused, repository: engine.troubles },
     }),
-    work: () => ({ ...seat.work(), refused: engine.refused, repository: engine.troubles }),
-    *ids() {
-      for (const { id } of engine.held()) yield id;
+    sessions: {
+      ids: () => Array.from(engine.held(), ({ id }) => id),
+      record: (id) => engine.record(id),
+      buddiesOf: () => [],
     },
-    heaviest: (count) => findHeaviest(recordsOf(engine), count),
-    find: (name) =>
-      findSession(
-        {
-          record: (id) => engine.record(id),
-          records: () => recordsOf(engine),
-          isPrimary: () => true,
-          holdersOf: () => [],
-        },
-        name,
-      ),
-    async save() {
+    async flush() {
       const unsaved = await settleAll(engine);
-      const why = unsaved === 0 ? null : `${repository} does not answer`;
-      return { sessions: 0, copies: {}, unsaved, why };
+      return { unsaved, why: unsaved === 0 ? null : `${repository} does not answer` };
     },
-    async saveAll() {
-      await settleAll(engine);
-    },
-    async leave() {
-      await engine.settle(leaveMs);
-    },
+    leave: () => engine.settle(leaveMs),
   };
 }
 
@@ -89,11 +81,10 @@ async function settleAll(engine: RepositoryEngine): Promise<number> {
 }
 
 /** Nothing is in this process once its requests are answered. */
-async function sealedSeat(seat: EngineSeat, { macKeys, cookieName, idleMs, absoluteMs }: Welcome): Promise<EngineSeat> {
+async function openSealed({ welcome, mint }: StoreOptions): Promise<WorkerStore> {
+  const { macKeys, cookieName, idleMs, absoluteMs } = welcome;
   const { SealedEngine } = await loadStores();
-  const mint = (kin: SessionId | null): SessionId => seat.engine.mint(kin);
   return {
-    ...seat,
     engine: new SealedEngine({ secrets: macKeys, cookieName, mint, idleMs, absoluteMs }),
     endAll: () =>
       Promise.reject(
@@ -101,12 +92,11 @@ async function sealedSeat(seat: EngineSeat, { macKeys, cookieName, idleMs, absol
           what: 'sessions are sealed in cookies, and none of them can be ended from here',
         }),
       ),
-    ids: () => [],
+    sessions: { ids: () => [], record: () => null, buddiesOf: () => [] },
+    stats: () => noStats,
+    flush: async () => ({ unsaved: 0, why: null }),
+    leave: async () => {},
   };
-}
-
-function* recordsOf(engine: RepositoryEngine) {
-  for (const { record } of engine.held()) yield record;
 }
 
 /** Into the node's own output. The same words again only after a while. */

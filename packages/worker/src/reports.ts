@@ -1,0 +1,34 @@
+import { url as inspectorUrl } from 'node:inspector';
+import { beatMs, numberOf, type View } from '@limpet/core';
+import { every, watchUse } from '@limpet/transport';
+import type { Control } from './control.ts';
+import type { Running } from './running.ts';
+import type { StoreOptions, WorkerStore } from './store.ts';
+import type { ViewFeed } from './view-feed.ts';
+
+/** How often statistics are sent, in milliseconds. While sessions move they go with every heartbeat, for the progress of commands. */
+const statsEveryMs = 500;
+
+/** Sends the supervisor heartbeats and statistics. The result reports that the worker is done with a view. */
+export function startReports(control: Control, views: ViewFeed, store: WorkerStore, running: Running): StoreOptions['done'] {
+  const use = watchUse();
+  let sentAtMs = 0;
+  let done: View | null = null;
+  const sendStats = (): void => {
+    const { current } = views;
+    sentAtMs = performance.now();
+    control.send({ kind: 'stats', view: current && numberOf(current), inFlight: running.size, use: use(), ...store.stats() });
+  };
+  every(beatMs, () => {
+    // A client may attach to an open inspector at any time, and its breakpoint stops this timer.
+    control.send({ kind: 'beat', inspected: inspectorUrl() !== undefined, debuggerPort: process.debugPort });
+    const { current } = views;
+    const isMoving = current !== null && (current !== done || current.leaving.length > 0);
+    if (isMoving || performance.now() - sentAtMs >= statsEveryMs) sendStats();
+  });
+  return (view, took) => {
+    if (view !== done) sendStats();
+    done = view;
+    control.send({ kind: 'done', view: numberOf(view), took });
+  };
+}

@@ -1,0 +1,161 @@
+import { logKeptMs, numberOf, type Ownership, type View } from '@limpet/core';
+import { every, isRetiredLog } from '@limpet/transport';
+import type { EndAll } from './end-all.ts';
+import type { FormerSessions } from './former-sessions.ts';
+import type { Handovers } from './handovers.ts';
+import type { HomeSessions } from './home-sessions.ts';
+import type { Housekeeping } from './housekeeping.ts';
+import type { LogEngineOptions } from './log-engine-options.ts';
+import type { NoteExchange } from './note-exchange.ts';
+import {
+  compactBytes,
+  followBytes,
+  releaseExpectedMs,
+  reportAgainMs,
+  tidyEveryMs,
+  turnBusyMs,
+  turnMs,
+  turnSoonMs,
+} from './turns.ts';
+import type { Waits } from './waits.ts';
+
+export interface BackgroundParts {
+  readonly ownership: Ownership;
+  readonly sessions: HomeSessions;
+  readonly formers: FormerSessions;
+  readonly handovers: Handovers;
+  readonly housekeeping: Housekeeping;
+  readonly notes: NoteExchange;
+  readonly waits: Waits;
+  readonly endAll: EndAll;
+}
+
+/** The work of a worker between requests: it follows the other logs, wakes the requests that wait for them, and maintains its own. */
+export class Background {
+  readonly #options: LogEngineOptions;
+  readonly #parts: BackgroundParts;
+  readonly #stopTurns: () => void;
+  #timer: NodeJS.Timeout | null = null;
+  #isStopped = false;
+  #enteredAtMs = 0;
+  #tidiedAtMs = 0;
+  #reportedAtMs = 0;
+  #reported: View | null = null;
+  #adopted: View | null = null;
+  #logBytes = 0;
+  /** Why the last turn failed; null when it did not. */
+  why: string | null = null;
+
+  constructor(options: LogEngineOptions, parts: BackgroundParts) {
+    this.#options = options;
+    this.#parts = parts;
+    this.#stopTurns = (options.every ?? every)(turnMs, () => this.#turn(true));
+    this.soon();
+  }
+
+  /** The view has changed: the logs are read at once, so that the users of a dead worker wait for no timer. */
+  entered(): void {
+    this.#enteredAtMs = this.#options.now();
+    this.#turn(false);
+  }
+
+  soon(ms = turnSoonMs): void {
+    if (this.#isStopped) return;
+    this.#timer ??= setTimeout(() => {
+      this.#timer = null;
+      this.#turn(this.#parts.waits.size === 0);
+    }, ms).unref();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#stopTurns();
+    if (this.#timer !== null) clearTimeout(this.#timer);
+  }
+
+  get #isAwaited(): boolean {
+    const { waits, formers, handovers, notes, endAll } = this.#parts;
+    return waits.size > 0 || formers.isWaiting || handovers.size > 0 || notes.isBusy || endAll.isWaiting;
+  }
+
+  #turn(maintains: boolean): void {
+    const { log, now } = this.#options;
+    const { ownership, formers, waits } = this.#parts;
+    let [isBehind, isBusy] = [false, false];
+    try {
+      const isAtEnd = this.#follow();
+      isBehind = !isAtEnd && log.whyUnread === null;
+      isBusy = maintains && this.#maintain(isAtEnd);
+      this.why = null;
+    } catch (error) {
+      // An error of the file system is reported and tried again; a broken invariant ends the process.
+      if (!(error instanceof Error && 'syscall' in error)) throw error;
+      this.why = error.message;
+    }
+    formers.endLate();
+    waits.look();
+    const expectsRelease = !ownership.isClear && now() - this.#enteredAtMs < releaseExpectedMs;
+    if (isBehind || this.#isAwaited) this.soon();
+    else if (isBusy || expectsRelease) this.soon(turnBusyMs);
+  }
+
+  /** True when all logs have been read to their ends. */
+  #follow(): boolean {
+    const { log, now } = this.#options;
+    const { ownership, notes, sessions, formers, handovers, endAll } = this.#parts;
+    const isTidyDue = now() - this.#tidiedAtMs >= tidyEveryMs;
+    const isQuick = !isTidyDue && ownership.isClear && ownership.isSharedView && !this.#isAwaited;
+    if (isTidyDue) log.check();
+    notes.sayAll();
+    const { isAtEnd, news, states } = log.follow(followBytes, isQuick);
+    for (const one of news) notes.hear(one);
+    if (!isQuick) ownership.read(states, isAtEnd);
+    // Forwarded changes go before any request here is given their session.
+    notes.settle(sessions, formers);
+    handovers.sweep((name) => isAtEnd && !isQuick && ownership.hasEnded(name), now());
+    for (const one of news) endAll.hear(one);
+    if (isTidyDue && isAtEnd) this.#tidy();
+    return isAtEnd;
+  }
+
+  /** True when there is a backlog. */
+  #maintain(isAtEnd: boolean): boolean {
+    const { log, now } = this.#options;
+    const { ownership, sessions, housekeeping } = this.#parts;
+    const { view } = ownership;
+    if (view === null || !ownership.isMember) return false;
+    sessions.tick();
+    // An index that is behind the logs may lack the last use of a session.
+    const isKeeping = isAtEnd && housekeeping.step(view, ownership.isClear);
+    this.#report(view);
+    // Compaction has to keep up with the requests, however much they write between two turns.
+    const bytes = compactBytes + 2 * Math.max(0, log.sizes.log - this.#logBytes);
+    const isCompacting = log.compact(bytes, now() - logKeptMs(this.#options), (id) => sessions.cached(id));
+    this.#logBytes = log.sizes.log;
+    return isKeeping || isCompacting;
+  }
+
+  #report(view: View): void {
+    const { log, now, done } = this.#options;
+    const { housekeeping } = this.#parts;
+    if (housekeeping.adopted === view && this.#adopted !== view) {
+      this.#adopted = view;
+      log.publish({ adopted: numberOf(view) });
+    }
+    if (housekeeping.done !== view || (this.#reported === view && now() - this.#reportedAtMs < reportAgainMs)) return;
+    this.#reported = view;
+    this.#reportedAtMs = now();
+    done(view);
+  }
+
+  #tidy(): void {
+    const { log, now } = this.#options;
+    const { ownership } = this.#parts;
+    this.#tidiedAtMs = now();
+    const hasEnded = (name: string) => isRetiredLog(name) || ownership.hasEnded(name);
+    log.tidy(hasEnded);
+    ownership.keepOnly(log.others);
+    if (this.#adopted !== ownership.view || !ownership.haveOthersAdopted) return;
+    for (const name of log.others.filter(hasEnded)) log.deleteLog(name);
+  }
+}
