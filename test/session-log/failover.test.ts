@@ -140,10 +140,9 @@ test('session log: whoever looks through the sessions of a member: those at home
     [n2, n1],
   ] as const) {
     const engine = engineOf(members, node);
-    const found: SessionId[] = [];
-    for await (const { id } of engine.survey.records()) found.push(id);
+    const found = [...engine.survey.ids()].filter((id) => id !== null);
     expect(found.sort()).toEqual(ids.filter((id) => homeOf(rank, view, id) === node).sort());
-    expect(found.map((id) => engine.survey.holdersOf(id))).toEqual(found.map(() => [other]));
+    expect(found.map((id) => engine.survey.buddiesOf(id))).toEqual(found.map(() => [other]));
   }
 });
 

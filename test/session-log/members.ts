@@ -40,7 +40,6 @@ export class LogMembers {
   readonly idleMs = 60_000;
   readonly absoluteMs = 300_000;
   readonly keyLifeMs = 40_000;
-  readonly full: string[] = [];
   readonly living = new Map<NodeId, LogMember>();
   readonly #options: MembersOptions;
   #offsetMs = 0;
@@ -91,7 +90,6 @@ export class LogMembers {
         done: (view) => {
           started.done = view;
         },
-        full: (why) => void this.full.push(why),
       }),
     };
     this.living.set(id, started);
@@ -107,7 +105,7 @@ export class LogMembers {
       }),
     );
     const number = (this.#view?.number ?? 0) + 1;
-    this.#view = { term: 1, number, ring, next: null, leaving, members, copies: 2, keyId: 1, hashVersion: 1 };
+    this.#view = { term: 1, number, ring, leaving, members, copies: 2, keyId: 1, hashVersion: 1 };
     for (const { engine } of listeners) engine.enter(this.#view);
     return this.#view;
   }

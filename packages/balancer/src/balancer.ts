@@ -287,8 +287,7 @@ export class Balancer {
       case 'instance':
       case 'heaviest':
       case 'find':
-      case 'save':
-      case 'restore':
+      case 'flush':
         return;
       default:
         unreachable(message);
@@ -368,9 +367,7 @@ export class Balancer {
       view: view === null ? null : { term: view.term, number: view.number },
       primary: 0,
       buddy: 0,
-      unprotected: 0,
-      uncopied: 0,
-      unswept: 0,
+      unadopted: 0,
       inFlight,
       bytes: 0,
       unheld: 0,

@@ -23,3 +23,6 @@ export const logKeptMs = ({ deadlineMs }: Lifetimes): number => Math.max(logKept
  */
 export const tombstoneKeptMs = (lifetimes: Lifetimes): number =>
   Math.max(lifetimes.idleMs + 2 * touchGraceMs(lifetimes), logKeptMs(lifetimes));
+
+/** The home may know of a later use than other workers, so they remember a session longer, by so many milliseconds. */
+export const endedMarginMs = 60_000;

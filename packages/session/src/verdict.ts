@@ -1,35 +1,8 @@
-import { LimpetError, type PrimaryEffect, type PrimaryEvent, type RequestId, type SessionId } from '@limpet/core';
+import { LimpetError, type RequestId } from '@limpet/core';
 import type { Verdict } from './engine.ts';
 
 /** A verdict, there at once or later. */
 export type Pending = Verdict | Promise<Verdict>;
-
-/** What the primary machine answers to a token. */
-export type Answer = PrimaryEffect & { readonly kind: 'opened' | 'moved' | 'settled' };
-
-/** One wait for an answer of the machine. */
-export interface Wait {
-  readonly sinceMs: number;
-  readonly untilMs: number;
-  readonly what: 'opening' | 'commit';
-  readonly id: SessionId;
-  readonly request: RequestId | null;
-  /** Told null at the deadline. Null itself when it has been told. */
-  answer: ((answer: Answer | null) => void) | null;
-}
-
-/** Whose wait begins with this event; null: no request's. */
-export function requestOf(event: PrimaryEvent): RequestId | null {
-  if (event.kind === 'commit') return event.commit.request;
-  return 'request' in event ? event.request : null;
-}
-
-/** Null: there was no answer before the deadline. */
-export function verdictOf(answer: Answer | null): Verdict {
-  if (answer === null) return { kind: 'unknown', why: 'deadline' };
-  if (answer.kind !== 'settled' || answer.settled.kind === 'refused') return { kind: 'unknown', why: 'handed-over' };
-  return answer.settled;
-}
 
 /**
  * What is said of a request whose session could not be opened. `hasBegun`: its handler was at work before it asked for it, and what it has

@@ -22,8 +22,9 @@ export {
 export { readSessionFile } from './session-file-reader.ts';
 export { type SavedEntry, writeSessionFile } from './session-file-writer.ts';
 export { type ImportReport, importSavedSessions } from './session-log/import-saved.ts';
+export type { LogFiles } from './session-log/log-files.ts';
 export { type LogPlace, placeLogs, removeAbandonedLogs, retireLogs } from './session-log/log-place.ts';
-export type { LogNews } from './session-log/log-set.ts';
+export { isRetiredLog, type LogNews } from './session-log/log-set.ts';
 export type { Note } from './session-log/notes.ts';
 export type { IndexEntry } from './session-log/session-index.ts';
 export { SessionLog, type SessionLogOptions } from './session-log/session-log.ts';

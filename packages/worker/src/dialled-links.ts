@@ -1,4 +1,4 @@
-import { isSameMember, type Member, type NodeId, type View } from '@limpet/core';
+import type { Member, NodeId, View } from '@limpet/core';
 
 /** The links that a member has dialled: one to each other member in its present incarnation, none to a former one. */
 export class DialledLinks<Link extends { close(): void }> {
@@ -28,3 +28,6 @@ export class DialledLinks<Link extends { close(): void }> {
     }
   }
 }
+
+const isSameMember = (from: View, to: View, id: NodeId): boolean =>
+  from.members[id] !== undefined && from.members[id]?.incarnation === to.members[id]?.incarnation;

@@ -23,7 +23,8 @@ const noStats = { primary: 0, buddy: 0, unadopted: 0, bytes: 0, unheld: 0, work:
 export async function openExternalStore(options: StoreOptions): Promise<WorkerStore> {
   const { run, views, welcome, done } = options;
   const store = parseStore(welcome.store);
-  if (store !== 'sealed' && !(store instanceof Repository)) throw new Error('broken invariant: this store has a session log');
+  if (store !== 'sealed' && !(store instanceof Repository))
+    throw new Error('broken invariant: this store has a session log');
   const report = (): void => {
     if (views.current !== null && hasMember(views.current, run.node, run.incarnation)) done(views.current, {});
   };
@@ -32,7 +33,10 @@ export async function openExternalStore(options: StoreOptions): Promise<WorkerSt
   return await (store === 'sealed' ? openSealed(options) : openRepositoryStore(store, options));
 }
 
-async function openRepositoryStore(repository: Repository, { run, welcome, mint, parse }: StoreOptions): Promise<WorkerStore> {
+async function openRepositoryStore(
+  repository: Repository,
+  { run, welcome, mint, parse }: StoreOptions,
+): Promise<WorkerStore> {
   const { node, incarnation } = run;
   const { deadlineMs, idleMs, absoluteMs, keyLifeMs, sessionLimits, storeTrouble } = welcome;
   const { nodeSessions, nodeBytes } = sessionLimits ?? sessionLimitsDefault;

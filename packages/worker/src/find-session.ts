@@ -16,8 +16,11 @@ export async function findSession(source: SessionSource, name: string): Promise<
 
 async function findHash(source: SessionSource, hash: string): Promise<SessionId | null> {
   let found: SessionId | null = null;
-  await eachInSlices(source.ids(() => found === null), (id) => {
-    if (shortHash(id) === hash) found = id;
-  });
+  await eachInSlices(
+    source.ids(() => found === null),
+    (id) => {
+      if (shortHash(id) === hash) found = id;
+    },
+  );
   return found;
 }

@@ -10,14 +10,25 @@ import type { ViewFeed } from './view-feed.ts';
 const statsEveryMs = 500;
 
 /** Sends the supervisor heartbeats and statistics. The result reports that the worker is done with a view. */
-export function startReports(control: Control, views: ViewFeed, store: WorkerStore, running: Running): StoreOptions['done'] {
+export function startReports(
+  control: Control,
+  views: ViewFeed,
+  store: WorkerStore,
+  running: Running,
+): StoreOptions['done'] {
   const use = watchUse();
   let sentAtMs = 0;
   let done: View | null = null;
   const sendStats = (): void => {
     const { current } = views;
     sentAtMs = performance.now();
-    control.send({ kind: 'stats', view: current && numberOf(current), inFlight: running.size, use: use(), ...store.stats() });
+    control.send({
+      kind: 'stats',
+      view: current && numberOf(current),
+      inFlight: running.size,
+      use: use(),
+      ...store.stats(),
+    });
   };
   every(beatMs, () => {
     // A client may attach to an open inspector at any time, and its breakpoint stops this timer.

@@ -1,6 +1,15 @@
 import { closeSync, openSync } from 'node:fs';
 import { join } from 'node:path';
-import { createHomeTest, createRank, formatAddress, LimpetError, parseReplayables, parseSessionId, sessionLimitsDefault, sipKey } from '@limpet/core';
+import {
+  createHomeTest,
+  createRank,
+  formatAddress,
+  LimpetError,
+  parseReplayables,
+  parseSessionId,
+  sessionLimitsDefault,
+  sipKey,
+} from '@limpet/core';
 import { contract, loadedFrom, type Runtime, runtimeSymbol, version } from '@limpet/session';
 import { Admission } from './admission.ts';
 import { DoorPath } from './app-door.ts';
@@ -11,11 +20,11 @@ import { DrillDoor } from './drill-door.ts';
 import { openExternalStore } from './external-stores.ts';
 import { findSession } from './find-session.ts';
 import { findHeaviest } from './heaviest.ts';
-import { openLogStore } from './log-store.ts';
-import { createMint } from './mint.ts';
 import { yieldToLoops } from './helper-threads.ts';
 import { LastAnswer } from './last-answer.ts';
 import { patchListen } from './listen-patch.ts';
+import { openLogStore } from './log-store.ts';
+import { createMint } from './mint.ts';
 import { Notes } from './notes.ts';
 import { followFiles, OverwrittenFiles } from './overwritten-files.ts';
 import { shareDatagramPorts } from './own-datagrams.ts';
@@ -25,10 +34,10 @@ import { AppPeers } from './peers.ts';
 import { Placement } from './placement.ts';
 import { Readiness } from './readiness.ts';
 import { startReports } from './reports.ts';
-import type { StoreOptions, WorkerStore } from './store.ts';
 import type { Run } from './run.ts';
 import { Running } from './running.ts';
 import { Stopper } from './stop.ts';
+import type { StoreOptions, WorkerStore } from './store.ts';
 import { ViewFeed } from './view-feed.ts';
 import { WebSockets } from './websockets.ts';
 
@@ -112,11 +121,15 @@ export async function startWorker(run: Run): Promise<void> {
     if (message.kind === 'flush') void flush(store, running, control);
     if (message.kind === 'heaviest') {
       const { kind, sequence, count } = message;
-      void findHeaviest(store.sessions, count).catch(() => []).then((sessions) => control.send({ kind, sequence, sessions }));
+      void findHeaviest(store.sessions, count)
+        .catch(() => [])
+        .then((sessions) => control.send({ kind, sequence, sessions }));
     }
     if (message.kind === 'find') {
       const { sequence, name } = message;
-      void findSession(store.sessions, name).catch(() => null).then((session) => control.send({ kind: 'found', sequence, session }));
+      void findSession(store.sessions, name)
+        .catch(() => null)
+        .then((session) => control.send({ kind: 'found', sequence, session }));
     }
     if (message.kind === 'stop') {
       const last = message.flushes ? () => store.flush() : () => store.leave();

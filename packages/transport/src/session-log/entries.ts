@@ -54,7 +54,13 @@ export function writeBody(to: ByteWriter, entry: Entry): void {
 }
 
 /** `before`: the newest record of the session so far. `isTakeover`: that record is in another log. */
-export function headOf(entry: Entry, segment: number, length: number, before: IndexEntry | null, isTakeover: boolean): RecordHead {
+export function headOf(
+  entry: Entry,
+  segment: number,
+  length: number,
+  before: IndexEntry | null,
+  isTakeover: boolean,
+): RecordHead {
   if (entry.kind === 'whole') return headOfWhole(entry, segment, length, before, isTakeover);
   if (entry.kind !== 'change') return { ...noSession, kind: recordKinds[entry.kind] };
   const { mark, commit } = entry.change;

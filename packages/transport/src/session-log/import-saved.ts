@@ -43,9 +43,6 @@ export async function importSavedSessions(options: {
     });
     if (why !== null) damaged.push({ file: basename(path), why, records: lost });
   }
-  // Whoever reads a log takes it for that of a worker that has ended when it says which view that had.
-  const view = { term: 0, number: 1 };
-  isFull = !log.write([{ kind: 'note', note: { kind: 'released', view } }], view) || isFull;
   const why = isFull ? (log.why ?? 'there is no room') : null;
   const report = { sessions: log.own.sessions, unverified: unverified.size, damaged, why };
   log.close();
@@ -60,9 +57,9 @@ function take(log: SessionLog, { custody, record }: SavedSession): boolean {
   if (known !== null && (order < 0 || (order === 0 && !record.deleted))) {
     // News of a session's use travelled by itself: the later of the two is right whichever record is.
     if (record.touchedAt <= known.touchedAt) return true;
-    return log.write([{ kind: 'touches', sessions: [[record.id, record.touchedAt]] }], custody);
+    return log.write([{ kind: 'touches', sessions: [[record.id, record.touchedAt]] }]);
   }
-  return log.write([{ kind: 'whole', record: upToDate(record) }], custody);
+  return log.write([{ kind: 'whole', record: upToDate(record), epoch: epochOfView(custody) }]);
 }
 
 const epochOfView = ({ term, number }: SavedSession['custody']): number => term * 2 ** 32 + number;

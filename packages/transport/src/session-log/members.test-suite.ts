@@ -55,17 +55,15 @@ export class LogMember {
   set(id: SessionId, values: Readonly<Record<string, string>>, at = 1_000, more: Partial<Commit> = {}): boolean {
     const found = this.log.find(id);
     const record = this.log.load(id) ?? emptyRecord(id);
-    if (found !== null && !this.log.isOwn(found))
-      this.log.write([{ kind: 'whole', record: wholeOf(record) }], this.view);
+    if (found !== null && !this.log.isOwn(found)) this.log.write([{ kind: 'whole', record: wholeOf(record) }]);
     const mark: Mark = { version: record.mark.version + 1, view: this.view, by: this.#by };
     const set = new Map(Object.entries(values).map(([name, value]) => [name, encoder.encode(value)]));
     const create = record.mark.version === 0 ? { createdAt: at, expiresAt: at + 1_000_000 } : null;
     const plain = { ordinal: 1, destroy: false, carries: [], answer: null, kept: [], bury: null };
     const commit: Commit = { ...plain, request: nextRequest(), change: { set, remove: [] }, create, at, ...more };
-    if (!this.log.write([{ kind: 'change', id, change: { mark, commit, keptFrom: 0 }, bytes: 1 }], this.view))
-      return false;
+    if (!this.log.write([{ kind: 'change', id, change: { mark, commit, keptFrom: 0 }, bytes: 1 }])) return false;
     applyCommit(record, mark, commit, 0);
-    this.log.shorten(record, this.view);
+    this.log.shorten(record);
     return true;
   }
 

@@ -6,9 +6,21 @@ import { readCommit, readMark, readView, writeCommit, writeMark, writeView } fro
 /** A message in a worker's log, for the workers that follow it. */
 export type Note =
   /** End all sessions with this value under this name. */
-  | { readonly kind: 'end-all'; readonly view: ViewNumber; readonly sequence: number; readonly attribute: string; readonly value: Encoded }
+  | {
+      readonly kind: 'end-all';
+      readonly view: ViewNumber;
+      readonly sequence: number;
+      readonly attribute: string;
+      readonly value: Encoded;
+    }
   /** The answer. `isWhole`: the worker has looked at all its sessions in the view of the question, and ended each that matched. */
-  | { readonly kind: 'ended-all'; readonly to: string; readonly sequence: number; readonly sessions: number; readonly isWhole: boolean }
+  | {
+      readonly kind: 'ended-all';
+      readonly to: string;
+      readonly sequence: number;
+      readonly sessions: number;
+      readonly isWhole: boolean;
+    }
   /** These requests run here on a session that has moved. They may still change it. */
   | { readonly kind: 'running'; readonly id: SessionId; readonly requests: readonly RequestId[] }
   /** One of them has ended. */

@@ -57,7 +57,12 @@ export class SessionIndex {
     return isFree(shard, place) ? null : entryAt(shard, place);
   }
 
-  set(id: Uint8Array, at: number, entry: Pick<IndexEntry, keyof Place | 'log' | 'touchedAt'>, summary: SessionSummary): void {
+  set(
+    id: Uint8Array,
+    at: number,
+    entry: Pick<IndexEntry, keyof Place | 'log' | 'touchedAt'>,
+    summary: SessionSummary,
+  ): void {
     const number = this.#take(id, at);
     const size = this.#sizes[number] ?? 0;
     const before = this.#shards[number];

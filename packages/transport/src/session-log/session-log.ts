@@ -283,7 +283,11 @@ export class SessionLog {
 
   #whenDurable(done: (isDurable: boolean) => void): void {
     if (!this.#isSynced) done(true);
-    else this.sync().then(() => done(true), () => done(false));
+    else
+      this.sync().then(
+        () => done(true),
+        () => done(false),
+      );
   }
 
   #logOf(entry: IndexEntry): FollowedLog {

@@ -100,7 +100,8 @@ export class HomeSessions {
   cached(id: SessionId): WorkingRecord | null {
     const record = this.live.peek(id)?.record;
     const entry = record === undefined ? null : this.#options.log.find(id);
-    if (record === undefined || entry?.version !== record.mark.version) return null;
+    if (record === undefined || entry?.version !== record.mark.version || entry.isDeleted !== record.deleted)
+      return null;
     touch(record, entry.touchedAt);
     return record;
   }
@@ -205,7 +206,8 @@ export class HomeSessions {
     if (ownership.view === null || compareViews(view, ownership.view) > 0) return undefined;
     if (this.#since === null || compareViews(view, this.#since) < 0 || ownership.may(id) === 'no') return null;
     const settled = { kind: 'settled', to: from, sequence } as const;
-    if (commit.bury !== null && ownership.may(commit.bury) === 'no') return { ...settled, verdict: 'refused', mark: null };
+    if (commit.bury !== null && ownership.may(commit.bury) === 'no')
+      return { ...settled, verdict: 'refused', mark: null };
     const found = this.take(id, true);
     const old = commit.bury === null ? null : this.take(commit.bury, true);
     if (found === undefined || old === undefined) return undefined;

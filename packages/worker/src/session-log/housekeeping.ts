@@ -1,4 +1,13 @@
-import { assign, decideExpiry, type Lifetimes, type NodeId, type Rank, type SessionId, type View } from '@limpet/core';
+import {
+  assign,
+  decideExpiry,
+  endedMarginMs,
+  type Lifetimes,
+  type NodeId,
+  type Rank,
+  type SessionId,
+  type View,
+} from '@limpet/core';
 import type { IndexEntry, SessionLog } from '@limpet/transport';
 import type { HomeSessions } from './home-sessions.ts';
 import { looksPerTurn } from './turns.ts';
@@ -25,8 +34,6 @@ interface Census {
   departed: number;
 }
 
-/** The home may know of a later use than other workers, so they keep a session longer, by so many milliseconds. */
-const marginMs = 60_000;
 /** Reading and writing a session takes as long as so many looks, and one more for each so many bytes. */
 const [looksPerWrite, bytesPerLook] = [5, 256];
 /** The pause after a round that has nothing to follow up, in milliseconds. */
@@ -35,8 +42,7 @@ const restMs = 200;
 const adoptAfterMsMax = 1_000;
 
 /** As much of an id as decides its home. */
-export const placementOfKey = (key: Uint8Array): SessionId =>
-  Buffer.from(key).toString('base64url', 0, 6) as SessionId;
+export const placementOfKey = (key: Uint8Array): SessionId => Buffer.from(key).toString('base64url', 0, 6) as SessionId;
 
 /**
  * Goes round through the index: ends and forgets expired sessions, counts the others, and copies this worker's sessions into its own log,
@@ -118,7 +124,7 @@ export class Housekeeping {
     if (entry === null) return 1;
     const { primary, buddies } = assign(rank, round.view, placementOfKey(key));
     if (primary === self) return this.#lookAtOwn(round, key, entry);
-    if (this.#expiryOf(entry, now() - marginMs) === 'forget') log.forget(key);
+    if (this.#expiryOf(entry, now() - endedMarginMs) === 'forget') log.forget(key);
     else if (!entry.isDeleted && this.#expiryOf(entry, now()) === 'keep') {
       if (buddies.includes(self)) round.buddy += 1;
       if (log.isOwn(entry)) round.departed += 1;

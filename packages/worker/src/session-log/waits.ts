@@ -44,7 +44,8 @@ export class Waits {
         }
         return true;
       };
-      const late = () => reject(new LimpetError('LIMPET_DEADLINE', { ms: this.#deadlineMs, what: 'the session could not be loaded' }));
+      const late = () =>
+        reject(new LimpetError('LIMPET_DEADLINE', { ms: this.#deadlineMs, what: 'the session could not be loaded' }));
       this.#waits.add({ untilMs: this.#now() + waitMs, look, late });
     });
   }
