@@ -135,7 +135,9 @@ function rankHash(
   const keep = Math.min(top, ids.length);
   if (keep > insertionMax) return rankAll(hash, field).slice(0, keep);
   const recent = keep === 1 ? field.recent : null;
-  const known = ids[recent?.find(hash) ?? -1];
+  const place = recent?.find(hash) ?? -1;
+  // V8 reads a negative index as a property name, which is slow.
+  const known = place < 0 ? undefined : ids[place];
   if (known !== undefined) return [known];
   let size = 0;
   for (let member = 0; member < ids.length; member++) {

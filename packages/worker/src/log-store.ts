@@ -29,12 +29,13 @@ export function openLogStore(
   });
   // A failure is reported with the statistics of the log.
   const sync = (): Promise<void> => log.sync().catch(() => {});
-  let syncing: Promise<void> | null = null;
+  let isSyncing = false;
   if (syncMs > 0) {
-    every(syncMs, () => {
-      syncing ??= sync().then(() => {
-        syncing = null;
-      });
+    every(syncMs, async () => {
+      if (isSyncing) return;
+      isSyncing = true;
+      await sync();
+      isSyncing = false;
     });
   }
   async function flush() {

@@ -1,141 +1,72 @@
-import { describe, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { homeOf } from '../assignment.ts';
-import { nodeIdAt, type SessionId } from '../ids.ts';
+import { type NodeId, nodeIdAt, type SessionId } from '../ids.ts';
 import { createRank } from '../rank.ts';
 import { formatSessionId } from '../session-id.ts';
 import { sipKey } from '../siphash.ts';
-import type { View, ViewNumber } from '../view.ts';
-import { type CourseOptions, runCourse } from './courses.test-suite.ts';
-import { type Claim, Ownership } from './ownership.ts';
+import type { View } from '../view.ts';
+import { Ownership } from './ownership.ts';
 
-const courses = 400;
+const key = sipKey(new Uint8Array(16));
+const rank = createRank(key);
+const [n1, n2, n3] = [nodeIdAt(1), nodeIdAt(2), nodeIdAt(3)];
 
-/** Some broken rules show in one of several hundred courses only. */
-function firstFault(options: Omit<CourseOptions, 'seed'>): string | null {
-  for (let seed = 1; seed <= 5 * courses; seed += 1) {
-    const { fault } = runCourse({ ...options, seed });
-    if (fault !== null) return fault;
-  }
-  return null;
+function viewOf(number: number, ring: readonly NodeId[]): View {
+  const members = Object.fromEntries(ring.map((id) => [id, { id, incarnation: 1 }]));
+  return { term: 1, number, ring, leaving: [], members, copies: 2, keyId: 1, hashVersion: 1 };
 }
 
-test('session log: random courses with kills, pauses, joins and drains: nothing acknowledged is lost or doubled', () => {
-  const total = { acknowledged: 0, kills: 0, deletedLogs: 0 };
-  for (let seed = 1; seed <= courses; seed += 1) {
-    const { fault, ...outcome } = runCourse({ seed });
-    expect(fault, `seed ${seed}`).toBeNull();
-    for (const name of ['acknowledged', 'kills', 'deletedLogs'] as const) total[name] += outcome[name];
+/** A session with these homes in these views. */
+function sessionAt(...homes: readonly (readonly [View, NodeId])[]): SessionId {
+  for (let drawn = 0; ; drawn += 1) {
+    const placement = Uint8Array.from([drawn >> 8, drawn, 3, 4, 5]);
+    const id = formatSessionId({ arm: 0, placement, random: new Uint8Array(16) }, key);
+    if (homes.every(([view, node]) => homeOf(rank, view, id) === node)) return id;
   }
-  // Courses in which nothing happens would prove nothing.
-  expect(total.acknowledged).toBeGreaterThan(30 * courses);
-  expect(total.kills).toBeGreaterThan(5 * courses);
-  expect(total.deletedLogs).toBeGreaterThan(courses);
+}
+
+const states = (view: View, nodes: readonly NodeId[]) =>
+  new Map(nodes.map((node) => [`${node}.1`, { released: view, adopted: view }]));
+
+function n1In(view: View): Ownership {
+  const ownership = new Ownership({ self: { id: n1, incarnation: 1 }, rank });
+  ownership.enter(view);
+  ownership.read(states(view, view.ring), true);
+  return ownership;
+}
+
+test('ownership: a member dies: its sessions wait for its log and for no process, all others go on', () => {
+  const [before, after] = [viewOf(1, [n1, n2, n3]), viewOf(2, [n1, n2])];
+  const ownership = n1In(before);
+  ownership.enter(after);
+  const ids = [sessionAt([before, n1]), sessionAt([before, n3], [after, n1]), sessionAt([before, n3], [after, n2])];
+  ownership.read(new Map(), false);
+  expect(ids.map((id) => ownership.may(id))).toEqual(['yes', 'wait', 'no']);
+  ownership.read(new Map(), true);
+  expect(ids.map((id) => ownership.may(id))).toEqual(['yes', 'yes', 'no']);
 });
 
-/** Each leaves out one rule. */
-const mutants: { readonly [rule: string]: Omit<CourseOptions, 'seed'> } = {
-  'takes over what others may still commit': {
-    Rules: class extends Ownership {
-      override get awaited(): readonly string[] {
-        return [];
-      }
-    },
-  },
-  'takes a release of an earlier move for one of the last': {
-    Rules: class extends Ownership {
-      override released(address: string, view: ViewNumber): void {
-        super.released(address, this.view ?? view);
-      }
-    },
-  },
-  'takes over before it has read the logs': {
-    Rules: class extends Ownership {
-      override enter(view: View): boolean {
-        const isNew = super.enter(view);
-        super.readAll();
-        return isNew;
-      }
-    },
-  },
-  'commits what has its home elsewhere': {
-    Rules: class extends Ownership {
-      override may(id: SessionId): Claim {
-        const claim = super.may(id);
-        return claim === 'no' ? 'yes' : claim;
-      }
-    },
-  },
-  'goes on with what another member had in a view between': { skipsViews: true },
-  'deletes a log whose sessions were adopted in another view': {
-    Rules: class extends Ownership {
-      override adopted(address: string, view: ViewNumber): void {
-        super.adopted(address, this.view ?? view);
-      }
-    },
-  },
-};
-
-describe('session log: a rule is left out: noticed', () => {
-  test.each(Object.keys(mutants))('%s', (rule) => {
-    expect(firstFault(mutants[rule] ?? {})).not.toBeNull();
-  });
+test('ownership: a join while one member is stopped: only the sessions of that member wait', () => {
+  const [before, after] = [viewOf(1, [n2, n3]), viewOf(2, [n1, n2, n3])];
+  const ownership = n1In(before);
+  ownership.enter(after);
+  const ids = [n2, n3].map((node) => sessionAt([before, node], [after, n1]));
+  ownership.read(states(after, [n2]), true);
+  expect([...ids.map((id) => ownership.may(id)), ownership.isClear]).toEqual(['yes', 'wait', false]);
+  ownership.read(states(after, [n3]), true);
+  expect([...ids.map((id) => ownership.may(id)), ownership.isClear]).toEqual(['yes', 'yes', true]);
 });
 
-describe('session log: three members', () => {
-  const key = sipKey(new Uint8Array(16));
-  const rank = createRank(key);
-  const [n1, n2, n3] = [nodeIdAt(1), nodeIdAt(2), nodeIdAt(3)];
-  const viewOf = (number: number, ring: readonly (typeof n1)[]): View => ({
-    term: 1,
-    number,
-    ring,
-    next: null,
-    leaving: [],
-    members: Object.fromEntries(ring.map((id) => [id, { id, incarnation: 1 }])),
-    copies: 2,
-    keyId: 1,
-    hashVersion: 1,
-  });
-  const all = viewOf(1, [n1, n2, n3]);
-  /** A session whose homes in the two views are these. */
-  const sessionAt = (first: string, then: string, after: View): SessionId => {
-    for (let drawn = 0; ; drawn += 1) {
-      const placement = Uint8Array.from([drawn >> 8, drawn, 3, 4, 5]);
-      const id = formatSessionId({ arm: 0, placement, random: new Uint8Array(16) }, key);
-      if (homeOf(rank, all, id) === first && homeOf(rank, after, id) === then) return id;
-    }
-  };
-  const enteredAll = (): Ownership => {
-    const ownership = new Ownership({ self: { id: n1, incarnation: 1 }, rank });
-    ownership.enter(all);
-    ownership.readAll();
-    for (const address of ['n2.1', 'n3.1']) ownership.released(address, all);
-    return ownership;
-  };
+test('ownership: a member may be in a view that is unknown here: every session waits', () => {
+  const view = viewOf(5, [n1, n2]);
+  const ownership = new Ownership({ self: { id: n1, incarnation: 1 }, rank });
+  ownership.enter(view);
+  ownership.read(states(viewOf(4, [n2]), [n2]), true);
+  expect(ownership.may(sessionAt([view, n1]))).toBe('wait');
+});
 
-  test('a member dies: its sessions wait for its log alone, all others go on', () => {
-    const after = viewOf(2, [n1, n2]);
-    const ownership = enteredAll();
-    ownership.enter(after);
-    const [kept, taken, others] = [sessionAt(n1, n1, after), sessionAt(n3, n1, after), sessionAt(n3, n2, after)];
-    expect([kept, taken, others].map((id) => ownership.may(id))).toEqual(['yes', 'wait', 'no']);
-    ownership.readAll();
-    expect([kept, taken, others].map((id) => ownership.may(id))).toEqual(['yes', 'yes', 'no']);
-  });
-
-  test('a member joins: nobody waits for it; it waits until all others have let go', () => {
-    const before = viewOf(1, [n1, n2]);
-    const members = [n1, n3].map((id) => new Ownership({ self: { id, incarnation: 1 }, rank }));
-    const [old, fresh] = members as [Ownership, Ownership];
-    old.enter(before);
-    old.released('n2.1', before);
-    const after = viewOf(2, [n1, n2, n3]);
-    for (const ownership of members) {
-      ownership.enter(after);
-      ownership.readAll();
-    }
-    expect([old.awaited, fresh.awaited]).toEqual([['n2.1'], ['n1.1', 'n2.1']]);
-    old.released('n2.1', after);
-    expect(old.isClear).toBe(true);
-  });
+test('ownership: the log of a non-member: has ended unless its writer is in a newer view', () => {
+  const ownership = n1In(viewOf(5, [n1]));
+  ownership.read(new Map([...states(viewOf(4, [n2]), [n2]), ...states(viewOf(6, [n3]), [n3])]), true);
+  expect(['n1.1', 'n2.1', 'n3.1', 'n4.1'].map((log) => ownership.hasEnded(log))).toEqual([false, true, false, false]);
 });

@@ -14,7 +14,7 @@ import {
   type WorkingRecord,
 } from '@limpet/core';
 import { onTestFinished } from 'vitest';
-import { SessionLog } from './session-log.ts';
+import { SessionLog, type SessionLogOptions } from './session-log.ts';
 
 const key = sipKey(new Uint8Array(16));
 const encoder = new TextEncoder();
@@ -45,9 +45,9 @@ export class LogMember {
   readonly #by: string;
   view: ViewNumber = { term: 1, number: 1 };
 
-  constructor(folder: string, name: string, segmentBytesMin?: number) {
+  constructor(folder: string, name: string, segmentBytesMin?: number, more: Partial<SessionLogOptions> = {}) {
     this.#by = name;
-    this.log = new SessionLog({ folder, name, ...(segmentBytesMin !== undefined && { segmentBytesMin }) });
+    this.log = new SessionLog({ folder, name, ...(segmentBytesMin !== undefined && { segmentBytesMin }), ...more });
     onTestFinished(() => this.log.close());
   }
 
@@ -70,6 +70,11 @@ export class LogMember {
   /** Reads the logs of all others to their ends. */
   followAll(): void {
     while (!this.log.follow(1024 ** 2).isAtEnd);
+  }
+
+  /** Compacts until nothing is left to do. */
+  compactAll(): void {
+    while (this.log.compact(4_096, 0));
   }
 
   /** The attributes; null where there is no session. */

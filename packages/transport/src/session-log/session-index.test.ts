@@ -12,6 +12,8 @@ const entryOf = (version: number): IndexEntry => ({
   version,
   bytes: 250,
   lifeSeconds: 604_800,
+  formerLifeSeconds: 1,
+  expiresAt: 1_800_000_100_000,
   epoch: 2 ** 33 + 5,
   touchedAt: 1_800_000_000_123.5,
   isDeleted: version % 2 === 1,
@@ -28,7 +30,7 @@ test('session index: entries come, change and go: it has what a map has', () => 
       index.delete(id);
       expected.delete(id.toString('hex'));
     } else {
-      index.set(id, 0, entryOf(step));
+      index.set(id, 0, entryOf(step), entryOf(step));
       expected.set(id.toString('hex'), entryOf(step));
     }
   }
@@ -49,10 +51,20 @@ test('session index: entries come, change and go: it has what a map has', () => 
 
 test('session index: a use: counts when it is later, for a session that is there', () => {
   const [index, id, other] = [new SessionIndex(), randomBytes(30), randomBytes(30)];
-  index.set(id, 0, entryOf(1));
+  index.set(id, 0, entryOf(1), entryOf(1));
   index.touch(id, 0, 5);
   expect(index.get(id)?.touchedAt).toBe(entryOf(1).touchedAt);
   index.touch(id, 0, entryOf(1).touchedAt + 1);
   index.touch(other, 0, 5);
   expect([index.get(id)?.touchedAt, index.get(other)]).toEqual([entryOf(1).touchedAt + 1, null]);
+});
+
+test('session index: most entries go: the tables shrink, and keep the rest', () => {
+  const index = new SessionIndex();
+  const ids = Array.from({ length: 50_000 }, () => randomBytes(30));
+  for (const id of ids) index.set(id, 0, entryOf(2), entryOf(2));
+  const { bytes } = index;
+  for (const id of ids.slice(2_000)) index.delete(id);
+  expect(index.bytes).toBeLessThan(bytes / 4);
+  expect(ids.filter((id) => index.get(id) !== null).length).toBe(2_000);
 });

@@ -37,17 +37,18 @@ describe('session log: what a member has written', () => {
     const [writer, reader] = [new LogMember(folder, 'n1.1'), new LogMember(folder, 'n2.1')];
     const id = nextId();
     writer.set(id, { n: '1' });
-    const view = { term: 2, number: 7 };
+    const view = { term: 1_800_000_000, number: 7 };
     const notes = [
       { kind: 'running', id, requests: ['1'.repeat(32) as RequestId] },
-      { kind: 'released', view },
+      { kind: 'end-all', view, sequence: 1, attribute: 'half a pair: \ud83d', value: bytes('v') },
+      { kind: 'ended-all', to: 'n2.1', sequence: 1, sessions: 2, isWhole: true },
       { kind: 'settled', to: 'n2.1', sequence: 3, verdict: 'gone', mark: null },
       { kind: 'finished', id, request: '1'.repeat(32) as RequestId },
     ] as const;
-    writer.log.write(
-      [...notes.map((note) => ({ kind: 'note', note }) as const), { kind: 'touches', sessions: [[id, 9_000]] }],
-      view,
-    );
+    writer.log.write([
+      ...notes.map((note) => ({ kind: 'note', note }) as const),
+      { kind: 'touches', sessions: [[id, 9_000]] },
+    ]);
     const { news, isAtEnd } = reader.log.follow(1024 ** 2);
     expect(isAtEnd).toBe(true);
     expect(news).toEqual(notes.map((note) => ({ log: 'n1.1', note })));
@@ -77,15 +78,16 @@ describe('session log: a log with damage', () => {
   const readBy = (folder: string, ids: readonly SessionId[]) => {
     const reader = new LogMember(folder, 'n9.1');
     reader.followAll();
+    reader.log.tidy(() => true);
     return { found: ids.filter((id) => reader.get(id) !== null).length, damaged: reader.log.damaged };
   };
 
-  test('torn anywhere in its last record: that one does not count, all others do', () => {
+  test('torn anywhere in its last record: that one is skipped and counted', () => {
     const { folder, ids, file } = written();
     const whole = readFileSync(file);
     for (let lost = 1; lost < 100; lost += 9) {
       writeFileSync(file, whole.subarray(0, whole.length - lost));
-      expect(readBy(folder, ids)).toEqual({ found: ids.length - 1, damaged: 0 });
+      expect(readBy(folder, ids)).toEqual({ found: ids.length - 1, damaged: 1 });
     }
   });
 
@@ -97,10 +99,8 @@ describe('session log: a log with damage', () => {
       damaged[at] = (damaged[at] ?? 0) ^ 0x5a;
       writeFileSync(file, damaged);
       const { found, damaged: count } = readBy(folder, ids);
-      // A last record that claims to be longer looks like one that is being written.
-      const isLast = at > whole.length - 250;
       expect(found, `byte ${at}`).toBe(ids.length - 1);
-      expect(count, `byte ${at}`).toBeGreaterThanOrEqual(isLast ? 0 : 1);
+      expect(count, `byte ${at}`).toBe(1);
     }
   });
 
@@ -115,24 +115,18 @@ describe('session log: a log with damage', () => {
     expect(ids.map((id) => reader.get(id))).toEqual(ids.map((_, at) => ({ n: String(at) })));
   });
 
-  test('the way to the next segment is damaged: found all the same', () => {
+  test('the head of a segment is damaged: its records are read all the same', () => {
     const folder = logFolder();
     const writer = new LogMember(folder, 'n1.1', 2_000);
     const ids = Array.from({ length: 30 }, nextId);
     for (const id of ids) writer.set(id, { n: '1' });
     const [first = ''] = segmentsOf(folder, 'n1.1');
-    const end = readFileSync(first).length;
-    writeSync(openSync(first, 'r+'), 'damaged', end - 60);
+    writeSync(openSync(first, 'r+'), 'damaged', 10);
     expect(readBy(folder, ids)).toEqual({ found: ids.length, damaged: 1 });
   });
 });
 
 describe('session log: compaction', () => {
-  const isCompacted = ({ log, view }: LogMember): boolean => {
-    for (let steps = 0; steps < 100_000; steps += 1) if (!log.compact(4_096, view, 0)) return true;
-    return false;
-  };
-
   test('many changes of some sessions beside idle ones: the log stays small, and whoever reads it has everything', () => {
     const folder = logFolder();
     const writer = new LogMember(folder, 'n1.1', 20_000);
@@ -143,19 +137,16 @@ describe('session log: compaction', () => {
     for (let change = 0; change < 2_500; change += 1) {
       const id = ids[(change * 7) % 40] as SessionId;
       writer.set(id, { n: String(change) });
-      if (change % 3 === 0) writer.log.compact(4_096, writer.view, 0);
+      if (change % 3 === 0) writer.log.compact(4_096, 0);
       if (change % 50 === 0) follower.log.follow(10_000);
     }
-    expect(isCompacted(writer)).toBe(true);
+    writer.compactAll();
     const { log, live } = writer.log.sizes;
     expect(log).toBeLessThan(2 * live + 60_000);
     for (const id of ids) expected.set(id, writer.get(id) ?? {});
     const late = new LogMember(folder, 'n3.1');
     for (const reader of [follower, late]) {
       reader.followAll();
-      reader.log.tidy();
-      reader.followAll();
-      reader.log.tidy();
       expect(new Map(ids.map((id) => [id, reader.get(id)]))).toEqual(expected);
       expect(reader.log.damaged).toBe(0);
     }
@@ -168,13 +159,11 @@ describe('session log: compaction', () => {
     const id = nextId();
     former.set(id, { n: '1' });
     home.followAll();
-    home.view = { term: 1, number: 2 };
     home.set(id, { n: '2' });
-    // In a later view than its new home, and without having read what that has written.
-    former.view = { term: 1, number: 3 };
+    // It has not read what the new home has written.
     const other = nextId();
     for (let n = 0; n < 50; n += 1) former.set(other, { n: 'x'.repeat(200) });
-    expect(isCompacted(former)).toBe(true);
+    former.compactAll();
     const late = new LogMember(folder, 'n3.1');
     for (const reader of [former, home, late]) {
       reader.followAll();

@@ -26,6 +26,9 @@ export type CommitOutcome =
   /** The log has no room: nothing has changed. */
   | { readonly kind: 'unwritable' };
 
+/** Stands in the mark of a tombstone, in place of an address, when the session has ended with its node. */
+export const lostBy = 'lost';
+
 /** Makes the versions of sessions whose home is here. Each is in the log when this returns. */
 export class HomeCommits {
   readonly #log: SessionLog;
@@ -87,9 +90,9 @@ export class HomeCommits {
   }
 
   /** Ends a session that no request has ended. It gets a tombstone: the next home grants a longer idle time, and could bring it back. */
-  end(session: LiveSession, view: View, at: number): void {
+  end(session: LiveSession, view: View, at: number, by = this.#address): void {
     const { record } = session;
-    record.mark = this.#next(record, view);
+    record.mark = { ...this.#next(record, view), by };
     bury(record);
     record.kept.clear();
     touch(record, at);

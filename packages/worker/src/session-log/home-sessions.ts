@@ -19,7 +19,7 @@ import {
   type WorkingRecord,
 } from '@limpet/core';
 import { type IndexEntry, isRetiredLog, type Note, type SessionLog } from '@limpet/transport';
-import type { CommitOutcome, HomeCommits } from './home-commits.ts';
+import { type CommitOutcome, type HomeCommits, lostBy } from './home-commits.ts';
 import { type LiveSession, LiveSessions } from './live-sessions.ts';
 
 type Forward = Note & { readonly kind: 'forward' };
@@ -248,7 +248,7 @@ export class HomeSessions {
     session.seen = ownership.view;
     session.isAdopted = isAdopted;
     if (!isAdopted || (session !== known && entry.formerLifeSeconds > 0)) session.graceMs = touchGraceMs(this.#options);
-    if (!record.deleted && this.#endsWithItsNode(entry)) commits.end(session, this.#view, now());
+    if (!record.deleted && this.#endsWithItsNode(entry)) commits.end(session, this.#view, now(), lostBy);
     return session;
   }
 

@@ -35,7 +35,7 @@ import { Background } from './background.ts';
 import { EndAll } from './end-all.ts';
 import { FormerSessions } from './former-sessions.ts';
 import { Handovers } from './handovers.ts';
-import { type CommitOutcome, HomeCommits } from './home-commits.ts';
+import { type CommitOutcome, HomeCommits, lostBy } from './home-commits.ts';
 import { HomeSessions } from './home-sessions.ts';
 import { Housekeeping } from './housekeeping.ts';
 import { beginRequest, endRequest, type LiveSession } from './live-sessions.ts';
@@ -127,7 +127,7 @@ export class LogEngine implements Engine {
     return [this.#address, ...this.#log.others];
   }
 
-  /** Sessions that requests asked for, with a genuine id, and that no log has. */
+  /** Sessions that requests asked for, with a genuine id, and that expired long ago or ended with their node. */
   get unheld(): number {
     return this.#unheld.count;
   }
@@ -282,7 +282,7 @@ export class LogEngine implements Engine {
   #opened(id: SessionId, session: LiveSession | null, request: RequestId): Held | null {
     if (session !== null) this.#sessions.endIfOver(session);
     if (session === null || session.record.deleted) {
-      if (session === null) this.#unheld.note(id);
+      if (session === null || session.record.mark.by === lostBy) this.#unheld.note(id);
       return null;
     }
     beginRequest(session, request);

@@ -1,0 +1,46 @@
+import { nodeIdAt } from '@limpet/core';
+import { encode } from '@limpet/session';
+import { expect, test } from 'vitest';
+import type { LogMembers } from './members.ts';
+import { begin, engineOf, read, started } from './requests.ts';
+
+const [n1, n2, n3] = [nodeIdAt(1), nodeIdAt(2), nodeIdAt(3)];
+const ann = encode('user', 'ann');
+
+/** Signs Ann and Bob in at each of three nodes; the result tells who is still signed in. */
+async function signIn(members: LogMembers): Promise<() => Promise<unknown[]>> {
+  const ids = await Promise.all(
+    [n1, n2, n3].flatMap((node) => ['ann', 'bob'].map((user) => begin(members, node, { user }))),
+  );
+  return async () => (await Promise.all(ids.map((id) => read(members, id)))).filter((values) => values !== null);
+}
+const onlyBob = [n1, n2, n3].map(() => ({ user: 'bob' }));
+
+test('end all: three members: the sessions of one user end at all of them', async () => {
+  const members = started([n1, n2, n3]);
+  const signedIn = await signIn(members);
+  expect(await engineOf(members, n1).endAll('user', ann)).toBe(3);
+  expect(await signedIn()).toEqual(onlyBob);
+});
+
+test('end all: a member dies before it answers: its sessions end at their next home', async () => {
+  const members = started([n1, n2, n3]);
+  const signedIn = await signIn(members);
+  const ending = engineOf(members, n1).endAll('user', ann);
+  members.kill(n3);
+  members.publish([n1, n2]);
+  await ending;
+  expect(await signedIn()).toEqual(onlyBob);
+});
+
+test('end all: a member is in an older view: rejects at the deadline, and succeeds when it has caught up', async () => {
+  const members = started([n1, n2, n3]);
+  const signedIn = await signIn(members);
+  const view = members.publish([n1, n2], [n3], [...members.living.values()].slice(0, 2));
+  const ending = engineOf(members, n1).endAll('user', ann);
+  members.advance(6_000);
+  await expect(ending).rejects.toMatchObject({ code: 'LIMPET_DEADLINE' });
+  engineOf(members, n3).enter(view);
+  expect(await engineOf(members, n1).endAll('user', ann)).toBe(3);
+  expect(await signedIn()).toEqual(onlyBob);
+});
