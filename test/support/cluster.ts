@@ -7,6 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { afterEach } from 'vitest';
 import { runLimpet } from './command.ts';
 import { killAll, pidsMarked } from './processes.ts';
+import { logsInSharedMemory } from './shared-memory.ts';
 import { allAlive, readStatus, type Status } from './status.ts';
 import { spanOf, waitUntil } from './wait-until.ts';
 
@@ -54,7 +55,7 @@ export interface Cluster {
   kill(node: string, signal?: NodeJS.Signals, moment?: () => Promise<void>): Promise<number>;
   /** All processes of this cluster that run now, from /proc. */
   pids(): readonly number[];
-  /** Resolves when every node is alive and every session has its copies. */
+  /** Resolves when every node is alive and has taken over its sessions. */
   settled(timeout?: number): Promise<Status>;
   /** Resolves with the exit code (128 + signal number is the shell's business: a signal gives null). */
   ended(timeout?: number): Promise<number | null>;
@@ -74,10 +75,11 @@ function endMarked(mark: string): void {
 }
 
 function endAll(): void {
-  for (const [mark, folder] of running) {
-    endMarked(mark);
+  for (const mark of running.keys()) endMarked(mark);
+  for (const folder of running.values()) {
     // Whatever folder a test names: what is not temporary stays.
     if (resolve(folder).startsWith(`${resolve(tmpdir())}${sep}`)) {
+      for (const log of logsInSharedMemory(folder)) rmSync(log, { recursive: true, force: true, maxRetries: 5 });
       rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
     }
   }

@@ -1,3 +1,5 @@
+import type { SessionLogStatus } from '@limpet/supervisor';
+
 /** What a test reads of `limpet status --json`; the command prints more. */
 export interface Status {
   readonly view: { readonly term: number; readonly number: number } | null;
@@ -9,6 +11,7 @@ export interface Status {
   readonly unprotected: number;
   readonly lost: number;
   readonly unheld: number;
+  readonly sessionLog: SessionLogStatus | null;
   readonly repository: { readonly refused: number; readonly restored: number; readonly lost: number } | null;
   readonly supervisor: { readonly pid: number };
   readonly balancers: readonly { readonly id: string; readonly pid: number | null; readonly health: string }[];
@@ -55,7 +58,7 @@ export async function readStatus(adminUrl: string): Promise<Status> {
   return (await response.json()) as Status;
 }
 
-/** Every wanted node alive and ready, and every session with its copies. */
+/** Every wanted node alive and ready, and the view settled. */
 export const allAlive = (status: Status, nodes: number): boolean =>
   status.settled &&
   status.nodes.length === nodes &&

@@ -7,7 +7,7 @@ const viewOf = (number: number, more: Partial<View> = {}): View => {
   const ring = [nodeIdAt(1), nodeIdAt(2), nodeIdAt(3)];
   const members = Object.fromEntries(ring.map((id) => [id, { id, incarnation: 1 }]));
   return {
-    ...{ term: 3, number, ring, next: null, leaving: [], members, copies: 2, keyId: 7 },
+    ...{ term: 3, number, ring, leaving: [], members, copies: 2, keyId: 7 },
     hashVersion: 1,
     ...more,
   };
@@ -21,14 +21,12 @@ const all = [worker(1), worker(2), worker(3), balancer(1)];
 const begin = (processes: readonly LeftProcess[] = all, view: View | null = newest, nowMs = 0) =>
   new Adoption({ term: 4, newest: view, processes }, nowMs);
 
-const greet = (left: LeftProcess, view: View | null = newest, settled: View | null = newest) =>
+const greet = (left: LeftProcess, view: View | null = newest) =>
   ({
     kind: 'greeted',
     name: left.name,
     incarnation: left.incarnation,
-    side: left.role === 'worker' ? 'keeper' : 'balancer',
     view,
-    settled,
   }) as const;
 const died = ({ name, incarnation }: LeftProcess) => ({ kind: 'died', name, incarnation }) as const;
 
@@ -42,8 +40,8 @@ const said = (effects: readonly AdoptionEffect[]) =>
   });
 
 /** Lets those greet, then the time pass. */
-function after(adoption: Adoption, greeting: readonly LeftProcess[], settled: View | null = newest) {
-  for (const left of greeting) expect(adoption.step(greet(left, newest, settled), 10)).toEqual([]);
+function after(adoption: Adoption, greeting: readonly LeftProcess[]) {
+  for (const left of greeting) expect(adoption.step(greet(left, newest), 10)).toEqual([]);
   expect(adoption.step({ kind: 'tick' }, greetMs - 1)).toEqual([]);
   return said(adoption.step({ kind: 'tick' }, greetMs));
 }
@@ -66,56 +64,19 @@ describe('adoption', () => {
   test('a member has been replaced by an incarnation that no view knows: the member is dead', () => {
     const adoption = begin([worker(1), worker(2, 2), worker(3)]);
     for (const left of [worker(1), worker(3)]) adoption.step(greet(left), 5);
-    expect(said(adoption.step(greet(worker(2, 2), null, null), 6))).toEqual(['begin 4 after 3.5 without n2']);
+    expect(said(adoption.step(greet(worker(2, 2), null), 6))).toEqual(['begin 4 after 3.5 without n2']);
   });
 
-  test('one member is silent in a settled cluster: killed, proven dead, and the view is without it', () => {
-    const adoption = begin();
-    expect(after(adoption, [worker(1), worker(2), balancer(1)])).toEqual(['kill n3.1']);
-    expect(adoption.step({ kind: 'tick' }, greetMs + 1)).toEqual([]);
-    expect(said(adoption.step(died(worker(3)), greetMs + 2))).toEqual(['begin 4 after 3.5 without n3']);
+  test('a member is silent: its app may be busy, so it stays a member', () => {
+    expect(after(begin(), [worker(1), worker(2), balancer(1)])).toEqual(['begin 4 after 3.5 without nobody']);
   });
 
-  test('the proof of its death does not come: it stays a member, the others are served', () => {
-    const adoption = begin();
-    after(adoption, [worker(1), worker(2), balancer(1)]);
-    expect(adoption.step({ kind: 'tick' }, greetMs + proofMs - 1)).toEqual([]);
-    expect(said(adoption.step({ kind: 'tick' }, greetMs + proofMs))).toEqual(['begin 4 after 3.5 without nobody']);
-  });
-
-  test('a busy app loop: the keeper has greeted, so the process is not silent', () => {
-    const adoption = begin([worker(1), worker(2)]);
-    adoption.step({ ...greet(worker(2)), side: 'app' }, 5);
-    expect(adoption.step(greet(worker(1)), 6)).toEqual([]);
-    expect(adoption.begun).toBe(false);
-    expect(said(adoption.step(greet(worker(2)), 7))).toEqual(['begin 4 after 3.5 without n3']);
-  });
-
-  test('one silent, one dead, two copies: the silent one may hold the last copy and is spared', () => {
-    const adoption = begin([worker(1), worker(3), balancer(1)]);
-    expect(after(adoption, [worker(1), balancer(1)])).toEqual(['begin 4 after 3.5 without n2']);
-  });
-
-  test('the same with three copies: it is killed', () => {
-    const three = viewOf(5, { copies: 3 });
-    const adoption = begin([worker(1), worker(3), balancer(1)], three);
-    expect(after(adoption, [worker(1), balancer(1)])).toEqual(['kill n3.1']);
-  });
-
-  test('fewer members than copies: each holds everything, and the last one is never killed', () => {
-    const two = viewOf(5, { copies: 3, ring: [nodeIdAt(1), nodeIdAt(3)] });
-    const { n2: _, ...members } = two.members;
-    const view = { ...two, members };
-    const adoption = begin([worker(3), balancer(1)], view);
-    adoption.step(greet(balancer(1), view, view), 5);
-    expect(said(adoption.step({ kind: 'tick' }, greetMs))).toEqual(['begin 4 after 3.5 without n1']);
-  });
-
-  test('copies were not complete when the supervisor died: the silent one is spared', () => {
-    expect(after(begin(), [worker(1), worker(2), balancer(1)], viewOf(4))).toEqual([
-      'begin 4 after 3.5 without nobody',
-    ]);
-    expect(after(begin(), [worker(1), worker(2), balancer(1)], null)).toEqual(['begin 4 after 3.5 without nobody']);
+  test('a killed process is waited for until its death is proven, but not for ever', () => {
+    const [proven, unproven] = [begin([...all, worker(4)]), begin([...all, worker(4)])];
+    for (const adoption of [proven, unproven]) after(adoption, all);
+    expect(said(proven.step(died(worker(4)), greetMs + 2))).toEqual(['begin 4 after 3.5 without nobody']);
+    expect(unproven.step({ kind: 'tick' }, greetMs + proofMs - 1)).toEqual([]);
+    expect(said(unproven.step({ kind: 'tick' }, greetMs + proofMs))).toEqual(['begin 4 after 3.5 without nobody']);
   });
 
   test('two are silent together: it is the machine that is slow, nobody is killed', () => {
@@ -150,6 +111,6 @@ describe('adoption', () => {
 
   test('nobody has seen a view: begins with nothing', () => {
     const adoption = begin([worker(1)], null);
-    expect(said(adoption.step(greet(worker(1), null, null), 5))).toEqual(['begin 4 after nothing without nobody']);
+    expect(said(adoption.step(greet(worker(1), null), 5))).toEqual(['begin 4 after nothing without nobody']);
   });
 });

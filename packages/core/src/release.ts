@@ -16,7 +16,8 @@ export const release: Release = { version: '0.1.0', contract: 2 };
 /** The version of a release that this one could misunderstand, null when it could not. `written`: its `release`, as it was left. */
 export function findOtherRelease(written: unknown): string | null {
   const { version, contract } = Object(written) as { readonly [key in keyof Release]?: unknown };
-  return contract === undefined || contract === release.contract ? null : String(version);
+  if (contract === undefined || contract === release.contract) return null;
+  return version === release.version ? `${version} (contract ${contract})` : String(version);
 }
 
 /** Throws LIMPET_UPGRADED in a process whose supervisor is of a release that this one could misunderstand. `told`: the process's `LIMPET_RUN`, parsed. */

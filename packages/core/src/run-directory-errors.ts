@@ -14,6 +14,12 @@ export const runDirectoryTable = {
     status: null,
     text: 'the run directory {dir} cannot be used: {why}; choose another with --run-dir',
   },
+  LIMPET_SESSION_LOG: {
+    fault: 'operator',
+    retryable: false,
+    status: null,
+    text: 'the session log cannot be opened in {dir}: {why}; make room there or choose another place with --session-log <dir>; the sessions of the last run stay where they are',
+  },
   LIMPET_OTHER_USER: {
     fault: 'operator',
     retryable: false,

@@ -1,18 +1,10 @@
 import type { SessionRecord } from './messages.ts';
-import { compareViews, type ViewNumber } from './view.ts';
+import type { ViewNumber } from './view.ts';
 
-/** A session as a member holds it, with the view of the last write it accepted: what claims and saved files are compared by. */
+/** A record of a session file of contract 1. `custody`: the view of the last write that its node accepted. */
 export interface SavedSession {
   readonly custody: ViewNumber;
   readonly record: SessionRecord;
-}
-
-/** P6: the newer custody is right, then the higher version; a tombstone wins a tie (P13). */
-export function isNewer(a: SavedSession, b: SavedSession): boolean {
-  const custody = compareViews(a.custody, b.custody);
-  if (custody !== 0) return custody > 0;
-  const version = a.record.mark.version - b.record.mark.version;
-  return version > 0 || (version === 0 && a.record.deleted && !b.record.deleted);
 }
 
 /** Why `value`, read from a saved file, is not the session `id`; null when it is one. */

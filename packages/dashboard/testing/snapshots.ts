@@ -28,6 +28,7 @@ export function snapshotOf(nodes: readonly NodeStatus[], changes: Partial<Snapsh
         lostIsExact: true,
         unheld: 0,
         repository: null,
+        sessionLog: null,
         store: 'buddy',
         copies: 2,
         lane: 'auto',

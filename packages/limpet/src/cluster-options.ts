@@ -63,6 +63,8 @@ export function planCluster(settings: Settings, resolved: ResolvedStart): Cluste
     rebalance: settings.rebalance === 'on',
     secretFile: settings.secretFile,
     keepSessions: settings.keepSessions === 'on',
+    sessionLog: settings.sessionLog,
+    sessionSyncMs: settings.sessionSync,
     trustProxy: settings.trustProxy,
     proxyProtocol: settings.proxyProtocol === 'on',
     healthPath: settings.healthPath,

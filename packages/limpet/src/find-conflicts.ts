@@ -12,12 +12,21 @@ export const findConflicts = (settings: Settings): readonly string[] => [
   ...findPoolProblems(settings),
 ];
 
-function findSessionConflicts({ idle, absolute, watch, nodes }: Settings): readonly string[] {
+function findSessionConflicts({
+  idle,
+  absolute,
+  watch,
+  nodes,
+  sessionSync,
+  keepSessions,
+}: Settings): readonly string[] {
   const problems: string[] = [];
   if (idle > absolute) {
     const [one, other] = [formatDuration(idle), formatDuration(absolute)];
     problems.push(`idle (${one}) is longer than absolute (${other}): a session would never end by being idle`);
   }
+  if (sessionSync > 0 && keepSessions === 'off')
+    problems.push('sessionSync keeps sessions for the next start, and with keepSessions off that loads none');
   if (watch && nodes === 1)
     problems.push('watch needs two nodes: with one, nobody would serve while it is started anew');
   return problems;

@@ -48,9 +48,8 @@ function formatCopies({ nodes, wanted = nodes, store, copies }: BannerFacts): st
   if (store === 'sealed') return 'sessions sealed in cookies';
   if (store !== 'buddy') return `sessions in ${store}`;
   if (copies === 1) return 'copies 1: sessions die with their node';
-  if (nodes === 1 && wanted > 1) return 'sessions are copied when the next node joins';
-  if (nodes === 1) return 'one node: nothing is copied, sessions die with it';
-  return `every session on ${Math.min(nodes, copies)} nodes`;
+  if (wanted === 1) return 'one node: when it dies, its sessions wait for the next process';
+  return 'sessions survive the death of any node';
 }
 
 export const formatReady = (ms: number): string => `ready in ${(ms / 1000).toFixed(1)} s`;

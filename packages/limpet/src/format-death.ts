@@ -7,7 +7,7 @@ export function formatDeath(death: DeathReport): string {
     `${death.node} died (${death.how})`,
     formatTaken(death),
     ...(death.servedAfterMs === null ? [] : [`served again after ${ms(death.servedAfterMs)}`]),
-    ...(death.copiesAfterMs === null ? [] : [`copies complete after ${ms(death.copiesAfterMs)}`]),
+    ...(death.copiesAfterMs === null ? [] : [`takeover complete after ${ms(death.copiesAfterMs)}`]),
     ...(death.backAfterMs === null ? [] : [`${death.node} back after ${ms(death.backAfterMs)}`]),
   ].join(' · ');
 }
@@ -23,10 +23,10 @@ export function formatKill(death: DeathReport): readonly string[] {
     time('buddies promoted after', promotedMs(death), 'not measured'),
     time('first success after', death.servedAfterMs, 'none seen'),
     line('sessions', formatTaken(death)),
-    // A complete report without it: this store makes no copies.
+    // A complete report without it: this store has no buddies.
     ...(death.complete && death.copiesAfterMs === null
       ? []
-      : [time('with one copy only for', death.copiesAfterMs, 'still so')]),
+      : [time('takeover complete after', death.copiesAfterMs, 'not yet')]),
     time(`${death.node} back after`, death.backAfterMs, 'not back yet'),
   ];
 }

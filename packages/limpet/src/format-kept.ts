@@ -36,7 +36,13 @@ function formatSetAside({ file, now, why, sessions: held }: EventOf<'sessions-se
 /** `1,204 sessions saved in 120 ms`. */
 function formatSaved(event: EventOf<'sessions-saved'>): string {
   const saved = `${sessions(event.sessions)} saved in ${ms(event.ms)}`;
-  if (event.unsaved === 0) return saved;
-  const lost = `${sessions(event.unsaved)} not saved: ${event.why}`;
+  if (event.unsaved === 0) return event.why === null ? saved : `${saved}; ${event.why}`;
+  const lost = `${sessions(event.unsaved)} not saved: ${event.why}${formatKeptIn(event.keptIn)}`;
   return event.sessions === 0 ? lost : `${saved}; ${lost}`;
 }
+
+/** Where unsaved sessions still are, as the end of a sentence. */
+export const formatKeptIn = (folder: string | undefined): string =>
+  folder === undefined
+    ? ''
+    : `; the session log stays in ${folder}: the next \`limpet start\` loads it and \`limpet stop\` saves it, unless a reboot has deleted it`;

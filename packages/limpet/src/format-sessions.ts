@@ -1,4 +1,4 @@
-import type { HeaviestAnswer, NodeStatus } from '@limpet/supervisor';
+import type { HeaviestAnswer, NodeStatus, Status } from '@limpet/supervisor';
 import { formatTable } from './format-table.ts';
 
 export const formatBytes = (bytes: number): string => bytes.toLocaleString('en');
@@ -17,10 +17,7 @@ export function formatSessions(nodes: readonly ShownNode[]): readonly string[] {
     formatBytes(memoryBytes),
     formatShare(sessionShare),
   ]);
-  return formatTable(
-    ['node', 'primary of', 'buddy of', 'bytes of both', 'memory of the node', 'held by sessions'],
-    rows,
-  );
+  return formatTable(['node', 'primary of', 'buddy of', 'bytes', 'memory of the node', 'held by sessions'], rows);
 }
 
 /** Lines of `limpet sessions --top`. */
@@ -33,5 +30,16 @@ export function formatHeaviest({ sessions, silent }: HeaviestAnswer): readonly s
   return [
     ...(rows.length === 0 ? ['there are no sessions'] : formatTable(['session', 'node', 'bytes', 'attributes'], rows)),
     ...silent.map((node) => `${node} has not answered in time: its sessions are not among these`),
+  ];
+}
+
+/** The size of the session log, and what is wrong with it. */
+export function formatSessionLog(log: Status['sessionLog']): readonly string[] {
+  if (log === null) return [];
+  const { folder, bytes, liveBytes, refused, problems } = log;
+  const refusals = refused === 0 ? '' : `; changes refused: ${refused}`;
+  return [
+    `session log: ${formatBytes(bytes)} bytes, ${formatBytes(liveBytes)} live, in ${folder}${refusals}`,
+    ...problems,
   ];
 }

@@ -1,6 +1,6 @@
 import type { LeftStatus, NodeStatus, Status } from '@limpet/supervisor';
 import { count } from './format-banner.ts';
-import { formatShare } from './format-sessions.ts';
+import { formatSessionLog, formatShare } from './format-sessions.ts';
 import { formatTable } from './format-table.ts';
 import { formatVersions } from './format-versions.ts';
 import { formatPools } from './pools/format-pools.ts';
@@ -11,7 +11,7 @@ export interface ShownStatus
     Status,
     | 'view'
     | 'settled'
-    | 'unprotected'
+    | 'sessionLog'
     | 'tight'
     | 'lost'
     | 'lostIsExact'
@@ -72,7 +72,7 @@ export function formatStatus(status: ShownStatus): readonly string[] {
       ? [`app ${status.url}`, `admin ${status.admin.url}`]
       : [`app ${status.url}   admin ${status.admin.url}`]),
     [
-      ...(nodes.length === 0 ? [] : [shownView, formatCopying(status)]),
+      ...(nodes.length === 0 ? [] : [shownView, status.settled ? 'settled' : 'sessions are moving']),
       `supervisor pid ${supervisor.pid}`,
       ...balancers.map(({ id, pid }) => `${id} pid ${pid ?? '-'}`),
       `${status.lane === 'careful' ? 'careful' : 'fast'} lane`,
@@ -83,6 +83,7 @@ export function formatStatus(status: ShownStatus): readonly string[] {
     ...nodes.flatMap(({ id, ports }) => ports.map((note) => `${id}: ${note}`)),
     ...nodes.flatMap(formatWeight),
     ...nodes.flatMap(({ id, full }) => (full === undefined ? [] : [`${id} is full: ${full}`])),
+    ...formatSessionLog(status.sessionLog),
     ...formatLoss(status),
     ...formatTrouble(status),
     ...formatTight(status),
@@ -118,9 +119,6 @@ const cellsOf = (node: ShownNode): readonly string[] => [
   `${formatShare(node.sessionShare)} of memory`,
 ];
 
-const formatCopying = ({ settled, unprotected }: ShownStatus): string =>
-  `${settled ? 'settled' : 'copying'}, ${count(unprotected, 'session')} short of copies`;
-
 function formatReason({ id, health, mode, reason, givenUp }: ShownNode): readonly string[] {
   if (reason === null) return [];
   if (health === 'suspect') return [`${id} is suspect: ${reason}`];
@@ -142,9 +140,7 @@ function formatWeight({ id, sessionShare }: ShownNode): readonly string[] {
 
 function formatLoss({ lost, lostIsExact }: ShownStatus): readonly string[] {
   if (lost === 0) return [];
-  return [
-    `lost ${lostIsExact ? '' : 'about '}${count(lost, 'session')} with all their copies since the supervisor began`,
-  ];
+  return [`lost ${lostIsExact ? '' : 'about '}${count(lost, 'session')} with their nodes since the supervisor began`];
 }
 
 /** What went wrong at the repository of sessions. */
@@ -174,7 +170,7 @@ function formatAdvice({ nodes, store, copies }: ShownStatus): readonly string[] 
   if (store === 'sealed') return ['sessions are in the cookies of their users: any node serves them'];
   if (store !== 'buddy' && store !== 'memory')
     return [`sessions in ${store}, and in the memory of the node that serves them`];
-  if (store === 'memory' || copies === 1) return ['one copy of each session: they die with their node'];
-  if (nodes.length === 1) return ['one node: nothing is copied, sessions die with it'];
+  if (store === 'memory' || copies === 1) return ['sessions have no buddy: they die with their node'];
+  if (nodes.length === 1) return ['one node: when it dies, its sessions wait for the next process'];
   return nodes.length === 2 ? ['two nodes: when one dies, the other carries the load of both'] : [];
 }

@@ -43,7 +43,7 @@ const death: DeathReport = {
 
 test('banner: four nodes: as the design shows it', () => {
   expect([...formatBanner(facts), formatReady(912)].join('\n')).toBe(
-    `limpet 0.1.0 · 4 nodes · 1 balancer · every session on 2 nodes
+    `limpet 0.1.0 · 4 nodes · 1 balancer · sessions survive the death of any node
   app    http://127.0.0.1:8080     admin  http://127.0.0.1:9090
   try    npm run kill -- n2   ·   npm run load   ·   npm run status
 ready in 0.9 s`,
@@ -57,18 +57,22 @@ test('banner: a link that signs in: whole, on a line of its own', () => {
 
 test('banner: fewer copies than usual: it says what that means', () => {
   const first = (changed: object) => formatBanner({ ...facts, ...changed })[0];
-  expect(first({ nodes: 1 })).toContain('1 node · 1 balancer · one node: nothing is copied, sessions die with it');
+  expect(first({ nodes: 1 })).toContain(
+    '1 node · 1 balancer · one node: when it dies, its sessions wait for the next process',
+  );
   expect(first({ store: 'memory' })).toContain('sessions die with their node');
   expect(first({ copies: 1, balancers: 2 })).toContain('2 balancers · copies 1: sessions die with their node');
-  expect(first({ nodes: 2, copies: 3 })).toContain('every session on 2 nodes');
+  expect(first({ nodes: 2, copies: 3 })).toContain('sessions survive the death of any node');
 });
 
 test('banner: some nodes are still to join: how many, and never a cluster of one', () => {
   const first = (changed: object) => formatBanner({ ...facts, ...changed })[0];
   expect(first({ nodes: 1, wanted: 3 })).toBe(
-    'limpet 0.1.0 · 1 of 3 nodes · 1 balancer · sessions are copied when the next node joins',
+    'limpet 0.1.0 · 1 of 3 nodes · 1 balancer · sessions survive the death of any node',
   );
-  expect(first({ nodes: 2, wanted: 3 })).toContain('2 of 3 nodes · 1 balancer · every session on 2 nodes');
+  expect(first({ nodes: 2, wanted: 3 })).toContain(
+    '2 of 3 nodes · 1 balancer · sessions survive the death of any node',
+  );
 });
 
 test('banner: tries: in the words that work where the start was typed', () => {
@@ -89,7 +93,7 @@ test('banner: tries: in the words that work where the start was typed', () => {
 
 test('death line: everything known: as the design shows it', () => {
   expect(formatDeath(death)).toBe(
-    'n2 died (SIGKILL) · 151 sessions: n1 52, n3 49, n4 50 · served again after 9 ms · copies complete after 140 ms · n2 back after 610 ms',
+    'n2 died (SIGKILL) · 151 sessions: n1 52, n3 49, n4 50 · served again after 9 ms · takeover complete after 140 ms · n2 back after 610 ms',
   );
 });
 
@@ -116,10 +120,10 @@ test('kill: its report: every figure on a line of its own', () => {
     '  buddies promoted after     5 ms',
     '  first success after        9 ms',
     '  sessions                   151 sessions: n1 52, n3 49, n4 50',
-    '  with one copy only for     140 ms',
+    '  takeover complete after    140 ms',
     '  n2 back after              610 ms',
   ]);
-  expect(formatKill({ ...death, copiesAfterMs: null }).join(), 'a store without copies').not.toContain('one copy');
+  expect(formatKill({ ...death, copiesAfterMs: null }).join(), 'a store without copies').not.toContain('takeover');
 });
 
 test('figures: milliseconds: a tenth below ten, seconds from ten thousand', () => {
@@ -150,7 +154,7 @@ test('status: a node is suspect: what it is suspected of, not that it was starte
   const lines = formatStatus({
     ...{
       settled: true,
-      unprotected: 0,
+      sessionLog: null,
       lost: 0,
       lostIsExact: true,
       repository: null,
@@ -188,7 +192,7 @@ test('status: a node is down: its reason stands below the table', () => {
   } as const;
   const facts = {
     settled: false,
-    unprotected: 3,
+    sessionLog: null,
     lost: 0,
     lostIsExact: true,
     repository: { refused: 12, restored: 1, lost: 0 },
@@ -228,7 +232,7 @@ test('status: a node is down: its reason stands below the table', () => {
     ],
   });
   expect(lines.join('\n')).toBe(`app http://127.0.0.1:8080   admin http://127.0.0.1:9090
-view 1.7 · copying, 3 sessions short of copies · supervisor pid 1 · b1 pid 2 · careful lane
+view 1.7 · sessions are moving · supervisor pid 1 · b1 pid 2 · careful lane
 
 node  pid  start  health  mode   version  primary of  buddy of  in flight  sessions take
 n1    10   #1     alive   ready  v1       12          3         0          50 % of memory

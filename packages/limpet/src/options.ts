@@ -22,12 +22,14 @@ import { type PoolSettings, poolOptions } from './pools/pool-options.ts';
 import { pools, type WrittenPool } from './pools/pools-reader.ts';
 import { type PresetName, presets } from './presets.ts';
 import { type SessionLimitSettings, sessionLimitOptions } from './session-limit-options.ts';
+import { type SessionLogSettings, sessionLogOptions } from './session-log-options.ts';
 
 /** Every option with its resolved type. Times are milliseconds, paths absolute. */
 export interface Settings
   extends AppLifeSettings,
     ClientLimitSettings,
     SessionLimitSettings,
+    SessionLogSettings,
     LogSettings,
     PoolSettings {
   readonly nodes: number;
@@ -47,7 +49,6 @@ export interface Settings
   readonly rebalance: 'on' | 'off';
   readonly versionCookie: string | null;
   readonly secretFile: string | null;
-  readonly keepSessions: 'on' | 'off';
   readonly tlsCert: readonly string[];
   readonly tlsKey: readonly string[];
   readonly http2: boolean;
@@ -91,7 +92,8 @@ export const options: { readonly [K in OptionName]: Option<Settings[K]> } = {
     reader: wholeOrAuto(1, 256),
     byDefault: '4',
     means: 'Worker processes that run the app.',
-    effect: 'More: a death moves less to each survivor, more memory is used. 1: nothing is copied.',
+    effect:
+      'More: a death moves less to each survivor, more memory is used. 1: after a death, requests wait for the next process.',
   },
   balancers: {
     reader: whole(1, 32),
@@ -133,9 +135,9 @@ export const options: { readonly [K in OptionName]: Option<Settings[K]> } = {
     reader: store,
     byDefault: 'buddy',
     means:
-      'Where sessions live: buddy (copied before each answer), memory (one copy, lost with its node), sealed (in the cookie of their user, up to 3,900 characters), or a repository that outlives the machine, such as redis://10.0.0.7:6379.',
+      'Where sessions live: buddy (in a log that outlives the workers), memory (lost with its node), sealed (in the cookie of their user, up to 3,900 characters), or a repository that outlives the machine, such as redis://10.0.0.7:6379.',
     effect:
-      'memory saves the copying and loses the sessions of a node that dies; a repository is asked with each change. Give a URL with a password in LIMPET_STORE: arguments are for everybody on the machine to read.',
+      'memory loses the sessions of a node that dies; a repository is asked with each change. Give a URL with a password in LIMPET_STORE: arguments are for everybody on the machine to read.',
   },
   storeTrouble: {
     reader: choice('fail', 'serve-from-memory'),
@@ -148,8 +150,8 @@ export const options: { readonly [K in OptionName]: Option<Settings[K]> } = {
   copies: {
     reader: whole(1, 3),
     byDefault: '2',
-    means: 'Nodes that hold each session, the primary included; with store buddy.',
-    effect: 'More: that many deaths less one may fall together; memory and the cost of a write rise.',
+    means: 'The primary of each session and the buddies named for it; with store buddy.',
+    effect: '1: sessions end when their node dies. 2 and 3 both survive any number of deaths, at the same cost.',
   },
   cookie: {
     reader: text('<name>', "a cookie name (letters, digits and -_.!#$%&'*+^`|~)", token),
@@ -194,12 +196,7 @@ export const options: { readonly [K in OptionName]: Option<Settings[K]> } = {
     means: 'File of session keys, mode 0600, one per line: the first signs, all verify.',
     effect: 'Unset: keys are made at first start and kept in the run directory.',
   },
-  keepSessions: {
-    reader: choice('on', 'off'),
-    byDefault: 'on',
-    means: 'Sessions are saved to the run directory when the cluster is stopped, and loaded at the next start.',
-    effect: 'off: a stop ends all sessions, and nothing of them is ever on disk.',
-  },
+  ...sessionLogOptions,
   tlsCert: {
     reader: paths,
     byDefault: '',

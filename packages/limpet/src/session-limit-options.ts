@@ -18,22 +18,22 @@ export const sessionLimitOptions: { readonly [K in keyof SessionLimitSettings]: 
     reader: size(1, 8 * mib),
     byDefault: '64k',
     means: 'A session heavier than this is named once in the output of its node, with its heaviest attribute.',
-    effect: 'Lower: you hear earlier of what grows. Every change of an attribute is copied whole.',
+    effect: 'Lower: you hear earlier of what grows. Every change of an attribute is logged whole.',
   },
   sessionBytes: {
-    // A whole session travels in one frame of 16 MiB, with its log of requests.
     reader: size(1024, 8 * mib),
     byDefault: '1m',
     means:
       'Attributes of a session together, as they are encoded. A change that makes it heavier is refused with an error, and the old values stay.',
-    effect: 'Larger: more memory at two nodes for each session, and longer copying after a death.',
+    effect: 'Larger: a larger session log, and more to read when a session moves.',
   },
   nodeSessions: {
     reader: whole(1, 100_000_000),
     byDefault: '1000000',
     means:
       'Sessions that a node answers for. With so many, visitors without a session get 503 when one would begin; everybody else is served.',
-    effect: 'More: more memory, at its buddies, too. What it takes over when another node dies may exceed it.',
+    effect:
+      'More: a larger session log, and a larger index in every node. What it takes over when another node dies may exceed it.',
   },
   nodeSessionBytes: {
     reader: size(1024, 1024 * 1024 * mib),

@@ -63,9 +63,8 @@ export function readNode(call: Call): string {
 }
 
 /** `n2: 120 of 5,004 sessions to hand over, 4,800/s, about 1.2 s left`. */
-export function describeMove({ moving, unprotected }: Status): string {
-  if (moving === null)
-    return unprotected > 0 ? `${unprotected} sessions wait for copies` : 'waiting for a quiet moment';
+export function describeMove({ moving }: Status): string {
+  if (moving === null) return 'waiting for a quiet moment';
   const { node, kind, left, total, perSecond, etaMs } = moving;
   const what = kind === 'drain' ? 'to hand over' : 'to take in';
   const pace = perSecond === null || etaMs === null ? '' : `, ${perSecond}/s, about ${ms(etaMs)} left`;

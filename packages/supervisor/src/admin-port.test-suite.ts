@@ -21,7 +21,17 @@ export const status: Status = {
   ...{ supervisor: { pid: 1, uptimeMs: 5 }, balancers: [{ id: 'b1', pid: 2, incarnation: 1, health: 'alive' }] },
   ...{ nodes: [node], ring: ['n1'], next: null, settled: true, unprotected: 0, lost: 0, lostIsExact: true, unheld: 0 },
   ...{ repository: null, versions: [], rollout: null, lastRecall: null, exceptions: 0 },
-  ...{ store: 'buddy', copies: 2, lane: 'auto', pools: [], lastDeaths: [], restarts: [], moving: null, tight: null },
+  ...{
+    sessionLog: null,
+    store: 'buddy',
+    copies: 2,
+    lane: 'auto',
+    pools: [],
+    lastDeaths: [],
+    restarts: [],
+    moving: null,
+    tight: null,
+  },
   ...{ appFile: '/srv/app.js', runDir: '/srv/.limpet' },
 };
 
@@ -63,7 +73,7 @@ export class AdminPort {
         },
         answers: { ask: (question, body) => this.#ask(question, body) },
         cluster: { status: () => this.status },
-        losses: this,
+        loop: this,
       },
     );
     return this;
@@ -76,9 +86,9 @@ export class AdminPort {
     return question === 'find' ? { hash: 'ecbe225e', id: 'the whole id', primary: 'n1' } : null;
   }
 
-  get holdings(): ReadonlyMap<string, readonly []> {
+  get view(): null {
     this.looks += 1;
-    return new Map();
+    return null;
   }
 
   get url(): string {

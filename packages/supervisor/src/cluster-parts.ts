@@ -9,7 +9,6 @@ import type { Places } from './places.ts';
 import type { Port } from './port.ts';
 import type { Difference, Recorded } from './recorded-options.ts';
 import type { RunDirectory } from './run-directory.ts';
-import type { SavedFiles } from './saved-files.ts';
 import type { Views } from './views.ts';
 import type { WishBook } from './wishes.ts';
 
@@ -23,8 +22,6 @@ export interface ClusterParts {
   readonly lock: Lock;
   readonly keys: Keys;
   readonly views: Views;
-  /** Sessions of the last full stop. */
-  readonly saved: SavedFiles;
   /** Of this supervisor, on disk. */
   readonly term: number;
   readonly places: Places;

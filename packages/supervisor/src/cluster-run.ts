@@ -1,4 +1,4 @@
-import { type Death, LimpetError, type NodeId, Repository, type View } from '@limpet/core';
+import { type Death, LimpetError, type NodeId, type View } from '@limpet/core';
 import { type Admin, openAdmin } from './admin.ts';
 import { Answers } from './answers.ts';
 import { failureOf } from './balancer-failure.ts';
@@ -11,7 +11,6 @@ import { DeathReports } from './deaths.ts';
 import { defer } from './deferred.ts';
 import type { ClusterEvent, DeathReport } from './events.ts';
 import { FigureBook } from './figures.ts';
-import { Flush } from './flush.ts';
 import { Health } from './health.ts';
 import { Kills } from './kills.ts';
 import type { Left } from './left-processes.ts';
@@ -30,6 +29,7 @@ import { Reload } from './reload.ts';
 import { Reports } from './reports.ts';
 import { removeSocketsFolder } from './run-directory.ts';
 import { RunDirectoryGuard } from './run-directory-guard.ts';
+import { SessionPersistence } from './session-log/persistence.ts';
 import type { Slot } from './slot.ts';
 import { openStandingWishes, type StandingWishes } from './standing-wishes.ts';
 import { copiesOf, describeCluster, type Status } from './status.ts';
@@ -52,7 +52,7 @@ export class ClusterRun implements Cluster {
   readonly #workers: Workers;
   readonly #health: Health;
   readonly #balancers: Balancers;
-  readonly #flush = new Flush();
+  readonly #sessions: SessionPersistence;
   readonly #standing: StandingWishes;
   readonly #deaths: DeathReports;
   readonly #losses: Losses;
@@ -78,6 +78,7 @@ export class ClusterRun implements Cluster {
     this.#port = parts.port;
     this.#places = parts.places;
     this.#records = new Records(parts.places);
+    this.#sessions = new SessionPersistence(parts);
     this.#deaths = new DeathReports({
       promoted: (report) => parts.timeline.promoted(report),
       done: (report) => this.#reported(report),
@@ -176,7 +177,7 @@ export class ClusterRun implements Cluster {
       const reports = new Reports({
         ...{ options, keys, control: this.#control, loop: this.#loop, workers: this.#workers, port: this.#port },
         ...{ balancers: this.#balancers, deaths: this.#deaths, health: this.#health },
-        ...{ flush: this.#flush, answers: this.#answers, figures: this.#figures, places: this.#places },
+        ...{ sessions: this.#sessions, answers: this.#answers, figures: this.#figures, places: this.#places },
         ...this.#standing,
       });
       this.#reports = reports;
@@ -227,6 +228,7 @@ export class ClusterRun implements Cluster {
       emit: (event) => this.#emit(event),
     });
     this.operations.resume();
+    this.#sessions.record();
     const recorded = recordOptions(this.#parts.options, this.#parts.keys);
     this.#records.writeOptionsAfter(this.#workers.processes, recorded, () => this.#phase === 'ready');
   }
@@ -247,7 +249,10 @@ export class ClusterRun implements Cluster {
     const processes = { workers: this.#workers, balancers: this.#balancers, url: this.url, admin: this.#admin };
     const rules = { loop: this.#loop, health: this.#health, ...this.#standing };
     const counts = { progress: this.#progress, deaths: this.#deaths, losses: this.#losses, figures: this.#figures };
-    return describeCluster({ options, run, startedAt, ...processes, ...rules, ...counts }, audience);
+    return describeCluster(
+      { options, run, startedAt, log: this.#sessions.watch, ...processes, ...rules, ...counts },
+      audience,
+    );
   }
 
   reopenLogs = (): void => this.#balancers.reopenLogs();
@@ -265,7 +270,7 @@ export class ClusterRun implements Cluster {
       // Balancers first: what they have in flight still needs the workers.
       await stopProcesses(this.#port.processes, 'holder', this.#control, holderGraceMs);
       await stopProcesses(this.#balancers.processes, 'balancer', this.#control, balancerGraceMs);
-      await this.#flush.run(this.#workers.slots, this.#control, this.#parts.options.store instanceof Repository);
+      await this.#sessions.prepare(this.#workers.slots);
       const { ownEndMs = 0 } = this.#parts.options.app ?? {};
       await stopProcesses(this.#workers.processes, 'app', this.#control, workerGraceMs, { ownEndMs });
     });
@@ -275,6 +280,7 @@ export class ClusterRun implements Cluster {
   async abort(): Promise<void> {
     const killed = () =>
       killProcesses([...this.#port.processes, ...this.#balancers.processes, ...this.#workers.processes]);
+    if (this.#phase !== 'failed') this.#sessions.abort();
     if (this.#stopping !== null) await killed();
     this.#stopping ??= this.#end(killed);
     return this.#stopping;
@@ -289,6 +295,7 @@ export class ClusterRun implements Cluster {
     this.#standing.close();
     this.#workers.stopStarting();
     this.#balancers.stopStarting();
+    this.#sessions.count(this.#workers.slots);
     // The balancers hold it still: they take what is in the queue, then close it.
     await this.#port.close();
     await endProcesses();
@@ -296,8 +303,11 @@ export class ClusterRun implements Cluster {
     this.#kills.close();
     this.#loop.close();
     this.#places.close();
+    this.#guard?.stop();
+    const saved = await this.#sessions.save();
+    if (saved !== null) this.#emit({ kind: 'sessions-saved', ...saved });
     // Whoever asked over the control socket is answered before it goes.
-    this.#stopped.resolve(null);
+    this.#stopped.resolve(saved);
     await new Promise((resolve) => setImmediate(resolve));
     await Promise.all([this.#control.close(), this.#admin?.close()]);
     await this.#guard?.close();
@@ -325,6 +335,7 @@ export class ClusterRun implements Cluster {
   }
 
   #published(view: View, before: View | null, deaths: readonly Death[], diskMs: number): void {
+    this.#places.sessionLog?.removeLoaded();
     if (deaths.length > 0) this.#losses.published(view, diskMs);
     this.#progress.published(view, before, performance.now());
     this.#parts.timeline.view(view);

@@ -288,10 +288,10 @@ describe('without a supervisor', { timeout: 30_000 }, () => {
     supervisor.kill('SIGKILL');
     await once(supervisor, 'exit');
     expect(await text(url)).toMatch(/^n\d 1 1$/);
-    const ended = await stopOrphans(folder);
+    const { orphans: ended } = await stopOrphans(folder);
     expect(ended.map(({ name }) => name).sort()).toEqual(['b1', 'n1', 'n2']);
     expect(ended.map(({ pid }) => startTimeOf(pid))).toEqual([null, null, null]);
-    expect(await stopOrphans(folder)).toEqual([]);
+    expect(await stopOrphans(folder)).toEqual({ orphans: [], saved: null });
     expect(existsSync(join(folder, 'sockets'))).toBe(false);
   });
 });

@@ -103,6 +103,6 @@ function inherited(): NodeJS.ProcessEnv {
   return rest;
 }
 
-/** Who the process is and where the sockets are. No secret ever: the environment of a process is easy to read. */
+/** Who the process is and where the sockets and the session log are. No secret ever: the environment of a process is easy to read. */
 const runVariable = (places: Places, who: object): string =>
-  JSON.stringify({ ...who, sockets: places.sockets, release });
+  JSON.stringify({ ...who, sockets: places.sockets, sessionLog: places.sessionLog?.path, release });

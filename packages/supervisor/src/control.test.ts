@@ -19,7 +19,7 @@ afterEach(async () => {
 const settled: FromSupervisor = { kind: 'settled', view: { term: 1, number: 1 }, whole: true };
 
 const proofKey = new Uint8Array(16).fill(1);
-const me = { role: 'keeper', name: 'n1', incarnation: 1 } as const;
+const me = { role: 'app', name: 'n1', incarnation: 1 } as const;
 
 const welcomed: ControlHooks['admit'] = (_, peer) => {
   peer.send(settled);
@@ -66,13 +66,13 @@ test('control: a greeting that a view was waiting for: whoever greeted gets that
 test('control: a greeting that is not admitted: closed, and nothing is sent to it afterwards', async () => {
   const told = await greet({ admit: () => false });
   expect(told).toBe('closed');
-  expect(control.of('keeper')).toEqual([]);
+  expect(control.of('app')).toEqual([]);
 });
 
 test('control: a process with the same keys: proven before it is admitted', async () => {
   const told = await greet({ admit: welcomed }, proofKey);
   expect(told).toBe('settled');
-  expect(control.of('keeper').map(({ isProven }) => isProven)).toEqual([true]);
+  expect(control.of('app').map(({ isProven }) => isProven)).toEqual([true]);
 });
 
 test('control: a process with other keys: not admitted, and its supervisor is told', async () => {
@@ -84,5 +84,5 @@ test('control: a process with other keys: not admitted, and its supervisor is to
 
 test('control: a process without keys: admitted as one that has proven nothing', async () => {
   await greet({ admit: welcomed });
-  expect(control.of('keeper').map(({ isProven }) => isProven)).toEqual([false]);
+  expect(control.of('app').map(({ isProven }) => isProven)).toEqual([false]);
 });

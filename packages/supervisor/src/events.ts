@@ -142,7 +142,7 @@ export type ClusterEvent =
   | { readonly kind: 'balancer-died'; readonly balancer: string; readonly how: string }
   /** No node could be started. */
   | { readonly kind: 'all-failed'; readonly reason: string }
-  /** Before anything is served: the sessions of the last full stop are back. `missing`: they were in a file that cannot be read. */
+  /** Before anything is served: the sessions of the last run are back. `missing`: they were in a file that cannot be read. */
   | {
       readonly kind: 'sessions-loaded';
       readonly sessions: number;
@@ -166,6 +166,8 @@ export type ClusterEvent =
       readonly sessions: number;
       readonly unsaved: number;
       readonly why: string | null;
+      /** The unsaved sessions are still in this log folder, and the next start loads them. Absent: they are lost. */
+      readonly keptIn?: string;
       readonly ms: number;
     }
   | { readonly kind: 'warning'; readonly message: string }

@@ -1,5 +1,6 @@
-import { closeSync, fsyncSync, openSync, readFileSync, renameSync, writeSync } from 'node:fs';
-import { dirname } from 'node:path';
+import { closeSync, fsyncSync, openSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { open } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 
 /**
  * Replaces a file so that a reader, or a crash in the middle, meets the old content or the new, never a part.
@@ -9,7 +10,7 @@ export function replaceFile(path: string, text: string, durable: boolean): void 
   const draft = `${path}.new`;
   const fd = openSync(draft, 'w', 0o600);
   try {
-    writeSync(fd, text);
+    writeFileSync(fd, text);
     if (durable) fsyncSync(fd);
   } finally {
     closeSync(fd);
@@ -18,7 +19,25 @@ export function replaceFile(path: string, text: string, durable: boolean): void 
   if (durable) syncFolder(dirname(path));
 }
 
-function syncFolder(path: string): void {
+/** Syncs a folder and everything in it. */
+export async function syncTree(path: string): Promise<void> {
+  for (const name of [...readdirSync(path, { recursive: true, encoding: 'utf8' }), '.']) {
+    const file = await open(join(path, name), 'r');
+    await file.sync().finally(() => file.close());
+  }
+}
+
+/** Sorted; none when the folder cannot be read. */
+export function namesIn(folder: string): readonly string[] {
+  try {
+    return readdirSync(folder).sort();
+  } catch {
+    return [];
+  }
+}
+
+/** Syncs the entries of a folder. */
+export function syncFolder(path: string): void {
   const fd = openSync(path, 'r');
   try {
     fsyncSync(fd);

@@ -1,4 +1,4 @@
-import { nodeIdAt, type Side } from '@limpet/core';
+import { nodeIdAt } from '@limpet/core';
 import { expect, test } from 'vitest';
 import { decideRuns } from './first-node.ts';
 import type { Life, Slot } from './slot.ts';
@@ -6,8 +6,11 @@ import type { Life, Slot } from './slot.ts';
 /** `-` no process, `…` one that has not connected, `w` waits, `a` runs the app, `r` is ready. */
 function slotsOf(states: string, versions = ''): readonly Slot[] {
   return [...states].map((state, at) => {
-    const sides = new Set<Side>(state === '…' ? [] : ['app']);
-    const life = { sides, runsApp: 'ar'.includes(state), readyAt: state === 'r' ? 1 : null } as Partial<Life>;
+    const life = {
+      isConnected: state !== '…',
+      runsApp: 'ar'.includes(state),
+      readyAt: state === 'r' ? 1 : null,
+    } as Partial<Life>;
     const slot = { id: nodeIdAt(at + 1), version: { name: versions[at] ?? 'v1' }, life: state === '-' ? null : life };
     return slot as unknown as Slot;
   });

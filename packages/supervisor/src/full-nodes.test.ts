@@ -4,7 +4,7 @@ import { FullNodes } from './full-nodes.ts';
 import type { WorkerStats } from './stats.ts';
 
 const minute = 60_000;
-const stats = (refused: number, primary: number) => ({ app: { primary, work: { refused } } }) as unknown as WorkerStats;
+const stats = (refused: number, primary: number) => ({ primary, work: { refused } }) as unknown as WorkerStats;
 
 function open(store: Store = 'buddy') {
   const told: string[] = [];

@@ -14,6 +14,7 @@ export type { PoolStatus, UpstreamStatus } from './pools/pool-status.ts';
 export type { Question } from './questions.ts';
 export type { Difference } from './recorded-options.ts';
 export { requestNode } from './request-node.ts';
+export type { SessionLogStatus } from './session-log/log-watch.ts';
 export { startCluster } from './start.ts';
 export type { NodeStatus, Status, VersionStatus } from './status.ts';
 export type { VersionFigures } from './version-book.ts';

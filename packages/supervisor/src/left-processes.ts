@@ -10,6 +10,9 @@ export const runVariableName = 'LIMPET_RUN';
 export interface Left extends LeftTable {
   /** The folder of their sockets, null when nothing is left. */
   readonly sockets: string | null;
+  /** Their log folder, and the release that started them, as their environment says. */
+  readonly sessionLog: string | null;
+  readonly release: unknown;
 }
 
 /**
@@ -26,9 +29,19 @@ export function readLeft(run: RunDirectory): Left {
   const starts = new Map(table.starts);
   for (const { name, incarnation } of found) starts.set(name, Math.max(starts.get(name) ?? 0, incarnation));
   const living = [...table.living, ...found];
-  const [some] = living;
-  return { living, starts, sockets: folder ?? (some === undefined ? null : (runOf(some.pid)?.sockets ?? null)) };
+  const [told] = living.flatMap(({ pid }) => runOf(pid) ?? []);
+  return {
+    living,
+    starts,
+    sockets: folder ?? told?.sockets ?? null,
+    sessionLog: told?.sessionLog ?? null,
+    release: told?.release,
+  };
 }
+
+/** The log folders of all clusters that have a living process. */
+export const sessionLogsInUse = (): ReadonlySet<string> =>
+  new Set(pidsOfAll().flatMap((pid) => runOf(Number(pid))?.sessionLog ?? []));
 
 /** Every living process that was started with one of these sockets folders. */
 function scanProcesses(sockets: readonly string[]): readonly ProcessEntry[] {
@@ -51,20 +64,31 @@ function pidsOfAll(): readonly string[] {
   }
 }
 
+interface RunVariable extends Pick<Left, 'sessionLog' | 'release'> {
+  readonly sockets: string;
+  readonly entry: Pick<ProcessEntry, 'name' | 'role' | 'incarnation'>;
+}
+
 /** What the process was told at its start, null when it is none of a cluster's or belongs to another user. */
-export function runOf(
-  pid: number,
-): { readonly sockets: string; readonly entry: Pick<ProcessEntry, 'name' | 'role' | 'incarnation'> } | null {
+export function runOf(pid: number): RunVariable | null {
   const variable = read(`/proc/${pid}/environ`)
     .split('\0')
     .find((text) => text.startsWith(`${runVariableName}=`));
   if (variable === undefined) return null;
   try {
     const told: unknown = JSON.parse(variable.slice(runVariableName.length + 1));
-    const { role, name, incarnation, sockets } = Object(told) as { readonly [key: string]: unknown };
+    const {
+      role,
+      name,
+      incarnation,
+      sockets,
+      sessionLog: log,
+      release,
+    } = Object(told) as { readonly [key: string]: unknown };
     const isRole = role === 'worker' || role === 'balancer' || role === 'holder';
     if (!isRole || typeof name !== 'string' || typeof incarnation !== 'number') return null;
-    return typeof sockets === 'string' ? { sockets, entry: { name, role, incarnation } } : null;
+    const sessionLog = typeof log === 'string' ? log : null;
+    return typeof sockets === 'string' ? { sockets, sessionLog, release, entry: { name, role, incarnation } } : null;
   } catch {
     return null;
   }

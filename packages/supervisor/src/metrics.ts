@@ -1,5 +1,6 @@
 import {
   type Distribution,
+  type LogStats,
   latencyBoundsMs,
   type NodeTally,
   type ProcessUse,
@@ -86,6 +87,10 @@ const atRepository =
     [...works].flatMap(([node, { repository }]): readonly Sample[] =>
       repository === undefined ? [] : [[{ node }, read(repository)]],
     );
+const ofLogs =
+  (read: (log: LogStats) => number) =>
+  ({ stats }: MetricSource): readonly Sample[] =>
+    [...stats].flatMap(([node, { log }]): readonly Sample[] => (log === undefined ? [] : [[{ node }, read(log)]]));
 const byRole =
   (read: (stats: WorkerStats) => readonly [primary: number, buddy: number]) =>
   ({ stats }: MetricSource): readonly Sample[] =>
@@ -145,7 +150,7 @@ export const metrics: { readonly [name: string]: Metric } = {
     ofNodes(({ failovers }) => failovers),
   ),
   limpet_replication_wait_seconds: spread(
-    'Time that answers have waited for the copies of what their requests changed.',
+    'Time that responses have waited until their change was stored.',
     replicationBoundsMs,
     1_000,
     ({ works }) => [...works].map(([node, { replication }]) => [{ node }, replication]),
@@ -153,30 +158,57 @@ export const metrics: { readonly [name: string]: Metric } = {
   limpet_sessions_refused_total: plain('counter', 'New sessions for which a node had no room.', ({ works }) =>
     [...works].map(([node, { refused = 0 }]) => [{ node }, refused]),
   ),
-  limpet_claims_total: plain('counter', 'Sessions asked for here that another member had.', ({ works }) =>
-    [...works].map(([node, { claims }]) => [{ node }, claims]),
+  limpet_claims_total: plain(
+    'counter',
+    'Sessions asked for here that were read from the log of another worker.',
+    ({ works }) => [...works].map(([node, { claims }]) => [{ node }, claims]),
   ),
   limpet_session_size_bytes: spread('Size of sessions, at each change.', sessionBoundsBytes, 1, ({ works }) =>
     [...works].map(([node, { sessionBytes }]) => [{ node }, sessionBytes]),
   ),
   limpet_sessions: plain(
     'gauge',
-    'Sessions held, by role.',
+    'Sessions that the node is primary or buddy of.',
     byRole(({ primary, buddy }) => [primary, buddy]),
   ),
   limpet_sessions_bytes: plain(
     'gauge',
-    'Attributes of the sessions held, by role.',
+    'Attributes of the sessions, by role; 0 for a buddy, which only indexes them.',
     byRole(({ bytes }) => [bytes, 0]),
+  ),
+  limpet_session_log_bytes: plain(
+    'gauge',
+    'Size of the session log of the node.',
+    ofLogs(({ bytes }) => bytes),
+  ),
+  limpet_session_log_live_bytes: plain(
+    'gauge',
+    'Records in the session log that are still needed.',
+    ofLogs(({ liveBytes }) => liveBytes),
+  ),
+  limpet_session_log_up: plain(
+    'gauge',
+    '1 while the node can write, read and sync the session log.',
+    ofLogs(({ error }) => Number(error === null)),
+  ),
+  limpet_session_log_refused_total: plain(
+    'counter',
+    'Changes refused because the session log could not be written.',
+    ofCluster(({ sessionLog }) => sessionLog?.refused ?? 0),
+  ),
+  limpet_session_log_damaged_total: plain(
+    'counter',
+    'Torn or damaged records that were skipped.',
+    ofCluster(({ sessionLog }) => sessionLog?.damaged ?? 0),
   ),
   limpet_unprotected_sessions: plain(
     'gauge',
-    'Sessions with fewer copies than wanted.',
+    'Always 0: a change is in the session log before its response leaves.',
     ofCluster(({ unprotected }) => unprotected),
   ),
   limpet_lost_sessions: plain(
     'gauge',
-    'Sessions lost with all their copies since the supervisor began.',
+    'Sessions that ended with their node since the supervisor began.',
     ofCluster(({ lost }) => lost),
   ),
   limpet_unheld_sessions_total: plain(
@@ -201,7 +233,7 @@ export const metrics: { readonly [name: string]: Metric } = {
   ),
   limpet_settled: plain(
     'gauge',
-    '1 while every session has all its copies.',
+    '1 while every node has taken over its sessions.',
     ofCluster(({ settled }) => Number(settled)),
   ),
   limpet_view_term: plain(

@@ -1,7 +1,7 @@
-import { retireLogs } from '@limpet/transport';
 import type { Control } from './control.ts';
 import type { ClusterOptions } from './options.ts';
 import type { Places } from './places.ts';
+import { retireLogs } from './session-log/log-folder.ts';
 import type { Life, Slot } from './slot.ts';
 import { stopProcesses } from './stop.ts';
 import type { ViewLoop } from './view-loop.ts';
@@ -48,6 +48,6 @@ export class OnlyNode {
     const times = { spreadMs: options.drainMs, ownEndMs: options.app?.ownEndMs ?? 0, flushes: true };
     await stopProcesses([{ name: id, running: life.running }], 'app', control, options.drainMs, times);
     // The next process opens the logs after its welcome, which cannot have been sent yet.
-    if (places.sessionLog !== null) retireLogs(places.sessionLog, term);
+    if (places.sessionLog !== null) retireLogs(places.sessionLog.path, term);
   }
 }

@@ -1,5 +1,6 @@
 import { rmSync } from 'node:fs';
 import { LimpetError } from '@limpet/core';
+import type { ClusterEvent, SaveOutcome } from './events.ts';
 import { readLeft } from './left-processes.ts';
 import { lockRunDirectory } from './lock.ts';
 import { isAlive } from './proc.ts';
@@ -11,23 +12,37 @@ import {
   readClusterFile,
   removeSocketsFolder,
 } from './run-directory.ts';
+import { takeLeftLog } from './session-log/left-log.ts';
+import { isOfThisContainer, readCurrent, readLogFolder, removeAbandoned } from './session-log/log-folder.ts';
+import { sharedMemory } from './session-log/placement.ts';
+import { saveLog } from './session-log/save.ts';
 import { bytesIn, Standstill } from './standstill.ts';
+import { Views } from './views.ts';
 
 /** From SIGTERM to SIGKILL. Balancers finish their requests first, while the workers still answer. */
 const balancerEndMs = 4_000;
-/** The same for workers, counted anew for as long as they write their sessions. */
+/** The same for workers. Those of contract 1 save their sessions themselves: the time starts again while their files grow. */
 const workerEndMs = 30_000;
 const killEndMs = 1_000;
 const lookMs = 20;
 
+/** What a stop without a supervisor has done. */
+export interface OrphanStop {
+  readonly orphans: readonly { readonly name: string; readonly pid: number }[];
+  /** Null: there was no session log to save. */
+  readonly saved: SaveOutcome | null;
+}
+
 /**
- * Ends the processes that a dead supervisor has left in `runDir`, found by its process table and in /proc, and
- * removes what they used. Gives those that were ended, none when there were none. Rejects with
- * LIMPET_RUN_DIRECTORY_IN_USE when a supervisor lives: then it is the one to ask.
+ * Ends the processes that a dead supervisor has left in `runDir`, saves the sessions in its log, and removes what the cluster used.
+ * Rejects with LIMPET_RUN_DIRECTORY_IN_USE when a supervisor lives: then it is the one to ask.
  */
-export async function stopOrphans(runDir: string): Promise<readonly { readonly name: string; readonly pid: number }[]> {
+export async function stopOrphans(runDir: string, emit: (event: ClusterEvent) => void = () => {}): Promise<OrphanStop> {
   const run = findRunDirectory(runDir);
-  if (readLeft(run).living.length === 0) return [];
+  removeAbandoned([sharedMemory], run);
+  // The workers of another container cannot be seen from here, and may still write to their log.
+  const hasLog = isOfThisContainer(readLogFolder(readCurrent(run) ?? run.path));
+  if (readLeft(run).living.length === 0 && !hasLog) return { orphans: [], saved: null };
   // It may have been deleted under them.
   openRunDirectory(run.path);
   const lock = await lockRunDirectory(run);
@@ -35,7 +50,7 @@ export async function stopOrphans(runDir: string): Promise<readonly { readonly n
     throw new LimpetError('LIMPET_RUN_DIRECTORY_IN_USE', { dir: run.path, pid: readClusterFile(run)?.pid ?? 0 });
   }
   try {
-    const { living: orphans, sockets } = readLeft(run);
+    const { living: orphans, sockets, sessionLog } = readLeft(run);
     // A balancer or the holder of its port: all that would keep the port open.
     await endAll(
       orphans.filter(({ role }) => role !== 'worker'),
@@ -47,9 +62,11 @@ export async function stopOrphans(runDir: string): Promise<readonly { readonly n
       workerEndMs,
       run.saved,
     );
+    const left = takeLeftLog(sessionLog ?? readCurrent(run), run, new Views(run.views).newest, emit);
+    const saved = left && (await saveLog(left, run, 0));
     removeTraces(run);
     if (sockets !== null) removeSocketsFolder(sockets);
-    return orphans.map(({ name, pid }) => ({ name, pid }));
+    return { orphans: orphans.map(({ name, pid }) => ({ name, pid })), saved };
   } finally {
     await lock.release();
   }

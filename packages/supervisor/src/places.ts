@@ -4,6 +4,7 @@ import { OutputFile, OutputFollower } from './output.ts';
 import { DeathWatch } from './proc.ts';
 import { type LeftTable, ProcessTable } from './process-table.ts';
 import type { RunDirectory } from './run-directory.ts';
+import type { CurrentLog } from './session-log/current-log.ts';
 
 /** What every process that is started has to do with: folders, output, the watch over its life, the table on disk. */
 export class Places {
@@ -11,8 +12,8 @@ export class Places {
   readonly run: RunDirectory;
   /** The sockets folder. */
   readonly sockets: string;
-  /** The folder of the workers' session logs; null where the store has none. */
-  readonly sessionLog: string | null;
+  /** Null where the store has none. */
+  readonly sessionLog: CurrentLog | null;
   /** Of the clock that all processes of the cluster share, also with those that an earlier supervisor has started. */
   readonly clockZeroMs: number;
   readonly watch = new DeathWatch();

@@ -9,7 +9,6 @@ const view: View = {
   term: 1,
   number: 2,
   ring: nodes,
-  next: nodes.filter((node) => node !== leaver),
   leaving: [],
   members: Object.fromEntries(nodes.map((id) => [id, { id, incarnation: 1 }])),
   copies: 2,
@@ -17,27 +16,17 @@ const view: View = {
   hashVersion: 1,
 };
 
-/** Every node with 5,000 sessions of its own and 5,000 copies. `part`: looked at and copied, of those that have to be. */
-function slotsAt(part: number): readonly Slot[] {
-  const own = 5_000;
-  const rest = { inFlight: 0, bytes: 0, unheld: 0, unprotected: 0, view: { term: 1, number: 2 } };
-  const app = { ...rest, primary: own, buddy: 0, uncopied: 0, unswept: own * (1 - part) };
-  const keeper = { ...rest, primary: 0, buddy: own, uncopied: 0, unswept: 0 };
-  return nodes.map((id) => ({ id, life: { stats: { app, keeper } } }) as unknown as Slot);
-}
+const drained: View = { ...view, number: 3, ring: nodes.filter((node) => node !== leaver), leaving: [leaver] };
 
-test('a drain while sessions are still looked at: what is left and the time for it go down evenly', () => {
-  let part = 0;
-  const progress = new Progress(() => slotsAt(part));
-  progress.published(view, 0);
-  const asked = Array.from({ length: 31 }, (_, at) => {
-    // A second for a quarter of the copying, asked ten times.
-    part = at / 40;
-    return progress.get(at * 100);
-  });
-  const seen = [0, 10, 20, 30].map((at) => asked[at]);
-  expect(seen.map((one) => one?.left)).toEqual([15_000, 12_500, 10_000, 7_500]);
-  expect(seen.map((one) => one?.phase)).toEqual(Array(4).fill('copying'));
-  const etas = seen.slice(1).map((one) => one?.etaMs ?? 0);
-  expect(etas.every((eta, at) => eta > 0 && eta < (etas[at - 1] ?? Number.POSITIVE_INFINITY))).toBe(true);
+test('progress: a drain: all is left until the others report from its view, then the rest and its time go down', () => {
+  const stats = { view, primary: 6_000, unadopted: 0 };
+  const progress = new Progress(() => nodes.map((id) => ({ id, life: { stats } }) as unknown as Slot));
+  progress.published(drained, view, 0);
+  expect(progress.get(100)).toMatchObject({ node: leaver, kind: 'drain', total: 6_000, left: 6_000, etaMs: null });
+  Object.assign(stats, { view: drained, unadopted: 1_500 });
+  expect(progress.get(1_000)).toMatchObject({ left: 4_500, perSecond: 1_500, etaMs: 3_000 });
+  progress.settled();
+  expect(progress.get(2_000)).toBeNull();
+  progress.published({ ...view, number: 4 }, drained, 3_000);
+  expect(progress.get(3_000)).toMatchObject({ node: leaver, kind: 'join', total: 4_500, left: 4_500 });
 });

@@ -48,7 +48,7 @@ const takes: { readonly [option: string]: TakesEffect } = {
     adminPort: 'now',
   },
   ...{ store: 'stop', storeTrouble: 'restart', copies: 'stop', cookie: 'stop', sessionHeader: 'stop', secrets: 'stop' },
-  ...{ deadline: 'stop', idle: 'stop', absolute: 'stop', keyLife: 'stop' },
+  ...{ deadline: 'stop', idle: 'stop', absolute: 'stop', keyLife: 'stop', sessionLog: 'stop', sessionSync: 'stop' },
   ...{ trustProxy: 'now', proxyProtocol: 'now', healthPath: 'now', keepAlive: 'now', lane: 'now' },
   ...{ versionHeader: 'now', versionCookie: 'now', rebalance: 'now' },
   ...{ replayable: 'restart', orphanTimeout: 'restart', hangKill: 'now', readyTimeout: 'now' },
@@ -56,7 +56,7 @@ const takes: { readonly [option: string]: TakesEffect } = {
   ...Object.fromEntries(Object.keys(clientLimitsDefault).map((name) => [optionOf(name), 'now' as const])),
   ...{ pools: 'now', stickiness: 'now' },
   ...{ watch: 'now', watchIgnore: 'now', maxMemory: 'now' },
-  ...{ keepSessions: 'restart', sessionWarnBytes: 'restart', sessionBytes: 'restart' },
+  ...{ keepSessions: 'now', sessionWarnBytes: 'restart', sessionBytes: 'restart' },
   ...{ nodeSessions: 'restart', nodeSessionBytes: 'restart' },
 };
 
@@ -129,6 +129,8 @@ export function recordOptions(options: ClusterOptions, keys: Keys): Recorded {
     accessLog: options.accessLog?.format ?? 'off',
     accessLogSample: options.accessLog?.sample ?? 1,
     keepSessions: options.keepSessions,
+    sessionLog: options.sessionLog ?? null,
+    sessionSync: options.sessionSyncMs ?? 0,
     sessionWarnBytes: options.sessionLimits.warnBytes,
     sessionBytes: options.sessionLimits.bytesMax,
     nodeSessions: options.sessionLimits.nodeSessions,
@@ -220,7 +222,7 @@ function wordsOf(value: unknown): string {
 /** `given` with the running values of what all processes must agree on. */
 export function keepAgreed(given: ClusterOptions, running: Recorded): ClusterOptions {
   const { host, port, store, copies, cookie, sessionHeader, nodes } = running;
-  const { deadline, idle, absolute, keyLife, tls, http2, redirectPort } = running;
+  const { deadline, idle, absolute, keyLife, tls, http2, redirectPort, sessionLog, sessionSync } = running;
   return {
     ...given,
     ...(typeof host === 'string' && { host }),
@@ -237,6 +239,8 @@ export function keepAgreed(given: ClusterOptions, running: Recorded): ClusterOpt
     ...(typeof idle === 'number' && { idleMs: idle }),
     ...(typeof absolute === 'number' && { absoluteMs: absolute }),
     ...(typeof keyLife === 'number' && { keyLifeMs: keyLife }),
+    ...((typeof sessionLog === 'string' || sessionLog === null) && { sessionLog }),
+    ...(typeof sessionSync === 'number' && { sessionSyncMs: sessionSync }),
   };
 }
 

@@ -6,7 +6,6 @@ import type { Control, ControlHooks, Hello, Peer, Report } from './control.ts';
 import type { DeathReports } from './deaths.ts';
 import type { FigureBook } from './figures.ts';
 import { reasonOf } from './files.ts';
-import type { Flush } from './flush.ts';
 import type { FullNodes } from './full-nodes.ts';
 import type { Health } from './health.ts';
 import type { Keys } from './keys.ts';
@@ -16,6 +15,7 @@ import { PinExchange } from './pools/pin-exchange.ts';
 import type { Upstreams } from './pools/upstreams.ts';
 import type { Port } from './port.ts';
 import type { Rebalancer } from './rebalancer.ts';
+import type { SessionPersistence } from './session-log/persistence.ts';
 import { TicketKeys } from './ticket-keys.ts';
 import type { Versions } from './versions.ts';
 import type { ViewLoop } from './view-loop.ts';
@@ -31,7 +31,7 @@ export interface ReportsParts {
   readonly port: Port;
   readonly deaths: DeathReports;
   readonly health: Health;
-  readonly flush: Flush;
+  readonly sessions: Pick<SessionPersistence, 'flush' | 'watch'>;
   readonly answers: Answers;
   readonly figures: FigureBook;
   readonly upstreams: Upstreams;
@@ -127,7 +127,7 @@ export class Reports implements ControlHooks {
     const accessLog = options.accessLog && { ...options.accessLog, file: places.logOf('access') };
     const rest = { replayable, sessionLimits: options.sessionLimits, ...door };
     const { waitReady = false } = options.app ?? {};
-    const { sessionLog: folder } = places;
+    const folder = places.sessionLog?.logs ?? null;
     const log = folder === null ? {} : { sessionLog: { folder, syncMs: options.sessionSyncMs ?? 0 } };
     const turn = role === 'app' ? { awaitsRun: true, ...log } : {};
     const tickets = role === 'balancer' && tls.length > 0 ? { ticketKey: this.#tickets.key } : {};
@@ -172,7 +172,7 @@ export class Reports implements ControlHooks {
   gone(peer: Peer): void {
     const { role, name, incarnation } = peer;
     this.#parts.answers.survey.gone(peer);
-    this.#parts.flush.gone(peer);
+    this.#parts.sessions.flush.gone(peer);
     if (role === 'app' || role === 'balancer') this.#parts.figures.ended(name);
     if (role === 'balancer') this.#parts.upstreams.ended(name);
     this.#parts.workers.lifeOf(name, incarnation)?.life.running.look();
@@ -180,7 +180,7 @@ export class Reports implements ControlHooks {
   }
 
   #fromWorker(peer: Peer, message: Report): void {
-    const { workers, loop, deaths, health, flush, figures } = this.#parts;
+    const { workers, loop, deaths, health, sessions, figures } = this.#parts;
     const found = workers.lifeOf(peer.name, peer.incarnation);
     if (found === null) return;
     const { slot, life } = found;
@@ -198,6 +198,7 @@ export class Reports implements ControlHooks {
         return;
       case 'stats': {
         const { kind: _, ...stats } = message;
+        if (stats.log !== undefined) sessions.watch?.note(stats.log, life.stats.log, performance.now());
         life.stats = stats;
         figures.worker(slot.id, life.incarnation, life.stats);
         this.#parts.fullNodes.note(slot.id, life.incarnation, life.stats, performance.now());
@@ -208,7 +209,7 @@ export class Reports implements ControlHooks {
         this.#parts.answers.survey.answered(message);
         return;
       case 'flushed':
-        flush.flushed(peer, message);
+        sessions.flush.flushed(peer, message);
         return;
       case 'failed':
         life.complaint = message.message;

@@ -13,7 +13,7 @@ export interface RolloutFacts {
   readonly isManned: boolean;
   /** Why that version is not fit for them; null: it is, as far as is known. */
   readonly failure: string | null;
-  /** Whoever should have moved by now has, with all copies. */
+  /** Whoever should have moved by now has. */
   readonly isSettled: boolean;
   /** No node runs the version any more that they have left. */
   readonly isLeft: boolean;

@@ -35,24 +35,31 @@ export class RunDirectoryGuard {
   constructor(places: Places, control: Pick<Control, 'renew' | 'of'>) {
     this.#places = places;
     this.#control = control;
-    const { keys, adminToken, views, wishes, drains, options, processes, cluster } = places.run;
+    const { keys, adminToken, views, wishes, drains, options, processes, sessionLog, cluster } = places.run;
     // The last one tells commands that the cluster is there.
-    this.#files = [keys, adminToken, views, wishes, drains, options, processes, cluster];
+    this.#files = [keys, adminToken, views, wishes, drains, options, processes, sessionLog, cluster];
     this.#folder = inodeOf(places.run.path);
     this.#stopLooks = every(lookMs, () => this.#look());
   }
 
   /** Before the cluster removes what belongs to it. */
-  async close(): Promise<void> {
+  stop(): void {
     this.#isClosed = true;
     this.#stopLooks();
+  }
+
+  async close(): Promise<void> {
+    this.stop();
     await this.#lock?.release();
   }
 
   #look(): void {
     if (this.#isBusy) return;
     for (const path of this.#files) this.#remember(path);
-    if (this.#isWhole()) return;
+    if (this.#isWhole()) {
+      this.#renewLog();
+      return;
+    }
     this.#isBusy = true;
     this.#renew()
       .then(
@@ -64,6 +71,18 @@ export class RunDirectoryGuard {
       .finally(() => {
         this.#isBusy = false;
       });
+  }
+
+  #renewLog(): void {
+    const { sessionLog, trouble } = this.#places;
+    try {
+      if (sessionLog === null || !sessionLog.renew()) return;
+      trouble(
+        `the session log ${sessionLog.path} was deleted, and the nodes write it again; exclude it from cleanups (systemd: RemoveIPC=no), or choose another place with --session-log <dir>`,
+      );
+    } catch (error) {
+      this.#failed(reasonOf(error));
+    }
   }
 
   #failed(why: string): void {
@@ -86,7 +105,7 @@ export class RunDirectoryGuard {
   /** Only the admin token may be missing: operators delete it to get a new one with the next start. */
   #isWhole(): boolean {
     const { run, sockets } = this.#places;
-    const known = [run.keys, run.cluster].filter((path) => this.#copies.has(path));
+    const known = [run.keys, run.sessionLog, run.cluster].filter((path) => this.#copies.has(path));
     return [socketPath(sockets, 'control'), run.logs, ...known].every((path) => existsSync(path));
   }
 
@@ -97,6 +116,7 @@ export class RunDirectoryGuard {
     if (this.#isClosed) return;
     mkdirSync(sockets, { recursive: true, mode: 0o700 });
     follower.renew();
+    this.#renewLog();
     await this.#control.renew();
     for (const peer of this.#control.of('app')) peer.send({ kind: 'renew-sockets' });
     for (const path of this.#files) {

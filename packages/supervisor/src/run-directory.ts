@@ -31,6 +31,8 @@ export interface RunDirectory {
   readonly cluster: string;
   /** The folder that sessions are saved to at a full stop. */
   readonly saved: string;
+  /** Names the folder of the session log. */
+  readonly sessionLog: string;
   /** What the running processes were started with. */
   readonly options: string;
   /** What the operator wants of the nodes. */
@@ -71,6 +73,7 @@ export function runDirectoryAt(path: string): RunDirectory {
     processes: at('processes.json'),
     cluster: at('cluster.json'),
     saved: at('sessions'),
+    sessionLog: at('session-log.json'),
     options: at('options.json'),
     wishes: at('wishes.json'),
     drains: at('drains.json'),
@@ -150,9 +153,13 @@ const isShort = (folder: string): boolean => Buffer.byteLength(folder) + socketN
 
 const isOurs = (stat: Stats): boolean => process.getuid === undefined || stat.uid === process.getuid();
 
+/** Whether it is a folder of this user that nobody else can read or write. */
+export const isPrivateFolder = (stat: Stats | undefined): boolean =>
+  stat?.isDirectory() === true && isOurs(stat) && (stat.mode & 0o077) === 0;
+
 function isPrivateOrMissing(folder: string): boolean {
   const stat = lstatSync(folder, { throwIfNoEntry: false });
-  return stat === undefined || (stat.isDirectory() && isOurs(stat) && (stat.mode & 0o077) === 0);
+  return stat === undefined || isPrivateFolder(stat);
 }
 
 function emptyFolder(folder: string): string {
@@ -162,7 +169,7 @@ function emptyFolder(folder: string): string {
   return folder;
 }
 
-/** What clusters leave in their sockets folder. */
+/** What clusters leave in their sockets folder; `copy` is of contract 1. */
 const socketNamePattern = /^(?:control|n\d+\.\d+\.(?:http|copy|peer|death))$/;
 
 /** Removes a cluster's sockets, never anything else: with `--run-dir .` the folder may be somebody's own. */
@@ -207,7 +214,7 @@ export function readClusterFile(run: RunDirectory): ClusterFile | null {
 }
 
 /** Throws LIMPET_OTHER_VERSION when what runs there is of a release that this one could misunderstand. */
-export function assertUnderstood(run: RunDirectory): void {
-  const running = findOtherRelease(readClusterFile(run)?.release);
+export function assertUnderstood(run: RunDirectory, written = readClusterFile(run)?.release): void {
+  const running = findOtherRelease(written);
   if (running !== null) throw new LimpetError('LIMPET_OTHER_VERSION', { dir: run.path, running, own: release.version });
 }

@@ -22,10 +22,13 @@ export class Standstill {
   }
 }
 
-/** What is in a folder. It grows while workers save their sessions there, and nobody knows how long that takes. */
+/** What is in a folder. It grows while sessions are saved there, and nobody knows how long that takes. */
 export function bytesIn(folder: string): number {
   try {
-    return readdirSync(folder).reduce((sum, name) => sum + sizeOf(join(folder, name)), 0);
+    return readdirSync(folder, { recursive: true, encoding: 'utf8' }).reduce(
+      (sum, name) => sum + sizeOf(join(folder, name)),
+      0,
+    );
   } catch {
     return 0;
   }

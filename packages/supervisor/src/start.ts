@@ -1,14 +1,6 @@
 import { existsSync } from 'node:fs';
 import { LimpetError, planClientConnections } from '@limpet/core';
-import {
-  Certificates,
-  clockZeroNow,
-  placeLogs,
-  readOpenFilesMax,
-  removeAbandonedLogs,
-  retireLogs,
-  trustOf,
-} from '@limpet/transport';
+import { Certificates, clockZeroNow, readOpenFilesMax, trustOf } from '@limpet/transport';
 import { Timeline } from './api/timeline.ts';
 import type { Cluster } from './cluster.ts';
 import type { ClusterParts } from './cluster-parts.ts';
@@ -33,7 +25,9 @@ import {
   type RunDirectory,
   readClusterFile,
 } from './run-directory.ts';
-import { findSavedFiles, forStore, noSavedFiles } from './saved-files.ts';
+import { CurrentLog } from './session-log/current-log.ts';
+import { type LoadParts, loadSessions } from './session-log/load.ts';
+import { readCurrent, readLogFolder, startsWithLogs } from './session-log/log-folder.ts';
 import { Views } from './views.ts';
 import { plainWishes, readWishes, WishBook } from './wishes.ts';
 
@@ -78,8 +72,10 @@ export async function startCluster(
     const trouble = (message: string) => tell({ kind: 'warning', message });
     warnOfFewFiles(options, trouble);
     const left = readLeft(run);
-    const prepare = left.living.length === 0 ? prepareNew : prepareAdoption;
-    const prepared = await prepare(options, run, left, trouble);
+    const prepared =
+      left.living.length === 0
+        ? await prepareNew(options, run, left, { trouble, emit: tell, signal })
+        : prepareAdoption(options, run, left, trouble);
     const cluster = new ClusterRun({ ...prepared, run, lock, startedAt, timeline, onEvent: tell, readAgain });
     await cluster.start(signal);
     return cluster;
@@ -102,53 +98,41 @@ function warnOfFewFiles({ clientLimits: { connections } }: ClusterOptions, troub
 type Prepared = Omit<ClusterParts, 'run' | 'lock' | 'startedAt' | 'timeline' | 'onEvent' | 'readAgain'>;
 type Trouble = (message: string) => void;
 
-async function prepareNew(options: ClusterOptions, run: RunDirectory, left: Left, trouble: Trouble): Promise<Prepared> {
+async function prepareNew(
+  options: ClusterOptions,
+  run: RunDirectory,
+  left: Left,
+  { trouble, ...rest }: Pick<LoadParts, 'emit' | 'signal'> & { readonly trouble: Trouble },
+): Promise<Prepared> {
   const keys = loadKeys(options.secretFile, run.keys);
   checkTls(options);
   const views = openViews(run, trouble);
-  const found = options.keepSessions ? findSavedFiles(run.saved, views.newest) : noSavedFiles;
-  const saved = forStore(options.store, found);
-  if (saved.sessions < found.sessions)
-    trouble(
-      `saved sessions are not loaded (${found.sessions}): they were kept in memory, the store is ${options.store} now`,
-    );
-  const term = takeTerm(run, views, saved.term);
-  views.forget();
   const listeners = await bindPorts(options.host, { clients: options.port, redirect: options.redirectPort });
+  let sessionLog: CurrentLog | null = null;
   try {
+    const loaded = await loadSessions({ options, run, keys, newest: views.newest, ...rest });
+    sessionLog = loaded.log;
+    const term = takeTerm(run, views, loaded.term);
+    views.forget();
     const sockets = openSocketsFolder(run);
-    removeAbandonedLogs();
-    const sessionLog = hasSessionLog(options) ? placeLogs({ runDirectory: run.path, wanted: null }).folder : null;
-    if (sessionLog !== null) retireLogs(sessionLog, term);
-    const places = new Places({
-      options,
-      run,
-      sessionLog,
-      sockets,
-      clockZeroMs: clockZeroNow() + saved.aheadMs,
-      left,
-      trouble,
-    });
+    const clockZeroMs = sessionLog?.clockZeroMs ?? clockZeroNow();
+    const places = new Places({ options, run, sessionLog, sockets, clockZeroMs, left, trouble });
     const control = new Control(keys.proofKey);
     const port = new Port(places, control, listeners, listeners.ports);
     const adoption = null;
     const recorded = recordOptions(options, keys);
     const wishes = new WishBook(run.wishes, plainWishes(options.nodes, readWishes(run.wishes)), trouble);
-    return { options, keys, views, saved, term, places, control, port, adoption, recorded, wishes };
+    return { options, keys, views, term, places, control, port, adoption, recorded, wishes };
   } catch (error) {
     listeners.close();
+    await sessionLog?.save(0);
     throw error;
   }
 }
 
-async function prepareAdoption(
-  given: ClusterOptions,
-  run: RunDirectory,
-  left: Left,
-  trouble: Trouble,
-): Promise<Prepared> {
+function prepareAdoption(given: ClusterOptions, run: RunDirectory, left: Left, trouble: Trouble): Prepared {
   const dir = run.path;
-  assertUnderstood(run);
+  assertUnderstood(run, left.release);
   // Without /proc nobody can tell whether a process that is not a child has died (P7).
   if (startTimeOf(process.pid) === null || left.sockets === null) {
     throw new LimpetError('LIMPET_ORPHANS', { dir, names: namesOf(left.living) });
@@ -165,9 +149,23 @@ async function prepareAdoption(
   const views = openViews(run, trouble);
   const term = takeTerm(run, views, 0);
   const former = readClusterFile(run);
-  const clockZeroMs = former?.clockZeroMs ?? clockZeroNow();
-  const sessionLog = hasSessionLog(options) ? placeLogs({ runDirectory: run.path, wanted: null }).folder : null;
-  const places = new Places({ options, run, sessionLog, sockets: left.sockets, clockZeroMs, left, trouble });
+  const path = left.sessionLog ?? readCurrent(run);
+  if (path === null && hasSessionLog(options))
+    throw new LimpetError('LIMPET_ORPHANS', { dir, names: namesOf(left.living) });
+  const folder = path === null ? null : readLogFolder(path);
+  const clockZeroMs = former?.clockZeroMs ?? folder?.clockZeroMs ?? clockZeroNow();
+  const sessionLog =
+    path === null ? null : new CurrentLog({ path, run, options, clockZeroMs, loaded: folder?.loaded ?? [] });
+  const starts = path === null ? left.starts : startsWithLogs(path, left.starts);
+  const places = new Places({
+    options,
+    run,
+    sessionLog,
+    sockets: left.sockets,
+    clockZeroMs,
+    left: { ...left, starts },
+    trouble,
+  });
   const control = new Control(keys.proofKey);
   const { url, redirectUrl } = former ?? { url: null, redirectUrl: null };
   const port = new Port(places, control, null, {
@@ -175,8 +173,7 @@ async function prepareAdoption(
     redirect: portOf(redirectUrl) ?? options.redirectPort,
   });
   const adoption = { left, differences };
-  // What a worker saved that ended meanwhile is older than what the others hold.
-  return { options, keys, views, saved: noSavedFiles, term, places, control, port, adoption, recorded, wishes };
+  return { options, keys, views, term, places, control, port, adoption, recorded, wishes };
 }
 
 /** The balancers read the files themselves; a start with a wrong one ends here, with the reason. Throws LIMPET_TLS. */

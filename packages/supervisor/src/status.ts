@@ -21,6 +21,7 @@ import type { Upstreams } from './pools/upstreams.ts';
 import type { MoveProgress, Progress } from './progress.ts';
 import { type Audience, openReport } from './reason.ts';
 import type { RunDirectory } from './run-directory.ts';
+import type { LogWatch, SessionLogStatus } from './session-log/log-watch.ts';
 import type { Slot } from './slot.ts';
 import { noStats } from './stats.ts';
 import type { VersionBook, VersionFigures } from './version-book.ts';
@@ -64,6 +65,8 @@ export interface Status {
   readonly unheld: number;
   /** What nodes have met at the repository of sessions since this supervisor began; null: there is none. */
   readonly repository: RepositoryTally | null;
+  /** Null: the store has none. */
+  readonly sessionLog: SessionLogStatus | null;
   /** `buddy`, `memory` or the URL of a repository, without its secrets. */
   readonly store: string;
   readonly copies: number;
@@ -124,9 +127,11 @@ export interface NodeStatus {
   readonly unprotected: number;
   readonly inFlight: number;
   readonly bytes: number;
+  /** Its own session log; absent where the store has none, and while the node is down. */
+  readonly log?: Pick<SessionLogStatus, 'bytes' | 'liveBytes'>;
   /** Memory that its process uses, in bytes; 0 while that is not known. */
   readonly memoryBytes: number;
-  /** About which part of it its sessions take, those it holds as a buddy included: 0 to 1. */
+  /** About which part of that memory and of its log its sessions take: 0 to 1. */
   readonly sessionShare: number;
   /** How often it was started. */
   readonly starts: number;
@@ -157,6 +162,7 @@ export interface StatusParts {
   readonly book: Pick<VersionBook, 'of'>;
   readonly fullNodes: Pick<FullNodes, 'whyOf'>;
   readonly progress: Pick<Progress, 'get'>;
+  readonly log: Pick<LogWatch, 'status'> | null;
   readonly deaths: Pick<DeathReports, 'last'>;
   readonly losses: Pick<Losses, 'total' | 'unheld'>;
   readonly figures: TrafficFigures & { readonly repository: RepositoryTally };
@@ -192,6 +198,7 @@ export function describeCluster(parts: StatusParts, audience: Audience): Status 
     lostIsExact: losses.total.isExact,
     unheld: losses.unheld(parts.workers.slots),
     repository: options.store instanceof Repository ? parts.figures.repository : null,
+    sessionLog: parts.log?.status(parts.workers.slots) ?? null,
     store: String(options.store),
     copies: copiesOf(options),
     lane: options.lane,
@@ -237,7 +244,9 @@ function describeNode(
   const sessions = { primary: stats.primary, buddy: stats.buddy };
   const bytes = stats.bytes;
   const memoryBytes = stats.use?.memoryBytes ?? 0;
-  const held = bytes + recordBytes * (sessions.primary + sessions.buddy);
+  const { log } = stats;
+  const held = log?.liveBytes ?? bytes + recordBytes * sessions.primary;
+  const taken = memoryBytes + (log?.bytes ?? 0);
   return {
     id: slot.id,
     pid: life?.running.pid ?? null,
@@ -251,8 +260,9 @@ function describeNode(
     unprotected: 0,
     inFlight: stats.inFlight,
     bytes,
+    ...(log && { log: { bytes: log.bytes, liveBytes: log.liveBytes } }),
     memoryBytes,
-    sessionShare: memoryBytes === 0 ? 0 : Math.min(1, Math.round((1000 * held) / memoryBytes) / 1000),
+    sessionShare: memoryBytes === 0 ? 0 : Math.min(1, Math.round((1000 * held) / taken) / 1000),
     starts: slot.incarnation,
     ports: life?.notes ?? [],
     reason: suspicion ?? slot.reason?.[audience] ?? null,

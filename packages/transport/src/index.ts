@@ -11,21 +11,18 @@ export { processorsHere } from './processors.ts';
 export { Prover, Verifier, whoOf } from './proof.ts';
 export { readPieces } from './read-into.ts';
 export {
-  draftOf,
   headerBytes as sessionFileHeaderBytes,
   isSessionFileName,
   type ParsedHeader,
   parseHeader as parseSessionFileHeader,
-  type SessionFileHeader,
-  sessionFileName,
 } from './session-file.ts';
-export { readSessionFile } from './session-file-reader.ts';
-export { type SavedEntry, writeSessionFile } from './session-file-writer.ts';
-export { type ImportReport, importSavedSessions } from './session-log/import-saved.ts';
+export type { CopyReport, SessionFilter } from './session-log/compacted-log.ts';
+export { bytesOfLogs, copyLogs } from './session-log/copy-logs.ts';
+export { importSavedSessions } from './session-log/import-saved.ts';
 export type { LogFiles } from './session-log/log-files.ts';
-export { type LogPlace, placeLogs, removeAbandonedLogs, retireLogs } from './session-log/log-place.ts';
 export { isRetiredLog, type LogNews } from './session-log/log-set.ts';
 export type { Note } from './session-log/notes.ts';
+export { logFormat } from './session-log/segment.ts';
 export type { IndexEntry } from './session-log/session-index.ts';
 export { SessionLog, type SessionLogOptions } from './session-log/session-log.ts';
 export { socketPath } from './socket-path.ts';

@@ -2,7 +2,7 @@ import { serialize } from 'node:v8';
 import { crc32 } from 'node:zlib';
 
 /**
- * The file that one side of one worker saves its sessions to at a full stop, format 1. Numbers are big-endian.
+ * The file in which a worker of contract 1 saved its sessions at a full stop. It is only read. Numbers are big-endian.
  *
  * Header, 64 bytes: magic (8) · format (2) · V8's serialisation version (1) · 0 (1) · key id (4) · view, term (8) and
  * number (8) · records (4) · sessions (4) · bytes of the whole file (8) · milliseconds since the epoch (8) · 0 (4) ·
@@ -17,14 +17,8 @@ export const sessionFileFormat = 1;
 
 const fileNamePattern = /^n\d+\.\d+\.(?:app|keeper)\.sessions$/;
 
-/** `n1.3.app.sessions`: the file of one side of one incarnation. */
-export const sessionFileName = (address: string, side: 'app' | 'keeper'): string => `${address}.${side}.sessions`;
-
 /** Whether `name` is that of a finished session file; drafts and what was set aside have others. */
 export const isSessionFileName = (name: string): boolean => fileNamePattern.test(name);
-
-/** What a file is called while it is being written. */
-export const draftOf = (path: string): string => `${path}.part`;
 
 export const headerBytes = 64;
 export const recordHeadBytes = 12;
@@ -68,23 +62,6 @@ export type ParsedHeader =
   | { readonly kind: 'unknown'; readonly why: string }
   | { readonly kind: 'damaged'; readonly why: string };
 
-export function formatHeader(header: SessionFileHeader): Buffer {
-  const buffer = Buffer.alloc(headerBytes);
-  magic.copy(buffer);
-  buffer.writeUInt16BE(sessionFileFormat, formatAt);
-  buffer.writeUInt8(wireVersion, wireAt);
-  buffer.writeUInt32BE(header.keyId, keyAt);
-  buffer.writeBigUInt64BE(BigInt(header.view.term), termAt);
-  buffer.writeBigUInt64BE(BigInt(header.view.number), numberAt);
-  buffer.writeUInt32BE(header.records, recordsAt);
-  buffer.writeUInt32BE(header.sessions, sessionsAt);
-  buffer.writeBigUInt64BE(BigInt(header.bytes), bytesAt);
-  buffer.writeBigUInt64BE(BigInt(header.savedAt), savedAt);
-  buffer.writeInt32BE(Math.round(header.aheadMs / 1_000), aheadAt);
-  buffer.writeUInt32BE(crc32(buffer.subarray(0, sumAt)), sumAt);
-  return buffer;
-}
-
 /** What the first bytes of a file say. Magic and format are where they are in every format. */
 export function parseHeader(buffer: Buffer): ParsedHeader {
   if (buffer.length < headerBytes) return { kind: 'damaged', why: `it has only ${buffer.length} bytes` };
@@ -113,14 +90,6 @@ export function parseHeader(buffer: Buffer): ParsedHeader {
       aheadMs: 1_000 * buffer.readInt32BE(aheadAt),
     },
   };
-}
-
-/** Fills in the head of a record whose body stands behind it already. */
-export function sealRecord(record: Buffer): void {
-  const body = record.subarray(recordHeadBytes);
-  record.writeUInt32BE(body.length, 0);
-  record.writeUInt32BE(crc32(body), 4);
-  record.writeUInt32BE(crc32(record.subarray(0, 8)), 8);
 }
 
 /** The head of a record: null when it is not what was written, and then nobody knows where the next one begins. */

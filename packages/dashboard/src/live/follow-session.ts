@@ -61,8 +61,8 @@ function withMove({ now, moves }: Followed, next: FollowedSession): Followed['mo
     next.primary === null
       ? 'nobody holds it'
       : next.buddies.length === 0
-        ? `on ${next.primary}, no copy yet`
-        : `on ${next.primary}, copied to ${listOf(next.buddies)}`;
+        ? `on ${next.primary}, no buddy`
+        : `on ${next.primary}, buddy ${listOf(next.buddies)}`;
   const same = now !== null && moves.at(-1)?.text === text;
   return same ? moves : [...moves, { at: Date.now(), text }].slice(-movesMax);
 }

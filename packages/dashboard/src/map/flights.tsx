@@ -7,7 +7,7 @@ const flightMs = 720;
 const spreadMs = 260;
 const dotsMax = 22;
 
-/** Sessions on their way: from a node that died to those that had the copies, and home again when it is back. Nothing moves otherwise. */
+/** Sessions on their way: from a node that died to their buddies, and home again when it is back. Nothing moves otherwise. */
 export function Flights({ moves, geometry }: { moves: readonly Move[]; geometry: Geometry }) {
   const group = useRef<SVGGElement>(null);
   /** Whether each move was over when it was last looked at. */

@@ -12,7 +12,7 @@ export function FollowedMarks({ followed, geometry }: { followed: FollowedSessio
         const style = { transform: `translate(${place?.x}px, ${(place?.y ?? 0) - geometry.radius}px)` };
         return (
           <span key={index} class={`flag ${isPrimary ? 'primary' : 'buddy'}`} style={style}>
-            {isPrimary ? followed.hash : 'its copy'}
+            {isPrimary ? followed.hash : 'its buddy'}
           </span>
         );
       })}

@@ -29,7 +29,7 @@ export function CopyLinks({ pairs, geometry }: { pairs: readonly Pair[]; geometr
   );
 }
 
-/** Where the copies of the chosen node's sessions are: dashes run from it to its buddies. */
+/** Where the chosen node's sessions would go: dashes run from it to its buddies. */
 export function ChosenLinks({ node, pairs, geometry }: { node: string; pairs: readonly Pair[]; geometry: Geometry }) {
   const from = geometry.places.get(node);
   const own = pairs.filter(({ primary, sessions }) => primary === node && sessions > 0);

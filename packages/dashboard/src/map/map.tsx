@@ -82,7 +82,7 @@ export function ClusterMap({ snapshot, chosen, choose, followed }: MapProps) {
               <b>{node.id}</b> <span class={state}>{what}</span>
             </span>
             {state === 'serving' && (
-              <span class="unseen"> sessions served, {formatCount(node.sessions.buddy)} copies kept</span>
+              <span class="unseen"> sessions served, buddy of {formatCount(node.sessions.buddy)}</span>
             )}
           </button>
         );

@@ -12,7 +12,7 @@ export interface DiscProps {
   readonly copies: number;
 }
 
-/** A node as a seed head: the sessions it serves in the middle, the copies it keeps around them. */
+/** A node as a seed head: the sessions it serves in the middle, those it is buddy of around them. */
 export function NodeDisc(props: DiscProps) {
   const { state, radius, scale, own, guests, copies } = props;
   return useMemo(() => <Disc {...props} />, [state, radius, scale, own, guests, copies]);

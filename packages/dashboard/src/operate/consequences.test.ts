@@ -5,19 +5,20 @@ import { foresee, foreseeScale } from './consequences.ts';
 const three = [nodeOf('n1'), nodeOf('n2', { sessions: { primary: 151, buddy: 40 } }), nodeOf('n10')];
 const pairs = [pair('n2', 'n10', 50), pair('n2', 'n1', 101), pair('n1', 'n2', 30)];
 
-test('consequences: a kill: who has the copies, in the order of their numbers, and how many each takes', () => {
+test('consequences: a kill: the buddies, in the order of their numbers, and how many each takes', () => {
   const { title, says, warning } = foresee('kill', 'n2', snapshotOf(three, { pairs }));
   expect(title).toBe('Kill n2?');
-  expect(says[0]).toBe('n2 serves 151 sessions. n1 and n10 have the copies and take 101 and 50 of them.');
+  expect(says[0]).toBe('n2 serves 151 sessions. n1 and n10 take over about 101 and 50 of them.');
   expect(warning).toBeNull();
 });
 
 test('consequences: a kill that loses something: says how much', () => {
-  const half = [nodeOf('n1'), nodeOf('n2', { unprotected: 12 })];
-  const copying = foresee('kill', 'n2', snapshotOf(half, { pairs: [pair('n2', 'n1', 18)] }));
-  expect(copying.warning).toBe('12 sessions would be lost: the copies are still being made.');
-  const alone = foresee('kill', 'n1', snapshotOf([nodeOf('n1', { sessions: { primary: 1, buddy: 0 } })]));
-  expect(alone.warning).toBe('1 session would be lost: there is no copy.');
+  const one = snapshotOf([nodeOf('n1', { sessions: { primary: 1, buddy: 0 } })]);
+  const warningWith = (store: string, copies: number) =>
+    foresee('kill', 'n1', { ...one, status: { ...one.status, store, copies } }).warning;
+  expect(warningWith('memory', 1)).toBe('1 session would be lost: there is no buddy.');
+  expect(warningWith('buddy', 2)).toBe('It is the only node that serves.');
+  expect(warningWith('sealed', 1)).toBe('It is the only node that serves.');
   expect(foresee('drain', 'n1', snapshotOf([nodeOf('n1')])).warning).toBe('It is the only node that serves.');
 });
 
@@ -32,5 +33,5 @@ test('consequences: another number of nodes: who comes or goes, and what each ha
   const snapshot = snapshotOf([nodeOf('n1'), nodeOf('n2')]);
   expect(foreseeScale(4, snapshot).says[0]).toContain('n3 and n4 will start');
   expect(foreseeScale(4, snapshot).says[0]).toContain('about 15 sessions on each node');
-  expect(foreseeScale(1, snapshot).warning).toContain('keeps no copies');
+  expect(foreseeScale(1, snapshot).warning).toContain('wait for the next process');
 });

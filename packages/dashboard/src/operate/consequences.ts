@@ -1,4 +1,4 @@
-import type { Headroom, NodeStatus, Snapshot } from '@limpet/supervisor';
+import type { Headroom, NodeStatus, Snapshot, Status } from '@limpet/supervisor';
 import { countOf, formatShare, listOf } from '../look/format.ts';
 
 /** What can be done to one node. */
@@ -15,12 +15,16 @@ export interface Consequences {
 /** Above this a survivor has too little left for a busy minute. */
 export const fullShare = 0.85;
 
+/** Whether sessions end when their node dies. */
+export const losesSessions = ({ store, copies }: Status): boolean =>
+  store === 'memory' || (store === 'buddy' && copies === 1);
+
 export function foresee(deed: Deed, id: string, snapshot: Snapshot): Consequences {
   const node = snapshot.status.nodes.find((one) => one.id === id);
   const title = `${deed[0]?.toUpperCase()}${deed.slice(1)} ${id}?`;
   if (node === undefined) return { title, says: [`${id} is not there any more.`], warning: null };
   const heirs = heirsOf(id, snapshot);
-  return { title, says: saysOf(deed, node, heirs), warning: warningOf(deed, node, heirs, snapshot) };
+  return { title, says: saysOf(deed, node, heirs), warning: warningOf(deed, node, snapshot) };
 }
 
 type Heirs = readonly { readonly node: string; readonly sessions: number }[];
@@ -35,9 +39,8 @@ function saysOf(deed: Deed, { id, sessions }: NodeStatus, heirs: Heirs): readonl
   const held = `${id} serves ${countOf(sessions.primary, 'session')}.`;
   const names = listOf(heirs.map(({ node }) => node));
   const shares = listOf(heirs.map(({ sessions: share }) => String(share)));
-  const have = heirs.length === 1 ? 'has' : 'have';
-  const take = heirs.length === 1 ? `and takes them` : `and take ${shares} of them`;
-  const goOn = heirs.length === 0 ? 'No other node has copies of them.' : `${names} ${have} the copies ${take}.`;
+  const take = heirs.length === 1 ? 'takes them over' : `take over about ${shares} of them`;
+  const goOn = heirs.length === 0 ? 'They have no buddy.' : `${names} ${take}.`;
   switch (deed) {
     case 'kill':
       return [`${held} ${goOn}`, `A new ${id} starts at once and gets its users back.`];
@@ -60,14 +63,10 @@ function saysOf(deed: Deed, { id, sessions }: NodeStatus, heirs: Heirs): readonl
   }
 }
 
-function warningOf(deed: Deed, node: NodeStatus, heirs: Heirs, { status, headroom }: Snapshot): string | null {
+function warningOf(deed: Deed, node: NodeStatus, { status, headroom }: Snapshot): string | null {
   if (deed === 'undrain' || deed === 'resume') return null;
-  const copied = heirs.reduce((sum, { sessions }) => sum + sessions, 0);
-  const alone = Math.max(node.unprotected, heirs.length === 0 ? node.sessions.primary : 0);
-  if (alone > 0 && (deed === 'kill' || deed === 'pause')) {
-    return copied === 0
-      ? `${countOf(alone, 'session')} would be lost: there is no copy.`
-      : `${countOf(alone, 'session')} would be lost: the copies are still being made.`;
+  if (losesSessions(status) && node.sessions.primary > 0 && (deed === 'kill' || deed === 'pause')) {
+    return `${countOf(node.sessions.primary, 'session')} would be lost: there is no buddy.`;
   }
   if (status.ring.length === 1 && status.ring[0] === node.id) return 'It is the only node that serves.';
   const fullest = fullestOf(headroom.find(({ dies }) => dies === node.id));
@@ -98,6 +97,6 @@ export function foreseeScale(wanted: number, { status }: Snapshot): Consequences
     wanted > present
       ? `${names} will start and take over a share: about ${share} on each node.`
       : `${names} will hand everything over and end: about ${share} on each node that stays.`;
-  const warning = wanted === 1 ? 'A single node keeps no copies: when it dies, its sessions are lost.' : null;
+  const warning = wanted === 1 ? 'When a single node dies, its users wait for the next process.' : null;
   return { title, says: [what], warning };
 }

@@ -26,7 +26,7 @@ export function MapPanel({ snapshot, followed, leave, operate }: MapPanelProps) 
         <div class="chosen-node">
           <p>
             <b>{node.id}</b> {wordOf[stateOf(node, snapshot.status)]}, {countOf(node.sessions.primary, 'session')}
-            {heirs.length > 0 && `, copied to ${listOf(heirs.map(({ buddy }) => buddy))}`}
+            {heirs.length > 0 && `, backed by ${listOf(heirs.map(({ buddy }) => buddy))}`}
           </p>
           <NodeButtons node={node} operate={operate} />
         </div>
@@ -42,7 +42,7 @@ function Legend({ followed, leave }: Pick<MapPanelProps, 'followed' | 'leave'>) 
         <i class="own" /> sessions served
       </li>
       <li>
-        <i class="copy" /> copies kept for others
+        <i class="copy" /> sessions it is buddy of
       </li>
       <li>
         <i class="guest" /> taken over from a dead node

@@ -2,6 +2,7 @@ import type { Snapshot, Status } from '@limpet/supervisor';
 import type { Live } from '../live/stream.ts';
 import { countOf } from '../look/format.ts';
 import type { Theme } from '../look/theme.ts';
+import { losesSessions } from '../operate/consequences.ts';
 
 interface MastheadProps {
   readonly snapshot: Snapshot | null;
@@ -43,17 +44,15 @@ export function Masthead({ snapshot, link, theme, turnTheme }: MastheadProps) {
 
 /** The one thing to know before killing anything. */
 function Safety({ status }: { status: Status }) {
-  const { unprotected, copies, ring, moving, nodes } = status;
+  const { sessionLog, moving, nodes } = status;
   if (nodes.length === 0) return <Upstreams status={status} />;
-  const isSafe = unprotected === 0 && copies > 1 && ring.length > 1;
-  const text = isSafe
-    ? moving === null
-      ? 'Every session has its copies'
-      : `${moving.node} ${moving.kind === 'drain' ? 'hands over' : 'takes its share'}: ${moving.left} to go`
-    : copies === 1 || ring.length < 2
-      ? 'Sessions have no copies'
-      : `${countOf(unprotected, 'session')} with a copy missing`;
-  return <Sign isSafe={isSafe} text={text} />;
+  if (sessionLog?.problems.length) return <Sign isSafe={false} text="The session log has a problem" />;
+  if (losesSessions(status)) return <Sign isSafe={false} text="Sessions end with their node" />;
+  const text =
+    moving === null
+      ? 'Sessions survive a kill'
+      : `${moving.node} ${moving.kind === 'drain' ? 'hands over' : 'takes its share'}: ${moving.left} to go`;
+  return <Sign isSafe text={text} />;
 }
 
 /** There are no nodes: sessions are with the programs behind the pools. */

@@ -1,4 +1,4 @@
-import type { NodeStatus, Snapshot } from '@limpet/supervisor';
+import type { NodeStatus, Snapshot, Status } from '@limpet/supervisor';
 import { formatBytes, formatCount, formatMs, formatShare } from '../look/format.ts';
 import { stateOf, wordOf } from '../map/node-state.ts';
 import { NodeButtons, type Operate } from '../operate/node-buttons.tsx';
@@ -22,7 +22,7 @@ export function NodeTable({ snapshot, operate, scale }: TableProps) {
       <table>
         <thead>
           <tr>
-            {['Node', 'Sessions', 'Copies', 'Requests/s', 'p50', 'p99', 'Errors/s', 'Core', 'Memory', 'Running'].map(
+            {['Node', 'Sessions', 'Buddy of', 'Requests/s', 'p50', 'p99', 'Errors/s', 'Core', 'Memory', 'Running'].map(
               (name) => (
                 <th key={name} scope="col">
                   {name}
@@ -38,7 +38,24 @@ export function NodeTable({ snapshot, operate, scale }: TableProps) {
           ))}
         </tbody>
       </table>
+      <SessionLog log={snapshot.status.sessionLog} />
     </section>
+  );
+}
+
+function SessionLog({ log }: { log: Status['sessionLog'] }) {
+  if (log === null) return null;
+  return (
+    <>
+      <p>
+        Session log: {formatBytes(log.bytes)}, of which {formatBytes(log.liveBytes)} live.
+      </p>
+      {log.problems.map((problem) => (
+        <p key={problem} class="warning">
+          {problem}
+        </p>
+      ))}
+    </>
   );
 }
 
@@ -49,7 +66,7 @@ function Row({ node, snapshot, operate }: { node: NodeStatus; snapshot: Snapshot
   const errors = figures?.errorsPerSecond ?? 0;
   const cells: readonly (readonly [string, string])[] = [
     ['Sessions', formatCount(node.sessions.primary)],
-    ['Copies', formatCount(node.sessions.buddy)],
+    ['Buddy of', formatCount(node.sessions.buddy)],
     ['Requests/s', formatCount(figures?.requestsPerSecond ?? 0)],
     ['p50', latency === null ? '–' : formatMs(latency.p50)],
     ['p99', latency === null ? '–' : formatMs(latency.p99)],

@@ -93,7 +93,7 @@ function Place({ now }: { now: FollowedSession }) {
       It lives on <b>{now.primary}</b>
       {now.buddies.length > 0 && (
         <>
-          , with {now.buddies.length === 1 ? 'a copy' : 'copies'} on <b>{listOf(now.buddies)}</b>
+          , with {now.buddies.length === 1 ? 'the buddy' : 'the buddies'} <b>{listOf(now.buddies)}</b>
         </>
       )}
       . Changed {countOf(now.version, 'time')}, {formatBytes(now.bytes)}

@@ -17,8 +17,8 @@ function Quiet({ status, kill }: { status: Status; kill: (node: string) => void 
     <>
       <h2 id="story">No node has died</h2>
       <p>
-        Every session lives on one node and is copied to another. Kill a node and watch: its sessions go on where the
-        copies are.
+        Every change of a session is in a log that outlives its node. Kill a node and watch: its sessions go on at their
+        buddies.
       </p>
       {victim !== undefined && (
         <button type="button" class="main" onClick={() => kill(victim)}>
@@ -38,7 +38,7 @@ function Told({ death, status }: { death: DeathReport; status: Status }) {
     ['death seen', death.detectedMs],
     [`view ${death.view.term}.${death.view.number} without it`, (death.detectedMs ?? 0) + death.publishedMs],
     ['its users served again', death.servedAfterMs],
-    [status.copies > 1 ? `${status.copies} copies of each session again` : 'settled', death.copiesAfterMs],
+    [status.copies > 1 ? 'takeover complete' : 'settled', death.copiesAfterMs],
     [`${node} is back`, death.backAfterMs],
   ];
   return (
@@ -59,7 +59,7 @@ function Told({ death, status }: { death: DeathReport; status: Status }) {
           ))}
         </p>
       )}
-      {lost !== null && lost > 0 && <p class="warning">{countOf(lost, 'session')} lost: nobody had a copy.</p>}
+      {lost !== null && lost > 0 && <p class="warning">{countOf(lost, 'session')} lost: there was no buddy.</p>}
       <ol class="steps" aria-live="polite">
         {steps.map(([what, ms]) => (
           <li key={what} class={ms === null ? (death.complete ? 'unknown' : 'open') : 'done'}>

@@ -67,6 +67,8 @@ export class FileWatch {
 
   #mayEnter(folder: string): boolean {
     const name = basename(folder);
+    // A session log changes with every request.
+    if (name.startsWith('limpet-log-')) return false;
     return name !== 'node_modules' && !name.startsWith('.') && !this.#isIgnored(folder);
   }
 

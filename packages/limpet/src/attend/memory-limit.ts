@@ -23,7 +23,7 @@ export class MemoryLimit {
     this.#maxBytes = maxBytes;
   }
 
-  /** One look. `isQuiet`: nobody joins, leaves or is started anew, and every session has its copies. */
+  /** One look. `isQuiet`: nobody joins, leaves or is started anew, and the view is settled. */
   step(nodes: readonly Seen[], isQuiet: boolean, nowMs: number): MemoryStep | null {
     for (const node of nodes) {
       const isOver = node.health === 'alive' && node.mode === 'ready' && node.memoryBytes > this.#maxBytes;

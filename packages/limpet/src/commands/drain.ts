@@ -12,7 +12,7 @@ export const drain: Command = {
   usage: 'drain <node> [--within <time>] [--json]',
   summary: 'takes a node out without anybody noticing',
   about:
-    'A node of an app takes no new sessions, its sessions and copies go to the others, then it finishes its requests, closes its WebSockets (code 1001) over --drain-time and ends. No request fails and no session is lost. A program behind a pool cannot hand over what it has: it keeps its users and gets no others, until they have gone or --within is over; then whoever is left is sent elsewhere. Both stay out until `limpet undrain`, also when the cluster gets a new supervisor. The last one that serves is not drained.',
+    'A node of an app takes no new sessions, its sessions go to the others, then it finishes its requests, closes its WebSockets (code 1001) over --drain-time and ends. No request fails and no session is lost. A program behind a pool cannot hand over what it has: it keeps its users and gets no others, until they have gone or --within is over; then whoever is left is sent elsewhere. Both stay out until `limpet undrain`, also when the cluster gets a new supervisor. The last one that serves is not drained.',
   words: [1, 1],
   wordName: 'a node',
   options: clientOptions,

@@ -9,7 +9,7 @@ export const kill: Command = {
   usage: 'kill <node> [--signal KILL]',
   summary: 'kills the worker of a node and says what came of it',
   about:
-    "Sends a signal to the worker of a node, waits, and prints what happened: when the death was detected and the buddies were promoted, when a request for one of its users was served again (the cluster's own probe), how many sessions went to which node, and for how long they had one copy only. The node is started again by itself.",
+    "Sends a signal to the worker of a node, waits, and prints what happened: when the death was detected and the buddies were promoted, when a request for one of its users was served again (the cluster's own probe), how many sessions went to which node, and when the takeover was complete. The node is started again by itself.",
   words: [1, 1],
   wordName: 'a node',
   options: clientOptions,
@@ -30,7 +30,7 @@ export const kill: Command = {
     const runDir = await findRunDir({ ...call, problems: wrong });
     const { askCluster } = await import('@limpet/supervisor');
     const asked = askCluster(runDir, 'kill', { node, signal });
-    const report = (await waitFor(call, `${node} to come back and for all copies`, asked)) as DeathReport;
+    const report = (await waitFor(call, `${node} to come back and for the takeover`, asked)) as DeathReport;
     if (call.flags.has('--json')) call.screen.out(JSON.stringify(report));
     else for (const line of formatKill(report)) call.screen.out(line);
     return 0;

@@ -7,7 +7,7 @@ export const restart: Command = {
   usage: 'restart <node> | restart --rolling',
   summary: 'starts a node anew, or all of them one after the other, without losing a request',
   about:
-    'Drains the node, lets it end, starts it anew and lets it join. With --rolling all nodes, each only when every session has its copies again: a new version of the app gets in without a failed request. The order goes on when the supervisor is replaced meanwhile.',
+    'Drains the node, lets it end, starts it anew and lets it join. With --rolling all nodes, each only when the one before has its sessions back: a new version of the app gets in without a failed request. The order goes on when the supervisor is replaced meanwhile.',
   words: [0, 1],
   wordName: 'a node',
   options: clientOptions,

@@ -7,7 +7,7 @@ export const scale: Command = {
   usage: 'scale <n> [--json]',
   summary: 'changes the number of nodes while the cluster serves',
   about:
-    'More: n5, n6, … are started and get their share of the sessions. Fewer: the nodes with the highest numbers are drained and end, one after the other. Returns when that is done and every session has its copies.',
+    'More: n5, n6, … are started and get their share of the sessions. Fewer: the nodes with the highest numbers are drained and end, one after the other. Returns when that is done and the sessions have moved.',
   words: [1, 1],
   wordName: 'a number of nodes',
   options: clientOptions,
@@ -27,7 +27,6 @@ export const scale: Command = {
       body: { nodes },
       isDone: (status) =>
         status.settled &&
-        status.next === null &&
         // Others may run beside the main version, and those of a former one still end.
         status.versions[0]?.nodes.length === nodes &&
         status.nodes.length === status.versions.reduce((sum, one) => sum + one.nodes.length, 0) &&

@@ -39,9 +39,9 @@ export const session: Command = {
 /** Lines of `limpet session <id>`. */
 export function formatSession(found: Omit<FollowedSession, 'id'>): readonly string[] {
   const { hash, primary, buddies, version, createdAt, bytes, attributes } = found;
-  const copies = buddies.length === 0 ? 'there is no copy' : `copy on ${buddies.join(' ')}`;
+  const buddy = buddies.length === 0 ? 'it has no buddy' : `buddy ${buddies.join(' ')}`;
   return [
-    `session ${hash} is on ${primary}, ${copies}`,
+    `session ${hash} is on ${primary}, ${buddy}`,
     `begun ${ago(createdAt)}, changed ${count(version, 'time')}, ${formatBytes(bytes)} bytes`,
     ...attributes.map(([name, size]) => `  ${name} ${formatBytes(size)}`),
   ];

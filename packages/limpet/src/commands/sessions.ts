@@ -1,13 +1,13 @@
 import type { HeaviestAnswer, Status } from '@limpet/supervisor';
 import { type Command, clientOptions, findRunDir, jsonFlag } from '../command.ts';
-import { formatHeaviest, formatSessions } from '../format-sessions.ts';
+import { formatHeaviest, formatSessionLog, formatSessions } from '../format-sessions.ts';
 
 export const sessions: Command = {
   name: 'sessions',
   usage: 'sessions [--top] [options]',
   summary: 'shows how many sessions each node holds, and the heaviest',
   about:
-    'Shows for each node how many sessions it holds and how much of its memory they take. With --top the ten heaviest sessions of the cluster, with the bytes of each attribute as the nodes name them in their output.',
+    'Shows for each node how many sessions it holds and how much of its memory they take, and the size of the session log. With --top the ten heaviest sessions of the cluster, with the bytes of each attribute as the nodes name them in their output.',
   words: [0, 0],
   wordName: '',
   options: clientOptions,
@@ -29,16 +29,19 @@ export const sessions: Command = {
     const runDir = await findRunDir(call);
     const { askCluster } = await import('@limpet/supervisor');
     const asJson = call.flags.has('--json');
+    const { nodes, sessionLog } = (await askCluster(runDir, 'status', null)) as Status;
+    const log = formatSessionLog(sessionLog);
     if (call.flags.has('--top')) {
       const found = (await askCluster(runDir, 'sessions', { ids: call.flags.has('--ids') })) as HeaviestAnswer;
-      for (const line of asJson ? [JSON.stringify(found)] : formatHeaviest(found)) call.screen.out(line);
+      for (const line of asJson ? [JSON.stringify({ ...found, sessionLog })] : [...formatHeaviest(found), ...log])
+        call.screen.out(line);
       return 0;
     }
-    const { nodes } = (await askCluster(runDir, 'status', null)) as Status;
     const shown = nodes.map(({ id, sessions, bytes, memoryBytes, sessionShare }) => ({
       ...{ id, sessions, bytes, memoryBytes, sessionShare },
     }));
-    for (const line of asJson ? [JSON.stringify({ nodes: shown })] : formatSessions(shown)) call.screen.out(line);
+    for (const line of asJson ? [JSON.stringify({ nodes: shown, sessionLog })] : [...formatSessions(shown), ...log])
+      call.screen.out(line);
     return 0;
   },
 };

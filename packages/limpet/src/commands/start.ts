@@ -23,7 +23,7 @@ export const start: Command = {
   usage: "start [<file>] [options] [-- the app's arguments]",
   summary: 'runs an app in several processes behind one port',
   about:
-    'Runs the app in several worker processes behind a balancer that pins every user to the worker holding the session; each session is copied to a second worker before the answer leaves. Stays in the foreground: Ctrl-C finishes what runs and exits 0; again, a second later, it ends everything at once. The file may be ESM, CommonJS or TypeScript, or a folder with a package.json; the app listens on process.env.PORT. Without a file, and with --upstream or pools of the configuration file, it stands in front of programs that run already.',
+    'Runs the app in several worker processes behind a balancer that pins every user to the worker holding the session; each change of a session is in a log that outlives the worker before the response leaves. Stays in the foreground: Ctrl-C finishes what runs and exits 0; again, a second later, it ends everything at once. The file may be ESM, CommonJS or TypeScript, or a folder with a package.json; the app listens on process.env.PORT. Without a file, and with --upstream or pools of the configuration file, it stands in front of programs that run already.',
   words: [0, 1],
   wordName: 'a file',
   options: optionNames,

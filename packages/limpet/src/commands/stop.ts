@@ -1,14 +1,15 @@
 import { LimpetError } from '@limpet/core';
-import type { SaveOutcome } from '@limpet/supervisor';
-import { type Command, clientOptions, findRunDir, jsonFlag, waitFor } from '../command.ts';
+import type { ClusterEvent, SaveOutcome } from '@limpet/supervisor';
+import { type Call, type Command, clientOptions, findRunDir, jsonFlag, waitFor } from '../command.ts';
 import { count } from '../format-banner.ts';
+import { formatKept, formatKeptIn } from '../format-kept.ts';
 
 export const stop: Command = {
   name: 'stop',
   usage: 'stop [options]',
   summary: 'stops the cluster from another terminal',
   about:
-    'Has the cluster finish the requests that run, save its sessions and end; returns when no process of it is left, with exit code 1 when sessions were lost. Without a supervisor (it was killed) the processes it has left are ended.',
+    'Has the cluster finish the requests that run, save its sessions and end; returns when no process of it is left, with exit code 1 when sessions could not be saved. Without a supervisor (it was killed) the processes it has left are ended, and the sessions in its log are saved.',
   words: [0, 0],
   wordName: '',
   options: clientOptions,
@@ -32,21 +33,33 @@ export const stop: Command = {
     } catch (error) {
       const isGone = error instanceof LimpetError && ['LIMPET_NO_CLUSTER', 'LIMPET_UNSUPERVISED'].includes(error.code);
       if (!isGone) throw error;
-      orphans = await stopOrphans(runDir);
+      const tell = (event: ClusterEvent) =>
+        call.screen.err(`limpet: ${event.kind === 'warning' ? event.message : formatKept(event)}`);
+      ({ orphans, saved } = await stopOrphans(runDir, tell));
+      if (orphans.length === 0 && saved !== null) tell({ kind: 'sessions-saved', ...saved });
       if (orphans.length === 0) throw error;
     }
-    const { unsaved = 0, why = null } = saved ?? {};
-    if (call.flags.has('--json')) call.screen.out(JSON.stringify({ stopped: true, orphans, unsaved, why }));
-    else {
-      call.screen.out(orphans.length === 0 ? 'stopped' : formatOrphans(orphans));
-      if (unsaved > 0)
-        call.screen.err(
-          `limpet: ${count(unsaved, 'session')} could not be saved and ${unsaved === 1 ? 'is' : 'are'} lost: ${why}`,
-        );
-    }
-    return unsaved > 0 ? 1 : 0;
+    return report(call, orphans, saved);
   },
 };
+
+/** Prints the outcome and returns the exit code. */
+function report(
+  { flags, screen }: Call,
+  orphans: readonly { readonly name: string }[],
+  saved: SaveOutcome | null,
+): 0 | 1 {
+  const { unsaved = 0, why = null, keptIn } = saved ?? {};
+  const hasFailed = unsaved > 0 || keptIn !== undefined;
+  if (flags.has('--json')) screen.out(JSON.stringify({ stopped: true, orphans, unsaved, why, keptIn }));
+  else {
+    screen.out(orphans.length === 0 ? 'stopped' : formatOrphans(orphans));
+    const what = unsaved === 0 ? 'the sessions' : count(unsaved, 'session');
+    const lost = keptIn === undefined ? ` and ${unsaved === 1 ? 'is' : 'are'} lost` : '';
+    if (hasFailed) screen.err(`limpet: ${what} could not be saved${lost}: ${why}${formatKeptIn(keptIn)}`);
+  }
+  return hasFailed ? 1 : 0;
+}
 
 const formatOrphans = (orphans: readonly { readonly name: string }[]): string =>
   `the supervisor was gone; ended what it had left: ${orphans.map(({ name }) => name).join(', ')}`;

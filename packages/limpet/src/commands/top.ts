@@ -18,7 +18,7 @@ export const top: Command = {
   usage: 'top [options]',
   summary: 'shows the nodes live, and kills, pauses, drains or restarts one by a key',
   about:
-    'Nodes with their sessions, copies and requests, and what happens to them, as it happens. The arrows choose a node; a key says what becomes of it, after a question. q ends the view and nothing else.',
+    'Nodes with their sessions and requests, and what happens to them, as it happens. The arrows choose a node; a key says what becomes of it, after a question. q ends the view and nothing else.',
   words: [0, 0],
   wordName: '',
   options: clientOptions,

@@ -7,7 +7,7 @@ export const undrain: Command = {
   usage: 'undrain <node> [--json]',
   summary: 'takes a drained node in again, or calls its drain off',
   about:
-    'A node that was drained is started and gets its share of the sessions; a drain that is still under way is called off. A program behind a pool gets new users again. Returns when the node is in the ring and every session has its copies.',
+    'A node that was drained is started and gets its share of the sessions; a drain that is still under way is called off. A program behind a pool gets new users again. Returns when the node is in the ring and has its sessions.',
   words: [1, 1],
   wordName: 'a node',
   options: clientOptions,

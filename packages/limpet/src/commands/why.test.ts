@@ -14,12 +14,12 @@ const answer: WhyAnswer = {
   reason: null,
 };
 
-test('why: who has it, who has the copy, how old it is', () => {
+test('why: who has it, its buddy, how old it is', () => {
   expect(formatWhy(answer)).toEqual([
     'session 629011ec, signed by this cluster, ranked in view 9.1',
     'rank  node',
     '1     n3    its home: answers for the session',
-    '2     n1    has a copy: goes on with it when n3 dies',
+    '2     n1    follows the log: goes on with it when n3 dies',
     '3     n2    not in the ring',
     'begun 3 h ago, changed 3 times, 1,010 bytes',
   ]);
@@ -39,7 +39,7 @@ test('why: what has brought it there beside the hash', () => {
 test('session: where it is and what is in it, without a value', () => {
   const found = { hash: '629011ec', primary: 'n3', buddies: ['n1'], version: 1, createdAt: Date.now(), bytes: 90_015 };
   expect(formatSession({ ...found, attributes: [['cart', 90_010]] })).toEqual([
-    'session 629011ec is on n3, copy on n1',
+    'session 629011ec is on n3, buddy n1',
     'begun 0 s ago, changed 1 time, 90,015 bytes',
     '  cart 90,010',
   ]);

@@ -11,7 +11,7 @@ export const why: Command = {
   usage: 'why <cookie or id>',
   summary: 'says which node has a session, and why that one',
   about:
-    'Checks the signature of a session id and ranks the nodes for it, as every balancer does: the first of the ring answers for the session, the next has the copy. Whoever has an id has the session: with - it is read from standard input, where no list of processes shows it.',
+    'Checks the signature of a session id and ranks the nodes for it, as every balancer does: the first of the ring answers for the session, the next is its buddy. Whoever has an id has the session: with - it is read from standard input, where no list of processes shows it.',
   words: [1, 1],
   wordName: 'a cookie or an id',
   options: clientOptions,
@@ -31,23 +31,13 @@ export const why: Command = {
 };
 
 /** Lines of `limpet why`. */
-export function formatWhy({
-  hash,
-  secret,
-  secrets,
-  view,
-  ranks,
-  primary,
-  movesTo,
-  held,
-  reason,
-}: WhyAnswer): readonly string[] {
+export function formatWhy({ hash, secret, secrets, view, ranks, primary, held, reason }: WhyAnswer): readonly string[] {
   const signed = secrets === 1 ? 'signed by this cluster' : `signed with secret ${secret} of ${secrets}`;
   const where = view === null ? 'there is no view yet' : `ranked in view ${view.term}.${view.number}`;
   const home = ranks[0]?.node ?? null;
   const words = {
     primary: home === primary ? 'its home: answers for the session' : `answers for it while ${home} is not in the ring`,
-    buddy: `has a copy: goes on with it when ${primary} dies`,
+    buddy: `follows the log: goes on with it when ${primary} dies`,
     spare: '',
     absent: 'not in the ring',
   };
@@ -61,7 +51,6 @@ export function formatWhy({
     held === null
       ? 'no node holds anything of it: nothing was written under it yet, or it has ended'
       : `begun ${ago(held.createdAt)}, changed ${count(held.version, 'time')}, ${formatBytes(held.bytes)} bytes`,
-    ...(movesTo === null ? [] : [`it moves to ${movesTo} when the present join or drain is over`]),
   ];
 }
 

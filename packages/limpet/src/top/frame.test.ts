@@ -43,7 +43,7 @@ const state = (nodes: readonly NodeStatus[]) => ({
 test('top: a terminal of usual size: nodes, the chosen one marked, the newest events, the keys', () => {
   const lines = formatTop(state([node('n1'), node('n2', { health: 'suspect', paused: true })]), 100, 24, plain);
   expect(lines).toHaveLength(24);
-  expect(lines[0]).toBe('limpet  http://127.0.0.1:8080  ·  20 sessions  ·  every session has its copies');
+  expect(lines[0]).toBe('limpet  http://127.0.0.1:8080  ·  20 sessions  ·  settled');
   expect(lines[5]).toBe(
     ` ▸ n2    suspect   paused          10       5     42        -   50 %   64 MiB  ${'█'.repeat(20)}`,
   );

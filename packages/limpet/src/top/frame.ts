@@ -48,16 +48,14 @@ export function formatTop(state: TopState, columns: number, rows: number, paint:
   return [...middle, ...blank, [], foot].slice(-rows).map((line) => fit(line, columns, paint));
 }
 
-function formatHead({ url, view, settled, unprotected, nodes, balancers, supervisor }: Status): readonly Line[] {
+function formatHead({ url, view, settled, nodes, balancers, supervisor }: Status): readonly Line[] {
   const sessions = nodes.reduce((sum, node) => sum + node.sessions.primary, 0);
   const living = balancers.filter(({ health }) => health === 'alive').length;
-  const copies: Piece = settled
-    ? ['every session has its copies', 'green']
-    : [`${unprotected} short of copies`, 'yellow'];
+  const state: Piece = settled ? ['settled', 'green'] : ['sessions are moving', 'yellow'];
   return [
     nodes.length === 0
       ? [['limpet', 'bold'], [`  ${url}`]]
-      : [['limpet', 'bold'], [`  ${url}  ·  ${count(sessions, 'session')}  ·  `], copies],
+      : [['limpet', 'bold'], [`  ${url}  ·  ${count(sessions, 'session')}  ·  `], state],
     [
       [
         `view ${view === null ? '-' : `${view.term}.${view.number}`}  ·  ${count(living, 'balancer')}  ·  up ${formatUptime(supervisor.uptimeMs)}`,
@@ -75,7 +73,7 @@ function formatUptime(ms: number): string {
 }
 
 function formatNodes({ status, figures, chosen }: TopState, columns: number): readonly Line[] {
-  const title = '   node  health    mode      sessions  copies  req/s      p99    cpu   memory';
+  const title = '   node  health    mode      sessions   buddy  req/s      p99    cpu   memory';
   const most = Math.max(1, ...status.nodes.map(({ sessions }) => sessions.primary));
   const room = Math.min(barMax, columns - title.length - 3);
   const width = room < barMin ? 0 : room;
@@ -108,7 +106,7 @@ function formatFigures(figures: Snapshot['nodes'][string] | undefined): string {
   ].join('');
 }
 
-const bad: ReadonlySet<Happening['kind']> = new Set(['death', 'unprotected', 'balancer', 'health', 'warning']);
+const bad: ReadonlySet<Happening['kind']> = new Set(['death', 'balancer', 'health', 'warning']);
 
 const formatHappening = ({ at, text, kind }: Happening): Line => [
   [`${new Date(at).toTimeString().slice(0, 8)}  `, 'dim'],

@@ -3,36 +3,36 @@ import { findTightest, planHeadroom } from './headroom.ts';
 
 const node = (id: string, cpu: number, sessions = 100, bytes = 1_000) => ({ id, cpu, sessions, bytes });
 
-test('headroom: three nodes: what the dead one did goes where its copies are', () => {
+test('headroom: three nodes: what the dead one did goes to its buddies', () => {
   const pairs = [
     { primary: 'n1', buddy: 'n2', sessions: 75 },
     { primary: 'n1', buddy: 'n3', sessions: 25 },
     { primary: 'n2', buddy: 'n1', sessions: 100 },
   ];
-  const [first] = planHeadroom([node('n1', 0.4), node('n2', 0.6), node('n3', 0.1)], pairs, 2);
+  const [first] = planHeadroom([node('n1', 0.4), node('n2', 0.6), node('n3', 0.1)], pairs);
   expect(first).toEqual({
     dies: 'n1',
     survivors: {
-      n2: { cpu: 0.9, sessions: 175, bytes: 1_500 },
-      n3: { cpu: 0.2, sessions: 125, bytes: 1_500 },
+      n2: { cpu: 0.9, sessions: 175, bytes: 1_750 },
+      n3: { cpu: 0.2, sessions: 125, bytes: 1_250 },
     },
     worst: 0.9,
   });
 });
 
-test('headroom: two nodes with two copies: the survivor does all, and has all the copies already', () => {
+test('headroom: two nodes: the survivor does all', () => {
   const pairs = [
     { primary: 'n1', buddy: 'n2', sessions: 100 },
     { primary: 'n2', buddy: 'n1', sessions: 100 },
   ];
-  const [first] = planHeadroom([node('n1', 0.5), node('n2', 0.5)], pairs, 2);
-  expect(first?.survivors).toEqual({ n2: { cpu: 1, sessions: 200, bytes: 1_000 } });
+  const [first] = planHeadroom([node('n1', 0.5), node('n2', 0.5)], pairs);
+  expect(first?.survivors).toEqual({ n2: { cpu: 1, sessions: 200, bytes: 2_000 } });
 });
 
-test('headroom: no copies: requests go evenly to the others, sessions to nobody; one node: nothing to say', () => {
-  const [first] = planHeadroom([node('n1', 0.4), node('n2', 0.1), node('n3', 0.1)], [], 1);
+test('headroom: no buddies: requests go evenly to the others, sessions to nobody; one node: nothing to say', () => {
+  const [first] = planHeadroom([node('n1', 0.4), node('n2', 0.1), node('n3', 0.1)], []);
   expect(first?.survivors.n2).toMatchObject({ cpu: 0.3, sessions: 100 });
-  expect(planHeadroom([node('n1', 1)], [], 2)).toEqual([]);
+  expect(planHeadroom([node('n1', 1)], [])).toEqual([]);
 });
 
 test('headroom: the tightest death: above 85 % of a core, else none', () => {
@@ -40,7 +40,6 @@ test('headroom: the tightest death: above 85 % of a core, else none', () => {
     planHeadroom(
       cpus.map((cpu, at) => node(`n${at + 1}`, cpu)),
       [],
-      2,
     );
   expect(findTightest(plan(0.4, 0.6, 0.5))).toBeNull();
   expect(findTightest(plan(0.4, 0.7, 0.6))).toEqual({ dies: 'n3', survivor: 'n2', cpu: 1 });
@@ -49,7 +48,7 @@ test('headroom: the tightest death: above 85 % of a core, else none', () => {
 
 test('headroom: many nodes: those with most to do are named, no more', () => {
   const nodes = Array.from({ length: 40 }, (_, at) => node(`n${at + 1}`, at / 40));
-  const [first] = planHeadroom(nodes, [], 2);
+  const [first] = planHeadroom(nodes, []);
   expect(Object.keys(first?.survivors ?? {})).toHaveLength(16);
   expect(first?.survivors.n40?.cpu).toBe(first?.worst);
 });

@@ -3,15 +3,6 @@ import { Timeline } from './timeline.ts';
 
 const textsOf = (timeline: Timeline) => timeline.all.map(({ text }) => text);
 
-test('timeline: sessions short of copies: told when it lasts, and when it is over', () => {
-  const timeline = new Timeline(0);
-  for (const count of [0, 9, 0, 0, 7, 6, 5, 0, 0]) timeline.unprotected(count);
-  expect(textsOf(timeline)).toEqual([
-    '6 sessions with fewer copies than asked for',
-    'every session has its copies again',
-  ]);
-});
-
 test('timeline: a later supervisor: its numbers are above those of the one before', () => {
   const [former, later] = [new Timeline(1_000), new Timeline(9_000)];
   for (let at = 0; at < 600; at += 1) former.event({ kind: 'warning', message: `${at}` });
@@ -22,7 +13,7 @@ test('timeline: a later supervisor: its numbers are above those of the one befor
 
 test('timeline: a view: stands after the death that has led to it', async () => {
   const timeline = new Timeline(0);
-  timeline.view({ term: 1, number: 8, ring: ['n1', 'n3'], next: null } as never);
+  timeline.view({ term: 1, number: 8, ring: ['n1', 'n3'] } as never);
   timeline.event({ kind: 'balancer-died', balancer: 'b1', how: 'SIGKILL' });
   await Promise.resolve();
   expect(textsOf(timeline)).toEqual(['b1 died (SIGKILL), another one takes its place', 'view 1.8: n1 n3']);

@@ -1,9 +1,16 @@
 import { randomBytes } from 'node:crypto';
-import { truncateSync } from 'node:fs';
+import { truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { formatSessionId, type SavedSession, type SessionId, type SessionRecord, sipKey } from '@limpet/core';
+import {
+  formatSessionId,
+  lifeAttribute,
+  type SavedSession,
+  type SessionId,
+  type SessionRecord,
+  sipKey,
+} from '@limpet/core';
 import { expect, test } from 'vitest';
-import { writeSessionFile } from '../session-file-writer.ts';
+import { sessionFileOf } from '../session-file.test-suite.ts';
 import { importSavedSessions } from './import-saved.ts';
 import { LogMember, logFolder } from './members.test-suite.ts';
 
@@ -11,6 +18,7 @@ const macKeys = [sipKey(randomBytes(16))];
 const idOf = (key = macKeys[0]) =>
   formatSessionId({ arm: 0, placement: randomBytes(5), random: randomBytes(16) }, key as (typeof macKeys)[0]);
 const view = { term: 3, number: 9 };
+const filter = { macKeys, nowMs: 6_000, idleMs: 10_000, deadlineMs: 1_000 };
 
 function saved(id: SessionId, version: number, more: Partial<SessionRecord> = {}, number = 9): SavedSession {
   const attributes = new Map([['n', new Uint8Array(Buffer.from(String(version)))]]);
@@ -22,11 +30,9 @@ function saved(id: SessionId, version: number, more: Partial<SessionRecord> = {}
   };
 }
 
-async function written(folder: string, name: string, sessions: readonly SavedSession[]): Promise<string> {
+function written(folder: string, name: string, sessions: readonly SavedSession[]): string {
   const path = join(folder, name);
-  const entries = sessions.map((value) => ({ id: value.record.id, value, isOwn: true }));
-  const outcome = await writeSessionFile({ path, keyId: 1, view, entries, untilMs: Number.POSITIVE_INFINITY });
-  expect(outcome.why).toBeNull();
+  writeFileSync(path, sessionFileOf(sessions.map((value) => [value.record.id, value])));
   return path;
 }
 
@@ -34,20 +40,15 @@ test('sessions saved by an earlier version: in the log, each by its newest recor
   const [files, folder] = [logFolder(), logFolder()];
   const [plain, moved, ended, foreign] = [idOf(), idOf(), idOf(), idOf(sipKey(randomBytes(16)))];
   const paths = [
-    await written(files, 'n1.1.app.sessions', [
-      saved(plain, 4),
-      saved(moved, 7, {}, 8),
-      saved(ended, 2),
-      saved(foreign, 1),
-    ]),
-    await written(files, 'n2.1.keeper.sessions', [
+    written(files, 'n1.1.app.sessions', [saved(plain, 4), saved(moved, 7, {}, 8), saved(ended, 2), saved(foreign, 1)]),
+    written(files, 'n2.1.keeper.sessions', [
       saved(plain, 3, { touchedAt: 5_000 }),
       saved(moved, 6),
       saved(ended, 2, { deleted: true, attributes: new Map() }),
     ]),
   ];
-  const report = await importSavedSessions({ files: paths, folder, name: 'saved-3', macKeys });
-  expect(report).toEqual({ sessions: 2, unverified: 1, damaged: [], why: null });
+  const report = await importSavedSessions(paths, folder, filter);
+  expect(report).toEqual({ sessions: 2, unverified: 1, expired: 0, damaged: [], error: null });
   const reader = new LogMember(folder, 'n1.1');
   reader.followAll();
   // A newer view is right before a higher version.
@@ -59,13 +60,41 @@ test('sessions saved by an earlier version: in the log, each by its newest recor
 test('a saved file is cut off: what can be read is in the log, and the rest is told', async () => {
   const [files, folder] = [logFolder(), logFolder()];
   const ids = Array.from({ length: 10 }, () => idOf());
-  const path = await written(
+  const path = written(
     files,
     'n1.1.app.sessions',
     ids.map((id) => saved(id, 1)),
   );
   truncateSync(path, 1_000);
-  const { sessions, damaged } = await importSavedSessions({ files: [path], folder, name: 'saved-3', macKeys });
+  const { sessions, damaged } = await importSavedSessions([path], folder, filter);
   expect(sessions).toBeGreaterThan(0);
-  expect(damaged).toMatchObject([{ file: 'n1.1.app.sessions', records: 10 - sessions }]);
+  expect(damaged).toMatchObject([{ path, why: expect.stringContaining('it has 1000 bytes') }]);
+});
+
+test('limits go on while the cluster is down: idle and absolute ones end a session, its own idle limit counts instead of --idle', async () => {
+  const [files, folder] = [logFolder(), logFolder()];
+  const [idle, over, remembered] = [idOf(), idOf(), idOf()];
+  const path = written(files, 'n1.1.app.sessions', [
+    saved(idle, 1),
+    saved(over, 1, { touchedAt: 19_000, expiresAt: 19_500 }),
+    saved(remembered, 1, { attributes: new Map([[lifeAttribute, Buffer.from('60000')]]) }),
+  ]);
+  expect(await importSavedSessions([path], folder, { ...filter, nowMs: 20_000 })).toMatchObject({
+    sessions: 1,
+    expired: 2,
+  });
+  const reader = new LogMember(folder, 'n1.1');
+  reader.followAll();
+  expect([idle, over, remembered].map((id) => reader.get(id) !== null)).toEqual([false, false, true]);
+});
+
+test('a record that is not a session: skipped and told', async () => {
+  const path = written(logFolder(), 'n1.1.app.sessions', [
+    saved(idOf(), 1, { expiresAt: Number.NaN }),
+    saved(idOf(), 1),
+  ]);
+  expect(await importSavedSessions([path], logFolder(), filter)).toMatchObject({
+    sessions: 1,
+    damaged: [{ why: expect.stringContaining('it has no dates') }],
+  });
 });

@@ -1,73 +1,65 @@
-import { basename } from 'node:path';
-import { parseSessionId, type SavedSession, type SessionRecord, type SipKey, whyNotSaved } from '@limpet/core';
+import { compareViews, type SavedSession, type ViewNumber, whyNotSaved } from '@limpet/core';
 import { readSessionFile } from '../session-file-reader.ts';
-import { SessionLog } from './session-log.ts';
+import { CompactedLog, type CopyReport, type SessionFilter } from './compacted-log.ts';
 
-export interface ImportReport {
-  /** Sessions written, ended ones left out. */
-  readonly sessions: number;
-  /** Signed with a key that this cluster does not have any more. */
-  readonly unverified: number;
+export interface ImportReport extends CopyReport {
   /** Files in which something could not be read. */
-  readonly damaged: readonly { readonly file: string; readonly why: string; readonly records: number }[];
-  /** Why not everything could be written; null when it was. The files must stay then. */
-  readonly why: string | null;
+  readonly damaged: readonly { readonly path: string; readonly why: string }[];
 }
 
-/**
- * Brings sessions that an earlier version of Limpet has saved at a stop into a log, where the workers find them as those of any member that
- * has ended. Each is in several files: the newest is right. Never rejects.
- */
-export async function importSavedSessions(options: {
-  readonly files: readonly string[];
-  /** Of all logs, and the name of the one that is made: no worker's. */
-  readonly folder: string;
-  readonly name: string;
-  readonly macKeys: readonly SipKey[];
-}): Promise<ImportReport> {
-  const { files, folder, name, macKeys } = options;
-  const log = new SessionLog({ folder, name });
-  const unverified = new Set<string>();
-  const damaged: ImportReport['damaged'][number][] = [];
-  let isFull = false;
-  for (const path of files) {
-    const { why, lost } = await readSessionFile(path, (id, read) => {
-      if (parseSessionId(id, macKeys) === null) {
-        unverified.add(id);
-        return null;
-      }
+/** One record of a session, without its content: the files may be larger than the heap. */
+interface Candidate {
+  readonly path: string;
+  readonly custody: ViewNumber;
+  readonly version: number;
+  readonly deleted: boolean;
+  readonly touchedAt: number;
+}
+
+/** Writes the sessions in the session files of contract 1 to one log in `to`. A session is in several files: its newest record counts. */
+export async function importSavedSessions(
+  paths: readonly string[],
+  to: string,
+  filter: SessionFilter,
+): Promise<ImportReport> {
+  const newest = new Map<string, Candidate>();
+  const damaged = new Map<string, string>();
+  for (const path of paths) {
+    const { why } = await readSessionFile(path, (id, read) => {
       const value = read();
       const problem = whyNotSaved(value, id);
-      if (problem === null) isFull = !take(log, value as SavedSession) || isFull;
+      if (problem === null) newest.set(id, choose(candidateOf(path, value as SavedSession), newest.get(id)));
       return problem;
     });
-    if (why !== null) damaged.push({ file: basename(path), why, records: lost });
+    if (why !== null) damaged.set(path, why);
   }
-  const why = isFull ? (log.why ?? 'there is no room') : null;
-  const report = { sessions: log.own.sessions, unverified: unverified.size, damaged, why };
-  log.close();
-  return report;
+  const target = new CompactedLog(to, filter);
+  for (const path of paths) {
+    const { why } = await readSessionFile(path, (id, read) => {
+      const chosen = newest.get(id);
+      if (chosen?.path !== path) return null;
+      newest.delete(id);
+      const { record } = read() as SavedSession;
+      // The earliest files have no request log and no stored responses.
+      target.add(
+        { ...record, log: record.log ?? [], kept: record.kept ?? [], touchedAt: chosen.touchedAt },
+        Math.floor(record.createdAt),
+      );
+      return null;
+    });
+    if (why !== null) damaged.set(path, why);
+  }
+  target.close();
+  return { ...target.report, damaged: [...damaged].map(([path, why]) => ({ path, why })) };
 }
 
-/** False when there is no room for it. */
-function take(log: SessionLog, { custody, record }: SavedSession): boolean {
-  const known = log.find(record.id);
-  const order = known === null ? 1 : epochOfView(custody) - known.epoch || record.mark.version - known.version;
-  // A tombstone wins over a session of the same version.
-  if (known !== null && (order < 0 || (order === 0 && !record.deleted))) {
-    // News of a session's use travelled by itself: the later of the two is right whichever record is.
-    if (record.touchedAt <= known.touchedAt) return true;
-    return log.write([{ kind: 'touches', sessions: [[record.id, record.touchedAt]] }]);
-  }
-  return log.write([{ kind: 'whole', record: upToDate(record), epoch: epochOfView(custody) }]);
+function candidateOf(path: string, { custody, record }: SavedSession): Candidate {
+  const { mark, deleted, createdAt, touchedAt = createdAt } = record;
+  return { path, custody, version: mark.version, deleted, touchedAt };
 }
 
-const epochOfView = ({ term, number }: SavedSession['custody']): number => term * 2 ** 32 + number;
-
-/** Fields that a record saved by an earlier version may lack have their value of before. */
-const upToDate = (record: SessionRecord): SessionRecord => ({
-  ...record,
-  log: record.log ?? [],
-  kept: record.kept ?? [],
-  touchedAt: record.touchedAt ?? record.createdAt,
-});
+/** The later view wins, then the higher version, then a tombstone. Uses have no version, so the later one counts in any case. */
+function choose(one: Candidate, other: Candidate = one): Candidate {
+  const order = compareViews(one.custody, other.custody) || one.version - other.version || Number(one.deleted);
+  return { ...(order > 0 ? one : other), touchedAt: Math.max(one.touchedAt, other.touchedAt) };
+}

@@ -1,0 +1,105 @@
+import { existsSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { clockZeroNow } from '@limpet/transport';
+import type { SaveOutcome } from '../events.ts';
+import type { ClusterOptions } from '../options.ts';
+import type { RunDirectory } from '../run-directory.ts';
+import { Views } from '../views.ts';
+import { isSaved } from './left-log.ts';
+import {
+  claimLogFolder,
+  type LogSettings,
+  logsIn,
+  ownerFileIn,
+  removeAbandoned,
+  removeLogFolder,
+} from './log-folder.ts';
+import { sharedMemory } from './placement.ts';
+import { saveLog } from './save.ts';
+import { removeSavedFiles } from './saved-files.ts';
+
+export interface CurrentLogParts extends Pick<LogSettings, 'clockZeroMs' | 'loaded'> {
+  readonly path: string;
+  readonly run: RunDirectory;
+  readonly options: ClusterOptions;
+}
+
+/** The log folder of the running cluster. */
+export class CurrentLog {
+  readonly path: string;
+  readonly clockZeroMs: number;
+  readonly #run: RunDirectory;
+  readonly #options: ClusterOptions;
+  #loaded: readonly string[];
+  #wasDeleted = false;
+
+  constructor({ path, run, options, clockZeroMs, loaded }: CurrentLogParts) {
+    this.path = path;
+    this.clockZeroMs = clockZeroMs;
+    this.#run = run;
+    this.#options = options;
+    this.#loaded = loaded;
+  }
+
+  /** The folder that the workers write to. */
+  get logs(): string {
+    return logsIn(this.path);
+  }
+
+  get #settings(): LogSettings {
+    const { idleMs, deadlineMs, keepSessions, sessionLog = null, sessionSyncMs = 0 } = this.#options;
+    const survivesReboot = sessionLog !== null || sessionSyncMs > 0;
+    return {
+      idleMs,
+      deadlineMs,
+      keepsSessions: keepSessions,
+      survivesReboot,
+      clockZeroMs: this.clockZeroMs,
+      loaded: this.#loaded,
+    };
+  }
+
+  /** Records this supervisor and its options in the folder. Throws when it cannot. */
+  claim(): void {
+    claimLogFolder(this.path, this.#run, this.#settings);
+  }
+
+  /** Makes the folder again if it was deleted, and returns whether it was. */
+  renew(): boolean {
+    if (existsSync(this.logs) && existsSync(ownerFileIn(this.path))) return false;
+    this.#wasDeleted = true;
+    this.claim();
+    return true;
+  }
+
+  /** Deletes the saved files that were loaded, if a view on disk has made them outdated. */
+  removeLoaded(): void {
+    if (this.#loaded.length === 0 || this.#isSaved()) return;
+    removeSavedFiles(this.#run.saved, this.#loaded);
+    this.#loaded = [];
+  }
+
+  #isSaved(): boolean {
+    return isSaved({ path: this.path, loaded: this.#loaded }, this.#run, new Views(this.#run.views).newest);
+  }
+
+  /** After the workers have ended. `expected`: the sessions that they last reported. Null: there was nothing to save. */
+  async save(expected: number, signal?: AbortSignal): Promise<SaveOutcome | null> {
+    const { path } = this;
+    removeAbandoned(
+      [sharedMemory, dirname(path)].filter((directory) => directory !== this.#run.saved),
+      this.#run,
+    );
+    const why = `the session log ${path} was deleted while the cluster ran`;
+    const isNeeded = this.#options.keepSessions && !this.#isSaved();
+    if (!isNeeded || !existsSync(this.logs)) {
+      removeLogFolder(path, this.#run);
+      return isNeeded ? { sessions: 0, unsaved: expected, why, ms: 0 } : null;
+    }
+    const folder = { ...this.#settings, path, aheadMs: this.clockZeroMs - clockZeroNow() };
+    const isOwnerless = !existsSync(ownerFileIn(path));
+    const outcome = await saveLog(folder, this.#run, expected, signal);
+    const missing = (this.#wasDeleted || isOwnerless) && outcome.why === null ? expected - outcome.sessions : 0;
+    return missing > 0 ? { ...outcome, unsaved: missing, why } : outcome;
+  }
+}

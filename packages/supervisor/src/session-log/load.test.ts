@@ -1,0 +1,222 @@
+import { spawn } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import fs from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
+import { tmpdir } from 'node:os';
+import { basename, join } from 'node:path';
+import { emptyRecord, formatSessionId, sipKey, snapshot, type View } from '@limpet/core';
+import { SessionLog } from '@limpet/transport';
+import { afterEach, assert, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import type { ClusterEvent } from '../events.ts';
+import { namesIn, readJson } from '../files.ts';
+import type { ClusterOptions } from '../options.ts';
+import { openRunDirectory } from '../run-directory.ts';
+import { Views } from '../views.ts';
+import type { CurrentLog } from './current-log.ts';
+import { loadSessions } from './load.ts';
+import { ownerFileIn } from './log-folder.ts';
+
+const key = randomBytes(16);
+const id = formatSessionId({ arm: 0, placement: randomBytes(5), random: randomBytes(16) }, sipKey(key));
+let root: string;
+let events: ClusterEvent[];
+const at = (...names: readonly string[]): string => join(root, 'machine', ...names);
+beforeEach(() => {
+  root = fs.mkdtempSync(join(tmpdir(), 'limpet-load-'));
+});
+afterEach(() => fs.rmSync(root, { recursive: true }));
+
+function load(changes: Partial<ClusterOptions> = {}, name = 'run') {
+  const run = openRunDirectory(at(name));
+  const usual = { store: 'buddy', keepSessions: true, sessionLog: at('place'), idleMs: 3_600_000, deadlineMs: 1_000 };
+  const options = { ...usual, ...changes } as ClusterOptions;
+  events = [];
+  const emit = (event: ClusterEvent) => events.push(event);
+  return loadSessions({
+    options,
+    run,
+    keys: { macKeys: [key] },
+    newest: new Views(run.views).newest,
+    emit,
+    signal: undefined,
+  });
+}
+
+function publishView(name = 'run', more = {}): void {
+  const views = new Views(at(name, 'views.json'));
+  views.persist({ term: views.term + 1, number: 1, ...more } as View, []);
+}
+
+/** A start up to its first view. */
+async function start(changes: Partial<ClusterOptions> = {}, name = 'run'): Promise<CurrentLog> {
+  const { log } = await load(changes, name);
+  assert(log !== null);
+  publishView(name);
+  log.removeLoaded();
+  return log;
+}
+
+function write(log: CurrentLog, version: number, touchedAt = Date.now()): CurrentLog {
+  const worker = new SessionLog({ folder: log.logs, name: 'n1.1' });
+  const empty = snapshot(emptyRecord(id));
+  const record = { ...empty, mark: { ...empty.mark, version }, createdAt: 1, expiresAt: 2 * Date.now(), touchedAt };
+  assert(worker.write([{ kind: 'whole', record, epoch: version }], true));
+  worker.close();
+  return log;
+}
+
+function versionIn({ logs }: CurrentLog): number | null {
+  const reader = new SessionLog({ folder: logs, name: 'n9.1' });
+  reader.follow(2 ** 20);
+  const version = reader.load(id)?.mark.version ?? null;
+  reader.close();
+  return version;
+}
+
+const changeJson = (path: string, changes: object): void =>
+  fs.writeFileSync(path, JSON.stringify({ ...Object(readJson(path)), ...changes }));
+
+/** Copies of all files as a kill would leave them before each change that `act` makes. */
+async function statesDuring(act: () => Promise<unknown>): Promise<readonly string[]> {
+  const states: string[] = [];
+  let isCopying = false;
+  for (const name of ['renameSync', 'rmSync', 'mkdirSync', 'writeFileSync'] as const) {
+    const original = fs[name] as (...args: unknown[]) => undefined;
+    vi.spyOn(fs, name).mockImplementation((...args: unknown[]) => {
+      if (!isCopying) {
+        isCopying = true;
+        const state = join(root, `state-${states.length}`);
+        copyPrivately(at(), state);
+        states.push(state);
+        isCopying = false;
+      }
+      return original(...args);
+    });
+  }
+  syncBuiltinESMExports();
+  await act().finally(() => {
+    vi.restoreAllMocks();
+    syncBuiltinESMExports();
+  });
+  return states;
+}
+
+function copyPrivately(from: string, to: string): void {
+  fs.cpSync(from, to, { recursive: true });
+  for (const name of fs.readdirSync(to, { recursive: true, encoding: 'utf8' })) fs.chmodSync(join(to, name), 0o700);
+}
+
+test('killed at every step of a stop, of the next start, and of a start after a crash: the last version is loaded', async () => {
+  await write(await start(), 1).save(1);
+  const log = write(await start(), 2);
+  const states = await statesDuring(async () => {
+    await log.save(1);
+    await start();
+    await start({ sessionLog: at('other') });
+  });
+  expect(states.length).toBeGreaterThan(25);
+  for (const state of states) {
+    fs.rmSync(at(), { recursive: true });
+    fs.renameSync(state, at());
+    expect(versionIn(await start()), state).toBe(2);
+    expect(events, state).toMatchObject([{ kind: 'sessions-loaded', sessions: 1 }]);
+    expect(namesIn(at('run', 'sessions')), state).toEqual([]);
+  }
+});
+
+test('a reboot deletes the log: the saved state is loaded if nothing was served since, and never after', async () => {
+  await write(await start(), 1).save(1);
+  copyPrivately(at('run', 'sessions'), at('backup'));
+  await load();
+  fs.rmSync(at('place'), { recursive: true });
+  expect(versionIn(await start())).toBe(1);
+  fs.rmSync(at('place'), { recursive: true });
+  copyPrivately(at('backup'), at('run', 'sessions'));
+  expect(versionIn(await start())).toBeNull();
+  expect(events).toMatchObject([
+    { message: expect.stringContaining('is gone') },
+    { why: expect.stringContaining('out of date') },
+  ]);
+});
+
+test.each([
+  ['on a disk that the operator chose, after a reboot', { boot: 'earlier' }, 1],
+  ['on a disk by fallback, after a reboot', { boot: 'earlier', survivesReboot: false }, null],
+  ['of a later format', { format: 99 }, null],
+])('a left log %s', async (_, owner, version) => {
+  changeJson(ownerFileIn(write(await start(), 1).path), owner);
+  expect(versionIn(await start())).toBe(version);
+  expect(events).toMatchObject([{ kind: version === null ? 'sessions-set-aside' : 'sessions-loaded' }]);
+});
+
+test('a left log, and another store or an earlier version has served since: not loaded', async () => {
+  write(await start(), 1);
+  await load({ store: 'sealed' });
+  expect(events).toMatchObject([{ message: expect.stringContaining('not loaded (1)') }]);
+  publishView();
+  const log = await start();
+  expect(versionIn(log)).toBeNull();
+  write(log, 1);
+  publishView('run', { next: null });
+  expect(versionIn(await start())).toBeNull();
+});
+
+test('a session that had expired: a longer --idle does not bring it back, after a crash or a stop', async () => {
+  for (const isStopped of [false, true]) {
+    const log = write(await start({ idleMs: 1_000 }), 1, Date.now() - 60_000);
+    if (isStopped) await log.save(0);
+    expect(versionIn(await start())).toBeNull();
+  }
+});
+
+test('a save is interrupted, then a start cannot write its log: both say so, and the sessions stay', async () => {
+  const log = write(await start(), 1);
+  expect(await log.save(1, AbortSignal.abort())).toMatchObject({ sessions: 0, unsaved: 1, keptIn: log.path });
+  await expect(start({ sessionLog: at('run', 'views.json') })).rejects.toMatchObject({ code: 'LIMPET_SESSION_LOG' });
+  expect(versionIn(await start())).toBe(1);
+});
+
+test('a run directory is copied, moved, or made anew: only the moved one has the sessions', async () => {
+  write(await start(), 1);
+  copyPrivately(at('run'), at('copy'));
+  expect(versionIn(await start({}, 'copy'))).toBeNull();
+  fs.renameSync(at('run'), at('moved'));
+  expect(versionIn(await start({}, 'moved'))).toBe(1);
+  fs.rmSync(at('moved'), { recursive: true });
+  expect(versionIn(await start({}, 'moved'))).toBeNull();
+});
+
+test('a folder that others can write to has the name of the log: not loaded', async () => {
+  fs.chmodSync(write(await start(), 1).path, 0o777);
+  expect(versionIn(await start())).toBeNull();
+});
+
+test.runIf(process.platform === 'linux')(
+  'a shared directory: only the logs of clusters that are gone are deleted',
+  async () => {
+    const dead = { startTime: '0' };
+    const owners = {
+      gone: dead,
+      killed: dead,
+      orphaned: dead,
+      supervised: {},
+      contained: { ...dead, container: 'other' },
+    };
+    const paths = new Map<string, string>();
+    for (const name of Object.keys(owners)) paths.set(name, (await start({}, name)).path);
+    for (const [name, owner] of Object.entries(owners)) {
+      changeJson(ownerFileIn(paths.get(name) ?? ''), owner);
+      if (name !== 'killed') fs.rmSync(at(name), { recursive: true });
+    }
+    const told = { role: 'worker', name: 'n1', incarnation: 1, sockets: root, sessionLog: paths.get('orphaned') };
+    const orphan = spawn('cat', { env: { ...process.env, LIMPET_RUN: JSON.stringify(told) } });
+    onTestFinished(() => void orphan.kill());
+    orphan.stdin.write('running');
+    await once(orphan.stdout, 'data');
+    fs.mkdirSync(at('place', 'n1.1'));
+    await (await start()).save(0);
+    paths.delete('gone');
+    expect(namesIn(at('place'))).toEqual([...[...paths.values()].map((path) => basename(path)), 'n1.1'].sort());
+  },
+);

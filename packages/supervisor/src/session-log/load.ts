@@ -1,0 +1,173 @@
+import { basename, dirname } from 'node:path';
+import { LimpetError, sipKey, type View } from '@limpet/core';
+import {
+  bytesOfLogs,
+  type CopyReport,
+  clockZeroNow,
+  copyLogs,
+  importSavedSessions,
+  type SessionFilter,
+} from '@limpet/transport';
+import type { ClusterEvent } from '../events.ts';
+import { reasonOf, syncFolder, syncTree } from '../files.ts';
+import type { Keys } from '../keys.ts';
+import { type ClusterOptions, hasSessionLog } from '../options.ts';
+import type { RunDirectory } from '../run-directory.ts';
+import { CurrentLog } from './current-log.ts';
+import { takeLeftLog } from './left-log.ts';
+import {
+  type LogFolder,
+  logsIn,
+  newLogPath,
+  readCurrent,
+  removeAbandoned,
+  removeLogFolder,
+  writeCurrent,
+} from './log-folder.ts';
+import { decidePlacement, freeSharedMemory, sharedMemory } from './placement.ts';
+import { saveLog } from './save.ts';
+import { findSavedFiles, removeSavedFiles, type SavedFile, setAside } from './saved-files.ts';
+
+export interface LoadParts {
+  readonly options: ClusterOptions;
+  readonly run: RunDirectory;
+  readonly keys: Pick<Keys, 'macKeys'>;
+  /** The newest view on disk. */
+  readonly newest: View | null;
+  readonly emit: (event: ClusterEvent) => void;
+  readonly signal: AbortSignal | undefined;
+}
+
+/** Where the last state of the sessions is: in the logs of a cluster that was not stopped, or else in saved files. */
+interface Source {
+  readonly left: LogFolder | null;
+  readonly files: readonly SavedFile[];
+}
+
+interface Loaded extends CopyReport {
+  readonly missing: number;
+  readonly damaged: readonly { readonly path: string; readonly why: string }[];
+}
+
+/**
+ * For a start without surviving processes: makes a new log folder with the sessions of the last run; null where the store has no log.
+ * The supervisor's term must be above `term`. Rejects with LIMPET_SESSION_LOG, and leaves the sessions where they were.
+ */
+export async function loadSessions(
+  parts: LoadParts,
+): Promise<{ readonly log: CurrentLog | null; readonly term: number }> {
+  const { options, run, emit } = parts;
+  const source = await findSource(parts);
+  const term = Math.max(0, ...source.files.map(({ view }) => view.term));
+  if (hasSessionLog(options)) return { log: await openLog(source, parts), term };
+  const sessions = sumOf(source.files, 'sessions');
+  const message = `saved sessions are not loaded (${sessions}): they were kept in memory, the store is ${options.store} now; they stay in ${run.saved}`;
+  if (sessions > 0) emit({ kind: 'warning', message });
+  return { log: null, term };
+}
+
+async function findSource({ options, run, newest, emit }: LoadParts): Promise<Source> {
+  const current = readCurrent(run);
+  removeAbandoned(
+    [sharedMemory, run.saved, options.sessionLog ?? run.saved, ...(current === null ? [] : [dirname(current)])],
+    run,
+  );
+  const left = takeLeftLog(current, run, newest, emit);
+  if (left !== null) {
+    removeSavedFiles(run.saved, left.loaded);
+    if (options.keepSessions && hasSessionLog(options)) return { left, files: [] };
+    // This run does not load them. As a saved log they become outdated with its first view.
+    const { keptIn, why } = await saveLog(left, run, 0);
+    if (keptIn !== undefined)
+      throw new LimpetError('LIMPET_RUN_DIRECTORY', {
+        dir: run.path,
+        why: `the sessions in ${keptIn} cannot be saved there: ${why}`,
+      });
+  }
+  const files = options.keepSessions ? findSavedFiles(run.saved, newest, emit) : [];
+  if (newest === null && files.length > 0 && hasSessionLog(options)) {
+    const message = `there are saved sessions in ${run.saved} and no readable view file: whether they are the last state cannot be told`;
+    emit({ kind: 'warning', message });
+  }
+  return { left: null, files };
+}
+
+async function openLog(source: Source, parts: LoadParts): Promise<CurrentLog> {
+  const { options, run, emit, signal } = parts;
+  const { left, files } = source;
+  const begin = performance.now();
+  // The left logs are deleted before the workers need their room.
+  const loadBytes = left === null ? sumOf(files, 'bytes') : bytesOfLogs(logsIn(left.path)) / 2;
+  const { directory, warning } = decidePlacement(options, {
+    fallback: run.saved,
+    freeBytes: freeSharedMemory(),
+    loadBytes,
+  });
+  if (warning !== null) emit({ kind: 'warning', message: warning });
+  const aheadMs = (left ?? files[0])?.aheadMs ?? 0;
+  const path = newLogPath(directory);
+  const log = new CurrentLog({
+    path,
+    run,
+    options,
+    clockZeroMs: clockZeroNow() + aheadMs,
+    loaded: files.map((file) => basename(file.path)),
+  });
+  let loaded: Loaded;
+  try {
+    log.claim();
+    loaded = await copy(source, logsIn(path), filterOf(parts, left, aheadMs), signal);
+    if (loaded.error !== null) throw new Error(loaded.error);
+    await syncTree(path);
+    syncFolder(directory);
+    writeCurrent(run, path);
+  } catch (error) {
+    if (readCurrent(run) !== path) removeLogFolder(path, run);
+    signal?.throwIfAborted();
+    throw new LimpetError('LIMPET_SESSION_LOG', { dir: directory, why: reasonOf(error) }, error);
+  }
+  if (left !== null) removeLogFolder(left.path, run);
+  report(source, loaded, Math.round(performance.now() - begin), emit);
+  return log;
+}
+
+function filterOf({ options, keys }: LoadParts, left: LogFolder | null, aheadMs: number): SessionFilter {
+  // Workers write nothing when a session expires, so a longer limit must not apply to their logs.
+  const idleMs = Math.min(options.idleMs, left?.idleMs ?? options.idleMs);
+  return { idleMs, deadlineMs: options.deadlineMs, nowMs: Date.now() + aheadMs, macKeys: keys.macKeys.map(sipKey) };
+}
+
+async function copy({ left, files }: Source, to: string, filter: SessionFilter, signal?: AbortSignal): Promise<Loaded> {
+  const missingOf = ({ sessions, expired, unverified }: CopyReport): number =>
+    Math.max(0, sumOf(files, 'sessions') - sessions - expired - unverified);
+  const saved = files.find(({ isLog }) => isLog);
+  const path = (left ?? saved)?.path;
+  if (path === undefined) {
+    const imported = await importSavedSessions(
+      files.map((file) => file.path),
+      to,
+      filter,
+    );
+    return { ...imported, missing: imported.damaged.length > 0 ? missingOf(imported) : 0 };
+  }
+  const copied = await copyLogs(logsIn(path), to, filter, signal);
+  const bytes = bytesOfLogs(logsIn(path));
+  const missing = Math.max(copied.unreadable, missingOf(copied));
+  const cut =
+    saved !== undefined && bytes !== saved.bytes ? `it has ${bytes} bytes, ${saved.bytes} were written` : null;
+  const why = cut ?? copied.damage ?? (missing > 0 ? 'records are missing' : null);
+  return { ...copied, missing, damaged: why === null ? [] : [{ path, why }] };
+}
+
+function report({ left, files }: Source, loaded: Loaded, ms: number, emit: LoadParts['emit']): void {
+  const { sessions, expired, unverified, missing, damaged } = loaded;
+  for (const { path, why } of damaged) {
+    if (left === null) emit(setAside(path, 'damaged', why, null));
+    else emit({ kind: 'warning', message: `the session log ${path} was not complete: ${why}` });
+  }
+  if (files.length + sessions + expired + unverified + missing === 0) return;
+  emit({ kind: 'sessions-loaded', sessions, expired, unverified, missing, ms });
+}
+
+const sumOf = (files: readonly SavedFile[], figure: 'sessions' | 'bytes'): number =>
+  files.reduce((sum, file) => sum + file[figure], 0);

@@ -1,0 +1,68 @@
+import { Repository } from '@limpet/core';
+import type { ClusterParts } from '../cluster-parts.ts';
+import type { SaveOutcome } from '../events.ts';
+import { reasonOf } from '../files.ts';
+import { Flush, type Unflushed } from '../flush.ts';
+import type { Slot } from '../slot.ts';
+import { readCurrent, writeCurrent } from './log-folder.ts';
+import { LogWatch } from './log-watch.ts';
+
+type PersistenceParts = Pick<ClusterParts, 'options' | 'run' | 'places' | 'control'>;
+
+/** What a running supervisor does to keep the sessions, whatever the store. */
+export class SessionPersistence {
+  readonly flush = new Flush();
+  /** Null where the store has no session log. */
+  readonly watch: LogWatch | null;
+  readonly #parts: PersistenceParts;
+  readonly #aborted = new AbortController();
+  #unflushed: Unflushed = { unsaved: 0, why: null };
+  #expected = 0;
+
+  constructor(parts: PersistenceParts) {
+    this.#parts = parts;
+    const { sessionLog, trouble } = parts.places;
+    this.watch = sessionLog && new LogWatch(sessionLog.logs, trouble);
+  }
+
+  /** After a takeover: records this supervisor and its options with the log. */
+  record(): void {
+    const {
+      run,
+      places: { sessionLog, trouble },
+    } = this.#parts;
+    if (sessionLog === null) return;
+    try {
+      if (readCurrent(run) !== sessionLog.path) writeCurrent(run, sessionLog.path);
+      sessionLog.claim();
+    } catch (error) {
+      trouble(`the settings of the session log ${sessionLog.path} cannot be written: ${reasonOf(error)}`);
+    }
+  }
+
+  /** Notes how many sessions the workers have, before they end. */
+  count(slots: readonly Slot[]): void {
+    this.#expected = slots.reduce((sum, { life }) => sum + (life?.stats.primary ?? 0), 0);
+  }
+
+  /** After the balancers have ended, and before the workers do. */
+  async prepare(slots: readonly Slot[]): Promise<void> {
+    const { control, options } = this.#parts;
+    this.#unflushed = await this.flush.run(slots, control, options.store instanceof Repository);
+  }
+
+  /** Interrupts or prevents the save. The logs stay for the next start. */
+  abort(): void {
+    this.#aborted.abort(new Error('it was ended at once'));
+  }
+
+  /** After the workers have ended. Null: there is nothing to report. */
+  async save(): Promise<SaveOutcome | null> {
+    const { sessionLog } = this.#parts.places;
+    const outcome =
+      sessionLog === null
+        ? { sessions: 0, ms: 0, ...this.#unflushed }
+        : await sessionLog.save(this.#expected, this.#aborted.signal);
+    return outcome !== null && outcome.sessions + outcome.unsaved > 0 ? outcome : null;
+  }
+}

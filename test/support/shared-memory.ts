@@ -1,0 +1,18 @@
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+
+const sharedMemory = '/dev/shm';
+
+/** The log folders in shared memory of the run directories under `folder`. */
+export function logsInSharedMemory(folder: string): readonly string[] {
+  const names = existsSync(sharedMemory) ? readdirSync(sharedMemory) : [];
+  const paths = names.filter((name) => name.startsWith('limpet-log-')).map((name) => join(sharedMemory, name));
+  return paths.filter((path) => {
+    try {
+      return `${JSON.parse(readFileSync(join(path, 'owner.json'), 'utf8')).runDir}/`.startsWith(`${folder}/`);
+    } catch {
+      // Another test's cluster is making or deleting it.
+      return false;
+    }
+  });
+}
