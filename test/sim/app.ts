@@ -76,8 +76,6 @@ export async function handle(exchange: Exchange, scheduler: Scheduler): Promise<
     case 'crash':
       append(exchange, 'log', ask.tag);
       await work(1);
-      if (!exchange.worker.world.casualties.mayKill(1)) return say();
-      exchange.worker.world.count('crash');
       exchange.worker.world.watch.ends(exchange.wire);
       exchange.worker.process.die('self', 'exit 1', exchange.worker.running.list());
   }

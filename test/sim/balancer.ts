@@ -31,7 +31,7 @@ export class Balancer {
   /** With a request under way on it. */
   readonly connections = new Set<Connection>();
   readonly #relay: Relay<Upstream>;
-  readonly #control: Redialled<ToSupervisor, FromSupervisor>;
+  readonly control: Redialled<ToSupervisor, FromSupervisor>;
 
   constructor(world: World, process: Process, name: string, incarnation: number) {
     this.world = world;
@@ -49,9 +49,9 @@ export class Balancer {
       sessions: new SessionRequests(),
       retries: new RetryLane(),
       log: { debug: () => {}, warn: () => {}, error: () => {} } as unknown as Relay['log'],
-      reset: ({ member }) => this.#control.send({ kind: 'reset', node: member.id, incarnation: member.incarnation }),
+      reset: ({ member }) => this.control.send({ kind: 'reset', node: member.id, incarnation: member.incarnation }),
     };
-    this.#control = new Redialled(world.network, this.thread, () => world.supervisorPort(), {
+    this.control = new Redialled(world.network, this.thread, () => world.supervisorPort(), {
       open: (send) => send(hello('balancer', { name, incarnation }, this.cluster.view, this.cluster.settled)),
       message: (message) => {
         if (message.kind === 'views') for (const view of message.views) world.watch.seesView(process.name, view);
@@ -113,13 +113,13 @@ export class Balancer {
     if (worker === undefined || !worker.process.isAlive) return Promise.resolve({ kind: 'unsent' });
     world.log.line(
       this.name,
-      `${request.slice(-4)} → ${to.address} attempt ${note.attempt} prior ${note.prior ?? '-'}`,
+      `sends ${ask.tag} to ${to.address}${note.attempt > 1 ? `, attempt ${note.attempt}` : ''}`,
     );
     return new Promise((resolve) => {
       const attempt = new Attempt(request, bodies, (result) => {
         to.whenRemoved.delete(giveUp);
         this.connections.delete(connection);
-        world.log.line(this.name, `${request.slice(-4)} ← ${to.address} ${describe(result)}`);
+        if (result.kind !== 'held') world.log.line(this.name, `${ask.tag} at ${to.address}: ${describe(result)}`);
         resolve(result);
       });
       // The dead are given up once what they had written has been read.
@@ -145,7 +145,7 @@ const describe = (result: AttemptResult): string =>
   result.kind === 'verdict'
     ? `verdict ${result.outcome}`
     : result.kind === 'broken'
-      ? `broken ${result.back}`
+      ? `connection lost, ${result.back} received`
       : result.kind;
 
 /** What has come back of one attempt. */

@@ -1,11 +1,12 @@
 import type { RequestId } from '@limpet/core';
+import type { Balancer } from './balancer.ts';
 import type { Dice } from './dice.ts';
 import { never } from './settings.ts';
 import type { Ask, Kind, Outcome } from './wire.ts';
 import type { World } from './world.ts';
 
 /** How often a visitor does what. */
-const kinds: Readonly<Record<Kind, number>> = {
+export const kinds: Readonly<Record<Kind, number>> = {
   read: 24,
   bare: 3,
   append: 24,
@@ -19,6 +20,9 @@ const kinds: Readonly<Record<Kind, number>> = {
   destroy: 1.5,
   crash: 0.6,
 };
+
+export const methodOf = (kind: Kind): Ask['method'] =>
+  kind === 'read' || kind === 'bare' ? 'GET' : kind === 'put' ? 'PUT' : 'POST';
 
 /** The share of requests that are of the kind an aim wants, where it wants one. */
 const wantedShare = 0.3;
@@ -41,26 +45,26 @@ export class Tab {
   outcome: Outcome | null = null;
   isOver = false;
 
-  constructor(world: World, user: number, tab: number, dice: Dice) {
+  constructor(world: World, user: number, name: string, dice: Dice) {
     this.#world = world;
     this.#user = user;
-    this.#name = `u${user}${String.fromCharCode(97 + tab)}`;
+    this.#name = name;
     this.#dice = dice;
     this.#thinkMs = dice.pick([5, 15, 40]);
-    this.#think();
   }
 
   get name(): string {
     return this.#name;
   }
 
-  /** A balancer may have had enough of the like (P21). */
+  /** A balancer may have had enough of the like. */
   mayBeRefused(ask: Ask): boolean {
     const session = this.#world.history.cookieOf(this.#user);
     return this.#world.balancers.some((balancer) => balancer.refuses(ask, session));
   }
 
-  #think(): void {
+  /** Makes random requests until `isOver`. */
+  think(): void {
     this.#world.scheduler.at(this.#dice.between(0, 2 * this.#thinkMs), null, () => {
       if (this.isOver) return;
       this.ask(this.#draw());
@@ -69,7 +73,7 @@ export class Tab {
 
   /**
    * Where sessions end by themselves, one user only reads once there is a session: it lives by uses that no write tells
-   * of, and must still live after a death (P14).
+   * of, and must still live after a death.
    */
   get #onlyReads(): boolean {
     const { settings, history } = this.#world;
@@ -84,7 +88,7 @@ export class Tab {
     const kind = this.#onlyReads ? 'read' : (wanted ?? drawn);
     this.#made += 1;
     const tag = `${this.#name}${this.#made}`;
-    const method = kind === 'read' || kind === 'bare' ? 'GET' : kind === 'put' ? 'PUT' : 'POST';
+    const method = methodOf(kind);
     const work = aim?.wantsMoves ? spanningWork : usualWork;
     const long = dice.chance(work.long) ? dice.between(300, 2_600) : dice.between(2, 120);
     return {
@@ -97,10 +101,11 @@ export class Tab {
   }
 
   /** Makes the request now. */
-  ask(ask: Ask): void {
+  ask(ask: Ask, via: Balancer | null = null): void {
     const world = this.#world;
-    const balancer = this.#dice.pick([...world.balancers, null].slice(0, Math.max(1, world.balancers.length)));
-    if (balancer === null || !balancer.isListening) {
+    const { balancers } = world;
+    const balancer = via ?? balancers[this.#dice.int(balancers.length)];
+    if (!balancer?.isListening) {
       // Refused by the kernel, or the port's queue waits for a balancer: the browser tries again.
       world.scheduler.at(10, null, () => (this.isOver ? undefined : this.ask(ask)));
       return;
@@ -108,25 +113,32 @@ export class Tab {
     const { history, scheduler, network } = world;
     this.busySinceMs = scheduler.nowMs;
     const operation = history.begin(this.#user, ask);
-    world.log.line(this.#name, `${ask.kind} ${ask.tag} at ${balancer.process.name}`);
+    world.log.line(this.#name, `sends ${ask.tag} (${ask.method} ${ask.kind}) to ${balancer.name}`);
     let isOver = false;
     const end = (outcome: Outcome, request: RequestId | null) => {
       if (isOver) return;
       isOver = true;
       this.busySinceMs = null;
       this.outcome = outcome;
-      world.log.line(this.#name, `${ask.tag} ${describe(outcome)}`);
+      world.log.line(this.#name, () => `${ask.tag} ${describe(outcome)}`);
       history.end(operation, outcome, request ?? ('' as RequestId));
-      this.#think();
+      this.think();
     };
     const back = (outcome: Outcome, request: RequestId | null) =>
       scheduler.at(network.delay(), null, () => end(outcome, request));
-    balancer.process.whenDead(() => back({ kind: 'broken', bodies: [] }, null));
+    balancer.process.whenDead(() => isOver || back({ kind: 'broken', bodies: [] }, null));
     scheduler.at(network.delay(), balancer.thread, () => {
       balancer.take(ask, operation.presented, (outcome, request) => back(outcome, request));
     });
   }
 }
 
-const describe = (outcome: Outcome): string =>
-  outcome.kind === 'refused' ? outcome.outcome : `${outcome.kind} ${outcome.bodies.map(({ at }) => at).join(' ')}`;
+function describe(outcome: Outcome): string {
+  if (outcome.kind === 'refused') return `fails: ${outcome.outcome}`;
+  const shown = outcome.bodies.map(({ birth, log, other }) =>
+    birth === null
+      ? ': no session'
+      : `: log [${log.join(' ')}]${other.length === 0 ? '' : `, other [${other.join(' ')}]`}`,
+  );
+  return `is ${outcome.kind}${shown.at(-1) ?? ''}`;
+}

@@ -1,49 +1,48 @@
+import { faults } from './faults.ts';
 import type { World } from './world.ts';
 
-export const moments = [
-  'calm',
-  'handler',
-  'held',
-  'opening',
-  'join',
-  'drain',
-  'handover',
-  'stop',
-  'recopy',
-  'outage',
-] as const;
-export type Moment = (typeof moments)[number];
+/** What a fault can meet: a description, and whether it is so now. */
+export const moments: Readonly<Record<string, readonly [string, (world: World) => boolean]>> = {
+  all: ['any moment', () => true],
+  handler: ['a handler runs', ({ living }) => living.some(({ service }) => service.holding.handlers > 0)],
+  opening: [
+    'a request waits for its session',
+    ({ living }) => living.some(({ service }) => service.holding.openings > 0),
+  ],
+  handover: [
+    'a request runs on a session that has moved',
+    ({ living }) => living.some(({ service }) => service.isHandingOver),
+  ],
+  forward: [
+    'a response waits for the new primary',
+    ({ living }) => living.some(({ service }) => service.holding.responses > 0),
+  ],
+  takeover: ['the view is not settled', ({ supervisor }) => supervisor?.settled === null],
+  drain: ['a member is leaving', ({ newestView }) => (newestView?.leaving.length ?? 0) > 0],
+  pause: ['a worker is stopped or blocked', ({ living }) => living.some(({ thread }) => thread.isHeldUp)],
+  full: ['the logs have no room', ({ fileSystem }) => fileSystem.room === 0],
+  outage: [
+    'no supervisor is in charge',
+    ({ supervisor }) => !supervisor?.process.isAlive || supervisor.membership === null,
+  ],
+};
 
-/** Which faults have met which moments. A cell at zero says that the generator never tries it. */
+export const cellOf = (fault: string, moment: string): string => `${fault} × ${moment}`;
+
+/** How often each fault has met each moment. */
 export class Coverage {
   readonly table = new Map<string, number>();
 
   note(fault: string, world: World): void {
-    for (const moment of momentsOf(world)) {
-      const cell = `${fault} × ${moment}`;
-      this.table.set(cell, (this.table.get(cell) ?? 0) + 1);
+    for (const [moment, [, isNow]] of Object.entries(moments)) {
+      const cell = cellOf(fault, moment);
+      if (isNow(world)) this.table.set(cell, (this.table.get(cell) ?? 0) + 1);
     }
   }
 }
 
-/** Nothing is under way anywhere, and nobody is missing. */
-export const isCalm = (world: World): boolean => momentsOf(world)[0] === 'calm';
-
-function momentsOf(world: World): readonly Moment[] {
-  const found: Moment[] = [];
-  const view = world.newestView;
-  const { supervisor } = world;
-  const living = world.living;
-  if (living.some(({ service }) => service.holding.handlers > 0)) found.push('handler');
-  if (living.some(({ service }) => service.holding.responses > 0)) found.push('held');
-  if (living.some(({ service }) => service.holding.openings > 0)) found.push('opening');
-  if (view?.next?.some((node) => !view.ring.includes(node))) found.push('join');
-  if (view?.next && view.ring.some((node) => !view.next?.includes(node))) found.push('drain');
-  if (living.some(({ service }) => service.isHandingOver)) found.push('handover');
-  if (living.some(({ isStopping }) => isStopping)) found.push('stop');
-  if (view !== null && view.next === null && supervisor?.process.isAlive && supervisor.settled === null)
-    found.push('recopy');
-  if (supervisor === null || !supervisor.process.isAlive || supervisor.membership === null) found.push('outage');
-  if (found.length === 0) found.push('calm');
-  return found;
-}
+/** The combinations that a run has never tried. */
+export const findEmptyCells = (cells: Readonly<Record<string, number>>): readonly string[] =>
+  Object.keys(faults)
+    .flatMap((fault) => Object.keys(moments).map((moment) => cellOf(fault, moment)))
+    .filter((cell) => cells[cell] === undefined);

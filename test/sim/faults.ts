@@ -1,274 +1,241 @@
-import { type NodeId, nodeIdAt } from '@limpet/core';
+import { nodeIdAt } from '@limpet/core';
 import { Aim } from './aim.ts';
-import { Blows } from './blows.ts';
-import { isCalm } from './coverage.ts';
 import { Dice } from './dice.ts';
 import { drawHoming } from './homing.ts';
 import type { Worker } from './worker.ts';
 import type { World } from './world.ts';
 
-export const faults = [
-  'kill',
-  'killTwo',
-  'stop',
-  'block',
-  'blockKeeper',
-  'cut',
-  'reset',
-  'slowLink',
-  'drain',
-  'undrain',
-  'scale',
-  'rehome',
-  'supervisor',
-  'balancer',
-  'fullDisk',
-  'slowDisk',
-  'stopAll',
-] as const;
-export type Fault = (typeof faults)[number];
+interface FaultKind {
+  /** For the report. */
+  readonly what: string;
+  readonly weight: number;
+  readonly isPossible?: (world: World) => boolean;
+  readonly inject: (world: World, worker: Worker, dice: Dice) => void;
+}
 
-const weights: Readonly<Record<Fault, number>> = {
-  kill: 10,
-  killTwo: 3,
-  stop: 4,
-  block: 5,
-  blockKeeper: 3,
-  cut: 8,
-  reset: 4,
-  slowLink: 2,
-  drain: 4,
-  undrain: 3,
-  scale: 2,
-  rehome: 5,
-  supervisor: 3,
-  balancer: 2,
-  fullDisk: 1,
-  slowDisk: 0.6,
-  stopAll: 0.6,
-};
+/** Mostly short, sometimes longer than the supervisor waits. */
+const drawMs = (dice: Dice, longMs: number): number =>
+  dice.chance(0.2) ? dice.between(800, longMs) : dice.between(5, 400);
+const firstNodes = (count: number) => Array.from({ length: count }, (_, at) => nodeIdAt(at + 1));
+const connectionsOf = ({ balancers }: World) => balancers.flatMap(({ connections }) => [...connections]);
+const hasSupervisor = ({ supervisor }: World): boolean => supervisor?.process.isAlive === true;
 
-const movingWeights: typeof weights = { ...weights, drain: 14, undrain: 14, scale: 6 };
+function scale(world: World, dice: Dice): void {
+  world.scale(firstNodes(1 + dice.int(world.settings.nodes + 1)));
+}
 
-/** Of all seeds so many wait for a calm moment. */
-const calmShare = 0.1;
+function killSupervisor(world: World, backAfterMs: number): void {
+  if (!hasSupervisor(world)) return;
+  world.supervisor?.process.kill();
+  world.scheduler.at(backAfterMs, null, () => world.startSupervisor());
+}
 
-/** Does things to the cluster until it is told to stop; then everything that was done is taken back. */
+const kinds = {
+  kill: { what: 'SIGKILL for one worker', weight: 7, inject: (_, { process }) => process.kill() },
+  killInside: {
+    what: 'SIGKILL within a write, or between two file operations',
+    weight: 6,
+    inject: (_, { files }, dice) =>
+      files.killInChange(dice.pick([0, 0, 1, 2, dice.int(8)]), (length, firstRecord) =>
+        dice.pick([0, length, length, firstRecord, dice.int(length)]),
+      ),
+  },
+  killMany: {
+    what: 'SIGKILL for several or all workers at once',
+    weight: 3,
+    inject: ({ living }, worker, dice) => {
+      const share = dice.pick([0.5, 1]);
+      for (const each of living) if (each === worker || dice.chance(share)) each.process.kill();
+    },
+  },
+  killAll: {
+    what: 'SIGKILL for every process, then a new start',
+    weight: 1.5,
+    inject: (world, _, dice) => {
+      killSupervisor(world, dice.between(10, 200));
+      for (const { process } of [...world.living, ...world.balancers]) process.kill();
+    },
+  },
+  stop: {
+    what: 'SIGSTOP for one worker, sometimes without SIGCONT',
+    weight: 3,
+    inject: (world, { process }, dice) => {
+      // The supervisor kills neither one of two stopped workers nor, soon, one without a buddy.
+      const isAlone = world.living.every((each) => !each.process.isStopped);
+      const isForEver = isAlone && world.settings.copies > 1 && world.isMember(process.name) && dice.chance(0.08);
+      world.scheduler.stop(process, isForEver ? null : drawMs(dice, 4_500));
+    },
+  },
+  stopInside: {
+    what: 'SIGSTOP between two reads of the logs',
+    weight: 3,
+    inject: (_, worker, dice) => worker.stopInNextTurn(1 + dice.int(dice.pick([4, 25])), dice.between(50, 2_500)),
+  },
+  stopAll: {
+    what: 'SIGSTOP for all workers',
+    weight: 0.6,
+    inject: ({ living, scheduler }, _, dice) => {
+      const ms = dice.chance(0.4) ? dice.between(3_000, 4_500) : drawMs(dice, 3_000);
+      for (const { process } of living) scheduler.stop(process, ms + dice.between(0, 50));
+    },
+  },
+  block: {
+    what: 'the app blocks its event loop',
+    weight: 4,
+    inject: ({ scheduler }, { thread }, dice) => scheduler.block(thread, drawMs(dice, 5_500)),
+  },
+  strand: {
+    what: 'the same, and the connections of its requests break',
+    weight: 1,
+    inject: (world, worker, dice) => {
+      world.scheduler.block(worker.thread, dice.between(500, 3_000));
+      for (const connection of connectionsOf(world))
+        if (connection.leadsTo(worker) && dice.chance(0.7)) connection.cut();
+    },
+  },
+  reset: {
+    what: 'the connection of one request breaks',
+    weight: 4,
+    isPossible: (world) => connectionsOf(world).length > 0,
+    inject: (world, _, dice) => dice.pick(connectionsOf(world)).cut(),
+  },
+  cut: { what: 'the control link of a worker breaks', weight: 2, inject: (_, { control }) => control.cut() },
+  lateViews: {
+    what: 'the control link of a worker or balancer is slow',
+    weight: 4,
+    inject: ({ balancers }, worker, dice) => {
+      const ms = dice.between(20, 600);
+      worker.control.lag(ms);
+      if (dice.chance(0.6)) balancers[0]?.control.lag(ms);
+    },
+  },
+  fullLog: {
+    what: 'the file system of the logs is full (ENOSPC)',
+    weight: 2,
+    inject: ({ fileSystem, scheduler }, _, dice) => {
+      fileSystem.room = dice.pick([0, dice.int(600), dice.int(4_000)]);
+      scheduler.at(drawMs(dice, 2_500), null, () => {
+        fileSystem.room = Number.POSITIVE_INFINITY;
+      });
+    },
+  },
+  openFiles: {
+    what: 'a worker cannot open files (EMFILE)',
+    weight: 2,
+    inject: ({ scheduler }, { files }, dice) => {
+      files.opensLeft = dice.pick([0, 0, dice.int(6)]);
+      scheduler.at(drawMs(dice, 2_500), null, () => {
+        files.opensLeft = Number.POSITIVE_INFINITY;
+      });
+    },
+  },
+  drain: { what: 'a node is drained', weight: 4, inject: (world, { node }) => world.drain(node) },
+  undrain: {
+    what: 'a drained node is wanted again',
+    weight: 3,
+    isPossible: ({ out }) => out.size > 0,
+    inject: (world, _, dice) => world.undrain(dice.pick([...world.out])),
+  },
+  scale: { what: 'another number of nodes', weight: 2, inject: (world, _, dice) => scale(world, dice) },
+  rehome: {
+    what: 'other weights, versions or assigned users',
+    weight: 5,
+    inject: (world, _, dice) => world.rehome(drawHoming(world, dice)),
+  },
+  supervisor: {
+    what: 'SIGKILL or SIGSTOP for the supervisor',
+    weight: 3,
+    isPossible: hasSupervisor,
+    inject: (world, _, dice) => {
+      if (dice.chance(0.7)) killSupervisor(world, dice.between(30, 1_200));
+      else if (world.supervisor !== null) world.scheduler.stop(world.supervisor.process, dice.between(20, 1_500));
+    },
+  },
+  balancer: {
+    what: 'SIGKILL for a balancer',
+    weight: 2,
+    isPossible: ({ balancers }) => balancers.length > 1,
+    inject: ({ balancers }, _, dice) => dice.pick(balancers).process.kill(),
+  },
+  fullDisk: {
+    what: 'views cannot be written, and sometimes the supervisor dies meanwhile',
+    weight: 1,
+    inject: (world, _, dice) => {
+      const { disk, scheduler } = world;
+      const ms = dice.between(50, 1_500);
+      disk.isFull = true;
+      scheduler.at(ms, null, () => {
+        disk.isFull = false;
+      });
+      if (dice.chance(0.5)) return;
+      scale(world, dice);
+      scheduler.at(dice.between(0, ms), null, () => {
+        if (disk.isFull) killSupervisor(world, dice.between(30, 1_200));
+      });
+    },
+  },
+  slowDisk: {
+    what: 'views take long to write',
+    weight: 0.6,
+    inject: ({ disk, scheduler }, _, dice) => {
+      disk.delayMs = dice.between(20, 150);
+      scheduler.at(dice.between(50, 800), null, () => {
+        disk.delayMs = 0.2;
+      });
+    },
+  },
+} satisfies Record<string, FaultKind>;
+
+export type Fault = keyof typeof kinds;
+export const faults: Readonly<Record<Fault, FaultKind>> = kinds;
+
+const weights = Object.fromEntries(Object.entries(faults).map(([name, { weight }]) => [name, weight])) as Record<
+  Fault,
+  number
+>;
+const movingWeights = { ...weights, drain: 14, undrain: 14, scale: 6, rehome: 14 };
+
+/** Injects random faults until `heal`. */
 export class Faults {
   readonly #world: World;
   readonly #dice: Dice;
-  readonly #blows: Blows;
-  readonly #aim: Aim;
-  isOver = false;
+  #isOver = false;
 
   constructor(world: World, dice: Dice) {
     this.#world = world;
     this.#dice = dice;
-    this.#blows = new Blows(world, dice);
-    this.#aim = new Aim(world, new Dice(world.settings.seed, 6), this.#blows);
-    world.aim = this.#aim;
+    world.aim = new Aim(world, new Dice(world.settings.seed, 6), this);
     this.#next();
-    const later = new Dice(world.settings.seed, 7);
-    if (later.chance(calmShare)) this.#awaitCalm(later);
   }
 
-  /** Two at once while nothing is under way: of all moments the one that two deaths hardly ever meet by chance. */
-  #awaitCalm(dice: Dice): void {
+  /** `target` null: a random worker. */
+  inject(fault: Fault, target: Worker | null): void {
     const world = this.#world;
-    world.scheduler.at(dice.between(0, 2 * world.settings.faultEveryMs), null, () => {
-      if (this.isOver) return;
-      const isTime = isCalm(world) && world.casualties.mayKill(2);
-      if (isTime) this.inject('killTwo');
-      else this.#awaitCalm(dice);
-    });
+    const { living } = world;
+    if (this.#isOver || living.length === 0 || faults[fault].isPossible?.(world) === false) return;
+    const worker = target?.process.isAlive ? target : this.#dice.pick(living);
+    world.coverage.note(fault, world);
+    world.log.line('faults', `${fault} (${worker.address})`);
+    faults[fault].inject(world, worker, this.#dice);
+  }
+
+  /** No more faults; pauses run to their end. */
+  heal(): void {
+    this.#isOver = true;
+    const world = this.#world;
+    world.disk.isFull = false;
+    world.fileSystem.room = Number.POSITIVE_INFINITY;
+    for (const worker of world.living) worker.heal();
+    for (const node of [...world.out]) world.undrain(node);
+    world.scale(firstNodes(world.settings.nodes));
   }
 
   #next(): void {
-    const { scheduler, settings } = this.#world;
+    const { scheduler, settings, aim } = this.#world;
     scheduler.at(this.#dice.between(0, 2 * settings.faultEveryMs), null, () => {
-      if (this.isOver) return;
-      this.inject(this.#dice.weighted(this.#aim.wantsMoves ? movingWeights : weights));
+      if (this.#isOver) return;
+      this.inject(this.#dice.weighted(aim?.wantsMoves ? movingWeights : weights), null);
       this.#next();
     });
-  }
-
-  inject(fault: Fault): void {
-    const world = this.#world;
-    const meets = () => this.#blows.meets(fault);
-    const worker = this.#victim();
-    if (worker === null) return;
-    switch (fault) {
-      case 'kill':
-        this.#blows.kill(worker);
-        return;
-      case 'killTwo': {
-        const other = this.#victim();
-        if (other === null || other === worker || !world.casualties.mayKill(2)) return;
-        meets();
-        worker.process.die('killed', 'SIGKILL', null);
-        other.process.die('killed', 'SIGKILL', null);
-        return;
-      }
-      case 'stop':
-        if (world.living.some(({ process }) => process.isDoomed)) return;
-        meets();
-        this.#blows.stop(worker, this.#mayDoom(worker) ? null : this.#blows.length(4_500));
-        return;
-      case 'stopAll': {
-        if (world.living.some(({ process }) => process.isDoomed)) return;
-        meets();
-        const ms = this.#dice.chance(0.4) ? this.#dice.between(3_000, 4_500) : this.#blows.length(3_000);
-        for (const each of world.living) this.#blows.stop(each, ms + this.#dice.between(0, 50));
-        return;
-      }
-      case 'block':
-        meets();
-        this.#blockAndCut(worker);
-        return;
-      case 'blockKeeper':
-        meets();
-        this.#blows.block(worker.keeper.thread, this.#blows.length(1_000));
-        return;
-      case 'cut':
-        this.#blows.cut(worker, null);
-        return;
-      case 'slowLink': {
-        const links = [...worker.links.byNode.values()];
-        if (links.length === 0) return;
-        meets();
-        this.#dice.pick(links).lag(this.#dice.between(20, 600));
-        return;
-      }
-      case 'reset': {
-        const open = world.balancers.flatMap(({ connections }) => [...connections]);
-        if (open.length === 0) return;
-        this.#blows.reset(this.#dice.pick(open));
-        return;
-      }
-      case 'drain': {
-        const candidates = world.wanted.filter((node) => world.isWanted(node));
-        if (candidates.length === 0) return;
-        meets();
-        world.log.line('faults', 'drain');
-        world.drain(this.#dice.pick(candidates));
-        return;
-      }
-      case 'undrain': {
-        const [node] = world.out;
-        if (node === undefined) return;
-        meets();
-        world.log.line('faults', `undrain ${node}`);
-        world.undrain(node);
-        return;
-      }
-      case 'scale':
-        meets();
-        this.#scale();
-        return;
-      case 'rehome':
-        meets();
-        world.rehome(drawHoming(world, this.#dice));
-        return;
-      case 'supervisor':
-        this.#supervisor(meets);
-        return;
-      case 'balancer': {
-        if (world.balancers.length < 2) return;
-        meets();
-        this.#dice.pick(world.balancers).process.die('killed', 'SIGKILL', null);
-        return;
-      }
-      case 'fullDisk':
-        meets();
-        this.#fullDisk();
-        return;
-      case 'slowDisk':
-        meets();
-        world.disk.delayMs = this.#dice.between(20, 150);
-        world.scheduler.at(this.#dice.between(50, 800), null, () => {
-          world.disk.delayMs = 0.2;
-        });
-    }
-  }
-
-  #victim(): Worker | null {
-    const { living } = this.#world;
-    return living.length === 0 ? null : this.#dice.pick(living);
-  }
-
-  /** Alone: of several that are silent the machine might be the cause (P8), and a new supervisor does not wait for any. */
-  #mayDoom(worker: Worker): boolean {
-    const world = this.#world;
-    const isAlone = world.living.every(({ process }) => !process.isStopped);
-    return (
-      isAlone &&
-      this.#blows.isMember(worker) &&
-      !world.settings.mayLose &&
-      world.casualties.mayKill(1) &&
-      this.#dice.chance(0.08)
-    );
-  }
-
-  /** Now and then its links break meanwhile: it hears of that, and of their return, together with all else that has come. */
-  #blockAndCut(worker: Worker): void {
-    const ms = this.#blows.length(5_500);
-    this.#blows.block(worker.thread, ms);
-    if (!this.#dice.chance(0.4)) return;
-    for (const link of worker.links.byNode.values()) {
-      if (this.#dice.chance(0.6)) this.#world.scheduler.at(this.#dice.between(0, ms), null, () => link.cut());
-    }
-  }
-
-  /** Whoever takes over then finds an old view on it. */
-  #fullDisk(): void {
-    const { disk, scheduler } = this.#world;
-    disk.isFull = true;
-    const ms = this.#dice.chance(0.5) ? this.#dice.between(50, 500) : this.#dice.between(500, 1_500);
-    if (this.#dice.chance(0.5)) {
-      this.#scale();
-      scheduler.at(this.#dice.between(0, ms), null, () => {
-        if (!this.isOver) this.#supervisor(() => this.#blows.meets('supervisor'), true);
-      });
-    }
-    scheduler.at(ms, null, () => {
-      disk.isFull = false;
-    });
-  }
-
-  #scale(): void {
-    const { world, dice } = { world: this.#world, dice: this.#dice };
-    const most = world.settings.nodes + 1;
-    const count = Math.max(Math.min(world.settings.copies, most), 1 + dice.int(most));
-    const nodes: NodeId[] = Array.from({ length: count }, (_, at) => nodeIdAt(at + 1));
-    world.log.line('faults', `scale to ${count}`);
-    world.scale(nodes);
-  }
-
-  #supervisor(meets: () => void, dies = this.#dice.chance(0.7)): void {
-    const world = this.#world;
-    const { supervisor } = world;
-    if (supervisor === null || !supervisor.process.isAlive || supervisor.membership === null) return;
-    meets();
-    if (!dies) {
-      const { process } = supervisor;
-      world.log.line(process.name, 'stopped');
-      world.scheduler.stop(process, this.#dice.between(20, 1_500));
-      return;
-    }
-    supervisor.process.die('killed', 'SIGKILL', null);
-    world.log.line(supervisor.process.name, 'dies');
-    world.scheduler.at(this.#dice.between(30, 1_200), null, () => world.startSupervisor());
-  }
-
-  /** From here on nothing is done any more, and what was done ends. */
-  heal(): void {
-    this.isOver = true;
-    this.#aim.isOver = true;
-    const world = this.#world;
-    const { settings } = world;
-    world.disk.isFull = false;
-    world.disk.delayMs = 0.2;
-    for (const node of [...world.out]) world.undrain(node);
-    world.scale(Array.from({ length: settings.nodes }, (_, at) => nodeIdAt(at + 1)));
   }
 }

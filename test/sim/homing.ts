@@ -15,11 +15,11 @@ const exceptionsMax = 4;
 
 /** What an operator, a tester's link and a canary may ask for, all at once. */
 export function drawHoming(world: World, dice: Dice): Homing {
-  const { allNodes, settings, watch } = world;
+  const { allNodes, settings, ledger } = world;
   const before = world.homing ?? plainHoming;
   const arm = () => (settings.hasArms ? dice.int(2) : 0);
   const exceptions = new Map(before.exceptions.map((exception) => [exception.family, exception]));
-  const sessions = [...watch.sessions];
+  const sessions = [...ledger.sessions];
   for (let left = dice.int(exceptionsMax); left > 0 && sessions.length > 0; left -= 1) {
     const family = familyOf(dice.pick(sessions));
     const node = dice.chance(0.7) ? dice.pick(allNodes) : null;

@@ -65,8 +65,8 @@ class Timer {
 
 type Callback = (...args: unknown[]) => void;
 
-/** Installed once per process, before any code of the product runs. */
-export function installVirtualHost(): void {
+/** Installed before any code of the product runs. The result puts the real host back. */
+export function installVirtualHost(): () => void {
   const wait =
     (everyTime: boolean) =>
     (run: Callback, delayMs?: number, ...args: unknown[]) => {
@@ -85,10 +85,19 @@ export function installVirtualHost(): void {
     clearImmediate: clear,
     performance: { timeOrigin: epochMs, now: () => here().scheduler.nowMs },
   };
-  for (const [name, value] of Object.entries(virtual)) {
-    Object.defineProperty(globalThis, name, { value, configurable: true, writable: true });
-  }
-  process.emitWarning = (warning: string | Error) => world?.warned(warning);
-  Math.random = () => here().random();
-  Date.now = () => Math.floor(here().scheduler.nowMs);
+  const undo = [
+    ...Object.entries(virtual).map(([name, value]) => replace(globalThis, name, value)),
+    replace(process, 'emitWarning', (warning: string | Error) => world?.warned(warning)),
+    replace(Math, 'random', () => here().random()),
+    replace(Date, 'now', () => Math.floor(here().scheduler.nowMs)),
+  ];
+  return () => {
+    for (const restore of undo) restore();
+  };
+}
+
+function replace(owner: object, name: string, value: unknown): () => void {
+  const before = Object.getOwnPropertyDescriptor(owner, name) ?? {};
+  Object.defineProperty(owner, name, { value, configurable: true, writable: true });
+  return () => Object.defineProperty(owner, name, before);
 }

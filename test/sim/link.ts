@@ -21,7 +21,7 @@ export interface Listener<Up, Down> {
 const redialMs = 10;
 
 /**
- * A connection that is dialled again whenever it ends, until it is closed for good: transport's `dial`, on virtual time.
+ * A connection that is dialled again whenever it ends: transport's `dial`, on virtual time.
  * A living listener accepts at once, even while it is stopped: the kernel does that.
  */
 export class Redialled<Up, Down> {
@@ -31,7 +31,6 @@ export class Redialled<Up, Down> {
   readonly #dialler: Dialler<Up, Down>;
   #connection: { up: Pipe<Up>; down: Pipe<Down>; listener: Listener<Up, Down> } | null = null;
   #isOpen = false;
-  #isOver = false;
 
   constructor(
     network: Network,
@@ -48,17 +47,7 @@ export class Redialled<Up, Down> {
 
   /** Dropped while it is not open. */
   send(message: Up): void {
-    if (this.#isOpen) this.#connection?.up.send(message);
-  }
-
-  /** For good, from the dialling side. */
-  close(): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
-    const connection = this.#connection;
-    this.#connection = null;
-    this.#isOpen = false;
-    connection?.up.end(() => connection.listener.close());
+    if (this.#isOpen && this.#from.process.isAlive) this.#connection?.up.send(message);
   }
 
   /** It breaks: what is under way is lost on both sides, and both are told, each in its time. */
@@ -78,7 +67,7 @@ export class Redialled<Up, Down> {
 
   #dial(afterMs: number): void {
     this.#network.scheduler.at(afterMs, this.#from, () => {
-      if (this.#isOver || this.#connection !== null) return;
+      if (this.#connection !== null) return;
       const target = this.#to();
       if (target === null || !target.thread.process.isAlive) this.#dial(redialMs);
       else this.#connect(target.thread, target.listen());
@@ -109,7 +98,7 @@ export class Redialled<Up, Down> {
       this.#connection = null;
       this.#isOpen = false;
       this.#dialler.close();
-      if (!this.#isOver) this.#dial(redialMs);
+      this.#dial(redialMs);
     });
   }
 

@@ -5,7 +5,7 @@ interface Line {
 }
 
 const format = ({ atMs, who, what }: Line): string =>
-  `${atMs.toFixed(3).padStart(10)} ${who.padEnd(7)} ${typeof what === 'string' ? what : what()}`;
+  `${atMs.toFixed(3).padStart(10)} ${who.padEnd(10)} ${typeof what === 'string' ? what : what()}`;
 
 /** What happened, as text. Kept whole only when asked for: a seed makes tens of thousands of lines. */
 export class Log {
@@ -27,7 +27,12 @@ export class Log {
 
   view(text: string): void {
     this.views.push(`${this.#clock().toFixed(3).padStart(10)} ${text}`);
-    this.line('view', text);
+    this.line('supervisor', `publishes view ${text}`);
+  }
+
+  /** Removes the lines so far, and gives them without their times. */
+  take(): readonly string[] {
+    return this.#lines.splice(0).map((line) => format(line).slice(11));
   }
 
   get last(): readonly string[] {

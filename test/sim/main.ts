@@ -1,4 +1,4 @@
-import { findEmptyCells } from './cells.ts';
+import { findEmptyCells } from './coverage.ts';
 import { playSeeds } from './jobs.ts';
 import { tryMutants } from './mutants/all.ts';
 import { help, type Options, parseOptions } from './options.ts';
@@ -47,9 +47,9 @@ async function play(): Promise<number> {
   if (options.report !== null) writeReport(options.report, options, tally, seconds);
   const empty = options.cells ? findEmptyCells(tally.cells) : [];
   for (const cell of empty) say(`never tried: ${cell}`);
-  const { operations = 0, kill = 0 } = tally.counts;
+  const { requests = 0, 'workers killed': kills = 0 } = tally.counts;
   say(
-    `${tally.seeds} seeds, ${operations} requests, ${kill} kills, ${tally.failures.length} failed, ${seconds.toFixed(1)} s`,
+    `${tally.seeds} seeds, ${requests} requests, ${kills} kills, ${tally.failures.length} failed, ${seconds.toFixed(1)} s`,
   );
   return tally.failures.length > 0 || empty.length > 0 ? 1 : 0;
 }

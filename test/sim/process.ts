@@ -10,8 +10,6 @@ export class Process {
   #stops = 0;
   /** Since when it has been standing still, the last time that it was stopped. */
   stoppedAtMs = 0;
-  /** Stopped for ever. */
-  isDoomed = false;
   end: Pick<Death, 'cause' | 'how' | 'running'> | null = null;
   readonly #whenDead: (() => void)[] = [];
 
@@ -37,6 +35,10 @@ export class Process {
   /** What the kernel does at its death: connections end. */
   whenDead(run: () => void): void {
     this.#whenDead.push(run);
+  }
+
+  kill(): void {
+    this.die('killed', 'SIGKILL', null);
   }
 
   die(cause: Death['cause'], how: string, running: readonly RequestId[] | null): void {

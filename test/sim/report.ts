@@ -1,23 +1,25 @@
 import { writeFileSync } from 'node:fs';
 import { availableParallelism, cpus, totalmem } from 'node:os';
-import { emptyCells, faultNames, moments } from './cells.ts';
+import { cellOf, moments } from './coverage.ts';
+import { faults } from './faults.ts';
+import { invariants } from './invariants.ts';
 import type { Options } from './options.ts';
 import type { Tally } from './tally.ts';
 
 const machine = (): string =>
   `${cpus()[0]?.model ?? 'unknown processor'}, ${availableParallelism()} processors, ${Math.round(totalmem() / 2 ** 30)} GiB, Node ${process.version}, ${process.platform}`;
 
-/** The table of faults and moments, as Markdown. */
+const table = (head: readonly string[], rows: readonly (readonly (string | number)[])[]): string =>
+  [head, head.map(() => '---'), ...rows].map((row) => `| ${row.join(' | ')} |`).join('\n');
+
 function formatCells(cells: Readonly<Record<string, number>>): string {
-  const head = `| fault | ${moments.join(' | ')} |\n|---|${moments.map(() => '--:').join('|')}|\n`;
-  const rows = faultNames.map((fault) => {
-    const row = moments.map((moment) => {
-      const cell = `${fault} × ${moment}`;
-      return cell in emptyCells ? '–' : String(cells[cell] ?? 0);
-    });
-    return `| ${fault} | ${row.join(' | ')} |`;
-  });
-  return `${head}${rows.join('\n')}\n`;
+  const names = Object.keys(moments);
+  const rows = Object.entries(faults).map(([fault, { what }]) => [
+    what,
+    ...names.map((moment) => cells[cellOf(fault, moment)] ?? 0),
+  ]);
+  const legend = Object.entries(moments).map(([name, [what]]) => `_${name}_: ${what}.`);
+  return `${legend.join(' ')}\n\n${table(['fault', ...names], rows)}`;
 }
 
 export function writeReport(path: string, options: Options, tally: Tally, seconds: number): void {
@@ -31,6 +33,8 @@ export function writeReport(path: string, options: Options, tally: Tally, second
   const counts = Object.entries(tally.counts).sort(([a], [b]) => (a < b ? -1 : 1));
   const text = `# Simulation: ${tally.seeds} seeds
 
+The [simulator](../test/sim/README.md) runs the code of [the protocol](protocol.md) as a whole cluster with random faults. This page is the \`--report\` of:
+
 \`npm run sim -- --seed ${seed} --seeds ${seeds} --ticks ${ticks} --jobs ${jobs}\`
 
 - Machine: ${machine()}
@@ -38,16 +42,18 @@ export function writeReport(path: string, options: Options, tally: Tally, second
 - Seeds: ${seed} to ${seed + seeds - 1}, ${ticks} ms of faults each
 - Violations: ${tally.failures.length}${tally.failures.length === 0 ? '' : ` (seeds ${tally.failures.map((failure) => failure.seed).join(', ')})`}
 
+## Invariants
+
+${table(['name', 'invariant'], Object.entries(invariants))}
+
 ## Counts
 
-| what | how often |
-|---|--:|
-${counts.map(([name, count]) => `| ${name} | ${count} |`).join('\n')}
+${table(['what', 'how often'], counts)}
 
 ## Faults and moments
 
-How often each fault met each moment. –: cannot be, see \`test/sim/cells.ts\`.
-
-${formatCells(tally.cells)}`;
+How often each fault was injected at each kind of moment.
+${formatCells(tally.cells)}
+`;
   writeFileSync(path, text);
 }

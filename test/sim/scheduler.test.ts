@@ -4,7 +4,7 @@ import { Scheduler, Thread } from './scheduler.ts';
 
 /** A loop that notes the time of an event due every ten milliseconds. */
 function ticking() {
-  const scheduler = new Scheduler();
+  const scheduler = new Scheduler((error) => expect.unreachable(String(error)));
   const process = new Process('n1.1');
   const thread = new Thread('n1.1 app', process, false);
   const ranAt: number[] = [];

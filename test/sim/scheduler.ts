@@ -42,8 +42,7 @@ export interface Happening {
   isOff: boolean;
 }
 
-/** Continuations of one event, one after the other: far more than the longest chain of promises in the product. */
-const turnsPerEvent = 24;
+const resolved = Promise.resolve();
 
 /** Virtual time: a heap of happenings. The whole world runs on it, one at a time. */
 export class Scheduler {
@@ -53,6 +52,22 @@ export class Scheduler {
   count = 0;
   #order = 0;
   readonly #heap: Happening[] = [];
+
+  readonly #threw: (error: unknown) => void;
+
+  /** `threw` gets the errors of events. */
+  constructor(threw: (error: unknown) => void) {
+    this.#threw = threw;
+  }
+
+  /** Until the thread's process dies. */
+  every(ms: number, thread: Thread, run: () => void): void {
+    const again = () => {
+      this.at(ms, thread, again);
+      run();
+    };
+    this.at(ms, thread, again);
+  }
 
   at(delayMs: number, thread: Thread | null, run: () => void, arrives: (() => boolean) | null = null): Happening {
     const happening: Happening = {
@@ -77,6 +92,11 @@ export class Scheduler {
     });
   }
 
+  /** Runs when the thread, which is held up, continues: before all that has arrived meanwhile. */
+  first(thread: Thread, run: () => void): void {
+    thread.backlog.unshift({ at: this.nowMs, order: 0, thread, run, arrives: null, isOff: false });
+  }
+
   /** Its loop stands still for so long. */
   block(thread: Thread, ms: number): void {
     thread.block();
@@ -94,31 +114,43 @@ export class Scheduler {
   }
 
   /** Runs until `isOver`, or until the virtual time; false when the time was over first. */
-  async run(untilMs: number, isOver: () => boolean): Promise<boolean> {
-    for (;;) {
-      if (isOver()) return true;
-      const next = this.#heap[0];
-      if (next === undefined || next.at > untilMs) {
-        this.nowMs = untilMs;
-        return isOver();
-      }
+  run(untilMs: number, isOver: () => boolean): Promise<boolean> {
+    return new Promise((resolve) => {
+      // A tick that a microtask queues runs after all other microtasks, so after every continuation of the event.
+      const afterContinuations = () => process.nextTick(step);
+      const step = (): void => {
+        for (this.current = null; !isOver(); this.current = null) {
+          const next = this.#take(untilMs);
+          if (next === null) break;
+          this.count += 1;
+          this.current = next.thread;
+          try {
+            next.run();
+          } catch (error) {
+            this.#threw(error);
+          }
+          if (next.thread?.awaits) return void resolved.then(afterContinuations);
+        }
+        resolve(isOver());
+      };
+      step();
+    });
+  }
+
+  /** Advances the time to the next event that can run; null when there is none up to `untilMs`. */
+  #take(untilMs: number): Happening | null {
+    for (let next = this.#heap[0]; next !== undefined && next.at <= untilMs; next = this.#heap[0]) {
       this.#pop();
       if (next.isOff) continue;
       if (next.at > this.nowMs) this.nowMs = next.at;
       const { thread } = next;
-      if (thread !== null) {
-        if (!thread.process.isAlive || (next.arrives !== null && !next.arrives())) continue;
-        if (thread.isHeldUp) {
-          thread.backlog.push(next);
-          continue;
-        }
-      }
-      this.count += 1;
-      this.current = thread;
-      next.run();
-      if (thread?.awaits) for (let turn = 0; turn < turnsPerEvent; turn += 1) await undefined;
-      this.current = null;
+      if (thread === null) return next;
+      if (!thread.process.isAlive || next.arrives?.() === false) continue;
+      if (!thread.isHeldUp) return next;
+      thread.backlog.push(next);
     }
+    this.nowMs = untilMs;
+    return null;
   }
 
   #push(happening: Happening): void {

@@ -1,9 +1,9 @@
-import { formatAddress, isSameHoming, plainHoming } from '@limpet/core';
+import { hasMember, isSameHoming, plainHoming } from '@limpet/core';
 import { Tab } from './client.ts';
-import { checkCopies } from './copies.ts';
 import { Dice } from './dice.ts';
 import { Faults } from './faults.ts';
 import { enterWorld } from './host.ts';
+import type { Invariant } from './invariants.ts';
 import { drawSettings, type Settings } from './settings.ts';
 import { World } from './world.ts';
 
@@ -36,8 +36,8 @@ export async function playSeed(seed: number, ticks: number, keepsLog = false): P
   const { failure, counts, coverage, log } = world;
   counts['events'] = world.scheduler.count;
   counts['virtual ms'] = Math.round(world.scheduler.nowMs);
-  counts['lost sessions'] = world.history.lostSessions;
-  const { views, last } = log;
+  const { views } = log;
+  const last = failure === null ? [] : log.last;
   return { seed, settings, failure, counts, coverage: coverage.table, views, last, log: keepsLog ? log.all : [] };
 }
 
@@ -45,37 +45,40 @@ async function play(world: World): Promise<void> {
   const { scheduler, settings } = world;
   const failed = () => world.failure !== null;
   world.start();
-  if (!(await scheduler.run(10_000, () => failed() || isWhole(world)))) world.fail('invariant 22: it does not start');
+  if (!(await scheduler.run(10_000, () => failed() || isWhole(world))))
+    world.fail('progress', 'the cluster does not start');
   if (failed()) return;
   const startMs = scheduler.nowMs;
   const tabs: Tab[] = [];
   for (let user = 1; user <= settings.users; user += 1) {
     for (let tab = 0; tab < settings.tabs; tab += 1) {
-      tabs.push(new Tab(world, user, tab, new Dice(settings.seed, 100 + 10 * user + tab)));
+      tabs.push(new Tab(world, user, `u${user}${'abc'[tab]}`, new Dice(settings.seed, 100 + 10 * user + tab)));
     }
   }
+  for (const tab of tabs) tab.think();
   const faults = new Faults(world, new Dice(settings.seed, 5));
   await scheduler.run(startMs + settings.ticks, failed);
   if (failed()) return;
   faults.heal();
   world.log.line('faults', 'over');
   for (const tab of tabs) tab.isOver = true;
-  const isQuiet = () => failed() || (tabs.every((tab) => tab.busySinceMs === null) && isWhole(world));
-  const isAtRest = await scheduler.run(scheduler.nowMs + restMs, isQuiet);
-  if (failed()) return;
-  if (!isAtRest) {
-    const busy = tabs.filter((tab) => tab.busySinceMs !== null).map(({ name }) => name);
-    for (const worker of world.living) world.log.line(worker.address, worker.describe());
-    world.fail(`invariant ${busy.length > 0 ? 22 : 9}: it does not come to rest; under way: ${busy.join(' ')}`);
-    return;
+  const findUnrest = (): readonly [Invariant, string] | null => {
+    const busy = tabs.find((tab) => tab.busySinceMs !== null);
+    if (busy !== undefined) return ['progress', `${busy.name} gets no response`];
+    if (!isWhole(world)) return ['progress', 'the view does not settle with all nodes'];
+    const waste = findWaste(world);
+    return waste === null ? null : ['bounded', waste];
+  };
+  const untilMs = scheduler.nowMs + restMs;
+  for (let unrest = findUnrest(); unrest !== null && !failed(); unrest = findUnrest()) {
+    if (scheduler.nowMs > untilMs) world.fail(...unrest);
+    await scheduler.run(scheduler.nowMs + 100, failed);
   }
-  // Confirmations, and what they let go, are on their way.
-  await scheduler.run(scheduler.nowMs + 12_000, failed);
-  if (!failed()) checkRest(world);
+  if (!failed()) world.ledger.checkFiles();
   if (!failed()) await visitAll(world, tabs);
 }
 
-/** 22: a cluster at rest answers everyone. */
+/** A cluster at rest answers everyone. */
 async function visitAll(world: World, tabs: readonly Tab[]): Promise<void> {
   const { scheduler, settings } = world;
   for (const [kind, method] of [['append', 'POST'] as const, ['read', 'GET'] as const]) {
@@ -86,36 +89,40 @@ async function visitAll(world: World, tabs: readonly Tab[]): Promise<void> {
     await scheduler.run(scheduler.nowMs + 2 * settings.deadlineMs, isOver);
     for (const { name, busySinceMs, outcome } of visitors) {
       if (busySinceMs === null && outcome?.kind === 'answered') continue;
-      world.fail(`invariant 22: at rest ${name}'s ${kind} ${busySinceMs === null ? 'is refused' : 'is not answered'}`);
+      world.fail('progress', `at rest ${name}'s ${kind} ${busySinceMs === null ? 'is refused' : 'is not answered'}`);
     }
   }
 }
 
-/** Every wanted node is in the ring, every session has its copies, nothing is on its way. */
-function isWhole(world: World): boolean {
-  const { supervisor, wanted } = world;
+/** Every wanted node is in the ring and runs, and all processes know that. */
+export function isWhole({ supervisor, wanted, homing, living, balancers, settings }: World): boolean {
   const view = supervisor?.view ?? null;
+  if (view === null || !supervisor?.process.isAlive || supervisor.settled?.whole !== true) return false;
   return (
-    view !== null &&
-    view.next === null &&
     view.leaving.length === 0 &&
-    supervisor?.settled?.whole === true &&
-    (world.homing === null || isSameHoming(world.homing, view.homing ?? plainHoming)) &&
-    wanted.every((node) => view.ring.includes(node))
+    view.ring.join() === wanted.join() &&
+    (homing === null || isSameHoming(homing, view.homing ?? plainHoming)) &&
+    living.filter(
+      ({ views, thread, service, node, incarnation }) =>
+        views.current === view &&
+        hasMember(view, node, incarnation) &&
+        !thread.isHeldUp &&
+        service.holding.handlers === 0,
+    ).length === wanted.length &&
+    balancers.filter(({ cluster }) => cluster.view?.number === view.number).length === settings.balancers
   );
 }
 
-/** 9 and 13: exactly the write set holds each session, byte for byte the same. */
-function checkRest(world: World): void {
-  const view = world.supervisor?.view ?? null;
-  if (view === null || view.next !== null) {
-    world.fail('invariant 9: there is a next ring at rest');
-    return;
+/** Memory that the logs should have given back; null when there is none. */
+function findWaste({ fileSystem, workers, settings }: World): string | null {
+  for (const name of fileSystem.folders.keys()) {
+    const worker = workers.get(name);
+    if (!worker?.process.isAlive) return `the log ${name} is not deleted`;
+    if (worker.files.hasDeletedOpen) return `${name} keeps a deleted file open`;
+    const { log, live } = worker.log.sizes;
+    const isOneSegment = fileSystem.folders.get(name)?.size === 1;
+    if (!isOneSegment && log > 3 * (live + settings.segmentBytes))
+      return `${name} has ${log} bytes for ${live} live ones`;
   }
-  const members = Object.values(view.members).map((member) => world.workers.get(formatAddress(member)));
-  for (const id of world.watch.sessions) checkCopies(world, view, id, members);
-  for (const { address, engine, keeper } of world.living) {
-    world.watch.forgotten(address, engine.kept);
-    world.watch.forgotten(`${address}k`, keeper.machine.kept);
-  }
+  return null;
 }

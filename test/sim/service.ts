@@ -1,4 +1,3 @@
-import type { SessionId } from '@limpet/core';
 import type { Held, RequestContext, Verdict } from '@limpet/session';
 import { RequestSession, ResponseCookie, unloadedBy } from '@limpet/session';
 import { decideRelease } from '@limpet/worker';
@@ -35,12 +34,7 @@ export class Service {
     exchange.begin();
   }
 
-  /** What runs here, for people. */
-  describe(): string {
-    return [...this.#running].map(({ wire }) => `${wire.ask.kind} ${wire.ask.tag}`).join(', ');
-  }
-
-  /** A request runs here whose session has its home elsewhere by now (P10). */
+  /** A request runs here whose session has its home elsewhere by now. */
   get isHandingOver(): boolean {
     for (const exchange of this.#running) if (exchange.isFormer) return true;
     return false;
@@ -57,7 +51,6 @@ export class Exchange {
   readonly #leave: () => void;
   #owner: RequestSession | null = null;
   #session: Loose | null = null;
-  #hadSession = false;
   #isHeadSent = false;
   #isOut = false;
   #isEnded = false;
@@ -116,10 +109,10 @@ export class Exchange {
       this.#holding.openings -= 1;
       this.#context.waitLeftMs -= performance.now() - from;
     }
-    if (this.#context.isOver) return;
+    if (this.#context.isOver || !this.worker.process.isAlive) return;
     if (held !== null) engine.touch(held);
-    this.#hadSession = held !== null;
     this.#attach(held);
+    world.log.line(this.worker.address, `runs ${this.wire.ask.tag}`);
     world.watch.runs(this.worker, this.wire, held !== null);
     this.#holding.handlers += 1;
     try {
@@ -245,12 +238,13 @@ export class Exchange {
     const participant = this.#context.participant;
     if (participant === null || this.#connection.isClosed) return !this.#connection.isClosed;
     const asked = this.#reach(answer);
-    const shown = this.#shown(participant.held());
+    const held = participant.held();
+    const shown = held === null ? null : { id: held.id, version: held.mark.version };
     const verdict = asked instanceof Promise ? await this.#withDeadline(asked) : asked;
     const release = decideRelease(verdict, this.#isOut);
     switch (release.kind) {
       case 'release':
-        if (shown !== null) world.watch.released(this.worker, shown.id, shown.version);
+        if (shown !== null) world.ledger.shown(this.worker, shown.id, shown.version);
         return true;
       case 'cut':
         this.#isCut = true;
@@ -264,16 +258,6 @@ export class Exchange {
         this.#answer(release.status, release.verdict);
         return false;
     }
-  }
-
-  /** What the response shows: the session as it is, or that the one it began with has ended. */
-  #shown(held: Held | null): { readonly id: SessionId; readonly version: number } | null {
-    if (held !== null) return { id: held.id, version: held.mark.version };
-    const { session, ask } = this.wire;
-    if (session === null || !this.#hadSession || ask.kind !== 'destroy') return null;
-    const ended = this.worker.engine.record(session);
-    const version = this.worker.world.watch.endedBy(session) ?? ended?.mark.version ?? 0;
-    return ended?.deleted ? { id: session, version } : null;
   }
 
   #reach(answer: Uint8Array | null): Verdict | Promise<Verdict> {

@@ -16,16 +16,14 @@ export interface Settings {
   readonly deadlineMs: number;
   readonly idleMs: number;
   readonly absoluteMs: number;
-  /** Characters that every session holds besides what the app does with it: a large one is named before it is sent again. */
+  /** Characters that every session holds besides what the app does with it. */
   readonly ballast: number;
   readonly weather: Weather;
   /** Mean time between two faults. */
   readonly faultEveryMs: number;
-  /** Two nodes may die at once although some session has all its copies there: losses must be told and be no more than true. */
-  readonly mayLose: boolean;
-  /** Messages are copied on their way: slower, and a machine that changes what it was sent is found. */
-  readonly copiesMessages: boolean;
-  /** Every other node runs another version of the app (P23). */
+  /** Tiny, so that logs are compacted within a seed. */
+  readonly segmentBytes: number;
+  /** Every other node runs another version of the app. */
   readonly hasArms: boolean;
   /** What grows with traffic is bounded by `tightBounds`. */
   readonly isTight: boolean;
@@ -35,17 +33,30 @@ export interface Settings {
 export const tightBounds: Bounds = {
   logEntriesMax: 40,
   logAnswerBytesMax: 500,
-  tombstonesMax: 2,
-  earlyMessagesMax: 3,
-  unknownIdsMax: 1,
-  offersMax: 6,
-  quietClaimsMax: 1,
-  freshMax: 2,
-  bulkMax: 1,
 };
 
 /** A limit in milliseconds that no world reaches. */
 export const never = 1e9;
+
+/** For scripts: all messages take equally long, and sessions do not expire. */
+export const calmSettings: Settings = {
+  seed: 1,
+  ticks: 0,
+  nodes: 3,
+  copies: 2,
+  balancers: 2,
+  users: 0,
+  tabs: 0,
+  deadlineMs: 5_000,
+  idleMs: never,
+  absoluteMs: never,
+  ballast: 0,
+  weather: { fastMs: 0.02, slowMs: 0, slowChance: 0 },
+  faultEveryMs: never,
+  segmentBytes: 1_000_000,
+  hasArms: false,
+  isTight: false,
+};
 
 /** Draws a world. */
 export function drawSettings(seed: number, ticks: number, dice: Dice): Settings {
@@ -71,8 +82,7 @@ export function drawSettings(seed: number, ticks: number, dice: Dice): Settings 
       slowChance: isStormy ? 0.05 : 0.01,
     },
     faultEveryMs: dice.pick([60, 150, 300, 600]),
-    mayLose: copies === 1 || dice.chance(0.1),
-    copiesMessages: seed % 16 === 0,
+    segmentBytes: dice.pick([600, 2_000, 8_000]),
     isTight: dice.chance(0.12),
     hasArms: dice.chance(0.4),
   };

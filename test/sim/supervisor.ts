@@ -16,7 +16,6 @@ import {
   type MembershipEvent,
   type NodeId,
   parseNodeId,
-  type Side,
   type ToSupervisor,
   type View,
   type ViewNumber,
@@ -31,7 +30,6 @@ import type { World } from './world.ts';
 interface Life {
   readonly node: NodeId;
   readonly incarnation: number;
-  readonly sides: Set<Side>;
   listening: boolean;
   ready: boolean;
   /** Told to end after a drain. */
@@ -75,23 +73,29 @@ export class Supervisor {
     const { disk, settings } = world;
     disk.term += 1;
     this.term = disk.term;
-    this.#views = new ViewLog(disk.views);
-    if (disk.newest === null) {
+    const processes = world.leftProcesses();
+    if (world.living.length === 0) world.fileSystem.retire(this.term);
+    this.#views = new ViewLog(processes.length === 0 ? [] : disk.views);
+    if (processes.length === 0) {
       const { copies } = settings;
       this.membership = new Membership({ term: this.term, copies, keyId: 1, wanted: world.wanted, adopt: null });
+      this.#begin();
     } else {
-      const processes = world.leftProcesses();
       for (const left of processes) this.#noteLeft(left);
       this.adoption = new Adoption({ term: this.term, newest: disk.newest, processes }, world.scheduler.nowMs);
       this.#adopt({ kind: 'tick' });
     }
-    this.#every(membershipTickMs, () => this.membershipStep({ kind: 'tick' }));
-    this.#every(50, () => this.#adopt({ kind: 'tick' }));
+    world.scheduler.every(membershipTickMs, this.thread, () => this.membershipStep({ kind: 'tick' }));
     this.#tickedAt = world.scheduler.nowMs;
-    this.#every(beatMs, () => {
+    world.scheduler.every(beatMs, this.thread, () => {
       const { nowMs } = world.scheduler;
       const lagMs = nowMs - this.#tickedAt - beatMs;
       this.#tickedAt = nowMs;
+      this.#adopt({ kind: 'tick' });
+      for (const { node, incarnation } of this.#health.silent(nowMs)) {
+        const isStopped = world.workers.get(formatAddress({ id: node, incarnation }))?.process.isStopped === true;
+        this.healthStep({ kind: 'observed', node, incarnation, isStopped, inspected: false });
+      }
       this.healthStep({ kind: 'tick', lagMs });
     });
   }
@@ -100,7 +104,7 @@ export class Supervisor {
     return this.membership?.view ?? null;
   }
 
-  /** A worker's side or a balancer has dialled. */
+  /** A worker or a balancer has dialled. */
   listen(): Listener<ToSupervisor, FromSupervisor> {
     let peer: Peer | null = null;
     let hello: (ToSupervisor & { readonly kind: 'hello' }) | null = null;
@@ -125,14 +129,12 @@ export class Supervisor {
     const { role, name, incarnation } = hello;
     const peer: Peer = { role, name, incarnation, send, seen: hello.seen };
     this.#peers.add(peer);
-    const { seen, settled } = hello;
     // While it takes over, it only listens.
     if (this.membership !== null && !this.#catchUp(peer)) return null;
     if (this.settled !== null) send({ kind: 'settled', ...this.settled });
     if (role === 'balancer') this.#tellSuspects(peer);
-    else this.#lifeOf(name, incarnation)?.sides.add(role as Side);
-    this.#checkReady(this.#lifeOf(name, incarnation));
-    this.#adopt({ kind: 'greeted', name, incarnation, side: role, view: seen, settled });
+    if (this.#lifeOf(name, incarnation)?.stopped) send({ kind: 'stop', graceMs: 5_000 });
+    this.#adopt({ kind: 'greeted', name, incarnation, view: hello.seen });
     return peer;
   }
 
@@ -141,7 +143,7 @@ export class Supervisor {
     const missed = this.#views.missedSince(peer.seen);
     if (missed === null) {
       this.#peers.delete(peer);
-      this.world.casualties.kill(`${peer.name}.${peer.incarnation}`, 'too far behind');
+      this.world.killByDecision(`${peer.name}.${peer.incarnation}`, 'too far behind');
       return false;
     }
     if (missed.views.length > 0) peer.send(missed);
@@ -149,7 +151,7 @@ export class Supervisor {
     return true;
   }
 
-  #take({ role, name, incarnation }: ToSupervisor & { readonly kind: 'hello' }, message: ToSupervisor): void {
+  #take({ name, incarnation }: ToSupervisor & { readonly kind: 'hello' }, message: ToSupervisor): void {
     const node = parseNodeId(name);
     const life = this.#lifeOf(name, incarnation);
     switch (message.kind) {
@@ -157,13 +159,9 @@ export class Supervisor {
         if (life !== null) life.listening = true;
         this.#checkReady(life);
         return;
-      case 'done': {
-        if (node === null || life === null) return;
-        const done = { kind: 'done', node, incarnation, side: role as Side, view: message.view } as const;
-        this.healthStep(done);
-        this.membershipStep(done);
+      case 'done':
+        if (node !== null) this.membershipStep({ ...message, node, incarnation });
         return;
-      }
       case 'beat':
         if (node !== null) this.healthStep({ ...message, node, incarnation });
         return;
@@ -186,7 +184,7 @@ export class Supervisor {
   }
 
   #note(node: NodeId, incarnation: number): Life {
-    const life: Life = { node, incarnation, sides: new Set(), listening: false, ready: false, stopped: false };
+    const life: Life = { node, incarnation, listening: false, ready: false, stopped: false };
     this.#lives.set(formatAddress({ id: node, incarnation }), life);
     return life;
   }
@@ -201,7 +199,7 @@ export class Supervisor {
   }
 
   #checkReady(life: Life | null): void {
-    if (life === null || life.ready || !life.listening || !life.sides.has('keeper') || !life.sides.has('app')) return;
+    if (life === null || life.ready || !life.listening) return;
     if (this.membership === null) return;
     life.ready = true;
     const { node, incarnation } = life;
@@ -212,7 +210,7 @@ export class Supervisor {
     if (view === null || !hasMember(view, node, incarnation)) this.membershipStep(ready);
   }
 
-  /** Proven dead (P7). */
+  /** Proven dead. */
   died(node: NodeId, incarnation: number, end: Process['end']): void {
     const address = formatAddress({ id: node, incarnation });
     const life = this.#lives.get(address);
@@ -246,7 +244,7 @@ export class Supervisor {
         return;
       }
       case 'kill':
-        this.world.casualties.kill(`${effect.name}.${effect.incarnation}`, 'adoption');
+        this.world.killByDecision(`${effect.name}.${effect.incarnation}`, 'silent at a takeover');
         return;
       case 'begin': {
         const { term, adopt, dead } = effect;
@@ -270,22 +268,25 @@ export class Supervisor {
           if (isMember) this.healthStep({ kind: 'ready', node, incarnation });
         }
         if (adopt !== null) this.membershipStep({ kind: 'adopted', dead: deaths });
-        for (const node of this.world.allNodes) {
-          this.membershipStep({ kind: this.world.isDrained(node) ? 'drain' : 'undrain', node });
-        }
-        const { homing } = this.world;
-        if (homing !== null) this.membershipStep({ kind: 'home', homing });
-        for (const life of this.#lives.values()) this.#checkReady(life);
-        this.world.startMissing(this);
+        this.#begin();
       }
     }
+  }
+
+  /** Applies the desired state, and starts the workers that are missing. */
+  #begin(): void {
+    const { world } = this;
+    for (const node of world.allNodes) this.membershipStep({ kind: world.out.has(node) ? 'drain' : 'undrain', node });
+    if (world.homing !== null) this.membershipStep({ kind: 'home', homing: world.homing });
+    for (const life of this.#lives.values()) this.#checkReady(life);
+    world.startMissing(this);
   }
 
   // ——— Membership ———
 
   membershipStep(event: MembershipEvent): void {
     const { membership, world } = this;
-    if (membership === null) return;
+    if (membership === null || !this.process.isAlive) return;
     this.#queue.push(...membership.step(event, world.scheduler.nowMs));
     if (!this.#isPerforming) this.#performNext();
   }
@@ -312,17 +313,15 @@ export class Supervisor {
       case 'settled': {
         const { term, number } = effect.view;
         this.settled = { view: { term, number }, whole: effect.whole };
-        if (this.view !== null) world.watch.complete(this.view, 'it is settled');
+        world.log.line('supervisor', `view ${formatViewNumber(effect.view)} is settled`);
         this.#broadcast({ kind: 'settled', ...this.settled });
-        world.casualties.settled();
-        world.aim?.sees('settled', null, null);
         break;
       }
       case 'drained':
         this.#stop(effect.node, effect.incarnation);
         break;
       case 'refused':
-        world.undrained(effect.node);
+        world.out.delete(effect.node);
         break;
     }
     this.#performNext();
@@ -343,10 +342,7 @@ export class Supervisor {
     if (life === null) return;
     life.stopped = true;
     const worker = this.world.workers.get(formatAddress({ id: node, incarnation }));
-    if (worker !== undefined) {
-      this.world.aim?.sees('drained', worker, null);
-      this.world.casualties.toldToEnd(worker);
-    }
+    this.world.aim?.sees('drained', worker ?? null);
     for (const peer of this.#peers)
       if (peer.role === 'app' && peer.name === node) peer.send({ kind: 'stop', graceMs: 5_000 });
   }
@@ -368,8 +364,10 @@ export class Supervisor {
   #performHealth(effect: HealthEffect): void {
     if (effect.kind === 'kill') {
       const address = formatAddress({ id: effect.node, incarnation: effect.incarnation });
-      this.world.casualties.kill(address, effect.clock === 'loop' ? 'hung' : 'health');
+      this.world.killByDecision(address, effect.clock === 'loop' ? 'blocked' : 'stopped');
     }
+    if (effect.kind === 'spared') this.world.log.line('supervisor', `does not kill ${effect.node} (${effect.guard})`);
+    if (effect.kind === 'suspect') this.world.log.line('supervisor', `suspects ${effect.node}`);
     if (effect.kind !== 'suspect' && effect.kind !== 'cleared') return;
     for (const peer of this.#peers) if (peer.role === 'balancer') this.#tellSuspects(peer);
   }
@@ -377,19 +375,5 @@ export class Supervisor {
   #tellSuspects(peer: Peer): void {
     const suspects = this.#health.suspects(this.world.scheduler.nowMs);
     peer.send({ kind: 'suspects', members: suspects.map(({ node: id, incarnation }) => ({ id, incarnation })) });
-  }
-
-  #every(ms: number, run: () => void): void {
-    const { scheduler } = this.world;
-    const again = () => {
-      scheduler.at(ms, this.thread, again);
-      run();
-    };
-    scheduler.at(ms, this.thread, again);
-  }
-
-  describe(): string {
-    const { view } = this;
-    return view === null ? 'no view' : formatViewNumber(view);
   }
 }

@@ -1,7 +1,6 @@
 import {
   type Bounds,
   bounds,
-  compareViews,
   createHomeTest,
   createRank,
   type Death,
@@ -22,12 +21,14 @@ import {
 } from '@limpet/core';
 import type { Aim } from './aim.ts';
 import { Balancer } from './balancer.ts';
-import { Casualties } from './casualties.ts';
 import { Coverage } from './coverage.ts';
 import { Dice } from './dice.ts';
 import { Disk } from './disk.ts';
+import { FileSystem } from './file-system.ts';
 import { History } from './history.ts';
 import { enterWorld } from './host.ts';
+import type { Invariant } from './invariants.ts';
+import { Ledger } from './ledger.ts';
 import { Log } from './log.ts';
 import { Network } from './network.ts';
 import { Process } from './process.ts';
@@ -40,14 +41,15 @@ import { Worker } from './worker.ts';
 /** One simulated machine with a whole cluster on it. */
 export class World {
   readonly settings: Settings;
-  readonly scheduler = new Scheduler();
+  readonly scheduler: Scheduler = new Scheduler((error) => this.crashed(error));
   readonly dice: Dice;
   readonly network: Network;
   readonly log: Log;
   readonly disk = new Disk();
   readonly watch = new Watch(this);
   readonly history: History;
-  readonly casualties = new Casualties(this);
+  readonly ledger = new Ledger(this);
+  readonly fileSystem = new FileSystem();
   readonly coverage = new Coverage();
   readonly counts: Record<string, number> = {};
   readonly rank: Rank;
@@ -66,7 +68,11 @@ export class World {
   readonly out = new Set<NodeId>();
   /** Where the operator wants sessions to live; null: nothing was said. */
   homing: Homing | null = null;
-  readonly #views: View[] = [];
+  /** Whether or not it is on disk. */
+  newestView: View | null = null;
+  /** Nodes that are not started again for now. */
+  readonly keptDown = new Set<NodeId>();
+  living: readonly Worker[] = [];
   readonly #unproven = new Set<string>();
   failure: string | null = null;
   /** Looks for the moment to strike. */
@@ -111,7 +117,6 @@ export class World {
 
   start(): void {
     this.startSupervisor();
-    for (const node of this.wanted) this.#spawn(node, this.dice.between(1, 15));
     for (let at = 1; at <= this.settings.balancers; at += 1) this.startBalancer(`b${at}`);
   }
 
@@ -134,10 +139,6 @@ export class World {
     }
   }
 
-  onTheWay<T>(message: T): T {
-    return this.settings.copiesMessages ? structuredClone(message) : message;
-  }
-
   requestId(): RequestId {
     return this.#ids.hex() as RequestId;
   }
@@ -152,30 +153,20 @@ export class World {
     this.counts[what] = (this.counts[what] ?? 0) + 1;
   }
 
-  /** The first one counts. */
-  fail(what: string): void {
-    this.failure ??= what;
+  /** The first failure counts. Code that runs on after its process was killed within an event has no effect, and is not judged. */
+  fail(invariant: Invariant, what: string): void {
+    if (this.scheduler.current?.process.isAlive !== false) this.failure ??= `${invariant}: ${what}`;
   }
 
   /** The product threw what it must never throw. */
   crashed(error: unknown): void {
-    this.fail(`crash: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`);
-  }
-
-  /** The keeper of `node` ends its connection with the member. */
-  cut(member: NodeId, node: NodeId): void {
-    for (const worker of this.living) if (worker.node === member) worker.links.byNode.get(node)?.cut();
+    this.fail('crash', error instanceof Error ? (error.stack ?? error.message) : String(error));
   }
 
   // ——— Processes ———
 
   get allNodes(): readonly NodeId[] {
     return [...this.#nodes.keys()];
-  }
-
-  /** The living workers. */
-  get living(): readonly Worker[] {
-    return [...this.workers.values()].filter(({ process }) => process.isAlive);
   }
 
   get balancers(): readonly Balancer[] {
@@ -189,7 +180,8 @@ export class World {
   startSupervisor(): void {
     this.#supervisors += 1;
     const process = new Process(`s${this.#supervisors}`);
-    this.log.line(process.name, 'starts');
+    this.log.line('supervisor', 'starts');
+    process.whenDead(() => this.log.line('supervisor', 'ends: SIGKILL'));
     this.supervisor = new Supervisor(this, process);
   }
 
@@ -213,7 +205,7 @@ export class World {
     this.scheduler.at(this.dice.between(low, high), null, again);
   }
 
-  #spawn(node: NodeId, afterMs: number): void {
+  spawn(node: NodeId): void {
     const slot = this.#nodes.get(node) ?? { incarnation: 0, process: null };
     this.#nodes.set(node, slot);
     slot.incarnation += 1;
@@ -223,16 +215,29 @@ export class World {
     slot.process = process;
     process.whenDead(() => this.#died(address, node, incarnation, process));
     this.supervisor?.started(node, incarnation);
-    this.scheduler.at(afterMs, null, () => {
-      if (!process.isAlive) return;
-      this.log.line(address, 'runs');
-      this.workers.set(address, new Worker(this, process, node, incarnation));
-    });
+    this.log.line(address, 'starts');
+    const worker = new Worker(this, process, node, incarnation);
+    this.workers.set(address, worker);
+    this.living = [...this.living, worker];
+    this.aim?.sees('start', worker);
+  }
+
+  killByDecision(address: string, why: string): void {
+    const worker = this.workers.get(address);
+    const process = worker?.process ?? this.balancers.find((each) => each.process.name === address)?.process;
+    if (!process?.isAlive) return;
+    this.count(`killed by the supervisor: ${why}`);
+    if (worker !== undefined && why !== 'too far behind') this.watch.kills(worker, why);
+    process.die(why === 'blocked' ? 'self' : 'killed', `killed by the supervisor (${why})`, null);
   }
 
   #died(address: string, node: NodeId, incarnation: number, process: Process): void {
-    this.log.line(address, `dies: ${process.end?.how}`);
-    if (this.isMember(address)) this.casualties.died(this.workers.get(address) ?? null, process);
+    this.log.line(address, `ends: ${process.end?.how}`);
+    this.living = this.living.filter((worker) => worker.process !== process);
+    if (process.end?.how !== 'exit 0') {
+      this.count('workers killed');
+      this.ledger.crashed(address);
+    }
     this.#unproven.add(address);
     this.scheduler.at(this.dice.between(0.3, 6), null, () => this.#prove(address, node, incarnation, process));
   }
@@ -264,16 +269,12 @@ export class World {
     return this.wanted.includes(node) && !this.out.has(node);
   }
 
-  isDrained(node: NodeId): boolean {
-    return this.out.has(node);
-  }
-
-  /** Not before the death of the one before is proven: nothing is started under a name that a view still has for another (P7). */
+  /** Not before the death of the one before is proven: nothing is started under a name that a view still has for another. */
   #restart(node: NodeId): void {
     this.#whenBack(5, 60, () => {
       const slot = this.#nodes.get(node);
       const isFree = slot?.process?.isAlive !== true && !this.#unproven.has(slot?.process?.name ?? '');
-      if (this.isWanted(node) && isFree) this.#spawn(node, 1);
+      if (this.isWanted(node) && isFree && !this.keptDown.has(node)) this.spawn(node);
     });
   }
 
@@ -307,11 +308,6 @@ export class World {
     this.#restart(node);
   }
 
-  /** Refused: it would be the last. */
-  undrained(node: NodeId): void {
-    this.out.delete(node);
-  }
-
   scale(nodes: readonly NodeId[]): void {
     this.wanted = nodes;
     this.supervisor?.membershipStep({ kind: 'want', nodes });
@@ -331,28 +327,17 @@ export class World {
 
   // ——— Views ———
 
-  /** Whether or not it is on disk, and whoever has published it. */
-  get newestView(): View | null {
-    return this.#views.at(-1) ?? null;
-  }
-
-  /** Those that whoever has come as far as `seen` is in or still has before it, oldest first. */
-  viewsSince(seen: View | null): readonly View[] {
-    return seen === null ? this.#views : this.#views.filter((view) => compareViews(view, seen) >= 0);
-  }
-
   published(view: View, before: View | null, deaths: readonly Death[]): void {
-    const next = view.next === null ? '' : ` → ${view.next.join(' ')}`;
-    const leaving = view.leaving.length === 0 ? '' : ` leaving ${view.leaving.join(' ')}`;
-    const dead = deaths.map((death) => ` †${death.node}.${death.incarnation}`).join('');
+    const leaving = view.leaving.length === 0 ? '' : `, leaving ${view.leaving.join(' ')}`;
+    const dead = deaths.map((death) => `, dead ${death.node}.${death.incarnation}`).join('');
     this.log.view(
-      `${formatViewNumber(view)}: ${view.ring.map((id) => formatAddress(view.members[id] ?? { id, incarnation: 0 })).join(' ')}${next}${leaving}${dead}`,
+      `${formatViewNumber(view)}: ${view.ring.map((id) => formatAddress(view.members[id] ?? { id, incarnation: 0 })).join(' ') || 'empty ring'}${leaving}${dead}`,
     );
-    this.#views.push(view);
+    this.newestView = view;
     this.count('views');
     const [leaver] = view.leaving.flatMap((id) => view.members[id] ?? []);
     const from = leaver === undefined ? null : (this.workers.get(formatAddress(leaver)) ?? null);
-    this.aim?.sees(view.next !== null ? 'joint' : from !== null ? 'leaving' : 'stable', from, null);
+    this.aim?.sees(from === null ? 'view' : 'leaving', from);
     this.watch.published(before, view, deaths);
   }
 }

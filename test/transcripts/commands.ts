@@ -1,100 +1,71 @@
-import { nodeNamed } from './names.ts';
-import type { Deed } from './stage.ts';
-import type { Story } from './story.ts';
+import { kinds, methodOf } from '../sim/client.ts';
+import type { Kind } from '../sim/wire.ts';
+import { nodeOf, Story } from './story.ts';
 
-/** What a script can say. Each is one line; the folder's README explains them. */
-const commands: readonly (readonly [RegExp, (story: Story, found: Found) => void | Promise<void>])[] = [
+type Command = readonly [pattern: RegExp, act: (story: Story, ...words: string[]) => unknown];
+
+const commands: readonly Command[] = [
+  [/^u(\d) has a session on (.+)$/, (story, user, nodes) => story.signIn(Number(user), nodes.split(' '))],
   [
-    /^cluster (?<nodes>n\d+(?: n\d+)*)(?: copies=(?<copies>\d))?(?: balancers=(?<balancers>\d))?$/,
-    (story, { nodes, copies, balancers }) =>
-      story.cluster(nodes.split(' ').map(nodeNamed), Number(copies || 2), Number(balancers || 1)),
+    new RegExp(
+      `^u(\\d) sends (\\w+): (${Object.keys(kinds).join('|')})(, replayable)?(?:, takes (\\d+) ms)?(?:, via (b\\d))?$`,
+    ),
+    (story, user, tag, word, replayable, ms, via) => {
+      const kind = word as Kind;
+      const ask = { kind, tag, method: methodOf(kind), declared: replayable !== '', workMs: Number(ms) };
+      story.request(Number(user), ask, via || 'b1');
+    },
+  ],
+  [/^wait (\d+) ms$/, (story, ms) => story.pass(Number(ms))],
+  [/^kill (n\d) after its next write$/, (story, name) => story.worker(name).files.killInChange(0, (length) => length)],
+  [
+    /^kill (n\d) within its next write$/,
+    (story, name) => story.worker(name).files.killInChange(0, (length) => length - 1),
   ],
   [
-    /^session (?<name>\w+) on (?<places>n\d+(?: n\d+)*): (?<deeds>.+)$/,
-    (story, { name, places, deeds }) => story.session(name, places.split(' ').map(nodeNamed), readDeeds(deeds)),
+    /^kill ((?: ?(?:[nb]\d|supervisor))+)$/,
+    (story, names) => {
+      for (const name of names.split(' '))
+        (name === 'supervisor' ? story.world.supervisor : story.peer(name))?.process.kill();
+    },
   ],
+  [/^start supervisor$/, ({ world }) => world.startSupervisor()],
   [
-    /^request (?<name>\w+) (?<method>[A-Z]+)(?: (?<session>s\d+))?(?: via (?<via>b\d))?: (?<deeds>.+)$/,
-    (story, { name, method, session, via, deeds }) => {
-      const { done, whole } = readWork(deeds);
-      story.request(name, method, session || null, via || 'b1', done, whole);
+    /^start (n.+)$/,
+    ({ world }, names) => {
+      for (const name of names.split(' ')) world.spawn(nodeOf(name));
     },
   ],
   [
-    /^(?<name>r\d+): (?<deeds>.+)$/,
-    (story, { name, deeds }) => {
-      const { done, whole } = readWork(deeds);
-      story.goOn(name, done, whole);
+    /^stop (n\d) for (\d+) ms$/,
+    (story, name, ms) => story.world.scheduler.stop(story.worker(name).process, Number(ms)),
+  ],
+  [/^delay views to ([nb]\d) by (\d+) ms$/, (story, name, ms) => story.peer(name).control.lag(Number(ms))],
+  [/^drain (n\d)$/, ({ world }, name) => world.drain(nodeOf(name))],
+  [/^undrain (n\d)$/, ({ world }, name) => world.undrain(nodeOf(name))],
+  [
+    /^the logs (are full|have room)$/,
+    ({ world }, state) => {
+      world.fileSystem.room = state === 'are full' ? 0 : Number.POSITIVE_INFINITY;
     },
   ],
-  [/^deliver all(?: but (?<way>\w+→\w+(?: \w+→\w+)*))?$/, (story, { way }) => story.deliverAll(way?.split(' ') ?? [])],
-  [/^deliver (?<way>\w+→\w+)(?: (?<count>\d+))?$/, (story, { way, count }) => story.deliver(way, Number(count || 1))],
-  [/^deliver all (?<way>\w+→\w+)$/, (story, { way }) => story.deliver(way, Number.MAX_SAFE_INTEGER)],
-  [/^lose (?<way>\w+→\w+)$/, (story, { way }) => story.lose(way)],
-  [/^wait (?<ms>\d+) ms$/, (story, { ms }) => story.wait(Number(ms))],
-  [/^kill supervisor$/, (story) => story.killSupervisor()],
-  [/^supervisor returns$/, (story) => story.returnSupervisor()],
-  [/^supervisor looks$/, (story) => story.supervisor.look()],
-  [/^kill (?<node>n\d+)$/, (story, { node }) => story.kill(nodeNamed(node))],
-  [/^start (?<node>n\d+)$/, (story, { node }) => story.start(nodeNamed(node))],
-  [/^pause (?<node>n\d+)$/, (story, { node }) => story.worker(nodeNamed(node)).pause()],
-  [/^resume (?<node>n\d+)$/, (story, { node }) => story.worker(nodeNamed(node)).resume()],
-  [/^drain (?<node>n\d+)$/, (story, { node }) => story.supervisor.drain(nodeNamed(node))],
-  [/^undrain (?<node>n\d+)$/, (story, { node }) => story.supervisor.undrain(nodeNamed(node))],
-  [/^check (?<name>\w+)$/, (story, { name }) => story.check(name)],
 ];
 
-/** The parts of a command; one that was left out is empty. */
-type Found = Record<
-  | 'name'
-  | 'nodes'
-  | 'node'
-  | 'copies'
-  | 'balancers'
-  | 'places'
-  | 'deeds'
-  | 'method'
-  | 'session'
-  | 'via'
-  | 'way'
-  | 'count'
-  | 'ms',
-  string
->;
+/** Runs the first command of a script. */
+export async function begin(line: string): Promise<Story> {
+  const [, nodes, copies = 2] = /^cluster of (\d) nodes(?:, (\d) copy)?$/.exec(line) ?? [];
+  if (nodes === undefined) throw new Error(`a script begins with its cluster, not with: ${line}`);
+  const story = new Story({ nodes: Number(nodes), copies: Number(copies) });
+  await story.start();
+  return story;
+}
 
-/** Runs one line of a script and gives what it led to. Throws for one that nobody understands. */
-export function run(story: Story, line: string): Promise<readonly string[]> {
+export async function run(story: Story, line: string): Promise<void> {
   for (const [pattern, act] of commands) {
-    const match = pattern.exec(line);
-    if (match !== null) return story.tell(() => act(story, (match.groups ?? {}) as Found));
+    const words = pattern.exec(line)?.slice(1);
+    if (words === undefined) continue;
+    await act(story, ...words.map((word) => word ?? ''));
+    return story.pass();
   }
   throw new Error(`unknown command: ${line}`);
-}
-
-const isCheck = /^check (\w+)$/;
-export const checkedBy = (line: string): string | null => isCheck.exec(line)?.[1] ?? null;
-
-/** A handler whose work ends with `…` goes on when the script says so. */
-function readWork(text: string): { readonly done: Deed[]; readonly whole: boolean } {
-  const parts = text.split(', ');
-  const isOpen = parts.at(-1) === '…';
-  if (isOpen) parts.pop();
-  if (parts.length === 1 && parts[0] === 'answer') return { done: [], whole: true };
-  return { done: readDeeds(parts.join(', ')), whole: !isOpen };
-}
-
-function readDeeds(text: string): Deed[] {
-  return text === '' ? [] : text.split(', ').map(readDeed);
-}
-
-function readDeed(text: string): Deed {
-  const [, add] = /^(\w+) \+= 1$/.exec(text) ?? [];
-  if (add !== undefined) return { kind: 'add', attribute: add };
-  const [, put, value] = /^(\w+) = (\d+)$/.exec(text) ?? [];
-  if (put !== undefined) return { kind: 'put', attribute: put, value: Number(value) };
-  const [, read] = /^read (\w+)$/.exec(text) ?? [];
-  if (read !== undefined) return { kind: 'read', attribute: read };
-  if (text === 'log out') return { kind: 'logout' };
-  if (text === 'crash') return { kind: 'crash' };
-  throw new Error(`unknown deed: ${text}`);
 }

@@ -1,0 +1,23 @@
+/** What must hold whatever fails. A failed seed names one of these. */
+export const invariants = {
+  durable:
+    'A request sees all data that responses have shown before it began, through every balancer. With one copy, the sessions of a crashed worker may end instead.',
+  logged:
+    'A response shows only versions that are in a log, and the files alone always give the newest version of each session.',
+  sequence: 'Each version of a session is committed once, by its primary, and follows the one before it.',
+  ended: 'After the end of a session is acknowledged, its id finds no session.',
+  lifetime: 'No session continues after its idle limit or its absolute limit.',
+  once: 'A request takes effect once at most, and runs again only if that is allowed.',
+  outcome: 'Each response reaches its own request. `not-executed` and `executed` are true.',
+  placement:
+    'Only members serve. A session starts at its primary, stays on its assigned node or version, and moves only when necessary.',
+  views: 'No process returns to an older view. A view is on disk before it is used, unless the disk is full.',
+  kills:
+    'The supervisor never ends the last member, one whose sessions would end with it, or one of several stopped ones.',
+  bounded:
+    'Request logs stay within their limits. When faults stop, logs are compacted, those of dead workers are deleted, and deleted files are closed.',
+  progress: 'When faults stop, all nodes return and every request gets a response.',
+  crash: 'The product throws no unexpected error.',
+} as const;
+
+export type Invariant = keyof typeof invariants;
