@@ -2,7 +2,7 @@ import type { Encoded } from './messages.ts';
 
 /**
  * The attribute with the idle limit of one session, where the app has given it one of its own: whole milliseconds as digits, or nothing. As an
- * attribute it is in every copy, file, repository and sealed cookie. Apps do not see it.
+ * attribute it is in every log, repository and sealed cookie. Apps do not see it.
  */
 export const lifeAttribute = '$life';
 

@@ -1,4 +1,4 @@
-/** The node that answered last, kept in the session. Written when it changes only: looking at a page replicates nothing. */
+/** The node that answered last, kept in the session. Written when it changes only: looking at a page writes nothing. */
 export interface Seen {
   readonly node: string;
   /** Milliseconds since the epoch. */

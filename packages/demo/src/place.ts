@@ -3,7 +3,7 @@ import type { Request } from 'express';
 /** Where a session lives, as Limpet's runtime tells it. */
 export interface Place {
   readonly node: string | null;
-  /** The node with the copy, null when there is none. */
+  /** The node that takes over, null when there is none. */
   readonly buddy: string | null;
   readonly version: number | null;
   /** Of the encoded attributes. */

@@ -47,5 +47,5 @@ export async function startSession(req: Request): Promise<Attributes> {
   return sessionOf(req);
 }
 
-/** The session ends here and on its copies. */
+/** The session ends on all nodes. */
 export const endSession = (req: Request): Promise<void> => whenDone((done) => controlsOf(req).destroy(done));

@@ -15,7 +15,7 @@ export interface LinkHandlers<In> {
 /** One end of a connection between two processes: messages `In` come, messages `Out` go, whole and in order. */
 export interface Link<_In, Out> {
   /**
-   * Queues the message; it leaves with everything else sent in the same tick, or turn of the loop (`gathers`). False when it was dropped: not connected,
+   * Queues the message; it leaves with everything else sent in the same tick. False when it was dropped: not connected,
    * or too much is waiting, which ends the connection. Throws LIMPET_FRAME_TOO_LARGE and for what cannot be copied.
    */
   send(message: Out): boolean;
@@ -35,11 +35,6 @@ export const queuedBytesMax = 64 * 1024 * 1024;
 export interface SendOptions {
   /** Default `queuedBytesMax`. */
   readonly queuedBytesMax?: number;
-  /**
-   * What is sent leaves at the end of the loop's turn, together with what was sent for other requests in it; else when the code that sent it gives
-   * the loop back. Default false.
-   */
-  readonly gathers?: boolean;
 }
 
 /** How long `close` waits for a far end that does not read. */
@@ -49,7 +44,6 @@ const lingerMs = 1000;
 export class SocketLink<In, Out> implements Link<In, Out> {
   readonly #socket: Socket;
   readonly #queuedBytesMax: number;
-  readonly #gathers: boolean;
   #reader: FrameReader | null = null;
   /** Sent since the last write. They are written together: a write costs the socket more than a frame does. */
   #frames: Buffer[] = [];
@@ -57,10 +51,9 @@ export class SocketLink<In, Out> implements Link<In, Out> {
   #closing = false;
   #ended = false;
 
-  constructor(socket: Socket, { queuedBytesMax: queuedMax = queuedBytesMax, gathers = false }: SendOptions) {
+  constructor(socket: Socket, { queuedBytesMax: queuedMax = queuedBytesMax }: SendOptions) {
     this.#socket = socket;
     this.#queuedBytesMax = queuedMax;
-    this.#gathers = gathers;
   }
 
   /** Begins to take what `read` is given. Apart from the constructor because a listener's handlers are made from the link. */
@@ -98,10 +91,7 @@ export class SocketLink<In, Out> implements Link<In, Out> {
       this.#abort(new LimpetError('LIMPET_LINK_OVERFLOW', { bytes, bytesMax: this.#queuedBytesMax }));
       return false;
     }
-    if (this.#frames.length === 0) {
-      if (this.#gathers) setImmediate(flush, this);
-      else process.nextTick(flush, this);
-    }
+    if (this.#frames.length === 0) process.nextTick(flush, this);
     this.#frames.push(frame);
     this.#frameBytes += frame.length;
     return true;

@@ -8,7 +8,7 @@ export type ProvingEnd = 'supervisor' | 'process';
 
 /** What both ends have said in this greeting. */
 export interface Greeting {
-  /** `keeper n2.3`: who greets. */
+  /** `app n2.3`: who greets. */
   readonly who: string;
   /** Of the greeting process. */
   readonly nonce: Uint8Array;
@@ -80,7 +80,7 @@ export class Prover {
   }
 }
 
-/** `keeper n2.3`: a greeting's `who`. */
+/** `app n2.3`: a greeting's `who`. */
 export const whoOf = (from: { readonly role: string; readonly name: string; readonly incarnation: number }): string =>
   `${from.role} ${from.name}.${from.incarnation}`;
 

@@ -26,7 +26,7 @@ export async function meet({ stage, customer }: Tour): Promise<Facts> {
   await customer.signIn();
   const cold = await customer.balance();
   const warm = await customer.balance();
-  stage.say(`${warm.node} answers, and keeps the session in its memory; ${warm.buddy} has a copy.`);
+  stage.say(`${warm.node} answers, and writes the session to its log; ${warm.buddy} follows that log.`);
   stage.figure('first look at the balance', time(cold.ms), 'cold: a slow ledger is added up');
   stage.figure('second look', time(warm.ms), 'warm: from the session');
   stage.claim(warm.warm && warm.node === cold.node, 'The same node answers, and it is warm.');
@@ -83,8 +83,8 @@ export async function killUnderLoad(tour: Tour): Promise<void> {
   const took = Object.entries(done.took).map(([survivor, sessions]) => `${survivor} ${sessions}`);
   stage.figure('the death is noticed', time(done.detectedMs));
   const promotedMs = done.detectedMs === null ? null : done.detectedMs + done.publishedMs;
-  stage.figure('the copies take over', time(promotedMs), `${done.sessions} sessions: ${took.join(', ')}`);
-  stage.figure('two copies of each again', time(done.copiesAfterMs));
+  stage.figure('the buddies take over', time(promotedMs), `${done.sessions} sessions: ${took.join(', ')}`);
+  stage.figure('all sessions adopted', time(done.copiesAfterMs));
   stage.figure(`${node} is back`, time(done.backAfterMs));
   tellLooks(tour, looks, before);
   tellOthers(tour, others, true);

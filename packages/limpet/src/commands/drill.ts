@@ -96,7 +96,7 @@ export const drill: Command = {
       flag: '--double',
       kind: 'switch',
       placeholder: '',
-      means: 'Only pairs: two workers killed at once, with --copies 3.',
+      means: 'Only pairs: two workers killed at once.',
     },
     {
       flag: '--path',
@@ -110,7 +110,7 @@ export const drill: Command = {
   examples: [
     ['limpet drill', '30 kills against a tiny app'],
     ['limpet drill app.js --path / --path /cart', 'against your own, with two of its pages'],
-    ['limpet drill --double --kills 40', 'two nodes at once, three copies'],
+    ['limpet drill --double --kills 40', 'two nodes at once'],
     ['limpet drill --kills 1000 --requests 1000000 --seconds 2400 --report drill.md', 'a long run, kept'],
   ],
   async run(call) {
@@ -138,7 +138,6 @@ export const drill: Command = {
     const faults = heap.kind === 'unlimited' ? asked.filter((kind) => kind !== 'memory') : asked;
     const app = word === undefined ? ownFiles.drillApp : resolve(call.folder, word);
     if (word !== undefined) resolveAppFile(word, call.folder);
-    const needsThree = faults.includes('double') && settings.copies < 3;
     return await runAndTell(call, report, {
       ...plan,
       lives,
@@ -152,7 +151,6 @@ export const drill: Command = {
       flags: [
         ...passOn(call, passedOn),
         ...(origins.idle === 'default' ? [flagOf('idle'), formatDuration(lives.idleMs)] : []),
-        ...(needsThree ? ['--copies', '3'] : []),
         ...(heap.kind === 'ours'
           ? [flagOf('nodeArgs'), [...settings.nodeArgs, `${heapFlag}=${heapMiB}`].join(' ')]
           : []),

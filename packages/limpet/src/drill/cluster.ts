@@ -16,7 +16,7 @@ export interface ClusterPlan {
 }
 
 const readyMs = 60_000;
-/** After a fault every node must be back, and every session have its copies, within this. */
+/** After a fault every node must be back, and the view settled, within this. */
 const settledMs = 60_000;
 /** Between two looks at the status. */
 const lookMs = 30;
@@ -82,7 +82,7 @@ export class DrillCluster {
     return (await response.json()) as Status;
   }
 
-  /** Waits until nothing of `gone` is left, everyone is back, and every session has its copies. Rejects with LIMPET_DRILL. */
+  /** Waits until nothing of `gone` is left, everyone is back, and the view is settled. Rejects with LIMPET_DRILL. */
   async settled(gone: readonly number[]): Promise<Status> {
     const endsAt = performance.now() + settledMs;
     let last: unknown = null;

@@ -34,7 +34,7 @@ export const faultMeanings: Readonly<Record<FaultKind, string>> = {
   drain: 'limpet drain of a node, and undrain',
   move: 'limpet move of a user who is signed in, to a node',
   canary: 'limpet canary start, a fifth of the new users see it, and recall',
-  double: 'SIGKILL for two workers at once; needs --copies 3',
+  double: 'SIGKILL for two workers at once',
 };
 
 /** The command that a fault is made with, where it is made with one. */

@@ -24,7 +24,7 @@ interface DeathFigures {
   readonly disk: Times | null;
   /** From the proof until the cluster's own probe was served. */
   readonly probe: Times | null;
-  /** Until every session had all its copies. */
+  /** Until the view was settled: every session was in the log of its primary. */
   readonly copies: Times | null;
   /** Until the node was back. */
   readonly back: Times | null;

@@ -22,8 +22,8 @@ export const idleMsFor = (plan: { readonly sessions: number; readonly rate: numb
   Math.max(idleMsLeast, Math.ceil((plan.sessions / plan.rate) * asksPerLife) * 1_000);
 
 /**
- * Which sessions of a drill are in the cluster, as far as its clients can know: a cluster copies them all after every death, and
- * what ended is copied, too, until no copy can bring it back (P13). So their number is bounded, however long the drill goes on.
+ * Which sessions of a drill are in the cluster, as far as its clients can know. The cluster also keeps a tombstone of each
+ * session that has ended, until its idle limit is over. So their number is bounded, however long the drill goes on.
  * Times are milliseconds on the clock of `performance.now()`.
  */
 export class Roster {

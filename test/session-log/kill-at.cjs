@@ -1,0 +1,50 @@
+// Preloaded into the processes of a cluster. The file KILL_AT names a moment: the first worker that reaches it deletes the file, writes
+// half of what it was about to write, and sends itself SIGKILL.
+const fs = require('node:fs');
+const { syncBuiltinESMExports } = require('node:module');
+
+const { writeSync, unlinkSync, readFileSync } = fs;
+/** The method of the session log that is on the stack at each moment. */
+const methods = {
+  append: 'commit',
+  compaction: 'compact',
+  takeover: 'adopt',
+  release: 'publish',
+  deletion: 'deleteLog',
+};
+let method;
+
+function isMoment() {
+  if (method === undefined || !new Error().stack.includes(`.${method} `)) return false;
+  method = undefined;
+  try {
+    unlinkSync(process.env.KILL_AT);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+Error.stackTraceLimit = 20;
+fs.writeSync = (...given) => {
+  if (given.length === 5 && isMoment()) {
+    writeSync(...given.with(3, given[3] >> 1));
+    process.kill(process.pid, 'SIGKILL');
+  }
+  return writeSync(...given);
+};
+fs.unlinkSync = (path) => {
+  unlinkSync(path);
+  if (method === methods.deletion && isMoment()) process.kill(process.pid, 'SIGKILL');
+};
+syncBuiltinESMExports();
+
+if (process.env.LIMPET_NODE !== undefined) {
+  setInterval(() => {
+    try {
+      method = methods[readFileSync(process.env.KILL_AT, 'utf8')];
+    } catch {
+      method = undefined;
+    }
+  }, 20).unref();
+}
