@@ -23,8 +23,9 @@ test('no buddy, two nodes die at once: fresh sessions, and the count of the lost
   );
   const told = reports?.map(({ lost }) => Number(lost)).reduce((sum, lost) => sum + lost, 0);
   expect(told).toBe(truth.fresh);
-  expect(reports?.map(({ lostIsExact }) => lostIsExact)).toEqual([true, true]);
-  expect(reports?.map(({ msg }) => msg).join('\n')).toContain(`lost ${truth.fresh}`);
+  // A worker's last report may be half a second old, so the figure is never called exact.
+  for (const { msg, lost } of reports ?? []) expect(msg).toContain(`lost about ${lost}`);
+  expect(reports?.map(({ lostIsExact }) => lostIsExact)).toEqual([false, false]);
   const status = await waitUntil(
     async () => {
       const now = await cluster.status();
@@ -32,7 +33,7 @@ test('no buddy, two nodes die at once: fresh sessions, and the count of the lost
     },
     { what: 'the sessions that users came back for to be counted' },
   );
-  expect(status).toMatchObject({ lost: truth.fresh, lostIsExact: true });
+  expect(status).toMatchObject({ lost: truth.fresh, lostIsExact: false });
 });
 
 test('a node and its buddy die at once: nothing is lost', async () => {

@@ -122,15 +122,8 @@ export function decideNext(attempted: Attempted): Next {
       return attempted.replayable && attempted.reroutes <= reroutesMax
         ? again(prior, 'refresh')
         : answer(prior, { isHarmless: isHarmless(attempted) });
-    case 'died': {
-      const seen = stronger(prior, end.back === 'nothing' ? 'nothing' : 'head');
-      const isSuspect = isAccusing(end.suspicion);
-      if (isSuspect && (end.suspicion === 'alone' || attempted.suspected >= deathsMax)) {
-        return answer(seen, { isCulprit: true });
-      }
-      if (mostOfAKind(attempted) >= deathsMax || !mayRepeat(attempted)) return answer(seen);
-      return again(seen, 'none', attempted.suspected > 0);
-    }
+    case 'died':
+      return decideAfterDeath(attempted, end);
     case 'reset': {
       // The worker lives and may still be running it: its log cannot know yet. Only what may run
       // twice is sent again, once: what was declared may run again after a death, never beside itself.
@@ -145,6 +138,19 @@ export function decideNext(attempted: Attempted): Next {
     default:
       return unreachable(end);
   }
+}
+
+function decideAfterDeath(attempted: Attempted, end: AttemptEnd & { readonly kind: 'died' }): Next {
+  const seen = stronger(attempted.prior, end.back === 'nothing' ? 'nothing' : 'head');
+  const isSuspect = isAccusing(end.suspicion);
+  if (isSuspect && (end.suspicion === 'alone' || attempted.suspected >= deathsMax)) {
+    return answer(seen, { isCulprit: true });
+  }
+  if (!mayRepeat(attempted)) return answer(seen);
+  if (mostOfAKind(attempted) < deathsMax) return again(seen, 'none', attempted.suspected > 0);
+  // Several workers may be killed at once, so the last attempt waits until all are back. There has to be a last one: the kernel
+  // sends SIGKILL, too, when a request uses up the memory.
+  return attempted.cleared === attempted.deaths ? again(seen, 'none', true) : answer(seen);
 }
 
 /** A death of which nothing is known counts as both kinds. */

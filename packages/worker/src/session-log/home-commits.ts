@@ -63,13 +63,17 @@ export class HomeCommits {
     const buried = old === null ? null : this.#next(old.record, view);
     const grave = old === null || buried === null ? null : workingRecord(snapshot(old.record));
     if (grave !== null && buried !== null) buryUnder(grave, buried, made, keptFrom, this.#bounds);
-    if (!this.adopt(session, made.destroy)) return { kind: 'unwritable' };
+    if (!made.destroy && !this.adopt(session)) return { kind: 'unwritable' };
     const bytes = record.bytes + bytesAdded(record.attributes, made.change);
-    const change = { kind: 'change', id: record.id, change: { mark, commit: made, keptFrom }, bytes } as const;
+    // A log-out does not copy its session first: that could use up the reserve of a full log.
+    const change = session.isAdopted
+      ? ({ kind: 'change', id: record.id, change: { mark, commit: made, keptFrom }, bytes } as const)
+      : ({ kind: 'whole', record: this.#resultOf(record, mark, made, keptFrom) } as const);
     // In one piece: never both ids of a user, nor none.
     const entries = grave === null ? [change] : [change, { kind: 'whole', record: snapshot(grave) } as const];
     if (!this.#log.write(entries, made.destroy)) return { kind: 'unwritable' };
     applyCommit(record, mark, made, keptFrom, this.#bounds);
+    session.isAdopted = true;
     session.loggedUseAt = record.touchedAt;
     if (old !== null && buried !== null) buryUnder(old.record, buried, made, keptFrom, this.#bounds);
     this.#log.shorten(record);
@@ -98,6 +102,12 @@ export class HomeCommits {
     touch(record, at);
     session.isAdopted = false;
     this.adopt(session, true);
+  }
+
+  #resultOf(record: WorkingRecord, mark: Mark, commit: Commit, keptFrom: number) {
+    const copy = workingRecord(snapshot(record));
+    applyCommit(copy, mark, commit, keptFrom, this.#bounds);
+    return snapshot(copy);
   }
 
   #next = ({ mark }: WorkingRecord, view: View): Mark => ({
