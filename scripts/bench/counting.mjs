@@ -22,7 +22,7 @@ function costOf(times, call) {
 /** What a request costs a balancer beyond being served: being counted, and being written down. */
 export function benchCounting() {
   const traffic = new Traffic();
-  const ways = ['n1', 'n2', 'n3', 'n4'].map((node) => ({ request: 'ab'.repeat(16), node, retries: 0, failovers: 0 }));
+  const ways = ['n1', 'n2', 'n3', 'n4'].map((node) => ({ id: 'ab'.repeat(16), node, retries: 0, failovers: 0 }));
   const answered = { status: 200, sinceMs: 0, bytes: 1000 };
   const counted = costOf(3e6, (at) => {
     const beganMs = performance.now();
@@ -33,7 +33,7 @@ export function benchCounting() {
   const folder = mkdtempSync(join(tmpdir(), 'limpet-bench-'));
   const agent = 'Mozilla/5.0 (X11; Linux x86_64) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/140.0.0.0 Safari/537.36';
   const rawHeaders = ['Host', 'a.example', 'User-Agent', agent, 'Accept', 'text/html', 'Referer', 'https://a.example/'];
-  const asked = { method: 'GET', target: '/overview?q=1', protocol: 'HTTP/1.1', address: '127.0.0.1', rawHeaders };
+  const asked = { method: 'GET', url: '/overview?q=1', httpVersion: '1.1', address: '127.0.0.1', rawHeaders };
   for (const format of ['json', 'combined']) {
     const log = new AccessLog(console);
     log.follow({ format, sample: 1, file: join(folder, format) }, () => false);

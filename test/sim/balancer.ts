@@ -2,8 +2,8 @@ import {
   type AttemptNote,
   type AttemptResult,
   Cluster,
-  Journey,
-  type Relay,
+  forwardOwnRequest,
+  type NodeContext,
   RetryLane,
   SerialLane,
   SessionRequests,
@@ -21,7 +21,7 @@ import type { World } from './world.ts';
 /** Each kind has a route of its own: one that ends workers is never answered, by which the product knows it (P21). */
 const pathOf = ({ declared, kind }: Ask): string => `${declared ? '/declared' : ''}/${kind}`;
 
-/** A balancer: the product's routes, journeys, lane and suspects, on virtual connections. */
+/** A balancer: the product's routes, retry loop, lane and suspects, on virtual connections. */
 export class Balancer {
   readonly world: World;
   readonly process: Process;
@@ -30,7 +30,7 @@ export class Balancer {
   readonly cluster: Cluster;
   /** With a request under way on it. */
   readonly connections = new Set<Connection>();
-  readonly #relay: Relay<Upstream>;
+  readonly #relay: NodeContext<Upstream>;
   readonly #control: Redialled<ToSupervisor, FromSupervisor>;
 
   constructor(world: World, process: Process, name: string, incarnation: number) {
@@ -48,7 +48,7 @@ export class Balancer {
       lane: new SerialLane(),
       sessions: new SessionRequests(),
       retries: new RetryLane(),
-      log: { debug: () => {}, warn: () => {}, error: () => {} } as unknown as Relay['log'],
+      log: { debug: () => {}, warn: () => {}, error: () => {} } as unknown as NodeContext<Upstream>['log'],
       reset: ({ member }) => this.#control.send({ kind: 'reset', node: member.id, incarnation: member.incarnation }),
     };
     this.#control = new Redialled(world.network, this.thread, () => world.supervisorPort(), {
@@ -78,12 +78,14 @@ export class Balancer {
     const { world } = this;
     const request = world.requestId();
     const bodies: Body[] = [];
-    const down = { isGone: false, cut: () => {} };
-    const head = { method: ask.method, path: pathOf(ask), client: '' };
-    const passage = { id: request, session, greeting: null, replayable: true, declared: ask.declared, head };
-    const send = (to: Upstream, note: AttemptNote) => this.#attempt(to, note, request, session, ask, bodies);
-    const journey = new Journey(this.#relay, passage, send, down, world.settings.deadlineMs);
-    const over = journey.run().then((end) => {
+    const own = { id: request, session, method: ask.method, path: pathOf(ask), declared: ask.declared };
+    const forwarded = forwardOwnRequest(this.#relay, own, (to, note, listener) => {
+      this.#attempt(to, note, request, session, ask, bodies).then(
+        (result) => listener.attemptEnded(result),
+        (error: unknown) => world.crashed(error),
+      );
+    });
+    const over = forwarded.then((end) => {
       switch (end.kind) {
         case 'held':
           for (const bytes of end.body) bodies.push(decodeBody(bytes));

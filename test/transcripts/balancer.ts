@@ -3,8 +3,8 @@ import {
   type AttemptResult,
   Cluster,
   type End,
-  Journey,
-  type Relay,
+  forwardOwnRequest,
+  type NodeContext,
   RetryLane,
   SerialLane,
   SessionRequests,
@@ -32,13 +32,13 @@ const welcome: Welcome = {
 /** What a client learns of its request. */
 export type Outcome = { readonly status: number; readonly text: string; readonly outcome: string | null };
 
-/** A balancer: the product's routes, journeys, lane and suspects, on connections without delay. */
+/** A balancer: the product's routes, retry loop, lane and suspects, on connections without delay. */
 export class Balancer {
   readonly name: string;
   readonly cluster: Cluster;
   readonly #stage: Stage;
   readonly #workers: ReadonlyMap<string, Worker>;
-  readonly #relay: Relay<Upstream>;
+  readonly #relay: NodeContext<Upstream>;
   readonly #unreached = new Set<string>();
 
   constructor(stage: Stage, name: string, workers: ReadonlyMap<string, Worker>) {
@@ -57,7 +57,7 @@ export class Balancer {
       retries: new RetryLane(),
       log: {
         debug: () => {},
-        warn: ((_: object, text: string) => stage.tell(`${name}: ${text}`)) as Relay['log']['warn'],
+        warn: ((_: object, text: string) => stage.tell(`${name}: ${text}`)) as NodeContext<Upstream>['log']['warn'],
         error: () => {},
       },
       reset: () => {},
@@ -73,11 +73,11 @@ export class Balancer {
   /** A client's request, to its end. */
   async take(ask: Ask): Promise<Outcome> {
     const { request: id, session, method } = ask;
-    const head = { method, path: `/${ask.name}`, client: '' };
-    const passage = { id, session, greeting: null, declared: false, replayable: true, head };
-    const send = (to: Upstream, note: AttemptNote) => this.#attempt(to, note, ask);
-    const down = { isGone: false, cut: () => {} };
-    return outcomeOf(await new Journey(this.#relay, passage, send, down, lifetimes.deadlineMs).run());
+    const own = { id, session, method, path: `/${ask.name}`, declared: false };
+    const end = await forwardOwnRequest(this.#relay, own, (to, note, listener) => {
+      void this.#attempt(to, note, ask).then((result) => listener.attemptEnded(result));
+    });
+    return outcomeOf(end);
   }
 
   async #attempt(to: Upstream, note: AttemptNote, ask: Ask): Promise<AttemptResult> {

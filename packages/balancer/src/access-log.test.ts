@@ -17,15 +17,15 @@ afterEach(() => rmSync(folder, { recursive: true }));
 
 const asked = {
   method: 'GET',
-  target: '/reset;jsessionid=SECRET/now?token=SECRET',
-  protocol: 'HTTP/1.1',
+  url: '/reset;jsessionid=SECRET/now?token=SECRET',
+  httpVersion: '1.1',
   address: '10.0.0.1',
   rawHeaders: [
     ...['Referer', 'https://me:SECRET@a.example/from?code=SECRET', 'User-Agent', 'a "quoted"\u009b agent'],
     ...['X-Forwarded-For', '203.0.113.7, 10.0.0.2', 'Cookie', 'id=SECRET', 'X-Request-Id', 'edge-1'],
   ],
 };
-const way = { request: 'ab'.repeat(16) as RequestId, node: 'n2' as NodeId, retries: 1, failovers: 1 };
+const way = { id: 'ab'.repeat(16) as RequestId, node: 'n2' as NodeId, retries: 1, failovers: 1 };
 const isProxy = (address: string): boolean => address.startsWith('10.');
 
 function open(settings: Omit<AccessLogSettings, 'file'>): AccessLog {
@@ -44,7 +44,7 @@ test('access log: json: everything about a request but its query, its cookies an
   expect(line).not.toContain('\u009b');
   expect(JSON.parse(line)).toEqual({
     time: expect.stringMatching(/^\d{4}-\d\d-\d\dT.*Z$/),
-    ...{ request: way.request, address: '203.0.113.7', method: 'GET', path: '/reset/now', protocol: 'HTTP/1.1' },
+    ...{ request: way.id, address: '203.0.113.7', method: 'GET', path: '/reset/now', protocol: 'HTTP/1.1' },
     ...{ status: 200, bytes: 12, durationMs: 3.2, node: 'n2', lane: 'fast', retries: 1 },
     ...{ referer: 'https://a.example/from', agent: 'a "quoted"\u009b agent', clientRequest: 'edge-1' },
   });

@@ -3,19 +3,11 @@ import type { Trust } from './addresses.ts';
 import { clientOf } from './forwarded.ts';
 import { LineFile } from './line-file.ts';
 import { escapeControls, type Log } from './log.ts';
-import type { Answered, Reader, Way } from './traffic.ts';
+import type { RawHead } from './request-head.ts';
+import type { Reader, ResponseStats, RouteSummary } from './traffic.ts';
 
 /** A request as its line names it. */
-export interface Asked {
-  readonly method: string;
-  readonly target: string;
-  /** `HTTP/1.1`. */
-  readonly protocol: string;
-  /** The other end of the connection. */
-  readonly address: string;
-  /** Alternating name and value. */
-  readonly rawHeaders: readonly string[];
-}
+export type LoggedRequest = Pick<RawHead, 'method' | 'url' | 'httpVersion' | 'address' | 'rawHeaders'>;
 
 /** A longer value is cut: a line is for people, and its sender chooses its length. */
 const charactersMax = 512;
@@ -53,7 +45,7 @@ export class AccessLog {
     return status === 0 || status >= 500 || settings.sample >= 1 || Math.random() < settings.sample;
   }
 
-  write(asked: Asked, reader: Reader, answered: Answered, way: Way | null, ms: number): void {
+  write(asked: LoggedRequest, reader: Reader, answered: ResponseStats, way: RouteSummary | null, ms: number): void {
     const settings = this.#settings;
     if (settings === null) return;
     const line = lineOf(asked, clientOf(asked.address, asked.rawHeaders, this.#trust), reader, answered, way, ms);
@@ -77,18 +69,18 @@ export class AccessLog {
 type Line = ReturnType<typeof lineOf>;
 
 function lineOf(
-  { method, target, protocol, rawHeaders }: Asked,
+  { method, url, httpVersion, rawHeaders }: LoggedRequest,
   address: string,
   lane: Reader,
-  { status, bytes }: Answered,
-  way: Way | null,
+  { status, bytes }: ResponseStats,
+  way: RouteSummary | null,
   ms: number,
 ) {
-  const { request = null, node = null, retries = 0 } = way ?? {};
+  const { id: request = null, node = null, retries = 0 } = way ?? {};
   const referer = valueIn(rawHeaders, 'referer');
   return {
     time: new Date().toISOString(),
-    ...{ request, address, method: cut(method), path: cut(withoutSecrets(target)), protocol },
+    ...{ request, address, method: cut(method), path: cut(withoutSecrets(url)), protocol: `HTTP/${httpVersion}` },
     // The word of nginx for a client that left before there was an answer.
     status: status === 0 ? 499 : status,
     ...{ bytes, durationMs: Math.round(ms * 10) / 10, node, lane, retries },

@@ -1,7 +1,7 @@
 import type { Server, Socket } from 'node:net';
 import { type TLSSocket, Server as TlsServer } from 'node:tls';
 import { introduce, plainAddress } from './addresses.ts';
-import type { Relay } from './journey.ts';
+import type { BalancerContext } from './context.ts';
 import { proxyFaultLogMs, proxyHeaderMs } from './limits.ts';
 import type { Places } from './places.ts';
 import { type ProxyHeader, parseProxyHeader } from './proxy-protocol.ts';
@@ -15,7 +15,7 @@ type Listener = (socket: Socket) => void;
  */
 export function expectProxyHeaders(
   server: Server,
-  { cluster, log }: Pick<Relay, 'cluster' | 'log'>,
+  { cluster, log }: Pick<BalancerContext, 'cluster' | 'log'>,
   waiting: Places,
 ): void {
   const listeners = server.listeners('connection') as Listener[];
@@ -116,11 +116,11 @@ const endsOf = ({ remoteAddress, remotePort, localAddress, localPort }: Socket):
 
 /** Tells of connections without a valid header: a proxy that is set up wrongly makes one after the other. */
 class Faults {
-  readonly #log: Relay['log'];
+  readonly #log: BalancerContext['log'];
   #toldAt = Number.NEGATIVE_INFINITY;
   #untold = 0;
 
-  constructor(log: Relay['log']) {
+  constructor(log: BalancerContext['log']) {
     this.#log = log;
   }
 

@@ -15,8 +15,8 @@ import { AccessLog } from './access-log.ts';
 import { BodyRoom } from './body-room.ts';
 import { Cluster, type Settings } from './cluster.ts';
 import { ConnectionBudget } from './connection-budget.ts';
+import type { BalancerContext } from './context.ts';
 import { Front } from './front.ts';
-import type { FrontShared } from './front-shared.ts';
 import { RetryLane, SerialLane } from './lane.ts';
 import {
   bodyRoomBytesMax,
@@ -72,7 +72,7 @@ export class Balancer {
   readonly #options: BalancerOptions;
   readonly #cluster: Cluster;
   readonly #upstreams: Upstreams;
-  readonly #relay: FrontShared;
+  readonly #context: BalancerContext;
   /** Null before it is known what is spoken to clients. */
   #front: Front | null = null;
   readonly #link: Link<FromSupervisor, ToSupervisor>;
@@ -102,7 +102,7 @@ export class Balancer {
       // Whoever leaves in this view is told to end only when no balancer sends it anything any more.
       setImmediate(() => this.#tellStats());
     });
-    this.#relay = {
+    this.#context = {
       cluster: this.#cluster,
       upstreams: this.#upstreams,
       suspects: new Suspects(),
@@ -130,7 +130,7 @@ export class Balancer {
     this.#stopReports = [
       every(statsMs, () => this.#tellStats()),
       every(trafficMs, () => this.#tellTraffic()),
-      every(sessionLookMs, () => this.#relay.sessions.look()),
+      every(sessionLookMs, () => this.#context.sessions.look()),
     ];
     // An orphan keeps serving with the last view for a while; for ever it would hold the port against its successor.
     this.#orphanage = new Orphanage(() => this.stop(orphanGraceMs));
@@ -176,7 +176,7 @@ export class Balancer {
 
   /** Writes what waits for the access log. It goes on in the file that has its name then. */
   leaveLogs(): void {
-    this.#relay.accessLog.close();
+    this.#context.accessLog.close();
   }
 
   /** Stops accepting, lets what runs finish within `graceMs`, and ends. */
@@ -190,7 +190,7 @@ export class Balancer {
       const passedMs = performance.now() - startedAt;
       if (passedMs >= Math.min(idleGraceMs, graceMs / 2)) front?.closeIdle();
       const isIdle =
-        this.#upstreams.inFlightTotal - this.#upstreams.tunnelsTotal + this.#relay.pools.inFlight <= 0 &&
+        this.#upstreams.inFlightTotal - this.#upstreams.tunnelsTotal + this.#context.pools.inFlight <= 0 &&
         front?.hasAnswered !== false &&
         passedMs >= Math.min(idleGraceMs, graceMs / 2);
       if (!isIdle && passedMs < graceMs) return;
@@ -206,11 +206,11 @@ export class Balancer {
     for (const stop of this.#stopReports) stop();
     // The last second counts, too.
     this.#tellTraffic();
-    this.#relay.accessLog.close();
+    this.#context.accessLog.close();
     this.#orphanage.end();
     this.#link.close();
     this.#front?.close();
-    await Promise.all([this.#upstreams.close(), this.#relay.pools.destroy()]);
+    await Promise.all([this.#upstreams.close(), this.#context.pools.destroy()]);
   }
 
   #end(code: number): void {
@@ -246,10 +246,10 @@ export class Balancer {
         this.#proofKey = message.proofKey;
         this.#cluster.welcome(message);
         this.#followPools(message);
-        this.#users.follow(message.findsBusy === true ? () => this.#relay.sessions.running : null);
+        this.#users.follow(message.findsBusy === true ? () => this.#context.sessions.running : null);
         if (this.#cluster.settings !== null) this.#front?.follow(this.#cluster.settings);
         this.#options.log.level = message.logLevel ?? 'warn';
-        this.#relay.accessLog.follow(message.accessLog ?? null, this.#cluster.settings?.trust ?? (() => false));
+        this.#context.accessLog.follow(message.accessLog ?? null, this.#cluster.settings?.trust ?? (() => false));
         if (message.ticketKey !== undefined) this.#front?.sealWith(Buffer.from(message.ticketKey));
         // A supervisor that came back does not know it.
         if (this.#isReady) this.#tell({ kind: 'ready', notes: [] });
@@ -266,10 +266,10 @@ export class Balancer {
         this.#cluster.tell(message);
         return;
       case 'upstreams':
-        this.#relay.pools.tell(message.states);
+        this.#context.pools.tell(message.states);
         return;
       case 'pins':
-        this.#relay.pools.learn(message.pins);
+        this.#context.pools.learn(message.pins);
         return;
       case 'ticket-key':
         this.#front?.sealWith(Buffer.from(message.key));
@@ -297,8 +297,8 @@ export class Balancer {
 
   #followPools({ pools = [], rankKey, macKeys, balancers = 1, hasNodes, nodeStickiness }: Welcome): void {
     const common = { rankKey: sipKey(rankKey), macKeys: macKeys.map(sipKey), balancers };
-    this.#relay.pools.follow(pools, common, nodeStickiness);
-    this.#relay.pools.tellAllPins();
+    this.#context.pools.follow(pools, common, nodeStickiness);
+    this.#context.pools.tellAllPins();
     // Views tell of nodes, and there will be none.
     if (hasNodes === false) this.#start();
   }
@@ -318,8 +318,8 @@ export class Balancer {
   #listen(settings: Settings): void {
     const { log, listen, redirect, bounds } = this.#options;
     const tls = settings.tls.length === 0 ? null : new Tls(settings, log);
-    const front = new Front(this.#relay, tls, new Places(bounds?.proxyWaiting ?? proxyWaitingMax), {
-      isCrowded: () => this.#upstreams.isCrowded || this.#relay.pools.isCrowded,
+    const front = new Front(this.#context, tls, new Places(bounds?.proxyWaiting ?? proxyWaitingMax), {
+      isCrowded: () => this.#upstreams.isCrowded || this.#context.pools.isCrowded,
       request: () => this.#tellBusy(),
       error: (error) => this.#fail(error),
     });
@@ -338,7 +338,7 @@ export class Balancer {
   }
 
   async #probe(message: Extract<FromSupervisor, { kind: 'probe' }>): Promise<void> {
-    const ok = await probe(this.#relay, message.node).catch(() => false);
+    const ok = await probe(this.#context, message.node).catch(() => false);
     this.#tell({ kind: 'probed', sequence: message.sequence, ok });
   }
 
@@ -360,7 +360,7 @@ export class Balancer {
   }
 
   #tellStats(): void {
-    const inFlight = this.#upstreams.inFlightTotal + this.#relay.pools.inFlight;
+    const inFlight = this.#upstreams.inFlightTotal + this.#context.pools.inFlight;
     this.#toldInFlight = inFlight;
     const view = this.#cluster.view;
     this.#tell({
@@ -378,9 +378,9 @@ export class Balancer {
   }
 
   #tellTraffic(): void {
-    const nodes = this.#relay.traffic.read(this.#upstreams.loads);
+    const nodes = this.#context.traffic.read(this.#upstreams.loads);
     this.#tell({ kind: 'traffic', use: this.#use(), nodes, users: this.#users.read() });
-    this.#relay.pools.report();
+    this.#context.pools.report();
   }
 
   #tell(message: ToSupervisor): void {

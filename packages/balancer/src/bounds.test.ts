@@ -2,10 +2,10 @@ import { nodeIdAt, parseRequestId, Suspects, type View, type Welcome } from '@li
 import { afterEach, describe, expect, test } from 'vitest';
 import { Cluster } from './cluster.ts';
 import { ConnectionBudget } from './connection-budget.ts';
-import type { AttemptResult } from './exchange.ts';
-import { Journey, type Relay } from './journey.ts';
 import { RetryLane, SerialLane } from './lane.ts';
 import { queueMax, waitersMax } from './limits.ts';
+import type { NodeContext, SendToNode } from './node-router.ts';
+import { forwardOwnRequest, NoClient } from './own-request.ts';
 import { SessionRequests } from './session-requests.ts';
 import { Upstream } from './upstreams.ts';
 
@@ -46,18 +46,18 @@ function startCluster(views: readonly View[]): Cluster {
 interface Plan {
   readonly method?: string;
   readonly cluster?: Cluster;
-  readonly client?: { readonly isGone: boolean };
+  readonly client?: NoClient;
 }
 
 /** One request to a member with so many under way, which answers at once. */
-async function journey(
+async function forward(
   inFlight: number,
-  { method = 'POST', cluster = startCluster([view]), client = { isGone: false } }: Plan = {},
+  { method = 'POST', cluster = startCluster([view]), client = new NoClient() }: Plan = {},
 ): Promise<{ readonly sent: number; readonly end: unknown }> {
   const upstream = new Upstream(member, '/nowhere', () => 'auto', new ConnectionBudget(() => connectionsMax));
   upstreams.push(upstream);
   upstream.inFlight = inFlight;
-  const shared: Relay = {
+  const shared: NodeContext<Upstream> = {
     cluster,
     upstreams: { get: () => upstream, inFlight: () => upstream.inFlight },
     ...{ suspects: new Suspects(), lane: new SerialLane(), retries: new RetryLane(), sessions: new SessionRequests() },
@@ -65,16 +65,13 @@ async function journey(
     reset: () => {},
   };
   let sent = 0;
-  const send = (): Promise<AttemptResult> => {
+  const send: SendToNode<Upstream> = (_to, _note, listener) => {
     sent += 1;
-    return Promise.resolve({ kind: 'relayed' });
+    listener.attemptEnded({ kind: 'relayed' });
   };
   const id = parseRequestId('a'.repeat(32));
   if (id === null) throw new Error('no request id');
-  const head = { method, path: '/', client: '' };
-  const passage = { id, session: null, greeting: null, declared: false, replayable: true, head };
-  const down = Object.assign(client, { cut: () => {} });
-  const end = await new Journey(shared, passage, send, down, 1_000).run();
+  const end = await forwardOwnRequest(shared, { id, session: null, method, path: '/', declared: false }, send, client);
   expect([upstream.inFlight, shared.retries.underWay]).toEqual([inFlight, 0]);
   return { sent, end };
 }
@@ -82,16 +79,16 @@ async function journey(
 describe('queues of the balancer', () => {
   test('requests of one worker: as many as fit are sent; one more: 503 with Retry-After, nothing sent', async () => {
     const most = connectionsMax + queueMax;
-    expect(await journey(most - 1)).toEqual({ sent: 1, end: { kind: 'done' } });
+    expect(await forward(most - 1)).toEqual({ sent: 1, end: { kind: 'done' } });
     const refused = { kind: 'page', code: 'LIMPET_OVERLOADED', outcome: 'not-executed', retryAfter: 1 };
-    expect(await journey(most)).toEqual({ sent: 0, end: refused });
+    expect(await forward(most)).toEqual({ sent: 0, end: refused });
   });
 
   test('the client leaves while its request waits for a view: what may be asked again is not sent, a POST is', async () => {
     const sentOf = async (method: string): Promise<number> => {
       const cluster = startCluster([]);
-      const client = { isGone: false };
-      const travels = journey(0, { method, cluster, client });
+      const client = new NoClient();
+      const travels = forward(0, { method, cluster, client });
       client.isGone = true;
       cluster.tell({ kind: 'views', views: [view], deaths: [] });
       return (await travels).sent;

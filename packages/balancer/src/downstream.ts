@@ -1,11 +1,17 @@
 import type { EventEmitter } from 'node:events';
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http';
+import type { AnswerHead } from './answer-head.ts';
 import { lingerMs } from './limits.ts';
 import type { Page } from './page.ts';
-import type { Answered } from './traffic.ts';
 
 /** Where an answer goes: a client, or the balancer's own probe. */
-export interface Downstream extends Answered {
+export interface Downstream {
+  /** Of the response; 0: none has begun. */
+  readonly status: number;
+  /** When the response began, in the time of `performance.now()`. */
+  readonly sinceMs: number;
+  /** Of the body so far. */
+  readonly bytes: number;
   readonly isGone: boolean;
   /** The client's connection, which it may sign in; none of the balancer's own. */
   readonly connection?: EventEmitter;
@@ -132,6 +138,13 @@ export class ClientDownstream implements Downstream {
     this.#response.socket?.destroy();
     this.#response.destroy();
   }
+}
+
+/** Sends a response that has been received completely. */
+export function sendWhole(downstream: Downstream, head: AnswerHead, body: readonly Buffer[]): void {
+  downstream.head(head.status, head.statusText, head.lines);
+  for (const chunk of body) downstream.write(chunk);
+  downstream.end();
 }
 
 /** Sends a whole page. */

@@ -1,12 +1,15 @@
-import type { ErrorCode, Outcome } from '@limpet/core';
-import type { AnswerHead } from './answer-head.ts';
-import { codeOf } from './page.ts';
+import { type ErrorCode, type Outcome, unreachable } from '@limpet/core';
+import type { AttemptResult } from './attempt.ts';
+import { sendPage, sendWhole } from './downstream.ts';
+import { codeOf, renderPage } from './page.ts';
+import type { RequestContext } from './request-context.ts';
 
 /** The end of a request: an answer of the app, a page of ours, or nobody left to tell. */
 export type End =
-  | { readonly kind: 'held'; readonly head: AnswerHead; readonly body: readonly Buffer[] }
+  | Extract<AttemptResult, { readonly kind: 'held' }>
   | { readonly kind: 'page'; readonly code: ErrorCode; readonly outcome: Outcome; readonly retryAfter?: number }
-  | { readonly kind: 'cut' }
+  /** `error`: the exception that ended it. */
+  | { readonly kind: 'cut'; readonly error?: unknown }
   | { readonly kind: 'done' };
 
 /** What a client is told of a request that brought no answer. */
@@ -33,4 +36,26 @@ export function endOf(outcome: Outcome, isLate: boolean): End {
   return outcome === 'not-executed' || outcome === 'running' || outcome === 'full'
     ? { kind: 'page', code, outcome, retryAfter: 1 }
     : { kind: 'page', code, outcome };
+}
+
+/** Gives the client what it has not received yet. */
+export function sendEnd(end: End, { head, down }: RequestContext): void {
+  switch (end.kind) {
+    case 'held':
+      sendWhole(down, end.head, end.body);
+      return;
+    case 'page': {
+      const retry = end.retryAfter === undefined ? {} : { retryAfter: end.retryAfter };
+      const page = renderPage(end.code, { accept: head.accept, outcome: end.outcome, ...retry });
+      sendPage(down, page, head.method === 'HEAD');
+      return;
+    }
+    case 'cut':
+      down.cut();
+      return;
+    case 'done':
+      return;
+    default:
+      unreachable(end);
+  }
 }

@@ -1,65 +1,13 @@
-import {
-  type ClientLimits,
-  type Greeting,
-  isSafe,
-  type Keyed,
-  type RequestId,
-  type SessionId,
-  type ViewNumber,
-  type WorkerVerdict,
-} from '@limpet/core';
+import { isSafe, type WorkerVerdict } from '@limpet/core';
 import type { Dispatcher } from 'undici';
 import { type AnswerHead, readAnswerHead } from './answer-head.ts';
+import type { AttemptListener, AttemptResult } from './attempt.ts';
 import type { Downstream } from './downstream.ts';
 import type { FarSide } from './far-side.ts';
-import { answerHeadBytesMax, answerTimeoutMs, heldBytesMax, interimMax, unreadMs } from './limits.ts';
-import type { RequestHead } from './request-head.ts';
+import { heldBytesMax, interimMax, unreadMs } from './limits.ts';
+import type { RequestContext } from './request-context.ts';
 import { ownConnections } from './signed-connections.ts';
-import { type Body, Upload } from './upload.ts';
-
-/** One request on its way, the same over all its attempts. */
-export interface Passage {
-  readonly id: RequestId;
-  readonly head: RequestHead;
-  readonly session: SessionId | null;
-  /** Which version of the app it is to see; null: its session says it, or there is but one. */
-  readonly greeting: Greeting | null;
-  readonly body: Body;
-  /** Its Idempotency-Key and what it came with, as digests. */
-  readonly keyed: Keyed | null;
-  /** The client, by its key, or the operator, by a route, has said that it may run again after a death. */
-  readonly declared: boolean;
-  /** False once more of a long body has been read than is kept: it cannot be sent again. */
-  replayable: boolean;
-  /** Goes on to the next session that the client has sent; absent: there is none. */
-  readonly skipSession?: (() => void) | undefined;
-  /** What its answer may be; absent: what is usual. */
-  readonly answerLimits?: Pick<ClientLimits, 'answerTimeMs' | 'answerHeadBytes'> | undefined;
-  /** Alternating name and value, added after the client's own lines. */
-  readonly extra: readonly string[];
-}
-
-/** How an attempt ended. */
-export type AttemptResult =
-  /** Held whole, nothing out yet. */
-  | { readonly kind: 'held'; readonly head: AnswerHead; readonly body: readonly Buffer[] }
-  /** Relayed as it came, to its end. */
-  | { readonly kind: 'relayed' }
-  | { readonly kind: 'refused'; readonly view: ViewNumber | null }
-  /** The session has ended, and the client has sent another one: nothing was executed. */
-  | { readonly kind: 'ended' }
-  /** Limpet answered in the worker. `isLate`: because a deadline passed there. */
-  | { readonly kind: 'verdict'; readonly outcome: WorkerVerdict; readonly isLate: boolean }
-  /** No connection could be made. `why`: a code, for the log. */
-  | { readonly kind: 'unsent'; readonly why?: string }
-  | { readonly kind: 'broken'; readonly back: 'nothing' | 'head' | 'part'; readonly out: boolean }
-  | { readonly kind: 'late' }
-  /** `why` is for the log: the words of a parser or our own, nothing that was received. */
-  | { readonly kind: 'malformed'; readonly why: string }
-  /** The rest of a long body was more than is allowed. `out`: when part of an answer was out already. */
-  | { readonly kind: 'too-large'; readonly out: boolean }
-  /** The client left, or its body broke off: nobody waits for an answer. */
-  | { readonly kind: 'gone' };
+import { Upload } from './upload.ts';
 
 const verdicts: ReadonlySet<string> = new Set<WorkerVerdict>([
   'not-executed',
@@ -74,22 +22,17 @@ const verdicts: ReadonlySet<string> = new Set<WorkerVerdict>([
   'too-large',
 ]);
 
-/**
- * Sends the request to the far side and relays or holds what comes back. Resolves once nothing more will happen; never
- * rejects.
- */
-export function exchange(passage: Passage, side: FarSide, down: Downstream): Promise<AttemptResult> {
-  return new Promise((resolve) => {
-    const attempt = new Attempt(passage, side, down, resolve);
-    attempt.start();
-  });
+/** Makes one attempt: sends the request, and buffers or streams the response. */
+export function exchange(request: RequestContext, side: FarSide, listener: AttemptListener): void {
+  if (request.upgrade === null) new Attempt(request, side, listener).start();
+  else request.upgrade(side, listener);
 }
 
 class Attempt implements Dispatcher.DispatchHandler {
-  readonly #passage: Passage;
+  readonly #request: RequestContext;
   readonly #side: FarSide;
   readonly #down: Downstream;
-  readonly #resolve: (result: AttemptResult) => void;
+  readonly #listener: AttemptListener;
   #controller: Dispatcher.DispatchController | null = null;
   #upload: Upload | null = null;
   #timer: NodeJS.Timeout | null = null;
@@ -106,19 +49,19 @@ class Attempt implements Dispatcher.DispatchHandler {
   #isAdmitAwaited = false;
   #forgetRemoval: () => void = () => {};
 
-  constructor(passage: Passage, side: FarSide, down: Downstream, resolve: (result: AttemptResult) => void) {
-    this.#passage = passage;
+  constructor(request: RequestContext, side: FarSide, listener: AttemptListener) {
+    this.#request = request;
     this.#side = side;
-    this.#down = down;
-    this.#resolve = resolve;
+    this.#down = request.down;
+    this.#listener = listener;
   }
 
   start() {
-    const { head, body, extra, answerLimits } = this.#passage;
-    const answerMs = answerLimits?.answerTimeMs ?? answerTimeoutMs;
+    const { head, body, settings } = this.#request;
+    const answerMs = settings.clientLimits.answerTimeMs;
     const isLong = body.kind === 'long';
     this.#isAdmitAwaited = isLong;
-    const lines = [...head.lines, ...extra];
+    const lines = [...head.lines];
     if (isLong && body.length !== null) lines.push('Content-Length', String(body.length));
     lines.push(...this.#side.lines);
     if (isLong) {
@@ -127,7 +70,7 @@ class Attempt implements Dispatcher.DispatchHandler {
         body,
         () => this.#timer?.refresh(),
         () => {
-          this.#passage.replayable = false;
+          this.#request.replayable = false;
         },
       );
       if (answerMs > 0)
@@ -163,7 +106,7 @@ class Attempt implements Dispatcher.DispatchHandler {
 
   onResponseStart(controller: Dispatcher.DispatchController, status: number, _: unknown, statusText?: string) {
     const raw = (controller.rawHeaders ?? []) as readonly (string | Buffer)[];
-    const head = this.#side.read(readAnswerHead(this.#passage.head.method, status, statusText ?? '', raw));
+    const head = this.#side.read(readAnswerHead(this.#request.head.method, status, statusText ?? '', raw));
     if (status < 200 && head.fault === null) return this.#interim(head);
     this.#admit();
     this.#back = 'head';
@@ -208,7 +151,7 @@ class Attempt implements Dispatcher.DispatchHandler {
   onResponseError(_: Dispatcher.DispatchController, error: Error) {
     if (this.#down.isGone || this.#isAbandoned) return this.#finish({ kind: 'gone' });
     if (this.#upload?.isTooLarge) return this.#finish({ kind: 'too-large', out: this.#isOut });
-    const { body } = this.#passage;
+    const { body } = this.#request;
     if (this.#upload?.errored && body.kind === 'long' && body.source.stream.destroyed)
       return this.#finish({ kind: 'gone' });
     if (this.#controller === null) return this.#finish({ kind: 'unsent', why: codeOf(error) ?? 'no connection' });
@@ -222,7 +165,7 @@ class Attempt implements Dispatcher.DispatchHandler {
   }
 
   #explainSize(raw: readonly (string | Buffer)[]): string | null {
-    const most = this.#passage.answerLimits?.answerHeadBytes ?? answerHeadBytesMax;
+    const most = this.#request.settings.clientLimits.answerHeadBytes;
     // Each line has a colon, a blank and its end besides.
     const bytes = raw.reduce((sum, part) => sum + part.length + 2, 0);
     return bytes > most ? 'its head is larger than --answer-head-bytes allows' : null;
@@ -253,7 +196,7 @@ class Attempt implements Dispatcher.DispatchHandler {
   /** The client left. A safe method's work is of no use any more; any other runs to its end and commits. */
   #leave(): void {
     const isUploading = this.#upload !== null && !this.#upload.readableEnded;
-    if (isSafe(this.#passage.head.method) || isUploading) {
+    if (isSafe(this.#request.head.method) || isUploading) {
       this.#abandon();
       return;
     }
@@ -292,7 +235,7 @@ class Attempt implements Dispatcher.DispatchHandler {
     this.#stopClock();
     this.#down.onGone = null;
     this.#down.onDrain = null;
-    this.#resolve(result);
+    queueMicrotask(() => this.#listener.attemptEnded(result));
   }
 }
 

@@ -7,9 +7,9 @@ import { closeBroken } from './broken-tls.ts';
 import { closePorts } from './close-ports.ts';
 import type { Settings } from './cluster.ts';
 import { Connections } from './connections.ts';
+import type { BalancerContext } from './context.ts';
 import { dismiss, guardDoor } from './door.ts';
 import { FastLane } from './fast-lane/fast-lane.ts';
-import type { FrontShared } from './front-shared.ts';
 import { Http2Front } from './http2-front.ts';
 import { keepIdle } from './idle.ts';
 import { crowdedGraceMs, crowdedStallMs, lookEveryMs } from './limits.ts';
@@ -41,28 +41,28 @@ export class Front {
   readonly #tls: Tls | null;
   readonly #http2: Http2Front | null = null;
   readonly #fast: FastLane;
-  readonly #shared: FrontShared;
+  readonly #context: BalancerContext;
   readonly #events: FrontEvents;
   readonly #queues = new SendQueues();
-  readonly #slow = new SlowClients(this.#queues, () => noteLimit(this.#shared.log, 'bodyRate'));
+  readonly #slow = new SlowClients(this.#queues, () => noteLimit(this.#context.log, 'bodyRate'));
   /** Of both ports: what bounds them bounds this process. */
   readonly #connections = new Connections();
   #timer: NodeJS.Timeout | null = null;
 
   /** `proxyWaiting`: the places of connections whose PROXY header has not come, on both ports. */
-  constructor(shared: FrontShared, tls: Tls | null, proxyWaiting: Places, events: FrontEvents) {
-    this.#shared = shared;
+  constructor(context: BalancerContext, tls: Tls | null, proxyWaiting: Places, events: FrontEvents) {
+    this.#context = context;
     this.#events = events;
-    const redirectsTo = shared.cluster.settings?.redirectsTo ?? null;
+    const redirectsTo = context.cluster.settings?.redirectsTo ?? null;
     this.#tls = tls;
-    const server = createHttp1Server(shared, tls);
-    this.#fast = new FastLane(server, shared, () => events.request());
+    const server = createHttp1Server(context, tls);
+    this.#fast = new FastLane(server, context, () => events.request());
     this.#server = this.#prepare(server, events);
-    this.#redirect = redirectsTo === null ? null : this.#prepare(createHttp1Server(shared, null, redirectsTo), events);
-    if (tls?.hasHttp2) this.#http2 = new Http2Front(shared, this.#queues, () => events.request());
+    this.#redirect = redirectsTo === null ? null : this.#prepare(createHttp1Server(context, null, redirectsTo), events);
+    if (tls?.hasHttp2) this.#http2 = new Http2Front(context, this.#queues, () => events.request());
     if (tls !== null) guardHandshakes(this.#server, this.#http2);
     if (this.#server instanceof TlsServer) closeBroken(this.#server);
-    for (const server of this.#servers) expectProxyHeaders(server, shared, proxyWaiting);
+    for (const server of this.#servers) expectProxyHeaders(server, context, proxyWaiting);
     this.#look();
   }
 
@@ -71,8 +71,8 @@ export class Front {
     server.on('error', (error) => events.error(error));
     const watch = (socket: Socket): void => this.#slow.watch(socket, performance.now());
     const enter = server instanceof TlsServer ? () => {} : watch;
-    const refused = (limit: NotedLimit): void => noteLimit(this.#shared.log, limit);
-    guardDoor(server, this.#connections, () => this.#shared.cluster.settings, enter, refused);
+    const refused = (limit: NotedLimit): void => noteLimit(this.#context.log, limit);
+    guardDoor(server, this.#connections, () => this.#context.cluster.settings, enter, refused);
     server.on('secureConnection', watch);
     return server;
   }
@@ -126,14 +126,14 @@ export class Front {
 
   /** Every request that has begun has its answer, and all of that is with the kernel. */
   get hasAnswered(): boolean {
-    return this.#shared.answers.count === 0 && this.#http2?.hasAnswered !== false;
+    return this.#context.answers.count === 0 && this.#http2?.hasAnswered !== false;
   }
 
   /** Closes the connections on which nothing is going on. */
   closeIdle(): void {
     // For Node a connection is idle once its answer is written, however much of it the client has still to take: none is closed
     // while there is such a one. Whoever asks meanwhile is served, and told to come no more.
-    if (this.#shared.answers.count === 0) {
+    if (this.#context.answers.count === 0) {
       for (const server of this.#servers) server.closeIdleConnections();
       this.#fast.closeIdle();
     }
@@ -154,7 +154,7 @@ export class Front {
 
   /** Cuts off clients that hold what they do not use, now and from time to time. */
   #look(): void {
-    const { settings } = this.#shared.cluster;
+    const { settings } = this.#context.cluster;
     const nowMs = performance.now();
     if (settings !== null) {
       const now = this.#events.isCrowded() ? inCrowds(settings) : settings;

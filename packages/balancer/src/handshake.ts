@@ -3,18 +3,20 @@ import type { ClientRequest, IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import httpProxy from 'http-proxy';
 import { type AnswerHead, readAnswerHead } from './answer-head.ts';
-import { type AttemptResult, codeOf, isNoHttp, ownWord, type Passage } from './exchange.ts';
+import type { AttemptResult } from './attempt.ts';
+import { codeOf, isNoHttp, ownWord } from './exchange.ts';
 import type { FarSide, UpgradeTarget } from './far-side.ts';
 import { outlast } from './half-closed.ts';
 import { handshakeTimeoutMs, heldBytesMax, interimMax } from './limits.ts';
 import type { Log } from './log.ts';
 import { readHeadsFirst } from './plain-heads.ts';
+import type { RequestContext } from './request-context.ts';
 import { keepTunnel } from './tunnel.ts';
 import type { UpgradeClient } from './upgrade-client.ts';
 
 /** One attempt at an upgrade. */
 export interface Handshake {
-  readonly passage: Passage;
+  readonly request: RequestContext;
   readonly client: UpgradeClient;
   readonly side: FarSide;
   /** Told when the tunnel is open. */
@@ -32,21 +34,21 @@ type Listener = (...values: unknown[]) => void;
  */
 export function handshake(way: Handshake): Promise<AttemptResult> {
   return new Promise((resolve) => {
-    const { passage, client, side } = way;
+    const { request, client, side } = way;
     const proxy = httpProxy.createProxyServer({});
     let sent: ClientRequest | null = null;
-    proxy.on('proxyReqWs', (request: ClientRequest) => {
-      request.path = passage.head.path;
+    proxy.on('proxyReqWs', (outgoing: ClientRequest) => {
+      outgoing.path = request.head.path;
       // Without a bound Node cuts no line off; the size of the head is bounded.
-      request.maxHeadersCount = 0;
-      sent = request;
+      outgoing.maxHeadersCount = 0;
+      sent = outgoing;
     });
     // G6: without an error callback http-proxy throws what a worker's death causes.
     const ignore = () => {};
     proxy.on('error', ignore);
     const { tls, ...target } = side.upgradeTarget;
     try {
-      const plain = plainRequest(passage, client.request, side);
+      const plain = plainRequest(request, client.request, side);
       proxy.ws(plain, client.socket, client.takeEarly(), { target: target as never, ...securityOf(tls) }, ignore);
     } catch (error) {
       resolve({ kind: 'malformed', why: codeOf(error) ?? 'the request cannot be written' });
@@ -247,15 +249,14 @@ function headersOf(lines: readonly string[]): Record<string, string | string[]> 
 }
 
 /** The request as http-proxy reads it: the head that was built here, and nothing else of the client's. */
-function plainRequest(passage: Passage, { socket }: IncomingMessage, side: FarSide): IncomingMessage {
+function plainRequest(request: RequestContext, { socket }: IncomingMessage, side: FarSide): IncomingMessage {
   const lines = [
-    ...passage.head.lines,
+    ...request.head.lines,
     'connection',
     'Upgrade',
     'upgrade',
     'websocket',
     // The last ones of the head, as with every other request.
-    ...passage.extra,
     ...side.lines,
   ];
   const headers = headersOf(lines);

@@ -1,14 +1,14 @@
 import { constants, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import type { ClientLimits } from '@limpet/core';
-import type { Asked } from './access-log.ts';
+import type { LoggedRequest } from './access-log.ts';
 import { BodyPace } from './body-pace.ts';
 import type { Peer } from './forwarded.ts';
+import type { IncomingRequest } from './handle-request.ts';
 import { Http2Downstream } from './http2-downstream.ts';
 import { readHttp2Head } from './http2-head.ts';
 import { renderPage } from './page.ts';
 import { buildRequestHead, type HeadOptions, type Refused, type RequestHead } from './request-head.ts';
 import type { Taking } from './send-queues.ts';
-import type { Arrival } from './travel.ts';
 import type { BodySource } from './upload.ts';
 
 /** What a stream of HTTP/2 begins with. */
@@ -21,7 +21,7 @@ export interface StreamStart {
 }
 
 /** A request of HTTP/2. */
-export class Http2Arrival implements Arrival {
+export class Http2Arrival implements IncomingRequest {
   readonly method: string;
   readonly accept: string;
   readonly expect: string | undefined;
@@ -63,9 +63,9 @@ export class Http2Arrival implements Arrival {
     });
   }
 
-  get asked(): Asked {
+  get asked(): LoggedRequest {
     const { method } = this;
-    return { method, target: this.#target, protocol: 'HTTP/2.0', address: this.#peer.address, rawHeaders: this.#list };
+    return { method, url: this.#target, httpVersion: '2.0', address: this.#peer.address, rawHeaders: this.#list };
   }
 
   readHead(options: HeadOptions): RequestHead | Refused {

@@ -10,6 +10,7 @@ import type { ClientLimits } from '@limpet/core';
 import { addressOf } from './addresses.ts';
 import { Allowance } from './allowance.ts';
 import type { Peer } from './forwarded.ts';
+import type { IncomingRequest } from './handle-request.ts';
 import { Http2Arrival, type StreamStart } from './http2-arrival.ts';
 import {
   answerHeadBytesMax,
@@ -26,7 +27,6 @@ import {
 } from './limits.ts';
 import { type SendQueues, Taking } from './send-queues.ts';
 import { Standstill } from './standstill.ts';
-import type { Arrival } from './travel.ts';
 
 /** Size of a line in a header list beside its name and value (RFC 9113 §6.5.2). */
 const lineOverheadBytes = 32;
@@ -48,7 +48,7 @@ const sessionOptions = ({ headBytes, headerLines }: ClientLimits) => ({
 /** What a connection needs of its front. */
 export interface Http2Owner {
   /** Serves a request; resolves when nothing more is done for it, whether its client is there or not. */
-  serve(arrival: Arrival): Promise<void>;
+  serve(arrival: IncomingRequest): Promise<void>;
   /** A client went beyond a limit and its connection was closed. */
   exceeded(what: string): void;
   closed(connection: Http2Connection): void;

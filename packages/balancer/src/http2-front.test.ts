@@ -8,8 +8,10 @@ import { afterEach, expect, test } from 'vitest';
 import { AccessLog } from './access-log.ts';
 import { BodyRoom } from './body-room.ts';
 import { Cluster } from './cluster.ts';
+import { ConnectionBudget } from './connection-budget.ts';
 import { Http2Front } from './http2-front.ts';
 import { RetryLane, SerialLane } from './lane.ts';
+import { Places, Tally } from './places.ts';
 import { Pools } from './pools/pools.ts';
 import { SendQueues } from './send-queues.ts';
 import { SessionRequests } from './session-requests.ts';
@@ -38,6 +40,7 @@ async function start(): Promise<{ readonly front: Http2Front; readonly port: num
         sessions: new SessionRequests(),
       },
       ...{ bodies: new BodyRoom(0), pools: new Pools(log, { reports: () => {}, pins: () => {} }) },
+      ...{ tunnels: new Places(0), budget: new ConnectionBudget(), answers: new Tally() },
       ...{ log, traffic: new Traffic(), accessLog: new AccessLog(log) },
     },
     new SendQueues(),

@@ -1,13 +1,14 @@
 import type { TLSSocket } from 'node:tls';
 import { clientLimitsDefault } from '@limpet/core';
 import type { Settings } from './cluster.ts';
+import type { BalancerContext } from './context.ts';
+import { handleRequest, type IncomingRequest } from './handle-request.ts';
 import { Http2Connection, type Http2Owner } from './http2-connection.ts';
 import type { SendQueues } from './send-queues.ts';
-import { type Arrival, type Entrance, travel } from './travel.ts';
 
 /** The HTTP/2 connections of the front. */
 export class Http2Front implements Http2Owner {
-  readonly #shared: Entrance;
+  readonly #context: BalancerContext;
   readonly #queues: SendQueues;
   readonly #onRequest: () => void;
   readonly #connections = new Set<Http2Connection>();
@@ -15,33 +16,33 @@ export class Http2Front implements Http2Owner {
   #lookedAtMs = performance.now();
 
   /** `onRequest`: called with each request. */
-  constructor(shared: Entrance, queues: SendQueues, onRequest: () => void) {
-    this.#shared = shared;
+  constructor(context: BalancerContext, queues: SendQueues, onRequest: () => void) {
+    this.#context = context;
     this.#queues = queues;
     this.#onRequest = onRequest;
   }
 
   /** Speaks HTTP/2 on a connection that has agreed to it. */
   accept(socket: TLSSocket): void {
-    const { clientLimits = clientLimitsDefault } = this.#shared.cluster.settings ?? {};
+    const { clientLimits = clientLimitsDefault } = this.#context.cluster.settings ?? {};
     const connection = new Http2Connection(socket, clientLimits, this.#queues, this);
     this.#connections.add(connection);
     // It was accepted before, and its handshake has ended since.
     if (this.#isDraining) connection.drain();
   }
 
-  async serve(arrival: Arrival): Promise<void> {
+  async serve(arrival: IncomingRequest): Promise<void> {
     this.#onRequest();
     try {
-      await travel(this.#shared, arrival);
+      await handleRequest(this.#context, arrival);
     } catch (error) {
-      this.#shared.log.error({ err: error }, 'a request failed');
+      this.#context.log.error({ err: error }, 'a request failed');
       arrival.down.cut();
     }
   }
 
   exceeded(what: string): void {
-    this.#shared.log.warn({}, `an HTTP/2 connection was closed: too many ${what}`);
+    this.#context.log.warn({}, `an HTTP/2 connection was closed: too many ${what}`);
   }
 
   closed(connection: Http2Connection): void {

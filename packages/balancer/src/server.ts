@@ -13,18 +13,18 @@ import { TLSSocket } from 'node:tls';
 import { type ClientLimits, clientLimitsDefault, type ErrorCode } from '@limpet/core';
 import { bytesOf } from './addresses.ts';
 import { boundExtensions, learnJoining } from './chunk-extensions.ts';
+import type { BalancerContext } from './context.ts';
 import { connectionTokens } from './fields.ts';
-import type { FrontShared } from './front-shared.ts';
 import { outlast } from './half-closed.ts';
+import { handleRequest, type IncomingRequest } from './handle-request.ts';
 import { keepIdle, spareBusy } from './idle.ts';
 import { clientIdleMs, lookEveryMs, readAheadBytes } from './limits.ts';
 import { type NotedLimit, noteLimit } from './note-limit.ts';
-import { askedOf, rawHeadOf } from './passage.ts';
+import { rawHeadOf } from './raw-head.ts';
 import { breakOff, ignoreRest, refuseBytes } from './refusal.ts';
 import { buildRequestHead } from './request-head.ts';
 import { isAuthority } from './target.ts';
 import type { Tls } from './tls.ts';
-import { type Arrival, travel } from './travel.ts';
 import { afterTurns, Turn, turnOf } from './turns.ts';
 import { isUpgrade, upgrade } from './upgrade.ts';
 
@@ -35,8 +35,12 @@ export type Server = PlainServer | TlsServer;
  * The careful lane's server for HTTP/1: node:http with every limit set, over TLS if there is any, ready to listen.
  * `redirectsTo`: the port where TLS is, for one that serves nothing and only tells its clients so.
  */
-export function createHttp1Server(shared: FrontShared, tls: Tls | null, redirectsTo: number | null = null): Server {
-  const { clientLimits = clientLimitsDefault, keepAliveMs = clientIdleMs } = shared.cluster.settings ?? {};
+export function createHttp1Server(
+  context: BalancerContext,
+  tls: Tls | null,
+  redirectsTo: number | null = null,
+): Server {
+  const { clientLimits = clientLimitsDefault, keepAliveMs = clientIdleMs } = context.cluster.settings ?? {};
   const options: ServerOptions = {
     insecureHTTPParser: false,
     // Checked by the head builder, which also takes HTTP/1.0 and absolute targets into account.
@@ -52,7 +56,7 @@ export function createHttp1Server(shared: FrontShared, tls: Tls | null, redirect
   Object.assign(options, {
     shouldUpgradeCallback: (request: IncomingMessage) => {
       try {
-        const isTaken = redirectsTo === null && isUpgrade(shared, request);
+        const isTaken = redirectsTo === null && isUpgrade(context, request);
         if (!isTaken) ignored.add(request);
         return isTaken;
       } catch {
@@ -74,9 +78,9 @@ export function createHttp1Server(shared: FrontShared, tls: Tls | null, redirect
     const turn = new Turn(request, response);
     // Node drops what it has read behind an upgrade that it does not take: whatever follows would be read from its middle.
     turn.down.isLast = ignored.has(request);
-    turn.down.keptMs = shared.cluster.settings?.keepAliveMs ?? clientIdleMs;
-    boundExtensions(turn, () => shared.cluster.settings?.clientLimits ?? clientLimitsDefault);
-    turn.begin(() => start(shared, server, turn, redirectsTo));
+    turn.down.keptMs = context.cluster.settings?.keepAliveMs ?? clientIdleMs;
+    boundExtensions(turn, () => context.cluster.settings?.clientLimits ?? clientLimitsDefault);
+    turn.begin(() => start(context, server, turn, redirectsTo));
   };
   server.on('request', accept);
   server.on('checkContinue', accept);
@@ -96,7 +100,7 @@ export function createHttp1Server(shared: FrontShared, tls: Tls | null, redirect
     else {
       const code = codeOfClientError(error);
       const limit = limitOf(code);
-      if (limit !== null) noteLimit(shared.log, limit);
+      if (limit !== null) noteLimit(context.log, limit);
       breakOff(socket, code);
     }
   });
@@ -106,13 +110,13 @@ export function createHttp1Server(shared: FrontShared, tls: Tls | null, redirect
     afterTurns(socket, () => {
       try {
         // Typed as any stream, for servers that are given others to read from.
-        const isPlain = redirectsTo !== null || upgrade(shared, request, socket as Socket, early) === 'plain';
+        const isPlain = redirectsTo !== null || upgrade(context, request, socket as Socket, early) === 'plain';
         if (!isPlain) return;
         // The server listens again, and a client may ask for upgrades on one connection as often as it likes.
         socket.off('error', ignore);
         serveWithoutUpgrade(server, request, socket, early);
       } catch (error) {
-        shared.log.error({ err: error }, 'an upgrade failed');
+        context.log.error({ err: error }, 'an upgrade failed');
         socket.destroy();
       }
     });
@@ -167,22 +171,26 @@ function limitOf(code: ErrorCode): NotedLimit | null {
   return code === 'LIMPET_REQUEST_TIMEOUT' ? 'headTimeMs' : null;
 }
 
-function start(shared: FrontShared, server: Server, turn: Turn, redirectsTo: number | null): void {
+function start(context: BalancerContext, server: Server, turn: Turn, redirectsTo: number | null): void {
   const { down, response } = turn;
-  response.once('close', shared.answers.begin());
+  response.once('close', context.answers.begin());
   if (!server.listening) down.isLast = true;
-  travel(shared, arrivalOf(turn, server.listening, redirectsTo)).catch((error: unknown) => {
-    shared.log.error({ err: error }, 'a request failed');
+  handleRequest(context, arrivalOf(turn, server.listening, redirectsTo)).catch((error: unknown) => {
+    context.log.error({ err: error }, 'a request failed');
     down.cut();
   });
 }
 
 /** A request of HTTP/1. */
-function arrivalOf({ request, response, body, down }: Turn, isOpen: boolean, redirectsTo: number | null): Arrival {
+function arrivalOf(
+  { request, response, body, down }: Turn,
+  isOpen: boolean,
+  redirectsTo: number | null,
+): IncomingRequest {
   return {
     method: request.method ?? '',
     get asked() {
-      return askedOf(request);
+      return rawHeadOf(request);
     },
     accept: request.headers.accept ?? '',
     // HTTP/1.0 knows no interim answers: what it expects is ignored.

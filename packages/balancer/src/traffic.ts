@@ -1,27 +1,13 @@
-import { type Distribution, Histogram, latencyBoundsMs, type NodeTally, type RequestId } from '@limpet/core';
+import { type Distribution, Histogram, latencyBoundsMs, type NodeTally } from '@limpet/core';
+import type { Downstream } from './downstream.ts';
+import type { RequestContext } from './request-context.ts';
 
 /** Who has read a request. */
 export type Reader = 'fast' | 'careful';
 
-/** The way that a request has taken, over all its attempts. */
-export interface Way {
-  readonly request: RequestId;
-  /** The last node or upstream that it went to; null: none. */
-  readonly node: string | null;
-  readonly retries: number;
-  /** Retries at another node than the attempt before. */
-  readonly failovers: number;
-}
-
-/** What a client has got, as far as it is to be counted. */
-export interface Answered {
-  /** 0: nothing. */
-  readonly status: number;
-  /** When it began, in the time of `performance.now()`. */
-  readonly sinceMs: number;
-  /** Of the body. */
-  readonly bytes: number;
-}
+/** What metrics and the access log read of a request, and of its response. */
+export type RouteSummary = Pick<RequestContext, 'id' | 'node' | 'retries' | 'failovers'>;
+export type ResponseStats = Pick<Downstream, 'status' | 'sinceMs' | 'bytes'>;
 
 /** What is under way at a node. */
 export type Load = Pick<NodeTally, 'inFlight' | 'tunnels'>;
@@ -64,7 +50,7 @@ export class Traffic {
   readonly #byNode = new Map<string | null, Counts>();
 
   /** Once for each request, when its answer is over. `beganMs`: when all of its head was here. `way` null: no node was asked. */
-  note(reader: Reader, { status, sinceMs }: Answered, way: Way | null, beganMs: number): void {
+  note(reader: Reader, { status, sinceMs }: ResponseStats, way: RouteSummary | null, beganMs: number): void {
     const node = way?.node ?? null;
     let counts = this.#byNode.get(node);
     if (counts === undefined) {

@@ -1,21 +1,13 @@
 import { type Family, familyOf, findSession, parseTravelLink, type TravelTo, travelPath } from '@limpet/core';
 import { type Cluster, Patience } from './cluster.ts';
+import type { BalancerContext } from './context.ts';
 import { type Downstream, sendPage } from './downstream.ts';
 import { renderPage } from './page.ts';
-import type { Pools } from './pools/pools.ts';
 import { momentNow, visitOf } from './pools/visit-of.ts';
 import type { RequestHead } from './request-head.ts';
 
 /** Whether the request asks at a link that takes somebody elsewhere, or at what looks like one. */
 export const asksTravel = (path: string): boolean => path.startsWith(travelPath);
-
-/** What following a link needs. */
-export interface TravelShared {
-  readonly cluster: Cluster;
-  readonly pools: Pick<Pools, 'guide' | 'release'>;
-  /** Tells the supervisor that this user's sessions are to live there. */
-  readonly put: (family: Family, to: TravelTo) => void;
-}
 
 /**
  * Takes whoever follows a signed link, with his session, to the place it names (P22), and answers when he is there. Without a
@@ -23,7 +15,7 @@ export interface TravelShared {
  * takes him back.
  */
 export async function followLink(
-  { cluster, pools, put }: TravelShared,
+  { cluster, pools, put }: BalancerContext,
   head: RequestHead,
   accept: string,
   down: Downstream,

@@ -1,15 +1,17 @@
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
-import { deliver } from './deliver.ts';
+import { Patience, type Settings } from './cluster.ts';
+import type { BalancerContext } from './context.ts';
 import { sendPage } from './downstream.ts';
-import type { FrontShared } from './front-shared.ts';
 import { handshake } from './handshake.ts';
 import { asksHealth } from './health.ts';
 import { noteLimit } from './note-limit.ts';
 import { type Page, renderPage } from './page.ts';
-import { askedOf, passageOf, rawHeadOf } from './passage.ts';
+import { rawHeadOf } from './raw-head.ts';
+import { RequestContext } from './request-context.ts';
 import { buildRequestHead, type RequestHead } from './request-head.ts';
-import type { Answered, Way } from './traffic.ts';
+import { untilRouted } from './route-request.ts';
+import type { ResponseStats, RouteSummary } from './traffic.ts';
 import { asksTravel } from './travel-link.ts';
 import { UpgradeClient } from './upgrade-client.ts';
 import { emptyBody } from './upload.ts';
@@ -22,27 +24,27 @@ export type Upgraded = 'plain' | 'taken';
 type Decision =
   | { readonly kind: 'plain' }
   | { readonly kind: 'page'; readonly page: Page }
-  | { readonly kind: 'travel'; readonly head: RequestHead; readonly deadlineMs: number };
+  | { readonly kind: 'forward'; readonly head: RequestHead; readonly settings: Settings };
 
 /** Answers an upgrade request: a WebSocket goes to the worker of its session, h2c is not spoken, the rest is refused. */
-export function upgrade(shared: FrontShared, request: IncomingMessage, socket: Socket, early: Buffer): Upgraded {
-  const decision = decideUpgrade(shared, request);
+export function upgrade(context: BalancerContext, request: IncomingMessage, socket: Socket, early: Buffer): Upgraded {
+  const decision = decideUpgrade(context, request);
   if (decision.kind === 'plain') return 'plain';
   // It has left while it waited for its turn, and will say so to nobody again.
   if (socket.destroyed) return 'taken';
-  const client = new UpgradeClient(request, socket, early, shared.answers.begin());
+  const client = new UpgradeClient(request, socket, early, context.answers.begin());
   if (decision.kind === 'page') {
     sendPage(client.down, decision.page, request.method === 'HEAD');
-    noteUpgrade(shared, request, client.down, null, client.down.sinceMs);
-  } else void travel(shared, decision.head, client, decision.deadlineMs);
+    noteUpgrade(context, request, client.down, null, client.down.sinceMs);
+  } else void forwardUpgrade(context, decision.head, client, decision.settings);
   return 'taken';
 }
 
 /** Whether the request is more than an ordinary one. */
-export const isUpgrade = (shared: FrontShared, request: IncomingMessage): boolean =>
-  decideUpgrade(shared, request).kind !== 'plain';
+export const isUpgrade = (context: BalancerContext, request: IncomingMessage): boolean =>
+  decideUpgrade(context, request).kind !== 'plain';
 
-function decideUpgrade({ cluster, tunnels, log }: FrontShared, request: IncomingMessage): Decision {
+function decideUpgrade({ cluster, tunnels, log }: BalancerContext, request: IncomingMessage): Decision {
   const { settings } = cluster;
   const accepts = request.headers.accept ?? '';
   const busy = { accept: accepts, outcome: 'not-executed', retryAfter: 1 } as const;
@@ -66,53 +68,59 @@ function decideUpgrade({ cluster, tunnels, log }: FrontShared, request: Incoming
     return { kind: 'page', page: renderPage('LIMPET_WEBSOCKET_VERSION', { accept: accepts }) };
   }
   if (tunnels.isFull) return { kind: 'page', page: renderPage('LIMPET_OVERLOADED', busy) };
-  return { kind: 'travel', head, deadlineMs: settings.deadlineMs };
+  return { kind: 'forward', head, settings };
 }
 
-async function travel(
-  shared: FrontShared,
+async function forwardUpgrade(
+  context: BalancerContext,
   head: RequestHead,
   client: UpgradeClient,
-  deadlineMs: number,
+  settings: Settings,
 ): Promise<void> {
   const beganMs = performance.now();
-  const passage = passageOf(shared, head, emptyBody);
-  const leave = shared.tunnels.take();
-  const disconnect = await shared.budget.acquire(deadlineMs);
+  const { deadlineMs } = settings;
+  const request = new RequestContext(settings, head, emptyBody, client.down, new Patience(context.cluster, deadlineMs));
+  const leave = context.tunnels.take();
+  const disconnect = await context.budget.acquire(deadlineMs);
   if (disconnect === null) {
     leave?.();
     const { accept } = head;
     sendPage(client.down, renderPage('LIMPET_OVERLOADED', { accept, outcome: 'not-executed', retryAfter: 1 }), false);
-    noteUpgrade(shared, client.request, client.down, null, beganMs);
+    noteUpgrade(context, client.request, client.down, null, beganMs);
     return;
   }
   let isOpen = false;
-  const way = await deliver(shared, passage, client.down, deadlineMs, (side, way, opened) =>
-    handshake({
-      ...{ passage, client, side, log: shared.log },
-      opened: () => {
-        isOpen = true;
-        // A tunnel is no request of its session any more: thirty tabs with one each must not keep it from being served.
-        opened();
-        noteUpgrade(shared, client.request, { status: 101, sinceMs: performance.now(), bytes: 0 }, way, beganMs);
+  const opened = (): void => {
+    isOpen = true;
+    // A tunnel is no request of its session any more: thirty tabs with one each must not keep it from being served.
+    request.leaveSession?.();
+    noteUpgrade(context, client.request, { status: 101, sinceMs: performance.now(), bytes: 0 }, request, beganMs);
+  };
+  request.upgrade = (side, listener) =>
+    void handshake({ request, client, side, log: context.log, opened }).then(
+      (result) => listener.attemptEnded(result),
+      (error: unknown) => {
+        context.log.error({ err: error }, 'an upgrade failed');
+        client.down.cut();
+        listener.attemptEnded({ kind: 'gone' });
       },
-    }),
-  );
+    );
+  await untilRouted(context, request);
   leave?.();
   disconnect();
-  if (!isOpen) noteUpgrade(shared, client.request, client.down, way, beganMs);
+  if (!isOpen) noteUpgrade(context, client.request, client.down, request, beganMs);
 }
 
 function noteUpgrade(
-  { traffic, accessLog }: FrontShared,
+  { traffic, accessLog }: BalancerContext,
   request: IncomingMessage,
-  answered: Answered,
-  way: Way | null,
+  answered: ResponseStats,
+  way: RouteSummary | null,
   beganMs: number,
 ): void {
   traffic.note('careful', answered, way, beganMs);
   if (accessLog.wants(answered.status))
-    accessLog.write(askedOf(request), 'careful', answered, way, performance.now() - beganMs);
+    accessLog.write(rawHeadOf(request), 'careful', answered, way, performance.now() - beganMs);
 }
 
 /** Why this may not become a tunnel: whatever follows the head of a tunnel is read by nobody here (WebSocket smuggling). */

@@ -9,10 +9,10 @@ import {
 } from '@limpet/core';
 import type { AnswerHead } from './answer-head.ts';
 import type { Connections } from './dispatch.ts';
-import type { Passage } from './exchange.ts';
 import type { FarSide, UpgradeTarget } from './far-side.ts';
 import { valuesOf } from './fast-lane/answer-reader.ts';
 import type { NodeVisit } from './pools/node-affinity.ts';
+import type { RequestContext } from './request-context.ts';
 import type { Upstream } from './upstreams.ts';
 
 /** What an attempt tells the worker about itself. */
@@ -25,22 +25,22 @@ export interface AttemptNote {
 
 /** A node, which is told what it needs to know of the request, and names it in its answer. */
 export class WorkerSide implements FarSide {
-  readonly #passage: Passage;
+  readonly #request: RequestContext;
   readonly #upstream: Upstream;
   readonly #note: AttemptNote;
   readonly #visit: NodeVisit | null;
   readonly admits = true;
 
   /** `visit`: null for a request that is no user's. */
-  constructor(passage: Passage, upstream: Upstream, note: AttemptNote, visit: NodeVisit | null) {
-    this.#passage = passage;
+  constructor(request: RequestContext, upstream: Upstream, note: AttemptNote, visit: NodeVisit | null) {
+    this.#request = request;
     this.#upstream = upstream;
     this.#note = note;
     this.#visit = visit;
   }
 
   get connections(): Connections {
-    return this.#upstream.connectionsFor(this.#passage.body);
+    return this.#upstream.connectionsFor(this.#request.body);
   }
 
   get place(): Upstream {
@@ -52,12 +52,12 @@ export class WorkerSide implements FarSide {
   }
 
   get lines(): string[] {
-    return internalLines(this.#passage, this.#note);
+    return internalLines(this.#request, this.#note);
   }
 
   read(answer: AnswerHead): AnswerHead {
     const head = this.#visit?.read(answer, this.#upstream.member) ?? answer;
-    const setCookie = this.#visit?.isOfOtherVersion ? null : (this.#passage.greeting?.setCookie ?? null);
+    const setCookie = this.#visit?.isOfOtherVersion ? null : (this.#request.greeting?.setCookie ?? null);
     const isFinal = head.status >= 200 || head.status === 101;
     // A cache would give it to everybody. The client's next request is greeted again.
     const isForAll = (): boolean => isForSharedCaches(valuesOf(head.lines, 'cache-control').join());
@@ -67,7 +67,7 @@ export class WorkerSide implements FarSide {
   }
 
   explain(head: AnswerHead): string | null {
-    return explainForeign(head, this.#passage.id);
+    return explainForeign(head, this.#request.id);
   }
 
   whenSilent(told: () => void): () => void {
@@ -82,7 +82,10 @@ export class WorkerSide implements FarSide {
   }
 }
 
-function internalLines({ id, head, session, skipSession, keyed, body }: Passage, note: AttemptNote): string[] {
+function internalLines(
+  { id, head, session, hasOtherSessions, keyed, body }: RequestContext,
+  note: AttemptNote,
+): string[] {
   const lines = [
     internalHeaders.request,
     id,
@@ -97,7 +100,7 @@ function internalLines({ id, head, session, skipSession, keyed, body }: Passage,
   ];
   if (note.prior !== null) lines.push(internalHeaders.prior, note.prior);
   if (session !== null) lines.push(internalHeaders.session, session);
-  if (skipSession !== undefined) lines.push(internalHeaders.others, '1');
+  if (hasOtherSessions) lines.push(internalHeaders.others, '1');
   if (keyed !== null) lines.push(internalHeaders.key, formatKeyed(keyed));
   if (body.kind === 'long') lines.push(internalHeaders.admit, '1');
   return lines;

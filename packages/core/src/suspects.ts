@@ -69,6 +69,11 @@ export class Suspects {
     return `${method} ${query < 0 ? target : target.slice(0, query)}`;
   }
 
+  /** No request is suspected: the standing of each is `free`. */
+  get isEmpty(): boolean {
+    return this.#routes.size === 0 && this.#visits.size === 0;
+  }
+
   /** Whether requests with this route were answered lately. */
   isAnswered(route: string): boolean {
     return this.#answered.includes(route);
@@ -99,7 +104,7 @@ export class Suspects {
 
   /** What is known of a request with this route and session. */
   standing(route: string, session: SessionId | null, nowMs: number): Standing {
-    if (this.#routes.size === 0 && this.#visits.size === 0) return { kind: 'free' };
+    if (this.isEmpty) return { kind: 'free' };
     const own = session === null ? null : read(this.#visits, visit(session, route), nowMs);
     const ofAll = read(this.#routes, route, nowMs);
     if (own !== null && own.refusedUntil > nowMs)

@@ -36,7 +36,7 @@ export const memberMutants: readonly Mutant[] = [
   {
     name: 'a broken connection passes for a death',
     rule: 'P7',
-    file: 'packages/balancer/dist/journey.js',
+    file: 'packages/balancer/dist/node-router.js',
     find: 'if (!isRemoved) {',
     replace: 'if (isRemoved === null) {',
     why: 'A request runs a second time while the first may still run (19).',

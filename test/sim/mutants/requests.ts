@@ -104,8 +104,8 @@ export const requestMutants: readonly Mutant[] = [
   {
     name: 'a retry does not say that it is one',
     rule: 'P20',
-    file: `${balancer}/journey.js`,
-    find: 'const attempt = this.#prior === null ? 1 : this.#runs + 1;',
+    file: `${balancer}/node-router.js`,
+    find: 'const attempt = prior === null ? 1 : runs + 1;',
     replace: 'const attempt = 1;',
     why: 'The worker runs it as if it were the first (19).',
   },

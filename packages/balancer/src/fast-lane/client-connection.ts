@@ -1,16 +1,17 @@
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { addressOf } from '../addresses.ts';
-import { deliver } from '../deliver.ts';
+import { Patience } from '../cluster.ts';
+import type { BalancerContext } from '../context.ts';
 import { farewell } from '../farewell.ts';
 import { outlast } from '../half-closed.ts';
 import { asksHealth } from '../health.ts';
 import { liveBodyMs, readAheadBytes } from '../limits.ts';
-import { passageOf } from '../passage.ts';
 import { breakOff } from '../refusal.ts';
+import { RequestContext } from '../request-context.ts';
 import { buildRequestHead, type RawHead, type RequestHead } from '../request-head.ts';
-import type { Way } from '../traffic.ts';
-import type { Entrance } from '../travel.ts';
+import { untilRouted } from '../route-request.ts';
+import type { RouteSummary } from '../traffic.ts';
 import { asksTravel } from '../travel-link.ts';
 import { AnswerWriter } from './answer-writer.ts';
 import { type PlainHead, type PlainRequest, readRequest } from './request-reader.ts';
@@ -22,7 +23,7 @@ const partialBytesMax = 16 * 1024;
 
 /** What a connection asks of its lane. */
 export interface LaneOfConnection {
-  readonly shared: Entrance & { readonly answers: { begin(): () => void } };
+  readonly context: BalancerContext & { readonly answers: { begin(): () => void } };
   /** New requests are served here. */
   readonly isOpen: boolean;
   /** A request has come. */
@@ -172,7 +173,7 @@ export class ClientConnection {
 
   /** The head as it goes to a worker; null: something else is to be said of it, and that is the careful lane's. */
   #headOf({ method, target, rawHeaders, length }: PlainHead): RequestHead | null {
-    const { settings } = this.#lane.shared.cluster;
+    const { settings } = this.#lane.context.cluster;
     if (settings === null) return null;
     const socket = this.#socket;
     // In the order of `rawHeadOf`: V8 then takes both lanes' for one kind of object.
@@ -194,26 +195,34 @@ export class ClientConnection {
 
   #serve(request: PlainRequest, head: RequestHead): void {
     const beganMs = performance.now();
-    const { shared } = this.#lane;
-    const { keepAliveMs = 0, deadlineMs = 0 } = shared.cluster.settings ?? {};
+    const { context } = this.#lane;
+    const { settings } = context.cluster;
+    if (settings === null) return;
+    const { keepAliveMs, deadlineMs } = settings;
     const answer = new AnswerWriter(this.#socket, { method: request.method, isLast: request.isLast }, keepAliveMs);
     this.#answer = answer;
     this.#count = 0;
-    const done = shared.answers.begin();
+    const done = context.answers.begin();
     this.#lane.request();
-    const passage = passageOf(shared, head, { kind: 'whole', bytes: request.body });
-    void deliver(shared, passage, answer, deadlineMs).then((way) => {
+    const routed = new RequestContext(
+      settings,
+      head,
+      { kind: 'whole', bytes: request.body },
+      answer,
+      new Patience(context.cluster, deadlineMs),
+    );
+    void untilRouted(context, routed).then((way) => {
       answer.whenTaken(done);
       this.#note(request, answer, way, beganMs);
       this.#next(answer);
     });
   }
 
-  #note({ method, target, rawHeaders }: PlainRequest, answer: AnswerWriter, way: Way, beganMs: number): void {
-    const { traffic, accessLog } = this.#lane.shared;
+  #note({ method, target, rawHeaders }: PlainRequest, answer: AnswerWriter, way: RouteSummary, beganMs: number): void {
+    const { traffic, accessLog } = this.#lane.context;
     traffic.note('fast', answer, way, beganMs);
     if (!accessLog.wants(answer.status)) return;
-    const asked = { method, target, protocol: 'HTTP/1.1', address: addressOf(this.#socket), rawHeaders };
+    const asked = { method, url: target, httpVersion: '1.1', address: addressOf(this.#socket), rawHeaders };
     accessLog.write(asked, 'fast', answer, way, performance.now() - beganMs);
   }
 

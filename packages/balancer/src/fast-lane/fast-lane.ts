@@ -1,7 +1,7 @@
 import type { Server as HttpServer } from 'node:http';
 import type { Socket } from 'node:net';
 import { Server as TlsServer } from 'node:tls';
-import type { FrontShared } from '../front-shared.ts';
+import type { BalancerContext } from '../context.ts';
 import { idleSlackMs } from '../limits.ts';
 import { turnOf } from '../turns.ts';
 import { ClientConnection, type LaneOfConnection } from './client-connection.ts';
@@ -14,7 +14,7 @@ const patienceMs = 500;
  * with anything else is given to that server, at a request's first byte and for good.
  */
 export class FastLane implements LaneOfConnection {
-  readonly shared: FrontShared;
+  readonly context: BalancerContext;
   readonly request: () => void;
   readonly #server: HttpServer;
   readonly #connections = new Set<ClientConnection>();
@@ -23,9 +23,9 @@ export class FastLane implements LaneOfConnection {
   /** The careful lane's own way to take a connection. */
   readonly #speak: (socket: Socket) => void;
 
-  constructor(server: HttpServer, shared: FrontShared, request: () => void) {
+  constructor(server: HttpServer, context: BalancerContext, request: () => void) {
     this.#server = server;
-    this.shared = shared;
+    this.context = context;
     this.request = request;
     const event = server instanceof TlsServer ? 'secureConnection' : 'connection';
     const listeners = server.listeners(event) as ((socket: Socket) => void)[];
@@ -79,7 +79,7 @@ export class FastLane implements LaneOfConnection {
 
   #accept(socket: Socket): void {
     // It has been in the careful lane, and comes again because its upgrade is not spoken.
-    if (turnOf(socket) !== null || this.shared.cluster.settings?.lane === 'careful') this.#speak(socket);
+    if (turnOf(socket) !== null || this.context.cluster.settings?.lane === 'careful') this.#speak(socket);
     else {
       this.counts.connections += 1;
       this.#connections.add(new ClientConnection(this, socket));

@@ -23,11 +23,11 @@ import {
 } from '@limpet/core';
 import type { AnswerHead } from '../answer-head.ts';
 import type { Cluster } from '../cluster.ts';
-import type { Passage } from '../exchange.ts';
 import type { Log } from '../log.ts';
+import type { RequestContext } from '../request-context.ts';
 import type { BrokenPins } from './broken-pins.ts';
 import { keepSessionLines } from './keep-sessions.ts';
-import { momentNow, visitAnswerOf, visitOf } from './visit-of.ts';
+import { momentNow, visitAnswerOf } from './visit-of.ts';
 
 /** Nodes that are gone and still known by name: their users are told from new ones. */
 const formerMax = 256;
@@ -96,12 +96,12 @@ export class NodeAffinity {
     return (this.#routes?.view.ring.length ?? 0) > 1;
   }
 
-  visit(source: NodeSource, passage: Passage): NodeVisit {
-    return new NodeVisit(this, source, passage, this.#concerns(passage));
+  visit(source: NodeSource, request: RequestContext): NodeVisit {
+    return new NodeVisit(this, source, request, this.#concerns(request));
   }
 
   /** Most apps have Limpet's sessions alone, and their requests are not looked at any further. */
-  #concerns({ session, head }: Passage): boolean {
+  #concerns({ session, head }: RequestContext): boolean {
     if (session !== null) return false;
     if (head.path.includes('EIO=')) return true;
     const { stickiness } = this.#policy;
@@ -110,8 +110,8 @@ export class NodeAffinity {
   }
 
   /** What this request is held by; null: nothing but its session, or the load. */
-  pinsOf(passage: Passage, routes: RoutingTable | null): PoolPins | null {
-    return routes !== null && this.#concerns(passage) ? this.pinsFor(routes) : null;
+  pinsOf(request: RequestContext, routes: RoutingTable | null): PoolPins | null {
+    return routes !== null && this.#concerns(request) ? this.pinsFor(routes) : null;
   }
 
   /** The pins for the nodes of this table. Null before the welcome. */
@@ -130,7 +130,7 @@ export class NodeAffinity {
   }
 
   /** The nodes as this user may be sent there. */
-  candidatesFor(routes: RoutingTable, { greeting }: Passage, { upstreams }: NodeSource): readonly Candidate[] {
+  candidatesFor(routes: RoutingTable, { greeting }: RequestContext, { upstreams }: NodeSource): readonly Candidate[] {
     const key = greeting === null ? '' : `${greeting.arm} ${greeting.isDrawn === true}`;
     const known = this.#candidates.get(key);
     if (known !== undefined) return known;
@@ -198,7 +198,7 @@ const addressesOf = (candidates: readonly Candidate[], members: readonly Member[
 export class NodeVisit {
   readonly #affinity: NodeAffinity;
   readonly #source: NodeSource;
-  readonly #passage: Passage;
+  readonly #request: RequestContext;
   /** Null: its session, or the load of the nodes, says where it goes. */
   #visitor: Visitor | null = null;
   readonly #isConcerned: boolean;
@@ -207,10 +207,10 @@ export class NodeVisit {
   /** That node alone has what the app keeps in memory for its user. */
   isHeld = false;
 
-  constructor(affinity: NodeAffinity, source: NodeSource, passage: Passage, isConcerned: boolean) {
+  constructor(affinity: NodeAffinity, source: NodeSource, request: RequestContext, isConcerned: boolean) {
     this.#affinity = affinity;
     this.#source = source;
-    this.#passage = passage;
+    this.#request = request;
     this.#isConcerned = isConcerned;
   }
 
@@ -219,7 +219,7 @@ export class NodeVisit {
     this.#member = null;
     const visitor = this.#isConcerned ? this.#visitorIn(routes) : null;
     if (visitor === null) return null;
-    const candidates = this.#affinity.candidatesFor(routes, this.#passage, this.#source);
+    const candidates = this.#affinity.candidatesFor(routes, this.#request, this.#source);
     const own = signedIn.length === 0 ? null : addressesOf(candidates, signedIn);
     let choice = visitor.choose(candidates, none, momentNow(), own);
     this.isHeld = choice.kind === 'upstream' && !['load', 'company', 'moved'].includes(choice.by);
@@ -250,7 +250,7 @@ export class NodeVisit {
       visitor.served(member.id, nodeTag(member));
     const answer = visitAnswerOf(head);
     const setCookies = own === null ? answer.setCookies : answer.setCookies.filter((line) => !line.startsWith(own));
-    const hasSession = this.#passage.session !== null || setCookies.length < answer.setCookies.length;
+    const hasSession = this.#request.session !== null || setCookies.length < answer.setCookies.length;
     const isNeedless = this.#affinity.isDefault && (hasSessions || !this.#affinity.isSpread);
     const lines = visitor.answered({ ...answer, setCookies }, momentNow(), hasSession || isNeedless);
     this.#affinity.noteAnswered(visitor.given, member.id, hasSessions);
@@ -260,22 +260,21 @@ export class NodeVisit {
 
   /** Whether the user was sent to another version than the one drawn, because a node of that version already knows them. */
   get isOfOtherVersion(): boolean {
-    const { greeting } = this.#passage;
+    const { greeting } = this.#request;
     return greeting?.isDrawn === true && this.#member !== null && (this.#member.arm ?? 0) !== greeting.arm;
   }
 
   /** The body of an answer that is held whole. */
-  readBody([first]: readonly Buffer[]): void {
-    if (this.#visitor === null || first === undefined || !opensConnection(this.#passage.head.path)) return;
+  readBody(first: Buffer | undefined): void {
+    if (this.#visitor === null || first === undefined || !opensConnection(this.#request.head.path)) return;
     this.#visitor.opened(first.toString('latin1', 0, openingBytes), Date.now());
     this.#affinity.tell();
   }
 
   #visitorIn(routes: RoutingTable): Visitor | null {
     const pins = this.#affinity.pinsFor(routes);
-    const { settings } = this.#source.cluster;
-    if (this.#visitor !== null || pins === null || settings === null) return this.#visitor;
-    this.#visitor = new Visitor(pins, visitOf(this.#passage.head, settings.trust), Date.now());
+    if (this.#visitor !== null || pins === null) return this.#visitor;
+    this.#visitor = new Visitor(pins, this.#request.visit, Date.now());
     return this.#visitor;
   }
 }

@@ -1,4 +1,10 @@
-import type { Candidate, UpstreamPlan, UpstreamReport, UpstreamState } from '@limpet/core';
+import {
+  type Candidate,
+  formatUpstream,
+  type UpstreamPlan,
+  type UpstreamReport,
+  type UpstreamState,
+} from '@limpet/core';
 import type { ConnectionBudget } from '../connection-budget.ts';
 import type { Verification } from '../far-side.ts';
 import { Sightings } from './sightings.ts';
@@ -7,6 +13,8 @@ import { UpstreamAddress, type UpstreamSite } from './upstream-address.ts';
 /** An upstream of a pool, as this balancer sees it. */
 export class PoolUpstream implements Candidate {
   readonly name: string;
+  /** With the name of its pool, as in logs and metrics. */
+  readonly fullName: string;
   readonly weight: number;
   readonly seen = new Sightings();
   /** Requests and tunnels that this balancer has there. */
@@ -18,9 +26,10 @@ export class PoolUpstream implements Candidate {
   #state: UpstreamState | null = null;
   #toldInFlight = 0;
 
-  constructor({ name, url, weight }: UpstreamPlan, verification: Verification, budget: ConnectionBudget) {
+  constructor(pool: string, { name, url, weight }: UpstreamPlan, verification: Verification, budget: ConnectionBudget) {
     const { protocol, hostname, host } = new URL(url);
     this.name = name;
+    this.fullName = formatUpstream(pool, name);
     this.weight = weight;
     this.#site = { protocol: protocol === 'https:' ? 'https:' : 'http:', host: hostname, verification, budget };
     // Until the supervisor tells of its addresses the name is resolved with each connection.

@@ -8,29 +8,27 @@ import {
   PinTable,
   type PoolPlan,
   packPins,
+  type RoutingTable,
   type UpstreamReport,
   type UpstreamState,
   type Visit,
 } from '@limpet/core';
-import type { Cluster } from '../cluster.ts';
 import { ConnectionBudget } from '../connection-budget.ts';
-import type { Passage } from '../exchange.ts';
 import { reportPauseMs } from '../limits.ts';
 import type { Log } from '../log.ts';
+import type { RequestContext } from '../request-context.ts';
 import type { RequestHead } from '../request-head.ts';
 import { BrokenPins } from './broken-pins.ts';
 import { LatePins } from './late-pins.ts';
 import { NodeAffinity } from './node-affinity.ts';
 import { ServedPool } from './served-pool.ts';
-import { momentNow, visitOf } from './visit-of.ts';
+import { momentNow } from './visit-of.ts';
 
 /** Who hears of what happens at upstreams. */
 export interface PoolsEvents {
   reports(reports: readonly UpstreamReport[]): void;
   pins(pins: readonly Pin[]): void;
 }
-
-type PinSource = Pick<Cluster, 'settings' | 'table'>;
 
 /** Programs that Limpet did not start, in pools, with everything that this balancer knows of them. */
 export class Pools {
@@ -106,10 +104,10 @@ export class Pools {
    * Waits for what another balancer may have just learned of whom a request is from. Null: there is nothing to wait for. `pool`: null for
    * the nodes.
    */
-  untilKnown(passage: Passage, pool: ServedPool | null, { settings, table }: PinSource): Promise<unknown> | null {
-    const pins = pool?.pins ?? this.nodes.pinsOf(passage, table);
-    if (pins === null || pins.balancers === 1 || settings === null) return null;
-    const waits = freshKeys(pins, visitOf(passage.head, settings.trust)).flatMap((key) => this.#late.until(key) ?? []);
+  untilKnown(request: RequestContext, pool: ServedPool | null, table: RoutingTable | null): Promise<unknown> | null {
+    const pins = pool?.pins ?? this.nodes.pinsOf(request, table);
+    if (pins === null || pins.balancers === 1) return null;
+    const waits = freshKeys(pins, request.visit).flatMap((key) => this.#late.until(key) ?? []);
     return waits.length === 0 ? null : Promise.all(waits);
   }
 

@@ -3,6 +3,7 @@ import type { AnswerHead } from '../answer-head.ts';
 import type { Connections } from '../dispatch.ts';
 import type { FarSide, UpgradeTarget } from '../far-side.ts';
 import type { PoolUpstream } from './pool-upstream.ts';
+import type { Pools } from './pools.ts';
 import type { UpstreamAddress } from './upstream-address.ts';
 import { momentNow, visitAnswerOf } from './visit-of.ts';
 
@@ -14,27 +15,23 @@ export class ProgramSide implements FarSide {
   readonly #upstream: PoolUpstream;
   readonly #address: UpstreamAddress;
   readonly #visitor: Visitor;
-  readonly #told: () => void;
+  readonly #pools: Pick<Pools, 'tellPins'>;
   readonly connections: Connections;
   readonly lines: string[] = [];
   readonly admits = false;
 
-  /**
-   * `isDoubted`: a connection there has just broken. `told`: called when an answer may have taught who belongs there, before its
-   * client can have it.
-   */
   constructor(
     upstream: PoolUpstream,
     address: UpstreamAddress,
-    isDoubted: boolean,
+    connections: Connections,
     visitor: Visitor,
-    told: () => void,
+    pools: Pick<Pools, 'tellPins'>,
   ) {
     this.#upstream = upstream;
     this.#address = address;
     this.#visitor = visitor;
-    this.#told = told;
-    this.connections = isDoubted ? address.anew : address;
+    this.#pools = pools;
+    this.connections = connections;
   }
 
   get place(): UpstreamAddress {
@@ -51,7 +48,8 @@ export class ProgramSide implements FarSide {
     if (!isFinal || head.fault !== null) return own;
     this.#upstream.seen.answered(head.status, this.#visitor.user);
     const cookies = this.#visitor.answered(visitAnswerOf(head), momentNow());
-    this.#told();
+    // Before the client has the response: its next request may reach another balancer.
+    this.#pools.tellPins();
     return { ...own, lines: [...head.lines, ...cookies.flatMap((cookie) => ['Set-Cookie', cookie])] };
   }
 

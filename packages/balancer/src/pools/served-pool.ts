@@ -77,7 +77,7 @@ export class ServedPool {
     const wanted = new Map<string, PoolUpstream>();
     for (const plan of upstreams) {
       const text = JSON.stringify(plan);
-      wanted.set(text, this.#known.get(text) ?? new PoolUpstream(plan, this.#verification, this.#budget));
+      wanted.set(text, this.#known.get(text) ?? new PoolUpstream(this.name, plan, this.#verification, this.#budget));
     }
     this.upstreams = [...wanted.values()];
     this.#closeBut(new Set(this.upstreams));

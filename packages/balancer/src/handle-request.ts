@@ -1,25 +1,24 @@
 import type { ErrorCode } from '@limpet/core';
-import type { AccessLog, Asked } from './access-log.ts';
-import type { BodyRoom } from './body-room.ts';
+import type { LoggedRequest } from './access-log.ts';
 import { Patience } from './cluster.ts';
-import { type Deliveries, deliver } from './deliver.ts';
+import type { BalancerContext } from './context.ts';
 import { type Downstream, sendPage } from './downstream.ts';
 import { answerHealth, asksHealth } from './health.ts';
 import { liveBodyMs } from './limits.ts';
 import { noteLimit } from './note-limit.ts';
 import { allowedMethods, renderPage } from './page.ts';
-import { passageOf } from './passage.ts';
 import { sendRedirect } from './redirect.ts';
+import { RequestContext } from './request-context.ts';
 import type { HeadOptions, Refused, RequestHead } from './request-head.ts';
-import type { Traffic, Way } from './traffic.ts';
+import { untilRouted } from './route-request.ts';
 import { asksTravel, followLink } from './travel-link.ts';
 import { type BodySource, readBody } from './upload.ts';
 
 /** A request as its connection brings it, whatever version of HTTP that speaks. */
-export interface Arrival {
+export interface IncomingRequest {
   readonly method: string;
   /** Made when it is asked for: most requests get no line in the access log. */
-  readonly asked: Asked;
+  readonly asked: LoggedRequest;
   /** Its Accept and Expect, for what is said before its head is read. */
   readonly accept: string;
   readonly expect: string | undefined;
@@ -36,35 +35,28 @@ export interface Arrival {
   beLast(): void;
 }
 
-/** What every request of this balancer shares, from its first byte. */
-export interface Entrance extends Deliveries {
-  readonly bodies: BodyRoom;
-  readonly traffic: Traffic;
-  readonly accessLog: AccessLog;
-}
-
 /** Serves a request and notes what has become of it. */
-export async function travel(shared: Entrance, arrival: Arrival): Promise<void> {
+export async function handleRequest(context: BalancerContext, arrival: IncomingRequest): Promise<void> {
   const beganMs = performance.now();
-  const way = await pass(shared, arrival);
+  const way = await pass(context, arrival);
   const { down } = arrival;
-  shared.traffic.note('careful', down, way, beganMs);
-  if (shared.accessLog.wants(down.status))
-    shared.accessLog.write(arrival.asked, 'careful', down, way, performance.now() - beganMs);
+  context.traffic.note('careful', down, way, beganMs);
+  if (context.accessLog.wants(down.status))
+    context.accessLog.write(arrival.asked, 'careful', down, way, performance.now() - beganMs);
 }
 
 /**
  * The life of a request: read the head, find the session, read what can be replayed of the body, relay. Null: no worker was
  * asked.
  */
-async function pass(shared: Entrance, arrival: Arrival): Promise<Way | null> {
+async function pass(context: BalancerContext, arrival: IncomingRequest): Promise<RequestContext | null> {
   const { down, accept, expect } = arrival;
   const isHead = arrival.method === 'HEAD';
   const noNode = (): null => {
     sendPage(down, renderPage('LIMPET_NO_NODE', { accept, outcome: 'not-executed', retryAfter: 1 }), isHead);
     return null;
   };
-  const { settings } = shared.cluster;
+  const { settings } = context.cluster;
   if (settings === null) return noNode();
   const head = arrival.readHead(settings);
   if (head.kind === 'options') {
@@ -75,7 +67,7 @@ async function pass(shared: Entrance, arrival: Arrival): Promise<Way | null> {
   if (head.kind === 'refused') {
     // What follows a request that is not understood is not understood either.
     arrival.beLast();
-    if (head.limit !== undefined) noteLimit(shared.log, head.limit);
+    if (head.limit !== undefined) noteLimit(context.log, head.limit);
     sendPage(down, renderPage(head.code, { accept, detail: { what: head.what, method: head.what } }), isHead);
     return null;
   }
@@ -84,10 +76,10 @@ async function pass(shared: Entrance, arrival: Arrival): Promise<Way | null> {
   const isTravel = asksTravel(head.path);
   if (isHealth || isTravel || arrival.redirectsTo !== null) {
     // Without a body it is over with this, and its connection can be kept.
-    if (head.framing.kind === 'none') await readBody(arrival.body, head.framing, 0, shared.bodies);
-    if (isHealth) answerHealth(head, arrival.isOpen && isServing(shared), down);
+    if (head.framing.kind === 'none') await readBody(arrival.body, head.framing, 0, context.bodies);
+    if (isHealth) answerHealth(head, arrival.isOpen && isServing(context), down);
     else if (arrival.redirectsTo !== null) sendRedirect(head, arrival.redirectsTo, down);
-    else await followLink(shared, head, accept, down);
+    else await followLink(context, head, accept, down);
     return null;
   }
   // Node takes "x, 100-continue" for one, too.
@@ -98,27 +90,30 @@ async function pass(shared: Entrance, arrival: Arrival): Promise<Way | null> {
   const { bodyBytes } = settings.clientLimits;
   const refuseBody = (code: ErrorCode): null => {
     arrival.beLast();
-    if (code === 'LIMPET_BODY_TOO_LARGE') noteLimit(shared.log, 'bodyBytes');
+    if (code === 'LIMPET_BODY_TOO_LARGE') noteLimit(context.log, 'bodyBytes');
     sendPage(down, renderPage(code, { accept, outcome: 'not-executed' }), isHead);
     return null;
   };
   if (bodyBytes > 0 && head.framing.kind === 'length' && head.framing.bytes > bodyBytes)
     return refuseBody('LIMPET_BODY_TOO_LARGE');
-  const patience = new Patience(shared.cluster, settings.deadlineMs);
+  const patience = new Patience(context.cluster, settings.deadlineMs);
   if (expect !== undefined && head.framing.kind !== 'none') {
     // A client that waits for a 100 is not asked for its body before there is a worker to take it (RFC 9110 §10.1.1).
-    const isForNodes = shared.pools.choose(head) === null && settings.hasNodes;
-    if (isForNodes && !(await patience.until(() => shared.cluster.hasHomes))) return noNode();
+    const isForNodes = context.pools.choose(head) === null && settings.hasNodes;
+    if (isForNodes && !(await patience.until(() => context.cluster.hasHomes))) return noNode();
     arrival.askForBody();
   }
   // What an Idempotency-Key came with is known by its body: that is read first.
   const liveMs = head.key === null ? liveBodyMs : undefined;
-  const body = await readBody(arrival.body, head.framing, bodyBytes, shared.bodies, liveMs);
+  const body = await readBody(arrival.body, head.framing, bodyBytes, context.bodies, liveMs);
   if (body.kind === 'broken') return null;
   if (body.kind === 'too-large') return refuseBody('LIMPET_BODY_TOO_LARGE');
   if (body.kind === 'crowded-out') return refuseBody('LIMPET_REQUEST_TIMEOUT');
-  return await deliver(shared, passageOf(shared, head, body), down, patience.leftMs);
+  return await untilRouted(
+    context,
+    new RequestContext(context.cluster.settings ?? settings, head, body, down, patience),
+  );
 }
 
 /** Whether there is anybody whom a request could be given to. */
-const isServing = ({ cluster, pools }: Deliveries): boolean => cluster.hasHomes || pools.isServing;
+const isServing = ({ cluster, pools }: BalancerContext): boolean => cluster.hasHomes || pools.isServing;

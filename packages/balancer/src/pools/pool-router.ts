@@ -1,0 +1,201 @@
+import {
+  assert,
+  type Candidate,
+  type Choice,
+  decidePoolNext,
+  openingBytes,
+  opensConnection,
+  type PoolAttemptEnd,
+  unreachable,
+  Visitor,
+} from '@limpet/core';
+import type { AttemptListener, FailedAttempt } from '../attempt.ts';
+import { isOwnWant } from '../connect-within.ts';
+import type { BalancerContext } from '../context.ts';
+import { type End, endRefused, endWith } from '../end.ts';
+import { exchange } from '../exchange.ts';
+import { giveUp, type Router, type Step } from '../forwarder.ts';
+import { brokenPauseMs, unsentPauseMs } from '../limits.ts';
+import type { RequestContext } from '../request-context.ts';
+import { signedInPlaces } from '../signed-connections.ts';
+import type { PoolUpstream } from './pool-upstream.ts';
+import { ProgramSide } from './program-side.ts';
+import type { ServedPool } from './served-pool.ts';
+import type { UpstreamAddress } from './upstream-address.ts';
+import { momentNow } from './visit-of.ts';
+
+interface Place {
+  readonly upstream: PoolUpstream;
+  readonly address: UpstreamAddress;
+}
+
+const noAddresses: ReadonlySet<UpstreamAddress> = new Set();
+
+/** Chooses among the external upstreams of a pool for one request, and decides on retries. */
+export class PoolRouter implements Router {
+  chosen = '';
+  readonly #context: BalancerContext;
+  readonly #pool: ServedPool;
+  readonly #request: RequestContext;
+  readonly #visitor: Visitor;
+  /** Of the present attempt. */
+  #place: Place | null = null;
+  #sentMs = 0;
+  /** Addresses that it was sent to in vain. */
+  #tried = noAddresses;
+  /** Addresses where its connection broke before anything came back. */
+  #doubted = noAddresses;
+  /** Connections that could not be made. */
+  #unsent = 0;
+
+  constructor(context: BalancerContext, pool: ServedPool, request: RequestContext) {
+    this.#context = context;
+    this.#pool = pool;
+    this.#request = request;
+    this.#visitor = new Visitor(pool.pins, request.visit, Date.now());
+  }
+
+  admit(): Step {
+    return null;
+  }
+
+  choose(): Step {
+    const choice = this.#chooseAmong(this.#pool.upstreams);
+    if (choice.kind !== 'none') return this.#take(choice);
+    if (!this.#pool.isFull) return this.#chooseIgnoringHealth();
+    const { patience } = this.#request;
+    return patience
+      .charge(this.#pool.untilLeft(patience.leftMs))
+      .then((hasRoom) => (hasRoom ? this.choose() : this.#chooseIgnoringHealth()));
+  }
+
+  send(listener: AttemptListener): void {
+    assert(this.#place !== null, 'an upstream is chosen before an attempt');
+    const { upstream, address } = this.#place;
+    const connections = this.#doubted.has(address) ? address.anew : address;
+    this.#sentMs = performance.now();
+    exchange(
+      this.#request,
+      new ProgramSide(upstream, address, connections, this.#visitor, this.#context.pools),
+      listener,
+    );
+  }
+
+  /** The response may open a connection by long polling, whose other requests go to the same upstream. */
+  served(body: Buffer | undefined): void {
+    if (body === undefined || !opensConnection(this.#request.head.path)) return;
+    this.#visitor.opened(body.toString('latin1', 0, openingBytes), Date.now());
+    this.#context.pools.tellPins();
+  }
+
+  release(): void {
+    if (this.#place === null) return;
+    this.#place.upstream.inFlight -= 1;
+    this.#place.address.inFlight -= 1;
+    this.#place = null;
+    this.#pool.left();
+  }
+
+  close(): void {}
+
+  #chooseAmong(candidates: readonly Candidate[]): Choice {
+    const signedIn = signedInPlaces(this.#request.down.connection, this.#request.head.client);
+    return this.#visitor.choose(candidates, this.#tried, momentNow(), signedIn);
+  }
+
+  /** The last resort: health checks may be wrong, and an upstream that has just started is not known to be up yet. */
+  #chooseIgnoringHealth(): Step {
+    return this.#take(this.#chooseAmong(this.#pool.upstreams.map(({ asUp }) => asUp)));
+  }
+
+  #take(choice: Choice): Step {
+    this.#note(choice);
+    const place = choice.kind === 'none' ? null : this.#find(choice);
+    if (place === null) return giveUp(this.#request, this.#pool.isFull ? 'LIMPET_OVERLOADED' : 'LIMPET_NO_NODE');
+    place.upstream.inFlight += 1;
+    place.address.inFlight += 1;
+    this.#place = place;
+    this.chosen = place.upstream.fullName;
+    return this.#doubted.has(place.address) ? this.#request.patience.pause(brokenPauseMs).then(() => null) : null;
+  }
+
+  #find({ name, address: chosen }: Choice & { readonly kind: 'upstream' }): Place | null {
+    const upstream = this.#pool.upstreams.find((one) => one.name === name);
+    const address = upstream?.addresses.find((one) => one === chosen);
+    return upstream && address ? { upstream, address } : null;
+  }
+
+  /** Says that stickiness was broken, or that somebody sees another version than his own, if that is so. */
+  #note(choice: Choice): void {
+    const { broken } = choice;
+    const { name: pool, upstreams } = this.#pool;
+    const to = choice.kind === 'upstream' ? choice.name : null;
+    if (broken !== null) {
+      this.#context.pools.broken.note(pool, broken, to, performance.now());
+      upstreams.find(({ name }) => name === broken.from)?.seen.moved();
+    }
+    if (choice.kind === 'none' || choice.strayedFrom === null) return;
+    this.#context.pools.broken.noteStray(pool, choice.strayedFrom, choice.name, performance.now());
+  }
+
+  failed(result: FailedAttempt): Step {
+    assert(this.#place !== null, 'an upstream stays chosen until its attempt is concluded');
+    const { address } = this.#place;
+    const { seen } = this.#place.upstream;
+    switch (result.kind) {
+      case 'unsent':
+        this.#request.patience.spend(performance.now() - this.#sentMs);
+        // What undici does not write is no upstream's fault: whoever finds such a request must not be able to shut them out.
+        if (result.why === 'UND_ERR_INVALID_ARG') return giveUp(this.#request, 'LIMPET_NOT_EXECUTED');
+        if (isOwnWant(result.why)) return giveUp(this.#request, 'LIMPET_OVERLOADED');
+        this.#unsent += 1;
+        this.#tried = new Set(this.#tried).add(address);
+        seen.failed('refused');
+        this.#context.pools.reportSoon();
+        return this.#follow({ kind: 'unsent' }, result.why);
+      case 'broken':
+        // It may have closed a kept connection for being idle: a new one will show.
+        if (result.back === 'nothing') this.#doubted = new Set(this.#doubted).add(address);
+        else this.#tried = new Set(this.#tried).add(address);
+        seen.failed('broken');
+        return this.#follow(result);
+      case 'late':
+      case 'malformed':
+        seen.failed(result.kind === 'late' ? 'late' : 'broken');
+        return this.#follow({ kind: result.kind }, result.kind === 'late' ? undefined : result.why);
+      case 'refused':
+      case 'ended':
+      case 'verdict':
+        throw new Error('broken invariant: a foreign program speaks for Limpet');
+      default:
+        return unreachable(result);
+    }
+  }
+
+  /** Does what the rules say. `why`: for the log. */
+  async #follow(end: PoolAttemptEnd, why?: string): Promise<End | null> {
+    const next = decidePoolNext({
+      method: this.#request.head.method,
+      replayable: this.#request.replayable,
+      end,
+      runs: this.#request.runs,
+      unsent: this.#unsent,
+      addresses: this.#pool.addresses,
+      prior: this.#request.prior,
+    });
+    const { id: request, node } = this.#request;
+    this.#context.log.debug({ request, node, end: end.kind, why, next: next.kind }, 'an attempt brought no answer');
+    if (next.kind === 'cut') return next;
+    if (next.kind === 'answer') return end.kind === 'malformed' ? endRefused(next) : endWith(next);
+    this.#request.prior = next.prior;
+    this.#request.mayRun = next.prior !== null;
+    this.#request.isRetry = true;
+    if (next.pause) {
+      this.#tried = noAddresses;
+      // Where all were known to be down nobody waits for more than one look at each.
+      if (this.#request.patience.leftMs === 0 || this.#pool.isDown) return giveUp(this.#request, 'LIMPET_NO_NODE');
+      await this.#request.patience.pause(unsentPauseMs);
+    }
+    return null;
+  }
+}
