@@ -1,11 +1,11 @@
-// Figures of this machine, printed as tables; not a test. `npm run bench [-- kills|kills-adopted|start|cost|proxies|peers|profile|balancers|block|neighbour|recopy|deploy|view-changes|slow-clients|full-stop|sessions|session-log|express|stack|attribute|end-all|memory|visitors|counting ...]`
+// Figures of this machine, printed as tables; not a test. `npm run bench [-- <part> ...]`; `parts` below has the names.
 // All processes are real, started by `limpet start`; processor time is read from /proc/<pid>/stat.
 import { spawn } from 'node:child_process';
 import { Agent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { tsImport } from 'tsx/esm/api';
 import { benchBalancers } from './bench/balancers.mjs';
-import { benchBlock, benchNeighbour } from './bench/block.mjs';
+import { benchNodeMemory } from './bench/node-memory.mjs';
 import {
   app,
   closedLoop,
@@ -22,16 +22,15 @@ import { benchCounting } from './bench/counting.mjs';
 import { benchDeploy } from './bench/deploy.mjs';
 import { benchExpress } from './bench/express.mjs';
 import { benchFullStop } from './bench/full-stop.mjs';
-import { benchMemory, benchVisitors } from './bench/idle-sessions.mjs';
+import { benchVisitors } from './bench/session-cost.mjs';
 import { benchProfile } from './bench/profile.mjs';
 import { benchProxies } from './bench/proxies/proxies.mjs';
-import { benchRecopy } from './bench/recopy.mjs';
+import { benchAfterKill } from './bench/after-kill.mjs';
 import { benchAttribute, benchEndAll } from './bench/session-cost.mjs';
 import { benchSessionLog } from './bench/session-log.mjs';
 import { benchSessions } from './bench/sessions.mjs';
 import { benchSlowClients } from './bench/slow-clients.mjs';
 import { benchStack } from './bench/stack.mjs';
-import { benchViewChanges } from './bench/view-changes.mjs';
 
 const kills = Number(process.env.KILLS ?? 20);
 
@@ -167,11 +166,8 @@ const parts = {
   },
   profile: benchProfile,
   balancers: benchBalancers,
-  block: benchBlock,
-  neighbour: benchNeighbour,
-  recopy: benchRecopy,
+  'after-kill': benchAfterKill,
   deploy: benchDeploy,
-  'view-changes': benchViewChanges,
   'slow-clients': benchSlowClients,
   sessions: benchSessions,
   'session-log': benchSessionLog,
@@ -179,7 +175,7 @@ const parts = {
   stack: benchStack,
   attribute: benchAttribute,
   'end-all': () => benchEndAll(),
-  memory: benchMemory,
+  'node-memory': benchNodeMemory,
   visitors: benchVisitors,
   counting: benchCounting,
 };

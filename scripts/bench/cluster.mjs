@@ -61,7 +61,7 @@ export async function startCluster(env = {}, flags = [], ownRunDir = null, file 
     admin ??= now?.admin?.url ?? null;
     return now;
   };
-  /** Until every node is back and every session has its copies; asks every `askMs`. */
+  /** Until every node is back and the cluster has settled; asks every `askMs`. */
   const whole = async (askMs = 20) => {
     const until = performance.now() + 60_000;
     while (performance.now() < until) {

@@ -1,10 +1,6 @@
 // An app with one number in its session: POST counts on, GET shows it. With the sessions that SESSIONS names (limpet, redis, memory);
 // under Express, or with APP=plain as a plain node:http server.
 import { createServer } from 'node:http';
-import { connect } from 'node:net';
-import { copyBytes, wordBytes } from './bare-peer.mjs';
-
-const copy = Buffer.alloc(copyBytes, 1);
 
 async function makeSessions() {
   if (process.env.SESSIONS === 'limpet') return (await import('limpet')).session();
@@ -19,21 +15,7 @@ async function openRedis() {
   return new RedisStore({ client: await createClient({ url: process.env.REDIS_URL }).connect() });
 }
 
-/** What a copy costs at least: 200 bytes to another process, and its word for it, before the request goes on. No session, nothing kept. */
-function makeBareCopies() {
-  const peer = connect(process.env.BARE_PEER);
-  const [waiting, outgoing] = [[], []];
-  let unread = 0;
-  peer.on('data', ({ length }) => {
-    for (unread += length; unread >= wordBytes; unread -= wordBytes) waiting.shift()();
-  });
-  return (_req, _res, next) => {
-    waiting.push(next);
-    if (outgoing.push(copy) === 1) setImmediate(() => peer.write(Buffer.concat(outgoing.splice(0))));
-  };
-}
-
-const withSession = process.env.BARE_PEER ? makeBareCopies() : await makeSessions();
+const withSession = await makeSessions();
 
 function count(req) {
   if (req.session === undefined) return 1;

@@ -27,7 +27,7 @@ export interface Participant {
 export interface Place {
   /** The node that answers for it. */
   readonly node: string | null;
-  /** The node with the copy, null when there is none. */
+  /** The node that takes over after a crash, null when there is none. */
   readonly buddy: string | null;
   readonly version: number;
   /** Of the encoded attributes. */
@@ -42,7 +42,7 @@ export interface RequestContext {
   /** Its Idempotency-Key, null without one. */
   readonly keyed: Keyed | null;
   /**
-   * Milliseconds that Limpet may still let it wait, for a view, its session and its copies together, until its head is
+   * Milliseconds that Limpet may still let it wait, for a view, its session and its commits together, until its head is
    * out. Whoever has let it wait takes that off.
    */
   waitLeftMs: number;

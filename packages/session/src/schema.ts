@@ -14,7 +14,7 @@ export interface SchemaOptions {
 }
 
 /**
- * The attribute with the highest schema that has changed the session; absent: 1. As an attribute it is in every copy, file, repository
+ * The attribute with the highest schema that has changed the session; absent: 1. As an attribute it is in every log, repository
  * and sealed cookie, in the same version as what it speaks of. Apps do not see it.
  */
 export const schemaAttribute = '$schema';

@@ -24,7 +24,7 @@ export interface VersionsOptions extends Lifetimes {
 
 const noView = { term: 0, number: 0 } as const;
 
-/** Makes versions out of commits, in memory, by the same functions as primaries and their copies do. */
+/** Makes versions out of commits, in memory, by the same functions as the session log. */
 export class Versions {
   readonly #options: VersionsOptions;
   #made = 0;
