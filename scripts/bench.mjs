@@ -4,8 +4,8 @@ import { spawn } from 'node:child_process';
 import { Agent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { tsImport } from 'tsx/esm/api';
+import { benchAfterKill } from './bench/after-kill.mjs';
 import { benchBalancers } from './bench/balancers.mjs';
-import { benchNodeMemory } from './bench/node-memory.mjs';
 import {
   app,
   closedLoop,
@@ -22,11 +22,10 @@ import { benchCounting } from './bench/counting.mjs';
 import { benchDeploy } from './bench/deploy.mjs';
 import { benchExpress } from './bench/express.mjs';
 import { benchFullStop } from './bench/full-stop.mjs';
-import { benchVisitors } from './bench/session-cost.mjs';
+import { benchNodeMemory } from './bench/node-memory.mjs';
 import { benchProfile } from './bench/profile.mjs';
 import { benchProxies } from './bench/proxies/proxies.mjs';
-import { benchAfterKill } from './bench/after-kill.mjs';
-import { benchAttribute, benchEndAll } from './bench/session-cost.mjs';
+import { benchAttribute, benchEndAll, benchVisitors } from './bench/session-cost.mjs';
 import { benchSessionLog } from './bench/session-log.mjs';
 import { benchSessions } from './bench/sessions.mjs';
 import { benchSlowClients } from './bench/slow-clients.mjs';

@@ -21,7 +21,8 @@ export async function benchFullStop() {
   await first.stop();
   const stopMs = performance.now() - stopAt;
   const folder = join(runDir, 'sessions');
-  const bytes = readdirSync(folder).reduce((sum, name) => sum + statSync(join(folder, name)).size, 0);
+  const files = readdirSync(folder, { recursive: true }).map((name) => statSync(join(folder, name)));
+  const bytes = files.reduce((sum, file) => sum + (file.isFile() ? file.size : 0), 0);
   const saved = first.lines.find(({ event }) => event === 'sessions-saved');
 
   const beganAt = performance.now();
@@ -37,7 +38,7 @@ export async function benchFullStop() {
   agent.destroy();
   await second.stop();
   rmSync(runDir, { recursive: true, force: true });
-  printTable(`full stop and start, ${made.length} sessions on four nodes, two copies`, [
+  printTable(`full stop and start, ${made.length} sessions on four nodes`, [
     ['saved', `${saved.sessions} sessions in ${ms(saved.ms)}, ${(bytes / 2 ** 20).toFixed(1)} MiB`],
     ['the whole stop', ms(stopMs)],
     ['loaded', `${loaded.sessions} sessions in ${ms(loaded.ms)}`],

@@ -16,7 +16,11 @@ export async function benchNodeMemory() {
   try {
     await sleep(settleMs);
     const { nodes } = await cluster.status();
-    const median = (file, field) => percentile(nodes.map(({ pid }) => read(pid, file, field)), 0.5);
+    const median = (file, field) =>
+      percentile(
+        nodes.map(({ pid }) => read(pid, file, field)),
+        0.5,
+      );
     const mib = (field) => `${(median('smaps_rollup', field) / 1024).toFixed(1)} MiB`;
     printTable(`an idle node that runs the demo, median of ${nodes.length}`, [
       ['resident', mib('Rss')],

@@ -1,10 +1,11 @@
-// What sessions cost inside one process, without sockets: one attribute of a large session, and a log-out everywhere.
-import { randomBytes } from 'node:crypto';
+// What sessions cost inside one process, without sockets: one attribute of a large session, a log-out everywhere, visitors without a cookie.
+import { execFileSync } from 'node:child_process';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
-import { createRank, formatSessionId, nodeIdAt, placementOf, sipKey } from '@limpet/core';
-import { encode, ReplicatedEngine, session } from '@limpet/session';
-import { EndAll } from '../../packages/worker/dist/end-all.js';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { encode, session } from '@limpet/session';
 import { printTable } from './cluster.mjs';
+import { startEngine, write } from './engine.mjs';
 
 const kilobyte = () => ({ list: Array.from({ length: 40 }, (_, n) => ({ n, text: `entry ${n}` })) });
 /** How long each case runs, after a quarter of it to warm up. */
@@ -74,61 +75,24 @@ export function benchAttribute() {
 
 /** One node with so many sessions, two of them of the user who logs out everywhere. */
 export async function benchEndAll(sessions = Number(process.env.SESSIONS ?? 100_000)) {
-  const key = sipKey(randomBytes(16));
-  const n1 = nodeIdAt(1);
-  const members = { n1: { id: n1, incarnation: 1, weight: 1 } };
-  const view = {
-    term: 1,
-    number: 1,
-    ring: [n1],
-    next: null,
-    leaving: [],
-    members,
-    copies: 1,
-    keyId: 1,
-    hashVersion: 1,
-  };
-  const engine = new ReplicatedEngine({
-    node: n1,
-    incarnation: 1,
-    rank: createRank(key),
-    mint: (kin) =>
-      formatSessionId(
-        { arm: 0, placement: kin === null ? randomBytes(5) : placementOf(kin), random: randomBytes(16) },
-        key,
-      ),
-    parse: () => null,
-    deadlineMs: 10_000,
-    idleMs: 3_600_000,
-    absoluteMs: 3_600_000,
-    keyLifeMs: 60_000,
-    now: () => performance.timeOrigin + performance.now(),
-    send() {},
-    own() {},
-    done() {},
-    late() {},
-  });
-  engine.enter(view);
-  const nothing = { destroy: false, carries: [], answer: null, keyed: null, bury: null };
+  const { engine, log } = startEngine();
+  // The engine's own timers do not keep a process running.
+  const running = setInterval(() => {}, 1_000);
+  await sleep(100);
   for (let at = 0; at < sessions; at += 1) {
-    const request = randomBytes(16).toString('hex');
-    const held = engine.create(engine.mint(null), request);
     const user = at % (sessions / 2) === 7 ? 'who leaves' : `user ${at}`;
     const set = new Map([
       ['userId', encode('userId', user)],
       ['cart', encode('cart', [at])],
     ]);
-    await engine.commit(held, request, { ...nothing, change: { set, remove: [] } });
-    engine.close(held.id, request);
+    write(engine, null, set);
   }
-  const endAll = new EndAll(n1, engine, 10_000, () => {});
-  endAll.settled(view);
   const took = [];
   const delay = monitorEventLoopDelay({ resolution: 1 });
   delay.enable();
   for (const user of ['nobody', 'who leaves', 'nobody']) {
     const [from, before] = [performance.now(), process.cpuUsage()];
-    const ended = await endAll.everywhere('userId', encode('userId', user));
+    const ended = await engine.endAll('userId', encode('userId', user));
     const { user: own, system } = process.cpuUsage(before);
     const [wallMs, cpuMs] = [performance.now() - from, (own + system) / 1e3];
     took.push([
@@ -137,10 +101,26 @@ export async function benchEndAll(sessions = Number(process.env.SESSIONS ?? 100_
     ]);
   }
   delay.disable();
+  clearInterval(running);
   engine.stop();
+  log.close();
   const stillMs = (delay.max / 1e6).toFixed(1);
   printTable(
     `log out everywhere, one node with ${sessions} sessions; its loop stood still for ${stillMs} ms at most`,
     took,
   );
+}
+
+/** In a process of its own, whose collector can be called. */
+export function benchVisitors() {
+  const args = [
+    '--expose-gc',
+    fileURLToPath(new URL('visitors.mjs', import.meta.url)),
+    process.env.REQUESTS ?? '200000',
+  ];
+  const { requests, sessions, grownBytes } = JSON.parse(execFileSync(process.execPath, args));
+  printTable(`${requests.toLocaleString('en')} requests without a cookie`, [
+    ['sessions afterwards', String(sessions)],
+    ['memory grown', `${grownBytes} bytes`],
+  ]);
 }

@@ -34,7 +34,8 @@ export async function benchStack() {
       if (usual) setups.set(`${app} usual`, usual);
     }
     setups.set('express memory', await startLimpet('express', 'memory'));
-    if (!setups.has('express usual')) console.log('nginx or redis-server is not on this machine: Limpet alone is measured');
+    if (!setups.has('express usual'))
+      console.log('nginx or redis-server is not on this machine: Limpet alone is measured');
     print(await compareWrites(setups));
   } finally {
     for (const { stop } of setups.values()) await stop();

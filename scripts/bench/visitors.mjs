@@ -2,43 +2,12 @@
 // process, without sockets: node --expose-gc scripts/bench/visitors.mjs <requests>
 import { IncomingMessage, ServerResponse } from 'node:http';
 import { Socket } from 'node:net';
-import { createHomeTest, createRank, parseSessionId, sipKey } from '../../packages/core/dist/index.js';
-import {
-  contract,
-  loadedFrom,
-  ReplicatedEngine,
-  runtimeSymbol,
-  session,
-  version,
-} from '../../packages/session/dist/index.js';
-import { createMint } from '../../packages/worker/dist/mint.js';
+
+import { contract, loadedFrom, runtimeSymbol, session, version } from '../../packages/session/dist/index.js';
+import { startEngine } from './engine.mjs';
 
 const requests = Number(process.argv[2] ?? 200_000);
-const key = sipKey(new Uint8Array(16).fill(3));
-const members = { n1: { id: 'n1', incarnation: 1, weight: 1 } };
-const view = {
-  term: 1,
-  number: 1,
-  ring: ['n1'],
-  next: null,
-  leaving: [],
-  members,
-  copies: 2,
-  keyId: 1,
-  hashVersion: 1,
-};
-const engine = new ReplicatedEngine({
-  ...{
-    node: 'n1',
-    incarnation: 1,
-    rank: createRank(key),
-    mint: createMint('n1', createHomeTest(key), [key], () => view),
-  },
-  ...{ parse: (text) => parseSessionId(text, [key]), now: () => performance.timeOrigin + performance.now() },
-  ...{ deadlineMs: 10_000, idleMs: 1_800_000, absoluteMs: 43_200_000, keyLifeMs: 86_400_000 },
-  ...{ send() {}, own() {}, done() {}, late() {} },
-});
-engine.enter(view);
+const { engine } = startEngine();
 const contexts = new WeakMap();
 globalThis[runtimeSymbol] = {
   ...{ contract, version, path: loadedFrom, node: 'n1', engine, cookieName: 'JSESSIONID', headerName: null },

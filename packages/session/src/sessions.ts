@@ -38,8 +38,8 @@ export const sessions = {
   /**
    * Log out everywhere: ends every session whose attribute named by `session({ index })` is `value`, on all nodes, also that of
    * the request that calls it. Resolves with their number when each that was acknowledged before the call is gone for
-   * good, whichever node dies. A log-in that is answered later may stay. Right after a death it waits until all sessions have
-   * their copies again. Rejects with LIMPET_DEADLINE when it could not be had in time: then repeat it.
+   * good, whichever node dies. A log-in that is answered later may stay.
+   * Rejects with LIMPET_DEADLINE when it could not be had in time: then repeat it.
    */
   async destroyAll(value: IndexValue): Promise<number> {
     if (indexed === null)

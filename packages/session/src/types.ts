@@ -15,7 +15,7 @@ export type SessionCallback = (error?: Error | null) => void;
 
 /**
  * The methods of `req.session`. Each takes a callback or returns a promise. They wait until what they did is safe, that
- * is, on every copy. Called after the response head has been sent, those that need a cookie throw LIMPET_HEAD_SENT.
+ * is, in the session log or the repository. Called after the response head has been sent, those that need a cookie throw LIMPET_HEAD_SENT.
  */
 export interface SessionMethods {
   /** The session's id; drawn when first asked for, so a session that stays empty has one too. */

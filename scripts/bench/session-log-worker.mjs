@@ -1,0 +1,81 @@
+// One worker of session-log.mjs: runs the steps that its parent names, and measures the pauses of its event loop.
+import { setTimeout as sleep, setImmediate as turn } from 'node:timers/promises';
+import { setFlagsFromString } from 'node:v8';
+import { startEngine, viewOf, write } from './engine.mjs';
+
+// As in a worker (packages/worker/src/preload.ts).
+setFlagsFromString('--no-allocation-site-pretenuring');
+setFlagsFromString('--no-concurrent-array-buffer-sweeping');
+
+const [folder, node] = process.argv.slice(2);
+let doneView = 0;
+const done = ({ number }) => {
+  doneView = number;
+};
+const { engine, log } = startEngine({ folder, node, ring: ['n1', 'n2'], done });
+const writesPerTurn = 20;
+const attributes = (bytes) => new Map([['value', Buffer.alloc(bytes, 1)]]);
+
+function cpuMs() {
+  const { user, system } = process.cpuUsage();
+  return (user + system) / 1_000;
+}
+
+let longest = { wallMs: 0, busyMs: 0 };
+let last = { wallMs: performance.now(), cpuMs: cpuMs() };
+
+function tick() {
+  const now = { wallMs: performance.now(), cpuMs: cpuMs() };
+  const wallMs = now.wallMs - last.wallMs;
+  longest.wallMs = Math.max(longest.wallMs, wallMs);
+  // Without the time in which other processes had the processor.
+  longest.busyMs = Math.max(longest.busyMs, Math.min(wallMs, now.cpuMs - last.cpuMs));
+  last = now;
+}
+setInterval(tick, 1);
+
+async function until(isTrue) {
+  while (!isTrue()) await sleep(20);
+}
+
+const steps = {
+  ready: () => until(() => doneView === 1),
+  /** The longest pause since the last call. */
+  pause() {
+    tick();
+    const found = longest;
+    longest = { wallMs: 0, busyMs: 0 };
+    return found;
+  },
+  memory() {
+    globalThis.gc();
+    return { ...process.memoryUsage(), ...log.sizes, sessions: log.own.sessions };
+  },
+  async fill(sessions, bytes) {
+    for (let made = 0; made < sessions; made += 1) {
+      write(engine, null, attributes(bytes));
+      if (made % writesPerTurn === 0) await turn();
+    }
+  },
+  follow: (sessions) => until(() => log.size >= sessions),
+  /** Overwrites a few sessions until compaction has moved the newest idle session, and so all older ones. */
+  async compact() {
+    const ids = Array.from({ length: 4 }, () => write(engine, null, attributes(1)));
+    let size = log.sizes.log;
+    const marker = write(engine, null, attributes(1));
+    const first = log.find(marker).segment;
+    while (log.find(marker).segment === first) {
+      for (const id of ids) write(engine, id, attributes(4_096));
+      await sleep(1);
+      size = Math.max(size, log.sizes.log);
+    }
+    return size;
+  },
+  async takeOver() {
+    engine.enter(viewOf(2, [node]));
+    await until(() => doneView === 2 && log.others.length === 0);
+  },
+};
+
+process.on('message', async ([step, ...args]) => process.send({ result: await steps[step](...args) }));
+process.on('disconnect', () => process.exit());
