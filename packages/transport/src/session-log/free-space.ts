@@ -10,6 +10,8 @@ export class FreeSpace {
   readonly #reserveBytes: () => number;
   /** Bytes that may be written before the file system is asked again. */
   #allowance = 0;
+  /** The size of the file system, as last measured. */
+  totalBytes = Number.POSITIVE_INFINITY;
   /** Why changes are refused; null when they are not. */
   why: string | null = null;
 
@@ -27,20 +29,19 @@ export class FreeSpace {
   }
 
   measure(wantedBytes = 0): void {
-    let reserve = this.#reserveBytes();
     this.why = null;
     try {
       const { bsize, blocks, bavail } = this.#files.statfsSync(this.#folder);
       const free = bavail * bsize;
       // A file system without a size limit reports no blocks.
-      if (blocks > 0) reserve = Math.min(reserve, (blocks * bsize) / 4);
-      if (blocks > 0 && free - wantedBytes < reserve) {
+      if (blocks > 0) this.totalBytes = blocks * bsize;
+      if (blocks > 0 && free - wantedBytes < this.#reserveBytes()) {
         this.why = `ENOSPC: only ${Math.floor(free / 1024)} KiB are free, which compaction needs`;
       }
     } catch {
       // The write itself reports what is wrong with the folder.
     }
     // Up to 32 workers write there, and together they may use half of the reserve unnoticed.
-    this.#allowance = this.why === null ? reserve / 64 : 0;
+    this.#allowance = this.why === null ? this.#reserveBytes() / 64 : 0;
   }
 }

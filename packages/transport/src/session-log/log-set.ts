@@ -65,6 +65,10 @@ export class LogSet {
     this.own = this.#add(ownName, true);
   }
 
+  get size(): number {
+    return this.#logs.size;
+  }
+
   get all(): readonly FollowedLog[] {
     return [...this.#logs.values()];
   }

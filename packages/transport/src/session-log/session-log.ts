@@ -62,10 +62,14 @@ export class SessionLog {
     this.#isSynced = options.isSynced ?? false;
     this.#logs = new LogSet(files, folder, name);
     const { own } = this.#logs;
-    const segmentBytes = () => Math.min(segmentBytesMax, Math.max(segmentBytesMin, own.live / 8));
+    // The reserve has room for two segments of each log, and is at most a quarter of the file system.
+    const reserveSegments = () => 2 * this.#logs.size;
+    const fitting = (bytes: number) => Math.min(bytes, this.#space.totalBytes / 4 / reserveSegments());
+    const segmentBytes = () => fitting(Math.min(segmentBytesMax, Math.max(segmentBytesMin, own.live / 16)));
     this.#writer = new LogWriter(own.segments, segmentBytes);
-    this.#space = new FreeSpace(files, folder, () => (1 + this.#logs.all.length) * segmentBytes());
-    const outdatedMax = () => (this.#space.why === null ? own.live + segmentBytesMin : own.live / 8 + chainBytesMin);
+    this.#space = new FreeSpace(files, folder, () => reserveSegments() * segmentBytes());
+    const outdatedMax = () =>
+      this.#space.why === null ? own.live + fitting(segmentBytesMin) : own.live / 8 + chainBytesMin;
     this.#compaction = new Compaction({
       index: this.#index,
       log: own.number,
