@@ -109,6 +109,11 @@ describe('what follows an attempt', () => {
     [
       'died a second time, killed',
       { end: died('nothing'), deaths: 2, cleared: 2, attempts: 2, prior: 'nothing' },
+      'again nothing serial',
+    ],
+    [
+      'died a third time, killed',
+      { end: died('nothing'), deaths: 3, cleared: 3, attempts: 3, prior: 'nothing' },
       'unknown 502',
     ],
     [

@@ -10,6 +10,7 @@ export class FreeSpace {
   readonly #reserveBytes: () => number;
   /** Bytes that may be written before the file system is asked again. */
   #allowance = 0;
+  #wantedBytes = 0;
   /** The size of the file system, as last measured. */
   totalBytes = Number.POSITIVE_INFINITY;
   /** Why changes are refused; null when they are not. */
@@ -28,7 +29,10 @@ export class FreeSpace {
     return this.why === null;
   }
 
-  measure(wantedBytes = 0): void {
+  /** After a refusal nothing is allowed until the refused write would fit: else small writes would hide that the log is full. */
+  measure(bytes = 0): void {
+    if (this.why === null) this.#wantedBytes = Math.min(bytes, this.#reserveBytes());
+    const wantedBytes = Math.max(bytes, this.#wantedBytes);
     this.why = null;
     try {
       const { bsize, blocks, bavail } = this.#files.statfsSync(this.#folder);
