@@ -1,3 +1,5 @@
+const idBytes = Buffer.alloc(16);
+
 /** Random numbers from a seed. Each part of the world has a stream of its own, so that a draw more in one moves no other. */
 export class Dice {
   #state: number;
@@ -52,7 +54,7 @@ export class Dice {
 
   /** 32 hex digits. */
   hex(): string {
-    const word = () => (this.next() * 0x1_0000_0000).toString(16).split('.')[0]?.padStart(8, '0') ?? '';
-    return word() + word() + word() + word();
+    this.bytes(idBytes);
+    return idBytes.toString('hex');
   }
 }

@@ -169,7 +169,11 @@ export class History {
     const known = presented === null ? undefined : this.#ids.get(presented);
     if (presented === null || known === undefined) return;
     const { idleMs, absoluteMs } = this.#world.settings;
-    if (body.found !== known.birth && !this.#mayHaveExpired(known) && !this.#world.ledger.mayHaveCrashed(presented)) {
+    if (
+      body.found !== known.birth &&
+      !this.#mayHaveExpired(presented, known) &&
+      !this.#world.ledger.mayHaveCrashed(presented)
+    ) {
       const what = `${ask.tag} at ${body.at} finds ${body.found ?? 'no session'} under ${presented}, which is ${known.birth}`;
       if (known.enders.size === 0) this.#world.fail('durable', what);
       // Ended by an earlier run of the same request.
@@ -184,10 +188,10 @@ export class History {
       this.#world.fail('lifetime', `${ask.tag} at ${body.at} finds ${known.birth}, which must have expired`);
   }
 
-  #mayHaveExpired({ lastUseFromMs, createdFromMs }: Known): boolean {
-    const { settings, scheduler } = this.#world;
+  #mayHaveExpired(id: SessionId, { lastUseFromMs, createdFromMs }: Known): boolean {
+    const { settings, scheduler, ledger } = this.#world;
     return (
-      scheduler.nowMs - lastUseFromMs >= settings.idleMs ||
+      scheduler.nowMs - (ledger.hasUnloggedUse(id) ? createdFromMs : lastUseFromMs) >= settings.idleMs ||
       scheduler.nowMs - Math.floor(createdFromMs) >= settings.absoluteMs
     );
   }

@@ -1,3 +1,5 @@
+import crypto from 'node:crypto';
+import { syncBuiltinESMExports } from 'node:module';
 import type { Happening, Scheduler, Thread } from './scheduler.ts';
 
 /**
@@ -89,10 +91,13 @@ export function installVirtualHost(): () => void {
     ...Object.entries(virtual).map(([name, value]) => replace(globalThis, name, value)),
     replace(process, 'emitWarning', (warning: string | Error) => world?.warned(warning)),
     replace(Math, 'random', () => here().random()),
+    replace(crypto, 'randomBytes', (size: number) => Buffer.alloc(size).map(() => 256 * here().random())),
     replace(Date, 'now', () => Math.floor(here().scheduler.nowMs)),
   ];
+  syncBuiltinESMExports();
   return () => {
     for (const restore of undo) restore();
+    syncBuiltinESMExports();
   };
 }
 

@@ -11,6 +11,13 @@ export interface Play {
   readonly progress: (tally: Tally) => void;
 }
 
+/** A whole seed fits into the young generation, so hardly any of its objects is ever copied. */
+const execArgv = [
+  '--min-semi-space-size=64',
+  '--max-semi-space-size=64',
+  '--no-allocation-site-pretenuring',
+  '--single-threaded-gc',
+];
 const childPath = fileURLToPath(new URL('./child.js', import.meta.url));
 
 /** Plays seeds in processes of their own, and sums up what they tell. */
@@ -25,7 +32,7 @@ export async function playSeeds(play: Play): Promise<Tally> {
 function playJob(play: Play, job: number, total: Tally): Promise<void> {
   const { first, seeds, ticks, jobs, keepsLog } = play;
   const given = [first + job, seeds - job, jobs, ticks, Number(keepsLog)];
-  const child = fork(childPath, given.map(String), { stdio: ['ignore', 'inherit', 'pipe', 'ipc'] });
+  const child = fork(childPath, given.map(String), { execArgv, stdio: ['ignore', 'inherit', 'pipe', 'ipc'] });
   let complaint = '';
   child.stderr?.on('data', (chunk: Buffer) => {
     complaint += chunk.toString();

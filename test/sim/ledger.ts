@@ -21,6 +21,9 @@ export class Ledger {
   readonly #world: World;
   readonly #newest = new Map<SessionId, Newest>();
   readonly #crashed = new Set<SessionId>();
+  readonly #unloggedUses = new Set<SessionId>();
+  /** A session expires even when the log has no room for its tombstone: the versions of those tombstones. */
+  readonly #unloggedEnds = new Map<SessionId, number>();
   readonly #names = new Map<SessionId, string>();
 
   constructor(world: World) {
@@ -71,7 +74,8 @@ export class Ledger {
     // Compaction may rewrite a version that the next primary has replaced already.
     if (kind === 'rewrite') return;
     const before = this.#newest.get(id)?.version ?? 0;
-    if (version !== before + (kind === 'takeover' ? 0 : 1))
+    const followsExpiry = kind === 'tombstone' && version - 1 === this.#unloggedEnds.get(id);
+    if (version !== before + (kind === 'takeover' ? 0 : 1) && !followsExpiry)
       world.fail('sequence', `${by} logs a ${kind} of ${name} as v${version} after v${before}`);
     const { view } = worker.engine;
     if (view === null || homeOf(world.rank, view, id) !== worker.node)
@@ -83,10 +87,22 @@ export class Ledger {
     });
   }
 
+  /** A write that begins with this entry has failed. */
+  refused(entry: Entry | undefined): void {
+    if (entry?.kind === 'whole' && entry.record.deleted)
+      this.#unloggedEnds.set(entry.record.id, entry.record.mark.version);
+    if (entry?.kind === 'touches') for (const [id] of entry.sessions) this.#unloggedUses.add(id);
+  }
+
+  /** The log had no room for a read of it, so its next primary counts the idle time from an earlier use. */
+  hasUnloggedUse(id: SessionId): boolean {
+    return this.#unloggedUses.has(id);
+  }
+
   /** A response leaves that shows this version. */
   shown({ address }: Worker, id: SessionId, version: number): void {
     const logged = this.#newest.get(id)?.version ?? 0;
-    if (version > logged)
+    if (version > logged && version !== this.#unloggedEnds.get(id))
       this.#world.fail('logged', `${address} shows v${version} of ${this.nameOf(id)}, the logs have v${logged}`);
   }
 

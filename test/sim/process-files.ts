@@ -89,10 +89,13 @@ export class ProcessFiles implements LogFiles {
     const file = this.#fileOf(descriptor);
     const bytes = Buffer.from(buffer.buffer, buffer.byteOffset + offset, length);
     const reached = tear?.(length, length < lengthAt + 4 ? 0 : bytes.readUInt32LE(lengthAt)) ?? length;
-    const written = Math.min(length, reached, Math.max(0, file.size - position) + this.#system.room);
+    // The kernel copies a page at a time, so a signal cannot tear the few bytes that are overwritten in place.
+    const isUntouched = position < file.size && reached < length;
+    const written = isUntouched ? 0 : Math.min(length, reached, Math.max(0, file.size - position) + this.#system.room);
     this.#system.room -= Math.max(0, position + written - file.size);
     file.write(bytes.subarray(0, written), position);
-    if (tear !== null) this.#die(written > 0 && written < length ? 'within a write' : 'between two file operations');
+    if (tear !== null)
+      this.#die(written === 0 ? 'before a write' : written < length ? 'within a write' : 'right after a write');
     if (written === 0) throw noRoom;
     return written;
   }
@@ -122,7 +125,8 @@ export class ProcessFiles implements LogFiles {
     const folders = this.#foldersToOpen();
     const folder = path === logFolder ? folders : folders.get(split(path)[0]);
     if (folder === undefined) throw missing;
-    return [...folder.keys()].sort();
+    // Which log is read first matters; the product sorts the segments itself.
+    return path === logFolder ? [...folder.keys()].sort() : [...folder.keys()];
   }
 
   unlinkSync(path: string): void {
@@ -175,7 +179,7 @@ export class ProcessFiles implements LogFiles {
   #change(kind: 'create' | 'delete' | null): void {
     if (kind !== null) this.#events?.before(kind);
     if (this.#dueKill() === null) return;
-    this.#die('between two file operations');
+    this.#die('before another file operation');
     throw killed;
   }
 
@@ -190,7 +194,7 @@ export class ProcessFiles implements LogFiles {
 
   #die(when: string): void {
     this.#events?.count(`workers killed ${when}`);
-    this.#process.kill();
+    this.#process.die('killed', `SIGKILL ${when}`, null);
   }
 }
 

@@ -4,7 +4,7 @@ import { Dice } from './dice.ts';
 import { Faults } from './faults.ts';
 import { enterWorld } from './host.ts';
 import type { Invariant } from './invariants.ts';
-import { drawSettings, type Settings } from './settings.ts';
+import { drawSettings, never, type Settings } from './settings.ts';
 import { World } from './world.ts';
 
 export interface Result {
@@ -20,7 +20,9 @@ export interface Result {
 }
 
 /** Longest virtual time in which a cluster left alone comes to rest. */
-const restMs = 60_000;
+const restMs = 30_000;
+/** Longer than any worker remembers a short-lived session. */
+const forgottenMs = 130_000;
 
 /** One seed, from start to rest. */
 export async function playSeed(seed: number, ticks: number, keepsLog = false): Promise<Result> {
@@ -76,6 +78,22 @@ async function play(world: World): Promise<void> {
   }
   if (!failed()) world.ledger.checkFiles();
   if (!failed()) await visitAll(world, tabs);
+  if (!failed() && settings.idleMs < never) await expireAll(world, tabs);
+}
+
+/** Minutes later the workers have forgotten all sessions, and the records that are left bring none back after a crash. */
+async function expireAll(world: World, tabs: readonly Tab[]): Promise<void> {
+  const { scheduler, supervisor, living } = world;
+  await scheduler.run(scheduler.nowMs + 100, () => false);
+  // Stopped processes cost no events.
+  for (const each of [supervisor, ...living]) if (each !== null) scheduler.stop(each.process, forgottenMs);
+  const isEmpty = await scheduler.run(scheduler.nowMs + forgottenMs + 2_000, () =>
+    living.every(({ log, thread }) => log.size === 0 && !thread.isHeldUp),
+  );
+  if (!isEmpty) world.fail('bounded', 'expired sessions stay in the index');
+  for (const { process } of living) process.kill();
+  await scheduler.run(scheduler.nowMs + restMs, () => isWhole(world));
+  await visitAll(world, tabs);
 }
 
 /** A cluster at rest answers everyone. */
@@ -114,15 +132,16 @@ export function isWhole({ supervisor, wanted, homing, living, balancers, setting
 }
 
 /** Memory that the logs should have given back; null when there is none. */
-function findWaste({ fileSystem, workers, settings }: World): string | null {
-  for (const name of fileSystem.folders.keys()) {
+function findWaste({ fileSystem, workers, settings, wanted }: World): string | null {
+  for (const [name, files] of fileSystem.folders) {
     const worker = workers.get(name);
+    // A worker was killed before its first state, and its node has not returned: the empty folder stays until the next start.
+    if (worker !== undefined && !wanted.includes(worker.node) && [...files.keys()].every((file) => file === 'state'))
+      continue;
     if (!worker?.process.isAlive) return `the log ${name} is not deleted`;
     if (worker.files.hasDeletedOpen) return `${name} keeps a deleted file open`;
     const { log, live } = worker.log.sizes;
-    const isOneSegment = fileSystem.folders.get(name)?.size === 1;
-    if (!isOneSegment && log > 3 * (live + settings.segmentBytes))
-      return `${name} has ${log} bytes for ${live} live ones`;
+    if (log > 3 * (live + settings.segmentBytes)) return `${name} has ${log} bytes for ${live} live ones`;
   }
   return null;
 }

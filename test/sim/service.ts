@@ -197,7 +197,7 @@ export class Exchange {
     owner.assertCommittable();
     const cookie = owner.announce(false);
     this.#isHeadSent = true;
-    const bytes = encodeBody({ ...body, cookie });
+    const bytes = encodeBody({ cookie, ...body });
     this.#isEnded = true;
     const released = await this.#gate(bytes);
     if (released) {
@@ -215,7 +215,7 @@ export class Exchange {
     if (isFirst) owner.assertCommittable();
     const cookie = isFirst ? owner.announce(false) : ({ kind: 'keep' } as const);
     this.#isHeadSent = true;
-    const bytes = encodeBody({ ...body, cookie });
+    const bytes = encodeBody({ cookie, ...body });
     if (!(await this.#gate(null))) return false;
     this.#write(200, null, [bytes], true, false, isFirst);
     return true;

@@ -160,10 +160,10 @@ export class Supervisor {
         this.#checkReady(life);
         return;
       case 'done':
-        if (node !== null) this.membershipStep({ ...message, node, incarnation });
+        if (node !== null) this.membershipStep({ kind: 'done', view: message.view, node, incarnation });
         return;
       case 'beat':
-        if (node !== null) this.healthStep({ ...message, node, incarnation });
+        if (node !== null) this.healthStep({ kind: 'beat', inspected: message.inspected, node, incarnation });
         return;
       case 'reset':
         this.world.lookAt(formatAddress({ id: message.node, incarnation: message.incarnation }));

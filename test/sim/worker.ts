@@ -36,7 +36,10 @@ class WatchedLog extends SessionLog {
     const { ledger, aim } = worker.world;
     const marks = entries.map((entry) => ledger.classify(worker, entry));
     if (marks[0]) aim?.sees(marks[0], worker);
-    if (!super.write(entries, usesReserve)) return false;
+    if (!super.write(entries, usesReserve)) {
+      ledger.refused(entries[0]);
+      return false;
+    }
     for (const [at, entry] of entries.entries()) ledger.written(worker, entry, marks[at] ?? null);
     return true;
   }

@@ -72,6 +72,7 @@ export class World {
   newestView: View | null = null;
   /** Nodes that are not started again for now. */
   readonly keptDown = new Set<NodeId>();
+  balancers: readonly Balancer[] = [];
   living: readonly Worker[] = [];
   readonly #unproven = new Set<string>();
   failure: string | null = null;
@@ -169,10 +170,6 @@ export class World {
     return [...this.#nodes.keys()];
   }
 
-  get balancers(): readonly Balancer[] {
-    return [...this.#balancers.values()].flatMap(({ balancer }) => (balancer?.process.isAlive ? [balancer] : []));
-  }
-
   balancerOf(name: string): Balancer | null {
     return this.#balancers.get(name)?.balancer ?? null;
   }
@@ -191,7 +188,11 @@ export class World {
     slot.incarnation += 1;
     const process = new Process(`${name}.${slot.incarnation}`);
     slot.balancer = new Balancer(this, process, name, slot.incarnation);
-    process.whenDead(() => this.#whenBack(20, 100, () => this.startBalancer(name)));
+    this.balancers = [...this.balancers, slot.balancer];
+    process.whenDead(() => {
+      this.balancers = this.balancers.filter((each) => each.process !== process);
+      this.#whenBack(20, 100, () => this.startBalancer(name));
+    });
   }
 
   /** Only a living supervisor starts anything, and only when it has taken over. */

@@ -26,6 +26,15 @@ export function decideCommit(record: WorkingRecord, old: WorkingRecord | null, c
   return { kind: 'make', commit: { ...commit, kept: [...old.kept.values(), ...commit.kept] } };
 }
 
+/** Tells a commit from all others, also from that of another attempt of its request. */
+export type CommitName = Pick<Commit, 'request' | 'ordinal' | 'at'>;
+
+/** Whether this very commit is the latest of its request in the session. */
+export function hasCommit({ log }: WorkingRecord, { request, ordinal, at }: CommitName): boolean {
+  const entry = log.get(request);
+  return entry?.commits === ordinal && entry.at === at;
+}
+
 /** Requests logged before that are forgotten. One that still runs may come again whenever its worker dies: its entry stays, however old. */
 export function logKeptFrom(record: WorkingRecord, running: Iterable<RequestId>, at: number, keptMs: number): number {
   let from = at - keptMs;

@@ -53,6 +53,10 @@ export class Ownership {
     return this.#members.has(this.#address);
   }
 
+  hasMember(address: string): boolean {
+    return this.#members.has(address);
+  }
+
   /** Whether `may` says yes for every session whose home is here. */
   get isClear(): boolean {
     return this.#view !== null && this.#first === null && this.#unreleased.length === 0;
@@ -117,6 +121,9 @@ export class Ownership {
   hasEnded(address: string): boolean {
     if (this.#view === null || this.#members.has(address)) return false;
     const released = this.#published.get(address)?.released;
+    // A worker that was killed before it had published anything is known by its successor.
+    const [node = '', incarnation] = address.split('.');
+    if ((this.#view.members[node]?.incarnation ?? 0) > Number(incarnation)) return true;
     return this.#ended.has(address) || (released !== undefined && compareViews(released, this.#view) < 0);
   }
 

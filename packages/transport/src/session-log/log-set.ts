@@ -112,10 +112,10 @@ export class LogSet {
   }
 
   /** After a full pass that reached the end: counts the torn records of workers that have ended, and closes logs that are gone. */
-  tidy(hasEnded: (name: string) => boolean): void {
+  tidy(hasEnded: (name: string) => boolean, isMember: (name: string) => boolean): void {
     for (const log of this.#logs.values()) {
-      if (log.reader === null || !hasEnded(log.name)) continue;
-      log.isTorn = log.reader.hasTail;
+      if (log.reader === null || isMember(log.name)) continue;
+      log.isTorn = hasEnded(log.name) && log.reader.hasTail;
       if (log.live > 0 || this.#listed.includes(log.name)) continue;
       log.segments.closeBelow(Number.POSITIVE_INFINITY);
       this.#damaged += damageOf(log);

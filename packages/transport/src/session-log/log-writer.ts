@@ -58,6 +58,8 @@ export class LogWriter {
   /** The segment for the next append of so many bytes; null when there is none. */
   prepare(bytes: number): Segment | null {
     if (this.#isClosed) return null;
+    // The state first: without it, later workers cannot tell that this one has ended, and would keep its log.
+    if (this.#current === null && this.#published !== this.#state && !this.publish({})) return null;
     const isLarge = this.#offset > segmentHeadBytes && this.#offset + bytes > this.#segmentBytes();
     // Without a file descriptor for a new segment, the current one grows on.
     if (this.#current === null || isLarge) this.roll();

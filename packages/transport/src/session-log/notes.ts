@@ -1,4 +1,4 @@
-import type { Commit, Encoded, Mark, RequestId, SessionId, ViewNumber } from '@limpet/core';
+import type { Commit, CommitName, Encoded, Mark, RequestId, SessionId, ViewNumber } from '@limpet/core';
 import type { ByteReader } from './byte-reader.ts';
 import type { ByteWriter } from './byte-writer.ts';
 import { readCommit, readMark, readView, writeCommit, writeMark, writeView } from './session-body.ts';
@@ -32,6 +32,8 @@ export type Note =
       readonly view: ViewNumber;
       readonly sequence: number;
       readonly commit: Commit;
+      /** The change before it, if that is not settled yet. This one builds on it. */
+      readonly follows: CommitName | null;
       /** The version that the change was made on. */
       readonly base: Mark;
       /** The same of the session that `commit.bury` ends. */
@@ -80,6 +82,7 @@ export function writeNote(to: ByteWriter, note: Note): void {
       writeView(to, note.view);
       to.count(note.sequence);
       writeCommit(to, note.commit);
+      writeFollows(to, note.follows);
       writeMark(to, note.base);
       writeMarkOrNull(to, note.buriedBase);
       return;
@@ -111,6 +114,8 @@ export function readNote(from: ByteReader): Note {
         view,
         sequence,
         commit: readCommit(from),
+        follows:
+          from.byte() === 0 ? null : { request: from.text() as RequestId, ordinal: from.count(), at: from.number() },
         base: readMark(from),
         buriedBase: readMarkOrNull(from),
       };
@@ -122,6 +127,14 @@ export function readNote(from: ByteReader): Note {
     default:
       throw new RangeError('a newer version of Limpet wrote it');
   }
+}
+
+function writeFollows(to: ByteWriter, follows: CommitName | null): void {
+  to.byte(follows === null ? 0 : 1);
+  if (follows === null) return;
+  to.text(follows.request);
+  to.count(follows.ordinal);
+  to.number(follows.at);
 }
 
 function writeMarkOrNull(to: ByteWriter, mark: Mark | null): void {

@@ -235,8 +235,8 @@ export class SessionLog {
   }
 
   /** As `LogSet.tidy`. */
-  tidy(hasEnded: (name: string) => boolean): void {
-    this.#logs.tidy(hasEnded);
+  tidy(hasEnded: (name: string) => boolean, isMember = (name: string) => !hasEnded(name)): void {
+    this.#logs.tidy(hasEnded, isMember);
   }
 
   /** Notices that files of the own log were deleted, and how much space is free. */

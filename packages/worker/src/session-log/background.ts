@@ -8,9 +8,9 @@ import type { Housekeeping } from './housekeeping.ts';
 import type { LogEngineOptions } from './log-engine-options.ts';
 import type { NoteExchange } from './note-exchange.ts';
 import {
+  backOffShare,
   compactBytes,
   followBytes,
-  releaseExpectedMs,
   reportAgainMs,
   tidyEveryMs,
   turnBusyMs,
@@ -37,7 +37,9 @@ export class Background {
   readonly #stopTurns: () => void;
   #timer: NodeJS.Timeout | null = null;
   #isStopped = false;
-  #enteredAtMs = 0;
+  #timerAtMs = 0;
+  /** When this worker last began to wait for another. */
+  #waitingSinceMs = 0;
   #tidiedAtMs = 0;
   #reportedAtMs = 0;
   #reported: View | null = null;
@@ -49,22 +51,20 @@ export class Background {
   constructor(options: LogEngineOptions, parts: BackgroundParts) {
     this.#options = options;
     this.#parts = parts;
-    this.#stopTurns = (options.every ?? every)(turnMs, () => this.#turn(true));
+    this.#stopTurns = (options.every ?? every)(turnMs, () => this.#turn('regular'));
     this.soon();
   }
 
   /** The view has changed: the logs are read at once, so that the users of a dead worker wait for no timer. */
   entered(): void {
-    this.#enteredAtMs = this.#options.now();
-    this.#turn(false);
+    this.#waitingSinceMs = this.#options.now();
+    this.#turn('view');
   }
 
-  soon(ms = turnSoonMs): void {
-    if (this.#isStopped) return;
-    this.#timer ??= setTimeout(() => {
-      this.#timer = null;
-      this.#turn(this.#parts.waits.size === 0);
-    }, ms).unref();
+  /** Something here has begun to wait for another worker's log. */
+  soon(): void {
+    this.#waitingSinceMs = this.#options.now();
+    this.#turnWithin(turnSoonMs);
   }
 
   stop(): void {
@@ -73,17 +73,30 @@ export class Background {
     if (this.#timer !== null) clearTimeout(this.#timer);
   }
 
-  get #isAwaited(): boolean {
-    const { waits, formers, handovers, notes, endAll } = this.#parts;
-    return waits.size > 0 || formers.isWaiting || handovers.size > 0 || notes.isBusy || endAll.isWaiting;
+  #turnWithin(ms: number): void {
+    const atMs = this.#options.now() + ms;
+    if (this.#isStopped || ms >= turnMs || (this.#timer !== null && this.#timerAtMs <= atMs)) return;
+    if (this.#timer !== null) clearTimeout(this.#timer);
+    this.#timerAtMs = atMs;
+    this.#timer = setTimeout(() => {
+      this.#timer = null;
+      this.#turn('extra');
+    }, ms).unref();
   }
 
-  #turn(maintains: boolean): void {
+  get #isAwaited(): boolean {
+    const { waits, formers, handovers, notes, endAll, ownership } = this.#parts;
+    if (handovers.some((id) => ownership.may(id) !== 'no')) return true;
+    return waits.size > 0 || formers.isWaiting || notes.isBusy || endAll.isWaiting;
+  }
+
+  #turn(kind: 'regular' | 'view' | 'extra'): void {
     const { log, now } = this.#options;
     const { ownership, formers, waits } = this.#parts;
+    const maintains = kind === 'regular' || (kind === 'extra' && waits.size === 0);
     let [isBehind, isBusy] = [false, false];
     try {
-      const isAtEnd = this.#follow();
+      const isAtEnd = this.#follow(kind === 'extra');
       isBehind = !isAtEnd && log.whyUnread === null;
       isBusy = maintains && this.#maintain(isAtEnd);
       this.why = null;
@@ -94,21 +107,26 @@ export class Background {
     }
     formers.endLate();
     waits.look();
-    const expectsRelease = !ownership.isClear && now() - this.#enteredAtMs < releaseExpectedMs;
-    if (isBehind || this.#isAwaited) this.soon();
-    else if (isBusy || expectsRelease) this.soon(turnBusyMs);
+    const backOffMs = Math.floor(backOffShare * (now() - this.#waitingSinceMs));
+    if (isBehind) this.#turnWithin(turnSoonMs);
+    if (this.#isAwaited) this.#turnWithin(Math.max(turnSoonMs, backOffMs));
+    if (isBusy) this.#turnWithin(turnBusyMs);
+    if (ownership.isMember && !ownership.isClear) this.#turnWithin(Math.max(turnBusyMs, backOffMs));
   }
 
   /** True when all logs have been read to their ends. */
-  #follow(): boolean {
+  #follow(isExtra: boolean): boolean {
     const { log, now } = this.#options;
     const { ownership, notes, sessions, formers, handovers, endAll } = this.#parts;
     const isTidyDue = now() - this.#tidiedAtMs >= tidyEveryMs;
-    const isQuick = !isTidyDue && ownership.isClear && ownership.isSharedView && !this.#isAwaited;
+    const isQuick = !isTidyDue && ownership.isClear && ownership.isSharedView && (isExtra || !this.#isAwaited);
     if (isTidyDue) log.check();
     notes.sayAll();
     const { isAtEnd, news, states } = log.follow(followBytes, isQuick);
     for (const one of news) notes.hear(one);
+    // The request of a forwarded change usually ends right after it.
+    if (news.some(({ note }) => note.kind === 'forward' && ownership.may(note.id) !== 'no'))
+      this.#waitingSinceMs = now();
     if (!isQuick) ownership.read(states, isAtEnd);
     // Forwarded changes go before any request here is given their session.
     notes.settle(sessions, formers);
@@ -153,7 +171,7 @@ export class Background {
     const { ownership } = this.#parts;
     this.#tidiedAtMs = now();
     const hasEnded = (name: string) => isRetiredLog(name) || ownership.hasEnded(name);
-    log.tidy(hasEnded);
+    log.tidy(hasEnded, (name) => ownership.hasMember(name));
     ownership.keepOnly(log.others);
     if (this.#adopted !== ownership.view || !ownership.haveOthersAdopted) return;
     for (const name of log.others.filter(hasEnded)) log.deleteLog(name);

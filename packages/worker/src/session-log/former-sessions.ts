@@ -2,6 +2,7 @@ import {
   applyCommit,
   type Bounds,
   type Commit,
+  type CommitName,
   type Mark,
   type RequestId,
   type SessionId,
@@ -15,6 +16,7 @@ import { handoverMs } from './handovers.ts';
 interface Pending {
   readonly commit: Commit;
   readonly buriedBase: Mark | null;
+  readonly follows: CommitName | null;
   readonly settle: (verdict: Verdict) => void;
   readonly untilMs: number;
 }
@@ -29,7 +31,8 @@ interface Former {
   readonly pending: Map<number, Pending>;
   /** Milliseconds since the epoch. */
   readonly since: number;
-  /** One of the changes was refused: whatever is made on top of it would be, too. */
+  sentAtMs: number;
+  /** A change was not confirmed. The record here has it, so no response may show the record, and no change may build on it. */
   isCut: boolean;
 }
 
@@ -43,6 +46,9 @@ export interface FormerSessionsOptions {
   readonly deadlineMs: number;
   readonly now: () => number;
 }
+
+/** Compaction may delete a note before it is read, so a change that is not settled after so many milliseconds is sent again. */
+const resendMs = 500;
 
 const handedOver: Verdict = { kind: 'unknown', why: 'handed-over' };
 
@@ -73,7 +79,16 @@ export class FormerSessions {
     const running = new Set(requests);
     const home = this.#options.homeOf(id);
     const since = this.#options.now();
-    this.#sessions.set(id, { record, base: record.mark, home, running, pending: new Map(), since, isCut: false });
+    this.#sessions.set(id, {
+      record,
+      base: record.mark,
+      home,
+      running,
+      pending: new Map(),
+      since,
+      sentAtMs: since,
+      isCut: false,
+    });
     this.#options.say({ kind: 'running', id, requests: [...running] }, home);
   }
 
@@ -102,7 +117,8 @@ export class FormerSessions {
     return new Promise((settle) => {
       this.#sequence += 1;
       const untilMs = this.#options.now() + this.#options.deadlineMs;
-      pending.set(this.#sequence, { commit, settle, untilMs, buriedBase: buried?.base ?? null });
+      const follows = [...pending.values()].at(-1)?.commit ?? null;
+      pending.set(this.#sequence, { commit, follows, settle, untilMs, buriedBase: buried?.base ?? null });
       this.#send(id, former, this.#sequence);
     });
   }
@@ -129,7 +145,7 @@ export class FormerSessions {
       former.pending.delete(sequence);
       if (mark !== null) former.base = mark;
       pending.settle(verdict === 'refused' ? handedOver : { kind: verdict });
-      if (verdict === 'refused') this.#cut(former);
+      if (verdict !== 'safe') this.#cut(former, handedOver);
       this.#forget(id, former);
       return;
     }
@@ -153,15 +169,15 @@ export class FormerSessions {
     this.#forget(id, former);
   }
 
-  /** Gives up what the home has not settled in time: whether it was made is not known. */
+  /** Repeats the changes that are not settled. At the deadline their outcome is unknown. */
   endLate(): void {
     const now = this.#options.now();
     for (const [id, former] of this.#sessions) {
-      for (const [sequence, { untilMs, settle }] of former.pending) {
-        if (now < untilMs) continue;
-        former.pending.delete(sequence);
-        settle({ kind: 'unknown', why: 'deadline' });
-      }
+      const [oldest] = former.pending.values();
+      if (oldest === undefined) continue;
+      if (now >= oldest.untilMs) this.#cut(former, { kind: 'unknown', why: 'deadline' });
+      else if (now - former.sentAtMs >= resendMs)
+        for (const sequence of former.pending.keys()) this.#send(id, former, sequence);
       this.#forget(id, former);
     }
   }
@@ -169,14 +185,18 @@ export class FormerSessions {
   #send(id: SessionId, former: Former, sequence: number): void {
     const pending = former.pending.get(sequence);
     if (pending === undefined || former.home === null) return;
-    const { commit, buriedBase } = pending;
+    const { commit, follows, buriedBase } = pending;
+    former.sentAtMs = this.#options.now();
     const view = this.#options.view();
-    this.#options.say({ kind: 'forward', id, view, sequence, commit, base: former.base, buriedBase }, former.home);
+    this.#options.say(
+      { kind: 'forward', id, view, sequence, commit, follows, base: former.base, buriedBase },
+      former.home,
+    );
   }
 
-  #cut(former: Former): void {
+  #cut(former: Former, verdict: Verdict): void {
     former.isCut = true;
-    for (const { settle } of former.pending.values()) settle(handedOver);
+    for (const { settle } of former.pending.values()) settle(verdict);
     former.pending.clear();
   }
 

@@ -13,8 +13,10 @@ interface Handover {
 export class Handovers {
   readonly #handovers = new Map<SessionId, Handover>();
 
-  get size(): number {
-    return this.#handovers.size;
+  /** Whether one of the sessions passes the test. */
+  some(test: (id: SessionId) => boolean): boolean {
+    for (const id of this.#handovers.keys()) if (test(id)) return true;
+    return false;
   }
 
   running(id: SessionId, requests: readonly RequestId[], log: string, nowMs: number): void {

@@ -4,6 +4,7 @@ import {
   type Expiry,
   emptyRecord,
   goesOnFrom,
+  hasCommit,
   type Lifetimes,
   LimpetError,
   noMark,
@@ -201,7 +202,10 @@ export class HomeSessions {
   }
 
   /** The result of a change from the session's former home; null when it is another's to settle, undefined when it must wait. */
-  forwarded(from: string, { id, view, sequence, commit, base, buriedBase }: Forward): Settled | null | undefined {
+  forwarded(
+    from: string,
+    { id, view, sequence, commit, follows, base, buriedBase }: Forward,
+  ): Settled | null | undefined {
     const { ownership } = this.#options;
     if (ownership.view === null || compareViews(view, ownership.view) > 0) return undefined;
     if (this.#since === null || compareViews(view, this.#since) < 0 || ownership.may(id) === 'no') return null;
@@ -211,24 +215,24 @@ export class HomeSessions {
     const found = this.take(id, true);
     const old = commit.bury === null ? null : this.take(commit.bury, true);
     if (found === undefined || old === undefined) return undefined;
-    const session = found ?? (commit.create === null ? null : this.create(id));
+    const session = found ?? (commit.create === null ? null : this.#liveOf(emptyRecord(id), true));
     if (session === null) return { ...settled, verdict: 'gone', mark: null };
     const { record, taken } = session;
-    const isLogged = (record.log.get(commit.request)?.commits ?? 0) >= commit.ordinal;
-    const mayBury = old === null || goesOnFrom(old.record.mark, old.taken, from, buriedBase ?? noMark);
-    // Too late: the session has gone on without it.
-    if (!isLogged && !(mayBury && goesOnFrom(record.mark, taken, from, base))) {
-      return { ...settled, verdict: 'refused', mark: null };
+    if (hasCommit(record, commit)) {
+      const isNewest = record.log.get(commit.request)?.version === record.mark.version;
+      return { ...settled, verdict: 'safe', mark: isNewest ? record.mark : null };
     }
+    const mayBury = old === null || goesOnFrom(old.record.mark, old.taken, from, buriedBase ?? noMark);
+    const isInOrder = follows === null || hasCommit(record, follows);
+    // The session has gone on without it, or lacks the change that it builds on.
+    if (!(isInOrder && mayBury && goesOnFrom(record.mark, taken, from, base)))
+      return { ...settled, verdict: 'refused', mark: null };
     const before = record.mark;
     const outcome = this.commit(session, old, commit);
-    if (session.running.length === 0) this.unborn.delete(id);
     if (outcome.kind === 'new') {
+      if (found === null) this.live.add(session);
       session.taken = takenBy(before, taken, from, base, outcome.mark);
       return { ...settled, verdict: 'safe', mark: outcome.mark };
-    }
-    if (outcome.kind === 'made') {
-      return { ...settled, verdict: 'safe', mark: outcome.version === record.mark.version ? record.mark : null };
     }
     return { ...settled, verdict: outcome.kind === 'gone' ? 'gone' : 'refused', mark: null };
   }

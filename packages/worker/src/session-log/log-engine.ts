@@ -268,7 +268,7 @@ export class LogEngine implements Engine {
       return session === undefined ? undefined : use(session);
     };
     const found = this.#waits.for(find, waitMs);
-    if (this.#waits.size > 0) this.#background.soon();
+    if (found instanceof Promise) this.#background.soon();
     return found;
   }
 

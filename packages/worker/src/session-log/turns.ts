@@ -12,8 +12,8 @@ export const turnMs = 50;
 export const turnBusyMs = 4;
 /** The same while a request waits for another worker's log. */
 export const turnSoonMs = 1;
-/** For so many milliseconds after a view change the other workers are expected to release it any moment. */
-export const releaseExpectedMs = 250;
+/** A worker that has waited for long looks less often: after this share of the time that it has waited. */
+export const backOffShare = 1 / 4;
 /** How often files are checked and deleted, in milliseconds. */
 export const tidyEveryMs = 1_000;
 /** A view is reported done again this often, in milliseconds: the supervisor may have been down. */
