@@ -1,4 +1,5 @@
 // One worker of session-log.mjs: runs the steps that its parent names, and measures the pauses of its event loop.
+import { openSync, readSync } from 'node:fs';
 import { setTimeout as sleep, setImmediate as turn } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { startEngine, viewOf, write } from './engine.mjs';
@@ -16,9 +17,11 @@ const { engine, log } = startEngine({ folder, node, ring: ['n1', 'n2'], done });
 const writesPerTurn = 20;
 const attributes = (bytes) => new Map([['value', Buffer.alloc(bytes, 1)]]);
 
+const [schedstat, line] = [openSync('/proc/thread-self/schedstat', 'r'), Buffer.alloc(64)];
+
+/** Of the event loop's thread alone, exact to one tick of the scheduler. */
 function cpuMs() {
-  const { user, system } = process.cpuUsage();
-  return (user + system) / 1_000;
+  return Number.parseInt(line.toString('latin1', 0, readSync(schedstat, line, 0, line.length, 0)), 10) / 1e6;
 }
 
 let longest = { wallMs: 0, busyMs: 0 };
@@ -28,7 +31,7 @@ function tick() {
   const now = { wallMs: performance.now(), cpuMs: cpuMs() };
   const wallMs = now.wallMs - last.wallMs;
   longest.wallMs = Math.max(longest.wallMs, wallMs);
-  // Without the time in which other processes had the processor.
+  // Without the time in which other threads had the processor.
   longest.busyMs = Math.max(longest.busyMs, Math.min(wallMs, now.cpuMs - last.cpuMs));
   last = now;
 }

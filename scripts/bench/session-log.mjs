@@ -11,7 +11,9 @@ const bytes = 200;
 const mib = (count) => `${(count / 2 ** 20).toFixed(0)} MiB`;
 
 function startWorker(folder, node) {
-  const child = fork(new URL('session-log-worker.mjs', import.meta.url), [folder, node], { execArgv: ['--expose-gc'] });
+  // One helper thread, as a worker has when there are more nodes than processors.
+  const execArgv = ['--expose-gc', '--v8-pool-size=1'];
+  const child = fork(new URL('session-log-worker.mjs', import.meta.url), [folder, node], { execArgv });
   const exited = once(child, 'exit');
   const ask = async (...step) => {
     child.send(step);
