@@ -77,8 +77,7 @@ describe('the supervisor is killed in the middle', () => {
     const starting = async () => (await first.status()).nodes[1];
     await waitUntil(async () => (await starting())?.incarnation === 2 && (await starting())?.pid !== null);
     const pid = (await starting())?.pid;
-    // It has been welcomed when both its sides are connected: its socket for copies is there.
-    await waitUntil(() => existsSync(join(first.runDir, 'sockets', 'n2.2.copy')), { what: 'its keeper' });
+    await waitUntil(() => existsSync(`${hold}.n2`), { what: 'its app, which runs after its welcome' });
     await killSupervisor(first);
     const second = await startAgain(first, { env, waitReady: false });
     await waitUntil(() => eventOf(second, 'ready'), { what: 'the second start' });
@@ -95,22 +94,23 @@ describe('the supervisor is killed in the middle', () => {
     const users = await createUsers(first.url, 3_000);
     writeFileSync(hold, 'n2');
     await first.kill('n2');
-    await waitUntil(async () => (await first.status()).nodes[1]?.incarnation === 2);
+    await waitUntil(async () => existsSync(`${hold}.n2`) && (await first.status()).settled);
+    // The join cannot end while n1 has not released its sessions.
+    const stopped = await first.kill('n1', 'SIGSTOP');
     rmSync(hold);
-    const newest = () => readFileSync(join(first.runDir, 'views.json'), 'utf8').trimEnd().split('\n').at(-1) ?? '';
-    await waitUntil(() => !newest().includes('"next":null'), { every: 1, what: 'a joint view' });
+    await waitUntil(async () => (await first.status()).ring.includes('n2'), { what: 'the join' });
+    expect((await first.status()).settled).toBe(false);
     await killSupervisor(first);
-    const isJoint = !newest().includes('"next":null');
+    process.kill(stopped, 'SIGCONT');
     const second = await startAgain(first, { env });
     const status = await second.settled(60_000);
-    expect(isJoint).toBe(true);
     expect(status.nodes[1]).toMatchObject({ incarnation: 2 });
     for (let from = 0; from < users.length; from += 100) await checkAll(users.slice(from, from + 100));
   });
 });
 
 describe('who comes back', () => {
-  test('a worker that stands still: killed after a second, replaced, nothing lost; the others are not waited for', async () => {
+  test('a worker that stands still: killed for hanging, replaced, nothing lost; the others are not waited for', async () => {
     const first = await startCluster();
     const users = await createUsers(first.url, 40);
     const before = await first.settled();
@@ -118,7 +118,7 @@ describe('who comes back', () => {
     const pid = Number(before.nodes[2]?.pid);
     process.kill(pid, 'SIGSTOP');
     const second = await startAgain(first);
-    expect(second.output()).toContain('n3.1 did not come back to the new supervisor: it is killed');
+    expect(second.output()).toContain('n3 is killed for hanging: its process has been silent');
     const after = await second.settled();
     expect(after.nodes.map(({ incarnation }) => incarnation)).toEqual([1, 1, 2, 1]);
     expect(isRunning(pid)).toBe(false);
@@ -139,7 +139,7 @@ describe('who comes back', () => {
     await checkAll(users);
   });
 
-  test('one dies and another stands still: the second may hold the last copies, so it is spared, and they are served', async () => {
+  test('one dies and another stands still: the takeover does not kill the second', async () => {
     const first = await startCluster();
     const users = await createUsers(first.url, 60);
     const before = await first.settled();

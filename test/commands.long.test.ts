@@ -45,7 +45,7 @@ test('curl: each node answers for itself; a session only where it lives, and nob
   const { node, count } = (await user.get('/api/counter')).json();
   const before = await limpet('curl', String(node), '/api/counter', '-X', 'POST', '-b', user.cookieHeader);
   expect(JSON.parse(before.stdout)).toEqual({ node, count: Number(count) + 1 });
-  // It was committed and copied like any other write.
+  // It was committed like any other write.
   expect((await user.get('/api/counter')).json().count).toBe(Number(count) + 1);
   const other = node === 'n1' ? 'n2' : 'n1';
   const refused = await limpet('curl', other, '/api/counter', '-b', user.cookieHeader);
@@ -66,7 +66,7 @@ test('top: in a terminal: shows, kills after a question, fits a smaller window, 
   const top = `sh -c 'echo $$ > pid; exec "${process.execPath}" "${limpetBin}" top'; echo "exit $?"; stty -g | cksum`;
   await tmux('new-session', '-d', '-x', '100', '-y', '24', `stty -g | cksum; ${top}; read line; ${top}; sleep 100`);
   try {
-    await sees('every session has its copies');
+    await sees('settled');
     await sees(' ▸ n1');
     await tmux('send-keys', 'Down');
     await sees(' ▸ n2');

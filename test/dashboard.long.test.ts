@@ -90,7 +90,7 @@ test('dashboard: a kill by its button, with the keyboard alone: seen at once, fo
   await tabTo(page, `kill ${victim}`);
   await page.keyboard.press('Enter');
   const dialog = page.getByRole('dialog');
-  await expect.poll(() => dialog.textContent()).toMatch(/serves [\d,]+ sessions\. n\d, .* have the copies/);
+  await expect.poll(() => dialog.textContent()).toMatch(/serves [\d,]+ sessions\. n\d, .* take over about/);
   await page.keyboard.press('Escape');
   expect(await isFocused(page, `kill ${victim}`)).toBe(true);
 

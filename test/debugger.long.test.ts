@@ -56,7 +56,7 @@ test('a debugger stops a worker at a breakpoint for longer than the hang limit: 
   await person.send('Debugger.enable');
   await person.send('Debugger.pause');
   await person.heard('Debugger.paused');
-  // Whoever is homed there waits; the rest goes on, writes that are copied to it included.
+  // Whoever is homed there waits; the rest goes on.
   const waiting = user.post('/api/counter');
   await waitUntil(() => changes(cluster, 'spared', node).length > 0, { what: `${node} to be spared` });
   expect(changes(cluster, 'spared', node)[0]).toMatchObject({ guard: 'inspector', clock: 'loop' });

@@ -8,10 +8,9 @@ import { eventOf, savedFiles } from './support/full-stop.ts';
 
 /**
  * One run directory per format that there has ever been, as a cluster of that time left it. Every later version must load
- * each of them; what is in it does not expire before the year 8000.
+ * each of them; what is in it does not expire before the year 2100.
  */
-const formats = [1];
-const leftAt = (format: number): string => fileURLToPath(new URL(`./fixtures/full-stop-${format}`, import.meta.url));
+const leftAt = (name: string): string => fileURLToPath(new URL(`./fixtures/${name}`, import.meta.url));
 
 /** The ids in format 1: a session with every type, one that was destroyed, one past its absolute end, a plain one. */
 const ada = 'EAEBAQEBAQEBAQEBAQEBAQEBAQEBARKHzQ2tBYRV';
@@ -19,9 +18,9 @@ const destroyed = 'EAICAgICAgICAgICAgICAgICAgICAk8Lg1Wz5zkj';
 const ended = 'EAMDAwMDAwMDAwMDAwMDAwMDAwMDA-fIz-cTFAg4';
 const dora = 'EAQEBAQEBAQEBAQEBAQEBAQEBAQEBGruYFik9ven';
 
-function folderOf(format: number, keepKeys: boolean): string {
+function folderOf(name: string, keepKeys: boolean): string {
   const folder = temporaryFolder();
-  cpSync(leftAt(format), join(folder, '.limpet'), {
+  cpSync(leftAt(name), join(folder, '.limpet'), {
     recursive: true,
     filter: (path) => keepKeys || !path.endsWith('keys'),
   });
@@ -36,8 +35,8 @@ function clientOf(cluster: Cluster, id: string): Client {
   return client;
 }
 
-test.each(formats)('format %i: a file of that time is loaded, with every type in it', async (format) => {
-  const cluster = await startCluster({ folder: folderOf(format, true), nodes: 2 });
+test('the earliest session file is loaded, with every type in it', async () => {
+  const cluster = await startCluster({ folder: folderOf('full-stop-1', true), nodes: 2 });
   expect(eventOf(cluster, 'sessions-loaded')).toMatchObject({ sessions: 2, expired: 1, unverified: 0, missing: 0 });
   const client = clientOf(cluster, ada);
   expect((await client.get('/api/me')).json()).toMatchObject({ name: 'Ada', count: 41, id: ada });
@@ -50,9 +49,32 @@ test.each(formats)('format %i: a file of that time is loaded, with every type in
 });
 
 test('other keys than those that signed the ids: nothing is loaded, and all are counted', async () => {
-  const cluster = await startCluster({ folder: folderOf(1, false), nodes: 2 });
+  const cluster = await startCluster({ folder: folderOf('full-stop-1', false), nodes: 2 });
   expect(eventOf(cluster, 'sessions-loaded')).toMatchObject({ sessions: 0, expired: 0, unverified: 4 });
   expect((await clientOf(cluster, ada).get('/api/me')).json()).toMatchObject({ name: null, count: 0 });
   expect(savedFiles(cluster)).toEqual([]);
-  expect(readFileSync(join(cluster.runDir, 'keys'), 'utf8')).not.toBe(readFileSync(join(leftAt(1), 'keys'), 'utf8'));
+  expect(readFileSync(join(cluster.runDir, 'keys'), 'utf8')).not.toBe(
+    readFileSync(join(leftAt('full-stop-1'), 'keys'), 'utf8'),
+  );
 });
+
+test.each([1, 2])(
+  'a run directory of contract %i: sessions, a logout and a stored response are all there',
+  async (contract) => {
+    const name = `run-directory-${contract}`;
+    const ids = JSON.parse(readFileSync(join(leftAt(name), 'ids.json'), 'utf8'));
+    const cluster = await startCluster({ folder: folderOf(name, true), nodes: 2 });
+    expect(eventOf(cluster, 'sessions-loaded')).toMatchObject({ sessions: 7, expired: 0, unverified: 0, missing: 0 });
+    expect(await cluster.status()).toMatchObject({ view: { term: 2 }, next: null });
+    expect(savedFiles(cluster)).toEqual([]);
+    const client = clientOf(cluster, ids.ada);
+    expect((await client.get('/types')).json()).toEqual({ changed: [], of: 12 });
+    const headers = { 'Idempotency-Key': '"8e03978e-40d5-43dd-bc93-6894a57f9324"' };
+    expect((await client.send('/api/counter', { method: 'POST', headers })).json().count).toBe(1);
+    expect((await client.get('/api/me')).json()).toMatchObject({ name: 'Ada', count: 2 });
+    expect((await clientOf(cluster, ids.destroyed).get('/api/me')).json().name).toBe(null);
+    for (const [at, id] of ids.counters.entries()) {
+      expect((await clientOf(cluster, id).post('/api/counter')).json().count).toBe(at + 2);
+    }
+  },
+);

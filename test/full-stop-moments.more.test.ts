@@ -1,67 +1,75 @@
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { tallyOf } from './support/checker.ts';
+import { checkAll, killSupervisor } from './support/adoption.ts';
 import { Client } from './support/client.ts';
-import { type Cluster, startCluster } from './support/cluster.ts';
+import { startCluster, temporaryFolder } from './support/cluster.ts';
 import { runLimpet } from './support/command.ts';
-import { eventOf, movedTo, pullThePlug, savedFiles, usersAt } from './support/full-stop.ts';
-import { createUsers, readOnce } from './support/load.ts';
+import { eventOf, movedTo, pullThePlug, savedFiles, savedSegment, usersAt } from './support/full-stop.ts';
+import { createUsers } from './support/load.ts';
+import { logsInSharedMemory } from './support/shared-memory.ts';
 import { waitUntil } from './support/wait-until.ts';
 
-const socketsOf = ({ runDir }: Cluster): readonly string[] => {
-  const folder = join(runDir, 'sockets');
-  return existsSync(folder) ? readdirSync(folder) : [];
-};
-
-/** Moments of a start, each told by what it leaves in the run directory. */
-const moments: readonly (readonly [string, (cluster: Cluster) => boolean])[] = [
-  ['the supervisor listens', (cluster) => socketsOf(cluster).includes('control')],
-  ['the first keeper listens', (cluster) => socketsOf(cluster).some((name) => name.endsWith('.copy'))],
-  ['the last keeper listens', (cluster) => socketsOf(cluster).filter((name) => name.endsWith('.copy')).length === 3],
-  ['the first app listens', (cluster) => socketsOf(cluster).some((name) => name.endsWith('.http'))],
-  ['the last app listens', (cluster) => socketsOf(cluster).filter((name) => name.endsWith('.http')).length === 3],
+/** The supervisor kills itself before or after a file gets a name. `isStop`: during a stop, else during the start. */
+const moments = [
+  { at: 'before=session-log.json', isStop: false },
+  { at: 'after=session-log.json', isStop: false },
+  { at: 'before=part$', isStop: false },
+  { at: 'before=saved-[^.]*$', isStop: true },
+  { at: 'after=saved-[^.]*$', isStop: true },
 ];
 
-test('everything killed at five moments of a start, before anything is served: the next start has every session', async () => {
-  const first = await startCluster({ nodes: 3 });
-  const users = await createUsers(first.url, 500);
+test('everything killed at three moments of a start and two of a stop, with writes between: the next start has every write', async () => {
+  const first = await startCluster({ nodes: 2 });
+  let users = await createUsers(first.url, 100);
   await first.stop();
   const { folder } = first;
-  const survived: string[] = [];
-  for (const [name, isReached] of moments) {
-    const kept = savedFiles(first);
-    const attempt = await startCluster({ folder, nodes: 3, waitReady: false });
-    await waitUntil(() => isReached(attempt), { every: 1, what: name });
+  for (const { at, isStop } of moments) {
+    const hook = `--import=${new URL(`./fixtures/kill-at-rename.mjs?${at}`, import.meta.url).href}`;
+    const attempt = await startCluster({
+      folder,
+      nodes: 2,
+      waitReady: isStop,
+      through: ([node = '', ...rest]) => [node, hook, ...rest],
+    });
+    if (isStop) {
+      users = usersAt(attempt, users);
+      await checkAll(users);
+    }
+    await (isStop ? attempt.stop() : attempt.ended());
+    expect(attempt.supervisor.signalCode, at).toBe('SIGKILL');
     await pullThePlug(attempt);
-    // It got further than that moment: the files are of no use any more, and that is what is tried elsewhere.
-    if (eventOf(attempt, 'node-joined') !== undefined) continue;
-    survived.push(name);
-    expect(savedFiles(attempt), name).toEqual(kept);
   }
-  expect(survived.length).toBeGreaterThan(2);
   const last = await startCluster({ folder, nodes: 3 });
-  const found = eventOf(last, 'sessions-loaded');
-  expect(found).toMatchObject({ sessions: 500, missing: 0 });
-  for (const user of usersAt(last, users)) await readOnce(user);
-  expect(tallyOf(users.map(({ check }) => check))).toMatchObject({ acknowledged: 500, lost: 0, failedReads: 0 });
+  expect(eventOf(last, 'sessions-loaded')).toMatchObject({ sessions: 100, missing: 0 });
+  await checkAll(usersAt(last, users));
+  expect([savedFiles(last), logsInSharedMemory(folder).length]).toEqual([[], 1]);
 });
 
-test('a worker killed again and again while sessions are loaded: the load begins anew, nothing is lost', async () => {
-  const first = await startCluster({ nodes: 3, flags: ['--store', 'memory'] });
-  const users = await createUsers(first.url, 3_000);
-  await first.stop();
-  const second = await startCluster({ folder: first.folder, nodes: 3, flags: ['--store', 'memory'], waitReady: false });
-  const listens = (): boolean => socketsOf(second).filter((name) => name.endsWith('.http')).length === 3;
-  await waitUntil(listens, { every: 1, what: 'all apps to listen' });
-  const tables = await runLimpet(['status', '--json', '--run-dir', second.runDir]);
-  const [victim] = tables.code === 0 ? (JSON.parse(tables.stdout).nodes as { pid: number }[]) : [];
-  if (victim !== undefined && eventOf(second, 'sessions-loaded') === undefined) process.kill(victim.pid, 'SIGKILL');
-  await waitUntil(() => eventOf(second, 'ready'), { timeout: 30_000, what: 'the ready line' });
-  const found = eventOf(second, 'sessions-loaded');
-  expect(found).toMatchObject({ sessions: 3_000, missing: 0 });
-  for (const user of usersAt(second, users)) await readOnce(user);
-  expect(tallyOf(users.map(({ check }) => check))).toMatchObject({ acknowledged: 3_000, lost: 0, failedReads: 0 });
+test('--session-log in a folder with other files: found by a takeover with another one, and by a start after the orphans have ended', async () => {
+  const place = temporaryFolder();
+  chmodSync(place, 0o755);
+  writeFileSync(join(place, 'notes.txt'), 'not ours');
+  const flags = ['--session-log', place, '--session-sync', '100ms'];
+  const first = await startCluster({ nodes: 2, flags });
+  const { folder } = first;
+  const users = await createUsers(first.url, 20);
+  const { stdout } = await runLimpet(['sessions', '--top', '--run-dir', first.runDir]);
+  expect(stdout).toMatch(new RegExp(`session log: [\\d,]+ bytes, [\\d,]+ live, in ${place}/limpet-log-`));
+  await killSupervisor(first);
+  const second = await startCluster({ folder, nodes: 2, flags: ['--session-log', join(folder, 'other')] });
+  expect(eventOf(second, 'adopted')?.differences).toContainEqual(
+    expect.objectContaining({ option: 'sessionLog', takes: 'stop' }),
+  );
+  await second.kill('n1');
+  expect((await second.settled()).sessionLog?.folder).toContain(place);
+  await checkAll(users);
+  await killSupervisor(second);
+  const orphans = () => [...first.pids(), ...second.pids()];
+  for (const pid of orphans()) process.kill(pid, 'SIGTERM');
+  await waitUntil(() => orphans().length === 0, { what: 'the orphans to end' });
+  await checkAll(usersAt(await startCluster({ folder, nodes: 2 }), users));
+  expect(readdirSync(place)).toEqual(['notes.txt']);
 });
 
 test('idle for longer than its limit while the cluster was down: the session has ended, and is counted', async () => {
@@ -90,7 +98,7 @@ test('--keep-sessions off: a stop leaves nothing on disk, and a start loads noth
   await new Client(second.url).post('/login', 'Otto');
   await second.stop();
   expect(eventOf(second, 'sessions-saved')).toBe(undefined);
-  expect(savedFiles(second)).toEqual(kept);
+  expect([savedFiles(second), logsInSharedMemory(second.folder)]).toEqual([kept, []]);
 
   // The cluster went on after they were written: they are old, and never loaded as if they were new.
   const third = await startCluster({ folder: first.folder, nodes: 2 });
@@ -99,16 +107,15 @@ test('--keep-sessions off: a stop leaves nothing on disk, and a start loads noth
   expect((await movedTo(third, client).get('/api/me')).json().name).toBe(null);
 });
 
-test('one copy, and files cut or of a format to come: the start goes on, and says what is missing', async () => {
+test('a saved log is cut, another has a format to come: the start goes on, and says what is missing', async () => {
   const flags = ['--store', 'memory'];
   const before = await startCluster({ nodes: 2, flags });
   await createUsers(before.url, 30);
   await before.stop();
-  const [cut = '', toCome = ''] = savedFiles(before).map((file) => join(before.runDir, 'sessions', file));
-  writeFileSync(cut, readFileSync(cut).subarray(0, 64 + 12 + 20));
-  const bytes = readFileSync(toCome);
-  bytes.writeUInt16BE(7, 8);
-  writeFileSync(toCome, bytes);
+  const [cut, toCome] = [savedSegment(before), join(before.runDir, 'sessions', `saved-${'f'.repeat(16)}`)];
+  writeFileSync(cut, readFileSync(cut).subarray(0, 96));
+  mkdirSync(toCome);
+  writeFileSync(join(toCome, 'manifest.json'), '{"format":7}');
 
   const after = await startCluster({ folder: before.folder, nodes: 2, flags });
   const aside = after.events.filter(({ event }) => event === 'sessions-set-aside');
@@ -118,7 +125,7 @@ test('one copy, and files cut or of a format to come: the start goes on, and say
   ]);
   const loaded = eventOf(after, 'sessions-loaded');
   expect(loaded?.sessions).toBe(0);
-  expect(loaded?.missing).toBeGreaterThan(0);
+  expect(loaded?.missing).toBe(30);
   expect(savedFiles(after).map((file) => file.split('.').at(-1))).toEqual(['damaged', 'unknown']);
 });
 

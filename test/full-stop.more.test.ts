@@ -5,8 +5,9 @@ import { tallyOf } from './support/checker.ts';
 import { Client } from './support/client.ts';
 import { startCluster } from './support/cluster.ts';
 import { runLimpet } from './support/command.ts';
-import { eventOf, movedTo, pullThePlug, savedFiles, usersAt } from './support/full-stop.ts';
+import { eventOf, movedTo, pullThePlug, savedFiles, savedSegment, usersAt } from './support/full-stop.ts';
 import { createUsers, readOnce, startLoad } from './support/load.ts';
+import { logsInSharedMemory } from './support/shared-memory.ts';
 import { waitUntil } from './support/wait-until.ts';
 
 test('full stop under load, start with fewer nodes: every acknowledged write is there', async () => {
@@ -17,7 +18,8 @@ test('full stop under load, start with fewer nodes: every acknowledged write is 
   expect(await before.stop()).toBe(0);
   await load.end();
   expect(eventOf(before, 'sessions-saved')).toMatchObject({ sessions: 60, unsaved: 0 });
-  expect(savedFiles(before).length).toBeGreaterThan(4);
+  expect(savedFiles(before)).toEqual([expect.stringMatching(/^saved-\w+$/)]);
+  expect(logsInSharedMemory(before.folder)).toEqual([]);
 
   const after = await startCluster({ folder: before.folder, nodes: 3 });
   expect(eventOf(after, 'sessions-loaded')).toMatchObject({ sessions: 60, expired: 0, unverified: 0, missing: 0 });
@@ -66,23 +68,23 @@ test('a POST under an Idempotency-Key, a full stop, the same POST: the same answ
   expect((await again.get('/api/counter')).json().count).toBe(2);
 });
 
-test('a file damaged while the cluster was down: set aside and named, its sessions come from the copies', async () => {
+test('a record damaged while the cluster was down: counted and named, the other sessions are loaded', async () => {
   const before = await startCluster();
   const users = await createUsers(before.url, 40);
   await before.stop();
-  const name = savedFiles(before).find((file) => file.includes('app')) ?? '';
-  const path = join(before.runDir, 'sessions', name);
+  const [name] = savedFiles(before);
+  const path = savedSegment(before);
   const bytes = readFileSync(path);
-  // The length of the first record: nothing behind it can be read.
+  // In the first record.
   bytes[64] = (bytes[64] ?? 0) ^ 0xff;
   writeFileSync(path, bytes);
 
   const after = await startCluster({ folder: before.folder });
   expect(eventOf(after, 'sessions-set-aside')).toMatchObject({ file: name, now: `${name}.damaged` });
-  expect(eventOf(after, 'sessions-loaded')).toMatchObject({ sessions: 40, missing: 0 });
+  expect(eventOf(after, 'sessions-loaded')).toMatchObject({ sessions: 39, missing: 1 });
   expect(savedFiles(after)).toEqual([`${name}.damaged`]);
   for (const user of usersAt(after, users)) await readOnce(user);
-  expect(tallyOf(users.map(({ check }) => check))).toMatchObject({ lost: 0, failedReads: 0, acknowledged: 40 });
+  expect(tallyOf(users.map(({ check }) => check))).toMatchObject({ lost: 1, failedReads: 0, acknowledged: 39 });
 });
 
 test('loaded, written to, then everything is killed at once: the old state does not come back', async () => {
@@ -100,23 +102,26 @@ test('loaded, written to, then everything is killed at once: the old state does 
   expect((await movedTo(third, client).get('/api/me')).json().name).toBe(null);
 });
 
-test('the folder cannot be written: limpet stop says how many sessions are lost, and why, and exits 1', async () => {
+test('the folder cannot be written: limpet stop says how many sessions are not saved, and why, and exits 1; the log stays for a second stop', async () => {
   const cluster = await startCluster({ nodes: 2 });
   await createUsers(cluster.url, 20);
   rmSync(join(cluster.runDir, 'sessions'), { recursive: true, force: true });
   writeFileSync(join(cluster.runDir, 'sessions'), 'not a folder');
   const { code, stdout, stderr } = await runLimpet(['stop', '--run-dir', cluster.runDir]);
   expect([code, stdout]).toEqual([1, 'stopped\n']);
-  expect(stderr).toMatch(/^limpet: 20 sessions could not be saved and are lost: n1: ENOTDIR/);
+  expect(stderr).toMatch(/^limpet: 20 sessions could not be saved: ENOTDIR.*the session log stays in /);
   expect(eventOf(cluster, 'sessions-saved')).toMatchObject({
     sessions: 0,
     unsaved: 20,
     why: expect.stringContaining('ENOTDIR'),
     msg: expect.stringMatching(/^20 sessions not saved/),
   });
+  rmSync(join(cluster.runDir, 'sessions'));
+  expect((await runLimpet(['stop', '--run-dir', cluster.runDir])).stderr).toContain('20 sessions saved');
+  expect([savedFiles(cluster).length, logsInSharedMemory(cluster.folder)]).toEqual([1, []]);
 });
 
-test('supervisor killed, then `limpet stop`: the workers save by themselves, and the next start has the sessions', async () => {
+test('supervisor killed, then `limpet stop`: the command saves, and the next start has the sessions', async () => {
   const before = await startCluster({ nodes: 2 });
   const client = new Client(before.url);
   await client.post('/login', 'Uma');

@@ -1,3 +1,5 @@
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { release } from '@limpet/core';
 import { expect, test } from 'vitest';
 import { killSupervisor, startAgain } from './support/adoption.ts';
@@ -52,6 +54,8 @@ test('processes of an older version without their supervisor: a start names them
   const left = '`limpet start` of version 0.0.9 takes them over';
   expect(await limpetIn(older, 'status')).toMatchObject({ code: 1, output: expect.stringContaining(left) });
   const pids = older.pids();
+  // The processes themselves say which version started them.
+  rmSync(join(older.runDir, 'cluster.json'));
   expect(await limpetIn(older, ...startArgs)).toMatchObject({ code: 1, output: expect.stringMatching(names) });
   expect(older.pids()).toEqual(pids);
   expect(await limpetIn(older, 'stop')).toMatchObject({ code: 0 });

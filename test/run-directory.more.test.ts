@@ -1,4 +1,4 @@
-import { readdirSync, readFileSync, rmSync } from 'node:fs';
+import { readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { Client } from './support/client.ts';
@@ -10,37 +10,44 @@ import { waitUntil } from './support/wait-until.ts';
 const isRenewed = ({ events }: Cluster): boolean =>
   events.some(({ msg }) => String(msg).includes('has been made anew'));
 
-test('the run directory is deleted: commands find the cluster, dead nodes come back, a stop keeps the sessions', async () => {
-  const cluster = await startCluster({ nodes: 2 });
-  const { runDir } = cluster;
-  const limpet = (...args: readonly string[]) => runLimpet([...args, '--run-dir', runDir]);
-  const user = new Client(cluster.url);
-  await user.post('/login', 'Ada');
-  const secrets = () => ['keys', 'admin-token'].map((name) => readFileSync(join(runDir, name), 'utf8'));
-  const before = secrets();
+test.each([
+  ['without', []],
+  ['with', ['--session-sync', '1s']],
+])(
+  'the run directory is deleted %s the session log: commands find the cluster, dead nodes come back, a stop keeps the sessions',
+  async (_, flags) => {
+    const cluster = await startCluster({ nodes: 2, flags });
+    const { runDir } = cluster;
+    const limpet = (...args: readonly string[]) => runLimpet([...args, '--run-dir', runDir]);
+    const user = new Client(cluster.url);
+    await user.post('/login', 'Ada');
+    const secrets = () => ['keys', 'admin-token'].map((name) => readFileSync(join(runDir, name), 'utf8'));
+    const before = secrets();
 
-  rmSync(runDir, { recursive: true });
-  const status = await limpet('status');
-  expect([status.code, status.stderr]).toEqual([0, '']);
-  expect(isRenewed(cluster)).toBe(true);
-  expect(secrets()).toEqual(before);
-  await waitUntil(
-    () => readdirSync(join(runDir, 'sockets')).filter((name) => /\.(?:http|copy)$/.test(name)).length === 4,
-    {
+    // In one step: the cluster may write there again before a slow deletion is over.
+    renameSync(runDir, `${runDir}.gone`);
+    rmSync(`${runDir}.gone`, { recursive: true });
+    const status = await limpet('status');
+    expect([status.code, status.stderr]).toEqual([0, '']);
+    expect(isRenewed(cluster)).toBe(true);
+    expect(secrets()).toEqual(before);
+    await waitUntil(() => readdirSync(join(runDir, 'sockets')).filter((name) => name.endsWith('.http')).length === 2, {
       what: 'the sockets of both nodes',
-    },
-  );
-  // Over the new sockets: a request past the balancer, then copies for a node that has never had a link.
-  expect((await limpet('curl', 'n2', '/api/me')).code).toBe(0);
-  for (const node of ['n1', 'n2']) {
-    await cluster.kill(node);
-    await cluster.settled();
-    expect((await user.get('/api/me')).json().name).toBe('Ada');
-  }
-  expect((await limpet('stop')).code).toBe(0);
-  const next = await startCluster({ folder: cluster.folder, nodes: 2 });
-  expect((await movedTo(next, user).get('/api/me')).json().name).toBe('Ada');
-});
+    });
+    const logs = (await cluster.status()).sessionLog?.folder ?? '';
+    await waitUntil(() => readdirSync(logs).length === 2, { what: 'the logs of both nodes' });
+    // Over the new sockets: a request past the balancer, then new processes.
+    expect((await limpet('curl', 'n2', '/api/me')).code).toBe(0);
+    for (const node of ['n1', 'n2']) {
+      await cluster.kill(node);
+      await cluster.settled();
+      expect((await user.get('/api/me')).json().name).toBe('Ada');
+    }
+    expect((await limpet('stop')).code).toBe(0);
+    const next = await startCluster({ folder: cluster.folder, nodes: 2 });
+    expect((await movedTo(next, user).get('/api/me')).json().name).toBe('Ada');
+  },
+);
 
 test('the run directory is deleted and the supervisor gone: limpet stop ends what is left', async () => {
   const cluster = await startCluster({ nodes: 2 });

@@ -43,10 +43,10 @@ test('start: the run directory of a living cluster: refused, the cluster goes on
   expect((await fetchOnce(cluster.url)).status).toBe(200);
 });
 
-test('start: one node: serves, and says that nothing is copied', async () => {
+test('start: one node: serves, and says what its death means', async () => {
   const cluster = await startCluster({ nodes: 1 });
   expect((await fetchOnce(new URL('/api/counter', cluster.url), { method: 'POST', body: '' })).status).toBe(200);
-  expect(cluster.output()).toMatch(/not copied|one copy|no copy|nothing is copied/i);
+  expect(cluster.output()).toMatch(/its sessions wait for the next process/);
 });
 
 /** Sends bytes as they are; all that comes back until the far end closes. */

@@ -46,20 +46,20 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: limpet, instance: a, pool: shop, upstream: n2 }
             exp_annotations: { summary: n2 in the pool shop has been down for two minutes. }
-  - name: sessions without a copy while one is made, and for longer
+  - name: a session log that is full for a moment, and for longer
     interval: 15s
     input_series:
-      - series: limpet_unprotected_sessions{job="limpet",instance="a"}
-        values: 0 50 20 0x40
-      - series: limpet_unprotected_sessions{job="limpet",instance="b"}
-        values: 0 7x40
+      - series: limpet_session_log_up{node="n1",job="limpet",instance="a"}
+        values: 1 0 0 1x40
+      - series: limpet_session_log_up{node="n1",job="limpet",instance="b"}
+        values: 1 0x40
     alert_rule_test:
       - eval_time: 8m
-        alertname: LimpetSessionsUnprotected
+        alertname: LimpetSessionLogFails
         exp_alerts:
-          - exp_labels: { severity: warning, job: limpet, instance: b }
+          - exp_labels: { severity: critical, job: limpet, instance: b, node: n1 }
             exp_annotations:
-              summary: "7 sessions have been without a copy for five minutes: one more death loses them."
+              summary: "The session log of n1 has been full or failing for a minute."
   - name: one answer in fifty waits for more than a second
     interval: 15s
     input_series:

@@ -46,17 +46,17 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Something in {{ $labels.process }} keeps its event loop for {{ $value | humanizeDuration }}."
-      - alert: LimpetSessionsUnprotected
-        expr: limpet_unprotected_sessions > 0
-        for: 5m
-        labels: { severity: warning }
+      - alert: LimpetSessionLogFails
+        expr: limpet_session_log_up == 0
+        for: 1m
+        labels: { severity: critical }
         annotations:
-          summary: "{{ $value | humanize }} sessions have been without a copy for five minutes: one more death loses them."
+          summary: "The session log of {{ $labels.node }} has been full or failing for a minute."
       - alert: LimpetSessionsLost
         expr: delta(limpet_lost_sessions[10m]) > 0
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value | humanize }} sessions were lost with all their copies."
+          summary: "{{ $value | humanize }} sessions were lost with their node."
       - alert: LimpetRepositoryForgets
         expr: sum by (job, instance) (increase(limpet_repository_lost_total[10m])) > 0
         labels: { severity: critical }
@@ -68,4 +68,4 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "One answer in a hundred waits longer than {{ $value | humanizeDuration }} for its session to be copied."
+          summary: "One answer in a hundred waits longer than {{ $value | humanizeDuration }} for its session to be stored."

@@ -1,6 +1,7 @@
 # A shop on Limpet. Build it in the app's folder, which has package.json, package-lock.json and app.mjs:
 #   docker build -f Dockerfile -t shop .
-#   docker run --init --read-only --tmpfs /run/limpet:uid=1000,gid=1000,mode=0700 --cpus 4 -e LIMPET_NODES=auto -p 8080:8080 shop
+#   docker run --init --read-only --tmpfs /run/limpet:uid=1000,gid=1000,mode=0700 --shm-size 1g --cpus 4 -e LIMPET_NODES=auto -p 8080:8080 shop
+# The session log is in shared memory; with Docker's default of 64 MB it is in the run directory instead.
 # Limpet ends in good order as the first process, too; --init reaps what programs leave behind that the app has started.
 FROM node:22-bookworm-slim AS packages
 WORKDIR /srv/shop
@@ -13,7 +14,7 @@ ENV NODE_ENV=production \
     LIMPET_HOST=0.0.0.0 \
     LIMPET_RUN_DIR=/run/limpet/cluster
 WORKDIR /srv/shop
-# Code that the app cannot change; the run directory is all that it writes.
+# Code that the app cannot change; the run directory and /dev/shm are all that it writes.
 COPY --from=packages /srv/shop/node_modules ./node_modules
 COPY . .
 RUN install -d -o node -g node -m 700 /run/limpet

@@ -17,6 +17,7 @@ x-shop: &shop
   restart: unless-stopped
   # A stop takes under 10 s, and --kill-timeout on top.
   stop_grace_period: 30s
+  # Without LIMPET_STORE the sessions are in a log in shared memory: then add shm_size: 1g.
   read_only: true
   tmpfs:
     - /run/limpet:uid=1000,gid=1000,mode=0700

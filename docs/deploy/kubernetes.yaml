@@ -91,6 +91,7 @@ spec:
       volumes:
         - name: secret
           secret: { secretName: shop, defaultMode: 288 } # 0440
+        # Without LIMPET_STORE the sessions are in a log in shared memory: then mount a larger volume like this one at /dev/shm.
         - name: run
           emptyDir: { medium: Memory, sizeLimit: 64Mi }
         - name: tmp

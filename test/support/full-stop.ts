@@ -27,7 +27,7 @@ export function movedTo({ url }: Cluster, client: Client): Client {
 export const usersAt = (cluster: Cluster, users: readonly User[]): readonly User[] =>
   users.map(({ client, check }) => ({ client: movedTo(cluster, client), check }));
 
-/** SIGKILL for every process at once: as if the power had gone. */
+/** SIGKILL for every process at once. */
 export async function pullThePlug(cluster: Cluster): Promise<void> {
   const none = (): boolean => {
     const pids = cluster.pids();
@@ -36,3 +36,7 @@ export async function pullThePlug(cluster: Cluster): Promise<void> {
   };
   await waitUntil(none, { what: 'every process to be gone' });
 }
+
+/** The first segment of the log that a stop has saved. */
+export const savedSegment = (cluster: Cluster): string =>
+  join(cluster.runDir, 'sessions', savedFiles(cluster)[0] ?? '', 'logs', 'compacted-1', '00000001.log');

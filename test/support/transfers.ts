@@ -100,7 +100,7 @@ const momentStepMs = 0.5;
 
 /**
  * In each of `rounds` starts `send` and kills the node that `victim` names while it is under way. The next round begins when every
- * session has its copies again.
+ * session has been taken over.
  */
 export async function sendThroughKills(
   cluster: Cluster,

@@ -16,7 +16,7 @@ export async function versionsSeen(cluster: Cluster, users: readonly User[]): Pr
   return seen;
 }
 
-/** Every node of every version alive, and every session with its copies. */
+/** Every node of every version alive, and the view settled. */
 export const allAtHome = (cluster: Cluster): Promise<unknown> =>
   waitUntil(async () => {
     const { settled, nodes } = await cluster.status();
