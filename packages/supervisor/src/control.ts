@@ -5,7 +5,7 @@ export type Hello = ToSupervisor & { readonly kind: 'hello' };
 /** What comes after the greeting. */
 export type Report = Exclude<ToSupervisor, Hello | { readonly kind: 'proof' }>;
 
-/** One process, or part of one, on the other end of a control link. */
+/** The process on the other end of a control link. */
 export interface Peer {
   readonly role: ControlRole;
   readonly name: string;
@@ -15,7 +15,7 @@ export interface Peer {
   /** It has proven that it knows the cluster's key: a supervisor, this one or one before, has welcomed it. */
   readonly isProven: boolean;
   /** A peer that cannot keep up is cut off; it comes back and gets what it missed. */
-  send(message: FromSupervisor): void;
+  send(message: FromSupervisor, atOnce?: boolean): void;
 }
 
 export interface ControlHooks {
@@ -69,7 +69,10 @@ export class Control {
     const admit = (hello: Hello, isProven: boolean): void => {
       clearTimeout(timer);
       const { role, name, incarnation, seen } = hello;
-      const send: Peer['send'] = (message) => void (link.send(message) || link.close());
+      const send: Peer['send'] = (message, atOnce = false) => {
+        if (!link.send(message)) link.close();
+        else if (atOnce) link.flush();
+      };
       // Among the peers before it is admitted: its greeting may be what a view was waiting for, and it must see that view.
       const candidate: Peer = { role, name, incarnation, seen, isProven, send };
       peer = candidate;
@@ -103,9 +106,12 @@ export class Control {
     };
   }
 
-  /** Sends to every worker and balancer. */
+  /**
+   * Sends to every worker and balancer at once: a view must not wait for the log lines and starts that follow a death. Workers come first,
+   * so that they have the view when the retries arrive.
+   */
   broadcast(message: FromSupervisor): void {
-    for (const peer of this.#peers) if (peer.role !== 'command') peer.send(message);
+    for (const peer of [...this.of('app'), ...this.of('balancer'), ...this.of('holder')]) peer.send(message, true);
   }
 
   /** Sends to the app's loop of this worker. */

@@ -35,6 +35,11 @@ export class Flush {
     return { unsaved: this.#unsaved, why: this.#reasons.join('; ') || null };
   }
 
+  /** The workers that did not answer in time. */
+  get silent(): readonly string[] {
+    return [...this.#waiting].map(({ name }) => name);
+  }
+
   flushed(peer: Peer, { unsaved, why }: Report & { readonly kind: 'flushed' }): void {
     if (!this.#waiting.delete(peer) || unsaved === 0) return;
     this.#unsaved += unsaved;

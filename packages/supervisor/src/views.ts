@@ -51,6 +51,8 @@ export class Views {
     const lowest = this.damage === null ? 0 : Math.floor(nowMs / 1_000);
     const term = Math.max(this.#term, above, lowest) + 1;
     if (this.damage !== null && statSync(this.#path).isFile()) renameSync(this.#path, `${this.#path}.damaged`);
+    // Views of contract 1 have `next`. Without it, the file shows that no such version has run since (left-log.ts).
+    for (const { view } of this.#history) Reflect.deleteProperty(view, 'next');
     this.#write(this.#history, term, true);
     this.#term = term;
     return term;

@@ -8,8 +8,8 @@ const [old, fresh] = ['a first secret that is long enough', 'a second secret tha
 const keys = deriveKeys([fresh, old]);
 const nodes = [1, 2, 3, 4].map(nodeIdAt);
 
-const viewOf = (ring: readonly number[], next: readonly number[] | null = null): View => ({
-  ...{ term: 1, number: 7, ring: ring.map(nodeIdAt), next: next?.map(nodeIdAt) ?? null, leaving: [], copies: 2 },
+const viewOf = (ring: readonly number[]): View => ({
+  ...{ term: 1, number: 7, ring: ring.map(nodeIdAt), leaving: [], copies: 2 },
   members: Object.fromEntries(nodes.map((id) => [id, { id, incarnation: 1 }])),
   ...{ keyId: keys.keyId, hashVersion: 1 },
 });
@@ -28,12 +28,11 @@ test('why: an id alone, in a cookie, among others, signed by the app: the same a
   }
 });
 
-test('why: its home is not in the ring: who stands in for it, and where it moves when the home joins', () => {
+test('why: its home is not in the ring: who stands in for it', () => {
   const home = Number(primary?.slice(1));
   const others = [1, 2, 3, 4].filter((at) => at !== home);
   const away = ask(id, viewOf(others));
   expect(away.ranks.map(({ role }) => role)).toEqual(['absent', 'primary', 'buddy', 'spare']);
-  expect(ask(id, viewOf(others, [1, 2, 3, 4]))).toMatchObject({ primary: away.primary, movesTo: primary });
 });
 
 test('why: versions beside each other: those who run another one rank last, and the reason is named', () => {

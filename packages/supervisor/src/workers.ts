@@ -6,7 +6,7 @@ import type { Adopted } from './adopted-process.ts';
 import type { AppVersion } from './app-version.ts';
 import { decideRestart, longLifeMs } from './back-off.ts';
 import { workerLaunch } from './commands.ts';
-import { type DeathNote, takeDeathNote } from './death-note.ts';
+import { takeDeathNote } from './death-note.ts';
 import { classifyCause, type Ending, formatEnding, isCrash, isOutOfMemory } from './ending.ts';
 import type { ClusterEvent } from './events.ts';
 import { decideRuns } from './first-node.ts';
@@ -173,24 +173,23 @@ export class Workers {
 
   /** A member that died while there was no supervisor: how it ended is known only from the note it may have left. */
   burial({ id, incarnation }: Member): { readonly death: Death; readonly error: string | null } {
-    const note = this.#takeTraces(id, incarnation);
+    const note = takeDeathNote(this.#places.sockets, formatAddress({ id, incarnation }));
+    this.#removeSockets(id, incarnation);
     const how = 'while there was no supervisor';
     const cause = note === null ? 'unknown' : 'self';
     const death: Death = { node: id, incarnation, cause, how, running: note?.running ?? null };
     return { death, error: note?.error ?? null };
   }
 
-  /** Removes the sockets that a dead worker has left and takes its note, null when there is none. */
-  #takeTraces(id: NodeId, incarnation: number): DeathNote | null {
+  #removeSockets(id: NodeId, incarnation: number): void {
     const address = formatAddress({ id, incarnation });
     for (const end of ['http', 'peer']) {
       try {
         rmSync(join(this.#places.sockets, `${address}.${end}`), { force: true });
       } catch {
-        // On a disk that takes no changes any more: the others must learn of the death all the same.
+        // The disk is read-only; the next incarnation has other names.
       }
     }
-    return takeDeathNote(this.#places.sockets, address);
   }
 
   /** From now on the dead stay dead. */
@@ -311,7 +310,7 @@ export class Workers {
     const life = slot.life;
     if (life === null || life.incarnation !== incarnation) return;
     const at = performance.now();
-    const note = this.#takeTraces(slot.id, incarnation);
+    const note = takeDeathNote(this.#places.sockets, formatAddress({ id: slot.id, incarnation }));
     // A loop is hung by a request that runs on it, so that request is a suspect; a process is stopped from outside.
     // How a process ended that is not our child may be lost; the note is left only by one that ends of its own.
     const isSelf = life.hung?.clock === 'loop' || (ending.kind === 'unknown' && note !== null);
@@ -332,6 +331,7 @@ export class Workers {
     const inOrder = ending.kind === 'unknown' ? note === null : ending.kind === 'exit' && ending.code === 0;
     if (life.leaving && inOrder) this.#hooks.left(slot, life);
     else this.#hooks.died({ slot, life, death, error: thrown ?? memory, at });
+    this.#removeSockets(slot.id, incarnation);
     clearTimeout(life.timer);
     slot.output.finish();
     if (life.readyAt === null) life.held.fail();

@@ -53,6 +53,10 @@ class DialledLink<In, Out> implements Link<In, Out> {
     return this.#link?.send(message) ?? false;
   }
 
+  flush(): void {
+    this.#link?.flush();
+  }
+
   close(): void {
     this.#closed = true;
     if (this.#timer !== null) clearTimeout(this.#timer);

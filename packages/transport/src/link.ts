@@ -19,6 +19,8 @@ export interface Link<_In, Out> {
    * or too much is waiting, which ends the connection. Throws LIMPET_FRAME_TOO_LARGE and for what cannot be copied.
    */
   send(message: Out): boolean;
+  /** Writes the queued messages now. */
+  flush(): void;
   /** Ends the link for good once what was sent is written (at most `lingerMs`). No message is given out any more. */
   close(): void;
   readonly connected: boolean;

@@ -47,8 +47,14 @@ export class SessionPersistence {
 
   /** After the balancers have ended, and before the workers do. */
   async prepare(slots: readonly Slot[]): Promise<void> {
-    const { control, options } = this.#parts;
-    this.#unflushed = await this.flush.run(slots, control, options.store instanceof Repository);
+    const { control, options, places } = this.#parts;
+    const hasRepository = options.store instanceof Repository;
+    this.#unflushed = await this.flush.run(slots, control, hasRepository);
+    for (const node of hasRepository ? this.flush.silent : []) {
+      places.trouble(
+        `${node} did not answer at the stop: changes that it had not written to ${options.store} are lost`,
+      );
+    }
   }
 
   /** Interrupts or prevents the save. The logs stay for the next start. */
