@@ -1,11 +1,8 @@
-import { nodeIdAt } from '@limpet/core';
+import { execFileSync } from 'node:child_process';
 import { afterEach, expect, test } from 'vitest';
-import { type Answer, drawRequest, serveApp, stopWorkers, viewOf } from '../apps/worker.ts';
+import { type Answer, drawRequest, serveApp, stopWorkers } from '../apps/worker.ts';
 
 afterEach(stopWorkers);
-
-const [n1, n2] = [nodeIdAt(1), nodeIdAt(2)];
-const members = { n1: { id: n1, incarnation: 1 }, n2: { id: n2, incarnation: 1 } };
 
 /** The cookie of an answer, and what the balancer would find in it. */
 function given(answer: Answer): { readonly cookie: string; readonly session: string } {
@@ -13,16 +10,26 @@ function given(answer: Answer): { readonly cookie: string; readonly session: str
   return { cookie, session: /^JSESSIONID=s%3A([\w-]{40})\./.exec(cookie)?.[1] ?? '' };
 }
 
-test('express-session: the copy of a change is not acknowledged: no byte of the answer leaves, small or large', async () => {
-  // The second member never answers.
-  const view = viewOf(1, { ring: [n1, n2], copies: 2, members });
-  const worker = await serveApp('saving.mjs', { view, welcome: { store: 'buddy', deadlineMs: 500 } });
-  for (const path of ['/small', '/large']) {
-    const { status, body, headers } = await worker.ask(path, { method: 'POST' });
-    expect([path, status, body, headers['set-cookie']]).toEqual([path, 504, '', undefined]);
-    expect([path, headers['limpet-verdict']]).toEqual([path, 'unknown']);
-  }
-});
+// Only Linux can change the limits of a running process.
+test.runIf(process.platform === 'linux')(
+  'express-session: the log refuses a change: nothing of it is sent or kept',
+  async () => {
+    const worker = await serveApp('saving.mjs');
+    const limitFiles = (bytes: string) => execFileSync('prlimit', [`--pid=${worker.child.pid}`, `--fsize=${bytes}:`]);
+    const { cookie, session } = given(await worker.ask('/small', { method: 'POST' }));
+    const ask = (method: string, path: string) =>
+      worker.ask(path, { method, headers: { cookie }, internal: { session } });
+    limitFiles('1');
+    for (const path of ['/small', '/large', '/logout']) {
+      const { status, body, headers } = await ask('POST', path);
+      expect([path, status, body, headers['set-cookie']]).toEqual([path, 503, '', undefined]);
+      expect([path, headers['limpet-verdict']]).toEqual([path, 'unwritable']);
+      expect((await ask('GET', '/small')).body).toBe('{"count":1}');
+    }
+    limitFiles('unlimited');
+    expect((await ask('POST', '/small')).body).toBe('{"count":2}');
+  },
+);
 
 test('express-session: a request that comes again: carried out once, with its first answer while that is kept', async () => {
   const worker = await serveApp('saving.mjs');

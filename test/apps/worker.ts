@@ -20,7 +20,6 @@ export const viewOf = (number: number, change: Partial<View> = {}): View => ({
   term: 1,
   number,
   ring: [node],
-  next: null,
   leaving: [],
   members: { n1: { id: node, incarnation: 1 } },
   copies: 1,
@@ -96,18 +95,16 @@ export const drawRequest = (): string => randomBytes(16).toString('hex');
 export async function startApp(file: string, options: StartOptions = {}): Promise<Worker> {
   const sockets = mkdtempSync(join(tmpdir(), 'limpet-'));
   const messages: ToSupervisor[] = [];
-  // The app's loop and the keeper have a link each; both follow the views.
+  const sessionLog = { folder: mkdtempSync(join(sockets, 'log-')), syncMs: 0 };
   const links = new Set<Link<ToSupervisor, FromSupervisor>>();
   const listener = await listen<ToSupervisor, FromSupervisor>(join(sockets, 'control'), (from) => {
     links.add(from);
-    let role = '';
     return {
       close: () => links.delete(from),
       message(message) {
-        if (message.kind === 'hello') role = message.role;
-        if (role === 'app') messages.push(message);
+        messages.push(message);
         if (message.kind !== 'hello') return;
-        if (role === 'app') from.send({ ...welcome, ...options.welcome });
+        from.send({ ...welcome, sessionLog, ...options.welcome });
         from.send({ kind: 'views', views: [options.view ?? viewOf(1)], deaths: [] });
       },
     };

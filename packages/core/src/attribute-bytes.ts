@@ -1,7 +1,7 @@
 import type { Change, Encoded } from './messages.ts';
 
 /** What an attribute counts for wherever sessions are weighed: its name, and its encoded value. */
-export const attributeBytes = (name: string, value: Encoded): number => name.length + value.byteLength;
+export const attributeBytes = (name: string, value: Encoded): number => name.length + value.length;
 
 export function bytesOfAll(attributes: Iterable<readonly [string, Encoded]>): number {
   let bytes = 0;

@@ -179,13 +179,13 @@ function forget(record: WorkingRecord, request: RequestId): void {
   record.log.delete(request);
 }
 
-const bytesOf = (answer: Uint8Array | null): number => answer?.byteLength ?? 0;
+const bytesOf = (answer: Uint8Array | null): number => answer?.length ?? 0;
 
 /** The answer has left: its bytes need not be kept, the id stays (P2). */
 export function dropAnswer(record: WorkingRecord, request: RequestId): void {
   const entry = record.log.get(request);
   if (entry === undefined || entry.answer === null) return;
-  record.answerBytes -= entry.answer.byteLength;
+  record.answerBytes -= entry.answer.length;
   const { state, version, commits, at } = entry;
   record.log.set(request, { request, state, version, commits, answer: null, at });
 }

@@ -90,6 +90,11 @@ export function readPlacement(id: SessionId, target: Uint8Array): void {
   for (let at = 0; at < placementBytes; at++) target[at] = scratch[placementAt + at] ?? 0;
 }
 
+/** Writes all 30 bytes of the id into `target`. */
+export function readIdBytes(id: SessionId, target: Uint8Array): void {
+  decode(id, sessionIdCharacters, target);
+}
+
 /** The arm that the session was made in (P23). */
 export function armOf(id: SessionId): number {
   decode(id, 4, scratch);

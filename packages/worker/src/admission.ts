@@ -131,6 +131,7 @@ export class Admission implements Front {
       response: res,
       lines: () =>
         internalLines(head.request, views.current) + (hasSessions?.() === false ? noSessionsLine : '') + lastLine(),
+      cookieLine: lastLine,
       pieceWaitMs: waitMs,
       upgrade: res === null ? this.#followUpgrade(socket, leave) : undefined,
     };

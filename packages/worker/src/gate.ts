@@ -41,6 +41,8 @@ export interface Exchange {
   readonly response: ServerResponse | null;
   /** The lines for the head, asked when it leaves: the view may have changed since the request came. */
   readonly lines: () => string;
+  /** The Set-Cookie line among them, or nothing. */
+  readonly cookieLine?: () => string;
   /** Milliseconds that Limpet may hold each piece once the head is out. */
   readonly pieceWaitMs: number;
   readonly upgrade?: Upgrade | undefined;
@@ -198,7 +200,9 @@ export class Gate {
       return;
     }
     const isWhole = this.#isWhole(exchange, written);
-    const pieces = this.#headOut ? written : keepForOneUser(written, participant.cookieName, exchange.lines());
+    const pieces = this.#headOut
+      ? written
+      : keepForOneUser(written, participant.cookieName, exchange.cookieLine?.() ?? '');
     if (!this.#headOut) this.#headGrowth = (pieces[0]?.chunk.length ?? 0) - (written[0]?.chunk.length ?? 0);
     const verdict = reach(participant, exchange.context.request, isWhole ? smallAnswer(pieces) : null);
     if (verdict instanceof Promise) this.#await(exchange, verdict, pieces, done);

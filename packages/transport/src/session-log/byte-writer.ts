@@ -53,13 +53,14 @@ export class ByteWriter {
     const begin = this.#at + 4;
     let at = begin;
     if (length <= shortText) {
+      const buffer = this.#buffer;
       for (let index = 0; index < length; index += 1) {
         const code = value.charCodeAt(index);
         if (code > 0x7f) {
           at = begin;
           break;
         }
-        this.#buffer[at++] = code;
+        buffer[at++] = code;
       }
     }
     const isWritten = at - begin === length;

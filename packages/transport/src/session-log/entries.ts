@@ -3,6 +3,7 @@ import {
   bytesOfAll,
   type Encoded,
   lifeAttribute,
+  readIdBytes,
   readLife,
   type SessionId,
   type SessionRecord,
@@ -30,12 +31,12 @@ export function idOf(entry: Entry): SessionId | null {
   return entry.kind === 'change' ? entry.id : null;
 }
 
-const raw = Buffer.alloc(idBytes);
+const raw = new Uint8Array(idBytes);
 let rawOf: SessionId | null = null;
 
 /** The bytes of an id, valid until the next call. */
 export function rawId(id: SessionId): Uint8Array {
-  if (id !== rawOf) raw.write(id, 'base64url');
+  if (id !== rawOf) readIdBytes(id, raw);
   rawOf = id;
   return raw;
 }

@@ -57,6 +57,12 @@ export class SessionIndex {
     return isFree(shard, place) ? null : entryAt(shard, place);
   }
 
+  /** `chain` of the entry, 0 without one. */
+  chainOf(id: Uint8Array): number {
+    const shard = this.#shards[this.#take(id, 0)];
+    return shard?.words[this.#find(shard) * entryWords + chainAt] ?? 0;
+  }
+
   set(
     id: Uint8Array,
     at: number,
@@ -166,13 +172,13 @@ export class SessionIndex {
       key[word] =
         (id[byte] ?? 0) | ((id[byte + 1] ?? 0) << 8) | ((id[byte + 2] ?? 0) << 16) | ((id[byte + 3] ?? 0) << 24);
     }
-    return (key[2] ?? 0) % shardCount;
+    return slotOf(key[2], shardCount);
   }
 
   /** The place of the key, or the free one where it would be. */
   #find({ words, capacity }: Shard): number {
     const key = this.#key;
-    let place = (key[3] ?? 0) % capacity;
+    let place = slotOf(key[3], capacity);
     for (;;) {
       const word = place * entryWords;
       if (words[word + logAt] === 0) return place;
@@ -188,9 +194,9 @@ export class SessionIndex {
     for (let place = 0; place < shard.capacity; place += 1) {
       if (isFree(shard, place)) continue;
       const word = place * entryWords;
-      let free = (shard.words[word + 3] ?? 0) % resized.capacity;
+      let free = slotOf(shard.words[word + 3], resized.capacity);
       while (!isFree(resized, free)) free = free + 1 === resized.capacity ? 0 : free + 1;
-      resized.words.set(shard.words.subarray(word, word + entryWords), free * entryWords);
+      for (let at = 0; at < entryWords; at += 1) resized.words[free * entryWords + at] = shard.words[word + at] ?? 0;
     }
     return resized;
   }
@@ -200,6 +206,9 @@ function makeShard(capacity: number): Shard {
   const buffer = new ArrayBuffer(capacity * entryWords * 4);
   return { words: new Uint32Array(buffer), floats: new Float64Array(buffer), capacity };
 }
+
+/** Of 30 bits: V8 divides larger numbers as floats, which is much slower. */
+const slotOf = (word: number | undefined, slots: number): number => ((word ?? 0) & 0x3fff_ffff) % slots;
 
 const isFree = ({ words }: Shard, place: number): boolean => words[place * entryWords + logAt] === 0;
 
@@ -238,7 +247,7 @@ function closeGap(shard: Shard, place: number): void {
   const { words, capacity } = shard;
   let gap = place;
   for (let next = (place + 1) % capacity; !isFree(shard, next); next = (next + 1) % capacity) {
-    const wanted = (words[next * entryWords + 3] ?? 0) % capacity;
+    const wanted = slotOf(words[next * entryWords + 3], capacity);
     // Cyclic distances from where each would like to stand.
     if ((next - wanted + capacity) % capacity < (next - gap + capacity) % capacity) continue;
     words.copyWithin(gap * entryWords, next * entryWords, (next + 1) * entryWords);

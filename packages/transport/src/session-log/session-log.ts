@@ -188,7 +188,7 @@ export class SessionLog {
 
   /** Writes the session whole when too many records are needed to read it. A failure does no harm. */
   shorten(record: WorkingRecord): void {
-    const chain = this.#index.get(rawId(record.id))?.chain ?? 0;
+    const chain = this.#index.chainOf(rawId(record.id));
     if (chain < chainBytesMin || chain < chainBytesMin + 2 * weigh(record)) return;
     this.write([{ kind: 'whole', record: snapshot(record) }]);
   }

@@ -9,8 +9,10 @@ import type { LogEngineOptions } from './log-engine-options.ts';
 import type { NoteExchange } from './note-exchange.ts';
 import {
   backOffShare,
+  compactBacklogShare,
   compactBytes,
   followBytes,
+  manySessions,
   reportAgainMs,
   tidyEveryMs,
   turnBusyMs,
@@ -45,6 +47,8 @@ export class Background {
   #reported: View | null = null;
   #adopted: View | null = null;
   #logBytes = 0;
+  /** Bytes of work by which compaction is behind the writes. */
+  #compactBacklog = 0;
   /** Why the last turn failed; null when it did not. */
   why: string | null = null;
 
@@ -110,7 +114,7 @@ export class Background {
     const backOffMs = Math.floor(backOffShare * (now() - this.#waitingSinceMs));
     if (isBehind) this.#turnWithin(turnSoonMs);
     if (this.#isAwaited) this.#turnWithin(Math.max(turnSoonMs, backOffMs));
-    if (isBusy) this.#turnWithin(turnBusyMs);
+    if (isBusy) this.#turnWithin(this.#compactBacklog > 0 || log.size >= manySessions ? turnSoonMs : turnBusyMs);
     if (ownership.isMember && !ownership.isClear) this.#turnWithin(Math.max(turnBusyMs, backOffMs));
   }
 
@@ -147,8 +151,10 @@ export class Background {
     const isKeeping = isAtEnd && housekeeping.step(view, ownership.isClear);
     this.#report(view);
     // Compaction has to keep up with the requests, however much they write between two turns.
-    const bytes = compactBytes + 2 * Math.max(0, log.sizes.log - this.#logBytes);
+    const backlog = this.#compactBacklog + 2 * Math.max(0, log.sizes.log - this.#logBytes);
+    const bytes = compactBytes + compactBacklogShare * backlog;
     const isCompacting = log.compact(bytes, now() - logKeptMs(this.#options), (id) => sessions.cached(id));
+    this.#compactBacklog = isCompacting ? Math.max(0, backlog - bytes) : 0;
     this.#logBytes = log.sizes.log;
     return isKeeping || isCompacting;
   }

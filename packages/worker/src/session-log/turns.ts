@@ -2,8 +2,12 @@
 
 /** Bytes read of each other log in one turn. */
 export const followBytes = 256 * 1024;
-/** Bytes compacted in one turn, besides twice the bytes written since the turn before. */
+/** Bytes compacted in one turn. */
 export const compactBytes = 96 * 1024;
+/** Compaction that has fallen behind the writes also does this share of its backlog in each turn: longer turns are better than a full log. */
+export const compactBacklogShare = 1 / 64;
+/** From so many sessions on, a backlog is worked off with the shortest pauses: a takeover would take minutes. */
+export const manySessions = 100_000;
 /** Index entries that housekeeping looks at in one turn. */
 export const looksPerTurn = 250;
 /** Between two turns, in milliseconds. */
