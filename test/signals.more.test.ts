@@ -16,7 +16,11 @@ test('signals: a second SIGINT a second after the first: ends at once with 130, 
   cluster.supervisor.kill('SIGINT');
   expect(await cluster.ended()).toBe(130);
   expect(performance.now() - sentAt).toBeLessThan(2_000);
-  const notSaved = { sessions: 0, unsaved: 1, msg: '1 session not saved: it was ended at once' };
+  const notSaved = {
+    sessions: 0,
+    unsaved: 1,
+    msg: expect.stringMatching(/^1 session not saved: it was ended at once; the session log stays in /),
+  };
   expect(cluster.events.find(({ event }) => event === 'sessions-saved')).toMatchObject(notSaved);
   await waitUntil(() => cluster.pids().length === 0, { timeout: 3_000, what: 'the last process to end' });
 });

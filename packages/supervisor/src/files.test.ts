@@ -250,7 +250,7 @@ describe('keys', () => {
 
 describe('views', () => {
   const view = (number: number, term = 1): View => ({
-    ...{ term, number, ring: [nodeIdAt(1)], next: null, leaving: [], members: {} },
+    ...{ term, number, ring: [nodeIdAt(1)], leaving: [], members: {} },
     ...{ copies: 2, keyId: 1, hashVersion: 1 },
   });
   const numbers = (views: Views, seen: number | null) =>
@@ -269,7 +269,7 @@ describe('views', () => {
 
   test('reading: one bit has changed, half of it is there, it is another format: damaged, set aside, no term twice', () => {
     const path = join(folder, 'views.json');
-    new Views(path).persist(view(3, 4), []);
+    new Views(path).persist(view(3, 4), [], true);
     const good = readFileSync(path, 'utf8');
     const others = [good.replace('"copies":2', '"copies":3'), good.slice(0, -30), '', JSON.stringify(view(3, 4))];
     for (const text of others) {
@@ -285,9 +285,9 @@ describe('views', () => {
   test('a later supervisor: whoever has missed the last views of the term before gets them first', () => {
     const path = join(folder, 'views.json');
     const before = new Views(path);
-    for (let number = 1; number <= 40; number++) before.persist(view(number), []);
+    for (let number = 1; number <= 40; number++) before.persist(view(number), [], true);
     const views = new Views(path);
-    views.persist(view(1, 2), []);
+    views.persist(view(1, 2), [], true);
     expect(numbers(views, 38)).toEqual([39, 40, 1]);
     expect(numbers(views, 40)).toEqual([1]);
     expect(numbers(views, 41)).toEqual([1]);

@@ -7,16 +7,22 @@ import { dirname, join } from 'node:path';
  * `durable`: it is on disk, folder entry included, when this returns.
  */
 export function replaceFile(path: string, text: string, durable: boolean): void {
-  const draft = `${path}.new`;
-  const fd = openSync(draft, 'w', 0o600);
+  writeDraft(path, text, durable);
+  renameSync(draftOf(path), path);
+  if (durable) syncFolder(dirname(path));
+}
+
+/** The name of a file's next content until it replaces the file. */
+export const draftOf = (path: string): string => `${path}.new`;
+
+export function writeDraft(path: string, text: string, durable: boolean): void {
+  const fd = openSync(draftOf(path), 'w', 0o600);
   try {
     writeFileSync(fd, text);
     if (durable) fsyncSync(fd);
   } finally {
     closeSync(fd);
   }
-  renameSync(draft, path);
-  if (durable) syncFolder(dirname(path));
 }
 
 /** Syncs a folder and everything in it. */

@@ -64,6 +64,7 @@ export async function stopOrphans(runDir: string, emit: (event: ClusterEvent) =>
     );
     const left = takeLeftLog(sessionLog ?? readCurrent(run), run, new Views(run.views).newest, emit);
     const saved = left && (await saveLog(left, run, 0));
+    if (orphans.length === 0) return { orphans: [], saved };
     removeTraces(run);
     if (sockets !== null) removeSocketsFolder(sockets);
     return { orphans: orphans.map(({ name, pid }) => ({ name, pid })), saved };

@@ -1,10 +1,11 @@
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Exception, type Family, nodeIdAt, plainHoming, type View } from '@limpet/core';
 import fc from 'fast-check';
-import { afterEach, beforeEach, expect, test } from 'vitest';
-import { readViews, writeViews } from './view-file.ts';
+import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
+import { formatViews, readViews } from './view-file.ts';
+import { Views } from './views.ts';
 
 let folder = '';
 beforeEach(() => {
@@ -27,7 +28,7 @@ test('every view comes back with the exceptions it had, whatever changed between
   fc.assert(
     fc.property(lists, (changes) => {
       const entries = changes.map((now, at) => ({ view: viewWith(at, now, changes[at + 1] ?? null), deaths: [] }));
-      writeViews(path, { term: 1, entries });
+      writeFileSync(path, formatViews({ term: 1, entries }));
       expect(readViews(path)).toEqual({ term: 1, entries });
     }),
     { numRuns: 200 },
@@ -39,8 +40,19 @@ test('exceptions that stay are written once', () => {
   const many = Array.from({ length: 1_000 }, (_, at) => exceptionAt(at));
   const sizeOf = (count: number): number => {
     const entries = Array.from({ length: count }, (_, at) => ({ view: viewWith(at, many, null), deaths: [] }));
-    writeViews(path, { term: 1, entries });
+    writeFileSync(path, formatViews({ term: 1, entries }));
     return readFileSync(path).length;
   };
   expect(sizeOf(32)).toBeLessThan(1.2 * sizeOf(1));
+});
+
+test('view file: the supervisor is killed after it wrote a draft: a complete one counts, half of one does not', () => {
+  const folder = mkdtempSync(join(tmpdir(), 'limpet-draft-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const file = join(folder, 'views.json');
+  const views = new Views(file);
+  for (const number of [1, 2, 3]) views.persist({ term: 1, number } as View, []);
+  expect(new Views(file).newest?.number).toBe(3);
+  writeFileSync(`${file}.new`, '{"format":');
+  expect(new Views(file).newest?.number).toBe(2);
 });

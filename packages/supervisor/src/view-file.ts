@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import type { Death, Exception, View } from '@limpet/core';
-import { reasonOf, replaceFile } from './files.ts';
+import { reasonOf } from './files.ts';
 
 const format = 'limpet views 2';
 
@@ -23,10 +23,10 @@ type Exceptions = readonly Exception[];
 type Difference = readonly [readonly number[], Exceptions];
 
 /**
- * Replaces the file whole, with a checksum: half a file is none. There may be 10,000 exceptions in every view, and a death
+ * The text of the file, with a checksum: half a file is none. There may be 10,000 exceptions in every view, and a death
  * waits for this: only the first view has them all, each other one those that differ.
  */
-export function writeViews(path: string, { term, entries }: ViewFile, durable = false): void {
+export function formatViews({ term, entries }: ViewFile): string {
   let before: Exceptions = [];
   const shorten = (key: string, value: unknown): unknown => {
     if (key !== 'exceptions') return value;
@@ -36,7 +36,7 @@ export function writeViews(path: string, { term, entries }: ViewFile, durable = 
   };
   const body = entries.map(({ view, deaths }) => `${JSON.stringify({ view, deaths }, shorten)}\n`).join('');
   const head = { format, term, sha256: checksum(term, body) };
-  replaceFile(path, `${JSON.stringify(head)}\n${body}`, durable);
+  return `${JSON.stringify(head)}\n${body}`;
 }
 
 /** The file's content; null when there is none, a reason when it cannot be used. */

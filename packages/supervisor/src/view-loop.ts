@@ -117,6 +117,15 @@ export class ViewLoop {
     const diskMs = this.#persist(view, before, deaths);
     this.#control.broadcast({ kind: 'views', views: [view], deaths });
     this.#hooks.published(view, before, deaths, diskMs);
+    setImmediate(() => this.#commit());
+  }
+
+  #commit(): void {
+    try {
+      this.#views.commit();
+    } catch (error) {
+      this.#hooks.trouble(unwritten(error));
+    }
   }
 
   /**
@@ -128,7 +137,7 @@ export class ViewLoop {
     try {
       return this.#views.persist(view, deaths, before === null);
     } catch (error) {
-      const why = `the view cannot be written to disk: ${reasonOf(error)}`;
+      const why = unwritten(error);
       if (before === null) this.#hooks.unusable(why);
       else this.#hooks.trouble(why);
       return 0;
@@ -153,3 +162,5 @@ export class ViewLoop {
     this.#stopTicks();
   }
 }
+
+const unwritten = (error: unknown): string => `the view cannot be written to disk: ${reasonOf(error)}`;

@@ -1,6 +1,8 @@
-import { renameSync, statSync } from 'node:fs';
+import { renameSync, rmSync, statSync } from 'node:fs';
+import { dirname } from 'node:path';
 import { compareViews, type Death, type View, type ViewNumber } from '@limpet/core';
-import { type Entry, readViews, writeViews } from './view-file.ts';
+import { draftOf, syncFolder, writeDraft } from './files.ts';
+import { type Entry, formatViews, readViews } from './view-file.ts';
 
 /** Whoever has missed more views than this has to join anew (P5). */
 const historyMax = 1_000;
@@ -20,13 +22,17 @@ export class Views {
   readonly #path: string;
   #history: Entry[] = [];
   #term = 0;
+  /** A complete draft has the newest view, and has not replaced the file yet. */
+  #hasDraft: boolean;
   /** Why the file could not be used, null when it could or there was none. */
   readonly damage: string | null;
 
   /** Reads what is there. A damaged file is as good as none to a cluster whose processes have the views. */
   constructor(path: string) {
     this.#path = path;
-    const content = readViews(path);
+    const draft = readViews(draftOf(path));
+    this.#hasDraft = draft !== null && typeof draft !== 'string';
+    const content = this.#hasDraft ? draft : readViews(path);
     this.damage = typeof content === 'string' ? content : null;
     if (content === null || typeof content === 'string') return;
     this.#term = content.term;
@@ -72,7 +78,7 @@ export class Views {
   }
 
   /**
-   * Writes the view to the file and returns the milliseconds that took. Only then may it be sent. `durable`: also syncs it, which a
+   * Writes the view to a draft of the file and returns the milliseconds that took. Only then may it be sent. `durable`: also replaces and syncs the file, which a
    * failover need not wait for: a power cut ends every process that has seen the view.
    */
   persist(view: View, deaths: readonly Death[], durable = false): number {
@@ -85,7 +91,25 @@ export class Views {
   }
 
   #write(history: readonly Entry[], term: number, durable: boolean): void {
-    writeViews(this.#path, { term, entries: history.slice(-diskHistoryMax) }, durable);
+    this.commit();
+    const text = formatViews({ term, entries: history.slice(-diskHistoryMax) });
+    writeDraft(this.#path, text, durable);
+    this.#hasDraft = true;
+    if (!durable) return;
+    this.commit();
+    syncFolder(dirname(this.#path));
+  }
+
+  /** Lets the draft of `persist` replace the file, or throws. On ext4 that takes milliseconds, so it is done after the view was sent. */
+  commit(): void {
+    if (!this.#hasDraft) return;
+    this.#hasDraft = false;
+    try {
+      renameSync(draftOf(this.#path), this.#path);
+    } catch (error) {
+      rmSync(draftOf(this.#path), { force: true });
+      throw error;
+    }
   }
 
   /**
