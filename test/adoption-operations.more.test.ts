@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { Views } from '../packages/supervisor/src/views.ts';
 import { checkAll, eventOf, killSupervisor, pidsOf, startAgain } from './support/adoption.ts';
 import { type Cluster, startCluster } from './support/cluster.ts';
 import { runLimpet } from './support/command.ts';
@@ -9,10 +10,6 @@ import { operate } from './support/operate.ts';
 import { waitUntil } from './support/wait-until.ts';
 
 const modesOf = async (cluster: Cluster) => (await cluster.status()).nodes.map(({ id, mode }) => `${id} ${mode}`);
-
-/** The newest view on disk. */
-const newestOf = (cluster: Cluster): string =>
-  readFileSync(join(cluster.runDir, 'views.json'), 'utf8').trimEnd().split('\n').at(-1) ?? '';
 
 test('supervisor killed after a drain and a scale: what was wished goes on, and can be taken back', async () => {
   const first = await startCluster();
@@ -34,16 +31,16 @@ test('supervisor killed in the middle of a drain with 3,000 sessions: it is fini
   const first = await startCluster();
   const users = await createUsers(first.url, 3_000);
   const drain = runLimpet(['drain', 'n3', '--run-dir', first.runDir], { timeoutMs: 60_000 });
-  // The joint view is there first, then the wish: a supervisor that dies in between has promised nothing.
+  // The view is there first, then the wish: a supervisor that dies in between has promised nothing.
   const wished = () => readFileSync(join(first.runDir, 'wishes.json'), 'utf8').includes('"drained":["n3"]');
   await waitUntil(wished, { every: 1, what: 'the wish' });
   await killSupervisor(first);
-  const isJoint = !newestOf(first).includes('"next":null');
+  const leaving = new Views(join(first.runDir, 'views.json')).newest?.leaving;
   await drain;
   const second = await startAgain(first, { waitReady: false });
   await waitUntil(() => eventOf(second, 'ready'), { what: 'the second start' });
   await waitUntil(async () => (await second.status()).nodes[2]?.pid === null, { timeout: 60_000, what: 'the drain' });
-  expect(isJoint).toBe(true);
+  expect(leaving).toEqual(['n3']);
   expect(await modesOf(second)).toEqual(['n1 ready', 'n2 ready', 'n3 drain', 'n4 ready']);
   for (let from = 0; from < users.length; from += 100) await checkAll(users.slice(from, from + 100));
 });

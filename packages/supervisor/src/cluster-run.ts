@@ -280,7 +280,7 @@ export class ClusterRun implements Cluster {
   async abort(): Promise<void> {
     const killed = () =>
       killProcesses([...this.#port.processes, ...this.#balancers.processes, ...this.#workers.processes]);
-    if (this.#phase !== 'failed') this.#sessions.abort();
+    if (this.#phase !== 'failed') this.#sessions.abort(this.#workers.slots);
     if (this.#stopping !== null) await killed();
     this.#stopping ??= this.#end(killed);
     return this.#stopping;
@@ -295,7 +295,6 @@ export class ClusterRun implements Cluster {
     this.#standing.close();
     this.#workers.stopStarting();
     this.#balancers.stopStarting();
-    this.#sessions.count(this.#workers.slots);
     // The balancers hold it still: they take what is in the queue, then close it.
     await this.#port.close();
     await endProcesses();

@@ -9,7 +9,7 @@ import { Views } from './views.ts';
 
 const n1 = nodeIdAt(1);
 const view: View = {
-  ...{ term: 1, number: 7, ring: [n1], next: null, leaving: [], copies: 2, keyId: 1, hashVersion: 1 },
+  ...{ term: 1, number: 7, ring: [n1], leaving: [], copies: 2, keyId: 1, hashVersion: 1 },
   members: { [n1]: { id: n1, incarnation: 1 } },
 };
 

@@ -16,7 +16,7 @@ import type { Slot } from './slot.ts';
 const keys = deriveKeys(['a secret that is long enough for this']);
 const ring = [1, 2, 3].map(nodeIdAt);
 const view: View = {
-  ...{ term: 1, number: 1, ring, next: null, leaving: [], copies: 2, keyId: keys.keyId, hashVersion: 1 },
+  ...{ term: 1, number: 1, ring, leaving: [], copies: 2, keyId: keys.keyId, hashVersion: 1 },
   members: Object.fromEntries(ring.map((id) => [id, { id, incarnation: 1 }])),
 };
 const rank = createRank(sipKey(keys.rankKey));

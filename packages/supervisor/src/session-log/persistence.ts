@@ -41,8 +41,9 @@ export class SessionPersistence {
   }
 
   /** Notes how many sessions the workers have, before they end. */
-  count(slots: readonly Slot[]): void {
-    this.#expected = slots.reduce((sum, { life }) => sum + (life?.stats.primary ?? 0), 0);
+  #count(slots: readonly Slot[]): void {
+    const reported = slots.reduce((sum, { life }) => sum + (life?.stats.primary ?? 0), 0);
+    this.#expected = Math.max(this.#expected, reported);
   }
 
   /** After the balancers have ended, and before the workers do. */
@@ -50,6 +51,7 @@ export class SessionPersistence {
     const { control, options, places } = this.#parts;
     const hasRepository = options.store instanceof Repository;
     this.#unflushed = await this.flush.run(slots, control, hasRepository);
+    this.#count(slots);
     for (const node of hasRepository ? this.flush.silent : []) {
       places.trouble(
         `${node} did not answer at the stop: changes that it had not written to ${options.store} are lost`,
@@ -58,7 +60,8 @@ export class SessionPersistence {
   }
 
   /** Interrupts or prevents the save. The logs stay for the next start. */
-  abort(): void {
+  abort(slots: readonly Slot[]): void {
+    this.#count(slots);
     this.#aborted.abort(new Error('it was ended at once'));
   }
 
