@@ -59,6 +59,7 @@ export * from './suspects.ts';
 export * from './tallies.ts';
 export * from './travel-link.ts';
 export * from './unreachable.ts';
+export * from './v8-format.ts';
 export * from './version-pins.ts';
 export * from './versions.ts';
 export * from './view.ts';

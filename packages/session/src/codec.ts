@@ -1,7 +1,8 @@
-import { DefaultDeserializer, serialize } from 'node:v8';
+import { DefaultDeserializer } from 'node:v8';
 import { type Encoded, LimpetError } from '@limpet/core';
 import { inspectValue } from './copyable.ts';
 import { decodePrimitive, encodePrimitive, notPrimitive } from './primitives.ts';
+import { serialize } from './v8-format.ts';
 
 /**
  * What comes back from a copy: plain objects (also those without a prototype, which come back with the ordinary one),

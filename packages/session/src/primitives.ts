@@ -1,5 +1,5 @@
-import { serialize } from 'node:v8';
 import type { Encoded } from '@limpet/core';
+import { serialize } from './v8-format.ts';
 
 /**
  * Most attributes are a user's id, a name or a counter. These are written and read here, in the bytes that `v8.serialize` gives: to

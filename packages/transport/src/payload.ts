@@ -1,4 +1,5 @@
 import { DefaultDeserializer, DefaultSerializer } from 'node:v8';
+import { labelPortable } from '@limpet/core';
 
 /** Documented as the method to override (`deserializer._readHostObject`), absent from the type declarations. */
 interface HostObjectReader {
@@ -27,7 +28,7 @@ export function serialize(value: unknown, reserved: Uint8Array): Buffer {
   serializer.writeRawBytes(reserved);
   serializer.writeHeader();
   serializer.writeValue(value);
-  return serializer.releaseBuffer();
+  return labelPortable(serializer.releaseBuffer(), reserved.length);
 }
 
 /** The value that `bytes` hold; nothing in it refers to them. Throws when they hold none. */
