@@ -20,6 +20,9 @@ const verdicts: ReadonlySet<string> = new Set<WorkerVerdict>([
   'schema',
   'full',
   'unwritable',
+  'store-full',
+  'store-read-only',
+  'store-rejected',
   'too-large',
 ]);
 

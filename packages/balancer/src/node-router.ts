@@ -5,11 +5,13 @@ import {
   decideRoute,
   decideSuspicion,
   isAccusing,
+  isStoreRejection,
   type Member,
   type NodeId,
   type RoutingTable,
   type SessionId,
   Suspects,
+  storeRejections,
   unreachable,
   type View,
   type ViewNumber,
@@ -207,6 +209,8 @@ export class NodeRouter<To extends Destination> implements Router {
         if (result.outcome === 'reused') return { kind: 'page', code: 'LIMPET_KEY_REUSED', outcome: 'not-executed' };
         if (result.outcome === 'unwritable')
           return { kind: 'page', code: 'LIMPET_SESSION_LOG_FULL', outcome: 'full', retryAfter: 1 };
+        if (isStoreRejection(result.outcome))
+          return { kind: 'page', code: storeRejections[result.outcome], outcome: 'full', retryAfter: 1 };
         return endOf(result.outcome, result.isLate);
       case 'ended':
         this.#request.skipSession();

@@ -1,3 +1,5 @@
+import type { StoreRejection } from './store.ts';
+
 /**
  * Headers between balancer and worker. They are the last ones of a request's head; a client's own are refused or
  * removed, the app never sees them, and the balancer never lets one out.
@@ -48,6 +50,6 @@ export type Outcome = 'not-executed' | 'unknown' | 'executed' | 'gone' | 'overta
 /**
  * What a worker says in the place of its app. `reused`: this Idempotency-Key was another request's, nothing was executed, 422.
  * `schema`: another version of the app has written the session, and this one cannot read it, 503.
- * `unwritable`: the session log could not take the change, 503 with the outcome `full`.
+ * `unwritable`: the session log could not take the change, 503 with the outcome `full`. A StoreRejection: the same of a repository.
  */
-export type WorkerVerdict = Outcome | 'reused' | 'schema' | 'unwritable';
+export type WorkerVerdict = Outcome | 'reused' | 'schema' | 'unwritable' | StoreRejection;

@@ -8,6 +8,24 @@ export const repositoryTable = {
     status: 409,
     text: 'somebody else has changed the same data of this visit at the same time: nothing of your last step was saved; look, and repeat it',
   },
+  LIMPET_STORE_FULL: {
+    fault: 'operator',
+    retryable: true,
+    status: 503,
+    text: 'the change to the session was not saved, because the session store is out of memory; try again later (operator: raise maxmemory of Redis, or -m of memcached)',
+  },
+  LIMPET_STORE_READ_ONLY: {
+    fault: 'operator',
+    retryable: true,
+    status: 503,
+    text: 'the change to the session was not saved, because the session store is read-only; try again later (operator: the address in --store leads to a replica)',
+  },
+  LIMPET_STORE_REJECTED: {
+    fault: 'operator',
+    retryable: true,
+    status: 503,
+    text: 'the session store has rejected a command, and the session is unchanged; try again later (operator: limpet status shows its reply)',
+  },
   LIMPET_NO_CLIENT: {
     fault: 'operator',
     retryable: false,

@@ -30,6 +30,15 @@ describe('store', () => {
       },
     ],
     ['redis://a/2?sentinel=shop', { ...plain, database: 2, sentinel: 'shop', hosts: [{ host: 'a', port: 26_379 }] }],
+    [
+      'redis://a?sentinel=shop&sentinelPassword=p%40+=&sentinelUsername=me',
+      {
+        ...plain,
+        sentinel: 'shop',
+        sentinelLogin: { username: 'me', password: 'p@+=' },
+        hosts: [{ host: 'a', port: 26_379 }],
+      },
+    ],
     ['memcached://a', { ...plain, kind: 'memcached', hosts: [{ host: 'a', port: 11_211 }] }],
   ])('store: %s: read', (url, place) => {
     expect(placeOf(url)).toEqual(place);
@@ -44,6 +53,9 @@ describe('store', () => {
     'redis://u:hush@a/x',
     'redis://u:hush@a?other=hush',
     'redis://u:hush@a/1?cluster',
+    'redis://a?sentinel=shop&sentinelPassword=p@hush',
+    'redis://a?sentinel=shop&sentinelUsername=hush',
+    'redis://a?sentinelPassword=hush',
     'memcached://u:hush@a/1',
   ])('store: %s: refused, and the password is not repeated', (url) => {
     const store = parseStore(url);
@@ -52,7 +64,7 @@ describe('store', () => {
   });
 
   test('store: written out, logged or made into JSON: nothing secret is in it', () => {
-    const store = parseStore('rediss://user:hush@a:1,b:2/?sentinel=shop');
+    const store = parseStore('rediss://user:hush@a:1,b:2/?sentinel=shop&sentinelPassword=hush');
     const shown = 'rediss://a:1,b:2?sentinel=shop';
     expect([String(store), JSON.parse(JSON.stringify(store))]).toEqual([shown, shown]);
     expect(Object.entries(store)).toEqual([]);

@@ -16,6 +16,8 @@ export interface RepositoryPlace {
   readonly isCluster: boolean;
   /** The hosts are Sentinels, which know the master of this name. */
   readonly sentinel: string | null;
+  /** For Sentinels with another login than the master. */
+  readonly sentinelLogin?: { readonly username: string; readonly password: string };
 }
 
 const schemes: { readonly [scheme: string]: Pick<RepositoryPlace, 'kind' | 'isTls'> & { readonly port: number } } = {
@@ -84,6 +86,17 @@ export type Store = 'buddy' | 'memory' | 'sealed' | Repository;
 /** What becomes of sessions while their repository does not answer. `fail`: nothing is promised that it does not have. */
 export type StoreTrouble = 'fail' | 'serve-from-memory';
 
+/** Why a repository has rejected a command, and the error that the client gets. */
+export const storeRejections = {
+  'store-full': 'LIMPET_STORE_FULL',
+  'store-read-only': 'LIMPET_STORE_READ_ONLY',
+  'store-rejected': 'LIMPET_STORE_REJECTED',
+} as const;
+
+export type StoreRejection = keyof typeof storeRejections;
+
+export const isStoreRejection = (text: string): text is StoreRejection => Object.hasOwn(storeRejections, text);
+
 /** The store that `text` names, or what is wrong with it. */
 export function parseStore(text: string): Store | { readonly why: string } {
   if (text === 'buddy' || text === 'memory' || text === 'sealed') return text;
@@ -98,6 +111,8 @@ function parsePlace(url: string): RepositoryPlace | string {
     const known = Object.keys(schemes).map((one) => `${one}://`);
     return `a store is buddy, memory, sealed, a URL that begins with ${known.join(', ')}, or a module that exports a client of Redis`;
   }
+  // The rest of that password would be taken for the host, and shown.
+  if (/[?&]sentinel\w+=.*@/.test(rest)) return 'write an @ in the login of the Sentinels as %40';
   const at = rest.lastIndexOf('@');
   const [, servers = '', path = '', query = ''] =
     /^([^/?#]*)(?:\/([^?#]*))?(?:\?([^#]*))?$/.exec(rest.slice(at + 1)) ?? [];
@@ -122,13 +137,18 @@ function parsePlace(url: string): RepositoryPlace | string {
   };
 }
 
-function parseQuery(query: string): Pick<RepositoryPlace, 'isCluster' | 'sentinel'> | string {
+function parseQuery(query: string): Pick<RepositoryPlace, 'isCluster' | 'sentinel' | 'sentinelLogin'> | string {
   if (query === '') return { isCluster: false, sentinel: null };
   if (/^cluster(?:=true)?$/.test(query)) return { isCluster: true, sentinel: null };
-  const sentinel = /^sentinel=([\w.-]{1,100})$/.exec(query)?.[1];
-  return sentinel === undefined
-    ? 'after the ? of the URL stands cluster or sentinel=<name of the master>'
-    : { isCluster: false, sentinel };
+  // Not URLSearchParams, which reads a + in a password as a space.
+  const pairs = query.split('&').map((pair) => pair.split(/=(.*)/s, 2));
+  const { sentinel = '', sentinelUsername, sentinelPassword, ...others } = Object.fromEntries(pairs);
+  if (!/^[\w.-]{1,100}$/.test(sentinel) || Object.keys(others).length > 0)
+    return 'after the ? of the URL stands cluster or sentinel=<name of the master>, which &sentinelUsername= and &sentinelPassword= may follow';
+  const [username, password] = [decodePart(sentinelUsername), decodePart(sentinelPassword)];
+  if (password === null)
+    return username === null ? { isCluster: false, sentinel } : 'sentinelUsername needs a sentinelPassword';
+  return { isCluster: false, sentinel, sentinelLogin: { username: username ?? 'default', password } };
 }
 
 function parseHost(text: string, usual: number): RepositoryHost | null {

@@ -88,21 +88,27 @@ export interface NodeTally {
 
 /** What nodes have met at a repository of sessions. */
 export interface RepositoryTally {
-  /** Requests that were refused, or left in the dark, because it did not answer. */
+  /** Requests that were refused, or whose outcome is unknown, because it did not answer or rejected a command. */
   readonly refused: number;
   /** Sessions of which it had lost changes, written again from memory. */
   readonly restored: number;
   /** Changes that were answered as saved and are gone. */
   readonly lost: number;
+  /** The latest error reply or connection error. `at`: milliseconds since the epoch. */
+  readonly lastError?: { readonly text: string; readonly at: number };
 }
 
 export const emptyRepositoryTally: RepositoryTally = { refused: 0, restored: 0, lost: 0 };
 
-export const addRepositoryTallies = (one: RepositoryTally, other: RepositoryTally): RepositoryTally => ({
-  refused: one.refused + other.refused,
-  restored: one.restored + other.restored,
-  lost: one.lost + other.lost,
-});
+export function addRepositoryTallies(one: RepositoryTally, other: RepositoryTally): RepositoryTally {
+  const { lastError } = (one.lastError?.at ?? 0) > (other.lastError?.at ?? 0) ? one : other;
+  return {
+    refused: one.refused + other.refused,
+    restored: one.restored + other.restored,
+    lost: one.lost + other.lost,
+    ...(lastError && { lastError }),
+  };
+}
 
 /** The state of one worker's session log. */
 export interface LogStats {

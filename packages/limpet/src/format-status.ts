@@ -146,11 +146,12 @@ function formatLoss({ lost, lostIsExact }: ShownStatus): readonly string[] {
 /** What went wrong at the repository of sessions. */
 function formatTrouble({ repository, store }: ShownStatus): readonly string[] {
   if (repository === null) return [];
-  const { refused, restored, lost } = repository;
+  const { refused, restored, lost, lastError } = repository;
   const parts = [
-    ...(refused > 0 ? [`${count(refused, 'request')} refused or in the dark because it was silent`] : []),
+    ...(refused > 0 ? [`${count(refused, 'request')} failed`] : []),
     ...(restored > 0 ? [`${count(restored, 'session')} written again that it had lost`] : []),
     ...(lost > 0 ? [`${count(lost, 'change')} lost that were answered as saved`] : []),
+    ...(lastError ? [`last error at ${new Date(lastError.at).toISOString().slice(0, 19)}Z: ${lastError.text}`] : []),
   ];
   return parts.length === 0 ? [] : [`${store}, since the supervisor began: ${parts.join(', ')}`];
 }

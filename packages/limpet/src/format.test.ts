@@ -240,7 +240,7 @@ n2    -    #1     dead    ready  v1       0           0         0          0 % o
 n2 stays down: exit 1
 n1: 9464 is 127.0.0.1:40001
 n1: sessions take 50 % of its memory; limpet sessions --top names the heaviest, --idle ends them sooner, more nodes share them
-buddy, since the supervisor began: 12 requests refused or in the dark because it was silent, 1 session written again that it had lost
+buddy, since the supervisor began: 12 requests failed, 1 session written again that it had lost
 if n2 died now, n1 would need 91 % of a processor core; more nodes share the load
 two nodes: when one dies, the other carries the load of both`);
 });

@@ -9,6 +9,7 @@ import type {
   Mark,
   RequestId,
   SessionId,
+  StoreRejection,
 } from '@limpet/core';
 
 /**
@@ -35,6 +36,8 @@ export type Verdict =
   | { readonly kind: 'gone' }
   /** Somebody else has changed the same attributes, in a repository that several use: nothing of the request's is saved. */
   | { readonly kind: 'overtaken' }
+  /** The repository has answered the write with an error: nothing of it was saved. */
+  | { readonly kind: 'rejected'; readonly why: StoreRejection }
   /** The session would be heavier than it may be: the request has changed nothing. */
   | { readonly kind: 'too-large' }
   /** The commit would have begun a session, and the node has no room for another. Said at once. */

@@ -1,4 +1,4 @@
-import { LimpetError, type RequestId } from '@limpet/core';
+import { LimpetError, type RequestId, storeRejections } from '@limpet/core';
 import type { Verdict } from './engine.ts';
 
 /** A verdict, there at once or later. */
@@ -35,6 +35,8 @@ function errorOf(verdict: Verdict): LimpetError | null {
       return new LimpetError('LIMPET_SESSION_GONE', { attribute: '*' });
     case 'overtaken':
       return new LimpetError('LIMPET_OVERTAKEN');
+    case 'rejected':
+      return new LimpetError(storeRejections[verdict.why]);
     case 'too-large':
       return new LimpetError('LIMPET_NOT_KEPT');
     case 'full':

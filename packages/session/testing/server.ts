@@ -125,5 +125,17 @@ export const startRedisOverTls = (cert: string, key: string, more: readonly stri
     ...more,
   ]);
 
-export const startMemcached = (): Promise<TestServer> =>
-  startServer('memcached', (port) => ['-l', '127.0.0.1', '-p', String(port), '-U', '0', '-u', 'nobody', '-t', '1']);
+export const startMemcached = (more: readonly string[] = []): Promise<TestServer> =>
+  startServer('memcached', (port) => [
+    '-l',
+    '127.0.0.1',
+    '-p',
+    String(port),
+    '-U',
+    '0',
+    '-u',
+    'nobody',
+    '-t',
+    '1',
+    ...more,
+  ]);

@@ -8,11 +8,14 @@ export interface SlowLink {
   cut(): void;
   /** Nothing more comes through its connections, either way, and neither end is told; new ones can be made. */
   lose(): void;
+  /** New connections go to this port, as after a change of a DNS name; open ones stay. */
+  redirect(port: number): void;
   stop(): void;
 }
 
 /** Passes everything on to `port` at once, and what comes back `delayMs` later, in its order. */
 export async function startSlowLink(port: number, delayMs: number): Promise<SlowLink> {
+  let target = port;
   const sockets = new Set<Socket>();
   const lost = new WeakSet<Socket>();
   const keep = (socket: Socket): Socket => {
@@ -20,7 +23,7 @@ export async function startSlowLink(port: number, delayMs: number): Promise<Slow
     return socket;
   };
   const server = createServer((near) => {
-    const far = connect(port, '127.0.0.1');
+    const far = connect(target, '127.0.0.1');
     keep(near).pipe(keep(far));
     far.on('data', (piece) => setTimeout(() => lost.has(near) || near.write(piece), delayMs));
     far.once('close', () => near.destroy());
@@ -34,6 +37,9 @@ export async function startSlowLink(port: number, delayMs: number): Promise<Slow
   return {
     port: (server.address() as AddressInfo).port,
     cut,
+    redirect(next) {
+      target = next;
+    },
     lose() {
       for (const socket of sockets) {
         lost.add(socket);

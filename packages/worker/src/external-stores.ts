@@ -68,7 +68,7 @@ async function openRepositoryStore(
     },
     async flush() {
       const unsaved = await settleAll(engine);
-      return { unsaved, why: unsaved === 0 ? null : `${repository} does not answer` };
+      return { unsaved, why: unsaved === 0 ? null : `${repository} does not answer, or rejects writes` };
     },
     leave: () => engine.settle(leaveMs),
   };

@@ -25,6 +25,8 @@ export function decideRelease(verdict: Verdict | Refusal, isOut: boolean): Relea
       return { kind: 'answer', status: 409, verdict: 'gone' };
     case 'overtaken':
       return { kind: 'answer', status: 409, verdict: 'overtaken' };
+    case 'rejected':
+      return { kind: 'answer', status: 503, verdict: verdict.why };
     case 'too-large':
       return { kind: 'answer', status: 500, verdict: 'too-large' };
     case 'full':

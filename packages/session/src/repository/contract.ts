@@ -45,13 +45,15 @@ export interface RepositoryListener {
   lost(): void;
   /** Somebody has emptied the repository. */
   emptied(): void;
-  /** Something went wrong with the connection: for people, and without secrets. */
+  /** A connection error or an error reply, without secrets: for the log and `status`. */
   trouble(why: string): void;
+  /** For the log only. */
+  notice(text: string): void;
 }
 
 /**
  * A store of versions that several clusters may share. Every promise rejects when the connection is lost, which says
- * nothing about a write; none of them has a time limit of its own.
+ * nothing about a write, or with a Rejection; none of them has a time limit of its own.
  */
 export interface RepositoryClient {
   /** Whether `changed` tells of every change to what this client has loaded or written; else each use must load. */

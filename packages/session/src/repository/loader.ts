@@ -2,6 +2,7 @@ import { LimpetError, type SessionId } from '@limpet/core';
 import type { RepositoryClient, Stored } from './contract.ts';
 import type { NearSessions } from './near-sessions.ts';
 import type { Pulse } from './pulse.ts';
+import { Rejection } from './server-error.ts';
 import type { StoredSession } from './stored-session.ts';
 import type { Writer } from './writer.ts';
 
@@ -96,7 +97,8 @@ export class Loader {
     for (;;) {
       try {
         return await pulse.listen(client.load(id));
-      } catch {
+      } catch (error) {
+        if (error instanceof Rejection) throw error;
         if (performance.now() > untilMs) throw silent();
         await new Promise((resolve) => setTimeout(resolve, againMs).unref());
       }

@@ -1,8 +1,10 @@
 import { createHash } from 'node:crypto';
-import { deserialize, serialize } from 'node:v8';
+import { deserialize } from 'node:v8';
 import { LimpetError, type RepositoryHost, type SessionId } from '@limpet/core';
+import { serialize } from '../v8-format.ts';
 import type { Burial, Fields, RepositoryClient, Stored, Write } from './contract.ts';
 import { MemcachedConnection, type MemcachedReply } from './memcached-connection.ts';
+import { classifyError } from './server-error.ts';
 import { isOfLiving } from './stored-record.ts';
 
 /** Others write the same session between our look and our write: so often it is tried again. */
@@ -26,11 +28,13 @@ interface Item {
 export class MemcachedRepository implements RepositoryClient {
   readonly isTracking = false;
   readonly usedEveryMs: number;
+  readonly #trouble: (why: string) => void;
   readonly #servers: readonly { readonly name: string; readonly connection: MemcachedConnection }[];
 
   /** `usedEveryMs`: how often the use of a session is noted, which writes all of it. */
   constructor(hosts: readonly RepositoryHost[], usedEveryMs: number, trouble: (why: string) => void) {
     this.usedEveryMs = usedEveryMs;
+    this.#trouble = trouble;
     this.#servers = hosts.map((host) => ({
       name: `${host.host}:${host.port}`,
       connection: new MemcachedConnection(host, trouble),
@@ -98,19 +102,26 @@ export class MemcachedRepository implements RepositoryClient {
       const { line } = await this.#put(item === null ? 'add' : 'cas', key, endsAt, next, item?.unique);
       if (line === 'STORED') return 'done';
       if (line.includes('too large')) return 'too-large';
-      if (!['EXISTS', 'NOT_FOUND', 'NOT_STORED'].includes(line)) throw new Error(line);
+      if (!['EXISTS', 'NOT_FOUND', 'NOT_STORED'].includes(line)) throw this.#report(line);
     }
     return 'conflict';
   }
 
+  /** Not with `set`: when that runs out of memory, memcached deletes the item. */
   async #bury({ id, mark, set, endsAt }: Burial): Promise<void> {
-    const { line } = await this.#put('set', this.nameOf(id), endsAt, { mark, fields: set });
-    if (line !== 'STORED') throw new Error(line);
+    const made = await this.#change(this.nameOf(id), endsAt, () => ({ mark, fields: set }));
+    if (made !== 'done') throw new Error(made);
+  }
+
+  #report(line: string): Error {
+    const error = classifyError(line);
+    this.#trouble(error.message);
+    return error;
   }
 
   async #look(key: string): Promise<Item | null> {
     const { line, value, unique } = await this.#serverOf(key).ask(`gets ${key}`);
-    if (line !== 'END') throw new Error(line);
+    if (line !== 'END') throw this.#report(line);
     if (value === null) return null;
     const [mark, touchedAt, flat] = deserialize(value) as [string, number | undefined, (string | Uint8Array)[]];
     const fields = new Map<string, Uint8Array>();

@@ -1,8 +1,8 @@
 import { Repository, type Store } from '@limpet/core';
 import type { RepositoryClient, RepositoryListener } from './contract.ts';
-import { connectInjected } from './injected-client.ts';
+import { loadInjected } from './injected-client.ts';
 import { MemcachedRepository } from './memcached-repository.ts';
-import { assertLibrary, connectRedis } from './redis-connection.ts';
+import { assertLibrary, loadRedis } from './redis-connection.ts';
 import { RedisRepository } from './redis-repository.ts';
 import { RepositoryEngine, type RepositoryEngineOptions } from './repository-engine.ts';
 
@@ -18,7 +18,8 @@ export async function openRepository(
     changed: (name) => engine?.changed(name),
     lost: () => engine?.lost(),
     emptied: () => engine?.emptied(),
-    trouble: (why) => options.tell(`the repository: ${why}`),
+    trouble: (why) => (engine === null ? options.tell(`the repository: ${why}`) : engine.failed(why)),
+    notice: options.tell,
   };
   const client = await connect(place, listener, options.idleMs);
   engine = new RepositoryEngine(options, client);
@@ -38,7 +39,7 @@ async function connect(
   listener: RepositoryListener,
   idleMs: number,
 ): Promise<RepositoryClient> {
-  if (place.kind === 'module') return new RedisRepository(await connectInjected(place.file, listener));
-  if (place.kind === 'redis') return new RedisRepository(await connectRedis(place, listener));
+  if (place.kind === 'module') return new RedisRepository(await loadInjected(place.file), listener);
+  if (place.kind === 'redis') return new RedisRepository(await loadRedis(place), listener);
   return new MemcachedRepository(place.hosts, idleMs / usesPerIdle, listener.trouble);
 }

@@ -1,4 +1,5 @@
 import type { Patience } from './patience.ts';
+import { Rejection } from './server-error.ts';
 
 /** How often the repository is asked whether it is there, in milliseconds. */
 const askEveryMs = 250;
@@ -33,20 +34,27 @@ export class Pulse {
     return this.#isSilent;
   }
 
-  /** Gives the same promise, listened to. A question that fails says nothing: the wait goes on. */
+  /** Gives the same promise, listened to. A Rejection is an answer; after any other failure the wait goes on. */
   async listen<T>(question: Promise<T>): Promise<T> {
     this.#open += 1;
     this.#wait();
     try {
       const answer = await question;
-      this.#heard?.();
-      this.#heard = null;
-      this.#turn(false);
+      this.#answered();
       return answer;
+    } catch (error) {
+      if (error instanceof Rejection) this.#answered();
+      throw error;
     } finally {
       this.#open -= 1;
       if (this.#open > 0) this.#wait();
     }
+  }
+
+  #answered(): void {
+    this.#heard?.();
+    this.#heard = null;
+    this.#turn(false);
   }
 
   #wait(): void {

@@ -1,31 +1,37 @@
+import { type EventEmitter, once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { RepositoryPlace } from '@limpet/core';
 import { connectMs, silentMs } from './calls.ts';
-import type { RepositoryListener } from './contract.ts';
-import type { RedisWord } from './redis-repository.ts';
+import type { RedisListener, RedisWord } from './redis-repository.ts';
+import { reasonOf } from './server-error.ts';
 
 /** The longest pause between two tries to connect, in milliseconds. */
 export const reconnectMsMax = 500;
 /** Commands that wait for a server that does not answer: beyond, they fail at once. */
 const waitingMax = 20_000;
 
+/** How a server, a proxy or an ACL refuses CLIENT TRACKING. */
+const trackingRefusal = /^(?:ERR|NOPERM) .*(?:tracking|['`]client['`])|^ERR (?:unknown subcommand|syntax error)/i;
+
 export type RedisLibrary = typeof import('@redis/client');
 
 export type Shared = ReturnType<typeof optionsOf>;
 
 /** What all kinds of clients are made with. */
-export function optionsOf(library: RedisLibrary, place: RepositoryPlace, listener: RepositoryListener) {
+export function optionsOf(library: RedisLibrary, place: RepositoryPlace, listener: RedisListener) {
+  const { invalidations } = listener;
+  let isTrackingRefused = false;
   // Made for the library's own cache: it turns tracking on at every connection, and is told of every change and loss.
   class Tracker extends library.BasicPooledClientSideCache {
     override trackingOn(): string[] {
-      return ['CLIENT', 'TRACKING', 'ON', 'NOLOOP'];
+      return isTrackingRefused ? ['PING'] : ['CLIENT', 'TRACKING', 'ON', 'NOLOOP'];
     }
     override invalidate(key: RedisWord | null): void {
-      if (key === null) listener.emptied();
-      else listener.changed(String(key));
+      if (key === null) invalidations.flushed();
+      else invalidations.changed(String(key));
     }
     override clear(): void {
-      listener.lost();
+      invalidations.lost();
     }
   }
   const clientSideCache: InstanceType<RedisLibrary['BasicPooledClientSideCache']> = new Tracker();
@@ -39,7 +45,16 @@ export function optionsOf(library: RedisLibrary, place: RepositoryPlace, listene
   const login = { ...(username !== null && { username }), ...(password !== null && { password }) };
   return {
     socket,
-    client: { ...login, socket, commandsQueueMaxLength: waitingMax },
+    // Queued commands would be sent right behind the handshake, into database 0 if SELECT fails. In a Cluster they would wait for a dead master.
+    client: { ...login, socket, commandsQueueMaxLength: waitingMax, disableOfflineQueue: true },
+    /** Takes the errors of connections. */
+    report(error: unknown): void {
+      const why = reasonOf(error);
+      if (trackingRefusal.test(why)) {
+        isTrackingRefused = true;
+        invalidations.refused(why);
+      } else listener.trouble(why);
+    },
     clientSideCache,
     replies: { typeMapping: { [library.RESP_TYPES.BLOB_STRING]: Buffer, [library.RESP_TYPES.MAP]: Array } },
   };
@@ -55,11 +70,11 @@ interface Connecting {
 /** A single server is tried again by the library; of a Cluster or Sentinels it gives up when none is reached. */
 export function stayConnected(
   client: Connecting,
-  listener: RepositoryListener,
+  report: (error: unknown) => void,
 ): { readonly renew: () => void; readonly close: () => Promise<void> } {
   let isClosed = false;
   let isConnecting = false;
-  client.on('error', (error) => listener.trouble(reasonOf(error)));
+  client.on('error', report);
   const connect = async (): Promise<void> => {
     isConnecting = true;
     while (!isClosed) {
@@ -67,7 +82,7 @@ export function stayConnected(
         await client.connect();
         break;
       } catch (error) {
-        if (!isClosed) listener.trouble(reasonOf(error));
+        if (!isClosed) report(error);
         await sleep(reconnectMsMax, undefined, { ref: false });
       }
     }
@@ -79,8 +94,7 @@ export function stayConnected(
       // One that is not ready is being connected by the library, which would go on with that beside us.
       if (isConnecting || isClosed || !client.isReady) return;
       isConnecting = true;
-      const tell = (error: unknown): void => listener.trouble(reasonOf(error));
-      void Promise.resolve(client.destroy()).catch(tell).then(connect);
+      void Promise.resolve(client.destroy()).catch(report).then(connect);
     },
     async close() {
       isClosed = true;
@@ -89,7 +103,21 @@ export function stayConnected(
   };
 }
 
-const reasonOf = (error: unknown): string => {
-  const { code, message } = error as { readonly code?: string; readonly message?: string };
-  return message || code || String(error);
-};
+/** Wraps `send` so that it waits for the handshake of a node-redis client, and fails with the error of that handshake. */
+export function afterHandshake(
+  client: EventEmitter & { readonly isReady: boolean },
+  send: (words: RedisWord[]) => Promise<unknown>,
+): typeof send {
+  let ready: Promise<unknown> | null = null;
+  return (words) => {
+    if (client.isReady) return send(words);
+    ready ??= once(client, 'ready').finally(() => {
+      ready = null;
+    });
+    return ready.then(
+      () => send(words),
+      // The next handshake goes without tracking, so this one is no reason to reject a write.
+      (error) => Promise.reject(trackingRefusal.test(reasonOf(error)) ? new Error('reconnecting') : error),
+    );
+  };
+}

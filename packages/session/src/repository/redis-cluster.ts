@@ -1,7 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { RepositoryPlace } from '@limpet/core';
 import { Calls, connectMs } from './calls.ts';
-import type { RepositoryListener } from './contract.ts';
 import { type RedisLibrary, reconnectMsMax, type Shared, stayConnected } from './redis-client.ts';
 import type { RedisConnection } from './redis-repository.ts';
 import { scan } from './redis-scan.ts';
@@ -13,20 +12,19 @@ const refreshMs = 300;
 export function connectCluster(
   library: RedisLibrary,
   { hosts }: RepositoryPlace,
-  listener: RepositoryListener,
-  { socket, client: defaults, clientSideCache, replies }: Shared,
+  { socket, client: defaults, clientSideCache, replies, report }: Shared,
 ): RedisConnection {
   const client = library.createCluster({
     // These are asked for the slots alone, and one that is silent must not be waited for.
     rootNodes: hosts.map((host) => ({ ...defaults, socket: { ...socket, ...host, socketTimeout: connectMs } })),
-    // What waited for a dead master would not find its successor.
-    defaults: { ...defaults, disableOfflineQueue: true },
+    defaults,
     // Else nobody would be served until every master is reached, for as long as one of them is dead.
     minimizeConnections: true,
     topologyRefreshOnReconnectionAttemptStrategy: refreshMs,
     clientSideCache,
   });
-  const { renew, close } = stayConnected(client, listener);
+  const { renew, close } = stayConnected(client, report);
+  client.on('node-error', report);
   const reach = client.nodeClient.bind(client);
   const reached = new Set<string>();
   let isLooking = false;
@@ -55,7 +53,13 @@ export function connectCluster(
 
   const calls = new Calls();
   return {
-    isTracking: true,
+    tracking: {
+      isCluster: true,
+      servers: () =>
+        client.masters
+          .filter((master) => master.client?.isReady)
+          .map((master) => [master.address, async (words) => (await reach(master)).sendCommand(words, replies)]),
+    },
     send: (key, isReadonly, words) => client.sendCommand(key, isReadonly, words, replies),
     // One that does not answer has its own sessions only.
     ping: () =>

@@ -1,10 +1,10 @@
 import { LimpetError, type RepositoryPlace } from '@limpet/core';
 import { Calls, silentMs } from './calls.ts';
-import type { RepositoryListener } from './contract.ts';
-import { optionsOf, type RedisLibrary, type Shared, stayConnected } from './redis-client.ts';
+import { afterHandshake, optionsOf, type RedisLibrary, type Shared, stayConnected } from './redis-client.ts';
 import { connectCluster } from './redis-cluster.ts';
-import type { RedisConnection } from './redis-repository.ts';
+import type { ConnectRedis, RedisConnection } from './redis-repository.ts';
 import { scan } from './redis-scan.ts';
+import { reasonOf } from './server-error.ts';
 
 /** Throws LIMPET_NO_CLIENT where node-redis is not installed: it is for those only who keep sessions in Redis. */
 export function assertLibrary(): void {
@@ -15,57 +15,68 @@ export function assertLibrary(): void {
   }
 }
 
-/**
- * Connects by node-redis: to one server, a Cluster, or the master that Sentinels know. Resolves at once; until the server is
- * reached, commands wait or fail.
- */
-export async function connectRedis(place: RepositoryPlace, listener: RepositoryListener): Promise<RedisConnection> {
+/** Loads node-redis, to connect to one server, a Cluster, or the master that Sentinels know. */
+export async function loadRedis(place: RepositoryPlace): Promise<ConnectRedis> {
   const library = await import('@redis/client');
-  const shared = optionsOf(library, place, listener);
-  if (place.isCluster) return connectCluster(library, place, listener, shared);
-  return place.sentinel === null
-    ? connectServer(library, place, listener, shared)
-    : connectSentinels(library, place, place.sentinel, listener, shared);
+  return (listener) => {
+    const shared = optionsOf(library, place, listener);
+    if (place.isCluster) return connectCluster(library, place, shared);
+    return place.sentinel === null
+      ? connectServer(library, place, shared)
+      : connectSentinels(library, place, place.sentinel, shared);
+  };
 }
 
 function connectServer(
   library: RedisLibrary,
   { hosts, database }: RepositoryPlace,
-  listener: RepositoryListener,
-  { socket, client: options, clientSideCache, replies }: Shared,
+  { socket, client: options, clientSideCache, replies, report }: Shared,
 ): RedisConnection {
   const client = library.createClient({ ...options, database, clientSideCache, socket: { ...socket, ...hosts[0] } });
-  const { renew, close } = stayConnected(client, listener);
+  const { renew, close } = stayConnected(client, report);
+  const send = afterHandshake(client, (words) => client.sendCommand(words, replies));
   const calls = new Calls();
   return {
-    isTracking: true,
-    send: (_, __, words) => client.sendCommand(words, replies),
-    ping: () => calls.ask('', () => client.sendCommand(['PING']), silentMs, renew),
-    keys: (prefix) => scan((words) => client.sendCommand(words), prefix),
+    tracking: { isCluster: false, servers: () => [['', send]] },
+    reconnect: renew,
+    send: (_, __, words) => send(words),
+    ping: () => calls.ask('', () => send(['PING']), silentMs, renew),
+    keys: (prefix) => scan(send, prefix),
     close,
   };
 }
 
+const loginRefused =
+  'a Sentinel or the master refuses the login; for Sentinels with their own, add &sentinelUsername= and &sentinelPassword= to the URL';
+
+/** A Sentinel without a password accepts any password for its default user, but no other user name. */
+function sentinelLoginOf({ sentinelLogin, username, password }: RepositoryPlace): object {
+  return sentinelLogin ?? ((username ?? 'default') === 'default' && password !== null ? { password } : {});
+}
+
 function connectSentinels(
   library: RedisLibrary,
-  { hosts, database }: RepositoryPlace,
+  place: RepositoryPlace,
   name: string,
-  listener: RepositoryListener,
-  { socket, client: options, clientSideCache, replies }: Shared,
+  { socket, client: options, clientSideCache, replies, report }: Shared,
 ): RedisConnection {
+  const { hosts, database } = place;
   const client = library.createSentinel({
     name,
     sentinelRootNodes: hosts.map(({ host, port }) => ({ host, port })),
     nodeClientOptions: { ...options, database },
-    sentinelClientOptions: { socket },
+    sentinelClientOptions: { socket, ...sentinelLoginOf(place) },
     passthroughClientErrorEvents: true,
     scanInterval: 1_000,
     clientSideCache,
   });
-  const { renew, close } = stayConnected(client, listener);
+  const { renew, close } = stayConnected(client, (error) => {
+    const [code] = /\b(?:NOAUTH|WRONGPASS)\b/.exec(reasonOf(error)) ?? [];
+    report(code === undefined ? error : `${code} ${loginRefused}`);
+  });
   const calls = new Calls();
   return {
-    isTracking: true,
+    tracking: { isCluster: false, servers: () => [['', (words) => client.sendCommand(false, words, replies)]] },
     send: (_, isReadonly, words) => client.sendCommand(isReadonly, words, replies),
     ping: () => calls.ask('', () => client.sendCommand(false, ['PING']), silentMs, renew),
     keys: (prefix) => scan((words) => client.sendCommand(false, words), prefix),

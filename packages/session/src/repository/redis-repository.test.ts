@@ -179,7 +179,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
       const c = await openAnother({ idleMs: 1_500, absoluteMs: 4_000 });
       await operator('FLUSHALL');
       const id = await begin(c, { n: 1 });
-      const [key = ''] = (await operator('KEYS', '*')) as string[];
+      const [key = ''] = (await operator('KEYS', 'limpet:{*')) as string[];
       expect(key).not.toContain(id);
       const endsAt = async () => Number(await operator('PEXPIRETIME', key));
       const { record } = [...c.held()][0] ?? { record: null };

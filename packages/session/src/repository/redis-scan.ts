@@ -5,9 +5,10 @@ export async function* scan(
   send: (words: string[]) => Promise<unknown>,
   prefix: string,
 ): AsyncGenerator<readonly string[]> {
+  const pattern = `${prefix.replace(/[\\*?[\]]/g, '\\$&')}*`;
   let cursor = '0';
   do {
-    const words = ['SCAN', cursor, 'MATCH', `${prefix}*`, 'COUNT', String(keysAtOnce)];
+    const words = ['SCAN', cursor, 'MATCH', pattern, 'COUNT', String(keysAtOnce)];
     const [next, keys] = (await send(words)) as readonly [unknown, readonly unknown[]];
     cursor = String(next);
     yield keys.map(String);

@@ -6,18 +6,46 @@ export interface Script {
   readonly sha: string;
 }
 
-const script = (text: string): Script => ({ text, sha: createHash('sha1').update(text).digest('hex') });
+/** An error in `body` becomes the reply as it is: client libraries look for READONLY at its start. */
+function script(body: string): Script {
+  const text = `local isDone, result = pcall(function()${guard}${body}
+end)
+if isDone or type(result) == 'table' then return result end
+return { err = (string.gsub(result, '^.- %-(%u+ )', '%1')) }`;
+  return { text, sha: createHash('sha1').update(text).digest('hex') };
+}
+
+/**
+ * A script is not rolled back, so Redis 7 and later is asked for the permissions before the first write. `call` names a denied
+ * command, which Redis 6 and 7.0 do not.
+ */
+const guard = `
+local function denied(command)
+  return "NOPERM this user has no permissions to run the '" .. string.lower(command) .. "' command"
+end
+local function need(command, ...)
+  local isKnown, isAllowed = pcall(redis.acl_check_cmd, command, KEYS[1], ...)
+  if isKnown and not isAllowed then error(denied(command), 0) end
+end
+local function call(command, ...)
+  local reply = redis.pcall(command, ...)
+  if type(reply) ~= 'table' or not reply.err then return reply end
+  local isDenied = string.find(reply.err, "can't run this command") or string.find(reply.err, 'no permissions to run')
+  error(isDenied and denied(command) or reply.err, 0)
+end
+need('HSET', 'mark', '')
+need('PEXPIREAT', '0')`;
 
 /** Takes away what a session that has ended does not keep: attributes, and answers under an Idempotency-Key. */
 const clear = `
 local function clear(key)
-  for _, field in ipairs(redis.call('HKEYS', key)) do
+  for _, field in ipairs(call('HKEYS', key)) do
     local kind = string.sub(field, 1, 1)
-    if kind == '"' or kind == 'k' then redis.call('HDEL', key, field) end
+    if kind == '"' or kind == 'k' then call('HDEL', key, field) end
   end
 end
 local function put(key, first, last)
-  for at = first, last, 2 do redis.call('HSET', key, ARGV[at], ARGV[at + 1]) end
+  for at = first, last, 2 do call('HSET', key, ARGV[at], ARGV[at + 1]) end
 end`;
 
 /**
@@ -28,37 +56,37 @@ end`;
  * many fields go and their names, how many are set and name and value of each; the buried one's version, end of life, fields.
  */
 export const writeScript = script(`${clear}
-local there = redis.call('HGET', KEYS[1], 'mark')
+local there = call('HGET', KEYS[1], 'mark')
 if there == ARGV[2] then return 1 end
 if (there or '') ~= ARGV[1] then return 0 end
 if ARGV[4] == '1' then clear(KEYS[1]) end
 local sets = 6 + tonumber(ARGV[5])
-for at = 6, sets - 1 do redis.call('HDEL', KEYS[1], ARGV[at]) end
+for at = 6, sets - 1 do call('HDEL', KEYS[1], ARGV[at]) end
 local last = sets + 2 * tonumber(ARGV[sets])
 put(KEYS[1], sets + 1, last)
-redis.call('HSET', KEYS[1], 'mark', ARGV[2])
-redis.call('PEXPIREAT', KEYS[1], ARGV[3])
+call('HSET', KEYS[1], 'mark', ARGV[2])
+call('PEXPIREAT', KEYS[1], ARGV[3])
 if KEYS[2] then
   clear(KEYS[2])
   put(KEYS[2], last + 3, #ARGV)
-  redis.call('HSET', KEYS[2], 'mark', ARGV[last + 1])
-  redis.call('PEXPIREAT', KEYS[2], ARGV[last + 2])
+  call('HSET', KEYS[2], 'mark', ARGV[last + 1])
+  call('PEXPIREAT', KEYS[2], ARGV[last + 2])
 end
-redis.call('HGET', KEYS[1], 'mark')
+call('HGET', KEYS[1], 'mark')
 return 1`);
 
 /** ARGV: end of life, fields. Gives the version that is there. */
 export const extendScript = script(`${clear}
-if redis.call('EXISTS', KEYS[1]) == 0 then return false end
+if call('EXISTS', KEYS[1]) == 0 then return false end
 put(KEYS[1], 2, #ARGV)
-redis.call('PEXPIREAT', KEYS[1], ARGV[1])
-return redis.call('HGET', KEYS[1], 'mark')`);
+call('PEXPIREAT', KEYS[1], ARGV[1])
+return call('HGET', KEYS[1], 'mark')`);
 
 /** Ends a session whatever its version. ARGV: the new version, end of life. Gives whether it has lived until now. */
 export const endScript = script(`${clear}
-local head = redis.call('HGET', KEYS[1], 'head')
+local head = call('HGET', KEYS[1], 'head')
 if not head or not string.find(head, 'lives', 1, true) then return 0 end
 clear(KEYS[1])
-redis.call('HSET', KEYS[1], 'head', (string.gsub(head, 'lives', 'ended')), 'mark', ARGV[1])
-redis.call('PEXPIREAT', KEYS[1], ARGV[2])
+call('HSET', KEYS[1], 'head', (string.gsub(head, 'lives', 'ended')), 'mark', ARGV[1])
+call('PEXPIREAT', KEYS[1], ARGV[2])
 return 1`);

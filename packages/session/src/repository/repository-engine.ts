@@ -11,6 +11,7 @@ import {
   type RequestId,
   type SessionId,
   type StoreTrouble,
+  storeRejections,
   tombstoneKeptMs,
   type WorkingRecord,
 } from '@limpet/core';
@@ -21,6 +22,7 @@ import { Loader } from './loader.ts';
 import { type NearLimits, NearSessions } from './near-sessions.ts';
 import { Patience } from './patience.ts';
 import { Pulse } from './pulse.ts';
+import { Rejection } from './server-error.ts';
 import { attributeField } from './stored-record.ts';
 import { StoredSession } from './stored-session.ts';
 import { Trouble } from './trouble.ts';
@@ -85,10 +87,7 @@ export class RepositoryEngine implements Engine {
       this.#patience,
       this.#patienceMs,
       () => client.ping(),
-      (isSilent) =>
-        options.tell(
-          isSilent ? `the repository does not answer: ${words[options.trouble]}` : 'the repository answers again',
-        ),
+      (isSilent) => (isSilent ? this.#trouble.silent(options.trouble) : options.tell('the repository answers again')),
     );
     const shared = { client, pulse: this.#pulse, now: this.#now, versions: this.#versions };
     this.#writer = new Writer({
@@ -170,6 +169,10 @@ export class RepositoryEngine implements Engine {
     for (const session of [...this.#near.all()]) if (!session.isUnwritten) this.#near.drop(session);
   }
 
+  failed(why: string): void {
+    this.#trouble.failed(why);
+  }
+
   // ——— Engine ———
 
   mint(kin: SessionId | null): SessionId {
@@ -198,6 +201,8 @@ export class RepositoryEngine implements Engine {
     const session = held as StoredSession;
     const { record } = session;
     const at = Math.floor(this.#now());
+    const aborted = session.aborted?.get(request);
+    if (aborted !== undefined) return aborted;
     if (record.deleted || at >= record.expiresAt) return gone;
     const known = record.log.get(request);
     if (known !== undefined && session.running.get(request) !== false)
@@ -216,13 +221,16 @@ export class RepositoryEngine implements Engine {
     if (old !== null) this.#near.put(old);
     this.#near.put(session);
     this.#writer.send(session);
-    const { safety } = session;
-    if (safety instanceof Promise) void safety.then(({ kind }) => kind === 'unknown' && this.#trouble.refused());
+    const safety = this.safe(session, request);
+    if (safety instanceof Promise) void safety.then((verdict) => isUnsaved(verdict) && this.#trouble.refused());
     return safety;
   }
 
-  safe(held: Held): Verdict | Promise<Verdict> {
-    return (held as StoredSession).safety;
+  safe(held: Held, request: RequestId): Verdict | Promise<Verdict> {
+    const session = held as StoredSession;
+    const { safety } = session;
+    const own = (verdict: Verdict): Verdict => session.aborted?.get(request) ?? verdict;
+    return safety instanceof Promise ? safety.then(own) : own(safety);
   }
 
   logged(held: Held, request: RequestId): LogEntry | null {
@@ -260,6 +268,7 @@ export class RepositoryEngine implements Engine {
   close(id: SessionId, request: RequestId): void {
     this.#opening.delete(`${id} ${request}`);
     const session = this.#near.get(id);
+    session?.aborted?.delete(request);
     if (session?.running.delete(request) && session.running.size === 0) this.#near.put(session);
   }
 
@@ -316,7 +325,12 @@ export class RepositoryEngine implements Engine {
       if (near === undefined || !isServing) throw this.#notLoaded();
       return near;
     };
-    return this.#patience.within(Math.min(waitMs, this.#patienceMs), this.#loader.load(id), late).then(
+    const loaded = this.#loader.load(id).catch((error: unknown) => {
+      if (!(error instanceof Rejection)) throw error;
+      if (near !== undefined && isServing) return near;
+      throw new LimpetError(storeRejections[error.reason], {}, error);
+    });
+    return this.#patience.within(Math.min(waitMs, this.#patienceMs), loaded, late).then(
       (session) => {
         // Who has left meanwhile has been closed already.
         if (session === null || !this.#opening.delete(asking)) return session;
@@ -369,19 +383,16 @@ export class RepositoryEngine implements Engine {
   }
 }
 
+const isUnsaved = ({ kind }: Verdict): boolean => kind === 'unknown' || kind === 'rejected';
+
 const living = (session: StoredSession | null): StoredSession | null | Promise<null> => {
   if (session === null || !session.deleted) return session;
   // That a session has ended is told once its end is written: else it could come back before the user's eyes.
   const { safety } = session;
   if (!(safety instanceof Promise)) return null;
   return safety.then((verdict) => {
-    if (verdict.kind === 'unknown')
+    if (isUnsaved(verdict))
       throw new LimpetError('LIMPET_DEADLINE', { ms: 'the given', what: 'the end of the session is not written' });
     return null;
   });
-};
-
-const words: { readonly [T in StoreTrouble]: string } = {
-  fail: 'requests with a session are refused until it does',
-  'serve-from-memory': 'sessions in memory are served, and written when it does',
 };

@@ -1,4 +1,4 @@
-import type { KeptAnswer, KeyName, RequestId, WorkingRecord } from '@limpet/core';
+import type { KeptAnswer, KeyName, RequestId, SessionRecord, WorkingRecord } from '@limpet/core';
 import type { Verdict } from '../engine.ts';
 import { HeldRecord } from '../held-record.ts';
 import {
@@ -14,6 +14,12 @@ import { Unwritten } from './unwritten.ts';
 
 const safe: Verdict = { kind: 'safe' };
 
+function snapshotOf(record: WorkingRecord): SessionRecord {
+  const { id, mark, createdAt, expiresAt, touchedAt, deleted } = record;
+  const [attributes, log, kept] = [new Map(record.attributes), [...record.log.values()], [...record.kept.values()]];
+  return { id, mark, createdAt, expiresAt, touchedAt, deleted, attributes, log, kept };
+}
+
 /** A session that a repository has, as this process holds it: one object for all its requests, whatever comes from there. */
 export class StoredSession extends HeldRecord {
   readonly name: string;
@@ -25,6 +31,8 @@ export class StoredSession extends HeldRecord {
   endsAt = 0;
   /** Requests running here; true: the log knew the request before it began, so nothing of it is done again. */
   readonly running = new Map<RequestId, boolean>();
+  /** Requests that were running when a rejected write was rolled back. They may have made or read its changes, so none may succeed. */
+  aborted: Map<RequestId, Verdict> | null = null;
   /** Answers that have left, and that the repository need not keep. */
   readonly delivered = new Set<RequestId>();
   /** On its way to the repository. */
@@ -64,7 +72,7 @@ export class StoredSession extends HeldRecord {
 
   /** The changes to be written next. */
   get next(): Unwritten {
-    this.waiting ??= new Unwritten();
+    this.waiting ??= new Unwritten(snapshotOf(this.record));
     return this.waiting;
   }
 
@@ -79,10 +87,10 @@ export class StoredSession extends HeldRecord {
     return fields;
   }
 
-  /** Notes an attribute before a commit changes it. */
-  noteBefore(name: string): void {
+  /** Call before a commit changes the record. `names`: the attributes that it sets or removes. */
+  noteBefore(names: readonly string[]): void {
     const { before } = this.next;
-    if (!before.has(name)) before.set(name, this.record.attributes.get(name));
+    for (const name of names) if (!before.has(name)) before.set(name, this.record.attributes.get(name));
   }
 
   /** Notes what a commit has made of the record: the attributes it set or removed, the requests it has logged. */

@@ -1,4 +1,9 @@
-import type { RepositoryTally } from '@limpet/core';
+import type { RepositoryTally, StoreTrouble } from '@limpet/core';
+
+const consequences: { readonly [T in StoreTrouble]: string } = {
+  fail: 'requests with a session are refused until it does',
+  'serve-from-memory': 'sessions in memory are served, and written when it does',
+};
 
 /** Counts what a process has met at its repository, and tells the operator of it. */
 export class Trouble {
@@ -6,6 +11,7 @@ export class Trouble {
   #refused = 0;
   #restored = 0;
   #lost = 0;
+  #lastError: RepositoryTally['lastError'];
 
   constructor(tell: (text: string) => void) {
     this.#tell = tell;
@@ -14,6 +20,16 @@ export class Trouble {
   /** A request was refused, or nobody knows whether its change is saved. */
   refused(): void {
     this.#refused += 1;
+  }
+
+  silent(mode: StoreTrouble): void {
+    this.#tell(`the repository does not answer: ${consequences[mode]}`);
+  }
+
+  /** A connection error or an error reply. */
+  failed(text: string): void {
+    this.#lastError = { text, at: Date.now() };
+    this.#tell(`the repository: ${text}`);
   }
 
   /** An older version of a session is there than one that it has acknowledged, or none. */
@@ -29,6 +45,11 @@ export class Trouble {
   }
 
   read(): RepositoryTally {
-    return { refused: this.#refused, restored: this.#restored, lost: this.#lost };
+    return {
+      refused: this.#refused,
+      restored: this.#restored,
+      lost: this.#lost,
+      ...(this.#lastError && { lastError: this.#lastError }),
+    };
   }
 }

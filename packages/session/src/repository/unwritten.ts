@@ -1,9 +1,11 @@
-import type { Encoded } from '@limpet/core';
+import type { Encoded, SessionRecord } from '@limpet/core';
 import type { Verdict } from '../engine.ts';
 import type { Burial } from './contract.ts';
 
 /** What commits have made of a session and the repository does not have yet: written as one version, so all of it or nothing. */
 export class Unwritten {
+  /** The session without these changes. A rollback cannot load it: a server that rejects writes may also have lost data. */
+  readonly base: SessionRecord;
   readonly set = new Map<string, Uint8Array>();
   readonly remove = new Set<string>();
   /** The attributes it changes as they were in the version that it is made of. */
@@ -20,7 +22,8 @@ export class Unwritten {
   readonly verdict: Promise<Verdict>;
   #settle: (verdict: Verdict) => void = () => {};
 
-  constructor() {
+  constructor(base: SessionRecord) {
+    this.base = base;
     this.verdict = new Promise((resolve) => {
       this.#settle = resolve;
     });

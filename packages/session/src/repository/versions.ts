@@ -51,7 +51,7 @@ export class Versions {
     const { record } = session;
     const keptFrom = commit.at - logKeptMs(this.#options);
     const changed = [...commit.change.set.keys(), ...commit.change.remove];
-    for (const name of changed) session.noteBefore(name);
+    session.noteBefore(changed);
     const made = old === null ? commit : { ...commit, kept: [...old.record.kept.values(), ...commit.kept] };
     applyCommit(record, this.next(record.mark.version), made, keptFrom, bounds);
     session.noteCommit(changed, [commit.request, ...commit.carries]);

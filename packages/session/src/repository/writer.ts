@@ -1,9 +1,10 @@
-import { bury, type SessionId } from '@limpet/core';
+import { bury, type SessionId, workingRecord } from '@limpet/core';
 import { isSameEncoding } from '../codec.ts';
-import type { Verdict } from '../engine.ts';
+import { unknown, type Verdict } from '../engine.ts';
 import type { RepositoryClient, Stored, Write } from './contract.ts';
 import type { Patience } from './patience.ts';
 import type { Pulse } from './pulse.ts';
+import { Rejection } from './server-error.ts';
 import {
   attributeField,
   decodeRecord,
@@ -57,7 +58,7 @@ export class Writer {
   /** Sends in this very step, unless a write is under way. */
   send(session: StoredSession): void {
     const { waiting } = session;
-    if (waiting !== null && !waiting.isAwaited) this.#await(waiting);
+    if (waiting !== null && !waiting.isAwaited) this.#await(waiting, session.flight?.isPromised === true);
     if (session.flight === null) void this.#writeAll(session);
   }
 
@@ -100,22 +101,24 @@ export class Writer {
   }
 
   #restore(session: StoredSession, stored: Stored | null): void {
-    this.#options.trouble.restored();
+    session.next.written = () => this.#options.trouble.restored();
     session.stored = stored?.mark ?? null;
     session.next.isWhole = true;
     this.send(session);
   }
 
   /** Its requests wait so long, whatever becomes of it. */
-  #await(unwritten: Unwritten): void {
+  #await(unwritten: Unwritten, isBlocked: boolean): void {
     const { patience, patienceMs, isPromising, pulse } = this.#options;
     unwritten.isAwaited = true;
-    const late = (): void => {
-      unwritten.isPromised = isPromising;
-      unwritten.settle(isPromising ? safe : { kind: 'unknown', why: 'deadline' });
-    };
-    if (isPromising && pulse.isSilent) late();
-    else void unwritten.verdict.then(patience.start(patienceMs, late));
+    if (isPromising && (pulse.isSilent || isBlocked)) this.#endWait(unwritten);
+    else void unwritten.verdict.then(patience.start(patienceMs, () => this.#endWait(unwritten)));
+  }
+
+  #endWait(unwritten: Unwritten): void {
+    const { isPromising } = this.#options;
+    unwritten.isPromised = isPromising;
+    unwritten.settle(isPromising ? safe : { kind: 'unknown', why: 'deadline' });
   }
 
   async #writeAll(session: StoredSession): Promise<void> {
@@ -135,9 +138,11 @@ export class Writer {
     // After a merge the version here may be one that is written already.
     if (formatMark(session.mark) === session.stored) session.record.mark = versions.next(session.mark.version);
     let write = this.#writeOf(session, flight);
+    let mayBeWritten = false;
     while (!this.#isStopped) {
       try {
         const made = await pulse.listen(client.write(session.id, write));
+        if (made === 'too-large') return this.#refuseTooLarge(session, flight);
         const stored = made === 'done' ? null : await pulse.listen(client.load(session.id));
         // Or it was written before, its answer was lost, and somebody else has gone on from there.
         const isOutrun = made === 'conflict' && stored !== null && isIn(stored, flight);
@@ -148,12 +153,14 @@ export class Writer {
           flight.written();
           return safe;
         }
-        if (made === 'too-large') return this.#withdraw(session, flight, stored);
         const refusal = this.#merge(session, flight, stored);
         if (refusal !== null) return refusal;
         write = this.#writeOf(session, flight);
-      } catch {
-        // Whether it was written is not known; the same version again is harmless.
+      } catch (error) {
+        if (!(error instanceof Rejection)) mayBeWritten = true;
+        else if (this.#options.isPromising) this.#serveFromMemory(session, flight);
+        else return this.#reject(session, flight, mayBeWritten ? unknown : { kind: 'rejected', why: error.reason });
+        // Sending the same version again is harmless.
         await new Promise((resolve) => setTimeout(resolve, againMs).unref());
       }
     }
@@ -174,15 +181,35 @@ export class Writer {
     };
   }
 
-  /** Back to what the repository has: nothing of what was to be written is kept. */
-  #withdraw(session: StoredSession, flight: Unwritten, stored: Stored | null): Verdict {
+  #serveFromMemory({ waiting }: StoredSession, flight: Unwritten): void {
+    this.#endWait(flight);
+    if (waiting !== null) this.#endWait(waiting);
+  }
+
+  #refuseTooLarge(session: StoredSession, flight: Unwritten): Verdict {
     this.#options.tell('a session is larger than the servers of the repository take: its change is refused');
-    const verdict: Verdict = { kind: 'too-large' };
+    return this.#rollBack(session, flight, { kind: 'too-large' });
+  }
+
+  #reject(session: StoredSession, flight: Unwritten, verdict: Verdict): Verdict {
+    // Only lost data was being restored: the session can be read, and its next use tries again.
+    if (flight.set.size === 0 && session.waiting === null) return this.#rollBack(session, flight, safe);
+    const saved = new Set(flight.base.log.map(({ request }) => request));
+    session.aborted ??= new Map();
+    // `rejected` says that nothing was saved, which is untrue after an earlier commit.
+    for (const request of session.running.keys()) session.aborted.set(request, saved.has(request) ? unknown : verdict);
+    return this.#rollBack(session, flight, verdict);
+  }
+
+  /** Discards `flight` and all later commits. The next request compares the session with the repository. */
+  #rollBack(session: StoredSession, flight: Unwritten, verdict: Verdict): Verdict {
+    const { base } = flight;
     for (const refused of [flight, session.waiting]) if (refused?.bury) this.#options.spared(refused.bury.id);
     session.waiting?.settle(verdict);
     session.waiting = null;
-    if (stored !== null) session.take(decodeRecord(session.id, stored, session.record.touchedAt), stored.mark);
-    else bury(session.record);
+    session.epoch = -1;
+    if (base.mark.version === 0) bury(session.record);
+    else session.take(workingRecord(base), formatMark(base.mark));
     return verdict;
   }
 

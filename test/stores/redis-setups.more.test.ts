@@ -1,0 +1,141 @@
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, test } from 'vitest';
+import { hasNoLoopInScripts } from '../../packages/session/src/repository/redis-tracking.ts';
+import { begin, read, until, write } from '../../packages/session/src/repository/repository-harness.test-suite.ts';
+import { ask } from '../../packages/session/testing/redis-groups.ts';
+import {
+  freePort,
+  hasProgram,
+  startRedis,
+  startServer,
+  type TestServer,
+} from '../../packages/session/testing/server.ts';
+import { forTest, openLogged, urlOf, writeClientModule } from './servers.ts';
+
+const page = readFileSync(new URL('../../docs/stores.md', import.meta.url), 'utf8');
+
+/** The ACL rules that the page gives in this row of its table. */
+const rulesFor = (row: string): string[] =>
+  new RegExp(`^\\| ${row} \\| \`(.*?)\``, 'm').exec(page)?.[1]?.replaceAll('\\', '').split(' ') ?? [];
+
+async function addUser(redis: TestServer, ...rules: readonly string[]): Promise<string> {
+  const usual = [...rulesFor('sessions'), ...rulesFor('client-side caching')];
+  expect(await ask(redis, 'ACL', 'SETUSER', 'app', 'on', '>pw', ...usual, ...rules)).toBe('OK');
+  return urlOf(redis, 'app:pw@');
+}
+
+/** Creates, changes and ends a session; gives the log. */
+async function useSession(url: string): Promise<readonly string[]> {
+  const { node, log } = await openLogged(url);
+  const id = await begin(node, { user: 'eve' });
+  expect(await write(node, id, { n: 1 })).toBe('safe');
+  expect(await read((await openLogged(url)).node, id)).toEqual({ user: 'eve', n: 1 });
+  expect(await node.endAll('user', () => true)).toBe(1);
+  expect(await read(node, id)).toBeNull();
+  return log;
+}
+
+const hasMarker = async (redis: TestServer) => (await ask(redis, '-n', '1', 'KEYS', 'limpet:marker:*')) !== '';
+
+describe.skipIf(!hasProgram('redis-server'))('redis setups', () => {
+  test('ACL: the rules of the page are enough for database 1', async () => {
+    const redis = await forTest(startRedis());
+    const log = await useSession(`${await addUser(redis, ...rulesFor('a database other than 0'))}/1`);
+    await until(
+      async () => (await ask(redis, 'CLIENT', 'LIST')).includes('cmd=info'),
+      'the check of the tracking table',
+    );
+    expect(log).toEqual([]);
+  });
+
+  test('Cluster: the rules of the page are enough, and an ioredis client with keyPrefix works', async () => {
+    const options = ['--cluster-enabled', 'yes', '--cluster-announce-ip', '127.0.0.1'];
+    const redis = await forTest(startRedis([...options, '--cluster-port', String(await freePort())]));
+    await ask(redis, 'CLUSTER', 'ADDSLOTSRANGE', '0', '16383');
+    await until(async () => (await ask(redis, 'CLUSTER', 'INFO')).includes('state:ok'), 'the Cluster');
+    expect(await useSession(`${await addUser(redis, ...rulesFor('a Cluster'))}?cluster`)).toEqual([]);
+    await useSession(
+      writeClientModule(redis, 'ioredis', `new library.Cluster(['${urlOf(redis)}'], { keyPrefix: 'shop:' })`),
+    );
+  });
+
+  test.each([
+    ['select', 'url'],
+    ['select', 'ioredis'],
+    ['pexpireat', 'url'],
+    ['hget', 'url'],
+    ['evalsha', 'url'],
+  ])('ACL without %s, by %s: the command is named, and nothing is written', async (command, kind) => {
+    const redis = await forTest(startRedis());
+    const url = `${await addUser(redis, '+select', `-${command}`)}/1`;
+    const { node } = await openLogged(
+      kind === 'url' ? url : writeClientModule(redis, 'ioredis', `new library('${url}')`),
+    );
+    await expect(begin(node, { n: 1 })).rejects.toThrow('rejected');
+    expect(node.troubles.lastError?.text).toMatch(new RegExp(`^NOPERM .*'${command}'`));
+    expect(await ask(redis, 'INFO', 'keyspace')).toBe('# Keyspace');
+  });
+
+  test('own client with keyPrefix: log out everywhere ends its sessions, and not those of another prefix', async () => {
+    const redis = await forTest(startRedis());
+    const { node } = await openLogged(urlOf(redis));
+    const id = await begin(node, { user: 'eve' });
+    await useSession(writeClientModule(redis, 'ioredis', `new library('${urlOf(redis)}', { keyPrefix: 's[h]op*:' })`));
+    expect(await read(node, id)).toEqual({ user: 'eve' });
+  });
+
+  test.each([
+    ['no password', '', ''],
+    ['the password of the master', 'requirepass pw', ''],
+    [
+      'a user of their own',
+      `user default off\nuser me on >p@w ${rulesFor('the user on the Sentinels').join(' ')}`,
+      '&sentinelUsername=me&sentinelPassword=p%40w',
+    ],
+  ])('Sentinels with %s: the master is found', async (_, line, query) => {
+    const master = await forTest(startRedis(['--requirepass', 'pw']));
+    const sentinel = await forTest(
+      startServer('redis-server', (port, folder) => {
+        const monitor = `sentinel monitor shop 127.0.0.1 ${master.port} 1\nsentinel auth-pass shop pw`;
+        writeFileSync(join(folder, 'sentinel.conf'), `port ${port}\nbind 127.0.0.1\n${line}\n${monitor}\n`);
+        return ['sentinel.conf', '--sentinel'];
+      }),
+    );
+    const url = `${urlOf(sentinel, ':pw@')}?sentinel=shop`;
+    expect(await useSession(url + query)).toEqual([]);
+    if (query !== '') await (await openLogged(url)).logged(/sentinelPassword/);
+  });
+
+  test('FLUSHDB: of another database: sessions stay; of their own: everybody is signed out', async () => {
+    const redis = await forTest(startRedis());
+    const { node } = await openLogged(`${urlOf(redis)}/1`);
+    const [id, other] = [await begin(node, { n: 1 }), await begin(node, { n: 1 })];
+    await redis.restart();
+    await until(() => hasMarker(redis), 'the new connection');
+    await ask(redis, '-n', '5', 'FLUSHDB');
+    expect(await write(node, id, { n: 2 })).toBe('safe');
+    await ask(redis, '-n', '1', 'FLUSHDB');
+    expect([await read(node, other), await read(node, id)]).toEqual([null, null]);
+  });
+
+  test.each([
+    ['ACL SETUSER default -client', /caching is off.*'client/],
+    ['ACL SETUSER default -info', /caching is off.*'info'/],
+    ['CONFIG SET tracking-table-max-keys 1', /caching is off.*tracking-table-max-keys/],
+  ])('client-side caching after %s: off, with the reason, and each read asks Redis', async (command, reason) => {
+    const redis = await forTest(startRedis());
+    await ask(redis, ...command.split(' '));
+    const [{ node, logged }, other] = [await openLogged(urlOf(redis)), await openLogged(urlOf(redis))];
+    const ids = await Promise.all(Array.from({ length: 20 }, () => begin(node, { n: 1 })));
+    await logged(reason);
+    await Promise.all(ids.map((id) => read(node, id)));
+    for (const id of ids) await write(other.node, id, { n: 2 });
+    for (const id of ids) expect(await read(node, id)).toEqual({ n: 2 });
+  });
+
+  test('client-side caching: the versions that the page names', () => {
+    const versions = ['', '6.0.20', '6.2.7', '6.2.8', '7.0.4', '7.0.5', '7.2.0', '10.0.0'];
+    expect(versions.filter(hasNoLoopInScripts)).toEqual(['6.2.8', '7.0.5', '7.2.0', '10.0.0']);
+  });
+});
