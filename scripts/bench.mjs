@@ -79,7 +79,7 @@ async function benchKills({ ballastMb = 0, start = startCluster, what = '' } = {
   printTable(`kill -9 to first success of one of its users, ${took.length} kills${what}`, [
     ['p50', ms(percentile(took, 0.5))],
     ['p99', ms(percentile(took, 0.99))],
-    ['of that both fsyncs of the view: p50 · largest', `${ms(percentile(disk, 0.5))} · ${ms(Math.max(...disk))}`],
+    ['of that writing the view: p50 · largest', `${ms(percentile(disk, 0.5))} · ${ms(Math.max(...disk))}`],
     ['largest', ms(Math.max(...took))],
     ['its node back in the ring: p50 · largest', `${ms(percentile(back, 0.5))} · ${ms(Math.max(...back))}`],
     ['failed GETs meanwhile', String(failed)],

@@ -56,12 +56,14 @@ function print(kills, { took, failed }) {
     took.filter(({ due }) => kills.some((at) => due >= at + fromMs && due < at + toMs)).map((one) => one.ms);
   const row = (name, values) => [name, [0.5, 0.99, 1].map((share) => ms(percentile(values, share))).join(' · ')];
   const [before, after] = [within(-windowMs, 0), within(0, windowMs)];
+  const interrupted = took.filter(({ method, status }) => method === 'POST' && status === 502).length;
   const steps = [0, 100, 500, 1_000, 2_000, windowMs];
   printTable(`latency of all requests at ${rate}/s, ${sessions} sessions, ${rounds} kills: p50 · p99 · largest`, [
     row('five seconds before a kill', before),
     row('five seconds after a kill', after),
     ...steps.slice(1).map((toMs, at) => row(`  ${steps[at]} to ${toMs} ms`, within(steps[at], toMs))),
     ['p99 after, of p99 before', `${(percentile(after, 0.99) / percentile(before, 0.99)).toFixed(2)} ×`],
-    ['failed', String(failed)],
+    ['writes that ran on the killed node: 502', String(interrupted)],
+    ['other failures', String(failed - interrupted)],
   ]);
 }

@@ -165,7 +165,7 @@ export async function steadyLoad(url, users, rate, ended, agent) {
     const method = at % 4 === 0 ? 'POST' : 'GET';
     const { status, text } = await exchange(target, { method, cookie: user.cookie, agent });
     const node = status === 200 ? JSON.parse(text).node : null;
-    took.push({ due, ms: performance.now() - due, user, node });
+    took.push({ due, ms: performance.now() - due, user, node, method, status });
     if (status !== 200) failed += 1;
   };
   const running = new Set();
