@@ -15,8 +15,6 @@ export interface Operation {
 /** What the clients have been told of one session id. */
 interface Known {
   readonly birth: string;
-  /** The start of the first request that may have ended it. */
-  mayEndFromMs: number;
   /** The requests that may have ended it, by their tags. */
   readonly enders: Set<string>;
   /** Told that it has ended. */
@@ -62,7 +60,6 @@ export class History {
     const known = presented === null ? undefined : this.#ids.get(presented);
     if (known !== undefined) known.underWay += 1;
     if (known !== undefined && enders.has(ask.kind)) {
-      known.mayEndFromMs = Math.min(known.mayEndFromMs, startMs);
       known.enders.add(ask.tag);
     }
     return { user, ask, presented, startMs, known: known ?? null };
@@ -107,14 +104,11 @@ export class History {
     const { ask } = operation;
     if (body.birth === null) return;
     const line = this.#lineOf(body.birth);
-    // Ended by another request while this one ran: it may find it emptied.
-    const known = operation.presented === null ? undefined : this.#ids.get(operation.presented);
-    if (
-      known !== undefined &&
-      known.mayEndFromMs < Number.POSITIVE_INFINITY &&
-      body.log.length * body.other.length === 0
-    )
-      return;
+    // The session may have ended while this request ran: then attributes that it had not read yet are empty.
+    const { known, presented } = operation;
+    const mayHaveEnded =
+      known !== null && presented !== null && (known.enders.size > 0 || this.#mayHaveExpired(presented, known));
+    if (mayHaveEnded && body.log.length * body.other.length === 0) return;
     this.#checkList(operation, line, body, 'log');
     this.#checkList(operation, line, body, 'other');
     if (body.count !== body.log.length)
@@ -208,7 +202,6 @@ export class History {
       if (body.birth !== null && !this.#ids.has(cookie.id)) {
         const given: Known = {
           birth: body.birth,
-          mayEndFromMs: Number.POSITIVE_INFINITY,
           enders: new Set(),
           endedAtMs: Number.POSITIVE_INFINITY,
           createdFromMs: startMs,

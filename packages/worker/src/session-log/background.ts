@@ -150,6 +150,8 @@ export class Background {
     // An index that is behind the logs may lack the last use of a session.
     const isKeeping = isAtEnd && housekeeping.step(view, ownership.isClear);
     this.#report(view);
+    // Compaction drops notes.
+    if (this.#parts.formers.isFresh) return isKeeping;
     // Compaction has to keep up with the requests, however much they write between two turns.
     const backlog = this.#compactBacklog + 2 * Math.max(0, log.sizes.log - this.#logBytes);
     const bytes = compactBytes + compactBacklogShare * backlog;

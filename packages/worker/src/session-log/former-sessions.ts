@@ -1,6 +1,7 @@
 import {
   applyCommit,
   type Bounds,
+  bury,
   type Commit,
   type CommitName,
   type Mark,
@@ -32,6 +33,8 @@ interface Former {
   /** Milliseconds since the epoch. */
   readonly since: number;
   sentAtMs: number;
+  /** The result of the change that has given the session a new id; null when there is none. */
+  burial: Promise<Verdict> | null;
   /** A change was not confirmed. The record here has it, so no response may show the record, and no change may build on it. */
   isCut: boolean;
 }
@@ -71,6 +74,12 @@ export class FormerSessions {
     return false;
   }
 
+  /** Whether a session has moved just now, so that its new home may not have read the note about its requests. */
+  get isFresh(): boolean {
+    for (const { since } of this.#sessions.values()) if (this.#options.now() - since < resendMs) return true;
+    return false;
+  }
+
   /** The session has moved while these requests run on it, or was begun here although its home is elsewhere. */
   add(record: WorkingRecord, requests: Iterable<RequestId>): void {
     const { id } = record;
@@ -87,6 +96,7 @@ export class FormerSessions {
       pending: new Map(),
       since,
       sentAtMs: since,
+      burial: null,
       isCut: false,
     });
     this.#options.say({ kind: 'running', id, requests: [...running] }, home);
@@ -114,19 +124,25 @@ export class FormerSessions {
     // The next change of a request of this session is made on top of this one.
     applyCommit(record, record.mark, commit, 0, this.#options.bounds);
     const buried = commit.bury === null ? undefined : this.#sessions.get(commit.bury);
-    return new Promise((settle) => {
+    const verdict = new Promise<Verdict>((settle) => {
       this.#sequence += 1;
       const untilMs = this.#options.now() + this.#options.deadlineMs;
       const follows = [...pending.values()].at(-1)?.commit ?? null;
       pending.set(this.#sequence, { commit, follows, settle, untilMs, buriedBase: buried?.base ?? null });
       this.#send(id, former, this.#sequence);
     });
+    if (buried !== undefined) {
+      bury(buried.record);
+      buried.burial ??= verdict;
+    }
+    return verdict;
   }
 
   /** What a response shows that was changed here must have been made at the home. */
   safe(id: SessionId): Verdict | Promise<Verdict> {
     const former = this.#sessions.get(id);
     if (former === undefined || former.isCut) return handedOver;
+    if (former.burial !== null) return former.burial;
     const [last] = [...former.pending.values()].slice(-1);
     if (last === undefined) return { kind: 'safe' };
     return new Promise((resolve) => {

@@ -224,8 +224,10 @@ export class HomeSessions {
     }
     const mayBury = old === null || goesOnFrom(old.record.mark, old.taken, from, buriedBase ?? noMark);
     const isInOrder = follows === null || hasCommit(record, follows);
+    // A request that has begun here has not seen the change, and would overwrite it.
+    const isUnused = session.running.length === 0;
     // The session has gone on without it, or lacks the change that it builds on.
-    if (!(isInOrder && mayBury && goesOnFrom(record.mark, taken, from, base)))
+    if (!(isUnused && isInOrder && mayBury && goesOnFrom(record.mark, taken, from, base)))
       return { ...settled, verdict: 'refused', mark: null };
     const before = record.mark;
     const outcome = this.commit(session, old, commit);

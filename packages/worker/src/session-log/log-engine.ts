@@ -216,7 +216,8 @@ export class LogEngine implements Engine {
     const isNew = commit.create !== null && input.bury === null;
     if (isNew && !this.#hasRoom(bytesOfAll(input.change.set))) return this.#work.full();
     const old = this.#buriedBy(input.bury);
-    if (old === undefined) return handedOver;
+    // If the old session was at another home since the request opened it, the request has outdated data.
+    if (old === undefined || old?.running.includes(request) === false) return handedOver;
     const outcome = this.#sessions.commit(session, old, commit);
     if (outcome.kind === 'new' && !input.destroy) this.#work.changed(record.bytes);
     return this.#verdictOf(outcome);
