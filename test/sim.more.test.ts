@@ -15,12 +15,12 @@ test('simulation: the same seed twice: the same log, byte for byte', async () =>
 });
 
 test('simulation: a rule is broken: it is caught, with its seed; in a world too short to tell, it survives', async () => {
-  const told = await sim('--mutant', 'the answer does not wait', '--seeds', '20');
-  expect(told.out).toMatch(/P4 the answer does not wait: seed \d+, invariant 5: /);
+  const told = await sim('--mutant', 'a change is logged after its response', '--seeds', '20');
+  expect(told.out).toMatch(/after its response: seed \d+, logged: /);
   expect(told.out).toContain('1 of 1 mutants caught');
   expect(told.code).toBe(0);
-  // Nobody joins or dies within a millisecond, so nothing is ever handed down.
-  const harmless = await sim('--mutant', 'a demoted record is not handed down', '--seeds', '1', '--ticks', '1');
+  // No session moves within a millisecond.
+  const harmless = await sim('--mutant', 'the former primary is not waited for', '--seeds', '1', '--ticks', '1');
   expect(harmless.out).toContain('SURVIVES 1 seeds');
   expect(harmless.code).toBe(1);
 });

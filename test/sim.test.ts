@@ -20,8 +20,8 @@ test('simulation: sixty seeds of faults: no invariant is broken, and the report 
   );
   expect(told.seeds).toBe(60);
   expect(told.failures).toEqual([]);
-  expect(told.counts['operations']).toBeGreaterThan(1_000);
-  expect(told.counts['kill']).toBeGreaterThan(10);
+  expect(told.counts['requests']).toBeGreaterThan(1_000);
+  expect(told.counts['workers killed']).toBeGreaterThan(10);
 });
 
 test('simulation: options that it does not know: refused', async () => {

@@ -43,7 +43,7 @@ export const help = `npm run sim -- [options]: the whole cluster in virtual time
 
   npm run sim -- --seeds 1000 --jobs 2
   npm run sim -- --seed 4711 --seeds 1 --log
-  npm run sim -- --mutant P9`;
+  npm run sim -- --mutant takeover`;
 
 /** Throws with a sentence for what it does not understand. */
 export function parseOptions(given: readonly string[]): Options {

@@ -11,7 +11,7 @@ export const ranElsewhere: { readonly [command: string]: readonly [file: string,
   'npm install ./limpet-0.1.0.tgz express': ['test/package.more.test.ts', "'--no-audit', 'express'"],
   'npx limpet start app.mjs': ['test/package.more.test.ts', 'The app of the README'],
   'npm run sim -- --seeds 1000 --jobs 2': ['.ci/run', 'npm run --silent sim -- --seeds 2000 --jobs 2'],
-  'npm run sim -- --mutant P15': ['.ci/run', 'npm run --silent sim -- --mutants --jobs 2'],
+  'npm run sim -- --mutant ids': ['.ci/run', 'npm run --silent sim -- --mutants --jobs 2'],
   'npm run sim -- --mutants --jobs 2 --report docs/mutants.md': [
     '.ci/run',
     'npm run --silent sim -- --mutants --jobs 2',

@@ -4,11 +4,6 @@ import { formatReport, readSeeds, type Tried } from './report.ts';
 import { playTrial, type Trial } from './run.ts';
 import { mutants } from './table.ts';
 
-/** Processes side by side, at least: the machine may as well play two worlds as one. */
-const jobsMin = 2;
-/** The product as it is must be green over these, and over every seed that catches a mutant. */
-const controlSeeds = 50;
-
 const { stdout } = process;
 const say = (line: string): void => void stdout.write(`${line}\n`);
 const span = (from: number, to: number): readonly number[] => Array.from({ length: to - from }, (_, at) => from + at);
@@ -32,12 +27,10 @@ export async function tryMutants(wish: Wish): Promise<number> {
   const startedAt = performance.now();
   const chosen = mutants.filter(({ name, rule }) => wish.mutant === null || [name, rule].includes(wish.mutant));
   if (chosen.length === 0) throw new Error(`there is no mutant "${wish.mutant}", and none of that rule`);
-  const jobs = Math.max(jobsMin, wish.jobs);
+  const { jobs } = wish;
   const control = new Control(wish.ticks);
   const known = wish.known === null ? new Map<string, number>() : readSeeds(readFileSync(wish.known, 'utf8'));
-  const first = Math.min(controlSeeds, wish.seeds);
-  say(`the product as it is, seeds 1 to ${first}`);
-  await control.playAll(first, jobs);
+  await control.playAll([...new Set(chosen.flatMap(({ name }) => known.get(name) ?? []))], jobs);
   const tried: Tried[] = [];
   const queue = [...chosen];
   const work = async () => {
@@ -88,9 +81,8 @@ class Control {
     this.#ticks = ticks;
   }
 
-  /** The seeds from 1, shared among the jobs. */
-  async playAll(seeds: number, jobs: number): Promise<void> {
-    const all = span(1, seeds + 1);
+  /** Shared among the jobs. */
+  async playAll(all: readonly number[], jobs: number): Promise<void> {
     await Promise.all(span(0, jobs).map((job) => this.#play(all.filter((_, at) => at % jobs === job))));
   }
 

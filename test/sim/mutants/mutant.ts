@@ -1,5 +1,25 @@
-/** A rule of docs/protocol.md that the simulator must notice the lack of. */
-export type Rule = `P${number}`;
+/** The rules of docs/protocol.md. */
+export const rules = [
+  'one writer',
+  'log before response',
+  'release',
+  'takeover',
+  'deletion',
+  'compaction',
+  'handover',
+  'death',
+  'hang',
+  'drain',
+  'supervisor',
+  'end',
+  'ids',
+  'concurrency',
+  'placement',
+  'admission',
+  'retries',
+  'query of death',
+] as const;
+export type Rule = (typeof rules)[number];
 
 /** One change to the text of one built module. */
 export interface Edit {
@@ -15,7 +35,7 @@ export interface Mutant extends Edit {
   /** Names what is wrong with it. */
   readonly name: string;
   readonly rule: Rule;
-  /** What goes wrong without the rule, and which invariant should notice. */
+  /** What goes wrong without the rule. */
   readonly why: string;
   /** Where a second guard stands behind the first, both are taken away. */
   readonly also?: readonly Edit[];

@@ -1,7 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { applyEdits, editsOf } from './mutant.ts';
-import { rules } from './report.ts';
+import { applyEdits, editsOf, rules } from './mutant.ts';
 import { root } from './root.ts';
 import { heldElsewhere, mutants } from './table.ts';
 
@@ -20,8 +19,8 @@ describe('mutants: each one', () => {
 });
 
 describe('mutants: all of them', () => {
-  test('every rule has one, or is held by tests that are there', () => {
-    const held = [...mutants, ...heldElsewhere].map(({ rule }) => rule);
+  test('every rule has one, and the tests named for the rest exist', () => {
+    const held = mutants.map(({ rule }) => rule);
     expect(rules.filter((rule) => !held.includes(rule))).toEqual([]);
     const missing = heldElsewhere.flatMap(({ tests }) => tests.filter((file) => !existsSync(new URL(file, root))));
     expect(missing).toEqual([]);
@@ -33,7 +32,7 @@ describe('mutants: all of them', () => {
   });
 
   test('a text that is not there, or there twice: refused, with the name of the mutant', () => {
-    const mutant = { name: 'one', rule: 'P1', file: 'a.js', find: 'x', replace: 'y', why: 'a planted one' } as const;
+    const mutant = { name: 'one', rule: 'ids', file: 'a.js', find: 'x', replace: 'y', why: 'a planted one' } as const;
     expect(() => applyEdits('abc', 'a.js', mutant)).toThrow('"one"');
     expect(() => applyEdits('x x', 'a.js', mutant)).toThrow('2 times');
     expect(applyEdits('x x', 'b.js', mutant)).toBe('x x');

@@ -1,4 +1,4 @@
-import type { Mutant, Rule } from './mutant.ts';
+import { type Mutant, rules } from './mutant.ts';
 import type { Trial } from './run.ts';
 import { heldElsewhere, mutants } from './table.ts';
 
@@ -6,9 +6,6 @@ export interface Tried {
   readonly mutant: Mutant;
   readonly trial: Trial;
 }
-
-/** The rules a simulator can break, in order. */
-export const rules = Array.from({ length: 23 }, (_, at): Rule => `P${at + 1}`);
 
 /** What caught each mutant, as a Markdown page. */
 export function formatReport(tried: readonly Tried[]): string {
@@ -18,7 +15,7 @@ export function formatReport(tried: readonly Tried[]): string {
   });
   const elsewhere = heldElsewhere.map(
     ({ rule, what, why, tests }) =>
-      `- ${rule}, ${what}: ${why}. Held by ${tests.map((test) => `\`${test}\``).join(', ')}.`,
+      `- ${rule}, ${what}: ${why}. Tested by ${tests.map((test) => `\`${test}\``).join(', ')}.`,
   );
   const covered = rules.filter((rule) => mutants.some((mutant) => mutant.rule === rule));
   return [
@@ -26,9 +23,9 @@ export function formatReport(tried: readonly Tried[]): string {
     '',
     'Written by `npm run sim -- --mutants --jobs 2 --report docs/mutants.md`; what it means: [decision 0022](decisions/0022-a-mutant-is-a-change-of-text.md).',
     '',
-    `${tried.length} mutants of ${covered.length} rules. Seeds are played from 1 on, so the seed that catches a mutant is also how many it took.`,
+    `${tried.length} mutants of ${covered.length} rules. Each breaks a rule of [the protocol](protocol.md), and is caught by an [invariant](simulation.md#invariants) at a seed that passes without it.`,
     '',
-    '| rule | broken | what goes wrong, and the invariant that should notice | caught by | at seed |',
+    '| rule | broken | what goes wrong | caught by | at seed |',
     '|---|---|---|---|---|',
     ...rows,
     '',

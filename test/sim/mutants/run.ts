@@ -69,5 +69,4 @@ function judge({ seed, failure, hangs, code, said }: Ended): Trial {
 
 const firstLine = (text: string): string => text.split('\n')[0] ?? '';
 const errorOf = (said: string): string => said.split('\n').find((each) => /^\w*Error\b/.test(each)) ?? said.trim();
-const howOf = (failure: string): string =>
-  /^invariant \d+/.exec(failure)?.[0] ?? firstLine(failure).split(':')[0] ?? '';
+const howOf = (failure: string): string => firstLine(failure).split(':')[0] ?? '';
