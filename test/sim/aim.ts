@@ -42,6 +42,13 @@ const aimedFaults = {
   openFiles: 2,
 } as const satisfies Partial<Record<Fault, number>>;
 
+/** The fault that is most likely to do harm at a moment. */
+const likelyFaults: { readonly [mark in Mark]?: Fault } = {
+  renewal: 'killInside',
+  released: 'lateViews',
+  start: 'openFiles',
+};
+
 /** These act on file operations, so they can hit the very operation that is about to happen. */
 const immediate: ReadonlySet<Fault> = new Set(['killInside', 'fullLog', 'openFiles']);
 /** Moments that come only while sessions move between living members. */
@@ -64,8 +71,9 @@ export class Aim {
     this.#world = world;
     this.#dice = dice;
     this.#faults = faults;
-    this.#fault = dice.weighted(aimedFaults);
     this.#mark = dice.chance(aimingShare) ? dice.weighted(marks) : null;
+    const likely = this.#mark !== null && dice.chance(0.5) ? likelyFaults[this.#mark] : undefined;
+    this.#fault = likely ?? dice.weighted(aimedFaults);
     if (this.#mark !== null) world.log.line('faults', `aim at ${this.#mark}: ${this.#fault}`);
   }
 

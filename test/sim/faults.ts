@@ -37,7 +37,7 @@ const kinds = {
     weight: 6,
     inject: (_, { files }, dice) =>
       files.killInChange(dice.pick([0, 0, 1, 2, dice.int(8)]), (length, firstRecord) =>
-        dice.pick([0, length, length, firstRecord, dice.int(length)]),
+        firstRecord < length && dice.chance(0.6) ? firstRecord : dice.pick([0, length, dice.int(length)]),
       ),
   },
   killMany: {
@@ -104,7 +104,7 @@ const kinds = {
     what: 'the control link of a worker or balancer is slow',
     weight: 4,
     inject: ({ balancers }, worker, dice) => {
-      const ms = dice.between(20, 600);
+      const ms = dice.between(20, 1_200);
       worker.control.lag(ms);
       if (dice.chance(0.6)) balancers[0]?.control.lag(ms);
     },

@@ -60,7 +60,7 @@ export const calmSettings: Settings = {
 
 /** Draws a world. */
 export function drawSettings(seed: number, ticks: number, dice: Dice): Settings {
-  const copies = Number(dice.weighted({ '1': 0.06, '2': 0.7, '3': 0.24 }));
+  const copies = Number(dice.weighted({ '1': 0.15, '2': 0.75, '3': 0.1 }));
   const nodes = Math.max(copies, 2 + dice.int(4));
   const isShortLived = dice.chance(0.12);
   const isStormy = dice.chance(0.25);

@@ -292,6 +292,7 @@ export function describeEngine(
       const [id, one, two] = [await begin(), nextRequest(), nextRequest()];
       const old = await opened(id, one);
       await engine.commit(old, one, { ...changeOf({ n: 2 }), keyed: keyedOf('a'), answer: bytes('first') });
+      await opened(id, two);
       const next = engine.create(engine.mint(id), two);
       await engine.commit(next, two, { ...nothing, keyed: keyedOf('b'), bury: id, answer: bytes('second') });
       for (const one of [id, next.id]) {

@@ -151,7 +151,7 @@ export const logMutants: readonly Mutant[] = [
     rule: 'compaction',
     file: 'packages/transport/dist/session-log/entries.js',
     find: '(isTakeover ? 1 : 0)',
-    replace: '1',
+    replace: '(isTakeover ? 1 : 2)',
     why: 'It wins over the commits of the next primary.',
   },
   {

@@ -16,9 +16,20 @@ export type Trial =
 /** Plays the seeds in a process of their own, in order, until one fails. Null: the product as it is. */
 export function playTrial(mutant: Mutant | null, seeds: readonly number[], ticks: number): Promise<Trial> {
   const script = fileURLToPath(new URL('./trial.js', import.meta.url));
-  const child = spawn(process.execPath, [script, mutant?.name ?? 'none', String(ticks), ...seeds.map(String)], {
-    stdio: ['ignore', 'pipe', 'pipe'],
-  });
+  const child = spawn(
+    process.execPath,
+    [
+      '--min-semi-space-size=16',
+      '--single-threaded-gc',
+      script,
+      mutant?.name ?? 'none',
+      String(ticks),
+      ...seeds.map(String),
+    ],
+    {
+      stdio: ['ignore', 'pipe', 'pipe'],
+    },
+  );
   let seed: number | null = null;
   let failure: string | null = null;
   let hangs = false;

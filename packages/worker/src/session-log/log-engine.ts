@@ -49,6 +49,13 @@ const mintsMax = 8;
 /** For so many workers that have ended it is remembered how many of their sessions were taken over. */
 const tookMax = 32;
 
+interface Opening {
+  readonly id: SessionId;
+  readonly request: RequestId;
+  /** Its client has left. It will not be closed again, so it must not count as running: its session would never be idle. */
+  isClosed: boolean;
+}
+
 const safe: Verdict = { kind: 'safe' };
 const handedOver: Verdict = { kind: 'unknown', why: 'handed-over' };
 
@@ -69,6 +76,8 @@ export class LogEngine implements Engine {
   readonly #work = new Work();
   /** Commits made so far by each request that runs here. */
   readonly #ordinals = new Map<RequestId, number>();
+  /** Requests that wait for their session. */
+  readonly #openings = new Map<RequestId, Opening>();
   readonly #endAll: EndAll;
   readonly #background: Background;
   readonly #took = new Map<string, number>();
@@ -194,7 +203,11 @@ export class LogEngine implements Engine {
   }
 
   open(id: SessionId, request: RequestId, waitMs = this.#options.deadlineMs): Held | null | Promise<Held | null> {
-    return this.#whenKnown(id, waitMs, (session) => this.#opened(id, session, request));
+    const opening = { id, request, isClosed: false };
+    const held = this.#whenKnown(id, waitMs, (session) => this.#opened(opening, session));
+    if (!(held instanceof Promise)) return held;
+    this.#openings.set(request, opening);
+    return held.finally(() => this.#openings.get(request) === opening && this.#openings.delete(request));
   }
 
   create(id: SessionId, request: RequestId): Held {
@@ -251,6 +264,8 @@ export class LogEngine implements Engine {
 
   close(id: SessionId, request: RequestId): void {
     this.#ordinals.delete(request);
+    const opening = this.#openings.size === 0 ? undefined : this.#openings.get(request);
+    if (opening?.id === id) opening.isClosed = true;
     const { live, unborn } = this.#sessions;
     const session = live.peek(id) ?? unborn.get(id);
     if (session !== undefined && endRequest(session, request) && session.record.mark.version === 0) unborn.delete(id);
@@ -280,13 +295,13 @@ export class LogEngine implements Engine {
     return verdict;
   }
 
-  #opened(id: SessionId, session: LiveSession | null, request: RequestId): Held | null {
+  #opened({ id, request, isClosed }: Opening, session: LiveSession | null): Held | null {
     if (session !== null) this.#sessions.endIfOver(session);
     if (session === null || session.record.deleted) {
       if (session === null || session.record.mark.by === lostBy) this.#unheld.note(id);
       return null;
     }
-    beginRequest(session, request);
+    if (!isClosed) beginRequest(session, request);
     this.#sessions.use(session);
     return session.record;
   }
