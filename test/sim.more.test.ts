@@ -12,6 +12,8 @@ test('simulation: the same seed twice: the same log, byte for byte', async () =>
     expect(second).toBe(first);
     expect(other).not.toBe(first);
   }
+  // Also after other seeds in the same process.
+  expect((await sim('--seed', '6', '--seeds', '3', '--log')).out).toContain(await logOf('8'));
 });
 
 test('simulation: a rule is broken: it is caught, with its seed; in a world too short to tell, it survives', async () => {

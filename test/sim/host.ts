@@ -1,5 +1,6 @@
 import crypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
+import { Dice } from './dice.ts';
 import type { Happening, Scheduler, Thread } from './scheduler.ts';
 
 /**
@@ -15,6 +16,9 @@ export interface World {
 
 /** The epoch of the simulated machines: not zero, which some code reads as "never". */
 export const epochMs = 1_000_000;
+
+/** Not the dice of a world: the product keeps random bytes for later, so the seeds before would change the course of this one. */
+const byteDice = new Dice(0, 0);
 
 let world: World | null = null;
 
@@ -91,7 +95,7 @@ export function installVirtualHost(): () => void {
     ...Object.entries(virtual).map(([name, value]) => replace(globalThis, name, value)),
     replace(process, 'emitWarning', (warning: string | Error) => world?.warned(warning)),
     replace(Math, 'random', () => here().random()),
-    replace(crypto, 'randomBytes', (size: number) => Buffer.alloc(size).map(() => 256 * here().random())),
+    replace(crypto, 'randomBytes', (size: number) => Buffer.alloc(size).map(() => byteDice.int(256))),
     replace(Date, 'now', () => Math.floor(here().scheduler.nowMs)),
   ];
   syncBuiltinESMExports();

@@ -111,8 +111,10 @@ export class Housekeeping {
     this.#last = round;
     this.#unadopted = unadopted;
     if (isComplete && unadopted === 0) this.adopted = view;
-    if (this.adopted === view || adopts) this.done = view;
-    const pauseMs = isComplete && this.done !== view ? Math.min(adoptAfterMsMax, unadopted / 2) : restMs;
+    // Without a buddy, the sessions that did not fit would end with the member that leaves: its drain has to wait for room.
+    const mayLeaveRest = view.copies > 1 || view.leaving.length === 0;
+    if (this.adopted === view || (adopts && mayLeaveRest)) this.done = view;
+    const pauseMs = isComplete && !adopts && this.done !== view ? Math.min(adoptAfterMsMax, unadopted / 2) : restMs;
     this.#restUntilMs = this.#options.now() + pauseMs;
     return false;
   }
