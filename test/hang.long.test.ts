@@ -56,17 +56,19 @@ test('pauses of 50 ms, 0.9 s, 2 s and 5 s, on each node, under load: only the la
   expect(changes(cluster, 'kill').map(({ node }) => node)).toEqual(nodes);
 }, 240_000);
 
-test('a buddy stops for good: writes of the other nodes wait until it is replaced, and every one of them succeeds', async () => {
+test('a buddy stops for good: writes of the other nodes succeed before it is replaced', async () => {
   const cluster = await startCluster();
   const users = await usersNotOn('n2', await createUsers(cluster.url, 60));
   const load = startLoad(users, 10);
   const pid = await cluster.kill('n2', 'SIGSTOP');
-  const began = performance.now();
+  // So that n2 is not replaced, however long the writes take.
+  cluster.supervisor.kill('SIGSTOP');
   const answers = await Promise.all(users.map(({ client }) => client.post('/append', 'x')));
-  // One third of these sessions has its buddy there: some write must have waited for its death.
-  expect(performance.now() - began).toBeGreaterThan(2_500);
+  // One third of these sessions has its buddy there: no write has waited for its death.
+  expect(isRunning(pid)).toBe(true);
   expect(answers.map(({ status }) => status)).toEqual(users.map(() => 200));
-  expect(isRunning(pid)).toBe(false);
+  cluster.supervisor.kill('SIGCONT');
+  await waitUntil(() => !isRunning(pid), { timeout: 30_000, what: 'its end' });
   expect(await load.end()).toMatchObject({ ...nothingLost, unknown: 0 });
 }, 120_000);
 

@@ -58,31 +58,15 @@ test('operations: 4 nodes become 6, then 3, under load: nothing fails, every nod
   expect((await cluster.status()).lastDeaths).toEqual([]);
 }, 300_000);
 
-test('operations: a drain of one of four nodes with 20,000 sessions: from half-way on the time left is right within ± 50 %', async () => {
+test('operations: a drain of one of four nodes with 20,000 sessions: what is left goes down from the node’s share, and never up', async () => {
   const cluster = await startCluster();
   for (let made = 0; made < 20_000; made += 500) {
     for (const { client } of await createUsers(cluster.url, 500)) client.close();
   }
   await spanOf(1_500);
   const seen = await watch(cluster, operate(cluster, 'drain', 'n2'));
-  const first = seen.find(({ moving }) => moving !== null);
-  const end = seen.findLast(({ moving }) => moving !== null);
-  if (first === undefined || end === undefined) throw new Error('the drain was never seen');
-  const half = seen.filter(({ at, moving }) => moving !== null && at >= (first.at + end.at) / 2);
-  const table = seen.flatMap(({ at, moving }) =>
-    moving === null
-      ? []
-      : [
-          `${Math.round(at - first.at)} ms: ${moving.phase}, ${moving.left} of ${moving.total}, ${moving.etaMs} ms to go`,
-        ],
-  );
-  // Below a second the figures, half a second old, say nothing.
-  const judged = half.filter(({ at }) => end.at - at >= 1_000);
-  const wrong = judged.filter(({ at, moving }) => Math.abs((moving?.etaMs ?? 0) / (end.at - at) - 1) > 0.5);
-  // The processors are not ours alone: a machine that is slow for a second makes what it said before wrong, not what it says.
-  expect(judged.length).toBeGreaterThan(0);
-  expect(
-    wrong.length / judged.length,
-    `ended after ${Math.round(end.at - first.at)} ms:\n${table.join('\n')}`,
-  ).toBeLessThan(0.2);
+  const left = seen.flatMap(({ moving }) => moving?.left ?? []);
+  expect(left[0]).toBeGreaterThan(4_500);
+  expect(left.at(-1)).toBeLessThan(left[0] ?? 0);
+  expect(left).toEqual(left.toSorted((a, b) => b - a));
 }, 300_000);

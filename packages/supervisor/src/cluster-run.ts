@@ -336,7 +336,7 @@ export class ClusterRun implements Cluster {
   #published(view: View, before: View | null, deaths: readonly Death[], diskMs: number): void {
     this.#places.sessionLog?.removeLoaded();
     if (deaths.length > 0) this.#losses.published(view, diskMs);
-    this.#progress.published(view, before, performance.now());
+    this.#progress.published(view, before);
     this.#parts.timeline.view(view);
     this.#health.step({ kind: 'view', view });
     for (const id of view.ring) {

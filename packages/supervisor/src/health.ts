@@ -60,8 +60,10 @@ export class Health {
     if (life === undefined || performance.now() < (this.#observeAt.get(life) ?? 0)) return;
     this.#observeAt.set(life, Number.POSITIVE_INFINITY);
     const { pid } = life.running;
-    const inspected = await isListening(pid, life.debuggerPort ?? debuggerPortDefault);
-    this.step({ kind: 'observed', node, incarnation, isStopped: await isStopped(pid), inspected });
+    const stopped = await isStopped(pid);
+    // Reading the socket table is slow on a busy machine, and a debugger does not protect a stopped process.
+    const inspected = !stopped && (await isListening(pid, life.debuggerPort ?? debuggerPortDefault));
+    this.step({ kind: 'observed', node, incarnation, isStopped: stopped, inspected });
     this.#observeAt.set(life, performance.now() + observeMs);
   }
 

@@ -18,15 +18,19 @@ const view: View = {
 
 const drained: View = { ...view, number: 3, ring: nodes.filter((node) => node !== leaver), leaving: [leaver] };
 
-test('progress: a drain: all is left until the others report from its view, then the rest and its time go down', () => {
+test('progress: a drain: all is left until the others have counted their share, then the rest and its time go down', () => {
   const stats = { view, primary: 6_000, unadopted: 0 };
-  const progress = new Progress(() => nodes.map((id) => ({ id, life: { stats } }) as unknown as Slot));
-  progress.published(drained, view, 0);
+  const progress = new Progress(() => nodes.map((id) => ({ id, life: { stats, done: null } }) as unknown as Slot));
+  progress.published(drained, view);
   expect(progress.get(100)).toMatchObject({ node: leaver, kind: 'drain', total: 6_000, left: 6_000, etaMs: null });
-  Object.assign(stats, { view: drained, unadopted: 1_500 });
-  expect(progress.get(1_000)).toMatchObject({ left: 4_500, perSecond: 1_500, etaMs: 3_000 });
+  stats.view = drained;
+  expect(progress.get(200)?.left).toBe(6_000);
+  stats.unadopted = 1_750;
+  expect(progress.get(1_000)).toMatchObject({ left: 5_250, etaMs: null });
+  stats.unadopted = 1_500;
+  expect(progress.get(1_500)).toMatchObject({ left: 4_500, perSecond: 1_500, etaMs: 3_000 });
   progress.settled();
   expect(progress.get(2_000)).toBeNull();
-  progress.published({ ...view, number: 4 }, drained, 3_000);
+  progress.published({ ...view, number: 4 }, drained);
   expect(progress.get(3_000)).toMatchObject({ node: leaver, kind: 'join', total: 4_500, left: 4_500 });
 });

@@ -189,6 +189,7 @@ export class Reports implements ControlHooks {
         workers.listening(slot, life, message.notes);
         return;
       case 'done':
+        life.done = message.view;
         deaths.done(slot.id, message);
         loop.step({ kind: 'done', node: slot.id, incarnation: life.incarnation, view: message.view });
         return;

@@ -1,4 +1,4 @@
-import type { Clock, NodeId } from '@limpet/core';
+import type { Clock, NodeId, ViewNumber } from '@limpet/core';
 import type { AppVersion } from './app-version.ts';
 import type { Running } from './launch.ts';
 import type { OutputFile } from './output.ts';
@@ -52,6 +52,8 @@ export interface Life {
   /** Somebody has stopped it with SIGSTOP, by `limpet pause`. */
   paused: boolean;
   stats: WorkerStats;
+  /** The newest view in which it has taken over all its sessions. */
+  done: ViewNumber | null;
   /** Why the supervisor killed it of its own accord, null when it did not (P8). */
   hung: { readonly clock: Clock; readonly why: string } | null;
   /** The last signal the supervisor sent it on somebody's wish. */

@@ -282,6 +282,7 @@ export class Workers {
       leaving: false,
       paused: false,
       stats: noStats,
+      done: null,
       hung: null,
       signal: null,
     };
