@@ -27,11 +27,23 @@ export function cpuOf(pid) {
   return (Number(fields[11]) + Number(fields[12])) * 10_000;
 }
 
-/** `ownRunDir`: one that the caller removes. */
+/** `ownRunDir`: one that the caller removes. `file`: the app; null for external upstreams alone. */
 export async function startCluster(env = {}, flags = [], ownRunDir = null, file = app) {
   const runDir = ownRunDir ?? mkdtempSync(join(tmpdir(), 'limpet-bench-'));
   const began = performance.now();
-  const args = ['start', file, '--port', '0', '--admin-port', '0', '--run-dir', runDir, '--log', 'json', ...flags];
+  const args = [
+    'start',
+    ...(file === null ? [] : [file]),
+    '--port',
+    '0',
+    '--admin-port',
+    '0',
+    '--run-dir',
+    runDir,
+    '--log',
+    'json',
+    ...flags,
+  ];
   const child = spawn(process.execPath, [bin, ...args], {
     env: { ...process.env, ...env },
     stdio: ['ignore', 'pipe', 'inherit'],
@@ -109,11 +121,11 @@ export async function startAdopted(env = {}) {
 }
 
 /** One exchange; resolves with status, set-cookie and body. */
-export function exchange(target, { method = 'GET', cookie, agent }) {
+export function exchange(target, { method = 'GET', cookie, agent, headers }) {
   return new Promise((resolve, reject) => {
     const outgoing = request(
       target,
-      { method, agent, headers: { ...(cookie ? { cookie } : {}), 'content-length': 0 } },
+      { method, agent, headers: { ...headers, ...(cookie ? { cookie } : {}), 'content-length': 0 } },
       (incoming) => {
         let text = '';
         incoming.setEncoding('utf8').on('data', (piece) => {

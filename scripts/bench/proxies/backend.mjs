@@ -27,3 +27,5 @@ const server = createServer({ keepAliveTimeout: 0 }, (req, res) => {
   });
 });
 server.listen(process.env.SOCKET ?? process.env.PORT ?? 0, () => process.send?.(server.address()));
+// A benchmark that fails must not leave its backends behind.
+if (withSession === null) process.on('disconnect', () => process.exit());

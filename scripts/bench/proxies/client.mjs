@@ -2,17 +2,20 @@
 // messages what to do, and alive for the whole bench, so that its own compiling is over soon.
 import { createHistogram } from 'node:perf_hooks';
 import { Client } from 'undici';
+import { pageView } from './browser.mjs';
 
 const body = Buffer.alloc(1024, 'x');
 
-function load({ origin, path, method, cookies, seconds, reconnect }) {
+function load({ origin, path, method, cookies, seconds, reconnect, browser }) {
   const took = createHistogram();
   const endsAt = performance.now() + seconds * 1000;
   let failed = 0;
   const clients = cookies.map((cookie) => {
     const client = new Client(origin, { pipelining: 1, connect: { rejectUnauthorized: false } });
     const headers = { cookie, accept: 'text/html', 'user-agent': 'limpet-bench' };
-    const request = { path, method, headers, reset: reconnect, ...(method === 'POST' && { body }) };
+    const heads = browser ? pageView(origin, cookie) : [{ path, headers }];
+    const requests = heads.map((head) => ({ ...head, method, reset: reconnect, ...(method === 'POST' && { body }) }));
+    let sent = 0;
     return new Promise((resolve) => {
       const next = () => {
         if (performance.now() >= endsAt) return client.destroy().then(resolve);
@@ -21,7 +24,7 @@ function load({ origin, path, method, cookies, seconds, reconnect }) {
           took.record(Math.max(1, Math.round((performance.now() - began) * 1000)));
           next();
         };
-        client.dispatch(request, {
+        client.dispatch(requests[sent++ % requests.length], {
           onRequestStart() {},
           onResponseStart(_controller, status) {
             if (status !== 200) failed += 1;

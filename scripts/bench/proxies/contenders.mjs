@@ -55,8 +55,11 @@ async function listening(port) {
   throw new Error(`nobody listens on port ${port}`);
 }
 
+/** As a configuration file names a backend. `unix`: what stands before the path of a socket there. */
+const placeOf = ({ address }, unix) => (address.startsWith('http:') ? new URL(address).host : `${unix}${address}`);
+
 const nginxConfiguration = (port, [a, b], tls) => {
-  const servers = `server unix:${a.address}; server unix:${b.address};`;
+  const servers = `server ${placeOf(a, 'unix:')}; server ${placeOf(b, 'unix:')};`;
   const kept = `keepalive ${keptOpen}; keepalive_requests 1000000000;`;
   const upstreams = `upstream nodes { hash $cookie_jsessionid consistent; ${servers} ${kept} }`;
   return nginxFile({ port, upstreams, target: 'nodes', tls: tls ? { cert, key } : null });
@@ -79,38 +82,43 @@ frontend clients
 backend nodes
   balance hash req.cook(JSESSIONID)
   hash-type consistent
-  server a unix@${a.address} pool-max-conn ${keptOpen}
-  server b unix@${b.address} pool-max-conn ${keptOpen}
+  server a ${placeOf(a, 'unix@')} pool-max-conn ${keptOpen}
+  server b ${placeOf(b, 'unix@')} pool-max-conn ${keptOpen}
 `;
 
 /** nginx or HAProxy, in front of `app` or of the comparison's own; null when it is not installed. */
-const startServer = (command, flags, fileFor) => async (tls, app) => {
-  let version;
-  try {
-    version = execFileSync(command, ['-v'], { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] });
-  } catch {
-    return null;
-  }
-  const folder = mkdtempSync(join(tmpdir(), 'limpet-proxies-'));
-  const backends = await startBackends(folder, false, app);
-  const port = await freePort();
-  writeFileSync(join(folder, 'configuration'), fileFor(port, backends, tls));
-  writeFileSync(join(folder, 'both.pem'), `${readFileSync(cert)}\n${readFileSync(key)}`, { mode: 0o600 });
-  const child = spawn(command, flags, { cwd: folder, stdio: ['ignore', 'ignore', 'inherit'] });
-  await listening(port);
-  const pids = [child.pid, ...childrenOf(child.pid)];
-  return { port, pids, others: backends, version, stop: () => stopAll([child], backends, folder) };
-};
+const startServer =
+  (command, flags, fileFor) =>
+  async ({ tls, external = false, app }) => {
+    let version;
+    try {
+      version = execFileSync(command, ['-v'], { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] });
+    } catch {
+      return null;
+    }
+    const folder = mkdtempSync(join(tmpdir(), 'limpet-proxies-'));
+    const backends = await startBackends(folder, external, app);
+    const port = await freePort();
+    writeFileSync(join(folder, 'configuration'), fileFor(port, backends, tls));
+    writeFileSync(join(folder, 'both.pem'), `${readFileSync(cert)}\n${readFileSync(key)}`, { mode: 0o600 });
+    const child = spawn(command, flags, { cwd: folder, stdio: ['ignore', 'ignore', 'inherit'] });
+    await listening(port);
+    const pids = [child.pid, ...childrenOf(child.pid)];
+    return { port, pids, others: backends, version, stop: () => stopAll([child], backends, folder) };
+  };
 
-const startLibrary = (name, onPorts) => async (tls) => {
-  const folder = mkdtempSync(join(tmpdir(), 'limpet-proxies-'));
-  const backends = await startBackends(folder, onPorts);
-  const targets = backends.map(({ address }) => (onPorts ? address : { socketPath: address }));
-  const env = { PROXY: name, BACKENDS: JSON.stringify(targets), ...(tls && { CERT: cert, KEY: key }) };
-  const child = fork(fileAt('node-proxy.mjs'), { env: { ...process.env, ...env } });
-  const { port } = await message(child);
-  return { port, pids: [child.pid], others: backends, stop: () => stopAll([child], backends, folder) };
-};
+const startLibrary =
+  (name, needsPorts) =>
+  async ({ tls, external }) => {
+    const onPorts = needsPorts || external;
+    const folder = mkdtempSync(join(tmpdir(), 'limpet-proxies-'));
+    const backends = await startBackends(folder, onPorts);
+    const targets = backends.map(({ address }) => (onPorts ? address : { socketPath: address }));
+    const env = { PROXY: name, BACKENDS: JSON.stringify(targets), ...(tls && { CERT: cert, KEY: key }) };
+    const child = fork(fileAt('node-proxy.mjs'), { env: { ...process.env, ...env } });
+    const { port } = await message(child);
+    return { port, pids: [child.pid], others: backends, stop: () => stopAll([child], backends, folder) };
+  };
 
 async function stopAll(children, backends, folder) {
   const all = [...children, ...backends.map(({ child }) => child)];
@@ -118,27 +126,39 @@ async function stopAll(children, backends, folder) {
   rmSync(folder, { recursive: true, force: true });
 }
 
-const startLimpet = (lane) => async (tls) => {
-  const flags = ['--nodes', '2', '--lane', lane, ...(tls ? ['--tls-cert', cert, '--tls-key', key] : [])];
-  const cluster = await startCluster({}, flags, null, backend);
-  const { balancers, nodes, supervisor } = await cluster.status();
-  const { port, protocol } = new URL(cluster.url);
-  const agent = protocol === 'https:' ? new Agent({ rejectUnauthorized: false }) : undefined;
-  const signIn = async () => {
-    const { set } = await exchange(new URL('/sign-in', cluster.url), { agent });
-    return set.split(';')[0];
+const startLimpet =
+  (lane) =>
+  async ({ tls, external }) => {
+    const folder = mkdtempSync(join(tmpdir(), 'limpet-proxies-'));
+    const backends = external ? await startBackends(folder, true) : [];
+    const upstreams = external
+      ? backends.flatMap(({ address }, at) => ['--upstream', `u${at}=${address}`])
+      : ['--nodes', '2'];
+    const flags = [...upstreams, '--lane', lane, ...(tls ? ['--tls-cert', cert, '--tls-key', key] : [])];
+    const cluster = await startCluster({}, flags, null, external ? null : backend);
+    const { balancers, nodes, supervisor } = await cluster.status();
+    const { port, protocol } = new URL(cluster.url);
+    const agent = protocol === 'https:' ? new Agent({ rejectUnauthorized: false }) : undefined;
+    let users = 0;
+    const signIn = async () => {
+      // Without a name of its own, each would be taken for the same new client and sent to the same upstream.
+      const headers = { 'user-agent': `user ${users++}` };
+      const { set } = await exchange(new URL('/sign-in', cluster.url), { agent, headers });
+      return set.split(';')[0];
+    };
+    const others = [...nodes, supervisor].map(({ pid }) => ({ child: { pid } }));
+    const stop = () => cluster.stop().then(() => stopAll([], backends, folder));
+    return { port, pids: balancers.map(({ pid }) => pid), others: [...others, ...backends], signIn, stop };
   };
-  const others = [...nodes, supervisor].map(({ pid }) => ({ child: { pid } }));
-  return { port, pids: balancers.map(({ pid }) => pid), others, signIn, stop: cluster.stop };
-};
 
-export const startNginx = startServer('nginx', nginxArguments('configuration'), nginxConfiguration);
+const nginx = startServer('nginx', nginxArguments('configuration'), nginxConfiguration);
+export const startNginx = (tls, app) => nginx({ tls, app });
 
-/** Each gives, with TLS or without: the port, the processes whose time counts, the others, and how to stop it all. */
+/** Each gives, with `tls` or without, and with `external` upstreams on TCP ports or not: the port, the processes whose time counts, the others, and how to stop it all. */
 export const contenders = {
   'Limpet, fast lane': startLimpet('fast'),
   'Limpet, careful lane': startLimpet('careful'),
-  nginx: startNginx,
+  nginx,
   HAProxy: startServer('haproxy', ['-db', '-f', 'configuration'], haproxyFile),
   '@fastify/http-proxy': startLibrary('@fastify/http-proxy', true),
   'http-proxy-3': startLibrary('http-proxy', false),

@@ -53,7 +53,8 @@ async function listenWithFastify() {
 function listenForBytes() {
   let clients = 0;
   const relay = (client) => {
-    const node = connect(backends[clients++ % backends.length].socketPath);
+    const backend = backends[clients++ % backends.length];
+    const node = backend.socketPath ? connect(backend.socketPath) : connect(new URL(backend).port, '127.0.0.1');
     for (const [from, to] of [
       [client, node],
       [node, client],

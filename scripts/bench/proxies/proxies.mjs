@@ -1,5 +1,6 @@
 // Balancers side by side in one run: what each request costs in processor time of the balancer's own processes, on one processor,
 // while the load and the nodes run on another. Writes the table, the raw figures and a picture when OUT names a folder.
+// ONLY and ROWS are patterns that select contenders and rows.
 import { execFileSync, fork } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { availableParallelism, cpus, release } from 'node:os';
@@ -12,15 +13,27 @@ import { describe } from './table.mjs';
 
 const seconds = Number(process.env.SECONDS ?? 2);
 const rounds = Number(process.env.ROUNDS ?? 3);
-const small = { path: '/', method: 'GET', connections: 64, reconnect: false, tls: false };
+const only = new RegExp(process.env.ONLY ?? '');
+const wantedRows = new RegExp(process.env.ROWS ?? '');
+const small = {
+  path: '/',
+  method: 'GET',
+  connections: 64,
+  reconnect: false,
+  browser: false,
+  tls: false,
+  external: false,
+};
 export const rows = {
   'small answer': small,
+  'heads of a browser': { ...small, browser: true },
   '10 KB answer': { ...small, path: '/10k' },
   '1 MB answer': { ...small, path: '/1m', connections: 8 },
   'POST with 1 KB': { ...small, method: 'POST' },
   'new connection each': { ...small, reconnect: true },
   '1,000 connections': { ...small, connections: 1_000 },
   'TLS, small answer': { ...small, tls: true },
+  'external upstreams': { ...small, external: true },
 };
 
 /** All threads of these processes run on this processor only. False: there is one processor, or no `taskset`. */
@@ -53,7 +66,7 @@ async function cookiesFor(one, count) {
   return cookies;
 }
 
-async function measure(client, one, { path, method, connections, reconnect, tls }, forSeconds) {
+async function measure(client, one, { path, method, connections, reconnect, browser, tls }, forSeconds) {
   const origin = `${tls ? 'https' : 'http'}://127.0.0.1:${one.port}`;
   const cookies = one.cookies.slice(0, connections);
   const before = one.pids.map(cpuOf);
@@ -65,11 +78,15 @@ async function measure(client, one, { path, method, connections, reconnect, tls 
     cookies,
     seconds: forSeconds,
     reconnect,
+    browser,
   });
   const spent = one.pids.reduce((sum, pid, at) => sum + cpuOf(pid) - before[at], 0);
   const perSecond = (1000 * requests) / (performance.now() - began);
   return { cpuUs: spent / requests, perSecond, p50Us, p99Us, failed, memoryMb: memoryOf(one.pids) };
 }
+
+/** Failures are added up: a median would hide those of a single round. */
+const summarize = (results) => ({ ...medians(results), failed: results.reduce((sum, { failed }) => sum + failed, 0) });
 
 const medians = (results) =>
   Object.fromEntries(
@@ -83,25 +100,30 @@ const medians = (results) =>
   );
 
 /** All contenders stand at once and are loaded in turn, so that whatever else the machine does meets all of them. */
-async function runRows(client, tls, report) {
+async function runRows(client, { tls = false, external = false }, report) {
+  const jobs = Object.entries(rows).filter(
+    ([row, job]) => job.tls === tls && job.external === external && wantedRows.test(row),
+  );
+  if (jobs.length === 0) return;
   const standing = new Map();
   for (const [name, start] of Object.entries(contenders)) {
-    const one = await start(tls);
+    if (!only.test(name)) continue;
+    const one = await start({ tls, external });
     if (one === null) report.missing.add(name);
     else standing.set(name, one);
   }
   try {
     for (const one of standing.values()) {
-      one.cookies = await cookiesFor(one, tls ? small.connections : 1_000);
+      one.cookies = await cookiesFor(one, Math.max(small.connections, ...jobs.map(([, job]) => job.connections)));
       report.pinned = pin(one.pids, 0) && pin([...one.others.map(({ child }) => child.pid), client.pid], 1);
       await measure(client, one, { ...small, tls }, seconds);
     }
-    for (const [row, job] of Object.entries(rows).filter(([, { tls: wants }]) => wants === tls)) {
+    for (const [row, job] of jobs) {
       const all = new Map([...standing.keys()].map((name) => [name, []]));
       for (let round = 0; round < rounds; round += 1) {
         for (const [name, one] of standing) all.get(name).push(await measure(client, one, job, seconds));
       }
-      report.rows[row] = Object.fromEntries([...all].map(([name, results]) => [name, medians(results)]));
+      report.rows[row] = Object.fromEntries([...all].map(([name, results]) => [name, summarize(results)]));
       process.stderr.write(`${row}: done\n`);
     }
   } finally {
@@ -113,8 +135,7 @@ export async function benchProxies() {
   const client = fork(fileURLToPath(new URL('client.mjs', import.meta.url)));
   const machine = `${cpus()[0]?.model}, ${availableParallelism()} processors, Linux ${release()}, Node ${process.versions.node}`;
   const report = { machine, seconds, rounds, pinned: false, missing: new Set(), rows: {} };
-  await runRows(client, false, report);
-  await runRows(client, true, report);
+  for (const setup of [{}, { tls: true }, { external: true }]) await runRows(client, setup, report);
   client.disconnect();
   const text = describe(report);
   console.log(`\n${text}`);

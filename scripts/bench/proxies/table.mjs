@@ -1,7 +1,11 @@
 // The page of the comparison: one table of costs, one of the rest, and which goals are missed.
 const own = 'Limpet, fast lane';
-/** At most so many times nginx's processor time: on small answers, and on any row. */
-const nginxMax = { small: 1.5, any: 2 };
+const relay = 'Node, bytes unread';
+/** At most so many times nginx's processor time, by row. */
+const nginxMax = { 'small answer': 1.4, 'heads of a browser': 1.5, '1 MB answer': 2, 'new connection each': 2.2 };
+const nginxMaxOtherwise = 1.6;
+/** At most so many times the processor time of the relay on small answers. */
+const relayMax = 1.35;
 /** At least so many times cheaper than http-proxy on small answers. */
 const httpProxyMin = 5;
 
@@ -14,13 +18,15 @@ export function table(lines) {
   return [print(head), `| ${widths.map((width) => '-'.repeat(width)).join(' | ')} |`, ...rest.map(print)].join('\n');
 }
 
-/** What a row misses, in words; empty when it keeps its goals. */
-function missed(row, results) {
-  const cost = results[own]?.cpuUs;
-  const times = (name) => cost / results[name].cpuUs;
+/** How the fast lane compares in a row, and which goals it misses. */
+function compare(row, results) {
+  if (!results[own]) return '';
+  const times = (name) => results[own].cpuUs / results[name].cpuUs;
+  const against = (name, label, max) =>
+    `${times(name).toFixed(2)} × ${label}${times(name) > max ? `, goal ${max} ×` : ''}`;
   const words = [];
-  const max = row === 'small answer' ? nginxMax.small : nginxMax.any;
-  if (results.nginx && times('nginx') > max) words.push(`${times('nginx').toFixed(1)} × nginx, goal ${max} ×`);
+  if (results.nginx) words.push(against('nginx', 'nginx', nginxMax[row] ?? nginxMaxOtherwise));
+  if (row === 'small answer' && results[relay]) words.push(against(relay, 'bytes unread', relayMax));
   if (row === 'small answer' && results['http-proxy'] && times('http-proxy') > 1 / httpProxyMin) {
     words.push(`http-proxy ÷ ${(1 / times('http-proxy')).toFixed(1)}, goal ${httpProxyMin}`);
   }
@@ -32,10 +38,10 @@ export function describe({ machine, seconds, rounds, pinned, missing, rows }) {
   const costs = Object.entries(rows).map(([row, results]) => [
     row,
     ...names.map((name) => results[name].cpuUs.toFixed(results[name].cpuUs < 100 ? 1 : 0)),
-    missed(row, results) || 'kept',
+    compare(row, results),
   ]);
   const rest = names.map((name) => {
-    const { perSecond, p50Us, p99Us, memoryMb } = rows['small answer'][name];
+    const { perSecond, p50Us, p99Us, memoryMb } = Object.values(rows)[0][name];
     const failed = Object.values(rows).reduce((sum, results) => sum + results[name].failed, 0);
     return [
       name,
@@ -50,14 +56,18 @@ export function describe({ machine, seconds, rounds, pinned, missing, rows }) {
 
 Processor time per request in µs, of the balancer's own processes: the median of ${rounds} rounds of ${seconds} s, taken in turn.
 Each sends every user to one of two nodes by the session cookie, keeps connections alive on both sides and adds \`X-Forwarded-For\`.
-_Node, bytes unread_ does none of that: it passes on what comes, the least that a program in JavaScript can do.
+_Node, bytes unread_ does none of that: it passes on what it reads, with Node's ordinary streams.
 ${pinned ? 'The balancer has one processor for itself; the load and the nodes share the other.' : 'Nothing was bound to a processor.'}
 
 \`OUT=docs/bench npm run bench -- proxies\` on ${machine}.
 ${missing.size > 0 ? `Not installed, and left out: ${[...missing].join(', ')}.\n` : ''}
-${table([['', ...names, 'goals'], ...costs])}
+${table([['', ...names, 'fast lane, and goals that it misses'], ...costs])}
 
-Small answers, 64 connections. The load runs on one processor as well, so a cheap balancer waits for it.
+In _heads of a browser_ each connection repeats the five requests of a page view with Chromium's header lines, and no request has the lines of the one before.
+In the other rows all requests of a connection are equal. In _external upstreams_ all balancers reach the app over TCP, Limpet with \`--upstream\` and its affinity cookie;
+in the other rows over Unix sockets, except for @fastify/http-proxy.
+
+The first row in detail. The load runs on one processor as well, so a cheap balancer waits for it.
 
 ${table([['', 'requests/s', 'p50 ms', 'p99 ms', 'memory MB', 'failed, all rows'], ...rest])}
 `;
