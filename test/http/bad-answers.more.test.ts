@@ -9,8 +9,8 @@ import { tokensOf, valuesOf } from './strict-reader.ts';
 let rig: Rig;
 afterEach(() => rig.close());
 
-async function start(way: 'fast' | 'careful' | 'pool'): Promise<void> {
-  rig = way === 'pool' ? await Rig.startPool() : await Rig.start({ welcome: { lane: way } });
+async function start(lane: 'fast' | 'careful', isPool: boolean): Promise<void> {
+  rig = isPool ? await Rig.startPool({ lane }) : await Rig.start({ welcome: { lane } });
   // Every answer to `/kind/<n>` is bad in its way; to anything else, and to the next request, it is a good one.
   rig.upstream.script = (got, connection) => {
     const kind = badAnswers[Number(/^\/kind\/(\d+)$/.exec(got.target)?.[1] ?? -1)];
@@ -85,24 +85,26 @@ const withoutIds: { readonly [name: string]: Fate } = {
   'a verdict that is none': { status: 200, body: 'ok' },
 };
 
-test.each(['fast', 'careful', 'pool'] as const)(
+test.each(['fast', 'careful', 'pool', 'careful pool'] as const)(
   'bad answers of a worker, among good ones, %s: each refused, cut or read in its one way; everyone else gets their own',
-  async (lane) => {
-    await start(lane);
+  async (way) => {
+    const lane = way.startsWith('careful') ? 'careful' : 'fast';
+    const isPool = way.endsWith('pool');
+    await start(lane, isPool);
     expect(badAnswers).toHaveLength(126);
     let isOver = false;
     const bystanders = ['a', 'b', 'c'].map((name) => standBy(name, () => isOver));
-    const isQuiet = (name: string): boolean => lane === 'pool' && name === needsQuiet;
+    const isQuiet = (name: string): boolean => isPool && name === needsQuiet;
     const met = await Promise.all(badAnswers.map(({ name, method }, at) => (isQuiet(name) ? null : meet(at, method))));
     isOver = true;
     for (const asked of await Promise.all(bystanders)) expect(asked).toBeGreaterThan(0);
     for (const [at, { name, method }] of badAnswers.entries())
       if (isQuiet(name)) met[at] = await meetInQuiet(at, method);
     for (const [at, { name, fate }] of badAnswers.entries()) {
-      const known = lane === 'pool' ? (withoutIds[name] ?? fate) : fate;
+      const known = isPool ? (withoutIds[name] ?? fate) : fate;
       const expected = lane === 'fast' && hiddenByParser.has(name) ? 'refused' : known;
       expect([met[at]?.fate, met[at]?.next], name).toEqual([expected, `GET /next/${at}`]);
-      const isItsOwn = lane === 'pool' && name in withoutIds;
+      const isItsOwn = isPool && name in withoutIds;
       const hidden = isItsOwn ? /limpet-/i : /EVIL|secret|EXTRA|limpet-(?:request|view|verdict)/i;
       expect(met[at]?.text, name).not.toMatch(hidden);
     }

@@ -9,6 +9,8 @@ const targets = ['/', '/a?b=c', '//x/../y', '/%2e%2e/%00', 'http://b.example:808
 const hosts = ['a', 'a.example:80', '127.0.0.1', '[::1]:8080', 'A-b_c'];
 const names = ['X-A', 'x-b', 'Accept', 'Cookie', 'Content-Type', 'TE', 'Keep-Alive', 'X-Forwarded-For', 'Limpet-View'];
 const values = ['1', '', 'a, b', '"q\\""', 'x\xe9\xff', 'a\tb', 'trailers', 'JSESSIONID=1; b=2', 'GET / HTTP/1.1'];
+const plainNames = [...names.filter((name) => name !== 'TE' && name !== 'Keep-Alive'), 'X_Real_IP', 'X-Forwarded-Port'];
+const plainValues = values.filter((value) => !value.includes('\xff'));
 const connectionValues = ['keep-alive', 'X-A', 'x-b, TE', 'Keep-Alive,X-C'];
 const extensions = ['', '', ';a', ';a=b', ';a="b;c"'];
 const trailers = ['', '', 'X-Trailer: 1\r\n', 'Cookie: late\r\n'];
@@ -84,6 +86,21 @@ function drawRequest(dice: Dice): string {
   return head + drawFramed(dice);
 }
 
+/** Two requests with the same lines, spelled as browsers do: the fast lane forwards slices of the first, and recognizes the second. */
+function drawRepeated(dice: Dice): string {
+  const lines = Array.from({ length: dice.int(6) }, () => `${dice.pick(plainNames)}: ${dice.pick(plainValues)}`);
+  const body = dice.chance(0.3) ? drawBody(dice) : null;
+  const decisive = [
+    `Host: ${dice.pick(hosts)}`,
+    'Connection: keep-alive',
+    ...(body === null ? [] : [`Content-Length: ${body.length}`]),
+  ];
+  for (const line of decisive) lines.splice(dice.int(lines.length + 1), 0, line);
+  const request = (): string =>
+    `${dice.pick(['GET', 'POST', 'PUT'])} ${dice.pick(['/', '/a?b=c'])} HTTP/1.1\r\n${lines.join('\r\n')}\r\n\r\n${body ?? ''}`;
+  return request() + request();
+}
+
 /** Breaks the text in one place. */
 function mutate(text: string, dice: Dice): string {
   const at = dice.int(text.length + 1);
@@ -111,7 +128,9 @@ function mutate(text: string, dice: Dice): string {
 
 /** One or two requests of the grammar, and the same text broken in up to three places. */
 export function drawInput(dice: Dice): { readonly sound: string; readonly text: string } {
-  const sound = Array.from({ length: 1 + dice.int(2) }, () => drawRequest(dice)).join('');
+  const sound = dice.chance(0.3)
+    ? drawRepeated(dice)
+    : Array.from({ length: 1 + dice.int(2) }, () => drawRequest(dice)).join('');
   let text = sound;
   for (let breaks = dice.int(4); breaks > 0; breaks--) text = mutate(text, dice);
   return { sound, text };

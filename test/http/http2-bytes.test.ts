@@ -22,7 +22,8 @@ function written(list: readonly string[]): string | null {
   const raw = readHttp2Head(list, true, peer);
   const head = 'kind' in raw ? raw : buildRequestHead(raw, options);
   if (head.kind !== 'head') return null;
-  const lines = head.lines.flatMap((name, at) => (at % 2 === 0 ? [`${name}: ${head.lines[at + 1]}`] : []));
+  const all = ['Host', head.host, ...head.lines.list];
+  const lines = all.flatMap((name, at) => (at % 2 === 0 ? [`${name}: ${all[at + 1]}`] : []));
   return [`${head.method} ${head.path} HTTP/1.1`, ...lines, '', ''].join('\r\n');
 }
 

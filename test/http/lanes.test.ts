@@ -1,9 +1,11 @@
+import { nodeIdAt } from '@limpet/core';
 import { afterAll, beforeEach, expect, test } from 'vitest';
 import { lingerMs, readAheadBytes } from '../../packages/balancer/src/limits.ts';
 import { spanOf } from '../support/wait-until.ts';
 import { request } from './duties.ts';
 import { answerTo, answerWithTarget, idOf } from './recording-upstream.ts';
 import { Rig, until } from './rig.ts';
+import { valuesOf } from './strict-reader.ts';
 
 /** The two lanes on one port: who reads what, and how a connection changes from one to the other. */
 
@@ -161,4 +163,25 @@ test('the careful lane alone: nothing is read by the fast one', async () => {
   rig = await Rig.start({ welcome: { lane: 'careful' } });
   await rig.ask(request('/first'));
   expect(rig.cluster.balancer?.lanes).toEqual({ connections: 0, handedOver: 0 });
+});
+
+test('requests of several users on one connection, with heads of one length: each has its own session, a forged id none', async () => {
+  const [one = '', other = ''] = [1, 2].map(() => rig.cluster.sessionAt(nodeIdAt(1)));
+  const forged = `${one.slice(0, -1)}${one.endsWith('A') ? 'B' : 'A'}`;
+  const client = rig.client();
+  const sent = [one, one, other, one, forged, forged, one].map((id) => request('/', [`Cookie: JSESSIONID=${id}`]));
+  client.send(sent.join('') + request('/'));
+  await client.finals(8);
+  const sessions = rig.upstream.requests.map(({ fields }) => valuesOf(fields, 'limpet-session').join());
+  expect(sessions).toEqual([one, one, other, one, '', '', one, '']);
+  expect([one === other, new Set(rig.upstream.requests.map(idOf)).size, handedOver()]).toEqual([false, 8, 0]);
+});
+
+test('thousands of pipelined requests that each end at once: all answered', async () => {
+  await rig.close();
+  rig = await Rig.start({ welcome: { lane: 'fast', hasNodes: false } });
+  const client = rig.client();
+  client.send('GET / HTTP/1.1\r\nHost: a\r\n\r\n'.repeat(2_399) + request('/', ['Connection: close']));
+  await client.closed();
+  expect([client.text.match(/HTTP\/1\.1 404/g)?.length, rig.failures]).toEqual([2_400, []]);
 });

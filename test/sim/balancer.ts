@@ -1,6 +1,7 @@
 import {
   type AttemptNote,
   type AttemptResult,
+  bufferOf,
   Cluster,
   forwardOwnRequest,
   type NodeContext,
@@ -88,7 +89,7 @@ export class Balancer {
     const over = forwarded.then((end) => {
       switch (end.kind) {
         case 'held':
-          for (const bytes of end.body) bodies.push(decodeBody(bytes));
+          for (const bytes of end.body) bodies.push(decodeBody(bufferOf(bytes)));
           return done(end.head.status === 200 ? { kind: 'answered', bodies } : failed(end.head.status), request);
         case 'page':
           return done({ kind: 'refused', outcome: end.outcome }, request);

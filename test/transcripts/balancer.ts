@@ -1,6 +1,7 @@
 import {
   type AttemptNote,
   type AttemptResult,
+  bufferOf,
   Cluster,
   type End,
   forwardOwnRequest,
@@ -101,7 +102,7 @@ export class Balancer {
 function outcomeOf(end: End): Outcome {
   switch (end.kind) {
     case 'held': {
-      const text = Buffer.concat(end.body).toString();
+      const text = Buffer.concat(end.body.map(bufferOf)).toString();
       return { status: end.head.status, text, outcome: null };
     }
     case 'page': {

@@ -1,3 +1,4 @@
+import { BlockList } from 'node:net';
 import { describe, expect, test } from 'vitest';
 import { createTrust, parseForwardedAddress, plainAddress } from './addresses.ts';
 import { forwardedLines } from './forwarded.ts';
@@ -95,3 +96,24 @@ describe('what the worker gets', () => {
       expect(spell(claimed, false)).toBe('10.0.0.9 http a.example'));
   }
 });
+
+test.each([
+  ['203.0.113.77', 32, 'ipv4'],
+  ['::ffff:203.0.113.77', 128, 'ipv6'],
+  ['::1', 128, 'ipv6'],
+] as const)(
+  'trust in %s with every prefix length: IPv4 addresses match as in a BlockList',
+  (network, bitsMax, family) => {
+    const neighbours = Array.from({ length: 32 }, (_, bit) =>
+      [24, 16, 8, 0].map((shift) => ((0xcb00714d ^ (1 << bit)) >>> shift) & 255).join('.'),
+    );
+    const addresses = ['203.0.113.77', ...neighbours];
+    for (let bits = 0; bits <= bitsMax; bits++) {
+      const list = new BlockList();
+      list.addSubnet(network, bits, family);
+      expect(addresses.filter(createTrust([`${network}/${bits}`])), `/${bits}`).toEqual(
+        addresses.filter((address) => list.check(address)),
+      );
+    }
+  },
+);

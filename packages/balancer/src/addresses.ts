@@ -11,22 +11,61 @@ export type Trust = (address: string) => boolean;
  */
 export function createTrust(entries: readonly string[]): Trust {
   if (entries.length === 0) return () => false;
+  const networks = entries.flatMap(networksOf).flatMap(parseNetwork);
+  const list = listOf(networks);
+  // A BlockList makes a native object for each check, which costs more than a request. IPv4 needs it only where an IPv6 network overlaps the mapped addresses.
+  const isArithmetic = !networks.some(overlapsMapped);
+  const ranges = networks
+    .filter(({ family }) => family === 'ipv4')
+    .map(({ address, bits }) => ({ first: bitsOf(address), mask: bits === 0 ? 0 : -1 << (32 - bits) }));
+  return (address) => {
+    if (!isIPv4(address)) return isIPv6(address) && list.check(address, 'ipv6');
+    if (!isArithmetic) return list.check(address, 'ipv4');
+    const bits = bitsOf(address);
+    return ranges.some(({ first, mask }) => ((bits ^ first) & mask) === 0);
+  };
+}
+
+interface Network {
+  readonly address: string;
+  readonly bits: number;
+  readonly family: 'ipv4' | 'ipv6';
+}
+
+function parseNetwork(entry: string): readonly Network[] {
+  const [address = '', prefix, ...more] = entry.split('/');
+  const family = isIP(address) === 6 ? 'ipv6' : 'ipv4';
+  const bitsMax = family === 'ipv6' ? 128 : 32;
+  if (isIP(address) === 0 || more.length > 0) return [];
+  if (prefix === undefined) return [{ address, bits: bitsMax, family }];
+  return /^[0-9]{1,3}$/.test(prefix) && Number(prefix) <= bitsMax ? [{ address, bits: Number(prefix), family }] : [];
+}
+
+function listOf(networks: readonly Network[]): BlockList {
   const list = new BlockList();
-  for (const entry of entries.flatMap(networksOf)) {
-    const [address = '', prefix, ...more] = entry.split('/');
-    const family = isIP(address) === 6 ? 'ipv6' : 'ipv4';
-    if (isIP(address) === 0 || more.length > 0) continue;
-    if (prefix === undefined) list.addAddress(address, family);
-    else if (/^[0-9]{1,3}$/.test(prefix) && Number(prefix) <= (family === 'ipv6' ? 128 : 32)) {
-      list.addSubnet(address, Number(prefix), family);
-    }
+  for (const { address, bits, family } of networks) list.addSubnet(address, bits, family);
+  return list;
+}
+
+const overlapsMapped = ({ address, bits, family }: Network): boolean =>
+  family === 'ipv6' && listOf([{ address, bits: Math.min(bits, 96), family }]).check('::ffff:0:0', family);
+
+/** The 32 bits of a valid IPv4 address. */
+function bitsOf(address: string): number {
+  let bits = 0;
+  let part = 0;
+  for (let at = 0; at < address.length; at++) {
+    const code = address.charCodeAt(at);
+    if (code === 0x2e) bits = (bits | part) << 8;
+    part = code === 0x2e ? 0 : 10 * part + code - 0x30;
   }
-  return (address) => isIP(address) !== 0 && list.check(address, isIP(address) === 6 ? 'ipv6' : 'ipv4');
+  return bits | part;
 }
 
 /** An address as people write it: IPv4 without the IPv6 mapping a dual-stack listener shows, IPv6 without a zone. */
-export function plainAddress(address: string | undefined): string {
-  const plain = (address ?? '').replace(/^::ffff:(?=[0-9]+\.)/i, '');
+export function plainAddress(address = ''): string {
+  if (!address.includes(':')) return address;
+  const plain = address.replace(/^::ffff:(?=[0-9]+\.)/i, '');
   return plain.includes('%') ? plain.slice(0, plain.indexOf('%')) : plain;
 }
 

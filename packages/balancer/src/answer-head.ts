@@ -1,24 +1,51 @@
 import { internalHeaders, parseViewNumber, type ViewNumber } from '@limpet/core';
 import { commonLength, frameAnswer } from './answer-framing.ts';
 import { and, connectionTokens, isHopByHop, isInternal, none, withoutSpace } from './fields.ts';
+import { HeaderLines } from './header-lines.ts';
 
 /** A worker's answer head: what it says to the balancer, and what the client may see. */
-export interface AnswerHead {
+export class AnswerHead {
   readonly status: number;
   readonly statusText: string;
-  /** Alternating name and value as sent, without hop-by-hop and internal fields. Several Set-Cookie stay several. */
-  readonly lines: readonly string[];
-  /** The request id it echoes. */
-  readonly echo: string | undefined;
-  readonly view: ViewNumber | null;
-  readonly verdict: string | undefined;
-  /** False: the app has none of Limpet's sessions. */
-  readonly hasSessions: boolean;
+  /** As sent, without hop-by-hop and internal fields. Several Set-Cookie stay several. */
+  fields: HeaderLines;
+  /** Bytes of all header lines that were received. */
+  readonly size: number;
   /** Known length of the body; 0 where the method or status has none; null when it ends by chunks or with the connection. */
   readonly bytes: number | null;
-  readonly isUntilClose: boolean;
+  isUntilClose = false;
+  /** The request id it echoes. */
+  echo: string | undefined;
+  verdict: string | undefined;
+  /** The view in which the worker gave its verdict. */
+  view: ViewNumber | null = null;
+  /** False: the app has none of Limpet's sessions. */
+  hasSessions = true;
   /** Why it is no answer: someone else could read it in another way than our parser did. For the log, without its bytes. */
-  readonly fault: string | null;
+  fault: string | null = null;
+
+  constructor(status: number, statusText: string, fields: HeaderLines, size: number, bytes: number | null) {
+    this.status = status;
+    this.statusText = statusText;
+    this.fields = fields;
+    this.size = size;
+    this.bytes = bytes;
+  }
+
+  /** Its fields, alternating name and value. */
+  get lines(): readonly string[] {
+    return this.fields.list;
+  }
+
+  /** No other head follows it. */
+  get isFinal(): boolean {
+    return this.status >= 200 || this.status === 101;
+  }
+
+  addCookies(cookies: readonly string[]): void {
+    if (cookies.length === 0) return;
+    this.fields = HeaderLines.ofList([...this.lines, ...cookies.flatMap((cookie) => ['Set-Cookie', cookie])]);
+  }
 }
 
 /** The values of the lines that decide how the others are read. */
@@ -85,19 +112,24 @@ export function readAnswerHead(
     if (named.has(name) && name !== 'set-cookie') continue;
     lines.push(spelled, value);
   }
-  return {
+  // Each line has a colon, a blank and its end besides.
+  const size = raw.reduce((sum, part) => sum + part.length + 2, 0);
+  const bytes = framing.kind === 'length' ? framing.bytes : framing.kind === 'none' ? 0 : null;
+  const head = new AnswerHead(
     status,
-    statusText: printable.test(statusText) ? statusText : '',
-    lines,
-    // Two that differ are none.
-    echo: isOneEcho ? echo : undefined,
-    view,
-    verdict,
-    hasSessions,
-    bytes: framing.kind === 'length' ? framing.bytes : framing.kind === 'none' ? 0 : null,
-    isUntilClose: framing.kind === 'until-close',
-    fault: status < 100 || status > 999 ? 'its status' : framing.kind === 'fault' ? framing.why : null,
-  };
+    printable.test(statusText) ? statusText : '',
+    HeaderLines.ofList(lines),
+    size,
+    bytes,
+  );
+  // Two that differ are none.
+  head.echo = isOneEcho ? echo : undefined;
+  head.verdict = verdict;
+  head.view = verdict === undefined ? null : view;
+  head.hasSessions = hasSessions;
+  head.isUntilClose = framing.kind === 'until-close';
+  head.fault = status < 100 || status > 999 ? 'its status' : framing.kind === 'fault' ? framing.why : null;
+  return head;
 }
 
 /**

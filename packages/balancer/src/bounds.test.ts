@@ -44,6 +44,7 @@ function startCluster(views: readonly View[]): Cluster {
 }
 
 interface Plan {
+  readonly fault?: Error;
   readonly method?: string;
   readonly cluster?: Cluster;
   readonly client?: NoClient;
@@ -52,7 +53,7 @@ interface Plan {
 /** One request to a member with so many under way, which answers at once. */
 async function forward(
   inFlight: number,
-  { method = 'POST', cluster = startCluster([view]), client = new NoClient() }: Plan = {},
+  { fault, method = 'POST', cluster = startCluster([view]), client = new NoClient() }: Plan = {},
 ): Promise<{ readonly sent: number; readonly end: unknown }> {
   const upstream = new Upstream(member, '/nowhere', () => 'auto', new ConnectionBudget(() => connectionsMax));
   upstreams.push(upstream);
@@ -66,12 +67,18 @@ async function forward(
   };
   let sent = 0;
   const send: SendToNode<Upstream> = (_to, _note, listener) => {
+    if (fault !== undefined) throw fault;
     sent += 1;
     listener.attemptEnded({ kind: 'relayed' });
   };
   const id = parseRequestId('a'.repeat(32));
   if (id === null) throw new Error('no request id');
-  const end = await forwardOwnRequest(shared, { id, session: null, method, path: '/', declared: false }, send, client);
+  const end = await forwardOwnRequest(
+    shared,
+    { id, session: null, method, path: '/', declared: false },
+    send,
+    client,
+  ).catch((error: unknown) => error);
   expect([upstream.inFlight, shared.retries.underWay]).toEqual([inFlight, 0]);
   return { sent, end };
 }
@@ -82,6 +89,11 @@ describe('queues of the balancer', () => {
     expect(await forward(most - 1)).toEqual({ sent: 1, end: { kind: 'done' } });
     const refused = { kind: 'page', code: 'LIMPET_OVERLOADED', outcome: 'not-executed', retryAfter: 1 };
     expect(await forward(most)).toEqual({ sent: 0, end: refused });
+  });
+
+  test('an attempt throws: its request ends with that error, and is counted nowhere any more', async () => {
+    const fault = new Error('a bug');
+    expect(await forward(3, { fault })).toEqual({ sent: 0, end: fault });
   });
 
   test('the client leaves while its request waits for a view: what may be asked again is not sent, a POST is', async () => {

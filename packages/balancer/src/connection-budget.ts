@@ -39,6 +39,11 @@ export class ConnectionBudget {
     return Math.min(this.#max(), this.#whole?.max ?? Number.POSITIVE_INFINITY);
   }
 
+  /** Whether so many requests are at least `margin` more than there may be connections. */
+  isExceededBy(requests: number, margin: number): boolean {
+    return requests >= margin && requests >= this.max + margin;
+  }
+
   /** Requests wait for a connection. */
   get isAwaited(): boolean {
     return this.#waiting.size > 0 || this.#whole?.isAwaited === true;

@@ -2,6 +2,7 @@ import {
   decideRoute,
   findSessions,
   type Member,
+  Memo,
   type RoutingTable,
   type SessionId,
   type SessionNames,
@@ -15,6 +16,8 @@ const noSessions: readonly SessionId[] = [];
  * are the same, because a proxy sends requests of many users on one connection.
  */
 export class ConnectionCache {
+  /** For the rules of session affinity. */
+  readonly affinity = new Memo();
   #names: SessionNames | null = null;
   #cookie: string | undefined;
   #header: string | undefined;
@@ -24,13 +27,17 @@ export class ConnectionCache {
   #primary: Member | null = null;
 
   /** The session ids in the request whose signature is valid. */
-  sessionsOf({ cookie, sessionHeader }: RequestHead, names: SessionNames): readonly SessionId[] {
+  sessionsOf(
+    { cookie, sessionHeader }: Pick<RequestHead, 'cookie' | 'sessionHeader'>,
+    names: SessionNames,
+  ): readonly SessionId[] {
     if (names !== this.#names || cookie !== this.#cookie || sessionHeader !== this.#header) {
       this.#sessions = findSessions(sessionHeader, cookie, names);
       this.#names = names;
-      this.#cookie = cookie;
-      this.#header = sessionHeader;
     }
+    // Also if they are equal: the same string is compared faster than an equal one.
+    this.#cookie = cookie;
+    this.#header = sessionHeader;
     return this.#sessions;
   }
 

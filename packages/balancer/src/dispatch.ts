@@ -1,4 +1,6 @@
 import type { Dispatcher } from 'undici';
+import { type AnswerHead, readAnswerHead } from './answer-head.ts';
+import type { BodyPiece } from './body-piece.ts';
 import type { Upload } from './upload.ts';
 
 /** Who writes a request and reads its answer: the part of undici's contract that is used. */
@@ -17,3 +19,27 @@ export interface WireRequest {
   /** False: the connection is kept, also where undici would close it, as behind HEAD. */
   readonly reset?: false;
 }
+
+/** Controls one exchange. Does nothing once that is over: the connection then carries another one. */
+export type Control = Pick<Dispatcher.DispatchController, 'abort' | 'pause' | 'resume'>;
+
+/** Takes a response, from undici or from the fast lane's connections. */
+export interface ResponseHandler {
+  /** There is a connection, and the request is about to be written. */
+  started(control: Control): void;
+  /** An interim one too. */
+  head(head: AnswerHead): void;
+  data(piece: BodyPiece): void;
+  end(): void;
+  failed(error: Error): void;
+}
+
+/** The handler as undici calls it. */
+export const forUndici = (method: string, handler: ResponseHandler): Dispatcher.DispatchHandler => ({
+  onRequestStart: (controller) => handler.started(controller),
+  onResponseStart: ({ rawHeaders }, status, _, statusText = '') =>
+    handler.head(readAnswerHead(method, status, statusText, (rawHeaders ?? []) as readonly (string | Buffer)[])),
+  onResponseData: (_, piece) => handler.data(piece),
+  onResponseEnd: () => handler.end(),
+  onResponseError: (_, error) => handler.failed(error),
+});

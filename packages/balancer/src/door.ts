@@ -60,7 +60,7 @@ export function guardDoor(
       const admission = connections.admit(address, clientLimits, isShared);
       if (admission.kind !== 'admitted') return refuse(socket, admission.kind);
       inside.add(socket);
-      socket.once('close', () => connections.leave(admission.key));
+      socket.on('close', () => connections.leave(admission.key));
       enter(socket);
     }
     serve?.call(server, socket);

@@ -1,6 +1,7 @@
 import type { EventEmitter } from 'node:events';
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http';
 import type { AnswerHead } from './answer-head.ts';
+import { type BodyPiece, bufferOf } from './body-piece.ts';
 import { lingerMs } from './limits.ts';
 import type { Page } from './page.ts';
 
@@ -27,6 +28,8 @@ export interface Downstream {
   /** False: wait for `onDrain`. */
   write(chunk: Buffer): boolean;
   end(): void;
+  /** `head`, `write` and `end` at once, where that is cheaper. */
+  whole?(head: AnswerHead, body: readonly BodyPiece[]): void;
   /** Ends an answer that has begun so that the client sees that it is incomplete. */
   cut(): void;
 }
@@ -141,9 +144,13 @@ export class ClientDownstream implements Downstream {
 }
 
 /** Sends a response that has been received completely. */
-export function sendWhole(downstream: Downstream, head: AnswerHead, body: readonly Buffer[]): void {
+export function sendWhole(downstream: Downstream, head: AnswerHead, body: readonly BodyPiece[]): void {
+  if (downstream.whole !== undefined) {
+    downstream.whole(head, body);
+    return;
+  }
   downstream.head(head.status, head.statusText, head.lines);
-  for (const chunk of body) downstream.write(chunk);
+  for (const chunk of body) downstream.write(bufferOf(chunk));
   downstream.end();
 }
 

@@ -1,9 +1,12 @@
-import { isSafe, type WorkerVerdict } from '@limpet/core';
-import type { Dispatcher } from 'undici';
-import { type AnswerHead, readAnswerHead } from './answer-head.ts';
+import { assert, isSafe, type WorkerVerdict } from '@limpet/core';
+import type { AnswerHead } from './answer-head.ts';
 import type { AttemptListener, AttemptResult } from './attempt.ts';
+import { type BodyPiece, bufferOf } from './body-piece.ts';
+import { type Connections, type Control, forUndici, type ResponseHandler } from './dispatch.ts';
 import type { Downstream } from './downstream.ts';
-import type { FarSide } from './far-side.ts';
+import type { FarSide, PendingAttempt } from './far-side.ts';
+import { ConnectionPool } from './fast-lane/connection-pool.ts';
+import { splitLines } from './header-lines.ts';
 import { heldBytesMax, interimMax, unreadMs } from './limits.ts';
 import type { RequestContext } from './request-context.ts';
 import { ownConnections } from './signed-connections.ts';
@@ -28,16 +31,17 @@ export function exchange(request: RequestContext, side: FarSide, listener: Attem
   else request.upgrade(side, listener);
 }
 
-class Attempt implements Dispatcher.DispatchHandler {
+class Attempt implements ResponseHandler, PendingAttempt {
+  at = 0;
   readonly #request: RequestContext;
   readonly #side: FarSide;
   readonly #down: Downstream;
   readonly #listener: AttemptListener;
-  #controller: Dispatcher.DispatchController | null = null;
+  #controller: Control | null = null;
   #upload: Upload | null = null;
   #timer: NodeJS.Timeout | null = null;
   #head: AnswerHead | null = null;
-  #chunks: Buffer[] = [];
+  #chunks: BodyPiece[] = [];
   #back: 'nothing' | 'head' | 'part' = 'nothing';
   #isHeld = false;
   #isOut = false;
@@ -47,7 +51,7 @@ class Attempt implements Dispatcher.DispatchHandler {
   #isUnread = false;
   #interims = 0;
   #isAdmitAwaited = false;
-  #forgetRemoval: () => void = () => {};
+  #isByUndici = false;
 
   constructor(request: RequestContext, side: FarSide, listener: AttemptListener) {
     this.#request = request;
@@ -58,12 +62,32 @@ class Attempt implements Dispatcher.DispatchHandler {
 
   start() {
     const { head, body, settings } = this.#request;
+    const side = this.#side;
     const answerMs = settings.clientLimits.answerTimeMs;
+    this.#down.onGone = () => this.#leave();
+    side.attempts?.enter(this);
+    try {
+      const connections =
+        ownConnections(this.#down.connection, head.client, side.place, head.lines) ?? side.connections;
+      if (connections instanceof ConnectionPool) {
+        assert(body.kind === 'whole', 'a long body is sent by undici');
+        connections.send(head, side.lines, body.bytes, answerMs, this);
+      } else this.#dispatch(connections, answerMs);
+    } catch (error) {
+      // The head is not safe to write: nothing was sent.
+      this.#finish({ kind: 'malformed', why: codeOf(error) ?? 'the request cannot be written' });
+    }
+  }
+
+  #dispatch(connections: Connections, answerMs: number): void {
+    const { head, body } = this.#request;
+    const { method, path } = head;
     const isLong = body.kind === 'long';
+    this.#isByUndici = true;
     this.#isAdmitAwaited = isLong;
-    const lines = [...head.lines];
-    if (isLong && body.length !== null) lines.push('Content-Length', String(body.length));
-    lines.push(...this.#side.lines);
+    const headers = ['Host', head.host, ...head.lines.list];
+    if (isLong && body.length !== null) headers.push('Content-Length', String(body.length));
+    headers.push(...splitLines(this.#side.lines));
     if (isLong) {
       // undici's own timeout counts from the head; an upload may take longer than that, so ours counts from its progress.
       this.#upload = new Upload(
@@ -76,45 +100,31 @@ class Attempt implements Dispatcher.DispatchHandler {
       if (answerMs > 0)
         this.#timer = setTimeout(() => this.#controller?.abort(new Error('no answer in time')), answerMs);
     }
-    this.#down.onGone = () => this.#leave();
-    this.#down.onDrain = () => this.#controller?.resume();
-    this.#forgetRemoval = this.#side.whenSilent(() => this.#giveUpOnTheDead());
-    try {
-      const own = ownConnections(this.#down.connection, head.client, this.#side.place, lines);
-      (own ?? this.#side.connections).dispatch(
-        {
-          path: head.path,
-          method: head.method,
-          headers: lines,
-          body: body.kind === 'long' ? this.#upload : body.bytes.length > 0 ? body.bytes : null,
-          // undici writes the one framing line itself, for every method: a length for bytes, a length or chunks for an upload.
-          headersTimeout: isLong ? 0 : answerMs,
-        },
-        this,
-      );
-    } catch (error) {
-      // undici refuses what it cannot write (a head it holds for unsafe): nothing was sent.
-      this.#finish({ kind: 'malformed', why: codeOf(error) ?? 'the request cannot be written' });
-    }
+    // undici writes the one framing line itself, for every method: a length for bytes, a length or chunks for an upload.
+    const sent = isLong ? this.#upload : body.bytes.length > 0 ? body.bytes : null;
+    connections.dispatch(
+      { path, method, headers, body: sent, headersTimeout: isLong ? 0 : answerMs },
+      forUndici(method, this),
+    );
   }
 
-  onRequestStart(controller: Dispatcher.DispatchController): void {
+  started(controller: Control): void {
     this.#controller = controller;
     if (this.#isAbandoned) controller.abort(new Error('the client left'));
     else if (!this.#side.admits) this.#admit();
   }
 
-  onResponseStart(controller: Dispatcher.DispatchController, status: number, _: unknown, statusText?: string) {
-    const raw = (controller.rawHeaders ?? []) as readonly (string | Buffer)[];
-    const head = this.#side.read(readAnswerHead(this.#request.head.method, status, statusText ?? '', raw));
+  head(received: AnswerHead) {
+    const head = this.#side.read(received);
+    const { status } = head;
     if (status < 200 && head.fault === null) return this.#interim(head);
     this.#admit();
     this.#back = 'head';
-    const why = this.#side.explain(head) ?? this.#explainSize(raw);
+    const why = this.#side.explain(head) ?? this.#explainSize(head);
     if (why !== null) {
       this.#finish({ kind: 'malformed', why });
       // Whatever follows on the connection is not to be trusted either.
-      controller.abort(new Error('no answer to this request'));
+      this.#controller?.abort(new Error('no answer to this request'));
       return;
     }
     this.#head = head;
@@ -127,16 +137,16 @@ class Attempt implements Dispatcher.DispatchHandler {
     else if (!this.#isHeld) this.#sendHead(head);
   }
 
-  onResponseData(controller: Dispatcher.DispatchController, chunk: Buffer): void {
+  data(chunk: BodyPiece): void {
     this.#back = 'part';
     if (this.#isDone) return;
     // An answer with a known end may take as long as it likes, as long as it goes on.
     if (this.#isUnread && this.#head?.bytes !== null) this.#timer?.refresh();
     if (this.#isHeld) this.#chunks.push(chunk);
-    else if (this.#isOut && !this.#down.write(chunk)) controller.pause();
+    else if (this.#isOut && !this.#down.write(bufferOf(chunk))) this.#controller?.pause();
   }
 
-  onResponseEnd() {
+  end() {
     const head = this.#head;
     if (head === null || this.#isDone) return;
     const word = ownWord(head);
@@ -148,7 +158,7 @@ class Attempt implements Dispatcher.DispatchHandler {
     this.#finish({ kind: 'held', head, body: this.#chunks });
   }
 
-  onResponseError(_: Dispatcher.DispatchController, error: Error) {
+  failed(error: Error) {
     if (this.#down.isGone || this.#isAbandoned) return this.#finish({ kind: 'gone' });
     if (this.#upload?.isTooLarge) return this.#finish({ kind: 'too-large', out: this.#isOut });
     const { body } = this.#request;
@@ -156,7 +166,7 @@ class Attempt implements Dispatcher.DispatchHandler {
       return this.#finish({ kind: 'gone' });
     if (this.#controller === null) return this.#finish({ kind: 'unsent', why: codeOf(error) ?? 'no connection' });
     // The worker's own word stands in the head alone: what broke off behind it says nothing.
-    if (this.#head?.verdict !== undefined) return this.onResponseEnd();
+    if (this.#head?.verdict !== undefined) return this.end();
     const code = codeOf(error);
     if (code === 'UND_ERR_HEADERS_TIMEOUT' || error.message === 'no answer in time')
       return this.#finish({ kind: 'late' });
@@ -164,11 +174,9 @@ class Attempt implements Dispatcher.DispatchHandler {
     this.#finish({ kind: 'broken', back: this.#back, out: this.#isOut });
   }
 
-  #explainSize(raw: readonly (string | Buffer)[]): string | null {
+  #explainSize({ size }: AnswerHead): string | null {
     const most = this.#request.settings.clientLimits.answerHeadBytes;
-    // Each line has a colon, a blank and its end besides.
-    const bytes = raw.reduce((sum, part) => sum + part.length + 2, 0);
-    return bytes > most ? 'its head is larger than --answer-head-bytes allows' : null;
+    return size > most ? 'its head is larger than --answer-head-bytes allows' : null;
   }
 
   #interim(head: AnswerHead) {
@@ -189,6 +197,7 @@ class Attempt implements Dispatcher.DispatchHandler {
 
   #sendHead(head: AnswerHead): void {
     this.#isOut = true;
+    this.#down.onDrain = () => this.#controller?.resume();
     this.#down.head(head.status, head.statusText, head.lines, head.isUntilClose);
     this.#down.flush();
   }
@@ -217,7 +226,7 @@ class Attempt implements Dispatcher.DispatchHandler {
   }
 
   /** What has not begun to arrive from a dead worker never will. */
-  #giveUpOnTheDead(): void {
+  upstreamDied(): void {
     if (this.#isDone || this.#back !== 'nothing') return;
     if (this.#controller === null) this.#finish({ kind: 'unsent' });
     else this.#controller.abort(new Error('the worker died'));
@@ -231,11 +240,13 @@ class Attempt implements Dispatcher.DispatchHandler {
   #finish(result: AttemptResult): void {
     if (this.#isDone) return;
     this.#isDone = true;
-    this.#forgetRemoval();
+    this.#side.attempts?.leave(this);
     this.#stopClock();
     this.#down.onGone = null;
     this.#down.onDrain = null;
-    queueMicrotask(() => this.#listener.attemptEnded(result));
+    // undici is still reading, and a pool that reports a failure is still changing: neither is ready for the next request.
+    if (result.kind === 'held' && !this.#isByUndici) this.#listener.attemptEnded(result);
+    else queueMicrotask(() => this.#listener.attemptEnded(result));
   }
 }
 

@@ -1,6 +1,8 @@
 import type { SecureContext } from 'node:tls';
+import type { Crowd, Place } from '@limpet/core';
 import type { AnswerHead } from './answer-head.ts';
 import type { Connections } from './dispatch.ts';
+import type { ConnectionPool } from './fast-lane/connection-pool.ts';
 import type { SignInPlace } from './signed-connections.ts';
 
 /** How the certificate of the far side is verified: options of `tls.connect`. */
@@ -8,6 +10,11 @@ export interface Verification {
   readonly rejectUnauthorized: boolean;
   /** Made once: to read all authorities again takes longer than the rest of a handshake. */
   readonly secureContext: SecureContext;
+}
+
+export interface PendingAttempt extends Place {
+  /** The node is proven dead, and nothing more will arrive from it. */
+  upstreamDied(): void;
 }
 
 /** Where an upgrade goes, as http-proxy and Node's client take it. */
@@ -25,20 +32,20 @@ export interface UpgradeTarget {
  * different between them stands here, so that there is one way to relay an answer.
  */
 export interface FarSide {
-  readonly connections: Connections;
+  readonly connections: Connections | ConnectionPool;
   /** Where a client that signs in its connection gets others than these. */
   readonly place: SignInPlace;
   readonly upgradeTarget: UpgradeTarget;
-  /** The last lines of the head, alternating name and value, after everything a client sent. */
-  readonly lines: string[];
+  /** The last lines of the head, each with its CRLF, after everything a client sent. */
+  readonly lines: string;
   /** The rest of a long body stays with the client until the far side has said, by a 102, that it takes the request. */
   readonly admits: boolean;
-  /** What is taken of an answer's head. */
+  /** Takes note of a response's head, adjusts it for the client, and returns it. */
   read(head: AnswerHead): AnswerHead;
   /** Why this is no answer to the request: two readings, or bytes of another exchange on this connection. */
   explain(head: AnswerHead): string | null;
-  /** Calls back once nothing more will arrive from it. Returns what takes the wish back. */
-  whenSilent(told: () => void): () => void;
+  /** The attempts that are told when it has died; null: its death is never proven. */
+  readonly attempts: Crowd<PendingAttempt> | null;
   /** Counts a tunnel there until the result is called. */
   openTunnel(): () => void;
 }

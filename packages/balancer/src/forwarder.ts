@@ -1,5 +1,6 @@
 import { decideOutcome, type ErrorCode, isHarmless, isIdempotent } from '@limpet/core';
 import type { AttemptListener, AttemptResult, FailedAttempt } from './attempt.ts';
+import type { BodyPiece } from './body-piece.ts';
 import type { BalancerContext } from './context.ts';
 import { type End, endWith, sendEnd } from './end.ts';
 import { holdPlace } from './lane.ts';
@@ -21,7 +22,7 @@ export interface Router {
   readonly chosen: string;
   send(listener: AttemptListener): void;
   /** The app has responded. `body`: its first piece, if the response was buffered. */
-  served(body: Buffer | undefined): void;
+  served(body: BodyPiece | undefined): void;
   /** Decides whether another attempt follows, and waits until it may. */
   failed(result: FailedAttempt): Step;
   /** The attempt is over. Does nothing if no upstream is chosen. */
@@ -122,7 +123,7 @@ export class Forwarder implements AttemptListener {
     const request = this.#request;
     switch (result.kind) {
       case 'held':
-        noteLargeHead(this.#context.log, request.node, result.head.lines);
+        noteLargeHead(this.#context.log, request.node, result.head.size);
         this.#router.served(result.body[0]);
         return result;
       case 'relayed':

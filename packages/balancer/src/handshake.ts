@@ -5,8 +5,9 @@ import httpProxy from 'http-proxy';
 import { type AnswerHead, readAnswerHead } from './answer-head.ts';
 import type { AttemptResult } from './attempt.ts';
 import { codeOf, isNoHttp, ownWord } from './exchange.ts';
-import type { FarSide, UpgradeTarget } from './far-side.ts';
+import type { FarSide, PendingAttempt, UpgradeTarget } from './far-side.ts';
 import { outlast } from './half-closed.ts';
+import { splitLines } from './header-lines.ts';
 import { handshakeTimeoutMs, heldBytesMax, interimMax } from './limits.ts';
 import type { Log } from './log.ts';
 import { readHeadsFirst } from './plain-heads.ts';
@@ -63,12 +64,12 @@ export function handshake(way: Handshake): Promise<AttemptResult> {
 const securityOf = (tls: UpgradeTarget['tls']): httpProxy.ServerOptions =>
   tls === null ? {} : { ssl: { ...tls }, secure: tls.rejectUnauthorized };
 
-class UpgradeAttempt {
+class UpgradeAttempt implements PendingAttempt {
   readonly #way: Handshake;
   readonly #request: ClientRequest;
   readonly #resolve: (result: AttemptResult) => void;
   readonly #timer: NodeJS.Timeout;
-  #forgetRemoval: () => void = () => {};
+  at = 0;
   #isConnected = false;
   #isLate = false;
   #isDone = false;
@@ -103,9 +104,11 @@ class UpgradeAttempt {
     });
     // G2: a client that leaves before the 101.
     client.down.onGone = () => request.destroy();
-    this.#forgetRemoval = side.whenSilent(() => {
-      if (this.#head === null) request.destroy();
-    });
+    side.attempts?.enter(this);
+  }
+
+  upstreamDied(): void {
+    if (this.#head === null) this.#request.destroy();
   }
 
   #fail(error: Error): void {
@@ -209,7 +212,7 @@ class UpgradeAttempt {
 
   #release(): void {
     clearTimeout(this.#timer);
-    this.#forgetRemoval();
+    this.#way.side.attempts?.leave(this);
     this.#way.client.down.onGone = null;
     this.#way.client.down.onDrain = null;
   }
@@ -251,13 +254,15 @@ function headersOf(lines: readonly string[]): Record<string, string | string[]> 
 /** The request as http-proxy reads it: the head that was built here, and nothing else of the client's. */
 function plainRequest(request: RequestContext, { socket }: IncomingMessage, side: FarSide): IncomingMessage {
   const lines = [
-    ...request.head.lines,
+    'Host',
+    request.head.host,
+    ...request.head.lines.list,
     'connection',
     'Upgrade',
     'upgrade',
     'websocket',
     // The last ones of the head, as with every other request.
-    ...side.lines,
+    ...splitLines(side.lines),
   ];
   const headers = headersOf(lines);
   const plain = { method: 'GET', url: '/', headers, httpVersion: '1.1', httpVersionMajor: 1, socket };

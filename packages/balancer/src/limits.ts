@@ -4,6 +4,8 @@ import { headBytesMost } from '@limpet/core';
 
 /** What is read of a client before anyone takes it: of a body, and behind an upgrade that is not a tunnel yet. */
 export const readAheadBytes = 64 * 1024;
+/** A connection remembers what its last head meant if that was no larger than this. */
+export const cachedHeadBytesMax = 4 * 1024;
 /** Requests that may wait behind a running one on their connection. More: it is closed. */
 export const pipelinedMax = 100;
 /** A header of the PROXY protocol, with what it carries besides addresses. Longer: the connection is closed. */
@@ -89,6 +91,11 @@ export const programConnectMs = 3_000;
  * Node after 5, Tomcat after 20, and a request that meets the closing may not be sent again.
  */
 export const programIdleMs = 1_500;
+/** If it has said so (`Keep-Alive: timeout`), the connection is closed this much earlier, and after the second time at the latest. */
+export const announcedIdleMarginMs = 2_000;
+export const announcedIdleMsMax = 600_000;
+/** After so long without a byte the kernel asks whether the host of an external upstream is still there. */
+export const programKeepAliveMs = 60_000;
 /**
  * Before a program whose connection broke is asked again. One that is killed closes its connections before its port: whoever comes
  * at once gets another connection to nobody.

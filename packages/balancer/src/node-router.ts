@@ -16,6 +16,7 @@ import {
 } from '@limpet/core';
 import { accuse, whoOf } from './accuse.ts';
 import type { AttemptListener, FailedAttempt } from './attempt.ts';
+import type { BodyPiece } from './body-piece.ts';
 import { isOwnWant } from './connect-within.ts';
 import type { BalancerContext } from './context.ts';
 import { type End, endOf, endRefused, endWith } from './end.ts';
@@ -112,7 +113,7 @@ export class NodeRouter<To extends Destination> implements Router {
     this.#send(this.#upstream, note, listener, this.#request, this.#visit);
   }
 
-  served(body: Buffer | undefined): void {
+  served(body: BodyPiece | undefined): void {
     this.#visit?.readBody(body);
     this.#context.suspects.served(this.#route, this.#request.session);
   }

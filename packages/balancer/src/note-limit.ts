@@ -29,9 +29,9 @@ export const noteLimit = (log: Pick<Log, 'warn'>, limit: NotedLimit): void =>
 const usualHeadBytes = 64 * 1024;
 
 /** Tells the operator, once an hour, that a node sets more cookies and headers than others may take. */
-export function noteLargeHead(log: Pick<Log, 'warn'>, node: string | null, lines: readonly string[]): void {
-  const bytes = lines.reduce((sum, part) => sum + part.length + 2, 0);
-  if (bytes <= usualHeadBytes) return;
-  const text = 'the head of an answer is larger than 64 KiB: some browsers and proxies refuse it';
-  warnSparingly(log, `large head ${node}`, { node, bytes }, text, { most: 1, everyMs: hourMs });
+export function noteLargeHead(log: Pick<Log, 'warn'>, node: string | null, bytes: number): void {
+  if (bytes > usualHeadBytes) {
+    const text = 'the head of an answer is larger than 64 KiB: some browsers and proxies refuse it';
+    warnSparingly(log, `large head ${node}`, { node, bytes }, text, { most: 1, everyMs: hourMs });
+  }
 }

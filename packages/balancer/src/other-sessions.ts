@@ -1,4 +1,5 @@
 import type { SessionId } from '@limpet/core';
+import { HeaderLines } from './header-lines.ts';
 import type { RequestHead } from './request-head.ts';
 
 /** Without the cookie that holds this id: the app's own session layer would take the first one. */
@@ -9,8 +10,12 @@ export function withoutCookie(head: RequestHead, id: SessionId): RequestHead {
       .filter((pair) => !pair.includes(id))
       .join(';')
       .trim();
-  const lines = head.lines.map((value, at) =>
-    at % 2 === 1 && head.lines[at - 1]?.toLowerCase() === 'cookie' ? without(value) : value,
+  const lines = head.lines.list.map((value, at) =>
+    at % 2 === 1 && head.lines.list[at - 1]?.toLowerCase() === 'cookie' ? without(value) : value,
   );
-  return { ...head, lines, cookie: head.cookie === undefined ? undefined : without(head.cookie) };
+  return {
+    ...head,
+    lines: HeaderLines.ofList(lines),
+    cookie: head.cookie === undefined ? undefined : without(head.cookie),
+  };
 }

@@ -3,6 +3,7 @@ import { Patience } from './cluster.ts';
 import type { Downstream } from './downstream.ts';
 import type { End } from './end.ts';
 import { Forwarder } from './forwarder.ts';
+import { HeaderLines } from './header-lines.ts';
 import { type Destination, type NodeContext, NodeRouter, type SendToNode } from './node-router.ts';
 import { RequestContext } from './request-context.ts';
 import type { RequestHead } from './request-head.ts';
@@ -47,7 +48,7 @@ const headOf = ({ method, path, lines = [] }: OwnRequest): RequestHead => ({
   method,
   path,
   host: 'localhost',
-  lines: ['Host', 'localhost', ...lines],
+  lines: HeaderLines.ofList(lines),
   framing: { kind: 'none' },
   client: '127.0.0.1 0 http',
   cookie: undefined,

@@ -6,6 +6,11 @@ export class Tally {
     return this.#count;
   }
 
+  /** For a caller that pairs its calls itself. */
+  add(change: 1 | -1): void {
+    this.#count += change;
+  }
+
   /** Counts one until the result is called, once however often it is called. */
   begin(): () => void {
     this.#count += 1;

@@ -86,7 +86,7 @@ export class RequestContext {
 
   /** The request as the rules of session affinity read it. */
   get visit(): Visit {
-    this.#visit ??= visitOf(this.head, this.settings.trust);
+    this.#visit ??= visitOf(this.head, this.cache.affinity);
     return this.#visit;
   }
 

@@ -14,6 +14,7 @@ import {
   none,
 } from './fields.ts';
 import { describeClient, forwardedLines } from './forwarded.ts';
+import { HeaderLines } from './header-lines.ts';
 import type { NotedLimit } from './note-limit.ts';
 import { isHost, parseTarget } from './target.ts';
 
@@ -44,8 +45,8 @@ export interface RequestHead {
   readonly method: string;
   readonly path: string;
   readonly host: string;
-  /** Alternating name and value, Host first; without framing, hop-by-hop and internal fields. */
-  readonly lines: readonly string[];
+  /** Without Host, framing, hop-by-hop and internal fields. */
+  readonly lines: HeaderLines;
   readonly framing: Framing;
   /** Whose request it is, as nodes are told. */
   readonly client: string;
@@ -136,7 +137,7 @@ export function buildRequestHead(raw: RawHead, options: HeadOptions): RequestHea
   const framing = decideFraming(raw, seen);
   if (typeof framing === 'string') return bad(framing);
   // Not 400: the request is sound, and whoever runs the app must hear that it sends to itself (RFC 9110 §7.6.3).
-  if (seen.via.some((via) => isNamedIn(via, options.pseudonym))) return refused('LIMPET_LOOP');
+  if (isLoop(seen.via, options.pseudonym)) return refused('LIMPET_LOOP');
   const forwards = raw.method === 'OPTIONS' ? decideForwards(seen.forwards) : null;
   if (forwards === 'malformed') return bad('the Max-Forwards');
   if (target.kind === 'asterisk' || forwards === 0) return { kind: 'options' };
@@ -148,7 +149,7 @@ export function buildRequestHead(raw: RawHead, options: HeadOptions): RequestHea
     method: raw.method,
     path: target.path,
     host,
-    lines: buildLines(raw, host, seen, new Set(named), forwards, options),
+    lines: HeaderLines.ofList(buildLines(raw, host, seen, new Set(named), forwards, options)),
     framing,
     client: describeClient(raw, seen.claimed, options.trust),
     cookie,
@@ -261,9 +262,13 @@ function decideFraming({ httpVersion, body }: RawHead, seen: Seen): Framing | st
   return bytes === 0 && body !== 'open' ? { kind: 'none' } : { kind: 'length', bytes };
 }
 
-/** Whether one of the intermediaries listed in a Via line has this name. */
-const isNamedIn = (via: string, pseudonym: string): boolean =>
-  via.split(',').some((hop) => hop.trim().split(/[ \t]+/)[1] === pseudonym);
+/** Whether one of the intermediaries listed in the Via lines has this name. */
+export const isLoop = (via: readonly string[], pseudonym: string): boolean =>
+  via.some((line) => line.split(',').some((hop) => hop.trim().split(/[ \t]+/)[1] === pseudonym));
+
+/** The value of the one Via line that is forwarded. */
+export const formatVia = (via: readonly string[], httpVersion: string, pseudonym: string): string =>
+  [...via, `${httpVersion} ${pseudonym}`].join(', ');
 
 /** How many more hops an OPTIONS may make; null: as many as it likes (RFC 9110 §7.6.2). */
 function decideForwards(values: readonly string[]): number | 'malformed' | null {
@@ -281,7 +286,7 @@ function buildLines(
   options: HeadOptions,
 ): readonly string[] {
   const isTrusted = options.trust(raw.address);
-  const lines: string[] = ['Host', host];
+  const lines: string[] = [];
   let hasCookie = false;
   for (let at = 0; at + 1 < raw.rawHeaders.length; at += 2) {
     const spelled = raw.rawHeaders[at] ?? '';
@@ -298,7 +303,7 @@ function buildLines(
       lines.push(spelled, raw.rawHeaders[at + 1] ?? '');
     }
   }
-  lines.push('Via', [...seen.via, `${raw.httpVersion} ${options.pseudonym}`].join(', '));
+  lines.push('Via', formatVia(seen.via, raw.httpVersion, options.pseudonym));
   lines.push(...forwardedLines(raw, host, seen.claimed, isTrusted));
   return lines;
 }

@@ -1,6 +1,7 @@
 import type { EventEmitter } from 'node:events';
 import type { Dispatcher, Pool } from 'undici';
 import type { Connections } from './dispatch.ts';
+import { HeaderLines } from './header-lines.ts';
 import { clientIdleMs, idleSlackMs } from './limits.ts';
 
 /**
@@ -29,24 +30,16 @@ export const ownPool = (pool: Pool): OwnConnections => ({
 });
 
 const scheme = /(?:^|,)[ \t]*(?:ntlm|negotiate)(?=[ \t,]|$)/i;
-/** By their length: each request is looked at, and most names have another one. */
-const byLength = (...names: readonly string[]): ReadonlyMap<number, string> =>
-  new Map(names.map((name) => [name.length, name]));
-const credentials = byLength('authorization', 'proxy-authorization');
-const challenges = byLength('www-authenticate', 'proxy-authenticate');
 
-function namesScheme(lines: readonly string[], names: ReadonlyMap<number, string>): boolean {
-  for (let at = 0; at + 1 < lines.length; at += 2) {
-    const name = lines[at] ?? '';
-    const wanted = names.get(name.length);
-    if (wanted !== undefined && name.toLowerCase() === wanted && scheme.test(lines[at + 1] ?? '')) return true;
-  }
-  return false;
-}
+const namesScheme = (lines: HeaderLines, name: string): boolean =>
+  lines.has(name) && lines.all(name).some((value) => scheme.test(value));
 
 /** Whether an answer with these lines asks its client to sign in its connection. */
-export const asksToSignIn = (status: number, lines: readonly string[]): boolean =>
-  (status === 401 || status === 407) && namesScheme(lines, challenges);
+export function asksToSignIn(status: number, list: readonly string[]): boolean {
+  if (status !== 401 && status !== 407) return false;
+  const lines = HeaderLines.ofList(list);
+  return namesScheme(lines, 'www-authenticate') || namesScheme(lines, 'proxy-authenticate');
+}
 
 /** What the last client to sign in on a connection has for itself. Behind a proxy a connection carries requests of several clients. */
 interface Owned {
@@ -67,13 +60,13 @@ export function ownConnections(
   connection: EventEmitter | undefined,
   client: string,
   place: SignInPlace,
-  lines: readonly string[],
+  lines: HeaderLines,
 ): Connections | null {
   if (connection === undefined) return null;
   const last = owned.get(connection);
   const own = last?.client === client ? last : null;
   const known = own?.byPlace.get(place);
-  if (known !== undefined || !namesScheme(lines, credentials)) return known ?? null;
+  if (known !== undefined || !namesScheme(lines, 'authorization')) return known ?? null;
   const opened = place.openOwn();
   if (last === undefined) connection.once('close', () => closeOwned(connection));
   if (own === null) {

@@ -54,7 +54,7 @@ export class SlowClients {
       taking: new Taking(socket, this.#queues),
     };
     this.#watched.set(socket, watched);
-    socket.once('close', () => this.#watched.delete(socket));
+    socket.on('close', () => this.#watched.delete(socket));
   }
 
   get size(): number {

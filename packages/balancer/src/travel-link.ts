@@ -27,7 +27,7 @@ export async function followLink(
   const link = settings === null ? null : parseTravelLink(path, settings.macKeys, Date.now());
   if (settings === null || link === null) return refuse('LIMPET_LINK_ENDED');
   const { to } = link;
-  const visit = visitOf(head, settings.trust);
+  const visit = visitOf(head);
   if (to.kind === 'upstream') {
     const way = pools.guide(to.name, head.host, visit);
     return way === null ? refuse('LIMPET_LINK_CLOSED') : sendOn(down, way.cookies, way.path);

@@ -137,6 +137,6 @@ function explainRefusal(head: RequestHead): string | null {
  * `Connection` take the line away, and the worker would see another handshake than was checked here.
  */
 function soleValueOf({ lines }: RequestHead, name: string): string | null {
-  const values = lines.filter((_, at) => at % 2 === 1 && lines[at - 1]?.toLowerCase() === name);
+  const values = lines.all(name);
   return values.length === 1 ? (values[0] ?? null) : null;
 }

@@ -1,10 +1,11 @@
-import { Crowd, formatAddress, type Lane, type Member, type Place, type View } from '@limpet/core';
+import { Crowd, formatAddress, type Lane, type Member, type View } from '@limpet/core';
 import { socketPath } from '@limpet/transport';
 import { buildConnector, Pool } from 'undici';
 import { connectWithin } from './connect-within.ts';
 import { ConnectionBudget } from './connection-budget.ts';
 import type { Connections } from './dispatch.ts';
-import { WorkerPool } from './fast-lane/worker-pool.ts';
+import type { PendingAttempt } from './far-side.ts';
+import { ConnectionPool } from './fast-lane/connection-pool.ts';
 import {
   answerHeadBytesMax,
   answerTimeoutMs,
@@ -37,7 +38,8 @@ export class Upstream {
   /** When the supervisor was last told of a broken connection, on the monotonic clock. */
   resetToldAt = Number.NEGATIVE_INFINITY;
 
-  readonly #whenSilent = new Crowd<Place & { readonly told: () => void }>();
+  /** Those that wait for a response from it. */
+  readonly attempts = new Crowd<PendingAttempt>();
 
   constructor(member: Member, folder: string, lane: () => Lane, budget: ConnectionBudget) {
     this.member = member;
@@ -52,7 +54,7 @@ export class Upstream {
    * By which a request with this body goes. Both lanes of clients share them, so that the bound of connections is one; where the
    * careful one is asked for, answers are read by undici, too.
    */
-  connectionsFor(body: Body): Connections {
+  connectionsFor(body: Body): Connections | ConnectionPool {
     return body.kind === 'long' || this.#lane() === 'careful' ? this.#pools.careful : this.#pools.fast;
   }
 
@@ -90,13 +92,6 @@ export class Upstream {
     return this.#former === null ? [this.#pools] : [this.#pools, this.#former];
   }
 
-  /** Calls back once the member is proven dead and nothing more of it will arrive. Returns what takes the wish back. */
-  whenSilent(told: () => void): () => void {
-    const wish = { told, at: 0 };
-    this.#whenSilent.enter(wish);
-    return () => this.#whenSilent.leave(wish);
-  }
-
   /**
    * It is no longer listed. Its sockets close only when the kernel has freed its memory, a fifth of a second for a
    * gigabyte; but what it has written is in them already. The second of two turns comes right after a look at all sockets
@@ -105,7 +100,7 @@ export class Upstream {
   removed(): void {
     setImmediate(() => {
       setImmediate(() => {
-        for (const { told } of this.#whenSilent.empty()) told();
+        for (const attempt of this.attempts.empty()) attempt.upstreamDied();
       });
     });
   }
@@ -117,19 +112,22 @@ export class Upstream {
 
   /** As many requests wait for a connection as may. */
   get isFull(): boolean {
-    return this.inFlight - this.tunnels >= this.#budget.max + queueMax;
+    return this.#budget.isExceededBy(this.inFlight - this.tunnels, queueMax);
   }
 }
 
 /** The connections that undici reads, and those that are read here. */
 interface Pools {
   readonly careful: Pool;
-  readonly fast: WorkerPool;
+  readonly fast: ConnectionPool;
 }
 
 const createPools = (path: string, budget: ConnectionBudget): Pools => ({
   careful: createPool(path, budget),
-  fast: new WorkerPool(path, budget),
+  fast: new ConnectionPool(
+    { address: { path }, connectMs: connectTimeoutMs, idleMs: upstreamIdleMs, isExternal: false },
+    budget,
+  ),
 });
 
 function closePools({ careful, fast }: Pools): void {
@@ -154,6 +152,8 @@ const createPool = (path: string, budget: ConnectionBudget, more: Pool.Options =
 export class Upstreams {
   readonly #folder: string;
   readonly #byAddress = new Map<string, Upstream>();
+  /** The same by the objects of the present view, which spares each request the formatting of an address. */
+  readonly #byMember = new Map<Member, Upstream>();
   readonly #lane: () => Lane;
   readonly #budget: ConnectionBudget;
   readonly #nodeMax: () => number;
@@ -173,17 +173,20 @@ export class Upstreams {
 
   /** The upstream of this member, made at first use. */
   get(member: Member): Upstream {
+    const known = this.#byMember.get(member);
+    if (known !== undefined) return known;
     const address = formatAddress(member);
     let upstream = this.#byAddress.get(address);
     if (upstream === undefined) {
       upstream = new Upstream(member, this.#folder, this.#lane, new ConnectionBudget(this.#nodeMax, this.#budget));
       this.#byAddress.set(address, upstream);
     }
+    this.#byMember.set(member, upstream);
     return upstream;
   }
 
   inFlight(member: Member): number {
-    return this.#byAddress.get(formatAddress(member))?.inFlight ?? 0;
+    return (this.#byMember.get(member) ?? this.#byAddress.get(formatAddress(member)))?.inFlight ?? 0;
   }
 
   get isCrowded(): boolean {
@@ -215,6 +218,7 @@ export class Upstreams {
    * killed worker is still in the socket, and a complete answer is relayed whatever happened to its worker (P20).
    */
   keepOnly(view: View): void {
+    this.#byMember.clear();
     for (const [address, upstream] of this.#byAddress) {
       const listed = view.members[upstream.member.id];
       if (listed !== undefined && formatAddress(listed) === address) {

@@ -8,9 +8,7 @@ import {
   type View,
 } from '@limpet/core';
 import type { AnswerHead } from './answer-head.ts';
-import type { Connections } from './dispatch.ts';
 import type { FarSide, UpgradeTarget } from './far-side.ts';
-import { valuesOf } from './fast-lane/answer-reader.ts';
 import type { NodeVisit } from './pools/node-affinity.ts';
 import type { RequestContext } from './request-context.ts';
 import type { Upstream } from './upstreams.ts';
@@ -39,7 +37,7 @@ export class WorkerSide implements FarSide {
     this.#visit = visit;
   }
 
-  get connections(): Connections {
+  get connections(): FarSide['connections'] {
     return this.#upstream.connectionsFor(this.#request.body);
   }
 
@@ -51,27 +49,25 @@ export class WorkerSide implements FarSide {
     return { protocol: 'http:', host: 'worker', socketPath: this.#upstream.path, tls: null };
   }
 
-  get lines(): string[] {
+  get lines(): string {
     return internalLines(this.#request, this.#note);
   }
 
-  read(answer: AnswerHead): AnswerHead {
-    const head = this.#visit?.read(answer, this.#upstream.member) ?? answer;
+  read(head: AnswerHead): AnswerHead {
+    this.#visit?.read(head, this.#upstream.member);
     const setCookie = this.#visit?.isOfOtherVersion ? null : (this.#request.greeting?.setCookie ?? null);
-    const isFinal = head.status >= 200 || head.status === 101;
+    if (setCookie === null || !head.isFinal) return head;
     // A cache would give it to everybody. The client's next request is greeted again.
-    const isForAll = (): boolean => isForSharedCaches(valuesOf(head.lines, 'cache-control').join());
-    return setCookie === null || !isFinal || isForAll()
-      ? head
-      : { ...head, lines: [...head.lines, 'Set-Cookie', setCookie] };
+    if (!isForSharedCaches(head.fields.all('cache-control').join())) head.addCookies([setCookie]);
+    return head;
   }
 
   explain(head: AnswerHead): string | null {
     return explainForeign(head, this.#request.id);
   }
 
-  whenSilent(told: () => void): () => void {
-    return this.#upstream.whenSilent(told);
+  get attempts(): FarSide['attempts'] {
+    return this.#upstream.attempts;
   }
 
   openTunnel(): () => void {
@@ -82,27 +78,35 @@ export class WorkerSide implements FarSide {
   }
 }
 
+const line = (name: string, value: string | number): string => `${name}: ${value}\r\n`;
+
+/** Nearly all attempts are first ones in the same view, so their lines are formatted once. */
+let formatted: (AttemptNote & { readonly text: string }) | null = null;
+
+function noteLines(note: AttemptNote): string {
+  const { view, attempt, deadlineMs } = note;
+  if (formatted?.view === view && formatted.attempt === attempt && formatted.deadlineMs === deadlineMs)
+    return formatted.text;
+  const lines = [
+    line(internalHeaders.view, formatViewNumber(view)),
+    line(internalHeaders.attempt, attempt),
+    line(internalHeaders.deadline, deadlineMs),
+  ];
+  formatted = { ...note, text: lines.join('') };
+  return formatted.text;
+}
+
+/** The balancer has made or verified each of these values, so none can end a line. */
 function internalLines(
   { id, head, session, hasOtherSessions, keyed, body }: RequestContext,
   note: AttemptNote,
-): string[] {
-  const lines = [
-    internalHeaders.request,
-    id,
-    internalHeaders.view,
-    formatViewNumber(note.view),
-    internalHeaders.attempt,
-    String(note.attempt),
-    internalHeaders.deadline,
-    String(note.deadlineMs),
-    internalHeaders.client,
-    head.client,
-  ];
-  if (note.prior !== null) lines.push(internalHeaders.prior, note.prior);
-  if (session !== null) lines.push(internalHeaders.session, session);
-  if (hasOtherSessions) lines.push(internalHeaders.others, '1');
-  if (keyed !== null) lines.push(internalHeaders.key, formatKeyed(keyed));
-  if (body.kind === 'long') lines.push(internalHeaders.admit, '1');
+): string {
+  let lines = line(internalHeaders.request, id) + noteLines(note) + line(internalHeaders.client, head.client);
+  if (note.prior !== null) lines += line(internalHeaders.prior, note.prior);
+  if (session !== null) lines += line(internalHeaders.session, session);
+  if (hasOtherSessions) lines += line(internalHeaders.others, 1);
+  if (keyed !== null) lines += line(internalHeaders.key, formatKeyed(keyed));
+  if (body.kind === 'long') lines += line(internalHeaders.admit, 1);
   return lines;
 }
 

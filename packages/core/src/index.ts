@@ -29,6 +29,7 @@ export * from './pools/ejection.ts';
 export { openingBytes, opensConnection } from './pools/engine-io.ts';
 export * from './pools/follow-link.ts';
 export * from './pools/good-status.ts';
+export { Memo } from './pools/memo.ts';
 export * from './pools/own-nodes.ts';
 export * from './pools/pin-parcels.ts';
 export * from './pools/pin-table.ts';

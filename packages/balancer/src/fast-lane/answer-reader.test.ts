@@ -1,22 +1,25 @@
 import { describe, expect, test } from 'vitest';
+import { bufferOf } from '../body-piece.ts';
 import { AnswerReader } from './answer-reader.ts';
 
 /** What is read of an answer that comes in these pieces: a line for each thing, and the fault, if there is one. */
 function read(pieces: readonly string[], { method = 'GET', isClosed = false } = {}): string {
   const seen: string[] = [];
   const reader = new AnswerReader({
-    head: (status, reason, lines) => seen.push(`${status} ${reason} ${lines.join('=')}`),
+    head: ({ head: { status, statusText: reason, lines } }) => seen.push(`${status} ${reason} ${lines.join('=')}`),
     data: (piece) => {
       // Pieces of a body are no fact of the answer.
       const last = seen.at(-1);
-      if (last?.startsWith('body ')) seen[seen.length - 1] = last + piece.toString('latin1');
-      else seen.push(`body ${piece.toString('latin1')}`);
+      if (last?.startsWith('body ')) seen[seen.length - 1] = last + bufferOf(piece).toString('latin1');
+      else seen.push(`body ${bufferOf(piece).toString('latin1')}`);
     },
     end: () => seen.push('end'),
   });
   reader.begin(method);
+  // Each read overwrites the last one.
+  const buffer = Buffer.alloc(256);
   for (const piece of pieces) {
-    const fault = reader.read(Buffer.from(piece, 'latin1'));
+    const fault = reader.readBorrowed(buffer, buffer.write(piece, 'latin1'));
     if (fault !== null) return [...seen, `fault: ${fault}`].join(' | ');
   }
   if (isClosed) seen.push(reader.close() ? 'whole' : 'cut');
@@ -27,10 +30,10 @@ describe('fast lane: an answer', () => {
   test.each([
     ['HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok', '200 OK Content-Length=2 | body ok | end'],
     ['HTTP/1.1 200\r\nA:\t b\r\ncontent-length: 0\r\n\r\n', '200  A=b=content-length=0 | end'],
-    ['HTTP/1.1 204 No\r\nContent-Length: 5\r\n\r\n', '204 No Content-Length=5 | end'],
+    ['HTTP/1.1 204 No\r\nContent-Length: 5\r\n\r\n', '204 No  | end'],
     [
       'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\nA;b="c"\r\n0123456789\r\n0\r\nX: 1\r\n\r\n',
-      '200 OK Transfer-Encoding=chunked | body abc0123456789 | end',
+      '200 OK  | body abc0123456789 | end',
     ],
     [
       'HTTP/1.1 103 Early Hints\r\nLink: a\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\nx',

@@ -1,12 +1,17 @@
 import { frameAnswer } from '../answer-framing.ts';
+import { readAnswerHead } from '../answer-head.ts';
 import { headEnd, isBeginning, readLines, statusLine } from '../answer-lines.ts';
+import { type BodyPiece, textBytesMax } from '../body-piece.ts';
+import { connectionTokens } from '../fields.ts';
 import { answerHeadBytesMax } from '../limits.ts';
+import { asksToSignIn } from '../signed-connections.ts';
+import { type ReceivedHead, readPlainAnswer } from './plain-answer.ts';
 
 /** Who takes an answer as it is read. */
 export interface AnswerSink {
-  /** An interim answer too (status below 200), after which another head comes. `lines`: alternating name and value. */
-  head(status: number, reason: string, lines: readonly string[]): void;
-  data(piece: Buffer): void;
+  /** An interim answer too (status below 200), after which another head comes. */
+  head(received: ReceivedHead): void;
+  data(piece: BodyPiece): void;
   end(): void;
 }
 
@@ -17,13 +22,13 @@ const sizeLineMax = 1_024;
 type Part = 'head' | 'length' | 'until-close' | 'size' | 'chunk' | 'chunk-end' | 'trailers' | 'over';
 
 /**
- * Reads the answers of a worker off one connection, however they are cut into pieces. Strict about framing, as whoever
+ * Reads the answers of an upstream off one connection, however they are cut into pieces. Strict about framing, as whoever
  * relays it must be; what the head says beyond that is judged by who takes it.
  */
 export class AnswerReader {
   readonly #sink: AnswerSink;
   #part: Part = 'over';
-  #isHead = false;
+  #method = '';
   /** Bytes of a head, a line or a trailer that is not whole. */
   #partial: Buffer | null = null;
   /** Of the body or the chunk that is being read. */
@@ -36,13 +41,28 @@ export class AnswerReader {
   /** A request with this method has been sent. */
   begin(method: string): void {
     this.#part = 'head';
-    this.#isHead = method === 'HEAD';
+    this.#method = method;
     this.#partial = null;
   }
 
   /** The answer is whole, and what comes now belongs to none. */
   get isOver(): boolean {
     return this.#part === 'over';
+  }
+
+  /** The same as `read` for the first `length` bytes of a buffer that its caller will overwrite. */
+  readBorrowed(bytes: Buffer, length: number): string | null {
+    const isSmall = this.#part === 'head' && this.#partial === null && length <= textBytesMax;
+    const text = isSmall ? bytes.toString('latin1', 0, length) : null;
+    const received = text === null ? null : readPlainAnswer(this.#method, bytes, length, text);
+    if (text === null || received === null) return this.read(Buffer.from(bytes.subarray(0, length)));
+    const { head, end } = received;
+    this.#takeHead(received);
+    if (end === length) return null;
+    if (head.bytes !== length - end) return this.read(Buffer.from(bytes.subarray(end, length)));
+    this.#sink.data(text.slice(end));
+    this.#finish();
+    return null;
   }
 
   /** The next piece. Returns why it is no answer; null: it is one so far. */
@@ -89,41 +109,21 @@ export class AnswerReader {
   }
 
   #readHead(bytes: Buffer): number | string {
-    const end = bytes.indexOf(headEnd);
-    if (end === -1) {
-      if (!isBeginning(bytes)) return 'no head';
-      return bytes.length > answerHeadBytesMax ? 'a head that is too large' : 0;
-    }
-    if (end > answerHeadBytesMax) return 'a head that is too large';
-    const text = bytes.toString('latin1', 0, end);
-    const lineEnd = text.indexOf('\r\n');
-    const line = statusLine.exec(lineEnd === -1 ? text : text.slice(0, lineEnd));
-    if (line === null) return 'no status line';
-    const lines = lineEnd === -1 ? [] : readLines(text, lineEnd + 2);
-    if (lines === null) return 'a header line that is none';
-    const status = Number(line[1]);
-    const fault = this.#frame(status, lines);
-    if (fault !== null) return fault;
-    this.#sink.head(status, line[2] ?? '', lines);
-    if (this.#part === 'length' && this.#left === 0) this.#finish();
-    return end + headEnd.length;
+    const received =
+      readPlainAnswer(this.#method, bytes, Math.min(bytes.length, answerHeadBytesMax), null) ??
+      readAnyAnswer(this.#method, bytes);
+    if (received === null) return 0;
+    if (typeof received === 'string') return received;
+    this.#takeHead(received);
+    return received.end;
   }
 
-  /** How the body ends (RFC 9112 §6.3). Null: it is known. */
-  #frame(status: number, lines: readonly string[]): string | null {
-    // Nobody asks a worker for it: what stands behind it may be meant for another request.
-    if (status === 100) return 'a 100 that nobody asked for';
-    if (status < 200) return null;
-    const framing = frameAnswer(
-      this.#isHead ? 'HEAD' : '',
-      status,
-      valuesOf(lines, 'content-length'),
-      valuesOf(lines, 'transfer-encoding'),
-    );
-    if (framing.kind === 'fault') return framing.why;
-    this.#left = framing.kind === 'length' ? framing.bytes : 0;
-    this.#part = framing.kind === 'chunked' ? 'size' : framing.kind === 'until-close' ? 'until-close' : 'length';
-    return null;
+  #takeHead(received: ReceivedHead): void {
+    const { status, bytes, isUntilClose } = received.head;
+    if (status >= 200) this.#part = bytes !== null ? 'length' : isUntilClose ? 'until-close' : 'size';
+    this.#left = bytes ?? 0;
+    this.#sink.head(received);
+    if (this.#part === 'length' && this.#left === 0) this.#finish();
   }
 
   #readBody(bytes: Buffer): number {
@@ -170,8 +170,40 @@ export class AnswerReader {
   }
 }
 
+/** The general parser for heads. Null: the head is incomplete. A string: why it is no head. */
+export function readAnyAnswer(method: string, bytes: Buffer): ReceivedHead | string | null {
+  const end = bytes.indexOf(headEnd);
+  if (end === -1) {
+    if (!isBeginning(bytes)) return 'no head';
+    return bytes.length > answerHeadBytesMax ? 'a head that is too large' : null;
+  }
+  if (end > answerHeadBytesMax) return 'a head that is too large';
+  const text = bytes.toString('latin1', 0, end);
+  const lineEnd = text.indexOf('\r\n');
+  const line = statusLine.exec(lineEnd === -1 ? text : text.slice(0, lineEnd));
+  if (line === null) return 'no status line';
+  const lines = lineEnd === -1 ? [] : readLines(text, lineEnd + 2);
+  if (lines === null) return 'a header line that is none';
+  const status = Number(line[1]);
+  // The balancer never asks for these: what follows them may be meant for another request.
+  if (status === 100 || status === 101) return `a ${status} that nobody asked for`;
+  const lengths = valuesOf(lines, 'content-length');
+  const codings = valuesOf(lines, 'transfer-encoding');
+  const framing = frameAnswer(method, status, lengths, codings);
+  if (framing.kind === 'fault') return framing.why;
+  const options = valuesOf(lines, 'connection').flatMap(connectionTokens);
+  const isKept = text.startsWith('HTTP/1.1') || options.includes('keep-alive');
+  return {
+    head: readAnswerHead(method, status, line[2] ?? '', lines),
+    end: end + headEnd.length,
+    isLast: !isKept || options.includes('close') || asksToSignIn(status, lines),
+    keepAlive: valuesOf(lines, 'keep-alive').at(-1) ?? '',
+    namesBody: codings.length > 0 || lengths.some((length) => length !== '0'),
+  };
+}
+
 /** The values of all lines of this name, which is in lower case. */
-export function valuesOf(lines: readonly string[], wanted: string): readonly string[] {
+function valuesOf(lines: readonly string[], wanted: string): readonly string[] {
   const values: string[] = [];
   for (let at = 0; at + 1 < lines.length; at += 2) {
     const name = lines[at] ?? '';

@@ -1,6 +1,9 @@
 import { STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
+import type { AnswerHead } from '../answer-head.ts';
+import { type BodyPiece, bufferOf, textBytesMax } from '../body-piece.ts';
 import type { Downstream } from '../downstream.ts';
+import { formatLines, HeaderLines } from '../header-lines.ts';
 
 /** Joined with their head into one write; larger pieces are not worth the copy. */
 const joinedBytesMax = 64 * 1024;
@@ -47,17 +50,31 @@ export class AnswerWriter implements Downstream {
   }
 
   head(status: number, statusText: string, lines: readonly string[], isUntilClose = false): void {
+    this.#begin(status, statusText, HeaderLines.ofList(lines), isUntilClose);
+  }
+
+  whole({ status, statusText, fields }: AnswerHead, body: readonly BodyPiece[]): void {
+    this.#begin(status, statusText, fields, false);
+    for (const piece of body) {
+      if (typeof piece !== 'string' || this.#isChunked) this.write(bufferOf(piece));
+      else if (!this.isGone) {
+        this.bytes += piece.length;
+        this.#waiting += piece;
+      }
+    }
+    this.end();
+  }
+
+  #begin(status: number, statusText: string, lines: HeaderLines, isUntilClose: boolean): void {
     this.status = status;
     this.sinceMs = performance.now();
     const hasBody = !this.#isHead && status !== 204 && status !== 304;
     this.isLast ||= isUntilClose;
-    this.#isChunked = hasBody && !isUntilClose && !hasLine(lines, 'content-length');
-    const seconds = Math.floor(this.#keptMs / 1000);
-    const kept = `Connection: keep-alive\r\n${seconds > 0 ? `Keep-Alive: timeout=${seconds}\r\n` : ''}`;
-    const date = hasLine(lines, 'date') ? '' : `Date: ${new Date().toUTCString()}\r\n`;
+    this.#isChunked = hasBody && !isUntilClose && !lines.has('content-length');
+    const date = lines.has('date') ? '' : `Date: ${new Date().toUTCString()}\r\n`;
     const coding = this.#isChunked ? 'Transfer-Encoding: chunked\r\n' : '';
-    const end = this.isLast ? 'Connection: close\r\n' : kept;
-    this.#waiting = `${statusLine(status, statusText)}${formatLines(lines)}${end}${date}${coding}\r\n`;
+    const end = this.isLast ? 'Connection: close\r\n' : keptLines(this.#keptMs);
+    this.#waiting = `${statusLine(status, statusText)}${lines.text}${end}${date}${coding}\r\n`;
   }
 
   flush(): void {
@@ -71,6 +88,11 @@ export class AnswerWriter implements Downstream {
     if (!this.#isChunked) return this.#join(chunk);
     const size = `${chunk.length.toString(16)}\r\n`;
     this.#waiting += size;
+    if (chunk.length < textBytesMax) {
+      const text = `${this.#waiting}${chunk.toString('latin1')}\r\n`;
+      this.#waiting = '';
+      return this.#socket.write(text, 'latin1');
+    }
     this.#join(chunk);
     return this.#socket.write('\r\n', 'latin1');
   }
@@ -79,14 +101,6 @@ export class AnswerWriter implements Downstream {
     if (this.#isChunked) this.#waiting += '0\r\n\r\n';
     this.#writeHead();
     this.isWritten = true;
-  }
-
-  /** Calls back once the kernel has taken all of it. */
-  whenTaken(done: () => void): void {
-    const socket = this.#socket;
-    if (socket.writableLength === 0 || socket.destroyed) done();
-    // Nothing behind everything else.
-    else socket.write('', () => done());
   }
 
   cut(): void {
@@ -115,19 +129,20 @@ export class AnswerWriter implements Downstream {
   }
 }
 
-const statusLine = (status: number, text: string): string =>
-  `HTTP/1.1 ${status} ${text === '' ? (STATUS_CODES[status] ?? 'unknown') : text}\r\n`;
-
-function formatLines(lines: readonly string[]): string {
-  let text = '';
-  for (let at = 0; at + 1 < lines.length; at += 2) text += `${lines[at]}: ${lines[at + 1]}\r\n`;
-  return text;
+function statusLine(status: number, text: string): string {
+  if (status === 200 && text === 'OK') return 'HTTP/1.1 200 OK\r\n';
+  return `HTTP/1.1 ${status} ${text === '' ? (STATUS_CODES[status] ?? 'unknown') : text}\r\n`;
 }
 
-function hasLine(lines: readonly string[], wanted: string): boolean {
-  for (let at = 0; at < lines.length; at += 2) {
-    const name = lines[at] ?? '';
-    if (name.length === wanted.length && name.toLowerCase() === wanted) return true;
-  }
-  return false;
+let kept = { ms: -1, lines: '' };
+
+/** The lines that tell a client how long its connection stays open. */
+function keptLines(ms: number): string {
+  if (ms === kept.ms) return kept.lines;
+  const seconds = Math.floor(ms / 1000);
+  kept = {
+    ms,
+    lines: ['Connection: keep-alive\r\n', seconds > 0 ? `Keep-Alive: timeout=${seconds}\r\n` : ''].join(''),
+  };
+  return kept.lines;
 }

@@ -1,20 +1,23 @@
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
+import { assert } from '@limpet/core';
 import { addressOf } from '../addresses.ts';
-import { Patience } from '../cluster.ts';
+import { Patience, type Settings } from '../cluster.ts';
+import { ConnectionCache } from '../connection-cache.ts';
 import type { BalancerContext } from '../context.ts';
+import type { End } from '../end.ts';
 import { farewell } from '../farewell.ts';
+import type { RequestListener } from '../forwarder.ts';
 import { outlast } from '../half-closed.ts';
 import { asksHealth } from '../health.ts';
-import { liveBodyMs, readAheadBytes } from '../limits.ts';
+import { cachedHeadBytesMax, liveBodyMs, readAheadBytes } from '../limits.ts';
 import { breakOff } from '../refusal.ts';
 import { RequestContext } from '../request-context.ts';
-import { buildRequestHead, type RawHead, type RequestHead } from '../request-head.ts';
-import { untilRouted } from '../route-request.ts';
-import type { RouteSummary } from '../traffic.ts';
+import { routeRequest } from '../route-request.ts';
 import { asksTravel } from '../travel-link.ts';
+import { type Body, emptyBody } from '../upload.ts';
 import { AnswerWriter } from './answer-writer.ts';
-import { type PlainHead, type PlainRequest, readRequest } from './request-reader.ts';
+import { type PlainHead, RequestReader } from './request-reader.ts';
 
 /** A request may come in so many pieces. Whoever needs more is slow, or plays: the careful lane has the clocks for that. */
 const piecesMax = 8;
@@ -23,7 +26,7 @@ const partialBytesMax = 16 * 1024;
 
 /** What a connection asks of its lane. */
 export interface LaneOfConnection {
-  readonly context: BalancerContext & { readonly answers: { begin(): () => void } };
+  readonly context: BalancerContext;
   /** New requests are served here. */
   readonly isOpen: boolean;
   /** A request has come. */
@@ -34,9 +37,14 @@ export interface LaneOfConnection {
 }
 
 /** A client in the fast lane: reads plain requests, one after the other, and gives the rest to the careful lane. */
-export class ClientConnection {
+export class ClientConnection implements RequestListener {
+  /** Its place among the connections of the lane. */
+  at = 0;
   readonly #lane: LaneOfConnection;
   readonly #socket: Socket;
+  readonly #reader: RequestReader;
+  readonly #cache = new ConnectionCache();
+  /** Received, and not served yet. */
   #pieces: Buffer[] = [];
   #bytes = 0;
   /** Pieces that the request being read has come in. */
@@ -45,7 +53,10 @@ export class ClientConnection {
   #wanted = 1;
   #answer: AnswerWriter | null = null;
   #hasEnded = false;
-  #isLeaving = false;
+  /** Of the request that is being served. */
+  #plain: PlainHead | null = null;
+  #beganMs = 0;
+  #isReading = false;
   /** Runs while a body is awaited whose head is here. */
   #bodyTimer: NodeJS.Timeout | null = null;
   /** When it came to rest, or began to wait for the rest of a request, on the monotonic clock. */
@@ -54,6 +65,11 @@ export class ClientConnection {
   constructor(lane: LaneOfConnection, socket: Socket) {
     this.#lane = lane;
     this.#socket = socket;
+    this.#reader = new RequestReader({
+      address: addressOf(socket),
+      port: socket.remotePort,
+      isSecure: socket instanceof TLSSocket,
+    });
     socket.on('data', this.#onData).on('end', this.#onEnd).on('close', this.#onClose);
     socket.on('error', this.#onError).on('drain', this.#onDrain);
   }
@@ -88,18 +104,25 @@ export class ClientConnection {
   }
 
   readonly #onData = (piece: Buffer): void => {
+    this.#count += 1;
+    if (this.#answer === null && this.#bytes === 0) this.#readRequest(piece);
+    else this.#append(piece);
+  };
+
+  #append(piece: Buffer): void {
     this.#pieces.push(piece);
     this.#bytes += piece.length;
-    this.#count += 1;
-    if (this.#answer === null) this.#read();
+    if (this.#answer === null) this.#readPending();
     // A client that sends ahead waits where that costs nothing here.
     else if (this.#bytes > readAheadBytes) this.#socket.pause();
-  };
+  }
 
   readonly #onEnd = (): void => {
     this.#hasEnded = true;
     const answer = this.#answer;
     if (answer !== null) {
+      // The response is written, and waits only for the client to take it.
+      if (this.#plain === null && !answer.isLast) this.#socket.write('', () => this.#leave(false));
       answer.isLast = true;
       outlast(this.#socket);
     } else if (this.#bytes > 0) breakOff(this.#socket, 'LIMPET_BAD_REQUEST');
@@ -126,8 +149,8 @@ export class ClientConnection {
   readonly #onDrain = (): void => {
     const answer = this.#answer;
     if (answer === null) return;
-    if (answer.isWritten) this.#next(answer);
-    else answer.onDrain?.();
+    if (this.#plain !== null) answer.onDrain?.();
+    else if (!answer.isLast) this.#next(performance.now());
   };
 
   #takeBytes(): Buffer {
@@ -138,115 +161,127 @@ export class ClientConnection {
     return bytes;
   }
 
-  #read(): void {
-    const isTooMuch = this.#count >= piecesMax || this.#bytes > partialBytesMax;
-    if (this.#bytes < this.#wanted && !isTooMuch) return;
-    const bytes = this.#takeBytes();
-    const reading = readRequest(bytes);
-    if (reading.kind === 'request') {
-      this.#stopBodyTimer();
-      this.#keep(bytes.subarray(reading.bytes));
-      const head = this.#lane.isOpen ? this.#headOf(reading) : null;
-      if (head !== null) {
-        this.#serve(reading, head);
+  /** A loop and no recursion: thousands of pipelined requests may each end at once, with an error page. */
+  #readPending(): void {
+    if (this.#isReading) return;
+    this.#isReading = true;
+    try {
+      while (this.#answer === null && this.#bytes > 0 && (this.#bytes >= this.#wanted || this.#isTooMuch))
+        this.#readRequest(this.#takeBytes());
+    } finally {
+      this.#isReading = false;
+    }
+  }
+
+  get #isTooMuch(): boolean {
+    return this.#count >= piecesMax || this.#bytes > partialBytesMax;
+  }
+
+  /** Serves the request that the bytes begin with, waits for its rest, or hands the connection over. */
+  #readRequest(bytes: Buffer): void {
+    const { settings } = this.#lane.context.cluster;
+    const plain = settings === null ? 'careful' : this.#reader.read(bytes, bytes.length, settings);
+    if (plain === 'more') this.#awaitMore(bytes, bytes.length + 1);
+    else if (plain === 'careful' || settings === null || !this.#lane.isOpen || !isForwarded(plain, settings)) {
+      this.#keep(bytes);
+      this.handOver();
+    } else {
+      const bodyAt = plain.text.length;
+      const end = bodyAt + plain.bodyBytes;
+      if (end > bytes.length) {
+        // A body that takes its time is forwarded as it arrives, by the careful lane.
+        this.#bodyTimer ??= setTimeout(() => this.handOver(), liveBodyMs);
+        this.#awaitMore(bytes, end);
         return;
       }
+      if (end < bytes.length) this.#keep(bytes.subarray(end));
+      this.#serve(plain, end === bodyAt ? emptyBody : { kind: 'whole', bytes: bytes.subarray(bodyAt, end) }, settings);
     }
+  }
+
+  #awaitMore(bytes: Buffer, wanted: number): void {
     this.#keep(bytes);
-    // What is to be refused is refused before its body is here.
-    const isHopeless = reading.kind === 'more' && reading.head !== null && this.#headOf(reading.head) === null;
-    if (reading.kind !== 'more' || isTooMuch || isHopeless) {
-      this.handOver();
-      return;
-    }
-    if (this.#count === 1) this.sinceMs = performance.now();
-    // A body that takes its time is sent on as it comes, which is the careful lane's affair.
-    if (reading.head !== null) this.#bodyTimer ??= setTimeout(() => this.handOver(), liveBodyMs);
-    this.#wanted = reading.bytes;
+    this.#wanted = wanted;
+    if (this.#isTooMuch) this.handOver();
+    else if (this.#count === 1) this.sinceMs = performance.now();
   }
 
   #keep(bytes: Buffer): void {
-    this.#pieces = bytes.length === 0 ? [] : [bytes];
+    this.#pieces = [bytes];
     this.#bytes = bytes.length;
-    this.#wanted = 1;
   }
 
-  /** The head as it goes to a worker; null: something else is to be said of it, and that is the careful lane's. */
-  #headOf({ method, target, rawHeaders, length }: PlainHead): RequestHead | null {
-    const { settings } = this.#lane.context.cluster;
-    if (settings === null) return null;
-    const socket = this.#socket;
-    // In the order of `rawHeadOf`: V8 then takes both lanes' for one kind of object.
-    const raw: RawHead = {
-      method,
-      url: target,
-      httpVersion: '1.1',
-      rawHeaders,
-      body: 'by-fields',
-      address: addressOf(socket),
-      port: socket.remotePort,
-      isSecure: socket instanceof TLSSocket,
-    };
-    const head = buildRequestHead(raw, settings);
-    if (head.kind !== 'head' || asksHealth(head.path, settings.healthPath) || asksTravel(head.path)) return null;
-    const { bodyBytes } = settings.clientLimits;
-    return bodyBytes > 0 && length > bodyBytes ? null : head;
-  }
-
-  #serve(request: PlainRequest, head: RequestHead): void {
-    const beganMs = performance.now();
+  #serve(plain: PlainHead, body: Body, settings: Settings): void {
     const { context } = this.#lane;
-    const { settings } = context.cluster;
-    if (settings === null) return;
-    const { keepAliveMs, deadlineMs } = settings;
-    const answer = new AnswerWriter(this.#socket, { method: request.method, isLast: request.isLast }, keepAliveMs);
+    const answer = new AnswerWriter(this.#socket, plain.head, settings.keepAliveMs);
+    this.#stopBodyTimer();
+    this.#beganMs = performance.now();
+    this.#plain = plain;
     this.#answer = answer;
     this.#count = 0;
-    const done = context.answers.begin();
+    this.#wanted = 1;
+    context.answers.add(1);
     this.#lane.request();
-    const routed = new RequestContext(
-      settings,
-      head,
-      { kind: 'whole', bytes: request.body },
-      answer,
-      new Patience(context.cluster, deadlineMs),
-    );
-    void untilRouted(context, routed).then((way) => {
-      answer.whenTaken(done);
-      this.#note(request, answer, way, beganMs);
-      this.#next(answer);
-    });
+    // What a cache holds are slices of the head, which keep all of it in memory.
+    const cache = plain.text.length <= cachedHeadBytesMax ? this.#cache : new ConnectionCache();
+    const patience = new Patience(context.cluster, settings.deadlineMs);
+    routeRequest(context, new RequestContext(settings, plain.head, body, answer, patience, cache), this);
   }
 
-  #note({ method, target, rawHeaders }: PlainRequest, answer: AnswerWriter, way: RouteSummary, beganMs: number): void {
+  requestEnded(request: RequestContext, end: End): void {
     const { traffic, accessLog } = this.#lane.context;
-    traffic.note('fast', answer, way, beganMs);
-    if (!accessLog.wants(answer.status)) return;
-    const asked = { method, url: target, httpVersion: '1.1', address: addressOf(this.#socket), rawHeaders };
-    accessLog.write(asked, 'fast', answer, way, performance.now() - beganMs);
+    const socket = this.#socket;
+    const answer = this.#answer;
+    const plain = this.#plain;
+    assert(answer !== null && plain !== null, 'a request ends once');
+    this.#plain = null;
+    // A buffered response has begun only now.
+    const nowMs = end.kind === 'held' ? answer.sinceMs : performance.now();
+    traffic.note('fast', answer, request, this.#beganMs);
+    if (accessLog.wants(answer.status))
+      accessLog.write(this.#reader.rawHeadOf(plain.text), 'fast', answer, request, nowMs - this.#beganMs);
+    if (!answer.isWritten) answer.cut();
+    answer.isLast ||= this.#hasEnded;
+    const { isLast } = answer;
+    const isSilent = plain.head.isLast && plain.bodyBytes === 0;
+    if (socket.writableLength === 0 || socket.destroyed) this.#taken(isLast, isSilent);
+    else socket.write('', () => this.#taken(isLast, isSilent));
+    if (!isLast) this.#next(nowMs);
+  }
+
+  /** The kernel has all of a response. A client may take its time for a large one, and is only now given a moment to close. */
+  #taken(isLast: boolean, isSilent: boolean): void {
+    this.#lane.context.answers.add(-1);
+    if (isLast) this.#leave(isSilent);
   }
 
   /** The answer is over. What the client has sent meanwhile is read once it has taken most of it. */
-  #next(answer: AnswerWriter): void {
+  #next(nowMs: number): void {
     const socket = this.#socket;
-    if (!answer.isWritten) answer.cut();
-    if (socket.destroyed) return;
-    if (answer.isLast || this.#hasEnded) {
-      // Not before: a client may take its time for a large answer, and is only then given a moment to close.
-      if (!this.#isLeaving) answer.whenTaken(() => this.#leave());
-      this.#isLeaving = true;
-      return;
-    }
-    if (socket.writableNeedDrain) return;
+    if (socket.destroyed || socket.writableNeedDrain) return;
     this.#answer = null;
-    this.sinceMs = performance.now();
+    this.sinceMs = nowMs;
+    if (this.#bytes === 0) return;
     if (socket.isPaused()) socket.resume();
-    if (this.#bytes > 0) this.#read();
+    this.#readPending();
   }
 
-  #leave(): void {
+  /** `isSilent`: the client has said that it sends nothing more (RFC 9112 §9.6). If it has kept to that, no lingering close is needed. */
+  #leave(isSilent: boolean): void {
+    const socket = this.#socket;
+    // TLS ends with an alert of its own.
+    if (socket.destroyed || (isSilent && this.#bytes === 0 && !(socket instanceof TLSSocket))) {
+      socket.destroy();
+      return;
+    }
     this.#detach();
     this.#lane.forget(this);
-    farewell(this.#socket);
+    farewell(socket);
   }
+}
+
+/** False: the balancer responds itself, which only the careful lane does. */
+function isForwarded({ head, bodyBytes }: PlainHead, { healthPath, clientLimits }: Settings): boolean {
+  if (asksHealth(head.path, healthPath) || asksTravel(head.path)) return false;
+  return clientLimits.bodyBytes === 0 || bodyBytes <= clientLimits.bodyBytes;
 }

@@ -1,7 +1,20 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { ConnectionBudget } from '../connection-budget.ts';
+import { HeaderLines } from '../header-lines.ts';
 import { connectionWaitMs, lookMs } from '../limits.ts';
-import { WorkerPool } from './worker-pool.ts';
+import { ConnectionPool } from './connection-pool.ts';
+
+/** Sends a GET through a new pool. Returns the list to which its errors are added. */
+function send(budget: ConnectionBudget, path: string, [, host = '', ...lines]: readonly string[]): readonly Error[] {
+  const errors: Error[] = [];
+  const pool = new ConnectionPool(
+    { address: { path: '/nowhere' }, connectMs: 1, idleMs: 1, isExternal: false },
+    budget,
+  );
+  const handler = { started() {}, head() {}, data() {}, end() {}, failed: (error: Error) => errors.push(error) };
+  pool.send({ method: 'GET', path, host, lines: HeaderLines.ofList(lines) }, '', Buffer.alloc(0), 0, handler);
+  return errors;
+}
 
 test.each([
   ['/a b', ['Host', 'a']],
@@ -12,9 +25,7 @@ test.each([
   ['/', ['Host', 'a', 'X: 1\r\nY', '1']],
   ['/', ['Host', 'a', 'X', 'a\0']],
 ])('fast lane: a head that could end a line early, %j %j: refused before a connection is made', (path, headers) => {
-  const pool = new WorkerPool('/nowhere', new ConnectionBudget());
-  const dispatch = () => pool.dispatch({ method: 'GET', path, headers: [...headers], body: null }, {});
-  expect(dispatch).toThrow('the request cannot be written');
+  expect(() => send(new ConnectionBudget(), path, headers)).toThrow('the head cannot be written');
 });
 
 test('fast lane: others hold all connections, and this node has none: a request waits for as long as it may, and is refused', () => {
@@ -22,11 +33,7 @@ test('fast lane: others hold all connections, and this node has none: a request 
   onTestFinished(() => void vi.useRealTimers());
   const budget = new ConnectionBudget(() => 1);
   budget.take();
-  const errors: unknown[] = [];
-  new WorkerPool('/nowhere', budget).dispatch(
-    { method: 'GET', path: '/', headers: ['Host', 'a'], body: null },
-    { onResponseError: (_, error) => errors.push(error) },
-  );
+  const errors = send(budget, '/', ['Host', 'a']);
   vi.advanceTimersByTime(connectionWaitMs);
   expect([errors.length, budget.isAwaited]).toEqual([0, true]);
   vi.advanceTimersByTime(2 * lookMs);

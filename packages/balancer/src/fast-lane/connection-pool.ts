@@ -1,60 +1,59 @@
-import type { Dispatcher } from 'undici';
 import { noneFreeError } from '../connect-within.ts';
 import type { Borrower, ConnectionBudget } from '../connection-budget.ts';
-import type { WireRequest } from '../dispatch.ts';
-import { answerTimeoutMs, connectionWaitMs, lookMs, upstreamIdleMs } from '../limits.ts';
-import { type Sending, WorkerConnection } from './worker-connection.ts';
+import type { ResponseHandler } from '../dispatch.ts';
+import { notWritableError } from '../header-lines.ts';
+import { connectionWaitMs, lookMs } from '../limits.ts';
+import type { RequestHead } from '../request-head.ts';
+import { type Endpoint, type Sending, UpstreamConnection } from './upstream-connection.ts';
 
 /** A POST without a body says so; other methods need not (RFC 9110 §8.6). */
-const withBody: ReadonlySet<string> = new Set(['POST', 'PUT', 'PATCH']);
+export const expectsBody = (method: string): boolean => method === 'POST' || method === 'PUT' || method === 'PATCH';
+
+const oddInPath = /[^!-~\x80-\xff]/;
 
 /**
- * The connections to one worker, for requests whose body is at hand: undici's `dispatch` contract without what it has for
- * everybody else. Who waits for a connection is bounded by whoever counts the requests of a worker (upstreams.ts).
+ * The connections to one worker, or to one address of an external upstream, for requests whose body has been read completely. Routers bound how
+ * many requests wait here (`isFull`).
  */
-export class WorkerPool implements Borrower {
-  readonly #path: string;
+export class ConnectionPool implements Borrower {
+  readonly #endpoint: Endpoint;
   readonly #budget: ConnectionBudget;
   readonly #leaveBudget: () => void;
-  /** The one that has rested longest is used first: had its worker closed it, that would be known by now. */
-  readonly #free: WorkerConnection[] = [];
+  /** Idle connections, the one that has been idle longest first. */
+  #free: UpstreamConnection[] = [];
   /** For the rest of the turn: a worker may say more, or close, in the same breath as its answer. */
-  readonly #resting: WorkerConnection[] = [];
-  readonly #all = new Set<WorkerConnection>();
-  readonly #waiting: (Sending & { readonly since: number })[] = [];
+  readonly #resting: UpstreamConnection[] = [];
+  readonly #all = new Set<UpstreamConnection>();
+  readonly #waiting: Sending[] = [];
   #isClosing = false;
   #timer: NodeJS.Timeout | null = null;
   /** Looks so far: times are counted in them, so that a request reads no clock. */
   #looks = 0;
 
-  constructor(path: string, budget: ConnectionBudget) {
-    this.#path = path;
+  constructor(endpoint: Endpoint, budget: ConnectionBudget) {
+    this.#endpoint = endpoint;
     this.#budget = budget;
     this.#leaveBudget = budget.join(this);
   }
 
-  dispatch(
-    {
-      method,
-      path,
-      headers,
-      body,
-      headersTimeout: answerMs = answerTimeoutMs,
-    }: WireRequest & { readonly body: Buffer | null },
-    handler: Dispatcher.DispatchHandler,
+  /** `lastLines`: follow those of the head. Throws LIMPET_NOT_WRITABLE for a head with a character that could end a line early. */
+  send(
+    { method, path, host, lines }: Pick<RequestHead, 'method' | 'path' | 'host' | 'lines'>,
+    lastLines: string,
+    body: Buffer,
+    answerMs: number,
+    handler: ResponseHandler,
   ): void {
-    assertWritable(path, headers);
-    // Byte for byte what undici writes: a worker cannot tell the lanes apart, and a test compares them. Host comes first.
-    let head = `${method} ${path} HTTP/1.1\r\nhost: ${headers[1]}\r\nconnection: keep-alive\r\n`;
-    for (let at = 2; at + 1 < headers.length; at += 2) head += `${headers[at]}: ${headers[at + 1]}\r\n`;
-    if (body !== null) head += `content-length: ${body.length}\r\n`;
-    else if (withBody.has(method)) head += 'content-length: 0\r\n';
-    const sending = { method, head: `${head}\r\n`, body, handler, answerMs };
+    if (oddInPath.test(path) || oddInPath.test(host)) throw notWritableError();
+    const end = body.length > 0 || expectsBody(method) ? `content-length: ${body.length}\r\n\r\n` : '\r\n';
+    // Byte for byte what undici writes: an upstream cannot tell the lanes apart, and a test compares them.
+    const head = `${method} ${path} HTTP/1.1\r\nhost: ${host}\r\nconnection: keep-alive\r\n${lines.text}${lastLines}${end}`;
+    const sending = { method, head, body, handler, answerMs, since: this.#looks };
     const connection = this.#takeFree();
-    if (connection !== null) this.#send(connection, sending);
+    if (connection !== null) connection.send(sending);
     else {
       // Not one that rests still: a worker that closes behind its answer would take this request with it.
-      this.#waiting.push({ ...sending, since: this.#looks });
+      this.#waiting.push(sending);
       this.serve();
     }
   }
@@ -69,7 +68,7 @@ export class WorkerPool implements Borrower {
   destroy(): void {
     this.close();
     for (const connection of this.#all) connection.fail(closing);
-    for (const { handler } of this.#waiting.splice(0)) handler.onResponseError?.(nobody, closing);
+    for (const { handler } of this.#waiting.splice(0)) handler.failed(closing);
     this.#budget.forget(this);
   }
 
@@ -84,7 +83,7 @@ export class WorkerPool implements Borrower {
         return;
       }
       const next = this.#waiting.shift();
-      if (next !== undefined) this.#send(this.#connect(leave), next);
+      if (next !== undefined) this.#connect(leave).send(next);
     }
     this.#budget.forget(this);
   }
@@ -95,22 +94,25 @@ export class WorkerPool implements Borrower {
     return connection !== null;
   }
 
-  #send(connection: WorkerConnection, sending: Sending): void {
-    connection.since = this.#looks;
-    connection.send(sending);
-  }
-
-  #takeFree(): WorkerConnection | null {
+  /**
+   * For a worker the oldest: had the worker closed it, that would be known by now. For an external upstream the newest, so that the others expire:
+   * each may hold a thread there.
+   */
+  #takeFree(): UpstreamConnection | null {
+    const { isExternal } = this.#endpoint;
     for (;;) {
-      const connection = this.#free.shift() ?? null;
-      if (connection?.isClosed !== true) return connection;
+      const connection = isExternal ? this.#free.pop() : this.#free.shift();
+      if (connection === undefined) return null;
+      // Looks are too rare for this: a POST that meets the upstream's own timeout cannot be sent again.
+      if (isExternal) closeIfExpired(connection, performance.now());
+      if (!connection.isClosed) return connection;
     }
   }
 
   /** `leave`: gives back its part of the budget. */
-  #connect(leave: () => void): WorkerConnection {
-    const connection = new WorkerConnection(
-      this.#path,
+  #connect(leave: () => void): UpstreamConnection {
+    const connection = new UpstreamConnection(
+      this.#endpoint,
       (one) => this.#rest(one),
       (one) => {
         this.#all.delete(one);
@@ -127,19 +129,20 @@ export class WorkerPool implements Borrower {
     this.#timer ??= setTimeout(() => this.#look(), lookMs).unref();
   }
 
-  #rest(connection: WorkerConnection): void {
+  #rest(connection: UpstreamConnection): void {
     if (this.#resting.length === 0) setImmediate(() => this.#release());
     this.#resting.push(connection);
   }
 
   #release(): void {
+    const nowMs = performance.now();
     for (const connection of this.#resting.splice(0)) {
       if (connection.isClosed) continue;
       const next = this.#waiting.shift();
-      if (next !== undefined) this.#send(connection, next);
+      if (next !== undefined) connection.send(next);
       else if (this.#isClosing || this.#budget.isAwaited) connection.fail(closing);
       else {
-        connection.since = this.#looks;
+        connection.idleSinceMs = nowMs;
         this.#free.push(connection);
       }
     }
@@ -150,46 +153,25 @@ export class WorkerPool implements Borrower {
   #look(): void {
     this.#looks += 1;
     for (const connection of this.#all) {
-      const ms = (this.#looks - connection.since) * lookMs;
-      if (connection.isBusy) {
-        if (connection.isUnanswered && connection.answerMs > 0 && ms > connection.answerMs) connection.fail(late);
-      } else if (ms > upstreamIdleMs) connection.fail(closing);
+      connection.looks += 1;
+      if (connection.answerMs > 0 && connection.looks * lookMs > connection.answerMs) connection.fail(late);
     }
+    const nowMs = performance.now();
+    for (const connection of this.#free) closeIfExpired(connection, nowMs);
+    this.#free = this.#free.filter(({ isClosed }) => !isClosed);
     // They stand in the order in which they came.
     while (this.#waiting[0] !== undefined && (this.#looks - this.#waiting[0].since) * lookMs > connectionWaitMs)
-      this.#waiting.shift()?.handler.onResponseError?.(nobody, noneFreeError());
+      this.#waiting.shift()?.handler.failed(noneFreeError());
     if (this.#waiting.length === 0) this.#budget.forget(this);
     this.#timer = null;
     if (this.#all.size > 0 || this.#waiting.length > 0) this.#keepLooking();
   }
 }
 
-const oddInPath = /[^!-~\x80-\xff]/;
-const oddInName = /[^!#$%&'*+.^_`|~0-9A-Za-z-]/;
-const oddInValue = /[^\t -~\x80-\xff]/;
-
-/**
- * Throws for what could end a line early, whoever has let it come so far. A character above 0xff is written as its lower byte, which may be
- * a line end. undici looks at the same.
- */
-function assertWritable(path: string, headers: readonly string[]): void {
-  let isOdd = oddInPath.test(path);
-  for (let at = 0; at + 1 < headers.length; at += 2)
-    isOdd ||= oddInName.test(headers[at] ?? '') || oddInValue.test(headers[at + 1] ?? '');
-  if (isOdd) throw Object.assign(new Error('the request cannot be written'), { code: 'LIMPET_NOT_WRITABLE' });
+function closeIfExpired(connection: UpstreamConnection, nowMs: number): void {
+  if (nowMs - connection.idleSinceMs >= connection.idleMs) connection.fail(closing);
 }
 
 const closing = new Error('the connection is not needed any more');
 /** As undici names it. */
 const late = Object.assign(new Error('no answer in time'), { code: 'UND_ERR_HEADERS_TIMEOUT' });
-/** Controls an exchange that has not begun. */
-const nobody: Dispatcher.DispatchController = {
-  rawHeaders: null,
-  rawTrailers: null,
-  aborted: false,
-  reason: null,
-  paused: false,
-  abort: () => {},
-  pause: () => {},
-  resume: () => {},
-};

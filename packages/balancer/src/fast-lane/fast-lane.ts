@@ -1,6 +1,7 @@
 import type { Server as HttpServer } from 'node:http';
 import type { Socket } from 'node:net';
 import { Server as TlsServer } from 'node:tls';
+import { Crowd } from '@limpet/core';
 import type { BalancerContext } from '../context.ts';
 import { idleSlackMs } from '../limits.ts';
 import { turnOf } from '../turns.ts';
@@ -17,7 +18,7 @@ export class FastLane implements LaneOfConnection {
   readonly context: BalancerContext;
   readonly request: () => void;
   readonly #server: HttpServer;
-  readonly #connections = new Set<ClientConnection>();
+  readonly #connections = new Crowd<ClientConnection>();
   /** Connections that have come, and those that were given to the careful lane. */
   readonly counts = { connections: 0, handedOver: 0 };
   /** The careful lane's own way to take a connection. */
@@ -47,12 +48,12 @@ export class FastLane implements LaneOfConnection {
   }
 
   forget(connection: ClientConnection): void {
-    this.#connections.delete(connection);
+    this.#connections.leave(connection);
   }
 
   /** Gives those on who are slow, and closes those who have been idle for `keepAliveMs`. */
   look(keepAliveMs: number, nowMs: number): void {
-    for (const connection of this.#connections) {
+    for (const connection of [...this.#connections]) {
       if (connection.isBusy) continue;
       const ms = nowMs - connection.sinceMs;
       if (connection.isMidway) {
@@ -63,18 +64,18 @@ export class FastLane implements LaneOfConnection {
 
   /** Gives on what has begun to come: the port is closing, and the careful lane knows how to end a connection with an answer. */
   refuseNew(): void {
-    for (const connection of this.#connections) if (connection.isMidway) connection.handOver();
+    for (const connection of [...this.#connections]) if (connection.isMidway) connection.handOver();
   }
 
   /** Closes the connections on which nothing is going on. */
   closeIdle(): void {
-    for (const connection of this.#connections) {
+    for (const connection of [...this.#connections]) {
       if (!connection.isBusy && !connection.isMidway) connection.socket.destroy();
     }
   }
 
   close(): void {
-    for (const connection of this.#connections) connection.socket.destroy();
+    for (const connection of [...this.#connections]) connection.socket.destroy();
   }
 
   #accept(socket: Socket): void {
@@ -82,7 +83,7 @@ export class FastLane implements LaneOfConnection {
     if (turnOf(socket) !== null || this.context.cluster.settings?.lane === 'careful') this.#speak(socket);
     else {
       this.counts.connections += 1;
-      this.#connections.add(new ClientConnection(this, socket));
+      this.#connections.enter(new ClientConnection(this, socket));
     }
   }
 }

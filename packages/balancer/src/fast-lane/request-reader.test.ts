@@ -1,39 +1,47 @@
+import { clientLimitsDefault } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
-import { readRequest } from './request-reader.ts';
+import { type PlainHead, RequestReader } from './request-reader.ts';
 
-const read = (text: string) => readRequest(Buffer.from(text, 'latin1'));
+const options = { headerName: null, trust: () => false, pseudonym: 'here', clientLimits: clientLimitsDefault };
+const connect = () => new RequestReader({ address: '192.0.2.1', isSecure: false });
+const read = (text: string, reader = connect(), end = text.length) =>
+  reader.read(Buffer.from(text, 'latin1'), end, options);
 
 describe('fast lane: a request', () => {
-  test('plain: method, target, fields as spelled, body; what follows is left', () => {
-    const text = 'POST /a?b=%2e HTTP/1.1\r\nHost: a\r\nX-A:  1 2 \r\ncontent-length: 3\r\n\r\nabc';
-    const request = read(`${text}GET / HTTP/1.1\r\n`);
-    expect(request).toMatchObject({
-      kind: 'request',
-      method: 'POST',
-      target: '/a?b=%2e',
-      isLast: false,
-      bytes: text.length,
+  test('plain: method, target, fields as spelled, length of the body; what follows is left', () => {
+    const text = 'POST /a?b=%2e HTTP/1.1\r\nHost: a\r\nX-A:  1 2 \r\ncontent-length: 3\r\n\r\n';
+    expect(read(`${text}abcGET / HTTP/1.1\r\n`)).toMatchObject({
+      head: { method: 'POST', path: '/a?b=%2e', isLast: false },
+      text,
+      bodyBytes: 3,
     });
-    if (request.kind !== 'request') return;
-    expect(request.rawHeaders).toEqual(['Host', 'a', 'X-A', '1 2', 'content-length', '3']);
-    expect(request.body.toString()).toBe('abc');
+    expect(connect().rawHeadOf(text).rawHeaders).toEqual(['Host', 'a', 'X-A', '1 2', 'content-length', '3']);
   });
 
   test('close and keep-alive are understood, once and alone', () => {
-    expect(read('GET / HTTP/1.1\r\nConnection: Close\r\n\r\n')).toMatchObject({ isLast: true });
-    expect(read('GET / HTTP/1.1\r\nConnection: keep-alive\r\n\r\n')).toMatchObject({ isLast: false });
-    expect(read('GET / HTTP/1.1\r\nConnection: close, x\r\n\r\n').kind).toBe('careful');
-    expect(read('GET / HTTP/1.1\r\nConnection: close\r\nConnection: close\r\n\r\n').kind).toBe('careful');
+    const withValue = (value: string) => read(`GET / HTTP/1.1\r\nHost: a\r\nConnection: ${value}\r\n\r\n`);
+    expect(withValue('Close')).toMatchObject({ head: { isLast: true } });
+    expect(withValue('keep-alive')).toMatchObject({ head: { isLast: false } });
+    expect(withValue('close, x')).toBe('careful');
+    expect(withValue('close\r\nConnection: close')).toBe('careful');
   });
 
-  test('cut anywhere: more is asked for, never something else', () => {
-    const text = 'PUT /a HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nhello';
-    for (let at = 1; at < text.length; at++) {
-      const reading = read(text.slice(0, at));
-      expect(reading.kind, text.slice(0, at)).toBe('more');
-      if (reading.kind === 'more') expect(reading.bytes).toBeGreaterThan(at);
+  test('cut anywhere, new or repeated: more is asked for, never something else', () => {
+    const text = 'PUT /a HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\n';
+    const reader = connect();
+    for (const round of ['new', 'repeated']) {
+      for (let at = 1; at < text.length; at++) expect(read(text, reader, at), `${round} ${at}`).toBe('more');
+      expect(read(text, reader)).toMatchObject({ text });
     }
-    expect(read(text).kind).toBe('request');
+  });
+
+  test('the lines of the last request: not read again, unless one byte differs or they are too large to keep', () => {
+    const reader = connect();
+    const linesOf = (path: string, value: string) =>
+      (read(`GET ${path} HTTP/1.1\r\nHost: a\r\nX: ${value}\r\n\r\n`, reader) as PlainHead).head.lines;
+    expect(linesOf('/', '1')).toBe(linesOf('/other', '1'));
+    expect(linesOf('/', '2').first('x')).toBe('2');
+    expect(linesOf('/', 'x'.repeat(5_000))).not.toBe(linesOf('/', 'x'.repeat(5_000)));
   });
 
   test.each([
@@ -68,6 +76,6 @@ describe('fast lane: a request', () => {
     'GET /\x01',
     'GET / TTP/1.1\r',
   ])('anything else is for the careful lane: %j', (text) => {
-    expect(read(text).kind).toBe('careful');
+    expect(read(text)).toBe('careful');
   });
 });

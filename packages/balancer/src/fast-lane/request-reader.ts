@@ -1,144 +1,120 @@
-import { replayBytesMax } from '../limits.ts';
+import type { Peer } from '../forwarded.ts';
+import { splitLines } from '../header-lines.ts';
+import { cachedHeadBytesMax } from '../limits.ts';
+import { buildRequestHead, type Framing, type HeadOptions, type RawHead, type RequestHead } from '../request-head.ts';
+import { spells } from './field-names.ts';
+import { expectText, incomplete, inTarget, LineScanner, skip, unusual } from './line-scanner.ts';
+import { type RequestFields, readBodyLength, readFields } from './request-fields.ts';
 
-/**
- * What the bytes of a connection begin with. Two servers could never read a `request` in two ways: the grammar is small, and
- * whatever is not of it is `careful`'s, to be read from its first byte by the careful lane (docs/http.md).
- */
-export type Reading =
-  | PlainRequest
-  /** Not whole: read again once there are so many bytes. `head`: that much of it is. */
-  | { readonly kind: 'more'; readonly bytes: number; readonly head: PlainHead | null }
-  | { readonly kind: 'careful' };
-
+/** The head of a request of the fast lane's grammar (docs/http.md), which no two servers could read in two ways. */
 export interface PlainHead {
-  readonly method: string;
-  readonly target: string;
-  /** Alternating name and value, as sent. */
-  readonly rawHeaders: readonly string[];
-  /** Of the body. */
-  readonly length: number;
+  readonly head: RequestHead;
+  /** As it was received, one character for each byte. */
+  readonly text: string;
+  readonly bodyBytes: number;
 }
 
-export interface PlainRequest extends PlainHead {
-  readonly kind: 'request';
-  readonly body: Buffer;
-  /** The client wants the connection to end with the answer. */
-  readonly isLast: boolean;
-  /** Of head and body together. */
-  readonly bytes: number;
+/** The header lines of an earlier request, and what they meant. */
+interface Remembered {
+  /** With the empty line. */
+  readonly block: string;
+  readonly options: HeadOptions;
+  readonly fields: RequestFields;
+  readonly bodyBytes: number;
 }
 
-const careful: Reading = { kind: 'careful' };
-const headEnd = Buffer.from('\r\n\r\n');
-const noBody = Buffer.alloc(0);
+const methods = ['GET', 'POST', 'HEAD', 'PUT', 'PATCH', 'DELETE', 'OPTIONS'];
+const noBody: Framing = { kind: 'none' };
+const noUpgrade: readonly string[] = [];
+const scanner = new LineScanner();
 
-/** Origin form without a fragment, and nothing in it that is not printed as one character everywhere. */
-const requestLine = /^(GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS) (\/[!"$-~]*) HTTP\/1\.1$/;
-/** What of a request line has come. Anything else the careful lane refuses at once, however little of it there is. */
-const methods = ['GET ', 'HEAD ', 'POST ', 'PUT ', 'PATCH ', 'DELETE ', 'OPTIONS '];
-const targetBeginning = /^(?:\/[!"$-~]*(?: (.*))?)?$/s;
-const version = 'HTTP/1.1\r';
-/** The beginning of a header line, or of the end of all. */
-const lineBeginning = /^(?:\r|[!#$%&'*+.^_`|~0-9A-Za-z-]*|[!#$%&'*+.^_`|~0-9A-Za-z-]+:[\t -~]*\r?)$/;
-const token = /^[!#$%&'*+.^_`|~0-9A-Za-z-]+$/;
-/** Anything but printable ASCII and tabs within: a line end that is none among it. */
-const odd = /[^\t -~]|^\t|\t$/;
+/** Reads the request heads of one connection. Lines that are byte for byte those of the last request are compared, not scanned. */
+export class RequestReader {
+  readonly #peer: Peer;
+  #last: Remembered | null = null;
 
-/** A line end of one character: some take it for one, others do not. */
-const bareLineEnd = /(?:^|[^\r])\n|\r[^\n]/;
-
-/** Fields that change how a message is read, or who reads it. */
-const decisive: ReadonlySet<string> = new Set([
-  'transfer-encoding',
-  'upgrade',
-  'expect',
-  'te',
-  'trailer',
-  'proxy-connection',
-  'keep-alive',
-  'http2-settings',
-]);
-
-/** Reads a request off the beginning of `bytes`. */
-export function readRequest(bytes: Buffer): Reading {
-  const headBytes = bytes.indexOf(headEnd);
-  if (headBytes === -1) return isBeginning(bytes) ? { kind: 'more', bytes: bytes.length + 1, head: null } : careful;
-  const head = bytes.toString('latin1', 0, headBytes);
-  const lineEnd = head.indexOf('\r\n');
-  const line = requestLine.exec(lineEnd === -1 ? head : head.slice(0, lineEnd));
-  if (line === null || lineEnd === -1) return careful;
-  const fields = readFields(head, lineEnd + 2);
-  if (fields === null) return careful;
-  const bodyAt = headBytes + headEnd.length;
-  const end = bodyAt + fields.length;
-  const { raw: rawHeaders, length, isLast } = fields;
-  const [, method = '', target = ''] = line;
-  if (end > bytes.length) return { kind: 'more', bytes: end, head: { method, target, rawHeaders, length } };
-  const body = length === 0 ? noBody : bytes.subarray(bodyAt, end);
-  return { kind: 'request', method, target, rawHeaders, length, body, isLast, bytes: end };
-}
-
-/** Whether this may become a request of the grammar: garbage is not waited for. */
-function isBeginning(bytes: Buffer): boolean {
-  const text = bytes.toString('latin1');
-  if (bareLineEnd.test(text)) return false;
-  const lineEnd = text.indexOf('\r\n');
-  if (lineEnd === -1) return isLineBeginning(text);
-  const lastEnd = text.lastIndexOf('\r\n');
-  if (!requestLine.test(text.slice(0, lineEnd)) || !lineBeginning.test(text.slice(lastEnd + 2))) return false;
-  return readFields(text.slice(0, lastEnd), lineEnd + 2) !== null;
-}
-
-function isLineBeginning(text: string): boolean {
-  const method = methods.find((one) => text.startsWith(one));
-  if (method === undefined) return methods.some((one) => one.startsWith(text));
-  const target = targetBeginning.exec(text.slice(method.length));
-  return target !== null && version.startsWith(target[1] ?? '');
-}
-
-interface Fields {
-  readonly raw: readonly string[];
-  /** Of the body. */
-  readonly length: number;
-  readonly isLast: boolean;
-}
-
-/** Null: not of the grammar. */
-function readFields(head: string, from: number): Fields | null {
-  const raw: string[] = [];
-  let length = -1;
-  let isLast = false;
-  let connections = 0;
-  for (let at = from; at < head.length; ) {
-    const found = head.indexOf('\r\n', at);
-    const end = found === -1 ? head.length : found;
-    const colon = head.indexOf(':', at);
-    if (colon === -1 || colon > end) return null;
-    const name = head.slice(at, colon);
-    const value = withoutSpaces(head, colon + 1, end);
-    if (!token.test(name) || odd.test(value)) return null;
-    const lower = name.toLowerCase();
-    if (decisive.has(lower)) return null;
-    if (lower === 'content-length') {
-      if (length !== -1 || !/^[0-9]{1,5}$/.test(value) || Number(value) > replayBytesMax) return null;
-      length = Number(value);
-    } else if (lower === 'connection') {
-      connections += 1;
-      const wish = value.toLowerCase();
-      if (connections > 1 || (wish !== 'keep-alive' && wish !== 'close')) return null;
-      isLast = wish === 'close';
-    }
-    raw.push(name, value);
-    at = end + 2;
+  constructor(peer: Peer) {
+    this.#peer = peer;
   }
-  return { raw, length: Math.max(0, length), isLast };
+
+  /** The head that the bytes up to `end` begin with. `more`: it may become one. `careful`: it is of another grammar, or is to be refused. */
+  read(bytes: Buffer, end: number, options: HeadOptions): PlainHead | 'more' | 'careful' {
+    const method = methodOf(bytes, end);
+    if (method === null) return 'careful';
+    if (end <= method.length) return 'more';
+    const afterSlash = expectText(bytes, method.length, end, ' /');
+    const targetEnd = afterSlash < 0 ? afterSlash : skip(bytes, afterSlash, end, inTarget);
+    const linesAt = targetEnd < 0 ? targetEnd : expectText(bytes, targetEnd, end, ' HTTP/1.1\r\n');
+    if (linesAt < 0) return linesAt === incomplete ? 'more' : 'careful';
+
+    const last = this.#last?.options === options ? this.#last : null;
+    const repeated = last && readRepeated(bytes, linesAt, end, last.block);
+    if (last !== null && repeated !== null)
+      return this.#build(method, targetEnd, repeated, last.fields, last.bodyBytes, options);
+
+    const headEnd = scanner.scan(bytes, linesAt, end);
+    const bodyBytes = headEnd === unusual ? unusual : readBodyLength(scanner, bytes);
+    if (bodyBytes === unusual) return 'careful';
+    if (headEnd === incomplete) return 'more';
+    const text = bytes.toString('latin1', 0, headEnd);
+    const fields = readFields(scanner, text, this.#peer, options, last?.fields.added);
+    if (fields !== null && headEnd <= cachedHeadBytesMax)
+      this.#last = { block: text.slice(linesAt), options, fields, bodyBytes };
+    return this.#build(method, targetEnd, text, fields, bodyBytes, options);
+  }
+
+  /** The text of a plain head as Node's parser would report it. */
+  rawHeadOf(text: string): RawHead {
+    const [method = '', url = ''] = text.split(' ', 2);
+    const rawHeaders = splitLines(text.slice(text.indexOf('\n') + 1, -2));
+    const { address, port, isSecure } = this.#peer;
+    return { method, url, httpVersion: '1.1', rawHeaders, body: 'by-fields', address, port, isSecure };
+  }
+
+  #build(
+    method: string,
+    targetEnd: number,
+    text: string,
+    fields: RequestFields | null,
+    bodyBytes: number,
+    options: HeadOptions,
+  ): PlainHead | 'careful' {
+    const path = text.slice(method.length + 1, targetEnd);
+    const { headBytes, targetBytes } = options.clientLimits;
+    if (fields === null || text.length > headBytes || path.length > targetBytes) {
+      const built = buildRequestHead(this.rawHeadOf(text), options);
+      return built.kind === 'head' ? { head: built, text, bodyBytes } : 'careful';
+    }
+    // In the order of `buildRequestHead`, so that V8 gives the heads of both lanes one hidden class.
+    const head: RequestHead = {
+      kind: 'head',
+      method,
+      path,
+      host: fields.added.host,
+      lines: fields.lines,
+      framing: bodyBytes === 0 ? noBody : { kind: 'length', bytes: bodyBytes },
+      client: fields.added.client,
+      cookie: fields.cookie,
+      sessionHeader: fields.sessionHeader,
+      accept: fields.accept,
+      key: null,
+      upgrade: noUpgrade,
+      isLast: fields.isLast,
+    };
+    return { head, text, bodyBytes };
+  }
 }
 
-/** Without the spaces around it. A tab there is allowed, rare, and a part of the value for Node's parser: it is left, and odd. */
-function withoutSpaces(text: string, from: number, to: number): string {
-  let start = from;
-  let end = to;
-  while (start < end && text.charCodeAt(start) === 0x20) start += 1;
-  while (end > start && text.charCodeAt(end - 1) === 0x20) end -= 1;
-  return text.slice(start, end);
+/** The method that the bytes begin with, or are the beginning of. */
+function methodOf(bytes: Buffer, end: number): string | null {
+  for (const method of methods) if (expectText(bytes, 0, end, method) !== unusual) return method;
+  return null;
+}
+
+/** The whole head as text, if its lines are `block`. */
+function readRepeated(bytes: Buffer, linesAt: number, end: number, block: string): string | null {
+  const headEnd = linesAt + block.length;
+  if (headEnd > end || !spells(bytes, headEnd - 4, '\r\n\r\n')) return null;
+  const text = bytes.toString('latin1', 0, headEnd);
+  return text.slice(linesAt) === block ? text : null;
 }

@@ -1,198 +1,221 @@
-import { connect, type Socket } from 'node:net';
-import { readPieces } from '@limpet/transport';
-import type { Dispatcher } from 'undici';
-import { connectionTokens } from '../fields.ts';
-import { connectTimeoutMs } from '../limits.ts';
-import { asksToSignIn } from '../signed-connections.ts';
-import { AnswerReader, type AnswerSink, valuesOf } from './answer-reader.ts';
+import { connect, type NetConnectOpts, type Socket } from 'node:net';
+import { type BodyPiece, textBytesMax } from '../body-piece.ts';
+import type { Control, ResponseHandler } from '../dispatch.ts';
+import { announcedIdleMarginMs, announcedIdleMsMax } from '../limits.ts';
+import { AnswerReader, type AnswerSink } from './answer-reader.ts';
+import type { ReceivedHead } from './plain-answer.ts';
 
-type Handler = Dispatcher.DispatchHandler;
+/** Where the connections of a pool go. */
+export interface Endpoint {
+  readonly address: NetConnectOpts;
+  readonly connectMs: number;
+  /** How long a connection may be idle, unless an external upstream announces its own limit. */
+  readonly idleMs: number;
+  /** It closes idle connections by itself, and its responses do not name their request. */
+  readonly isExternal: boolean;
+}
 
-/** A request as it is written, and who takes its answer. */
+/** A request as it is written, and the handler of its response. */
 export interface Sending {
   readonly method: string;
   readonly head: string;
-  readonly body: Buffer | null;
-  readonly handler: Handler;
+  readonly body: Buffer;
+  readonly handler: ResponseHandler;
   /** The head of its answer is waited for this long; 0: for ever. */
   readonly answerMs: number;
+  /** The pool's count of looks when it was queued. */
+  readonly since: number;
 }
 
-/** The control of one exchange. Void once the exchange is over: the connection then carries somebody else's. */
-class Control implements Dispatcher.DispatchController {
-  rawHeaders: Buffer[] | string[] | null = null;
-  rawTrailers = null;
-  aborted = false;
-  reason: Error | null = null;
-  paused = false;
-  #connection: WorkerConnection | null;
+const readBytes = 64 * 1024;
+/** All connections read into this: to allocate memory for each read, as Node does otherwise, takes longer than the read. */
+const sharedBuffer = Buffer.allocUnsafeSlow(readBytes);
 
-  constructor(connection: WorkerConnection) {
-    this.#connection = connection;
-  }
+class ExchangeControl implements Control {
+  /** Null once the exchange is over. */
+  connection: UpstreamConnection | null;
+  isPaused = false;
 
-  release(): void {
-    this.#connection = null;
+  constructor(connection: UpstreamConnection) {
+    this.connection = connection;
   }
 
   abort(reason: Error): void {
-    if (this.#connection === null) return;
-    this.aborted = true;
-    this.reason = reason;
-    this.#connection.fail(reason);
+    this.connection?.fail(reason);
   }
 
   pause(): void {
-    this.paused = true;
-    this.#connection?.pause();
+    this.isPaused = true;
+    this.connection?.socket.pause();
   }
 
   resume(): void {
-    this.paused = false;
-    this.#connection?.resume();
+    this.isPaused = false;
+    this.connection?.socket.resume();
   }
 }
 
-/** One connection to a worker: one request at a time, and whatever comes while there is none ends it. */
-export class WorkerConnection implements AnswerSink {
-  readonly #socket: Socket;
+/** One connection to a worker or an external upstream: one request at a time. Bytes that arrive while there is none end it. */
+export class UpstreamConnection implements AnswerSink {
+  readonly socket: Socket;
+  readonly #endpoint: Endpoint;
   readonly #reader = new AnswerReader(this);
-  /** Called when its answer is whole, and when it has closed. */
-  readonly #idle: (connection: WorkerConnection) => void;
-  readonly #closed: (connection: WorkerConnection) => void;
-  #handler: Handler | null = null;
-  #control: Control | null = null;
+  /** Called when its answer is whole. */
+  readonly #idle: (connection: UpstreamConnection) => void;
+  /** What the next read goes into. */
+  #buffer = sharedBuffer;
+  #handler: ResponseHandler | null = null;
+  #control: ExchangeControl | null = null;
   /** Waits for the connection. */
   #sending: Sending | null = null;
   #isConnected = false;
-  /** The worker closes it behind this answer. */
+  /** It is closed after this answer. */
   #isLast = false;
-  /** When its request was sent, or its last answer was whole: by the pool's count. */
-  since = 0;
+  #keepAlive = '';
+  /** How long it may be idle. */
+  idleMs: number;
+  /** When it became idle, in the time of `performance.now()`. */
+  idleSinceMs = 0;
+  /** The pool's looks since its request was sent, or since the last interim response. */
+  looks = 0;
+  /** How long it waits for the final head; 0: for ever, or it does not wait for one. */
   answerMs = 0;
 
-  constructor(path: string, idle: (one: WorkerConnection) => void, closed: (one: WorkerConnection) => void) {
+  constructor(endpoint: Endpoint, idle: (one: UpstreamConnection) => void, closed: (one: UpstreamConnection) => void) {
+    this.#endpoint = endpoint;
     this.#idle = idle;
-    this.#closed = closed;
-    const socket = connect({ path, onread: readPieces((piece) => this.#take(piece)) });
-    this.#socket = socket;
-    socket.setTimeout(connectTimeoutMs, () => {
-      if (!this.#isConnected) this.fail(new Error('no connection in time'));
-    });
+    this.idleMs = endpoint.idleMs;
+    const onread = { buffer: () => this.#buffer, callback: (length: number) => this.#take(length) };
+    const socket = connect({ ...endpoint.address, onread });
+    this.socket = socket;
+    // A turn later: the connection may have been made while this process was busy.
+    const timer = setTimeout(
+      () => setImmediate(() => this.#isConnected || this.fail(notConnected)),
+      endpoint.connectMs,
+    ).unref();
     socket.on('connect', () => {
       this.#isConnected = true;
-      socket.setTimeout(0);
+      clearTimeout(timer);
       const sending = this.#sending;
       this.#sending = null;
       if (sending !== null) this.#write(sending);
     });
     socket.on('end', () => this.#end());
-    socket.on('error', (error) => this.fail(error));
+    socket.on('error', (error: NodeJS.ErrnoException) => {
+      // A server that closes without having read the whole request ends its response with a reset.
+      if (endpoint.isExternal && error.code === 'ECONNRESET') this.#reader.close();
+      this.fail(error);
+    });
     socket.on('close', () => {
-      this.fail(new Error('the connection has closed'));
-      this.#closed(this);
+      clearTimeout(timer);
+      this.fail(hasClosed);
+      closed(this);
     });
   }
 
   get isClosed(): boolean {
-    return this.#socket.destroyed;
-  }
-
-  get isBusy(): boolean {
-    return this.#handler !== null;
-  }
-
-  /** Its request waits for the head of an answer. */
-  get isUnanswered(): boolean {
-    return this.#control?.rawHeaders === null;
+    return this.socket.destroyed;
   }
 
   send(sending: Sending): void {
     this.#handler = sending.handler;
-    this.answerMs = sending.answerMs;
     if (this.#isConnected) this.#write(sending);
     else this.#sending = sending;
   }
 
-  pause(): void {
-    this.#socket.pause();
-  }
-
-  resume(): void {
-    this.#socket.resume();
-  }
-
   /** Ends the connection, and the exchange on it if there is one. */
   fail(error: Error): void {
-    this.#socket.destroy();
-    const handler = this.#handler;
-    if (handler === null) return;
-    const control = this.#control ?? new Control(this);
-    this.#leave();
-    handler.onResponseError?.(control, error);
+    this.socket.destroy();
+    this.#leave()?.failed(error);
   }
 
-  head(status: number, reason: string, lines: readonly string[]): void {
-    const control = this.#control;
-    if (control === null) return;
-    control.rawHeaders = lines as string[];
-    if (status >= 200)
-      this.#isLast =
-        asksToSignIn(status, lines) ||
-        valuesOf(lines, 'connection').some((value) => connectionTokens(value).includes('close'));
-    this.#handler?.onResponseStart?.(control, status, {}, reason);
+  head({ head, isLast, keepAlive, namesBody }: ReceivedHead): void {
+    this.looks = 0;
+    if (head.status >= 200) {
+      this.answerMs = 0;
+      this.#isLast = isLast;
+      if (this.#endpoint.isExternal) {
+        if (keepAlive !== this.#keepAlive) this.#followKeepAlive(keepAlive);
+        // A body that follows a 204 or 304 after all would be taken for the next client's response.
+        this.#isLast ||= this.idleMs <= 0 || (namesBody && head.bytes === 0);
+      }
+    }
+    this.#handler?.head(head);
   }
 
-  data(piece: Buffer): void {
-    if (this.#control !== null) this.#handler?.onResponseData?.(this.#control, piece);
+  data(piece: BodyPiece): void {
+    this.#handler?.data(piece);
   }
 
   end(): void {
-    const handler = this.#handler;
-    const control = this.#control;
-    if (handler === null || control === null) return;
-    this.#leave();
-    // The next request may be sent before this one is told: but not on a connection that is held back.
-    if (control.paused) this.#socket.resume();
-    handler.onResponseEnd?.(control, {});
+    if (this.#control?.isPaused) this.socket.resume();
+    this.#leave()?.end();
   }
 
-  #write({ method, head, body, handler }: Sending): void {
-    const control = new Control(this);
-    this.#control = control;
+  #followKeepAlive(value: string): void {
+    this.#keepAlive = value;
+    const seconds = /timeout=([0-9]+)/.exec(value)?.[1];
+    this.idleMs =
+      seconds === undefined
+        ? this.#endpoint.idleMs
+        : Math.min(1000 * Number(seconds) - announcedIdleMarginMs, announcedIdleMsMax);
+  }
+
+  #write({ method, head, body, handler, answerMs }: Sending): void {
+    const { socket } = this;
+    this.looks = 0;
+    this.answerMs = answerMs;
+    this.#control = new ExchangeControl(this);
     this.#reader.begin(method);
-    handler.onRequestStart?.(control, null);
+    handler.started(this.#control);
     if (this.#handler === null) return;
-    if (body === null) {
-      this.#socket.write(head, 'latin1');
-      return;
+    if (body.length === 0) socket.write(head, 'latin1');
+    else if (head.length + body.length <= textBytesMax) socket.write(head + body.toString('latin1'), 'latin1');
+    else {
+      socket.cork();
+      socket.write(head, 'latin1');
+      socket.write(body);
+      socket.uncork();
     }
-    this.#socket.cork();
-    this.#socket.write(head, 'latin1');
-    this.#socket.write(body);
-    this.#socket.uncork();
   }
 
-  #take(piece: Buffer): void {
-    const isWanted = this.#handler !== null;
-    const fault = isWanted ? this.#reader.read(piece) : 'bytes without a request';
+  /** True, for Node: go on reading. */
+  #take(length: number): true {
+    const fault = this.#handler === null ? 'bytes without a request' : this.#read(length);
     if (fault !== null) this.fail(Object.assign(new Error(fault), { code: 'LIMPET_NO_ANSWER' }));
     // Only now: what comes behind an answer in its last piece must not meet the next request.
-    else if (isWanted && this.#handler === null && !this.#socket.destroyed) {
-      if (this.#isLast) this.#socket.destroy();
+    else if (this.#handler === null && !this.isClosed) {
+      // After an early response the upstream may take the rest of the body for a request.
+      if (this.#isLast || this.socket.writableLength > 0) this.socket.destroy();
       else this.#idle(this);
     }
+    return true;
+  }
+
+  /** Large pieces are read into memory of their own, and passed on without a copy. */
+  #read(length: number): string | null {
+    const bytes = this.#buffer;
+    const isLarge = length > readBytes / 2;
+    this.#buffer = isLarge ? Buffer.allocUnsafeSlow(readBytes) : sharedBuffer;
+    if (isLarge && bytes !== sharedBuffer) return this.#reader.read(bytes.subarray(0, length));
+    return this.#reader.readBorrowed(bytes, length);
   }
 
   #end(): void {
-    if (this.#handler !== null && this.#reader.close()) this.#socket.destroy();
-    else this.fail(new Error('the worker has closed the connection'));
+    this.#reader.close();
+    this.fail(hasClosed);
   }
 
-  #leave(): void {
-    this.#control?.release();
+  /** Ends the exchange and returns its handler; null: there is none. */
+  #leave(): ResponseHandler | null {
+    const handler = this.#handler;
+    if (this.#control !== null) this.#control.connection = null;
     this.#handler = null;
     this.#control = null;
     this.#sending = null;
+    return handler;
   }
 }
+
+const hasClosed = new Error('the connection has closed');
+const notConnected = Object.assign(new Error('no connection in time'), { code: 'ETIMEDOUT' });

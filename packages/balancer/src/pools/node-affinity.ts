@@ -22,6 +22,7 @@ import {
   Visitor,
 } from '@limpet/core';
 import type { AnswerHead } from '../answer-head.ts';
+import { type BodyPiece, bufferOf } from '../body-piece.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Log } from '../log.ts';
 import type { RequestContext } from '../request-context.ts';
@@ -180,14 +181,8 @@ export class NodeAffinity {
 const ownCookie = ({ hasSessions }: AnswerHead, { cluster }: NodeSource): string | null =>
   hasSessions ? (cluster.settings?.cookieName ?? null) : null;
 
-function hasOtherCookie({ lines }: AnswerHead, own: string | null): boolean {
-  for (let at = 0; at + 1 < lines.length; at += 2) {
-    const name = lines[at] ?? '';
-    if (name.length !== 'set-cookie'.length || name.toLowerCase() !== 'set-cookie') continue;
-    if (own === null || lines[at + 1]?.startsWith(own) !== true) return true;
-  }
-  return false;
-}
+const hasOtherCookie = ({ fields }: AnswerHead, own: string | null): boolean =>
+  fields.has('set-cookie') && fields.all('set-cookie').some((line) => own === null || !line.startsWith(own));
 
 const none: ReadonlySet<CandidateAddress> = new Set();
 
@@ -236,15 +231,14 @@ export class NodeVisit {
   }
 
   /** Takes note of an answer from there, and adds what its user is known by from now on. */
-  read(head: AnswerHead, member: Member): AnswerHead {
-    const isFinal = head.status >= 200 || head.status === 101;
-    if (!isFinal || head.fault !== null || head.verdict !== undefined) return head;
+  read(head: AnswerHead, member: Member): void {
+    if (!head.isFinal || head.fault !== null || head.verdict !== undefined) return;
     const hasSessions = this.#affinity.hasSessions(head, member);
     const routes = this.#source.cluster.table;
     const own = ownCookie(head, this.#source);
-    if (routes === null || (this.#visitor === null && !hasOtherCookie(head, own))) return head;
+    if (routes === null || (this.#visitor === null && !hasOtherCookie(head, own))) return;
     const visitor = this.#visitorIn(routes);
-    if (visitor === null) return head;
+    if (visitor === null) return;
     // Each view has objects of its own for its members.
     if (this.#member?.id !== member.id || this.#member.incarnation !== member.incarnation)
       visitor.served(member.id, nodeTag(member));
@@ -254,8 +248,7 @@ export class NodeVisit {
     const isNeedless = this.#affinity.isDefault && (hasSessions || !this.#affinity.isSpread);
     const lines = visitor.answered({ ...answer, setCookies }, momentNow(), hasSession || isNeedless);
     this.#affinity.noteAnswered(visitor.given, member.id, hasSessions);
-    if (lines.length === 0) return head;
-    return { ...head, lines: [...head.lines, ...lines.flatMap((line) => ['Set-Cookie', line])] };
+    head.addCookies(lines);
   }
 
   /** Whether the user was sent to another version than the one drawn, because a node of that version already knows them. */
@@ -265,9 +258,9 @@ export class NodeVisit {
   }
 
   /** The body of an answer that is held whole. */
-  readBody(first: Buffer | undefined): void {
+  readBody(first: BodyPiece | undefined): void {
     if (this.#visitor === null || first === undefined || !opensConnection(this.#request.head.path)) return;
-    this.#visitor.opened(first.toString('latin1', 0, openingBytes), Date.now());
+    this.#visitor.opened(bufferOf(first).toString('latin1', 0, openingBytes), Date.now());
     this.#affinity.tell();
   }
 

@@ -10,6 +10,7 @@ import {
   Visitor,
 } from '@limpet/core';
 import type { AttemptListener, FailedAttempt } from '../attempt.ts';
+import { type BodyPiece, bufferOf } from '../body-piece.ts';
 import { isOwnWant } from '../connect-within.ts';
 import type { BalancerContext } from '../context.ts';
 import { type End, endRefused, endWith } from '../end.ts';
@@ -72,7 +73,7 @@ export class PoolRouter implements Router {
   send(listener: AttemptListener): void {
     assert(this.#place !== null, 'an upstream is chosen before an attempt');
     const { upstream, address } = this.#place;
-    const connections = this.#doubted.has(address) ? address.anew : address;
+    const connections = this.#doubted.has(address) ? address.anew : address.connectionsFor(this.#request);
     this.#sentMs = performance.now();
     exchange(
       this.#request,
@@ -82,9 +83,9 @@ export class PoolRouter implements Router {
   }
 
   /** The response may open a connection by long polling, whose other requests go to the same upstream. */
-  served(body: Buffer | undefined): void {
+  served(body: BodyPiece | undefined): void {
     if (body === undefined || !opensConnection(this.#request.head.path)) return;
-    this.#visitor.opened(body.toString('latin1', 0, openingBytes), Date.now());
+    this.#visitor.opened(bufferOf(body).toString('latin1', 0, openingBytes), Date.now());
     this.#context.pools.tellPins();
   }
 

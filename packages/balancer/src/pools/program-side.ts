@@ -1,6 +1,5 @@
 import type { Visitor } from '@limpet/core';
 import type { AnswerHead } from '../answer-head.ts';
-import type { Connections } from '../dispatch.ts';
 import type { FarSide, UpgradeTarget } from '../far-side.ts';
 import type { PoolUpstream } from './pool-upstream.ts';
 import type { Pools } from './pools.ts';
@@ -16,14 +15,15 @@ export class ProgramSide implements FarSide {
   readonly #address: UpstreamAddress;
   readonly #visitor: Visitor;
   readonly #pools: Pick<Pools, 'tellPins'>;
-  readonly connections: Connections;
-  readonly lines: string[] = [];
+  readonly connections: FarSide['connections'];
+  readonly lines = '';
+  readonly attempts = null;
   readonly admits = false;
 
   constructor(
     upstream: PoolUpstream,
     address: UpstreamAddress,
-    connections: Connections,
+    connections: FarSide['connections'],
     visitor: Visitor,
     pools: Pick<Pools, 'tellPins'>,
   ) {
@@ -43,23 +43,18 @@ export class ProgramSide implements FarSide {
   }
 
   read(head: AnswerHead): AnswerHead {
-    const own = { ...head, echo: undefined, verdict: undefined, view: null };
-    const isFinal = head.status >= 200 || head.status === 101;
-    if (!isFinal || head.fault !== null) return own;
+    head.verdict = undefined;
+    if (!head.isFinal || head.fault !== null) return head;
     this.#upstream.seen.answered(head.status, this.#visitor.user);
     const cookies = this.#visitor.answered(visitAnswerOf(head), momentNow());
     // Before the client has the response: its next request may reach another balancer.
     this.#pools.tellPins();
-    return { ...own, lines: [...head.lines, ...cookies.flatMap((cookie) => ['Set-Cookie', cookie])] };
+    head.addCookies(cookies);
+    return head;
   }
 
   explain({ fault }: AnswerHead): string | null {
     return fault;
-  }
-
-  /** Nobody proves its death: what its connections say is all there is. */
-  whenSilent(): () => void {
-    return () => {};
   }
 
   openTunnel(): () => void {

@@ -5,8 +5,19 @@ import { connectWithin } from '../connect-within.ts';
 import type { ConnectionBudget } from '../connection-budget.ts';
 import type { Connections, WireRequest } from '../dispatch.ts';
 import type { UpgradeTarget, Verification } from '../far-side.ts';
-import { answerHeadBytesMax, answerTimeoutMs, programConnectMs, programIdleMs, queueMax } from '../limits.ts';
+import { ConnectionPool, expectsBody } from '../fast-lane/connection-pool.ts';
+import {
+  announcedIdleMarginMs,
+  announcedIdleMsMax,
+  answerHeadBytesMax,
+  answerTimeoutMs,
+  programConnectMs,
+  programIdleMs,
+  programKeepAliveMs,
+  queueMax,
+} from '../limits.ts';
 import { connectPlain } from '../plain-heads.ts';
+import type { RequestContext } from '../request-context.ts';
 import { type OwnConnections, ownPool, ownPoolOptions } from '../signed-connections.ts';
 
 /** What all connections to an upstream have in common. */
@@ -28,6 +39,8 @@ export class UpstreamAddress implements Connections, CandidateAddress {
   /** The tunnels among them. Each has a connection of its own, outside the pool. */
   tunnels = 0;
   readonly #pool: Pool;
+  /** Null for https, which is left to undici. */
+  readonly #fast: ConnectionPool | null;
   readonly #host: string;
   readonly #origin: string;
   readonly #options: Client.Options;
@@ -43,7 +56,11 @@ export class UpstreamAddress implements Connections, CandidateAddress {
     const usualPort = tls === null ? 80 : 443;
     this.#host = host;
     this.#budget = budget;
-    this.upgradeTarget = { protocol, host: bare(hostname), port: Number(port || usualPort), tls };
+    const place = { host: bare(hostname), port: Number(port || usualPort) };
+    this.upgradeTarget = { protocol, ...place, tls };
+    const tcp = { ...place, noDelay: true, keepAlive: true, keepAliveInitialDelay: programKeepAliveMs };
+    const endpoint = { address: tcp, connectMs: programConnectMs, idleMs: programIdleMs, isExternal: true };
+    this.#fast = tls === null ? new ConnectionPool(endpoint, budget) : null;
     const connector = buildConnector({ ...verification, timeout: programConnectMs, allowH2: false });
     const connect = connectPlain(connectWithin(budget, connector));
     this.#origin = `${protocol}//${address}`;
@@ -55,13 +72,25 @@ export class UpstreamAddress implements Connections, CandidateAddress {
       // An event stream may be silent for hours.
       bodyTimeout: 0,
       keepAliveTimeout: programIdleMs,
+      keepAliveTimeoutThreshold: announcedIdleMarginMs,
+      keepAliveMaxTimeout: announcedIdleMsMax,
       maxHeaderSize: answerHeadBytesMax,
     };
     this.#pool = new Pool(this.#origin, this.#options);
   }
 
   get isFull(): boolean {
-    return this.inFlight - this.tunnels >= this.#budget.max + queueMax;
+    return this.#budget.isExceededBy(this.inFlight - this.tunnels, queueMax);
+  }
+
+  /**
+   * undici takes all but the usual requests. It closes the connection after a HEAD, and after a body with a method that expects none: some servers
+   * lose track of the messages there.
+   */
+  connectionsFor({ head: { method }, body, settings }: RequestContext): Connections | ConnectionPool {
+    if (this.#fast === null || body.kind === 'long' || settings.lane === 'careful') return this;
+    const isBare = body.bytes.length === 0 && (method === 'GET' || method === 'DELETE' || method === 'OPTIONS');
+    return isBare || expectsBody(method) ? this.#fast : this;
   }
 
   dispatch(request: WireRequest, handler: Dispatcher.DispatchHandler): void {
@@ -89,10 +118,12 @@ export class UpstreamAddress implements Connections, CandidateAddress {
 
   /** What runs there finishes. */
   close(): void {
+    this.#fast?.close();
     this.#pool.close().catch(() => {});
   }
 
   destroy(): Promise<void> {
+    this.#fast?.destroy();
     return this.#pool.destroy().catch(() => {});
   }
 }

@@ -1,17 +1,15 @@
-import type { Moment, Visit, VisitAnswer } from '@limpet/core';
-import type { Trust } from '../addresses.ts';
+import type { Memo, Moment, Visit, VisitAnswer } from '@limpet/core';
 import type { AnswerHead } from '../answer-head.ts';
 import type { RequestHead } from '../request-head.ts';
 
 /** What stickiness reads of a request. Out of the head that was built for the upstream: what nobody vouches for is not in it. */
-export function visitOf({ path, cookie, lines }: RequestHead, isTrusted: Trust): Visit {
-  const header = (name: string): string | undefined => (name === 'cookie' ? cookie : valueIn(lines, name));
-  const chain = header('x-forwarded-for')?.split(', ') ?? [];
+export function visitOf({ path, host, cookie, lines, client }: RequestHead, memo?: Memo): Visit {
   return {
     target: path,
-    address: chain.findLast((address) => !isTrusted(address)) ?? chain[0] ?? '',
-    isSecure: header('x-forwarded-proto') === 'https',
-    header,
+    address: client.slice(0, client.indexOf(' ')),
+    isSecure: client.endsWith('https'),
+    header: (name) => (name === 'cookie' ? cookie : name === 'host' ? host : lines.first(name)),
+    memo,
   };
 }
 
@@ -21,16 +19,7 @@ export const momentNow = (): Moment => ({
 });
 
 /** What stickiness reads of an answer. */
-export const visitAnswerOf = ({ lines }: AnswerHead): VisitAnswer => ({
-  setCookies: lines.filter((_, at) => at % 2 === 1 && lines[at - 1]?.toLowerCase() === 'set-cookie'),
-  header: (name) => valueIn(lines, name),
+export const visitAnswerOf = ({ fields }: AnswerHead): VisitAnswer => ({
+  setCookies: fields.all('set-cookie'),
+  header: (name) => fields.first(name),
 });
-
-/** The first value of a name, which is in lower case. */
-function valueIn(lines: readonly string[], name: string): string | undefined {
-  for (let at = 0; at + 1 < lines.length; at += 2) {
-    const spelled = lines[at] ?? '';
-    if (spelled.length === name.length && spelled.toLowerCase() === name) return lines[at + 1];
-  }
-  return undefined;
-}

@@ -2,6 +2,7 @@ import { digest } from '../digest.ts';
 import type { SipKey } from '../siphash.ts';
 import { chooseByHash } from './choose-by-hash.ts';
 import { shownLikelyIds } from './detected-ids.ts';
+import { recall } from './memo.ts';
 import { networkOf } from './network.ts';
 import { nobody, type PinTable } from './pin-table.ts';
 import type { PoolPlan, Stickiness } from './pool.ts';
@@ -48,16 +49,17 @@ export function createFinder(
   rankKey: SipKey,
   table: PinTable,
 ): FindClues {
-  const clue = (shown: string, names: string | null, idleMs = movedIdleMs): Clue => ({
+  const keyOf = (shown: string): string => clueKey(rankKey, pool.name, method.kind, shown);
+  const clue = ({ memo }: Visit, shown: string, names: string | null, idleMs = movedIdleMs): Clue => ({
     by: method.kind,
-    key: clueKey(rankKey, pool.name, method.kind, shown),
+    key: recall(memo, keyOf, shown),
     names,
     address: null,
     isArithmetic: false,
     idleMs,
   });
   const byHash = (shown: string, visit: Visit): Clue => {
-    const { key, ...rest } = clue(shown, null);
+    const { key, ...rest } = clue(visit, shown, null);
     const { version } = versions.choose(visit, pool.upstreams, drawOf(key));
     const names = chooseByHash(versions.takers(version, pool.upstreams), key, rankKey)?.name ?? null;
     return { ...rest, key, names, isArithmetic: true };
@@ -67,10 +69,10 @@ export function createFinder(
       return (visit) =>
         shownRoutes(method, visit).flatMap((id) => {
           const route = routeOf(id, method.separator);
-          return route === null ? [] : clue(id, route);
+          return route === null ? [] : clue(visit, id, route);
         });
     case 'learn':
-      return (visit) => shownIds(method, visit).map((id) => clue(id, null, method.idleMs));
+      return (visit) => shownIds(method, visit).map((id) => clue(visit, id, null, method.idleMs));
     case 'detect': {
       // Only ids that an answer has given out: what else looks like one would pin users to wherever they happened to go first.
       const setAt = ({ key }: Clue, nowMs: number): number => {
@@ -81,7 +83,7 @@ export function createFinder(
         const ids = shownLikelyIds(visit);
         if (ids.length === 0) return [];
         return ids
-          .map((id) => clue(id, null, method.idleMs))
+          .map((id) => clue(visit, id, null, method.idleMs))
           .map((found) => ({ found, at: setAt(found, nowMs) }))
           .filter(({ at }) => at > 0)
           .sort((a, b) => b.at - a.at)
@@ -96,7 +98,7 @@ export function createFinder(
     case 'ip':
       return (visit) => {
         const network = networkOf(visit.address, method.bits4, method.bits6);
-        return [method.idleMs === null ? byHash(network, visit) : clue(network, null, method.idleMs)];
+        return [method.idleMs === null ? byHash(network, visit) : clue(visit, network, null, method.idleMs)];
       };
   }
 }

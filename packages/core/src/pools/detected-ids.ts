@@ -1,3 +1,4 @@
+import { recall } from './memo.ts';
 import type { Visit, VisitAnswer } from './visit.ts';
 
 /** A session id that an answer gives out. */
@@ -79,7 +80,12 @@ export function idsInHeaders({ header }: Pick<Visit, 'header'>): readonly Detect
 export function shownLikelyIds(visit: Visit): readonly string[] {
   const ids = idsInHeaders(visit).map(({ id }) => id);
   const cookies = visit.header('cookie');
-  if (cookies === undefined) return ids;
+  if (cookies !== undefined) ids.push(...recall(visit.memo, idsInCookies, cookies));
+  return ids;
+}
+
+function idsInCookies(cookies: string): readonly string[] {
+  const ids: string[] = [];
   for (const pair of cookies.split(';', cookiesMax)) {
     const equals = pair.indexOf('=');
     const value = pair.slice(equals + 1).trim();

@@ -1,10 +1,18 @@
 import { readCookie } from '../cookie.ts';
 import type { SipKey } from '../siphash.ts';
-import { clueKey, type FindClues, movedIdleMs } from './clues.ts';
+import { type Clue, clueKey, type FindClues, movedIdleMs } from './clues.ts';
+import { recall } from './memo.ts';
 import { formatPinCookie, type PinCookieKey, parsePinCookie, pinCookieKey, type ReadPinCookie } from './pin-cookie.ts';
 import { defaultPool, nodePool, type PoolPlan, type Stickiness, type UpstreamPlan } from './pool.ts';
 import { tagOf } from './tag.ts';
 import type { Moment, ShownBy, Spot, Visit } from './visit.ts';
+
+/** A cookie whose signature is valid, and what it says. */
+interface Verified extends ReadPinCookie {
+  readonly clues: readonly Clue[];
+}
+
+const noClues: readonly Clue[] = [];
 
 /** A cookie that a pool adds to answers, by which it knows the upstream again. */
 export class InsertedCookie {
@@ -35,21 +43,7 @@ export class InsertedCookie {
   }
 
   /** The upstream that the cookie of a request names. Of one that the pool has lost only the tag is known. */
-  readonly find: FindClues = (visit, nowMs) => {
-    const cookie = this.#read(visit, nowMs);
-    if (cookie === null) return [];
-    const { upstream, address, nonce } = cookie;
-    return [
-      {
-        by: this.#by,
-        key: this.#keyOf(`${nonce} ${upstream} ${address}`),
-        names: this.#names.get(upstream) ?? `#${upstream.toString(16)}`,
-        address,
-        isArithmetic: false,
-        idleMs: movedIdleMs,
-      },
-    ];
-  };
+  readonly find: FindClues = (visit, nowMs) => this.#read(visit, nowMs)?.clues ?? noClues;
 
   /**
    * The Set-Cookie of an answer from there; null when the client has what it needs. A cookie that counts from its first day is not
@@ -79,14 +73,31 @@ export class InsertedCookie {
   }
 
   /** The first cookie that is signed and has not ended. */
-  #read(visit: Visit, nowMs: number): ReadPinCookie | null {
+  #read(visit: Visit, nowMs: number): Verified | null {
     const { lifeMs } = this.#method;
-    for (const text of readCookie(visit.header('cookie'), this.#nameFor(visit))) {
-      const cookie = parsePinCookie(text, this.#keys);
+    const verify = visit.isSecure ? this.#verifySecure : this.#verifyPlain;
+    for (const cookie of recall(visit.memo, verify, visit.header('cookie') ?? '')) {
       // A client that keeps it for longer than it was told gets nothing by that.
-      if (cookie !== null && (lifeMs === null || nowMs < cookie.issuedMs + lifeMs)) return cookie;
+      if (lifeMs === null || nowMs < cookie.issuedMs + lifeMs) return cookie;
     }
     return null;
+  }
+
+  readonly #verifyPlain = (header: string) => this.#verify(header, false);
+  readonly #verifySecure = (header: string) => this.#verify(header, true);
+
+  #verify(header: string, isSecure: boolean): readonly Verified[] {
+    const verified: Verified[] = [];
+    for (const text of readCookie(header, this.#nameFor({ isSecure }))) {
+      const cookie = parsePinCookie(text, this.#keys);
+      if (cookie === null) continue;
+      const { upstream, address, issuedMs, nonce, isOldKey } = cookie;
+      const key = this.#keyOf(`${nonce} ${upstream} ${address}`);
+      const names = this.#names.get(upstream) ?? `#${upstream.toString(16)}`;
+      const clues = [{ by: this.#by, key, names, address, isArithmetic: false, idleMs: movedIdleMs }];
+      verified.push({ upstream, address, issuedMs, nonce, isOldKey, clues });
+    }
+    return verified;
   }
 
   #attributes({ isSecure }: Visit, issuedMs: number, nowMs: number): string {
@@ -98,7 +109,7 @@ export class InsertedCookie {
   }
 
   /** Browsers take a `__Host-` cookie from this very host over TLS only: no neighbour under the same domain can plant one. */
-  #nameFor = ({ isSecure }: Visit): string => (isSecure ? `__Host-${this.#name}` : this.#name);
+  #nameFor = ({ isSecure }: Pick<Visit, 'isSecure'>): string => (isSecure ? `__Host-${this.#name}` : this.#name);
 }
 
 const sites = { strict: 'Strict', lax: 'Lax' } as const;

@@ -92,6 +92,7 @@ export class PinTable {
 
   /** What the others do not know yet; they do after this. */
   news(): readonly Pin[] {
+    if (this.#news.size === 0) return [];
     const pins = Array.from(this.#news, current);
     this.#news.clear();
     return pins;

@@ -41,7 +41,9 @@ export class Visitor {
   constructor(pool: PoolPins, visit: Visit, nowMs: number) {
     this.#pool = pool;
     this.#visit = visit;
-    const own = pool.finders.flatMap((find) => find(visit, nowMs));
+    // Loops, here and in `answered`: V8 does not optimize flatMap, and every request passes here.
+    const own: Clue[] = [];
+    for (const find of pool.finders) for (const found of find(visit, nowMs)) own.push(found);
     const connection = connectionOf(visit.target);
     const clue = connection === null ? null : connectionClue(pool.rankKey, pool.plan.name, connection);
     this.#clues = clue === null || pool.table.find(clue.key, nowMs) === null ? own : [clue, ...own];
@@ -152,7 +154,12 @@ export class Visitor {
     this.#pin(this.#lost, home, moment.nowMs);
     if (isForAll(answer)) return [];
     if (isBare || this.#isDetected) return linkLines;
-    return [...inserted.flatMap((cookie) => cookie.renew(this.#visit, home, moment) ?? []), ...linkLines];
+    const lines: string[] = [];
+    for (const cookie of inserted) {
+      const line = cookie.renew(this.#visit, home, moment);
+      if (line !== null) lines.push(line);
+    }
+    return lines.length === 0 ? linkLines : [...lines, ...linkLines];
   }
 
   /** A detected id names the user's upstream, and the request has no cookie of ours, which would decide instead. */
@@ -256,7 +263,7 @@ interface Findings {
  */
 function isForAll({ header, setCookies }: VisitAnswer): boolean {
   const control = header('cache-control') ?? '';
-  if (setCookies.length > 0) return false;
+  if (setCookies.length > 0 || control === '') return false;
   if (/\b(?:public|s-maxage)\b/i.test(control)) return true;
   return /\bmax-age="?0*[1-9]/i.test(control) && !/\b(?:private|no-store)\b/i.test(control);
 }

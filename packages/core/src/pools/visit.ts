@@ -1,3 +1,4 @@
+import type { Memo } from './memo.ts';
 import type { Stickiness, UpstreamMode, UpstreamState } from './pool.ts';
 
 /** What a request shows of who sends it. */
@@ -10,6 +11,8 @@ export interface Visit {
   readonly isSecure: boolean;
   /** The value of a field by its name in lower case; `Cookie` is one field however many lines it came in. */
   readonly header: (name: string) => string | undefined;
+  /** Of its connection. */
+  readonly memo?: Memo | undefined;
 }
 
 /** What an answer shows of whom it is for. */

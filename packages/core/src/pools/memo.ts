@@ -1,0 +1,31 @@
+interface Result {
+  readonly compute: (text: string) => unknown;
+  text: string;
+  value: unknown;
+}
+
+/** Functions whose last result is kept; the one that was added first gives way. */
+const resultsMax = 8;
+
+/** The last result of some pure functions, for one client connection: its requests mostly carry the same cookies. */
+export class Memo {
+  readonly #results: Result[] = [];
+
+  /** `compute(text)`. The function must depend on nothing else that changes: not on the time, nor on the pin table. */
+  of<Value>(compute: (text: string) => Value, text: string): Value {
+    for (const result of this.#results) {
+      if (result.compute !== compute) continue;
+      if (result.text !== text) result.value = compute(text);
+      // Also if it is equal: the same string is compared faster than an equal one.
+      result.text = text;
+      return result.value as Value;
+    }
+    const value = compute(text);
+    if (this.#results.push({ compute, text, value }) > resultsMax) this.#results.shift();
+    return value;
+  }
+}
+
+/** `compute(text)`, from the memo if there is one. */
+export const recall = <Value>(memo: Memo | undefined, compute: (text: string) => Value, text: string): Value =>
+  memo === undefined ? compute(text) : memo.of(compute, text);
