@@ -25,12 +25,11 @@ export function expectProxyHeaders(
   };
   const faults = new Faults(log);
   const handshakes = server instanceof TlsServer ? new Handshakes(server) : null;
-  const arrived = new WeakSet<Socket>();
   server.on('connection', (socket: Socket) => {
     const { settings } = cluster;
     const address = plainAddress(socket.remoteAddress);
-    const owes = settings?.proxyProtocol === true && settings.trust(address) && !arrived.has(socket);
-    arrived.add(socket);
+    // One that has been read from comes again because its upgrade is not spoken.
+    const owes = settings?.proxyProtocol === true && settings.trust(address) && socket.bytesRead === 0;
     if (!owes) return admit(socket);
     const leave = waiting.take();
     if (leave === null) {

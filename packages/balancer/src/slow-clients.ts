@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import type { ClientLimits } from '@limpet/core';
+import { type ClientLimits, Crowd, type Place } from '@limpet/core';
 import { bytesOf } from './addresses.ts';
 import { BodyPace } from './body-pace.ts';
 import { breakOff } from './refusal.ts';
@@ -11,7 +11,7 @@ import type { BodySource } from './upload.ts';
 /** The limits that a look enforces. */
 export type SlowLimits = Pick<ClientLimits, 'firstByteMs' | 'bodyRate' | 'bodyGraceMs' | 'writeStallMs'>;
 
-interface Watched {
+interface Watched extends Place {
   readonly socket: Socket;
   readonly sinceMs: number;
   hasSpoken: boolean;
@@ -29,7 +29,8 @@ interface Watched {
  * look at all connections now and then, and no timer for any of them. Heads are watched by Node's own parser.
  */
 export class SlowClients {
-  readonly #watched = new Map<Socket, Watched>();
+  readonly #watched = new Crowd<Watched>();
+readonly #known = new WeakSet<Socket>();
   readonly #queues: SendQueues;
   readonly #slowBody: () => void;
   #lookedAtMs = Number.NaN;
@@ -42,8 +43,10 @@ export class SlowClients {
 
   /** A connection that can be read from now on. One whose upgrade is not spoken comes again, as often as its client likes. */
   watch(socket: Socket, nowMs: number): void {
-    if (this.#watched.has(socket)) return;
+    if (this.#known.has(socket)) return;
+this.#known.add(socket);
     const watched: Watched = {
+at: 0,
       socket,
       sinceMs: nowMs,
       hasSpoken: false,
@@ -53,8 +56,8 @@ export class SlowClients {
       taken: 0,
       taking: new Taking(socket, this.#queues),
     };
-    this.#watched.set(socket, watched);
-    socket.on('close', () => this.#watched.delete(socket));
+    this.#watched.enter(watched);
+    socket.on('close', () => this.#watched.leave(watched));
   }
 
   get size(): number {
@@ -64,7 +67,7 @@ export class SlowClients {
   look(limits: SlowLimits, nowMs: number): void {
     const passedMs = Number.isNaN(this.#lookedAtMs) ? 0 : nowMs - this.#lookedAtMs;
     this.#lookedAtMs = nowMs;
-    for (const watched of this.#watched.values()) {
+    for (const watched of [...this.#watched]) {
       if (isSilent(watched, limits, nowMs)) watched.socket.destroy();
       else if (isStalled(watched, limits, nowMs)) reset(watched.socket);
       else if (isDripping(watched, limits, passedMs)) {

@@ -16,6 +16,7 @@ const rounds = Number(process.env.ROUNDS ?? 3);
 const only = new RegExp(process.env.ONLY ?? '');
 const wantedRows = new RegExp(process.env.ROWS ?? '');
 const small = {
+warmUp: 15_000,
   path: '/',
   method: 'GET',
   connections: 64,
@@ -28,7 +29,7 @@ export const rows = {
   'small answer': small,
   'heads of a browser': { ...small, browser: true },
   '10 KB answer': { ...small, path: '/10k' },
-  '1 MB answer': { ...small, path: '/1m', connections: 8 },
+  '1 MB answer': { ...small, path: '/1m', connections: 8, warmUp: 300 },
   'POST with 1 KB': { ...small, method: 'POST' },
   'new connection each': { ...small, reconnect: true },
   '1,000 connections': { ...small, connections: 1_000 },
@@ -82,7 +83,12 @@ async function measure(client, one, { path, method, connections, reconnect, brow
   });
   const spent = one.pids.reduce((sum, pid, at) => sum + cpuOf(pid) - before[at], 0);
   const perSecond = (1000 * requests) / (performance.now() - began);
-  return { cpuUs: spent / requests, perSecond, p50Us, p99Us, failed, memoryMb: memoryOf(one.pids) };
+  return { requests, cpuUs: spent / requests, perSecond, p50Us, p99Us, failed, memoryMb: memoryOf(one.pids) };
+}
+
+/** By requests, not by time: V8 optimizes a function after so many calls, and its compiler's time would count as the requests'. */
+async function warmUp(client, one, job) {
+  for (let left = job.warmUp; left > 0; ) left -= (await measure(client, one, job, 1)).requests;
 }
 
 /** Failures are added up: a median would hide those of a single round. */
@@ -116,10 +122,10 @@ async function runRows(client, { tls = false, external = false }, report) {
     for (const one of standing.values()) {
       one.cookies = await cookiesFor(one, Math.max(small.connections, ...jobs.map(([, job]) => job.connections)));
       report.pinned = pin(one.pids, 0) && pin([...one.others.map(({ child }) => child.pid), client.pid], 1);
-      await measure(client, one, { ...small, tls }, seconds);
     }
     for (const [row, job] of jobs) {
       const all = new Map([...standing.keys()].map((name) => [name, []]));
+      for (const one of standing.values()) await warmUp(client, one, job);
       for (let round = 0; round < rounds; round += 1) {
         for (const [name, one] of standing) all.get(name).push(await measure(client, one, job, seconds));
       }
