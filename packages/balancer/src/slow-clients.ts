@@ -30,7 +30,7 @@ interface Watched extends Place {
  */
 export class SlowClients {
   readonly #watched = new Crowd<Watched>();
-readonly #known = new WeakSet<Socket>();
+  readonly #known = new WeakSet<Socket>();
   readonly #queues: SendQueues;
   readonly #slowBody: () => void;
   #lookedAtMs = Number.NaN;
@@ -44,9 +44,9 @@ readonly #known = new WeakSet<Socket>();
   /** A connection that can be read from now on. One whose upgrade is not spoken comes again, as often as its client likes. */
   watch(socket: Socket, nowMs: number): void {
     if (this.#known.has(socket)) return;
-this.#known.add(socket);
+    this.#known.add(socket);
     const watched: Watched = {
-at: 0,
+      at: 0,
       socket,
       sinceMs: nowMs,
       hasSpoken: false,

@@ -16,7 +16,7 @@ const rounds = Number(process.env.ROUNDS ?? 3);
 const only = new RegExp(process.env.ONLY ?? '');
 const wantedRows = new RegExp(process.env.ROWS ?? '');
 const small = {
-warmUp: 15_000,
+  warmUp: 15_000,
   path: '/',
   method: 'GET',
   connections: 64,

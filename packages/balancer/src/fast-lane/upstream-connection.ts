@@ -197,13 +197,13 @@ export class UpstreamConnection implements AnswerSink {
     const bytes = this.#buffer;
     const isLarge = length > readBytes / 2;
     this.#buffer = isLarge ? Buffer.allocUnsafeSlow(readBytes) : sharedBuffer;
-try {
-    if (isLarge && bytes !== sharedBuffer) return this.#reader.read(bytes.subarray(0, length));
-    return this.#reader.readBorrowed(bytes, length);
-} catch (error) {
-// An exception while one response is handled must not end the process.
-return `it cannot be handled: ${error instanceof Error ? error.message : 'unknown error'}`;
-}
+    try {
+      if (isLarge && bytes !== sharedBuffer) return this.#reader.read(bytes.subarray(0, length));
+      return this.#reader.readBorrowed(bytes, length);
+    } catch (error) {
+      // An exception while one response is handled must not end the process.
+      return `it cannot be handled: ${error instanceof Error ? error.message : 'unknown error'}`;
+    }
   }
 
   #end(): void {

@@ -246,7 +246,7 @@ export class NodeVisit {
     const setCookies = own === null ? answer.setCookies : answer.setCookies.filter((line) => !line.startsWith(own));
     const hasSession = this.#request.session !== null || setCookies.length < answer.setCookies.length;
     const isNeedless = this.#affinity.isDefault && (hasSessions || !this.#affinity.isSpread);
-    const lines = visitor.answered({ ...answer, setCookies }, momentNow(), hasSession || isNeedless);
+    const lines = visitor.answered({ setCookies, header: answer.header }, momentNow(), hasSession || isNeedless);
     this.#affinity.noteAnswered(visitor.given, member.id, hasSessions);
     head.addCookies(lines);
   }

@@ -59,10 +59,10 @@ export function createFinder(
     idleMs,
   });
   const byHash = (shown: string, visit: Visit): Clue => {
-    const { key, ...rest } = clue(visit, shown, null);
+    const { by, key, idleMs } = clue(visit, shown, null);
     const { version } = versions.choose(visit, pool.upstreams, drawOf(key));
     const names = chooseByHash(versions.takers(version, pool.upstreams), key, rankKey)?.name ?? null;
-    return { ...rest, key, names, isArithmetic: true };
+    return { by, key, names, address: null, isArithmetic: true, idleMs };
   };
   switch (method.kind) {
     case 'route':

@@ -93,7 +93,7 @@ export class Visitor {
     const [first] = lost;
     const placed =
       known !== null
-        ? { ...known, version: versions.of(known.name) }
+        ? { name: known.name, address: known.address, by: known.by, version: versions.of(known.name) }
         : first !== undefined && broken !== null
           ? this.#move(first, broken.from, candidates, tried)
           : placeNewcomer(this.#pool, { visit, company: this.#company, signedIn }, candidates, tried, moment);
@@ -109,7 +109,7 @@ export class Visitor {
     this.#pin(unknown, spot, moment.nowMs);
     if (this.#company !== null && by === 'load') company.lead(this.#company, spot, moment.nowMs);
     const isSole = candidates.find((candidate) => candidate.name === name)?.addresses.length === 1;
-    this.#home = { ...spot, isSole };
+    this.#home = { name, address: address.tag, isSole };
     return { kind: 'upstream', name, address, by, broken, strayedFrom: versions.of(name) === version ? null : version };
   }
 
@@ -194,7 +194,7 @@ export class Visitor {
     const pin = { pool: plan.name, upstream: name, address, isTaught: true };
     this.given = null;
     for (const method of plan.stickiness) {
-      if (method.kind === 'detect') this.#detect(answer, { ...pin, idleMs: method.idleMs }, nowMs);
+      if (method.kind === 'detect') this.#detect(answer, pin, method.idleMs, nowMs);
       if (method.kind !== 'learn' && method.kind !== 'route') continue;
       const idleMs = method.kind === 'learn' ? method.idleMs : movedIdleMs;
       for (const id of taughtIds(method, answer, nowMs)) {
@@ -206,14 +206,19 @@ export class Visitor {
     }
   }
 
-  #detect(answer: VisitAnswer, pin: Omit<Parameters<PinTable['pin']>[0], 'key'>, nowMs: number): void {
+  #detect(
+    answer: VisitAnswer,
+    pin: Omit<Parameters<PinTable['pin']>[0], 'key' | 'idleMs'>,
+    idleMs: number,
+    nowMs: number,
+  ): void {
     const { plan, table, rankKey } = this.#pool;
     for (const found of taughtLikelyIds(answer, cookiesSet(answer, nowMs))) {
       const key = clueKey(rankKey, plan.name, 'detect', found.id);
       const known = table.find(key, nowMs);
       // A session's id is given out once, and then only to the user who shows it.
       const isCommon = known !== null && !this.#clues.some((clue) => clue.key === key);
-      table.pin({ ...pin, key, ...(isCommon && { upstream: nobody }) }, nowMs);
+      table.pin({ ...pin, key, idleMs, ...(isCommon && { upstream: nobody }) }, nowMs);
       if (!isCommon) this.given = found;
     }
   }
