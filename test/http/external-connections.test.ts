@@ -62,3 +62,8 @@ test.each([
   const wait = () => void vi.spyOn(performance, 'now').mockImplementation(() => now() + idleMs);
   expect(await countConnections('fast', request('/first'), head, wait)).toBe(connections);
 });
+
+test('external upstream by host name: resolved, and answers', async () => {
+  rig = await Rig.startPool({ lane: 'fast' }, 'localhost');
+  expect((await rig.ask(request('/named'))).answer?.body).toBe('GET /named');
+});

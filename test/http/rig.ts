@@ -124,9 +124,9 @@ export class Rig {
   }
 
   /** With a program in a pool, and no worker. */
-  static async startPool(welcome: Partial<Welcome> = {}): Promise<Rig> {
+  static async startPool(welcome: Partial<Welcome> = {}, host = '127.0.0.1'): Promise<Rig> {
     const upstream = new RecordingUpstream();
-    const url = `http://127.0.0.1:${await upstream.listenOnPort()}`;
+    const url = `http://${host}:${await upstream.listenOnPort()}`;
     const upstreams = [{ name: 'n1', url, weight: 1, requestsMax: null }];
     const rig = new Rig(upstream, { welcome: { pools: [{ ...poolOf([]), upstreams }], hasNodes: false, ...welcome } });
     rig.port = await rig.cluster.start(null);

@@ -14,7 +14,8 @@ export class Standstill {
   readonly #socket: TLSSocket;
   #stirredMs: number;
   #askAfterMs = standstillLookMs;
-  #isAsked = false;
+  /** Bytes written when the PING was queued; null: none was at the last look. */
+  #askedAt: number | null = null;
 
   constructor(session: ServerHttp2Session, socket: TLSSocket, nowMs: number) {
     this.#session = session;
@@ -31,12 +32,14 @@ export class Standstill {
   /** To be looked at now and then. Asks after twice the time each time: it is noticed about as late as it came, never much later. */
   isReached(nowMs: number): boolean {
     if (this.#session.destroyed || this.#session.closed) return false;
+    // If anything has been written since, what is queued now is only waiting for the end of this turn.
+    const isUnsent = this.#askedAt !== null && this.#askedAt === this.#socket.bytesWritten;
     // Queued behind what the client has not taken yet, it says nothing.
-    const isStuck = this.#isAsked && (this.#session.state.outboundQueueSize ?? 0) > 0 && !isWriting(this.#socket);
-    this.#isAsked = false;
+    const isStuck = isUnsent && (this.#session.state.outboundQueueSize ?? 0) > 0 && !isWriting(this.#socket);
+    this.#askedAt = null;
     if (isStuck || nowMs - this.#stirredMs < this.#askAfterMs) return isStuck;
     this.#askAfterMs *= 2;
-    this.#isAsked = this.#session.ping(() => {});
+    if (this.#session.ping(() => {})) this.#askedAt = this.#socket.bytesWritten;
     return false;
   }
 }
