@@ -41,7 +41,9 @@ export class Visitor {
   constructor(pool: PoolPins, visit: Visit, nowMs: number) {
     this.#pool = pool;
     this.#visit = visit;
-    const own = pool.finders.flatMap((find) => find(visit, nowMs));
+    // Loops, here and in `answered`: V8 does not optimize flatMap, and every request passes here.
+    const own: Clue[] = [];
+    for (const find of pool.finders) for (const found of find(visit, nowMs)) own.push(found);
     const connection = connectionOf(visit.target);
     const clue = connection === null ? null : connectionClue(pool.rankKey, pool.plan.name, connection);
     this.#clues = clue === null || pool.table.find(clue.key, nowMs) === null ? own : [clue, ...own];
@@ -91,7 +93,7 @@ export class Visitor {
     const [first] = lost;
     const placed =
       known !== null
-        ? { ...known, version: versions.of(known.name) }
+        ? { name: known.name, address: known.address, by: known.by, version: versions.of(known.name) }
         : first !== undefined && broken !== null
           ? this.#move(first, broken.from, candidates, tried)
           : placeNewcomer(this.#pool, { visit, company: this.#company, signedIn }, candidates, tried, moment);
@@ -107,7 +109,7 @@ export class Visitor {
     this.#pin(unknown, spot, moment.nowMs);
     if (this.#company !== null && by === 'load') company.lead(this.#company, spot, moment.nowMs);
     const isSole = candidates.find((candidate) => candidate.name === name)?.addresses.length === 1;
-    this.#home = { ...spot, isSole };
+    this.#home = { name, address: address.tag, isSole };
     return { kind: 'upstream', name, address, by, broken, strayedFrom: versions.of(name) === version ? null : version };
   }
 
@@ -152,7 +154,12 @@ export class Visitor {
     this.#pin(this.#lost, home, moment.nowMs);
     if (isForAll(answer)) return [];
     if (isBare || this.#isDetected) return linkLines;
-    return [...inserted.flatMap((cookie) => cookie.renew(this.#visit, home, moment) ?? []), ...linkLines];
+    const lines: string[] = [];
+    for (const cookie of inserted) {
+      const line = cookie.renew(this.#visit, home, moment);
+      if (line !== null) lines.push(line);
+    }
+    return lines.length === 0 ? linkLines : [...lines, ...linkLines];
   }
 
   /** A detected id names the user's upstream, and the request has no cookie of ours, which would decide instead. */
@@ -187,7 +194,7 @@ export class Visitor {
     const pin = { pool: plan.name, upstream: name, address, isTaught: true };
     this.given = null;
     for (const method of plan.stickiness) {
-      if (method.kind === 'detect') this.#detect(answer, { ...pin, idleMs: method.idleMs }, nowMs);
+      if (method.kind === 'detect') this.#detect(answer, pin, method.idleMs, nowMs);
       if (method.kind !== 'learn' && method.kind !== 'route') continue;
       const idleMs = method.kind === 'learn' ? method.idleMs : movedIdleMs;
       for (const id of taughtIds(method, answer, nowMs)) {
@@ -199,14 +206,19 @@ export class Visitor {
     }
   }
 
-  #detect(answer: VisitAnswer, pin: Omit<Parameters<PinTable['pin']>[0], 'key'>, nowMs: number): void {
+  #detect(
+    answer: VisitAnswer,
+    pin: Omit<Parameters<PinTable['pin']>[0], 'key' | 'idleMs'>,
+    idleMs: number,
+    nowMs: number,
+  ): void {
     const { plan, table, rankKey } = this.#pool;
     for (const found of taughtLikelyIds(answer, cookiesSet(answer, nowMs))) {
       const key = clueKey(rankKey, plan.name, 'detect', found.id);
       const known = table.find(key, nowMs);
       // A session's id is given out once, and then only to the user who shows it.
       const isCommon = known !== null && !this.#clues.some((clue) => clue.key === key);
-      table.pin({ ...pin, key, ...(isCommon && { upstream: nobody }) }, nowMs);
+      table.pin({ ...pin, key, idleMs, ...(isCommon && { upstream: nobody }) }, nowMs);
       if (!isCommon) this.given = found;
     }
   }
@@ -256,7 +268,7 @@ interface Findings {
  */
 function isForAll({ header, setCookies }: VisitAnswer): boolean {
   const control = header('cache-control') ?? '';
-  if (setCookies.length > 0) return false;
+  if (setCookies.length > 0 || control === '') return false;
   if (/\b(?:public|s-maxage)\b/i.test(control)) return true;
   return /\bmax-age="?0*[1-9]/i.test(control) && !/\b(?:private|no-store)\b/i.test(control);
 }
