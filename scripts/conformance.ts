@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { corpus, describeVerdict, type Row } from '../test/http/corpus.ts';
 import { methodsWithFramings, namedInConnection } from '../test/http/mutations.ts';
-import { answerWithTarget } from '../test/http/recording-upstream.ts';
+import { respondWithTarget } from '../test/http/recording-upstream.ts';
 import { RawClient, Rig } from '../test/http/rig.ts';
 import { type ReadRequest, readRequests, tokensOf, valuesOf } from '../test/http/strict-reader.ts';
 import { type Contender, peerNames, startPeer } from './conformance-peers.ts';
@@ -39,7 +39,7 @@ const lookMs = 20;
 const quietLooks = 8;
 
 /** Without an answer, one is waited for this many looks: who is only slow must not look silent. */
-const patienceLooks = 100;
+const timeoutLooks = 100;
 
 async function startBalancer(): Promise<Contender> {
   const rig = await Rig.start();
@@ -81,7 +81,7 @@ async function sendInput({ port, upstream }: Contender, text: string): Promise<R
   client.methods.push(...readRequests(text).requests.map(({ method }) => method));
   client.send(text);
   let bytes = 0;
-  for (let looks = 0; !client.isClosed && looks < (client.text === '' ? patienceLooks : quietLooks); looks++) {
+  for (let looks = 0; !client.isClosed && looks < (client.text === '' ? timeoutLooks : quietLooks); looks++) {
     await sleep(lookMs);
     const now = client.text.length + upstream.bytes.length;
     if (now !== bytes) looks = 0;
@@ -93,7 +93,7 @@ async function sendInput({ port, upstream }: Contender, text: string): Promise<R
 async function examine(contender: Contender, [, text]: Row): Promise<Ending> {
   const { upstream, port } = contender;
   upstream.forget();
-  upstream.script = answerWithTarget;
+  upstream.script = respondWithTarget;
   const client = await sendInput(contender, text);
   const { isClosed } = client;
   client.socket.destroy();
@@ -104,18 +104,18 @@ async function examine(contender: Contender, [, text]: Row): Promise<Ending> {
   const malformed = upstream.connections.find(({ fault }) => fault !== null);
   const victim = new RawClient(port);
   victim.send('GET /victim HTTP/1.1\r\nHost: v\r\nCookie: secret=1\r\nConnection: close\r\n\r\n');
-  for (let looks = 0; !victim.isClosed && victim.answers.finals.length === 0 && looks < patienceLooks; looks++)
+  for (let looks = 0; !victim.isClosed && victim.responses.finals.length === 0 && looks < timeoutLooks; looks++)
     await sleep(lookMs);
   victim.socket.destroy();
   if (malformed !== undefined) return { kind: 'changed', why: 'malformed at the worker' };
   const theirs = upstream.requests.at(-1);
-  if (victim.answers.finals[0]?.body !== 'GET /victim' || theirs?.target !== '/victim') return { kind: 'victim' };
+  if (victim.responses.finals[0]?.body !== 'GET /victim' || theirs?.target !== '/victim') return { kind: 'victim' };
   for (const [at, request] of got.entries()) {
     const why = explainChange(request, sent[at] ?? unchanged[at]);
     if (why !== null) return { kind: 'changed', why };
   }
   if (got.length > 0) return { kind: 'forwarded' };
-  const status = client.answers.finals[0]?.status ?? Number(/^HTTP\/1\.[01] (\d{3})/.exec(client.text)?.[1] ?? 0);
+  const status = client.responses.finals[0]?.status ?? Number(/^HTTP\/1\.[01] (\d{3})/.exec(client.text)?.[1] ?? 0);
   if (status >= 200) return { kind: 'answered', status };
   return { kind: isClosed ? 'closed without an answer' : 'unanswered' };
 }

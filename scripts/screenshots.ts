@@ -30,10 +30,10 @@ function startVisitors(url: string): () => void {
     const cookie = cookies.get(visitor);
     const method = cookie === undefined || turn % readsPerWrite === 0 ? 'POST' : 'GET';
     const headers = { cookie: cookie ?? '', 'content-length': 0 };
-    request(`${url}/api/counter`, { method, agent, headers }, (answer) => {
-      const [fresh] = answer.headers['set-cookie'] ?? [];
+    request(`${url}/api/counter`, { method, agent, headers }, (response) => {
+      const [fresh] = response.headers['set-cookie'] ?? [];
       if (fresh !== undefined) cookies.set(visitor, fresh.split(';', 1)[0] ?? '');
-      answer.resume();
+      response.resume();
     })
       .on('error', () => {})
       .end();

@@ -44,9 +44,9 @@ function spreadTable(result: Result): Table {
     ...moves({ moved: 2 / (nodes + 1) - 1 / nodes, needless: 0 }),
     percent(expectMost(orphans, nodes - 1) / Math.max(1, orphans)),
   ];
-  const row = ({ nodes, name, sessions, busiest, join, leave, heavier, heir }: Spread): readonly string[] => [
+  const row = ({ nodes, name, sessions, busiest, join, leave, heavier, successor }: Spread): readonly string[] => [
     ...[whole(nodes), name, whole(sessions), busiest.toFixed(3)],
-    ...[...moves(join), ...moves(leave), ...moves(heavier), percent(heir)],
+    ...[...moves(join), ...moves(leave), ...moves(heavier), percent(successor)],
   ];
   return {
     title: 'Shares and moves',
@@ -139,8 +139,8 @@ export function drawChart(result: Result): string {
       title: 'Of its users, the part that one survivor has to take',
       kinds: [needed],
       bars: bars(
-        ({ heir }) => [heir],
-        ({ heir }) => percent(heir),
+        ({ successor }) => [successor],
+        ({ successor }) => percent(successor),
       ),
     },
     {

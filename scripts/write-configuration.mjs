@@ -2,7 +2,7 @@
 // test/house/configuration-page.test.ts compares.
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { appLifeOptions } from '../packages/limpet/dist/app-life-options.js';
+import { lifecycleOptions } from '../packages/limpet/dist/app-life-options.js';
 import { clientLimitOptions } from '../packages/limpet/dist/client-limit-options.js';
 import { configSchema } from '../packages/limpet/dist/config-schema.js';
 import { logOptions } from '../packages/limpet/dist/log-options.js';
@@ -16,7 +16,7 @@ import { versionsShape } from '../packages/limpet/dist/pools/version-options.js'
 import { presetValues } from '../packages/limpet/dist/presets.js';
 import { sessionLimitOptions } from '../packages/limpet/dist/session-limit-options.js';
 
-const parts = [appLifeOptions, clientLimitOptions, sessionLimitOptions, logOptions, poolOptions];
+const parts = [lifecycleOptions, clientLimitOptions, sessionLimitOptions, logOptions, poolOptions];
 const isApart = (name) => name === 'pools' || parts.some((part) => Object.hasOwn(part, name));
 const mainOptions = Object.fromEntries(Object.entries(options).filter(([name]) => !isApart(name)));
 
@@ -168,7 +168,7 @@ ${table(mainOptions, threeNames)}
 
 ### The life of the app's processes
 
-${table(appLifeOptions, threeNames)}
+${table(lifecycleOptions, threeNames)}
 
 ### What clients may do
 

@@ -2,35 +2,39 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { Agent, get } from 'node:http';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { type Answer, fetchOnce, type RequestOptions } from './support/client.ts';
-import { type Cluster, limpetBin, startCluster } from './support/cluster.ts';
+import { fetchOnce, type RequestOptions, type TestResponse } from './support/client.ts';
+import { limpetBin, type SpawnedCluster, startCluster } from './support/cluster.ts';
 import { runCommand, runLimpet } from './support/command.ts';
 import { createUsers } from './support/load.ts';
-import { Described } from './support/openapi.ts';
+import { OpenApiCoverage } from './support/openapi.ts';
 import { waitUntil } from './support/wait-until.ts';
 
-const described = new Described(new URL('../docs/openapi.json', import.meta.url));
+const described = new OpenApiCoverage(new URL('../docs/openapi.json', import.meta.url));
 /** A connection for each request: one that has rested may end just when it is used. */
 const agent = new Agent({ keepAlive: false });
 const json = { 'content-type': 'application/json' };
 
 /** Asks a real cluster; every answer must be as docs/openapi.json says. */
 class Client {
-  readonly #cluster: Cluster;
+  readonly #cluster: SpawnedCluster;
   readonly token: string;
 
-  constructor(cluster: Cluster) {
+  constructor(cluster: SpawnedCluster) {
     this.#cluster = cluster;
     this.token = readFileSync(join(cluster.runDir, 'admin-token'), 'utf8').trim();
   }
 
   /** `operation`: as in the file, `POST /api/nodes/{node}/kill`; `path`: what is asked for, where that is another. */
-  async ask(operation: string, path = operation.split(' ')[1] ?? '', options: RequestOptions = {}): Promise<Answer> {
+  async ask(
+    operation: string,
+    path = operation.split(' ')[1] ?? '',
+    options: RequestOptions = {},
+  ): Promise<TestResponse> {
     const [method = ''] = operation.split(' ');
     const headers = { authorization: `Bearer ${this.token}`, ...options.headers };
-    const answer = await fetchOnce(new URL(path, this.#cluster.adminUrl), { method, agent, ...options, headers });
-    expect(described.check(operation, answer)).toBeNull();
-    return answer;
+    const response = await fetchOnce(new URL(path, this.#cluster.adminUrl), { method, agent, ...options, headers });
+    expect(described.check(operation, response)).toBeNull();
+    return response;
   }
 }
 
@@ -59,7 +63,7 @@ test('admin API: a real cluster: every answer of docs/openapi.json is given, and
   const nodeActions = ['kill', 'pause', 'resume', 'drain', 'undrain', 'restart'];
   const act = async (action: string, node: string) =>
     (await client.ask(`POST /api/nodes/{node}/${action}`, `/api/nodes/${node}/${action}`)).status;
-  const operations = new Set(described.answers.map((answer) => answer.slice(0, answer.lastIndexOf(' '))));
+  const operations = new Set(described.answers.map((response) => response.slice(0, response.lastIndexOf(' '))));
   for (const operation of operations) {
     const path = (operation.split(' ')[1] ?? '').replace('{node}', 'n1').replace('{name}', '00000000');
     await refuseAlike(client, operation, path);
@@ -95,9 +99,9 @@ test('admin API: a real cluster: every answer of docs/openapi.json is given, and
   const [killed, followed] = await Promise.all([
     client.ask('POST /api/nodes/{node}/kill', `/api/nodes/${victim}/kill`),
     waitUntil(async () => {
-      const answer = await client.ask(one, `/api/sessions/${heaviest?.id}`);
-      codes.add(answer.status);
-      return answer.json().primary !== victim && answer.json();
+      const response = await client.ask(one, `/api/sessions/${heaviest?.id}`);
+      codes.add(response.status);
+      return response.json().primary !== victim && response.json();
     }),
   ]);
   expect([killed.status, killed.json().node]).toEqual([200, victim]);
@@ -157,7 +161,7 @@ test('admin API: a real cluster: every answer of docs/openapi.json is given, and
 async function watch(adminUrl: string) {
   let text = '';
   const request = get(new URL('/api/events', adminUrl), { agent });
-  const head = await new Promise<Pick<Answer, 'status' | 'headers'>>((resolve, reject) => {
+  const head = await new Promise<Pick<TestResponse, 'status' | 'headers'>>((resolve, reject) => {
     request.once('error', reject).once('response', (res) => {
       res
         .setEncoding('utf8')

@@ -5,14 +5,14 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { checkAll, eventOf, killSupervisor, pidsOf, startAgain } from './support/adoption.ts';
-import { type Cluster, startCluster } from './support/cluster.ts';
+import { type SpawnedCluster, startCluster } from './support/cluster.ts';
 import { runLimpet } from './support/command.ts';
 import { createUsers } from './support/load.ts';
 import { isRunning, killAll } from './support/processes.ts';
 import { waitUntil } from './support/wait-until.ts';
 
 /** A start that does not come to be, and what it says. */
-async function failedStart(cluster: Cluster, flags: readonly string[] = []): Promise<string> {
+async function failedStart(cluster: SpawnedCluster, flags: readonly string[] = []): Promise<string> {
   const started = await startAgain(cluster, { waitReady: false, flags });
   expect(await started.ended(20_000)).toBe(1);
   return started.output();
@@ -103,7 +103,7 @@ describe('a start that must not harm what runs', () => {
     const users = await createUsers(first.url, 20);
     await killSupervisor(first);
     const both = await Promise.all([1, 2].map(() => startAgain(first, { waitReady: false })));
-    const isOver = (one: Cluster) => one.supervisor.exitCode !== null || eventOf(one, 'ready') !== undefined;
+    const isOver = (one: SpawnedCluster) => one.supervisor.exitCode !== null || eventOf(one, 'ready') !== undefined;
     await waitUntil(() => both.every(isOver), { timeout: 20_000, what: 'both starts' });
     const refused = both.filter(({ supervisor }) => supervisor.exitCode === 1);
     expect(refused).toHaveLength(1);

@@ -3,7 +3,7 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { nodeIdAt } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
-import { Views } from '../packages/supervisor/src/views.ts';
+import { ViewHistory } from '../packages/supervisor/src/views.ts';
 import { checkAll, eventOf, killSupervisor, pidsOf, startAgain } from './support/adoption.ts';
 import { Client } from './support/client.ts';
 import { startCluster, temporaryFolder } from './support/cluster.ts';
@@ -39,7 +39,7 @@ describe('the supervisor is killed in the middle', () => {
     process.kill(dead, 'SIGKILL');
     await waitUntil(() => !isRunning(dead), { what: 'the death of n4' });
     // What a supervisor leaves that has proven this death, and dies before it sends the view.
-    const views = new Views(join(first.runDir, 'views.json'));
+    const views = new ViewHistory(join(first.runDir, 'views.json'));
     const newest = views.newest;
     if (newest === null) throw new Error('no view on disk');
     const { n4: _, ...members } = newest.members;
@@ -188,18 +188,18 @@ describe('without a supervisor', () => {
     await waitUntil(() => refuses(join(first.runDir, 'sockets', 'n2.1.http')), { what: 'the end of its sockets' });
     await fetch(first.url);
     const asked = performance.now();
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       users.map(async (user, at) => {
         // Reads go on everywhere else. A write whose buddy was n2 may not be answered: nobody can say that it is safe.
         if (where[at] !== 'n2') return await readOnce(user);
-        const answer = await user.client.post('/api/counter');
-        user.check.wrote(answer);
-        return answer;
+        const response = await user.client.post('/api/counter');
+        user.check.wrote(response);
+        return response;
       }),
     );
-    for (const answer of answers.filter((one) => one !== undefined)) {
-      expect([answer.status, answer.outcome]).toEqual([503, 'not-executed']);
-      expect(Number(answer.headers['retry-after'])).toBeGreaterThan(0);
+    for (const response of responses.filter((one) => one !== undefined)) {
+      expect([response.status, response.outcome]).toEqual([503, 'not-executed']);
+      expect(Number(response.headers['retry-after'])).toBeGreaterThan(0);
     }
     expect(where.filter((node) => node === 'n2').length).toBeGreaterThan(0);
     expect(performance.now() - asked).toBeGreaterThan(1_900);

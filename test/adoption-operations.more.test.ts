@@ -1,15 +1,16 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { Views } from '../packages/supervisor/src/views.ts';
+import { ViewHistory } from '../packages/supervisor/src/views.ts';
 import { checkAll, eventOf, killSupervisor, pidsOf, startAgain } from './support/adoption.ts';
-import { type Cluster, startCluster } from './support/cluster.ts';
+import { type SpawnedCluster, startCluster } from './support/cluster.ts';
 import { runLimpet } from './support/command.ts';
 import { createUsers, startLoad } from './support/load.ts';
 import { operate } from './support/operate.ts';
 import { waitUntil } from './support/wait-until.ts';
 
-const modesOf = async (cluster: Cluster) => (await cluster.status()).nodes.map(({ id, mode }) => `${id} ${mode}`);
+const modesOf = async (cluster: SpawnedCluster) =>
+  (await cluster.status()).nodes.map(({ id, mode }) => `${id} ${mode}`);
 
 test('supervisor killed after a drain and a scale: what was wished goes on, and can be taken back', async () => {
   const first = await startCluster();
@@ -32,10 +33,10 @@ test('supervisor killed in the middle of a drain with 3,000 sessions: it is fini
   const users = await createUsers(first.url, 3_000);
   const drain = runLimpet(['drain', 'n3', '--run-dir', first.runDir], { timeoutMs: 60_000 });
   // The view is there first, then the wish: a supervisor that dies in between has promised nothing.
-  const wished = () => readFileSync(join(first.runDir, 'wishes.json'), 'utf8').includes('"drained":["n3"]');
-  await waitUntil(wished, { every: 1, what: 'the wish' });
+  const desired = () => readFileSync(join(first.runDir, 'wishes.json'), 'utf8').includes('"drained":["n3"]');
+  await waitUntil(desired, { every: 1, what: 'the wish' });
   await killSupervisor(first);
-  const leaving = new Views(join(first.runDir, 'views.json')).newest?.leaving;
+  const leaving = new ViewHistory(join(first.runDir, 'views.json')).newest?.leaving;
   await drain;
   const second = await startAgain(first, { waitReady: false });
   await waitUntil(() => eventOf(second, 'ready'), { what: 'the second start' });

@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
 import { killSupervisor, startAgain } from './support/adoption.ts';
-import { type Cluster, startCluster } from './support/cluster.ts';
+import { type SpawnedCluster, startCluster } from './support/cluster.ts';
 import { runLimpet } from './support/command.ts';
 import { createUsers, startLoad } from './support/load.ts';
 import { isRunning } from './support/processes.ts';
 import { waitUntil } from './support/wait-until.ts';
 
-const pidsOf = async (cluster: Cluster) => {
+const pidsOf = async (cluster: SpawnedCluster) => {
   const { nodes, balancers } = await cluster.status();
   return [...nodes, ...balancers].map(({ pid }) => Number(pid));
 };

@@ -5,7 +5,7 @@ import { getPriority, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, test } from 'vitest';
 import { helperNiceness } from '../packages/worker/src/helper-threads.ts';
-import { type Answer, drawRequest, serveApp, startApp, stopWorkers, viewOf, type Worker } from './apps/worker.ts';
+import { drawRequest, type Response, serveApp, startApp, stopWorkers, viewOf, type Worker } from './apps/worker.ts';
 import { waitUntil } from './support/wait-until.ts';
 
 afterEach(stopWorkers);
@@ -43,11 +43,11 @@ describe('apps: runs unchanged, and sees what it would see alone', () => {
   ];
   test.each(apps)('apps: %s', async (_name, file, expected, nodeArgs = []) => {
     const worker = await serveApp(file, { nodeArgs });
-    const answer = await worker.ask('/', { headers: forwarded });
-    expect(answer.status, answer.body).toBe(200);
-    expect(JSON.parse(answer.body)).toMatchObject(expected);
-    expect(answer.headers['limpet-view']).toBe('1.1');
-    expect(answer.headers['keep-alive']).toBeUndefined();
+    const response = await worker.ask('/', { headers: forwarded });
+    expect(response.status, response.body).toBe(200);
+    expect(JSON.parse(response.body)).toMatchObject(expected);
+    expect(response.headers['limpet-view']).toBe('1.1');
+    expect(response.headers['keep-alive']).toBeUndefined();
   });
 
   test.each([[[]], [['--late']]])(
@@ -127,8 +127,8 @@ describe('admission', () => {
 
   test('admission: a view that does not come by the deadline: 421', async () => {
     const worker = await serveApp('plain.mjs');
-    const answer = await worker.ask('/', { internal: { view: '1.9', deadline: '50' } });
-    expect(answer).toMatchObject({ status: 421, headers: { 'limpet-view': '1.1' } });
+    const response = await worker.ask('/', { internal: { view: '1.9', deadline: '50' } });
+    expect(response).toMatchObject({ status: 421, headers: { 'limpet-view': '1.1' } });
   });
 
   test('admission: a probe: 204 in front of the app', async () => {
@@ -174,16 +174,16 @@ describe('admission', () => {
   ])('admission: a retried %s unknown to the log after %s: %i %s', async (method, prior, status, verdict) => {
     const worker = await startResponses();
     const session = sessionOf(await worker.ask('/json'));
-    const answer = await worker.ask('/json', { method, internal: { session, attempt: '2', prior } });
-    expect(answer.status).toBe(status);
-    expect(answer.headers['limpet-verdict']).toBe(verdict);
+    const response = await worker.ask('/json', { method, internal: { session, attempt: '2', prior } });
+    expect(response.status).toBe(status);
+    expect(response.headers['limpet-verdict']).toBe(verdict);
   });
 });
 
 const bigFile = join(tmpdir(), `limpet-big-${process.pid}`);
 const startResponses = (): Promise<Worker> => serveApp('responses.mjs', { args: [bigFile] });
-const sessionOf = (answer: Answer): string =>
-  /JSESSIONID=([^;]+)/.exec(String(answer.headers['set-cookie']))?.[1] ?? '';
+const sessionOf = (response: Response): string =>
+  /JSESSIONID=([^;]+)/.exec(String(response.headers['set-cookie']))?.[1] ?? '';
 
 test('gate: every kind of response after a change of the session: complete, and the change is kept', async () => {
   const worker = await startResponses();
@@ -213,9 +213,9 @@ test('gate: every kind of response after a change of the session: complete, and 
   ];
   let count = 1;
   for (const [kind, status, body, method] of kinds) {
-    const answer = await worker.ask(`/${kind}`, { internal: { session }, ...(method && { method }) });
-    expect([kind, answer.status]).toEqual([kind, status]);
-    expect([kind, typeof body === 'number' ? answer.body.length : answer.body]).toEqual([kind, body]);
+    const response = await worker.ask(`/${kind}`, { internal: { session }, ...(method && { method }) });
+    expect([kind, response.status]).toEqual([kind, status]);
+    expect([kind, typeof body === 'number' ? response.body.length : response.body]).toEqual([kind, body]);
     count++;
     const { body: told } = await worker.ask('/count', { internal: { session } });
     expect([kind, JSON.parse(told).count]).toEqual([kind, count]);

@@ -9,12 +9,12 @@ const express = fileURLToPath(new URL('apps/express5.mjs', import.meta.url));
 /** Sends bytes and gives what comes back, until the other end closes. */
 function raw(port: number, text: string): Promise<string> {
   return new Promise((resolve) => {
-    let answer = '';
+    let response = '';
     const socket = connect(port, '127.0.0.1', () => socket.write(text));
     socket.on('data', (chunk) => {
-      answer += chunk.toString('latin1');
+      response += chunk.toString('latin1');
     });
-    socket.on('error', () => {}).on('close', () => resolve(answer));
+    socket.on('error', () => {}).on('close', () => resolve(response));
   });
 }
 

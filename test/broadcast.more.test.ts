@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { repositoryRoot } from './house/tree.ts';
 import { fetchOnce } from './support/client.ts';
-import { type Cluster, startCluster, temporaryFolder } from './support/cluster.ts';
+import { type SpawnedCluster, startCluster, temporaryFolder } from './support/cluster.ts';
 import { eventsOf, openStream } from './support/streams.ts';
 import { waitUntil } from './support/wait-until.ts';
 
@@ -47,7 +47,7 @@ interface Reader {
   close(): void;
 }
 
-async function read(cluster: Cluster): Promise<Reader> {
+async function read(cluster: SpawnedCluster): Promise<Reader> {
   const stream = await openStream(`${cluster.url}/events`);
   const reader = {
     node: String(stream.headers['node']),
@@ -67,7 +67,7 @@ async function read(cluster: Cluster): Promise<Reader> {
 }
 
 /** A reader at each of the nodes. */
-async function readEverywhere(cluster: Cluster, nodes: number): Promise<readonly Reader[]> {
+async function readEverywhere(cluster: SpawnedCluster, nodes: number): Promise<readonly Reader[]> {
   const readers = new Map<string, Reader>();
   await waitUntil(
     async () => {

@@ -3,13 +3,13 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Client } from './support/client.ts';
-import { type Cluster, endClusters, limpetBin, startClusterForFile } from './support/cluster.ts';
+import { endClusters, limpetBin, type SpawnedCluster, startClusterForFile } from './support/cluster.ts';
 import { runCommand, runLimpet } from './support/command.ts';
 import { waitUntil } from './support/wait-until.ts';
 
 /** Commands that look into a running cluster, and the live view in a real terminal. */
 
-let cluster: Cluster;
+let cluster: SpawnedCluster;
 let user: Client;
 beforeAll(async () => {
   cluster = await startClusterForFile({ nodes: 3 });
@@ -38,9 +38,9 @@ test('why: the cookie of a session: the node that answers for it, and the one th
 
 test('curl: each node answers for itself; a session only where it lives, and nobody else learns a header', async () => {
   for (const node of ['n1', 'n2', 'n3']) {
-    const answer = await limpet('curl', node, '/api/me', '-i');
-    expect(answer.stdout).toContain(`"node":"${node}"`);
-    expect(answer.stdout.toLowerCase()).not.toContain('limpet-');
+    const response = await limpet('curl', node, '/api/me', '-i');
+    expect(response.stdout).toContain(`"node":"${node}"`);
+    expect(response.stdout.toLowerCase()).not.toContain('limpet-');
   }
   const { node, count } = (await user.get('/api/counter')).json();
   const before = await limpet('curl', String(node), '/api/counter', '-X', 'POST', '-b', user.cookieHeader);

@@ -37,21 +37,21 @@ pools:
     );
   write('old');
   const cluster = await startCluster({ folder, nodes: 1 });
-  const answer = async (path: string, host = 'a.example') =>
+  const respond = async (path: string, host = 'a.example') =>
     (await fetchOnce(new URL(path, cluster.url), { headers: { host } })).body;
 
-  expect(await answer('/')).toContain('"node":"n1"');
-  expect(await answer('/older')).toContain('no such page');
-  expect([await answer('/old/page'), await answer('/old', 'www.shop.example')]).toEqual(['old', 'shop']);
+  expect(await respond('/')).toContain('"node":"n1"');
+  expect(await respond('/older')).toContain('no such page');
+  expect([await respond('/old/page'), await respond('/old', 'www.shop.example')]).toEqual(['old', 'shop']);
 
   write('new');
   const reloaded = await runLimpet(['reload'], { folder });
   expect([reloaded.code, reloaded.stderr]).toEqual([0, '']);
-  await waitUntil(async () => (await answer('/old')) === 'new', { what: 'an answer of the new program' });
+  await waitUntil(async () => (await respond('/old')) === 'new', { what: 'an answer of the new program' });
 
   writeFileSync(join(folder, 'limpet.config.yaml'), 'pools:\n  old: { upstream: {} }\n');
   const refused = await runLimpet(['reload'], { folder });
   expect(refused.code).not.toBe(0);
   expect(refused.stderr).toContain('"pools.old.upstream" in ');
-  expect(await answer('/old')).toBe('new');
+  expect(await respond('/old')).toBe('new');
 });

@@ -26,9 +26,9 @@ test.each(routes)(
         },
         { timeout: 30_000, what: 'four living nodes' },
       );
-      const answer = await evil.get(`${path}?hit=${hit}`);
-      statuses.push(answer.status);
-      expect(answer.outcome).toMatch(/^(?:unknown|not-executed|executed)$/);
+      const response = await evil.get(`${path}?hit=${hit}`);
+      statuses.push(response.status);
+      expect(response.outcome).toMatch(/^(?:unknown|not-executed|executed)$/);
       // One request takes down at most two workers: two of the four that were there still run.
       const survivors = (before?.nodes ?? []).filter(({ pid }) => pid !== null && isRunning(pid));
       expect(survivors.length).toBeGreaterThanOrEqual(2);

@@ -1,9 +1,9 @@
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Client } from './support/client.ts';
-import { type Cluster, endClusters, startClusterForFile } from './support/cluster.ts';
+import { endClusters, type SpawnedCluster, startClusterForFile } from './support/cluster.ts';
 
-let cluster: Cluster;
+let cluster: SpawnedCluster;
 beforeAll(async () => {
   const app = fileURLToPath(new URL('./fixtures/faulty-app.mjs', import.meta.url));
   cluster = await startClusterForFile({ app, nodes: 4 });

@@ -6,7 +6,7 @@ import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { openBrowser, pageSeconds } from './support/browser.ts';
 import { fetchOnce } from './support/client.ts';
-import { type Cluster, endClusters, startClusterForFile } from './support/cluster.ts';
+import { endClusters, type SpawnedCluster, startClusterForFile } from './support/cluster.ts';
 import { spanOf, waitUntil } from './support/wait-until.ts';
 
 /** The size that the page's own cost is promised for. */
@@ -15,7 +15,7 @@ const sessions = 10_000;
 const laptop = { width: 1440, height: 900 };
 const phone = { width: 375, height: 812 };
 
-let cluster: Cluster;
+let cluster: SpawnedCluster;
 let browser: Browser;
 let token: string;
 const troubles: string[] = [];

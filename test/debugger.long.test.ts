@@ -2,14 +2,14 @@ import { createServer } from 'node:net';
 import { expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { Client } from './support/client.ts';
-import { type Cluster, type LogLine, startCluster } from './support/cluster.ts';
+import { type LogLine, type SpawnedCluster, startCluster } from './support/cluster.ts';
 import { waitUntil } from './support/wait-until.ts';
 
-const changes = (cluster: Cluster, change: string, node: string): readonly LogLine[] =>
+const changes = (cluster: SpawnedCluster, change: string, node: string): readonly LogLine[] =>
   cluster.events.filter((line) => line.event === 'health' && line.change === change && line.node === node);
 
 /** The address that node printed when it opened the inspector of this worker. */
-const inspectorOf = (cluster: Cluster, node: string): string | undefined =>
+const inspectorOf = (cluster: SpawnedCluster, node: string): string | undefined =>
   cluster.events
     .filter((line) => line.node === node)
     .map((line) => /^Debugger listening on (ws:\S+)$/.exec(String(line.msg))?.[1])
@@ -66,8 +66,8 @@ test('a debugger stops a worker at a breakpoint for longer than the hang limit: 
     reason: expect.stringMatching(/blocked for .*, a debugger is open$/),
   });
   for (let visitor = 0; visitor < 20; visitor += 1) {
-    const answer = await new Client(cluster.url).post('/api/counter');
-    expect([answer.status, answer.json().node === node]).toEqual([200, false]);
+    const response = await new Client(cluster.url).post('/api/counter');
+    expect([response.status, response.json().node === node]).toEqual([200, false]);
   }
   await person.send('Debugger.resume');
   expect((await waiting).json().count).toBe(2);

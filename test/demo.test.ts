@@ -1,6 +1,6 @@
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { type Answer, Client } from './support/client.ts';
+import { Client, type TestResponse } from './support/client.ts';
 import { startCluster } from './support/cluster.ts';
 
 const demoApp = fileURLToPath(new URL('../packages/demo/dist/app.js', import.meta.url));
@@ -14,7 +14,12 @@ interface Facts {
   readonly balanceCents: number;
 }
 
-const post = (client: Client, path: string, body: object, headers: { [name: string]: string } = {}): Promise<Answer> =>
+const post = (
+  client: Client,
+  path: string,
+  body: object,
+  headers: { [name: string]: string } = {},
+): Promise<TestResponse> =>
   client.post(path, JSON.stringify(body), { headers: { 'content-type': 'application/json', ...headers } });
 
 test('demo: signed in, overview from the ledger, the node is killed: the next answer is warm, on another node, the same balance', async () => {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { startCluster } from './support/cluster.ts';
-import { killAtOnce, quiet, survey } from './support/double-failure.ts';
+import { auditSessions, killAtOnce, quiet } from './support/double-failure.ts';
 import { createUsers } from './support/load.ts';
 import { waitUntil } from './support/wait-until.ts';
 
@@ -11,7 +11,7 @@ test('no buddy, two nodes die at once: fresh sessions, and the count of the lost
   await quiet(cluster, 200);
   await killAtOnce(cluster, ['n2', 'n3']);
   await cluster.settled();
-  const truth = await survey(users);
+  const truth = await auditSessions(users);
   expect(truth.fresh).toBeGreaterThan(0);
   expect(truth).toEqual({ kept: 200 - truth.fresh, fresh: truth.fresh, failed: 0, strange: 0 });
   const reports = await waitUntil(
@@ -41,6 +41,6 @@ test('a node and its buddy die at once: nothing is lost', async () => {
   const users = await createUsers(cluster.url, 100);
   await killAtOnce(cluster, ['n1', 'n4']);
   await cluster.settled();
-  expect(await survey(users)).toEqual({ kept: 100, fresh: 0, failed: 0, strange: 0 });
+  expect(await auditSessions(users)).toEqual({ kept: 100, fresh: 0, failed: 0, strange: 0 });
   expect(await cluster.status()).toMatchObject({ lost: 0, unheld: 0 });
 });

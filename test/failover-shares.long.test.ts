@@ -1,7 +1,7 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { tallyOf } from './support/checker.ts';
+import { totalsOf } from './support/checker.ts';
 import { startCluster, temporaryFolder } from './support/cluster.ts';
 import { createUsers, readOnce, type User } from './support/load.ts';
 import { waitUntil } from './support/wait-until.ts';
@@ -47,7 +47,7 @@ test('failover: one of four nodes with 2,400 sessions is killed: the survivors s
     expect(Math.abs(share - 0.25), `${node} has ${share}`).toBeLessThan(0.04);
   }
   for (let from = 0; from < users.length; from += 50) await Promise.all(users.slice(from, from + 50).map(readOnce));
-  expect(tallyOf(users.map(({ check }) => check))).toMatchObject({ acknowledged: 2_400, failedReads: 0, lost: 0 });
+  expect(totalsOf(users.map(({ check }) => check))).toMatchObject({ acknowledged: 2_400, failedReads: 0, lost: 0 });
   const counted = await waitUntil(
     async () => {
       const { nodes } = await cluster.status();

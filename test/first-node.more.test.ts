@@ -2,10 +2,10 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { type Cluster, startCluster } from './support/cluster.ts';
+import { type SpawnedCluster, startCluster } from './support/cluster.ts';
 
 const app = fileURLToPath(new URL('fixtures/first-run-app.mjs', import.meta.url));
-const startsOf = ({ folder }: Cluster): readonly string[] =>
+const startsOf = ({ folder }: SpawnedCluster): readonly string[] =>
   readFileSync(join(folder, 'starts'), 'utf8').trimEnd().split('\n');
 
 test('first node: it fails once, then all nodes die at once: never does a second one begin before one has ended', async () => {

@@ -3,14 +3,14 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { checkAll } from './support/adoption.ts';
 import { Client } from './support/client.ts';
-import { type Cluster, startCluster, temporaryFolder } from './support/cluster.ts';
+import { type SpawnedCluster, startCluster, temporaryFolder } from './support/cluster.ts';
 import { runLimpet } from './support/command.ts';
 import { eventOf, savedFiles } from './support/full-stop.ts';
 import { createUsers, startLoad } from './support/load.ts';
 import { waitUntil } from './support/wait-until.ts';
 
 /** A cluster whose run directory is a disk of its own, of 4 MB: a mount that only its processes see. */
-async function startOnSmallDisk(): Promise<{ readonly cluster: Cluster; readonly filler: string }> {
+async function startOnSmallDisk(): Promise<{ readonly cluster: SpawnedCluster; readonly filler: string }> {
   const folder = temporaryFolder();
   const runDir = join(folder, '.limpet');
   mkdirSync(runDir, { mode: 0o700 });
@@ -72,7 +72,7 @@ test('the disk is full at a stop: it ends all the same, and says how many sessio
 }, 120_000);
 
 /** A cluster with 64 MB of shared memory of its own, as Docker gives it. */
-function startWithLittleMemory(flags: readonly string[]): Promise<Cluster> {
+function startWithLittleMemory(flags: readonly string[]): Promise<SpawnedCluster> {
   const script = 'mount -t tmpfs -o size=64m none /dev/shm && exec "$@"';
   return startCluster({
     nodes: 2,
@@ -81,7 +81,7 @@ function startWithLittleMemory(flags: readonly string[]): Promise<Cluster> {
   });
 }
 
-const warningsOf = ({ events }: Cluster): readonly string[] =>
+const warningsOf = ({ events }: SpawnedCluster): readonly string[] =>
   events.flatMap(({ event, msg }) => (event === 'warning' && String(msg).includes('session log') ? [String(msg)] : []));
 
 test('little shared memory: the log is in the run directory, which is told once', async () => {

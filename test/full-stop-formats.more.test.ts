@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { Client } from './support/client.ts';
-import { type Cluster, startCluster, temporaryFolder } from './support/cluster.ts';
+import { type SpawnedCluster, startCluster, temporaryFolder } from './support/cluster.ts';
 import { eventOf, savedFiles } from './support/full-stop.ts';
 
 /**
@@ -29,7 +29,7 @@ function folderOf(name: string, keepKeys: boolean): string {
   return folder;
 }
 
-function clientOf(cluster: Cluster, id: string): Client {
+function clientOf(cluster: SpawnedCluster, id: string): Client {
   const client = new Client(cluster.url);
   client.cookies.set('JSESSIONID', id);
   return client;

@@ -5,7 +5,7 @@ import { checkAll, killSupervisor } from './support/adoption.ts';
 import { Client } from './support/client.ts';
 import { startCluster, temporaryFolder } from './support/cluster.ts';
 import { runLimpet } from './support/command.ts';
-import { eventOf, movedTo, pullThePlug, savedFiles, savedSegment, usersAt } from './support/full-stop.ts';
+import { eventOf, killEveryProcess, movedTo, savedFiles, savedSegment, usersAt } from './support/full-stop.ts';
 import { createUsers } from './support/load.ts';
 import { logsInSharedMemory } from './support/shared-memory.ts';
 import { waitUntil } from './support/wait-until.ts';
@@ -38,7 +38,7 @@ test('everything killed at three moments of a start and two of a stop, with writ
     }
     await (isStop ? attempt.stop() : attempt.ended());
     expect(attempt.supervisor.signalCode, at).toBe('SIGKILL');
-    await pullThePlug(attempt);
+    await killEveryProcess(attempt);
   }
   const last = await startCluster({ folder, nodes: 3 });
   expect(eventOf(last, 'sessions-loaded')).toMatchObject({ sessions: 100, missing: 0 });

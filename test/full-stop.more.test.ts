@@ -1,11 +1,11 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { tallyOf } from './support/checker.ts';
+import { totalsOf } from './support/checker.ts';
 import { Client } from './support/client.ts';
 import { startCluster } from './support/cluster.ts';
 import { runLimpet } from './support/command.ts';
-import { eventOf, movedTo, pullThePlug, savedFiles, savedSegment, usersAt } from './support/full-stop.ts';
+import { eventOf, killEveryProcess, movedTo, savedFiles, savedSegment, usersAt } from './support/full-stop.ts';
 import { createUsers, readOnce, startLoad } from './support/load.ts';
 import { logsInSharedMemory } from './support/shared-memory.ts';
 import { waitUntil } from './support/wait-until.ts';
@@ -25,9 +25,9 @@ test('full stop under load, start with fewer nodes: every acknowledged write is 
   expect(eventOf(after, 'sessions-loaded')).toMatchObject({ sessions: 60, expired: 0, unverified: 0, missing: 0 });
   expect(savedFiles(after)).toEqual([]);
   // What the checks counted while the cluster was away says nothing about what it keeps.
-  const failedBefore = tallyOf(users.map(({ check }) => check)).failedReads;
+  const failedBefore = totalsOf(users.map(({ check }) => check)).failedReads;
   for (const user of usersAt(after, users)) await readOnce(user);
-  const tally = tallyOf(users.map(({ check }) => check));
+  const tally = totalsOf(users.map(({ check }) => check));
   expect(tally).toMatchObject({ lost: 0, doubled: 0, failedReads: failedBefore });
   expect(tally.acknowledged).toBeGreaterThan(100);
 });
@@ -84,7 +84,7 @@ test('a record damaged while the cluster was down: counted and named, the other 
   expect(eventOf(after, 'sessions-loaded')).toMatchObject({ sessions: 39, missing: 1 });
   expect(savedFiles(after)).toEqual([`${name}.damaged`]);
   for (const user of usersAt(after, users)) await readOnce(user);
-  expect(tallyOf(users.map(({ check }) => check))).toMatchObject({ lost: 1, failedReads: 0, acknowledged: 39 });
+  expect(totalsOf(users.map(({ check }) => check))).toMatchObject({ lost: 1, failedReads: 0, acknowledged: 39 });
 });
 
 test('loaded, written to, then everything is killed at once: the old state does not come back', async () => {
@@ -96,7 +96,7 @@ test('loaded, written to, then everything is killed at once: the old state does 
   const there = movedTo(second, client);
   expect((await there.get('/api/me')).json().name).toBe('Ann');
   await there.post('/logout');
-  await pullThePlug(second);
+  await killEveryProcess(second);
   const third = await startCluster({ folder: first.folder, nodes: 2 });
   expect(eventOf(third, 'sessions-loaded')).toBe(undefined);
   expect((await movedTo(third, client).get('/api/me')).json().name).toBe(null);

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { type Cluster, type LogLine, startCluster } from './support/cluster.ts';
+import { type LogLine, type SpawnedCluster, startCluster } from './support/cluster.ts';
 import { runLimpet } from './support/command.ts';
 import { createUsers, startLoad, type User } from './support/load.ts';
 import { isRunning } from './support/processes.ts';
@@ -9,17 +9,17 @@ const nodes = ['n1', 'n2', 'n3', 'n4'];
 /** What no pause and no death may cause. A write that was in flight at a node when it died may be `unknown`. */
 const nothingLost = { failedReads: 0, lost: 0, doubled: 0, refused: 0, failedWrites: 0, notes: [] };
 
-const changes = (cluster: Cluster, change: string): readonly LogLine[] =>
+const changes = (cluster: SpawnedCluster, change: string): readonly LogLine[] =>
   cluster.events.filter((line) => line.event === 'health' && line.change === change);
 
-async function pidOf(cluster: Cluster, node: string): Promise<number> {
+async function pidOf(cluster: SpawnedCluster, node: string): Promise<number> {
   const pid = (await cluster.status()).nodes.find(({ id }) => id === node)?.pid;
   if (!pid) throw new Error(`${node} has no process`);
   return pid;
 }
 
 /** Stops the worker of a node for a span of time; whether it lived to see its end. */
-async function pause(cluster: Cluster, node: string, ms: number): Promise<boolean> {
+async function pause(cluster: SpawnedCluster, node: string, ms: number): Promise<boolean> {
   const pid = await cluster.kill(node, 'SIGSTOP');
   await spanOf(ms);
   if (!isRunning(pid)) return false;
@@ -63,10 +63,10 @@ test('a buddy stops for good: writes of the other nodes succeed before it is rep
   const pid = await cluster.kill('n2', 'SIGSTOP');
   // So that n2 is not replaced, however long the writes take.
   cluster.supervisor.kill('SIGSTOP');
-  const answers = await Promise.all(users.map(({ client }) => client.post('/append', 'x')));
+  const responses = await Promise.all(users.map(({ client }) => client.post('/append', 'x')));
   // One third of these sessions has its buddy there: no write has waited for its death.
   expect(isRunning(pid)).toBe(true);
-  expect(answers.map(({ status }) => status)).toEqual(users.map(() => 200));
+  expect(responses.map(({ status }) => status)).toEqual(users.map(() => 200));
   cluster.supervisor.kill('SIGCONT');
   await waitUntil(() => !isRunning(pid), { timeout: 30_000, what: 'its end' });
   expect(await load.end()).toMatchObject({ ...nothingLost, unknown: 0 });

@@ -1,11 +1,11 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Client } from './support/client.ts';
-import { type Cluster, endClusters, type LogLine, startClusterForFile } from './support/cluster.ts';
+import { endClusters, type LogLine, type SpawnedCluster, startClusterForFile } from './support/cluster.ts';
 import { createUsers, startLoad } from './support/load.ts';
 import { isRunning } from './support/processes.ts';
 import { waitUntil } from './support/wait-until.ts';
 
-let cluster: Cluster;
+let cluster: SpawnedCluster;
 beforeAll(async () => {
   cluster = await startClusterForFile({ flags: ['--hang-kill', '2s'] });
 });
@@ -42,10 +42,10 @@ test('a worker stops for good: suspect, no new sessions, killed, its users go on
   await waitUntil(async () => (await healthOf('n2')) === 'suspect', { what: 'n2 to be suspect' });
   const { nodes: shown } = await cluster.status();
   expect(shown.find(({ id }) => id === 'n2')?.reason).toMatch(/^its process has been silent for [0-9.]+ s$/);
-  const newcomers = await Promise.all(
+  const newClients = await Promise.all(
     Array.from({ length: 20 }, () => new Client(cluster.url).get('/')).map(async (got) => (await got).json().node),
   );
-  expect(newcomers).not.toContain('n2');
+  expect(newClients).not.toContain('n2');
   await waitUntil(() => !isRunning(pid), { what: 'the stopped worker to be killed' });
   const status = await cluster.settled(30_000);
   const tally = await load.end();
@@ -63,8 +63,8 @@ test('a loop blocks for longer than the hang limit: killed, its sessions go on, 
   const blocking = new Client(cluster.url).get('/block?ms=40000', { headers: { cookie: user.cookieHeader } });
   await waitUntil(() => said('suspect', node, since).length > 0, { what: `${node} to be suspect` });
   expect(said('suspect', node, since)[0]?.clock).toBe('loop');
-  const answer = await user.get('/api/counter');
-  expect([answer.status, answer.json().count]).toEqual([200, 1]);
+  const response = await user.get('/api/counter');
+  expect([response.status, response.json().count]).toEqual([200, 1]);
   expect(said('kill', node, since)[0]?.message).toMatch(/its loop has been blocked for 2\.[0-9] s$/);
   const hung = await blocking;
   expect([hung.status, hung.outcome]).toEqual([502, 'unknown']);

@@ -4,12 +4,12 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { clientIdleMs, tunnelHalfClosedMs } from '../packages/balancer/src/limits.ts';
 import { Rig, until } from './http/rig.ts';
 import { ended, opened, openTunnel } from './http/upgrades.ts';
-import { type Cluster, endClusters, startClusterForFile } from './support/cluster.ts';
+import { endClusters, type SpawnedCluster, startClusterForFile } from './support/cluster.ts';
 
 /** What the clocks of connections and tunnels do, on the real one: all of them wait at the same time. */
 
 let rig: Rig;
-let cluster: Cluster;
+let cluster: SpawnedCluster;
 beforeAll(async () => {
   rig = await Rig.start();
   cluster = await startClusterForFile({ nodes: 2, balancers: 2 });
@@ -86,14 +86,14 @@ test.concurrent('connections idle for 65 s, then used: 100 answers of 100', asyn
     });
     return client;
   });
-  const answersOf = ({ text }: (typeof clients)[number]): number => text.match(/HTTP\/1\.1 200 OK/g)?.length ?? 0;
-  const askAll = async (answers: number): Promise<void> => {
+  const responsesOf = ({ text }: (typeof clients)[number]): number => text.match(/HTTP\/1\.1 200 OK/g)?.length ?? 0;
+  const askAll = async (responses: number): Promise<void> => {
     for (const { socket } of clients) socket.write('GET / HTTP/1.1\r\nHost: a\r\n\r\n');
-    await until(() => clients.every((client) => client.isClosed || answersOf(client) === answers));
+    await until(() => clients.every((client) => client.isClosed || responsesOf(client) === responses));
   };
   await askAll(1);
   await passed(keptIdleMs);
   await askAll(2);
-  expect(clients.map(answersOf)).toEqual(clients.map(() => 2));
+  expect(clients.map(responsesOf)).toEqual(clients.map(() => 2));
   for (const { socket } of clients) socket.destroy();
 }, 150_000);

@@ -1,6 +1,6 @@
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { type Cluster, startCluster } from './support/cluster.ts';
+import { type SpawnedCluster, startCluster } from './support/cluster.ts';
 import { operate } from './support/operate.ts';
 import { waitUntil } from './support/wait-until.ts';
 
@@ -13,7 +13,7 @@ interface Seen {
 }
 
 /** What each node that serves says. */
-async function seenOf({ url }: Cluster): Promise<readonly Seen[]> {
+async function seenOf({ url }: SpawnedCluster): Promise<readonly Seen[]> {
   const seen = new Map<string, Seen>();
   for (let asked = 0; asked < 30; asked += 1) {
     const one = (await (await fetch(url)).json()) as Seen;
@@ -21,7 +21,7 @@ async function seenOf({ url }: Cluster): Promise<readonly Seen[]> {
   }
   return [...seen.values()].sort((one, other) => one.node.localeCompare(other.node));
 }
-const numbers = (cluster: Cluster, expected: readonly string[]): Promise<unknown> =>
+const numbers = (cluster: SpawnedCluster, expected: readonly string[]): Promise<unknown> =>
   waitUntil(async () => {
     const seen = (await seenOf(cluster)).map(({ node, now }) => `${node} ${now}`);
     return JSON.stringify(seen) === JSON.stringify(expected);

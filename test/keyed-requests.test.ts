@@ -1,7 +1,7 @@
 import { Agent, request as httpRequest } from 'node:http';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { type Answer, drawRequest, serveApp, stopWorkers, type Worker } from './apps/worker.ts';
+import { drawRequest, type Response, serveApp, stopWorkers, type Worker } from './apps/worker.ts';
 import { waitUntil } from './support/wait-until.ts';
 
 /** One worker with its app behind admission, asked over its own socket as a balancer asks it. */
@@ -18,8 +18,8 @@ beforeEach(async () => {
 /** The digests a balancer would make: anything of 22 characters. */
 const keyed = (key: string, print = 'p'): string => `${key.padEnd(22, '-')}.${print.padEnd(22, '-')}`;
 
-const idIn = (answer: Answer): string =>
-  /JSESSIONID=([^;]+)/.exec([answer.headers['set-cookie']].flat().join('\n'))?.[1] ?? '';
+const idIn = (response: Response): string =>
+  /JSESSIONID=([^;]+)/.exec([response.headers['set-cookie']].flat().join('\n'))?.[1] ?? '';
 
 interface Sending {
   /** Null: none. */
@@ -28,13 +28,13 @@ interface Sending {
 }
 
 /** A POST under this key (`key.print`), on a connection of its own: several may run at once. */
-function send(path: string, key: string | null, sending: Sending = {}): Promise<Answer> {
+function send(path: string, key: string | null, sending: Sending = {}): Promise<Response> {
   const id = sending.session === undefined ? session : sending.session;
   const internal = { ...(key && { key }), ...(id && { session: id }), ...sending.internal };
   return worker.ask(path, { method: 'POST', body: 'x', internal, agent: new Agent({ maxSockets: 1 }) });
 }
 
-const tell = ({ status, headers }: Answer): string => `${status} ${headers['limpet-verdict'] ?? 'app'}`;
+const tell = ({ status, headers }: Response): string => `${status} ${headers['limpet-verdict'] ?? 'app'}`;
 const runs = async (): Promise<number> => Number((await worker.ask('/runs')).body);
 
 /** Lets the slow handler of this session go on; false while it does not wait yet. */

@@ -1,11 +1,11 @@
 import { randomUUID } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type Answer, Client, fetchOnce } from './support/client.ts';
-import { type Cluster, endClusters, startClusterForFile } from './support/cluster.ts';
+import { Client, fetchOnce, type TestResponse } from './support/client.ts';
+import { endClusters, type SpawnedCluster, startClusterForFile } from './support/cluster.ts';
 
 const idHeader = 'X-Session-Id';
-let cluster: Cluster;
+let cluster: SpawnedCluster;
 beforeAll(async () => {
   const app = fileURLToPath(new URL('fixtures/login-app.mjs', import.meta.url));
   cluster = await startClusterForFile({ app, flags: ['--session-header', idHeader] });
@@ -59,9 +59,9 @@ test('log out everywhere: a node is killed meanwhile: every session is gone when
   const { node } = await me(other);
   const victim = (await Promise.all(theirs.map(async (client) => (await me(client)).node))).find((at) => at !== node);
   const isKilled = cluster.kill(String(victim));
-  const answer = await other.post('/end-all?user=user+four');
+  const response = await other.post('/end-all?user=user+four');
   await isKilled;
-  expect([answer.status, Number(answer.json().ended) > 0]).toEqual([200, true]);
+  expect([response.status, Number(response.json().ended) > 0]).toEqual([200, true]);
   for (const client of theirs) expect(await me(client)).toMatchObject({ user: null });
   expect(await me(other)).toMatchObject({ user: 'user five' });
   await cluster.settled();
@@ -71,21 +71,21 @@ test('log out everywhere: a node is killed meanwhile: every session is gone when
 
 test('header: a client without a cookie jar: logs in, clicks 50 times through two kills, finds its data of every type, logs out', async () => {
   let id = '';
-  const send = async (path: string, options: object = {}): Promise<Answer> => {
+  const send = async (path: string, options: object = {}): Promise<TestResponse> => {
     // With a key a POST whose node dies under it may run again, and does so once.
     const own = { 'idempotency-key': randomUUID(), ...(id !== '' && { [idHeader]: id }) };
     const headers = { ...(options as { headers?: object }).headers, ...own };
-    const answer = await fetchOnce(new URL(path, cluster.url), { method: 'POST', ...options, headers });
-    id = [answer.headers[idHeader.toLowerCase()] ?? id].flat()[0] ?? '';
-    return answer;
+    const response = await fetchOnce(new URL(path, cluster.url), { method: 'POST', ...options, headers });
+    id = [response.headers[idHeader.toLowerCase()] ?? id].flat()[0] ?? '';
+    return response;
   };
   expect((await send('/login', logIn('user six'))).json()).toMatchObject({ user: 'user six' });
   await send('/types');
   const nodes = new Set<unknown>();
   for (let click = 1; click <= 50; click += 1) {
-    const answer = await send('/click');
-    const { node, clicks, user } = answer.json();
-    expect([answer.status, clicks, user]).toEqual([200, click, 'user six']);
+    const response = await send('/click');
+    const { node, clicks, user } = response.json();
+    expect([response.status, clicks, user]).toEqual([200, click, 'user six']);
     nodes.add(node);
     if (click !== 15 && click !== 35) continue;
     await cluster.kill(String(node));

@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Client } from './support/client.ts';
-import { type Cluster, endClusters, startClusterForFile } from './support/cluster.ts';
+import { endClusters, type SpawnedCluster, startClusterForFile } from './support/cluster.ts';
 
-let cluster: Cluster;
+let cluster: SpawnedCluster;
 beforeAll(async () => {
   cluster = await startClusterForFile();
 });
@@ -45,8 +45,8 @@ test('log-in: the id changes, the old one is dead at once', async () => {
   const old = client.cookieHeader;
   await client.post('/login', 'user three');
   expect(client.cookieHeader).not.toBe(old);
-  const answer = await new Client(cluster.url).get('/api/me', { headers: { cookie: old } });
-  expect(answer.json()).toMatchObject({ name: null, count: 0 });
+  const response = await new Client(cluster.url).get('/api/me', { headers: { cookie: old } });
+  expect(response.json()).toMatchObject({ name: null, count: 0 });
   client.close();
 });
 
@@ -78,15 +78,15 @@ test('forged, garbled and foreign ids: treated as none: no session, no error', a
     'A'.repeat(40),
     'A'.repeat(4_000),
   ]) {
-    const answer = await new Client(cluster.url).get('/api/me', { headers: { cookie: `JSESSIONID=${wrong}` } });
-    expect([wrong, answer.status, answer.json().name]).toEqual([wrong, 200, null]);
+    const response = await new Client(cluster.url).get('/api/me', { headers: { cookie: `JSESSIONID=${wrong}` } });
+    expect([wrong, response.status, response.json().name]).toEqual([wrong, 200, null]);
   }
   client.close();
 });
 
 test('no session used: a cookie-less request creates none', async () => {
-  const answer = await new Client(cluster.url).get('/');
-  expect(answer.headers['set-cookie']).toBe(undefined);
+  const response = await new Client(cluster.url).get('/');
+  expect(response.headers['set-cookie']).toBe(undefined);
   const reading = await new Client(cluster.url).get('/api/counter');
   expect(reading.headers['set-cookie']).toBe(undefined);
 });

@@ -2,13 +2,13 @@ import { readdirSync, readFileSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Client, type RequestOptions } from './support/client.ts';
-import { type Cluster, endClusters, startClusterForFile } from './support/cluster.ts';
+import { endClusters, type SpawnedCluster, startClusterForFile } from './support/cluster.ts';
 import { runLimpet } from './support/command.ts';
 import { waitUntil } from './support/wait-until.ts';
 
 /** One cluster that says as much as it can. The tests build on each other; the last one ends it. */
 
-let cluster: Cluster;
+let cluster: SpawnedCluster;
 let client: Client;
 /** What must be nowhere. */
 const secrets = ['in-a-cookie', 'in-a-session', 'in-a-header', 'in-a-query'].map((place) => `canary-${place}`);

@@ -4,7 +4,7 @@ import { io, type Socket } from 'socket.io-client';
 import { expect, test } from 'vitest';
 import { repositoryRoot } from './house/tree.ts';
 import { Client } from './support/client.ts';
-import { type Cluster, startCluster, temporaryFolder } from './support/cluster.ts';
+import { type SpawnedCluster, startCluster, temporaryFolder } from './support/cluster.ts';
 
 /** docs/migration.md: the apps as they are afterwards, made of the lines of the page. */
 const page = readFileSync(join(repositoryRoot, 'docs/migration.md'), 'utf8');
@@ -17,7 +17,7 @@ function afterwards(heading: string): string {
   return lines.map((line) => line.slice(1)).join('\n');
 }
 
-async function startApp(text: string): Promise<Cluster> {
+async function startApp(text: string): Promise<SpawnedCluster> {
   const folder = temporaryFolder();
   symlinkSync(join(repositoryRoot, 'node_modules'), join(folder, 'node_modules'));
   writeFileSync(join(folder, 'app.mjs'), text);

@@ -2,14 +2,14 @@ import { connect, type Socket } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Client, fetchOnce } from './support/client.ts';
-import { type Cluster, endClusters, startClusterForFile } from './support/cluster.ts';
+import { endClusters, type SpawnedCluster, startClusterForFile } from './support/cluster.ts';
 import { waitUntil } from './support/wait-until.ts';
 
 /** Processes that may open 400 files each: half of them for clients, 72 for connections to nodes. */
 const filesMax = 400;
 const app = fileURLToPath(new URL('./fixtures/faulty-app.mjs', import.meta.url));
 
-let cluster: Cluster;
+let cluster: SpawnedCluster;
 beforeAll(async () => {
   cluster = await startClusterForFile({
     app,
@@ -85,10 +85,10 @@ test('WebSockets that the app refuses, with an answer that is never whole: their
 });
 
 test('answers shorter than their Content-Length, more than there are connections to nodes: each is refused, and a page is served', async () => {
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     Array.from({ length: 100 }, () => fetchOnce(new URL('/short', cluster.url), { method: 'POST' })),
   );
-  expect(new Set(answers.map(({ status, outcome }) => `${status} ${outcome}`))).toEqual(new Set(['502 executed']));
+  expect(new Set(responses.map(({ status, outcome }) => `${status} ${outcome}`))).toEqual(new Set(['502 executed']));
   expect((await fetchOnce(cluster.url)).body).toBe('page');
   expect(cluster.output()).toContain('84 bytes before its Content-Length');
 });

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
 import { startCluster } from './support/cluster.ts';
 import { runLimpet } from './support/command.ts';
-import { createUsers, type Load, startLoad } from './support/load.ts';
+import { createUsers, type RunningLoad, startLoad } from './support/load.ts';
 import { operate } from './support/operate.ts';
 
-async function expectUnharmed(load: Load): Promise<void> {
+async function expectUnharmed(load: RunningLoad): Promise<void> {
   const tally = await load.end();
   expect(tally).toMatchObject({ failedReads: 0, lost: 0, doubled: 0, refused: 0, failedWrites: 0, notes: [] });
   expect(load.otherFailures).toBe(0);

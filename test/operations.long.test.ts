@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { type Cluster, startCluster } from './support/cluster.ts';
+import { type SpawnedCluster, startCluster } from './support/cluster.ts';
 import { createUsers, startLoad } from './support/load.ts';
 import { operate } from './support/operate.ts';
 import { readStatus } from './support/status.ts';
@@ -20,7 +20,7 @@ interface Seen {
 }
 
 /** What the status says of the move under way, look by look, until `over`. */
-async function watch(cluster: Cluster, over: Promise<unknown>): Promise<readonly Seen[]> {
+async function watch(cluster: SpawnedCluster, over: Promise<unknown>): Promise<readonly Seen[]> {
   const seen: Seen[] = [];
   let isOver = false;
   void over.finally(() => {

@@ -4,7 +4,7 @@ import { release } from '@limpet/core';
 import { expect, test } from 'vitest';
 import { killSupervisor, startAgain } from './support/adoption.ts';
 import { Client } from './support/client.ts';
-import { type Cluster, counterApp, startCluster } from './support/cluster.ts';
+import { counterApp, type SpawnedCluster, startCluster } from './support/cluster.ts';
 import { runLimpet } from './support/command.ts';
 import { createUsers, startLoad } from './support/load.ts';
 import { waitUntil } from './support/wait-until.ts';
@@ -15,7 +15,7 @@ const asOlder = (contract: number): string =>
 const names = /limpet 0\.0\.9 runs in .*, and this is 0\.1\.0, .*`limpet stop`/;
 
 /** A cluster of limpet 0.0.9, with the session of somebody who has counted to 1. */
-async function startOlder(): Promise<{ readonly older: Cluster; readonly id: string }> {
+async function startOlder(): Promise<{ readonly older: SpawnedCluster; readonly id: string }> {
   const older = await startCluster({ nodes: 2, env: { NODE_OPTIONS: asOlder(0) } });
   const client = new Client(older.url);
   await client.post('/api/counter');
@@ -24,13 +24,13 @@ async function startOlder(): Promise<{ readonly older: Cluster; readonly id: str
   return { older, id };
 }
 
-async function limpetIn({ folder, runDir }: Cluster, ...args: string[]) {
+async function limpetIn({ folder, runDir }: SpawnedCluster, ...args: string[]) {
   const { code, stdout, stderr } = await runLimpet([...args, '--run-dir', runDir], { folder, timeoutMs: 60_000 });
   return { code, output: stdout + stderr };
 }
 const startArgs = ['start', counterApp, '--port', '0', '--admin-port', '0', '--log', 'pretty'] as const;
 
-async function countedOn(older: Cluster, id: string): Promise<unknown> {
+async function countedOn(older: SpawnedCluster, id: string): Promise<unknown> {
   const newer = await startCluster({ folder: older.folder, nodes: 2 });
   const client = new Client(newer.url);
   client.cookies.set('JSESSIONID', id);

@@ -1,13 +1,13 @@
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Client } from './support/client.ts';
-import { type Cluster, endClusters, startClusterForFile } from './support/cluster.ts';
+import { endClusters, type SpawnedCluster, startClusterForFile } from './support/cluster.ts';
 import { runLimpet } from './support/command.ts';
 import { waitUntil } from './support/wait-until.ts';
 
 /** What users and apps say, and what of it comes out of the commands. */
 
-let cluster: Cluster;
+let cluster: SpawnedCluster;
 let user: Client;
 beforeAll(async () => {
   const app = fileURLToPath(new URL('fixtures/talkative-app.mjs', import.meta.url));

@@ -1,10 +1,11 @@
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { type Cluster, startCluster } from './support/cluster.ts';
+import { type SpawnedCluster, startCluster } from './support/cluster.ts';
 import { waitUntil } from './support/wait-until.ts';
 
 const app = fileURLToPath(new URL('fixtures/file-app.mjs', import.meta.url));
-const told = ({ events }: Cluster) => events.filter(({ msg }) => String(msg).includes('written by several processes'));
+const told = ({ events }: SpawnedCluster) =>
+  events.filter(({ msg }) => String(msg).includes('written by several processes'));
 
 test('overwritten file: two nodes save their memory to one file: told once, with the page; one node: nothing to tell', async () => {
   const cluster = await startCluster({ app, nodes: 2 });

@@ -2,12 +2,12 @@ import { Agent } from 'node:http';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Client, fetchOnce, keptConnections } from './support/client.ts';
-import { type Cluster, endClusters, startClusterForFile } from './support/cluster.ts';
+import { endClusters, type SpawnedCluster, startClusterForFile } from './support/cluster.ts';
 import { runLimpet } from './support/command.ts';
 
 const app = fileURLToPath(new URL('./fixtures/own-sessions-app.mjs', import.meta.url));
 const all = ['n1', 'n2', 'n3'];
-let cluster: Cluster;
+let cluster: SpawnedCluster;
 
 beforeAll(async () => {
   cluster = await startClusterForFile({ app, nodes: 3, balancers: 2 });
@@ -21,14 +21,14 @@ const agentOf = (user: number) => ({ 'user-agent': `browser ${user}` });
 
 /** Visits one after the other; gives the nodes and what they have counted. */
 async function visit(client: Client, path: string, times: number, headers = agentOf(++users)): Promise<string[]> {
-  const answers: string[] = [];
+  const responses: string[] = [];
   for (let at = 0; at < times; at++) {
     const { body, headers: given } = await client.get(path, { headers });
     for (const name of ['x-session-id', 'authorization'] as const)
       if (given[name] !== undefined) Object.assign(headers, { [name]: given[name] });
-    answers.push(body);
+    responses.push(body);
   }
-  return answers;
+  return responses;
 }
 
 test.each(['/uuid', '/number', '/header', '/bearer', '/agent', '/build'])(
@@ -36,9 +36,9 @@ test.each(['/uuid', '/number', '/header', '/bearer', '/agent', '/build'])(
   async (path) => {
     const homes = new Set<string>();
     for (let user = 0; user < 30; user++) {
-      const answers = await visit(newUser(), path, 3);
-      const [home = ''] = answers[0]?.split(' ') ?? [];
-      expect(answers).toEqual([1, 2, 3].map((count) => `${home} ${count}`));
+      const responses = await visit(newUser(), path, 3);
+      const [home = ''] = responses[0]?.split(' ') ?? [];
+      expect(responses).toEqual([1, 2, 3].map((count) => `${home} ${count}`));
       homes.add(home);
     }
     expect([...homes].sort()).toEqual(all);
@@ -49,8 +49,8 @@ test('an app with its own sessions: what a new user asks for at once goes to one
   for (let user = 0; user < 5; user++) {
     const client = newUser();
     const headers = { 'accept-language': 'en', 'x-slow': '1', ...agentOf(++users) };
-    const answers = await Promise.all(Array.from({ length: 6 }, () => client.get('/agent', { headers })));
-    const homes = answers.map(({ body }) => body.split(' ')[0]);
+    const responses = await Promise.all(Array.from({ length: 6 }, () => client.get('/agent', { headers })));
+    const homes = responses.map(({ body }) => body.split(' ')[0]);
     expect(new Set(homes).size).toBe(1);
     expect(await visit(client, '/agent', 1, headers)).toEqual([`${homes[0]} 7`]);
   }

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { parseSessionId, sipKey } from '../packages/core/src/index.ts';
 import { deriveKeys } from '../packages/supervisor/src/keys.ts';
 import { Client } from './support/client.ts';
-import { type Cluster, endClusters, startClusterForFile, temporaryFolder } from './support/cluster.ts';
+import { endClusters, type SpawnedCluster, startClusterForFile, temporaryFolder } from './support/cluster.ts';
 import { runLimpet } from './support/command.ts';
 import { waitUntil } from './support/wait-until.ts';
 
@@ -19,7 +19,7 @@ let ends = '';
 let secrets = '';
 const oldSecret = 'a first secret that is long enough';
 const newSecret = 'a second secret that is long enough';
-let cluster: Cluster;
+let cluster: SpawnedCluster;
 let user: Client;
 
 const greet = (text: string) => writeFileSync(join(folder, 'greeting.mjs'), `export const greeting = ${text};\n`);
@@ -35,8 +35,8 @@ async function countWhile(work: Promise<unknown>): Promise<void> {
   });
   let { count } = (await user.get('/')).json<{ count: number }>();
   while (!isOver) {
-    const answer = await user.post('/');
-    expect([answer.status, answer.json().count]).toEqual([200, ++count]);
+    const response = await user.post('/');
+    expect([response.status, response.json().count]).toEqual([200, ++count]);
   }
   await work;
 }
@@ -75,8 +75,8 @@ afterAll(() => {
 test("pm2: an app that says process.send('ready') when it is warm: no request before", async () => {
   expect((await user.post('/')).json()).toMatchObject({ isWarm: true, greeting: 'hello', count: 1 });
   for (let node = 0; node < nodes; node += 1) {
-    const answer = await fetch(`http://127.0.0.1:${inspectPort + node}/json/version`);
-    expect(await answer.json()).toMatchObject({ 'Protocol-Version': '1.1' });
+    const response = await fetch(`http://127.0.0.1:${inspectPort + node}/json/version`);
+    expect(await response.json()).toMatchObject({ 'Protocol-Version': '1.1' });
   }
 });
 

@@ -3,16 +3,16 @@ import { writeFileSync } from 'node:fs';
 import { Agent, type IncomingMessage, type ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
-import { Program } from '../packages/balancer/testing/program.ts';
+import { TestUpstream } from '../packages/balancer/testing/program.ts';
 import type { PoolStatus } from '../packages/supervisor/src/pools/pool-status.ts';
 import { Client, fetchOnce, keptConnections } from './support/client.ts';
-import { type Cluster, startCluster, temporaryFolder } from './support/cluster.ts';
-import { Described } from './support/openapi.ts';
+import { type SpawnedCluster, startCluster, temporaryFolder } from './support/cluster.ts';
+import { OpenApiCoverage } from './support/openapi.ts';
 import { operate } from './support/operate.ts';
 import { waitUntil } from './support/wait-until.ts';
 
-const described = new Described(new URL('../docs/openapi.json', import.meta.url));
-const programs = new Map<string, Program>();
+const described = new OpenApiCoverage(new URL('../docs/openapi.json', import.meta.url));
+const programs = new Map<string, TestUpstream>();
 
 afterEach(async () => {
   for (const program of programs.values()) await program.die();
@@ -37,7 +37,8 @@ const isCanary = (name: string): boolean => name.startsWith('c');
 
 /** Starts four programs, two of which run v2, and a cluster in front of them. `share` gives v2 another one while it runs. */
 async function serve(stickiness: string) {
-  for (const name of ['n1', 'n2', 'c1', 'c2']) programs.set(name, await new Program(name, sessionsOf(name)).listen());
+  for (const name of ['n1', 'n2', 'c1', 'c2'])
+    programs.set(name, await new TestUpstream(name, sessionsOf(name)).listen());
   const upstream = Object.fromEntries(
     [...programs].map(([name, { plan }]) => [name, isCanary(name) ? `${plan.url};version=v2` : plan.url]),
   );
@@ -55,10 +56,10 @@ async function serve(stickiness: string) {
   return { cluster, share };
 }
 
-async function statusOf(cluster: Cluster): Promise<PoolStatus> {
-  const answer = await fetchOnce(`${cluster.adminUrl}/api/status`);
-  expect(described.check('GET /api/status', answer)).toBeNull();
-  return answer.json<{ readonly pools: readonly [PoolStatus] }>().pools[0];
+async function statusOf(cluster: SpawnedCluster): Promise<PoolStatus> {
+  const response = await fetchOnce(`${cluster.adminUrl}/api/status`);
+  expect(described.check('GET /api/status', response)).toBeNull();
+  return response.json<{ readonly pools: readonly [PoolStatus] }>().pools[0];
 }
 
 test.each([

@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
 import { killSupervisor, startAgain } from './support/adoption.ts';
 import { Client, keptConnections } from './support/client.ts';
-import { type Cluster, startCluster } from './support/cluster.ts';
+import { type SpawnedCluster, startCluster } from './support/cluster.ts';
 import { runLimpet } from './support/command.ts';
 import { isRunning } from './support/processes.ts';
 import { waitUntil } from './support/wait-until.ts';
@@ -52,7 +52,7 @@ test('a cluster without an app: both balancers and the supervisor are killed: no
       expect([node, count]).toEqual([homes.get(user), String(visits)]);
     }
   };
-  const killBalancer = async (cluster: Cluster, at: number): Promise<void> => {
+  const killBalancer = async (cluster: SpawnedCluster, at: number): Promise<void> => {
     const pid = Number((await cluster.status()).balancers[at]?.pid);
     process.kill(pid, 'SIGKILL');
     await waitUntil(() => !isRunning(pid), { what: 'the end of a balancer' });

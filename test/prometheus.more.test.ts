@@ -4,10 +4,10 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
-import { Program } from '../packages/balancer/testing/program.ts';
+import { TestUpstream } from '../packages/balancer/testing/program.ts';
 import { metrics } from '../packages/supervisor/src/metrics.ts';
 import { Client, fetchOnce } from './support/client.ts';
-import { type Cluster, startCluster, temporaryFolder } from './support/cluster.ts';
+import { type SpawnedCluster, startCluster, temporaryFolder } from './support/cluster.ts';
 import { runCommand } from './support/command.ts';
 import { waitUntil } from './support/wait-until.ts';
 
@@ -18,7 +18,7 @@ const isInstalled = await runCommand('promtool', ['--version']).then(
 const alerts = (name: string): string => fileURLToPath(new URL(`../docs/alerts/${name}`, import.meta.url));
 
 /** Prometheus as Debian has it, on a free port. */
-async function startPrometheus(cluster: Cluster): Promise<(query: string) => Promise<readonly Sample[]>> {
+async function startPrometheus(cluster: SpawnedCluster): Promise<(query: string) => Promise<readonly Sample[]>> {
   const folder = temporaryFolder();
   mkdirSync(join(folder, 'data'));
   const config = {
@@ -62,7 +62,7 @@ test.skipIf(!isInstalled)(
   'a real Prometheus scrapes a cluster while a node dies: counts go on, and nothing is complained of',
   async () => {
     const folder = temporaryFolder();
-    const program = await new Program('n1').listen();
+    const program = await new TestUpstream('n1').listen();
     onTestFinished(() => program.die());
     const pools = { shop: { paths: ['/shop'], upstream: { n1: program.plan.url } } };
     writeFileSync(join(folder, 'limpet.config.json'), JSON.stringify({ pools }));

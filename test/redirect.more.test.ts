@@ -1,15 +1,15 @@
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { eventOf, killSupervisor, startAgain } from './support/adoption.ts';
-import { type Cluster, startCluster } from './support/cluster.ts';
+import { type SpawnedCluster, startCluster } from './support/cluster.ts';
 import { waitUntil } from './support/wait-until.ts';
 
 const fixture = (name: string): string => fileURLToPath(new URL(`./fixtures/tls/${name}`, import.meta.url));
 const flags = ['--tls-cert', fixture('one.cert.pem'), '--tls-key', fixture('one.key.pem'), '--redirect-port', '0'];
 
-const redirectOf = (cluster: Cluster): string => String(eventOf(cluster, 'ready')?.['redirectUrl']);
+const redirectOf = (cluster: SpawnedCluster): string => String(eventOf(cluster, 'ready')?.['redirectUrl']);
 
-async function replaceBalancer(cluster: Cluster): Promise<void> {
+async function replaceBalancer(cluster: SpawnedCluster): Promise<void> {
   const pidOf = async () => (await cluster.status()).balancers[0]?.pid ?? null;
   const before = await pidOf();
   process.kill(Number(before), 'SIGKILL');

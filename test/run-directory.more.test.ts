@@ -2,12 +2,12 @@ import { readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { Client } from './support/client.ts';
-import { type Cluster, startCluster } from './support/cluster.ts';
+import { type SpawnedCluster, startCluster } from './support/cluster.ts';
 import { runLimpet } from './support/command.ts';
 import { movedTo } from './support/full-stop.ts';
 import { waitUntil } from './support/wait-until.ts';
 
-const isRenewed = ({ events }: Cluster): boolean =>
+const isRenewed = ({ events }: SpawnedCluster): boolean =>
   events.some(({ msg }) => String(msg).includes('has been made anew'));
 
 test.each([

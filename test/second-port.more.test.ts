@@ -4,7 +4,7 @@ import { connect as connectHttp2 } from 'node:http2';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { type Cluster, startCluster } from './support/cluster.ts';
+import { type SpawnedCluster, startCluster } from './support/cluster.ts';
 import { waitUntil } from './support/wait-until.ts';
 
 const app = fileURLToPath(new URL('fixtures/two-ports-app.mjs', import.meta.url));
@@ -29,22 +29,22 @@ async function greeting(port: number): Promise<string> {
 /** What a service that takes streams of HTTP/2 answers. */
 async function firstOf(port: number): Promise<string> {
   const session = connectHttp2(`http://127.0.0.1:${port}`);
-  let answer = '';
-  for await (const piece of session.request({ ':path': '/' }).setEncoding('utf8')) answer += piece;
+  let response = '';
+  for await (const piece of session.request({ ':path': '/' }).setEncoding('utf8')) response += piece;
   session.close();
-  return answer;
+  return response;
 }
 /** What a datagram is answered with; null: nothing. */
 async function echoOf(port: number): Promise<string | null> {
   const socket = createSocket('udp4');
   socket.on('error', () => {});
   socket.send('?', port, '127.0.0.1');
-  const answer = once(socket, 'message', { signal: AbortSignal.timeout(500) });
-  const [message] = await answer.catch(() => [null]);
+  const response = once(socket, 'message', { signal: AbortSignal.timeout(500) });
+  const [message] = await response.catch(() => [null]);
   socket.close();
   return message === null ? null : String(message);
 }
-const linesAbout = (cluster: Cluster, port: number): readonly unknown[] =>
+const linesAbout = (cluster: SpawnedCluster, port: number): readonly unknown[] =>
   cluster.events
     .filter(({ msg }) => String(msg).includes(`limpet: port ${port} of the app`))
     .map(({ node, msg }) => [node, msg]);
@@ -71,7 +71,7 @@ test('second port: open at one node where the app asked for it, told in one line
   await metrics.close();
   const scrape = () =>
     fetch(`http://127.0.0.1:${metrics.port}/`)
-      .then((answer) => answer.text())
+      .then((response) => response.text())
       .catch(() => '');
   await waitUntil(async () => /^metrics of n[123]$/.test(await scrape()));
 

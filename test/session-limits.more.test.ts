@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { Client } from './support/client.ts';
-import { type Cluster, startCluster } from './support/cluster.ts';
+import { type SpawnedCluster, startCluster } from './support/cluster.ts';
 import { runLimpet } from './support/command.ts';
 import { waitUntil } from './support/wait-until.ts';
 
@@ -15,12 +15,12 @@ interface Heaviest {
   }[];
 }
 
-async function heaviest(cluster: Cluster, ...flags: readonly string[]): Promise<Heaviest> {
+async function heaviest(cluster: SpawnedCluster, ...flags: readonly string[]): Promise<Heaviest> {
   const found = await runLimpet(['sessions', '--top', '--json', ...flags, '--run-dir', cluster.runDir]);
   return JSON.parse(found.stdout);
 }
 
-const written = (cluster: Cluster): string => {
+const written = (cluster: SpawnedCluster): string => {
   const logs = join(cluster.runDir, 'logs');
   return readdirSync(logs)
     .map((name) => readFileSync(join(logs, name), 'utf8'))

@@ -1,15 +1,15 @@
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
 import { hasProgram, startMemcached, startRedis } from '../packages/session/testing/server.ts';
-import { type Answer, Client } from './support/client.ts';
+import { Client, type TestResponse } from './support/client.ts';
 import { startCluster } from './support/cluster.ts';
 import { operate } from './support/operate.ts';
 
 const fileOf = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
 
-function expectRefused(answer: Answer): void {
-  expect([answer.status, answer.outcome, answer.headers['retry-after']]).toEqual([503, 'not-executed', '1']);
-  expect(answer.body).toContain('LIMPET_SESSION_SCHEMA');
+function expectRefused(response: TestResponse): void {
+  expect([response.status, response.outcome, response.headers['retry-after']]).toEqual([503, 'not-executed', '1']);
+  expect(response.body).toContain('LIMPET_SESSION_SCHEMA');
 }
 
 /** Three versions of an app, each of a higher schema: v2 comes and is taken back, then v3 comes. */

@@ -3,12 +3,12 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { Client } from './support/client.ts';
-import { type Cluster, limpetBin, startCluster } from './support/cluster.ts';
+import { limpetBin, type SpawnedCluster, startCluster } from './support/cluster.ts';
 import { killAll } from './support/processes.ts';
 import { startSteadyLoad } from './support/steady-load.ts';
 import { waitUntil } from './support/wait-until.ts';
 
-const nothingLeft = (cluster: Cluster): Promise<boolean> =>
+const nothingLeft = (cluster: SpawnedCluster): Promise<boolean> =>
   waitUntil(() => cluster.pids().length === 0, { timeout: 3_000, what: 'the last process to end' });
 
 const ways: readonly (readonly [string, (pid: number) => void])[] = [

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Client } from './support/client.ts';
-import { type Cluster, endClusters, startClusterForFile } from './support/cluster.ts';
+import { endClusters, type SpawnedCluster, startClusterForFile } from './support/cluster.ts';
 import { HeldClients } from './support/held-clients.ts';
 import { connectionsTo } from './support/processes.ts';
 import { waitUntil } from './support/wait-until.ts';
@@ -8,7 +8,7 @@ import { waitUntil } from './support/wait-until.ts';
 // As they are by default, but short: how long is shown by unit tests.
 const limits = ['--first-byte', '2s', '--head-time', '2s', '--body-grace', '1s', '--write-stall', '2s'];
 
-let cluster: Cluster;
+let cluster: SpawnedCluster;
 beforeAll(async () => {
   cluster = await startClusterForFile({ nodes: 2, flags: limits });
 });

@@ -85,11 +85,11 @@ test('no node ready: 503 not-executed with Retry-After at the deadline, served a
   await waitUntil(async () => (await cluster.status()).nodes.every(({ health }) => health !== 'alive'), {
     what: 'death',
   });
-  const answer = await fetchOnce(cluster.url, { headers: { accept: 'application/json' } });
-  expect(answer.status).toBe(503);
-  expect(answer.outcome).toBe('not-executed');
-  expect(Number(answer.headers['retry-after'])).toBeGreaterThan(0);
-  expect(answer.headers['content-type']).toContain('application/problem+json');
+  const response = await fetchOnce(cluster.url, { headers: { accept: 'application/json' } });
+  expect(response.status).toBe(503);
+  expect(response.outcome).toBe('not-executed');
+  expect(Number(response.headers['retry-after'])).toBeGreaterThan(0);
+  expect(response.headers['content-type']).toContain('application/problem+json');
   rmSync(hold);
   await cluster.settled();
   expect((await fetchOnce(cluster.url)).status).toBe(200);

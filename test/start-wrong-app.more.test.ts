@@ -2,9 +2,9 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { fetchOnce } from './support/client.ts';
-import { type Cluster, endClusters, startClusterForFile, temporaryFolder } from './support/cluster.ts';
+import { endClusters, type SpawnedCluster, startClusterForFile, temporaryFolder } from './support/cluster.ts';
 import { runLimpet } from './support/command.ts';
-import type { Status } from './support/status.ts';
+import type { StatusJson } from './support/status.ts';
 import { waitUntil } from './support/wait-until.ts';
 
 const apps = {
@@ -17,7 +17,7 @@ const apps = {
 } as const;
 
 type Name = keyof typeof apps;
-const clusters = new Map<Name, Cluster>();
+const clusters = new Map<Name, SpawnedCluster>();
 
 // All at once: each waits most of the time, between one start and the next.
 beforeAll(async () => {
@@ -30,7 +30,7 @@ beforeAll(async () => {
 });
 afterAll(() => endClusters());
 
-function clusterOf(name: Name): Cluster {
+function clusterOf(name: Name): SpawnedCluster {
   const cluster = clusters.get(name);
   if (!cluster) throw new Error(`no cluster ${name}`);
   return cluster;
@@ -68,7 +68,7 @@ test('start: one node of two cannot start: the other serves, status says why', a
     },
     { timeout: 40_000, what: 'n2 to be given up' },
   );
-  const reasonIn = ({ nodes }: Status) => nodes.find(({ id }) => id === 'n2')?.reason;
+  const reasonIn = ({ nodes }: StatusJson) => nodes.find(({ id }) => id === 'n2')?.reason;
   const asked = await runLimpet(['status', '--json', '--run-dir', cluster.runDir]);
   expect(reasonIn(JSON.parse(asked.stdout))).toContain('n2 has no disk');
   // Everybody on the machine can ask the admin port: the app's words are for who can read its output.

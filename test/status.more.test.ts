@@ -5,7 +5,7 @@ import { fetchOnce } from './support/client.ts';
 import { startCluster } from './support/cluster.ts';
 import { runLimpet } from './support/command.ts';
 import { createUsers, readOnce } from './support/load.ts';
-import type { DeathFigures } from './support/status.ts';
+import type { DeathJson } from './support/status.ts';
 import { waitUntil } from './support/wait-until.ts';
 
 test('status: a death: the line, status and the command tell the same measured figures', async () => {
@@ -23,7 +23,7 @@ test('status: a death: the line, status and the command tell the same measured f
   expect(killed.code).toBe(0);
   await cluster.settled();
   const line = await waitUntil(() => cluster.events.find(({ event }) => event === 'death'), { what: 'the death line' });
-  const told = line as unknown as DeathFigures & { readonly msg: string };
+  const told = line as unknown as DeathJson & { readonly msg: string };
   const status = (await cluster.status()).lastDeaths.at(-1);
   expect(status).toMatchObject({ node: 'n2', how: 'SIGKILL', sessions: theirs });
   for (const key of ['node', 'sessions', 'took', 'servedAfterMs', 'copiesAfterMs', 'backAfterMs'] as const) {

@@ -19,7 +19,7 @@ test('long poll: 30 s of silence, then a write: answered and kept', async () => 
   const cluster = await startCluster();
   const client = new Client(cluster.url);
   await client.post('/api/counter');
-  const answer = await client.get('/long-poll?ms=30000', { timeoutMs: 45_000 });
-  expect(answer.json().polls).toBe(1);
+  const response = await client.get('/long-poll?ms=30000', { timeoutMs: 45_000 });
+  expect(response.json().polls).toBe(1);
   client.close();
 });

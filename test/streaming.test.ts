@@ -1,9 +1,9 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Client } from './support/client.ts';
-import { type Cluster, endClusters, startClusterForFile } from './support/cluster.ts';
+import { endClusters, type SpawnedCluster, startClusterForFile } from './support/cluster.ts';
 import { drain, eventsOf, openStream } from './support/streams.ts';
 
-let cluster: Cluster;
+let cluster: SpawnedCluster;
 beforeAll(async () => {
   // More requests of one session at once than a balancer takes by itself.
   cluster = await startClusterForFile({ balancers: 2, flags: ['--session-requests', '100'] });
@@ -15,9 +15,9 @@ const at = (path: string): URL => new URL(path, cluster.url);
 test('one session: 100 POSTs at once through two balancers, each adds 1: exactly 100, each value once', async () => {
   const client = new Client(cluster.url);
   await client.post('/append', 'first');
-  const answers = await Promise.all(Array.from({ length: 100 }, () => client.post('/api/counter')));
-  expect(answers.filter(({ status }) => status !== 200)).toEqual([]);
-  const counts = answers.map((answer) => Number(answer.json().count)).sort((a, b) => a - b);
+  const responses = await Promise.all(Array.from({ length: 100 }, () => client.post('/api/counter')));
+  expect(responses.filter(({ status }) => status !== 200)).toEqual([]);
+  const counts = responses.map((response) => Number(response.json().count)).sort((a, b) => a - b);
   expect(counts.at(-1)).toBe(100);
   expect((await client.get('/api/counter')).json().count).toBe(100);
   expect((await client.get('/list')).json().list).toEqual(['first']);
@@ -72,7 +72,7 @@ test('head flushed early: the session changes afterwards: the body waits for the
 test('long poll: 3 s of silence, then a write: answered and kept', async () => {
   const client = new Client(cluster.url);
   await client.post('/api/counter');
-  const answer = await client.get('/long-poll?ms=3000');
-  expect(answer.json().polls).toBe(1);
+  const response = await client.get('/long-poll?ms=3000');
+  expect(response.json().polls).toBe(1);
   client.close();
 });

@@ -8,14 +8,20 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { fetchOnce } from './support/client.ts';
-import { type Cluster, endClusters, startCluster, startClusterForFile, temporaryFolder } from './support/cluster.ts';
+import {
+  endClusters,
+  type SpawnedCluster,
+  startCluster,
+  startClusterForFile,
+  temporaryFolder,
+} from './support/cluster.ts';
 import { runLimpet } from './support/command.ts';
 import { startedWith } from './support/processes.ts';
 import { waitUntil } from './support/wait-until.ts';
 
 const fixture = (name: string): string => fileURLToPath(new URL(`fixtures/tls/${name}`, import.meta.url));
 
-let cluster: Cluster;
+let cluster: SpawnedCluster;
 let certificate: string;
 let port: number;
 beforeAll(async () => {

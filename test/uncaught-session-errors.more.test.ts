@@ -3,12 +3,12 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { Client } from './support/client.ts';
-import { type Cluster, endClusters, startClusterForFile } from './support/cluster.ts';
+import { endClusters, type SpawnedCluster, startClusterForFile } from './support/cluster.ts';
 import { waitUntil } from './support/wait-until.ts';
 
 const app = fileURLToPath(new URL('./apps/uncaught.mjs', import.meta.url));
 const places = ['async', 'timer', 'emitter', 'promise', 'upload', 'stream', 'save', 'wrapped'];
-let cluster: Cluster;
+let cluster: SpawnedCluster;
 beforeAll(async () => {
   cluster = await startClusterForFile({ app, nodes: 1, flags: ['--session-bytes', '64k'] });
 });
@@ -48,8 +48,8 @@ test.each([
   'uncaught session errors: %s: the request is refused wherever it was thrown, and its node goes on',
   async (framework, told) => {
     for (const [what, expected] of Object.entries(told)) {
-      const answers = await Promise.all(places.map((where) => slip(framework, where, what)));
-      expect([what, answers]).toEqual([what, places.map(() => expected)]);
+      const responses = await Promise.all(places.map((where) => slip(framework, where, what)));
+      expect([what, responses]).toEqual([what, places.map(() => expected)]);
     }
     expect(deaths()).toEqual([]);
   },

@@ -10,10 +10,10 @@ test('POSTs without a key through 6 kills: each is answered, or told that it ran
   const uncertain = users.map(() => 0);
   const outcomes = new Set<string>();
   const post = async (at: number): Promise<void> => {
-    const answer = await users[at]?.client.post('/api/counter');
-    outcomes.add(`${answer?.status} ${answer?.outcome}`);
+    const response = await users[at]?.client.post('/api/counter');
+    outcomes.add(`${response?.status} ${response?.outcome}`);
     // `executed`: it ran, so it must be in the count like an acknowledged one.
-    const hasRun = answer?.status === 200 || answer?.outcome === 'executed';
+    const hasRun = response?.status === 200 || response?.outcome === 'executed';
     const tally = hasRun ? acknowledged : uncertain;
     tally[at] = (tally[at] ?? 0) + 1;
   };

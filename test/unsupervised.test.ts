@@ -1,11 +1,11 @@
 import { release } from '@limpet/core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Client } from './support/client.ts';
-import { type Cluster, endClusters, startClusterForFile } from './support/cluster.ts';
+import { endClusters, type SpawnedCluster, startClusterForFile } from './support/cluster.ts';
 import { runLimpet } from './support/command.ts';
 import { waitUntil } from './support/wait-until.ts';
 
-let cluster: Cluster;
+let cluster: SpawnedCluster;
 const command = (...words: readonly string[]) => runLimpet([...words, '--run-dir', cluster.runDir]);
 beforeAll(async () => {
   cluster = await startClusterForFile({ balancers: 2 });

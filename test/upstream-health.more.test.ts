@@ -1,18 +1,18 @@
 import { afterEach, expect, test } from 'vitest';
-import { Program } from '../packages/balancer/testing/program.ts';
+import { TestUpstream } from '../packages/balancer/testing/program.ts';
 import type { PoolStatus } from '../packages/supervisor/src/pools/pool-status.ts';
-import { type Cluster, startCluster } from './support/cluster.ts';
+import { type SpawnedCluster, startCluster } from './support/cluster.ts';
 import { operate } from './support/operate.ts';
 import { waitUntil } from './support/wait-until.ts';
 
-const programs: Program[] = [];
+const programs: TestUpstream[] = [];
 
 afterEach(async () => {
   for (const program of programs.splice(0)) await program.die();
 });
 
 async function startPrograms(): Promise<readonly string[]> {
-  for (const name of ['n1', 'n2']) programs.push(await new Program(name).listen());
+  for (const name of ['n1', 'n2']) programs.push(await new TestUpstream(name).listen());
   return programs.map(({ plan }) => `${plan.name}=${plan.url}`);
 }
 
@@ -22,27 +22,27 @@ class Visitor {
   #cookie = '';
   /** Several that look alike would be taken for one that sends its first requests together. */
   readonly #agent = `visitor ${Visitor.#count++}`;
-  readonly #cluster: Pick<Cluster, 'url'>;
+  readonly #cluster: Pick<SpawnedCluster, 'url'>;
 
-  constructor(cluster: Pick<Cluster, 'url'>) {
+  constructor(cluster: Pick<SpawnedCluster, 'url'>) {
     this.#cluster = cluster;
   }
 
   async visit(): Promise<string> {
     const headers = { cookie: this.#cookie, 'user-agent': this.#agent, connection: 'close' };
-    const answer = await fetch(this.#cluster.url, { headers });
-    this.#cookie = answer.headers.getSetCookie()[0]?.split(';')[0] ?? this.#cookie;
-    return answer.ok ? answer.text() : `status ${answer.status}`;
+    const response = await fetch(this.#cluster.url, { headers });
+    this.#cookie = response.headers.getSetCookie()[0]?.split(';')[0] ?? this.#cookie;
+    return response.ok ? response.text() : `status ${response.status}`;
   }
 }
 
 /** `n1 up serve, n2 down serve`, as `limpet status` tells it. */
-async function look(cluster: Cluster): Promise<string> {
+async function look(cluster: SpawnedCluster): Promise<string> {
   const { pools } = (await cluster.status()) as unknown as { readonly pools: readonly PoolStatus[] };
   return pools.flatMap(({ upstreams }) => upstreams.map((one) => `${one.name} ${one.health} ${one.mode}`)).join(', ');
 }
 
-const until = (cluster: Cluster, wanted: string) =>
+const until = (cluster: SpawnedCluster, wanted: string) =>
   waitUntil(async () => (await look(cluster)) === wanted, { timeout: 30_000, what: wanted });
 
 test('an upstream dies and comes back: its users go elsewhere without an error and stay there; status, metrics and log tell it', async () => {

@@ -61,12 +61,12 @@ test('200 users moved, then the supervisor and a node killed: each is where he w
 
 /** Where each of them is; his counter says what it did. */
 async function nodesOf(users: readonly User[]): Promise<readonly string[]> {
-  const answers = [];
+  const responses = [];
   for (let from = 0; from < users.length; from += 50) {
     const some = users.slice(from, from + 50).map(({ client }) => client.get('/api/counter'));
-    answers.push(...(await Promise.all(some)));
+    responses.push(...(await Promise.all(some)));
   }
-  const shown = answers.map((answer) => answer.json<{ node: string; count: number }>());
+  const shown = responses.map((response) => response.json<{ node: string; count: number }>());
   expect(shown.map(({ count }) => count)).toEqual(Array(users.length).fill(1));
   return shown.map(({ node }) => node);
 }

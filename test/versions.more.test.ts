@@ -29,8 +29,8 @@ test('a canary under load: a share of new users sees it, each for good; a link l
     ['n3', 'v2'],
   ] as const) {
     const link = (await operate(cluster, 'canary', 'link', '--to', place)).trim();
-    const answer = await tester?.client.get(new URL(link).pathname);
-    expect([answer?.status, answer?.headers.location]).toEqual([303, '/']);
+    const response = await tester?.client.get(new URL(link).pathname);
+    expect([response?.status, response?.headers.location]).toEqual([303, '/']);
     expect(await versionsSeen(cluster, old.slice(0, 1))).toEqual([version]);
   }
 

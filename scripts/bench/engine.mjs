@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createHomeTest, createRank, parseSessionId, sessionLimitsDefault, sipKey } from '@limpet/core';
 import { SessionLog } from '@limpet/transport';
-import { createMint, LogEngine } from '@limpet/worker';
+import { createSessionIdGenerator, LogEngine } from '@limpet/worker';
 
 const key = sipKey(new Uint8Array(16).fill(3));
 
@@ -29,7 +29,7 @@ export function startEngine({ folder = makeLogFolder(), node = 'n1', ring = [nod
     incarnation: 1,
     log,
     rank: createRank(key),
-    mint: createMint(node, createHomeTest(key), [key], () => engine.view),
+    mint: createSessionIdGenerator(node, createHomeTest(key), [key], () => engine.view),
     parse: (text) => parseSessionId(text, [key]),
     deadlineMs: 10_000,
     idleMs: 3_600_000,

@@ -23,13 +23,13 @@ function count(req) {
   return req.session.count ?? 0;
 }
 
-function answerPlain(req, res) {
-  const answer = () => {
+function respondPlain(req, res) {
+  const respond = () => {
     const text = JSON.stringify({ count: count(req) });
     res.writeHead(200, { 'content-type': 'application/json', 'content-length': text.length }).end(text);
   };
-  if (withSession === null) answer();
-  else withSession(req, res, answer);
+  if (withSession === null) respond();
+  else withSession(req, res, respond);
 }
 
 async function makeExpress() {
@@ -40,5 +40,5 @@ async function makeExpress() {
   return app.all('/', (req, res) => res.json({ count: count(req) }));
 }
 
-const server = createServer({ keepAliveTimeout: 0 }, process.env.APP === 'plain' ? answerPlain : await makeExpress());
+const server = createServer({ keepAliveTimeout: 0 }, process.env.APP === 'plain' ? respondPlain : await makeExpress());
 server.listen(process.env.SOCKET ?? process.env.PORT ?? 3000, () => process.send?.(server.address()));

@@ -23,8 +23,8 @@ test.each(Object.keys(apps))('adapters: %s without a cluster: log-in, changes in
   const other = new Client(client.url);
   const ask = async (method: string, path: string, cookie?: string) => {
     const headers = { 'x-app': app, ...(cookie && { cookie }) };
-    const answer = await (cookie === undefined ? client : other).send(path, { method, headers });
-    return [answer.status < 300, answer.json()];
+    const response = await (cookie === undefined ? client : other).send(path, { method, headers });
+    return [response.status < 300, response.json()];
   };
   const nobody = [true, { node: null, name: null, since: false, cart: null }];
   expect(await ask('GET', '/')).toEqual(nobody);

@@ -137,9 +137,9 @@ describe('express-session: an app', () => {
       app.get('/', (req, res) => void res.json(addTo(own(req))));
     });
     await client.get('/');
-    const answer = await client.get('/bad');
-    expect([answer.status, answer.body]).toEqual([500, expect.stringContaining('LIMPET_NOT_COPYABLE')]);
-    expect(answer.body).toContain('bad.deep[0]');
+    const response = await client.get('/bad');
+    expect([response.status, response.body]).toEqual([500, expect.stringContaining('LIMPET_NOT_COPYABLE')]);
+    expect(response.body).toContain('bad.deep[0]');
     expect((await client.get('/')).json()).toBe(2);
     client.close();
   });
@@ -148,9 +148,9 @@ describe('express-session: an app', () => {
     const { client } = await serve((app) => app.get('/', (_req, res) => void res.send('never')), {
       genid: () => 'abc',
     });
-    const answer = await client.get('/');
-    expect([answer.status, answer.body]).toEqual([500, expect.stringContaining('LIMPET_FOREIGN_ID')]);
-    expect(answer.body).toContain('expressSession({ ...limpet(), secret })');
+    const response = await client.get('/');
+    expect([response.status, response.body]).toEqual([500, expect.stringContaining('LIMPET_FOREIGN_ID')]);
+    expect(response.body).toContain('expressSession({ ...limpet(), secret })');
     client.close();
   });
 
@@ -161,8 +161,8 @@ describe('express-session: an app', () => {
       genid: () => 'x'.repeat(32),
     });
     await old.client.get('/');
-    const answer = await client.get('/', { headers: { cookie: old.client.cookieHeader } });
-    expect([answer.status, answer.json()]).toEqual([200, null]);
+    const response = await client.get('/', { headers: { cookie: old.client.cookieHeader } });
+    expect([response.status, response.json()]).toEqual([200, null]);
     client.close();
     old.client.close();
   });

@@ -1,9 +1,9 @@
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Client } from '../support/client.ts';
-import { type Cluster, endClusters, startClusterForFile } from '../support/cluster.ts';
+import { endClusters, type SpawnedCluster, startClusterForFile } from '../support/cluster.ts';
 
-let cluster: Cluster;
+let cluster: SpawnedCluster;
 beforeAll(async () => {
   const app = fileURLToPath(new URL('../apps/sessions/all.mjs', import.meta.url));
   cluster = await startClusterForFile({ app, nodes: 3 });
@@ -30,13 +30,13 @@ class User {
 
   async ask(method: string, path: string, cookie?: string): Promise<Shown> {
     const headers = { 'x-app': this.#app, ...(cookie !== undefined && { cookie }) };
-    const answer = await this.client.send(path, { method, headers });
-    expect([path, answer.status, answer.body]).toEqual([
+    const response = await this.client.send(path, { method, headers });
+    expect([path, response.status, response.body]).toEqual([
       path,
       expect.toBeOneOf([200, 201]),
       expect.stringContaining('{'),
     ]);
-    return answer.json<Shown>();
+    return response.json<Shown>();
   }
 }
 

@@ -22,8 +22,8 @@ test('getSession: overlapping requests over shared connections: each has its own
     () => new Client(`http://127.0.0.1:${(server.address() as AddressInfo).port}`),
   );
   for (let round = 1; round <= 5; round += 1) {
-    const answers = await Promise.all(clients.map((client) => client.get('/')));
-    expect(answers.map(({ body }) => body)).toEqual(clients.map(() => String(round)));
+    const responses = await Promise.all(clients.map((client) => client.get('/')));
+    expect(responses.map(({ body }) => body)).toEqual(clients.map(() => String(round)));
   }
   for (const client of clients) client.close();
   server.close();

@@ -2,7 +2,7 @@ import { fileURLToPath } from 'node:url';
 import { io, type Socket } from 'socket.io-client';
 import { expect, test } from 'vitest';
 import { Client } from '../support/client.ts';
-import { type Cluster, startCluster } from '../support/cluster.ts';
+import { type SpawnedCluster, startCluster } from '../support/cluster.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 const app = fileURLToPath(new URL('../apps/sessions/socket-io.mjs', import.meta.url));
@@ -15,7 +15,7 @@ interface Guest {
 }
 
 /** A browser that has opened the page as `name`, and then its socket. */
-async function connect(cluster: Cluster, name: string): Promise<Guest> {
+async function connect(cluster: SpawnedCluster, name: string): Promise<Guest> {
   const client = new Client(cluster.url);
   const { node } = (await client.post(`/${name}`)).json<{ node: string }>();
   const socket = io(cluster.url, { extraHeaders: { cookie: client.cookieHeader }, transports: ['websocket'] });

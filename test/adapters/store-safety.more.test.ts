@@ -1,12 +1,12 @@
 import { execFileSync } from 'node:child_process';
 import { afterEach, expect, test } from 'vitest';
-import { type Answer, drawRequest, serveApp, stopWorkers } from '../apps/worker.ts';
+import { drawRequest, type Response, serveApp, stopWorkers } from '../apps/worker.ts';
 
 afterEach(stopWorkers);
 
 /** The cookie of an answer, and what the balancer would find in it. */
-function given(answer: Answer): { readonly cookie: string; readonly session: string } {
-  const cookie = String(answer.headers['set-cookie']).split(';')[0] ?? '';
+function given(response: Response): { readonly cookie: string; readonly session: string } {
+  const cookie = String(response.headers['set-cookie']).split(';')[0] ?? '';
   return { cookie, session: /^JSESSIONID=s%3A([\w-]{40})\./.exec(cookie)?.[1] ?? '' };
 }
 

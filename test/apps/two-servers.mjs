@@ -10,9 +10,9 @@ if (process.argv.includes('--late')) await sleep(600);
 
 const app = createServer((_req, res) => {
   const { port } = metrics.address();
-  get({ port, host: '127.0.0.1' }, async (answer) => {
+  get({ port, host: '127.0.0.1' }, async (response) => {
     let text = '';
-    for await (const piece of answer) text += piece;
+    for await (const piece of response) text += piece;
     res.end(JSON.stringify({ metrics: text, metricsPort: port, address: app.address() }));
   });
 });

@@ -59,7 +59,7 @@ const places = {
 /** Requests that wait until their user has signed out. */
 const waiting = new Map();
 
-async function answer(req, res, own) {
+async function respond(req, res, own) {
   const [, where, what] = req.url.split('/');
   if (where === 'in') own().name = 'mia';
   if (where === 'out') await own().destroy();
@@ -79,26 +79,26 @@ const plain = session();
 const onExpress = (middleware) => {
   const app = express();
   app.use(middleware);
-  return app.use((req, res) => void answer(req, res, () => req.session));
+  return app.use((req, res) => void respond(req, res, () => req.session));
 };
 const koa = new Koa();
 koa.use(koaMiddleware());
 koa.use((ctx) => {
   ctx.respond = false;
   ctx.status = 200;
-  void answer(ctx.req, ctx.res, () => ctx.session);
+  void respond(ctx.req, ctx.res, () => ctx.session);
 });
 const onFastify = fastify();
 onFastify.addContentTypeParser('*', (_request, _body, done) => done(null));
 await onFastify.register(fastifyPlugin);
 onFastify.all('/*', (request, reply) => {
   reply.hijack();
-  void answer(request.raw, reply.raw, () => request.session);
+  void respond(request.raw, reply.raw, () => request.session);
 });
 await onFastify.ready();
 
 const apps = {
-  plain: (req, res) => plain(req, res, () => answer(req, res, () => req.session)),
+  plain: (req, res) => plain(req, res, () => respond(req, res, () => req.session)),
   express: onExpress(session()),
   'express-session': onExpress(expressSession({ ...limpet(), secret: 'keyboard cat' })),
   koa: koa.callback(),

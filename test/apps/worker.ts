@@ -43,7 +43,7 @@ const welcome: Welcome = {
   proofKey: randomBytes(16),
 };
 
-export interface Answer {
+export interface Response {
   readonly status: number;
   readonly headers: IncomingMessage['headers'];
   readonly body: string;
@@ -68,7 +68,7 @@ export interface Worker {
   output(): string;
   said<K extends ToSupervisor['kind']>(kind: K): Promise<Extract<ToSupervisor, { kind: K }>>;
   tell(message: FromSupervisor): void;
-  ask(path: string, asking?: Asking): Promise<Answer>;
+  ask(path: string, asking?: Asking): Promise<Response>;
   /** Exit code and signal. */
   ended(): Promise<readonly [number | null, NodeJS.Signals | null]>;
   deathNote(): { readonly running: readonly string[]; readonly code: number; readonly error?: string } | null;
@@ -167,7 +167,7 @@ export async function serveApp(file: string, options: StartOptions = {}): Promis
   return worker;
 }
 
-async function ask(socketPath: string, ownAgent: Agent, path: string, asking: Asking): Promise<Answer> {
+async function ask(socketPath: string, ownAgent: Agent, path: string, asking: Asking): Promise<Response> {
   const internal = { request: drawRequest(), view: '1.1', attempt: '1', ...asking.internal };
   const { body, method = 'GET', agent = ownAgent } = asking;
   const headers = {

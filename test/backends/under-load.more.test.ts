@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from 'vitest';
 import { endBackends } from '../support/backends/backend.ts';
 import { startNodeApps } from '../support/backends/scripts.ts';
-import { newcomerAt, startInFront, withCookies } from '../support/backends/visitors.ts';
+import { newClientAt, startInFront, withCookies } from '../support/backends/visitors.ts';
 import { Client } from '../support/client.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
@@ -10,28 +10,28 @@ afterEach(endBackends);
 test('programs under load: one after the other is killed and comes back: every request for a page is answered', async () => {
   const started = await startNodeApps(['n1', 'n2'], 'express-app.mjs');
   const cluster = await startInFront(started, ['--preset', 'express']);
-  const answers = new Map<number, number>();
+  const responses = new Map<number, number>();
   let isOver = false;
   const users = Array.from({ length: 20 }, async () => {
     const client = new Client(cluster.url);
     while (!isOver) {
       const { status } = await client.get('/');
-      answers.set(status, (answers.get(status) ?? 0) + 1);
+      responses.set(status, (responses.get(status) ?? 0) + 1);
     }
     client.close();
   });
   const goOn = (requests: number): Promise<unknown> => {
-    const before = answers.get(200) ?? 0;
-    return waitUntil(() => (answers.get(200) ?? 0) > before + requests, { what: 'the load to go on' });
+    const before = responses.get(200) ?? 0;
+    return waitUntil(() => (responses.get(200) ?? 0) > before + requests, { what: 'the load to go on' });
   };
   for (const backend of started) {
     await goOn(500);
     backend.signal('SIGKILL');
     await goOn(500);
     await backend.restart();
-    (await newcomerAt(backend.name, () => withCookies(cluster.url))).close();
+    (await newClientAt(backend.name, () => withCookies(cluster.url))).close();
   }
   isOver = true;
   await Promise.all(users);
-  expect([...answers.keys()]).toEqual([200]);
+  expect([...responses.keys()]).toEqual([200]);
 });

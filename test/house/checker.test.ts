@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { CounterCheck } from '../support/checker.ts';
-import type { Answer } from '../support/client.ts';
+import type { TestResponse } from '../support/client.ts';
 
-const answer = (status: number, count: number | null, outcome: string | null = null): Answer => ({
+const respond = (status: number, count: number | null, outcome: string | null = null): TestResponse => ({
   status,
   outcome,
   headers: {},
@@ -10,76 +10,76 @@ const answer = (status: number, count: number | null, outcome: string | null = n
   json: <T>() => ({ count }) as T,
 });
 
-type Step = readonly ['wrote' | 'read', Answer | null];
+type Step = readonly ['wrote' | 'read', TestResponse | null];
 const cases: readonly (readonly [string, readonly Step[], object])[] = [
   [
     'all is well',
     [
-      ['wrote', answer(200, 1)],
-      ['wrote', answer(200, 2)],
-      ['read', answer(200, 2)],
+      ['wrote', respond(200, 1)],
+      ['wrote', respond(200, 2)],
+      ['read', respond(200, 2)],
     ],
     { lost: 0, doubled: 0, unknown: 0, failedReads: 0 },
   ],
   [
     'a write is gone',
     [
-      ['wrote', answer(200, 1)],
-      ['wrote', answer(200, 2)],
-      ['read', answer(200, 1)],
-      ['read', answer(200, 1)],
+      ['wrote', respond(200, 1)],
+      ['wrote', respond(200, 2)],
+      ['read', respond(200, 1)],
+      ['read', respond(200, 1)],
     ],
     { lost: 1, doubled: 0 },
   ],
   [
     'the session is gone',
     [
-      ['wrote', answer(200, 1)],
-      ['wrote', answer(200, 2)],
-      ['wrote', answer(200, 1)],
+      ['wrote', respond(200, 1)],
+      ['wrote', respond(200, 2)],
+      ['wrote', respond(200, 1)],
     ],
     { lost: 2, doubled: 0 },
   ],
   [
     'a write counts twice',
     [
-      ['wrote', answer(200, 1)],
-      ['wrote', answer(200, 3)],
-      ['read', answer(200, 3)],
+      ['wrote', respond(200, 1)],
+      ['wrote', respond(200, 3)],
+      ['read', respond(200, 3)],
     ],
     { lost: 0, doubled: 1 },
   ],
   [
     'unknown, and it was carried out',
     [
-      ['wrote', answer(502, null, 'unknown')],
-      ['read', answer(200, 1)],
-      ['wrote', answer(200, 2)],
+      ['wrote', respond(502, null, 'unknown')],
+      ['read', respond(200, 1)],
+      ['wrote', respond(200, 2)],
     ],
     { lost: 0, doubled: 0, unknown: 1 },
   ],
   [
     'unknown, and it was not',
     [
-      ['wrote', answer(502, null, 'unknown')],
-      ['read', answer(200, 0)],
-      ['wrote', answer(200, 1)],
+      ['wrote', respond(502, null, 'unknown')],
+      ['read', respond(200, 0)],
+      ['wrote', respond(200, 1)],
     ],
     { lost: 0, doubled: 0, unknown: 1 },
   ],
   [
     'executed, but not in the count',
     [
-      ['wrote', answer(502, null, 'executed')],
-      ['read', answer(200, 0)],
+      ['wrote', respond(502, null, 'executed')],
+      ['read', respond(200, 0)],
     ],
     { lost: 1, doubled: 0 },
   ],
   [
     'refused, and yet in the count',
     [
-      ['wrote', answer(503, null, 'not-executed')],
-      ['read', answer(200, 1)],
+      ['wrote', respond(503, null, 'not-executed')],
+      ['read', respond(200, 1)],
     ],
     { lost: 0, doubled: 1, refused: 1 },
   ],
@@ -88,8 +88,8 @@ const cases: readonly (readonly [string, readonly Step[], object])[] = [
     [
       ['wrote', null],
       ['read', null],
-      ['wrote', answer(500, null)],
-      ['read', answer(200, 2)],
+      ['wrote', respond(500, null)],
+      ['read', respond(200, 2)],
     ],
     { failedWrites: 2, failedReads: 1, unknown: 2, lost: 0, doubled: 0 },
   ],

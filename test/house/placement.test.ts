@@ -38,9 +38,9 @@ describe('placement', () => {
     expectIdeal(own.join, 1 / (nodes + 1), sessions);
     expectIdeal(own.leave, 1 / nodes, sessions);
     expectIdeal(own.heavier, 2 / (nodes + 1) - 1 / nodes, sessions);
-    expect(own.heir - 1 / (nodes - 1)).toBeLessThan(slackOf(1 / (nodes - 1), own.orphans));
+    expect(own.successor - 1 / (nodes - 1)).toBeLessThan(slackOf(1 / (nodes - 1), own.orphans));
     // What the page says of the others; and that these figures can be other than ideal.
-    expect(named(spreads, 'jump').heir).toBe(1);
+    expect(named(spreads, 'jump').successor).toBe(1);
     expect(named(spreads, 'jump').leave.needless).toBeGreaterThan(0.5 / nodes);
     expect(named(spreads, 'Maglev').join.needless).toBeGreaterThan(0);
     expectIdeal({ ...named(spreads, 'ring').leave, moved: 1 / nodes }, 1 / nodes, sessions);

@@ -8,16 +8,20 @@ import { repositoryRoot } from './tree.ts';
 const read = (path: string): string => readFileSync(new URL(path, `file://${repositoryRoot}docs/`), 'utf8');
 
 test('protocol: the page has exactly the rules that the mutants break', () => {
-const named = [...read('protocol.md').matchAll(/^(?:\d\.|-) \*\*([^*]+)\.\*\*/gm)].map(([, name = '']) => name.toLowerCase());
-expect(named.sort()).toEqual([...rules].sort());
+  const named = [...read('protocol.md').matchAll(/^(?:\d\.|-) \*\*([^*]+)\.\*\*/gm)].map(([, name = '']) =>
+    name.toLowerCase(),
+  );
+  expect(named.sort()).toEqual([...rules].sort());
 });
 
 test('protocol: every mutant is listed as caught', () => {
-const caught = read('mutants.md').split('\n').filter((row) => /\| \d+ \|$/.test(row));
-expect(caught.map((row) => row.split(' | ')[1])).toEqual(mutants.map(({ name }) => name));
+  const caught = read('mutants.md')
+    .split('\n')
+    .filter((row) => /\| \d+ \|$/.test(row));
+  expect(caught.map((row) => row.split(' | ')[1])).toEqual(mutants.map(({ name }) => name));
 });
 
 test('protocol: the report of the simulation has every invariant', () => {
-const page = read('simulation.md');
-expect(Object.entries(invariants).filter(([name, text]) => !page.includes(`| ${name} | ${text} |`))).toEqual([]);
+  const page = read('simulation.md');
+  expect(Object.entries(invariants).filter(([name, text]) => !page.includes(`| ${name} | ${text} |`))).toEqual([]);
 });

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { answerHead, answering, request, seenHead } from './duties.ts';
-import { answerTo, answerWithTarget } from './recording-upstream.ts';
+import { answering, request, responseHead, seenHead } from './duties.ts';
+import { respondWithTarget, responseTo } from './recording-upstream.ts';
 import { rigLimits } from './rig.ts';
 import { rigOfFile } from './rig-of-file.ts';
 import { valuesOf } from './strict-reader.ts';
@@ -18,7 +18,7 @@ describe('answers', () => {
         'HTTP/1.1 102 Processing\r\n\r\n' +
           'HTTP/1.1 103 Early Hints\r\nLink: </a.css>; rel=preload, <b>; odd="\xe9"\r\nX-Hint: 1\r\nlimpet-view: 1.1\r\n\r\n' +
           'HTTP/1.1 103 x\r\nX-No-Link: 1\r\n\r\n' +
-          answerTo(got, 'ok'),
+          responseTo(got, 'ok'),
       );
     const client = await rig.ask(request('/d16'));
     expect(client.text.slice(0, client.text.indexOf('HTTP/1.1 200'))).toBe(
@@ -26,26 +26,26 @@ describe('answers', () => {
         'HTTP/1.1 103 Early Hints\r\nLink: </a.css>; rel=preload, <b>; odd="\xe9"\r\nX-Hint: 1\r\n\r\n' +
         'HTTP/1.1 103 Early Hints\r\nX-No-Link: 1\r\n\r\n',
     );
-    expect(client.answer?.body).toBe('ok');
+    expect(client.response?.body).toBe('ok');
   });
 
   test('D16: interim answers to HTTP/1.0: none; ten thousand: sixteen', async () => {
     const flood = 'HTTP/1.1 102 Processing\r\n\r\n'.repeat(10_000);
-    rig.upstream.script = (got, connection) => connection.send(flood + answerTo(got, 'ok'));
+    rig.upstream.script = (got, connection) => connection.send(flood + responseTo(got, 'ok'));
     const old = await rig.ask(request('/d16', [], 'GET', '', '1.0'));
-    expect([old.answers.interims.length, old.answer?.body]).toEqual([0, 'ok']);
+    expect([old.responses.interims.length, old.response?.body]).toEqual([0, 'ok']);
     const client = await rig.ask(request('/d16'));
-    expect([client.answers.interims.length, client.answer?.body]).toEqual([16, 'ok']);
+    expect([client.responses.interims.length, client.response?.body]).toEqual([16, 'ok']);
   });
 
   test('D22: the worker answers nonsense: 502; not at all: 503 with Retry-After; 421 is never let out', async () => {
     rig.upstream.script = (_, connection) => connection.send('SSH-2.0-x\r\n');
-    expect((await rig.ask(request('/d22', [], 'POST'))).answer?.status).toBe(502);
+    expect((await rig.ask(request('/d22', [], 'POST'))).response?.status).toBe(502);
     const before = rig.upstream.requests.length;
     rig.upstream.script = (got, connection) =>
-      connection.send(answerTo(got, '', ['limpet-verdict: not-executed'], '421 Misdirected Request'));
-    const { answer } = await rig.ask(request('/d22', [], 'POST'));
-    expect([answer?.status, valuesOf(answer?.fields ?? [], 'retry-after')]).toEqual([503, ['1']]);
+      connection.send(responseTo(got, '', ['limpet-verdict: not-executed'], '421 Misdirected Request'));
+    const { response } = await rig.ask(request('/d22', [], 'POST'));
+    expect([response?.status, valuesOf(response?.fields ?? [], 'retry-after')]).toEqual([503, ['1']]);
     expect(rig.upstream.requests.length - before).toBe(4);
   });
 
@@ -55,25 +55,25 @@ describe('answers', () => {
     ['chunks without the last', ['Transfer-Encoding: chunked'], '3\r\nabc\r\n'],
   ])('D23: an answer cut in its middle, by %s: incomplete for the client too', async (_, lines, body) => {
     rig.upstream.script = (got, connection) => {
-      connection.send(answerHead(got, lines) + body);
+      connection.send(responseHead(got, lines) + body);
       setImmediate(() => connection.socket.end());
     };
     const client = rig.client();
     client.send(request('/d23', [], 'POST'));
     await client.closed();
-    expect(client.answers.rest).toBe('incomplete');
+    expect(client.responses.rest).toBe('incomplete');
     expect(client.text).toMatch(/^HTTP\/1\.1 200 OK\r\n/);
   });
 
   test('D23: an answer that ends with its connection: ends so for the client', async () => {
     rig.upstream.script = (got, connection) => {
-      connection.send(`${answerHead(got, [])}all of it`);
+      connection.send(`${responseHead(got, [])}all of it`);
       connection.socket.end();
     };
     const client = await rig.ask(request('/d23'));
     expect(seenHead(client)).toEqual(['HTTP/1.1 200 OK']);
     expect(client.text).toMatch(/\r\nConnection: close\r\n/);
-    expect(client.answer?.body).toBe('all of it');
+    expect(client.response?.body).toBe('all of it');
   });
 
   test.each([
@@ -89,12 +89,12 @@ describe('answers', () => {
       ['Content-Length: 5', 'ETag: "a"'],
     ],
   ])('D27: %s: no body, no framing but what may be there', async (_, method, status, lines, seen) => {
-    rig.upstream.script = (got, connection) => connection.send(answerHead(got, lines, status));
+    rig.upstream.script = (got, connection) => connection.send(responseHead(got, lines, status));
     const client = await rig.ask(request('/d27', [], method));
     expect(seenHead(client)).toEqual([`HTTP/1.1 ${status}`, ...seen]);
-    expect(client.answer?.body).toBe('');
-    rig.upstream.script = answerWithTarget;
-    expect((await rig.ask(request('/after'))).answer?.body).toBe('GET /after');
+    expect(client.response?.body).toBe('');
+    rig.upstream.script = respondWithTarget;
+    expect((await rig.ask(request('/after'))).response?.body).toBe('GET /after');
   });
 
   test.each([
@@ -109,17 +109,17 @@ describe('answers', () => {
     ['HEAD, lengths that differ', 'HEAD', '200 OK', ['Content-Length: 5', 'Content-Length: 6'], []],
     ['304', 'GET', '304 Not Modified', ['Content-Length: 5', 'Transfer-Encoding: chunked'], []],
   ])('D27: %s with several framings: none of them misleads', async (_, method, status, lines, seen) => {
-    rig.upstream.script = (got, connection) => connection.send(answerHead(got, lines, status));
+    rig.upstream.script = (got, connection) => connection.send(responseHead(got, lines, status));
     const client = await rig.ask(request('/d27', [], method));
     expect(seenHead(client)).toEqual([`HTTP/1.1 ${status}`, ...seen]);
   });
 
   test('D10: an answer to an upload with a length beside its chunks, after another on its connection: framed by the chunks', async () => {
     const both = ['Content-Length: 999', 'Transfer-Encoding: chunked'];
-    rig.upstream.script = (got, connection) => connection.send(`${answerHead(got, both)}3\r\nabc\r\n0\r\n\r\n`);
+    rig.upstream.script = (got, connection) => connection.send(`${responseHead(got, both)}3\r\nabc\r\n0\r\n\r\n`);
     for (let times = 0; times < 2; times += 1) {
       const client = await rig.ask(request('/d10', ['Content-Length: 70000'], 'POST', 'x'.repeat(70_000)));
-      expect([client.answer?.status, client.answer?.body]).toEqual([200, 'abc']);
+      expect([client.response?.status, client.response?.body]).toEqual([200, 'abc']);
       expect(client.text).not.toContain('999');
     }
   });
@@ -131,22 +131,22 @@ describe('answers', () => {
       [1, 502],
     ] as const) {
       rig.upstream.script = (got, connection) => {
-        const rest = rigLimits.answerHeadBytes + more - bytesOf(answerHead(got, ['Content-Length: 0', 'X: ']));
-        connection.send(answerHead(got, ['Content-Length: 0', `X: ${'x'.repeat(rest)}`]));
+        const rest = rigLimits.answerHeadBytes + more - bytesOf(responseHead(got, ['Content-Length: 0', 'X: ']));
+        connection.send(responseHead(got, ['Content-Length: 0', `X: ${'x'.repeat(rest)}`]));
       };
-      expect((await rig.ask(request('/', [], 'POST'))).answer?.status).toBe(status);
+      expect((await rig.ask(request('/', [], 'POST'))).response?.status).toBe(status);
     }
   });
 
   test('D28: no Date: added; one: kept as it is', async () => {
     answering(rig, []);
     const without = await rig.ask(request('/d28'));
-    expect(Math.abs(Date.parse(valuesOf(without.answer?.fields ?? [], 'date')[0] ?? '') - Date.now())).toBeLessThan(
+    expect(Math.abs(Date.parse(valuesOf(without.response?.fields ?? [], 'date')[0] ?? '') - Date.now())).toBeLessThan(
       60_000,
     );
     answering(rig, ['date: yesterday']);
     const own = await rig.ask(request('/d28'));
-    expect(valuesOf(own.answer?.fields ?? [], 'date')).toEqual(['yesterday']);
+    expect(valuesOf(own.response?.fields ?? [], 'date')).toEqual(['yesterday']);
   });
 
   test('D1, D29, D31: fields of the answer: byte for byte, thirty Set-Cookie apart, those for one connection removed', async () => {
@@ -180,9 +180,11 @@ describe('answers', () => {
 
   test('D15: trailers of the answer: never become fields', async () => {
     rig.upstream.script = (got, connection) =>
-      connection.send(`${answerHead(got, ['Transfer-Encoding: chunked'])}3\r\nabc\r\n0\r\nSet-Cookie: late=1\r\n\r\n`);
+      connection.send(
+        `${responseHead(got, ['Transfer-Encoding: chunked'])}3\r\nabc\r\n0\r\nSet-Cookie: late=1\r\n\r\n`,
+      );
     const client = await rig.ask(request('/d15'));
-    expect([client.answer?.body, client.answer?.trailers]).toEqual(['abc', []]);
+    expect([client.response?.body, client.response?.trailers]).toEqual(['abc', []]);
     expect(client.text).not.toContain('late');
   });
 

@@ -1,8 +1,8 @@
 import { afterEach, expect, test } from 'vitest';
-import { badAnswers, type Fate, hiddenByParser } from './bad-answers.ts';
+import { badResponses, type Fate, hiddenByParser } from './bad-answers.ts';
 import { request } from './duties.ts';
 import { Oracle } from './oracle.ts';
-import { answerWithTarget } from './recording-upstream.ts';
+import { respondWithTarget } from './recording-upstream.ts';
 import { type RawClient, Rig, until } from './rig.ts';
 import { tokensOf, valuesOf } from './strict-reader.ts';
 
@@ -13,18 +13,18 @@ async function start(lane: 'fast' | 'careful', isPool: boolean): Promise<void> {
   rig = isPool ? await Rig.startPool({ lane }) : await Rig.start({ welcome: { lane } });
   // Every answer to `/kind/<n>` is bad in its way; to anything else, and to the next request, it is a good one.
   rig.upstream.script = (got, connection) => {
-    const kind = badAnswers[Number(/^\/kind\/(\d+)$/.exec(got.target)?.[1] ?? -1)];
-    if (kind === undefined) answerWithTarget(got, connection);
+    const kind = badResponses[Number(/^\/kind\/(\d+)$/.exec(got.target)?.[1] ?? -1)];
+    if (kind === undefined) respondWithTarget(got, connection);
     else kind.send(got, connection);
   };
 }
 
 /** What the client has got, as a fate. */
 function fateOf(client: RawClient): Fate | string {
-  const { finals, rest } = client.answers;
-  const [answer] = finals;
-  if (answer === undefined) return client.isClosed && rest === 'incomplete' ? 'cut' : client.text;
-  const { status, body, fields } = answer;
+  const { finals, rest } = client.responses;
+  const [response] = finals;
+  if (response === undefined) return client.isClosed && rest === 'incomplete' ? 'cut' : client.text;
+  const { status, body, fields } = response;
   if (status !== 502) return { status, body };
   const isOurs =
     valuesOf(fields, 'content-type')[0] === 'application/problem+json' && /LIMPET_(?:UNKNOWN|EXECUTED)/.test(body);
@@ -41,10 +41,10 @@ async function meet(
   client.send(request(`/kind/${at}`, [], method));
   await client.finals(1);
   const fate = fateOf(client);
-  const isClosing = client.answers.finals.some(({ fields }) => tokensOf(fields, 'connection').includes('close'));
+  const isClosing = client.responses.finals.some(({ fields }) => tokensOf(fields, 'connection').includes('close'));
   if (client.isClosed || isClosing) {
-    const { answer } = await rig.ask(request(`/next/${at}`));
-    return { fate, next: answer?.body, text: client.text };
+    const { response } = await rig.ask(request(`/next/${at}`));
+    return { fate, next: response?.body, text: client.text };
   }
   client.send(request(`/next/${at}`));
   return { fate, next: (await client.finals(2))[1]?.body, text: client.text };
@@ -58,8 +58,8 @@ async function standBy(name: string, isOver: () => boolean): Promise<number> {
     asked += 1;
     client.methods.push('GET');
     client.send(request(`/bystander/${name}/${asked}`));
-    const answer = (await client.finals(asked))[asked - 1];
-    expect([answer?.status, answer?.body]).toEqual([200, `GET /bystander/${name}/${asked}`]);
+    const response = (await client.finals(asked))[asked - 1];
+    expect([response?.status, response?.body]).toEqual([200, `GET /bystander/${name}/${asked}`]);
   }
   return asked;
 }
@@ -73,8 +73,8 @@ async function meetInQuiet(at: number, method: string): ReturnType<typeof meet> 
   client.send(request(`/kind/${at}`, [], method));
   await client.finals(1);
   await until(() => rig.upstream.connections.some(({ isClosed, last }) => isClosed && last.includes(`/kind/${at} `)));
-  const { answer } = await rig.ask(request(`/next/${at}`));
-  return { fate: fateOf(client), next: answer?.body, text: client.text };
+  const { response } = await rig.ask(request(`/next/${at}`));
+  return { fate: fateOf(client), next: response?.body, text: client.text };
 }
 
 /** What a program in a pool says that knows of no ids: answers like any other. */
@@ -91,16 +91,18 @@ test.each(['fast', 'careful', 'pool', 'careful pool'] as const)(
     const lane = way.startsWith('careful') ? 'careful' : 'fast';
     const isPool = way.endsWith('pool');
     await start(lane, isPool);
-    expect(badAnswers).toHaveLength(126);
+    expect(badResponses).toHaveLength(126);
     let isOver = false;
     const bystanders = ['a', 'b', 'c'].map((name) => standBy(name, () => isOver));
     const isQuiet = (name: string): boolean => isPool && name === needsQuiet;
-    const met = await Promise.all(badAnswers.map(({ name, method }, at) => (isQuiet(name) ? null : meet(at, method))));
+    const met = await Promise.all(
+      badResponses.map(({ name, method }, at) => (isQuiet(name) ? null : meet(at, method))),
+    );
     isOver = true;
     for (const asked of await Promise.all(bystanders)) expect(asked).toBeGreaterThan(0);
-    for (const [at, { name, method }] of badAnswers.entries())
+    for (const [at, { name, method }] of badResponses.entries())
       if (isQuiet(name)) met[at] = await meetInQuiet(at, method);
-    for (const [at, { name, fate }] of badAnswers.entries()) {
+    for (const [at, { name, fate }] of badResponses.entries()) {
       const known = isPool ? (withoutIds[name] ?? fate) : fate;
       const expected = lane === 'fast' && hiddenByParser.has(name) ? 'refused' : known;
       expect([met[at]?.fate, met[at]?.next], name).toEqual([expected, `GET /next/${at}`]);
@@ -108,7 +110,7 @@ test.each(['fast', 'careful', 'pool', 'careful pool'] as const)(
       const hidden = isItsOwn ? /limpet-/i : /EVIL|secret|EXTRA|limpet-(?:request|view|verdict)/i;
       expect(met[at]?.text, name).not.toMatch(hidden);
     }
-    const late = badAnswers.findIndex(({ name }) => name === '1,500 lines, the cookie last');
+    const late = badResponses.findIndex(({ name }) => name === '1,500 lines, the cookie last');
     expect(met[late]?.text).toContain('\r\nSet-Cookie: late=1\r\n');
     // Whatever connection is still open to the worker, a request on it is what its client sent, and its answer is its own.
     const oracle = new Oracle(rig);

@@ -9,22 +9,22 @@ import type { ReadRequest } from './strict-reader.ts';
  */
 export type Fate = 'refused' | 'cut' | { readonly status: number; readonly body: string };
 
-export interface BadAnswer {
+export interface BadResponse {
   readonly name: string;
   readonly fate: Fate;
   readonly method: string;
   readonly send: (request: ReadRequest, connection: UpstreamConnection) => void;
 }
 
-const kinds: BadAnswer[] = [];
+const kinds: BadResponse[] = [];
 
-function add(name: string, fate: Fate, send: BadAnswer['send'], method = 'POST'): void {
+function add(name: string, fate: Fate, send: BadResponse['send'], method = 'POST'): void {
   kinds.push({ name, fate, method, send });
 }
 
 /** An answer of this text; `ID` in it becomes the request's own id. `isLast`: the connection ends behind it. */
 function addText(name: string, fate: Fate, text: string, { isLast = false, method = 'POST' } = {}): void {
-  const send: BadAnswer['send'] = (request, connection) => {
+  const send: BadResponse['send'] = (request, connection) => {
     connection.send(text.replaceAll('ID', idOf(request)));
     if (isLast) connection.socket.end();
   };
@@ -297,7 +297,7 @@ addText(
   `${begun}5;ilovew3;b=c;q="I love; extensions";blah\r\nhello\r\n0;x\r\n\r\n`,
 );
 
-export const badAnswers: readonly BadAnswer[] = kinds;
+export const badResponses: readonly BadResponse[] = kinds;
 
 /** What only a reader of the whole head can see: served by the careful lane, refused by the fast one. */
 export const hiddenByParser: ReadonlySet<string> = new Set([

@@ -6,7 +6,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { proxyHeaderBytesMax } from '../../packages/balancer/src/limits.ts';
 import { request } from './duties.ts';
 import { ask as askHttp2 } from './http2-rig.ts';
-import { answerWithTarget } from './recording-upstream.ts';
+import { respondWithTarget } from './recording-upstream.ts';
 import { type RawClient, Rig, type RigOptions, until } from './rig.ts';
 import { valuesOf } from './strict-reader.ts';
 
@@ -29,7 +29,7 @@ async function start(welcome: RigOptions['welcome'], bounds: RigOptions['bounds'
     bounds,
     log: log as unknown as RigOptions['log'] & {},
   });
-  rig.upstream.script = answerWithTarget;
+  rig.upstream.script = respondWithTarget;
   return warned;
 }
 
@@ -100,8 +100,8 @@ describe('PROXY protocol', () => {
     test(`${what}: in one packet with the request, byte by byte, and by itself: the app sees ${client}`, async () => {
       const warned = await start({ proxyProtocol: true });
       for (const pieces of [[header + get], [...(header + get)], [header, get]]) {
-        const { answers } = await send(pieces);
-        expect(answers.finals[0]?.status).toBe(200);
+        const { responses } = await send(pieces);
+        expect(responses.finals[0]?.status).toBe(200);
         expect(received('x-forwarded-for')).toEqual([client]);
       }
       expect(warned).toEqual([]);
@@ -120,11 +120,11 @@ describe('PROXY protocol', () => {
     await start({ proxyProtocol: true });
     const client = await send([line + get]);
     await send([get], client);
-    await until(() => client.answers.finals.length === 2);
+    await until(() => client.responses.finals.length === 2);
     expect(received('x-forwarded-for')).toEqual(['1.2.3.4']);
     client.send(line + get);
     await client.closed();
-    expect(client.answers.finals.map(({ status }) => status)).toEqual([200, 200, 400]);
+    expect(client.responses.finals.map(({ status }) => status)).toEqual([200, 200, 400]);
     expect(rig.upstream.requests).toHaveLength(2);
   });
 
@@ -170,7 +170,7 @@ describe('PROXY protocol', () => {
   test('connections are counted by client, not by proxy; those of the proxy itself are not', async () => {
     await start({ proxyProtocol: true, clientLimits: { ...clientLimitsDefault, addressConnections: 2 } });
     const statusOf = async (header: string): Promise<number | undefined> =>
-      (await send([header + get])).answers.finals[0]?.status;
+      (await send([header + get])).responses.finals[0]?.status;
     const one = [await statusOf(line), await statusOf(line), await statusOf(line)];
     expect(one).toEqual([200, 200, 429]);
     expect(await statusOf(line.replace('1.2.3.4', '1.2.3.5'))).toBe(200);
@@ -186,10 +186,10 @@ describe('PROXY protocol', () => {
     expect([fourth.text, rig.upstream.bytes]).toEqual(['', '']);
     expect(warned.map(({ why }) => why)).toEqual(['too many connections wait for their PROXY header']);
     const [first, ...others] = waiting;
-    expect((await send([line + get], first)).answers.finals[0]?.status).toBe(200);
+    expect((await send([line + get], first)).responses.finals[0]?.status).toBe(200);
     // Those that have sent theirs count with all the others.
-    expect((await send([line + get])).answers.finals[0]?.status).toBe(200);
-    for (const client of others) expect((await send([line + get], client)).answers.finals[0]?.status).toBe(200);
+    expect((await send([line + get])).responses.finals[0]?.status).toBe(200);
+    for (const client of others) expect((await send([line + get], client)).responses.finals[0]?.status).toBe(200);
   });
 
   test('a client that says nothing behind its header: closed like any silent one, without an answer', async () => {
@@ -202,21 +202,21 @@ describe('PROXY protocol', () => {
 
   test('from somebody who is not trusted: no header is owed, and none is read', async () => {
     await start({ proxyProtocol: true, trustProxy: ['10.0.0.0/8'] });
-    expect((await send([get])).answers.finals[0]?.status).toBe(200);
+    expect((await send([get])).responses.finals[0]?.status).toBe(200);
     expect(received('x-forwarded-for')).toEqual(['127.0.0.1']);
-    expect((await send([line + get])).answers.finals[0]?.status).toBe(400);
+    expect((await send([line + get])).responses.finals[0]?.status).toBe(400);
     expect(rig.upstream.requests).toHaveLength(1);
   });
 
   test('off: a header is no request', async () => {
     await start({});
-    expect((await send([line + get])).answers.finals[0]?.status).toBe(400);
+    expect((await send([line + get])).responses.finals[0]?.status).toBe(400);
   });
 
   test('an upgrade that is not spoken: served, and still of that client', async () => {
     await start({ proxyProtocol: true });
     const h2c = request('/h', ['Connection: Upgrade, HTTP2-Settings', 'Upgrade: h2c', 'HTTP2-Settings: AA']);
-    expect((await send([line + h2c])).answers.finals[0]?.status).toBe(200);
+    expect((await send([line + h2c])).responses.finals[0]?.status).toBe(200);
     expect(received('x-forwarded-for')).toEqual(['1.2.3.4']);
   });
 });
@@ -231,10 +231,10 @@ describe('PROXY protocol in front of TLS', () => {
     socket.removeAllListeners('data').pause();
     socket.write(header, 'latin1');
     const secure = connectTls({ socket, rejectUnauthorized: false });
-    let answer = '';
+    let response = '';
     let isOver = false;
     secure.on('data', (chunk: Buffer) => {
-      answer += chunk.toString('latin1');
+      response += chunk.toString('latin1');
     });
     secure
       .on('error', () => {})
@@ -243,7 +243,7 @@ describe('PROXY protocol in front of TLS', () => {
       });
     secure.write(text);
     await until(() => isOver);
-    return answer;
+    return response;
   }
 
   for (const header of [line, binary(four)]) {
@@ -297,14 +297,14 @@ describe('health path', () => {
     await start({ healthPath: '/healthz' });
     for (const path of paths) {
       for (const method of ['GET', 'HEAD']) {
-        const { answer, text } = await askAt(path, method);
-        expect(answer?.status).toBe(200);
+        const { response, text } = await askAt(path, method);
+        expect(response?.status).toBe(200);
         const head = text.split('\r\n\r\n')[0]?.split('\r\n') ?? [];
         expect(head.map((field) => field.split(':')[0])).toEqual([
           ...['HTTP/1.1 200 OK', 'Content-Type', 'Content-Length', 'Cache-Control'],
           ...['Connection', 'Keep-Alive', 'Date'],
         ]);
-        expect(answer?.body).toBe(method === 'HEAD' ? '' : 'ok\n');
+        expect(response?.body).toBe(method === 'HEAD' ? '' : 'ok\n');
       }
     }
     expect(rig.upstream.requests).toEqual([]);
@@ -313,11 +313,11 @@ describe('health path', () => {
   test('another method: 405 with what is allowed; an upgrade: answered like a plain request', async () => {
     await start({ healthPath: '/healthz' });
     for (const method of ['POST', 'PUT', 'DELETE', 'OPTIONS']) {
-      const { answer } = await askAt('/healthz', method);
-      expect([answer?.status, valuesOf(answer?.fields ?? [], 'allow')]).toEqual([405, ['GET, HEAD']]);
+      const { response } = await askAt('/healthz', method);
+      expect([response?.status, valuesOf(response?.fields ?? [], 'allow')]).toEqual([405, ['GET, HEAD']]);
     }
     const upgrade = ['Connection: Upgrade', 'Upgrade: websocket', 'Sec-WebSocket-Version: 13', 'Sec-WebSocket-Key: x'];
-    expect((await askAt('/healthz', 'GET', upgrade)).answer?.status).toBe(200);
+    expect((await askAt('/healthz', 'GET', upgrade)).response?.status).toBe(200);
     expect(rig.upstream.requests).toEqual([]);
   });
 
@@ -336,10 +336,10 @@ describe('health path', () => {
     await start({ healthPath: '/healthz' });
     rig.cluster.publishWithout([nodeIdAt(1)]);
     const client = rig.client();
-    const statuses = (): readonly number[] => client.answers.finals.map(({ status }) => status);
+    const statuses = (): readonly number[] => client.responses.finals.map(({ status }) => status);
     while (statuses().at(-1) !== 503)
       await send([request('/healthz')], client).then(() => until(() => statuses().length === client.methods.length));
-    expect(client.answers.finals.at(-1)?.body).toBe('not ready\n');
+    expect(client.responses.finals.at(-1)?.body).toBe('not ready\n');
     expect(rig.upstream.requests).toEqual([]);
   });
 
@@ -348,13 +348,13 @@ describe('health path', () => {
     const client = await send([request('/healthz')]);
     rig.cluster.balancer?.stop(10_000);
     // The port closes two turns later: until then requests are served as ever.
-    while (client.answers.finals.at(-1)?.status === 200) {
+    while (client.responses.finals.at(-1)?.status === 200) {
       client.methods.push('GET');
       client.send(request('/healthz'));
-      await until(() => client.answers.finals.length === client.methods.length);
+      await until(() => client.responses.finals.length === client.methods.length);
     }
-    expect(client.answers.finals.at(-1)?.status).toBe(503);
-    expect(valuesOf(client.answers.finals.at(-1)?.fields ?? [], 'connection')).toEqual(['close']);
+    expect(client.responses.finals.at(-1)?.status).toBe(503);
+    expect(valuesOf(client.responses.finals.at(-1)?.fields ?? [], 'connection')).toEqual(['close']);
     await client.closed();
   });
 });

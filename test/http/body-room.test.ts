@@ -3,7 +3,7 @@ import { request } from './duties.ts';
 import { type RawClient, Rig, until } from './rig.ts';
 
 test('bodies that are being read: as many bytes as there is room for; one more: 408 for the one that began first', async () => {
-  const rig = await Rig.start({ bounds: { bodyRoom: 10_000 } });
+  const rig = await Rig.start({ bounds: { bodyBufferLimit: 10_000 } });
   const begin = async (length: number, sent: number): Promise<RawClient> => {
     const client = rig.client();
     client.methods.push('POST');
@@ -14,7 +14,7 @@ test('bodies that are being read: as many bytes as there is room for; one more: 
   };
   const [first, second] = [await begin(6_000, 5_999), await begin(5_000, 4_000)];
   // Served whole beside them, it has filled the room, and left it again.
-  expect((await rig.ask(request('/', ['Content-Length: 1'], 'POST', 'x'))).answer?.status).toBe(200);
+  expect((await rig.ask(request('/', ['Content-Length: 1'], 'POST', 'x'))).response?.status).toBe(200);
   const third = await begin(100, 2);
   expect((await first.finals(1))[0]?.status).toBe(408);
   await first.closed();

@@ -2,7 +2,7 @@ import { clientLimitsDefault } from '@limpet/core';
 import { afterEach, expect, test } from 'vitest';
 import { joinsChunks } from '../../packages/balancer/src/chunk-extensions.ts';
 import { refusal, request, statusOf } from './duties.ts';
-import { answerTo } from './recording-upstream.ts';
+import { responseTo } from './recording-upstream.ts';
 import { type RawClient, Rig, until } from './rig.ts';
 
 let rig: Rig;
@@ -31,7 +31,7 @@ test.each([
         rig.upstream.onBytes = () => {};
       };
     };
-    rig.upstream.script = (got, connection) => connection.send(answerTo(got, String(got.body.length)));
+    rig.upstream.script = (got, connection) => connection.send(responseTo(got, String(got.body.length)));
     const chunk = `${paddedSize(bytes)}\r\n${'x'.repeat(bytes)}\r\n`;
     // Where Node joins chunks, each byte of them may have been one of its own: what that leaves open is filled first.
     const open = joinsChunks() ? 20 * (bytes - 1) * plain : 0;
@@ -52,13 +52,13 @@ test.each([
       return client;
     };
     const most = await upload(extendedBy(60), extendedBy(40), '0\r\n\r\n');
-    expect(most.answers.finals.map(({ status, body }) => [status, body])).toEqual([
+    expect(most.responses.finals.map(({ status, body }) => [status, body])).toEqual([
       [200, String(plain * bytes + fillers + 2)],
     ]);
     const whole = rig.upstream.requests.length;
     const more = await upload(extendedBy(60), extendedBy(41), '0\r\n\r\n');
     await more.closed();
-    expect(more.answers.finals.map(({ status }) => status)).toEqual([413]);
+    expect(more.responses.finals.map(({ status }) => status)).toEqual([413]);
     await until(() => rig.upstream.connections.every((one) => one.isClosed || !one.isMidway));
     expect(rig.upstream.requests).toHaveLength(whole);
   },
@@ -70,7 +70,7 @@ test('a body of 20,000 chunks of a byte without extensions, every other size wit
   rig.upstream.onBytes = (connection) => {
     if (connection.rest.includes('limpet-admit')) connection.send('HTTP/1.1 102 Processing\r\n\r\n');
   };
-  rig.upstream.script = (got, connection) => connection.send(answerTo(got, String(got.body.length)));
+  rig.upstream.script = (got, connection) => connection.send(responseTo(got, String(got.body.length)));
   const text = request(
     '/',
     ['Transfer-Encoding: chunked'],

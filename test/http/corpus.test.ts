@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Dice } from '../sim/dice.ts';
+import { Rng } from '../sim/dice.ts';
 import { doubles, exhaustive, type Spelling, spelledMessages, usual } from './coding-spellings.ts';
 import { corpus } from './corpus.ts';
 import { describeCorpus, useOracle } from './corpus-suite.ts';
@@ -49,12 +49,12 @@ test('the sets of spellings: as large as those of smuggler, and each spelling of
 
 test('spellings of the coding, drawn from all: each refused, or read as the strict reader reads it', async () => {
   const all = spelledMessages([...usual, ...doubles, ...exhaustive]);
-  const dice = new Dice(3, 0);
+  const rng = new Rng(3, 0);
   const tally = { served: 0, refused: 0 };
   for (let done = 0; done < drawnSpellings; done++) {
-    const [name, text] = dice.pick(all);
-    const [way, cut] = dice.pick(segmentations);
-    const { served, refused } = await oracle().expectAsRead(`${name}, ${way}`, cut(text), dice.chance(0.5));
+    const [name, text] = rng.pick(all);
+    const [way, cut] = rng.pick(segmentations);
+    const { served, refused } = await oracle().expectAsRead(`${name}, ${way}`, cut(text), rng.chance(0.5));
     tally.served += served;
     if (refused !== null) tally.refused += 1;
   }

@@ -1,6 +1,6 @@
-import { answerTo, idOf } from './recording-upstream.ts';
+import { idOf, responseTo } from './recording-upstream.ts';
 import { type RawClient, type Rig, until } from './rig.ts';
-import type { ReadAnswer, ReadRequest } from './strict-reader.ts';
+import type { ReadRequest, ReadResponse } from './strict-reader.ts';
 
 /** A request's text: `Host: a` and the given lines. */
 export const request = (
@@ -47,38 +47,38 @@ export function forwarded(
 /** Sends the text and gives the bytes that the upstream received because of it. */
 export async function received(rig: Rig, text: string): Promise<string> {
   const before = rig.upstream.bytes.length;
-  const { answer } = await rig.ask(text);
-  if (answer === undefined) throw new Error(`no answer to ${JSON.stringify(text)}`);
+  const { response } = await rig.ask(text);
+  if (response === undefined) throw new Error(`no answer to ${JSON.stringify(text)}`);
   return normal(rig.upstream.bytes.slice(before));
 }
 
 /** The status of the answer to what must not be refused, once its whole request has reached the upstream. */
 export async function statusOf(rig: Rig, text: string): Promise<number> {
   const before = rig.upstream.requests.length;
-  const { answer } = await rig.ask(text);
-  if (answer === undefined) throw new Error(`no answer to ${JSON.stringify(text)}`);
+  const { response } = await rig.ask(text);
+  if (response === undefined) throw new Error(`no answer to ${JSON.stringify(text)}`);
   if (rig.upstream.requests.length !== before + 1)
     throw new Error(`did not reach the upstream once: ${JSON.stringify(text)}`);
-  return answer.status;
+  return response.status;
 }
 
 /** Sends what must be refused: gives the answer, once the connection is closed and if nothing reached the upstream. */
-export async function refusal(rig: Rig, text: string): Promise<ReadAnswer> {
+export async function refusal(rig: Rig, text: string): Promise<ReadResponse> {
   const before = rig.upstream.bytes;
-  const { answer, ...client } = await rig.ask(text);
+  const { response, ...client } = await rig.ask(text);
   await until(() => client.socket.destroyed);
-  if (answer === undefined) throw new Error(`no answer to ${JSON.stringify(text)}`);
+  if (response === undefined) throw new Error(`no answer to ${JSON.stringify(text)}`);
   if (rig.upstream.bytes !== before) throw new Error(`reached the upstream: ${JSON.stringify(text)}`);
-  return answer;
+  return response;
 }
 
 /** An answer head as a worker sends it, for scripts that write the rest by themselves. */
-export const answerHead = (got: ReadRequest, lines: readonly string[], status = '200 OK'): string =>
+export const responseHead = (got: ReadRequest, lines: readonly string[], status = '200 OK'): string =>
   `${[`HTTP/1.1 ${status}`, `limpet-request: ${idOf(got)}`, ...lines, '', ''].join('\r\n')}`;
 
 /** Answers every request with these lines and this body. */
 export function answering(rig: Rig, lines: readonly string[], body = 'ok', status = '200 OK'): void {
-  rig.upstream.script = (got, connection) => connection.send(answerTo(got, body, lines, status));
+  rig.upstream.script = (got, connection) => connection.send(responseTo(got, body, lines, status));
 }
 
 /** The head of the last answer as the client received it, without the lines that Node's server adds. */

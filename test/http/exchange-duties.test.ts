@@ -1,7 +1,7 @@
 import { nodeIdAt } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
 import { request } from './duties.ts';
-import { answerTo, answerWithTarget } from './recording-upstream.ts';
+import { respondWithTarget, responseTo } from './recording-upstream.ts';
 import { Rig, until } from './rig.ts';
 import { rigOfFile } from './rig-of-file.ts';
 import type { ReadRequest } from './strict-reader.ts';
@@ -17,7 +17,7 @@ describe('exchanges', () => {
   const withBody = (got: ReadRequest) => (got.body.length > 0 ? `${got.body.length}` : 'none');
 
   test('D17: Expect, short body: 100, then the body goes with the request and without Expect', async () => {
-    rig.upstream.script = (got, connection) => connection.send(answerTo(got, withBody(got)));
+    rig.upstream.script = (got, connection) => connection.send(responseTo(got, withBody(got)));
     const client = rig.client();
     client.send(request('/d17', ['Content-Length: 3', 'expect: 100-Continue'], 'POST'));
     await until(() => client.text !== '');
@@ -42,8 +42,8 @@ describe('exchanges', () => {
     expect(old.text).toMatch(/^HTTP\/1\.1 200 /);
     for (const expectation of ['200-ok', '100-continue, x', 'x;100-continue', '']) {
       const before = rig.upstream.bytes;
-      const { answer } = await rig.ask(request('/d17', ['Content-Length: 1', `Expect: ${expectation}`], 'POST', 'x'));
-      expect([answer?.status, rig.upstream.bytes === before], expectation).toEqual([417, true]);
+      const { response } = await rig.ask(request('/d17', ['Content-Length: 1', `Expect: ${expectation}`], 'POST', 'x'));
+      expect([response?.status, rig.upstream.bytes === before], expectation).toEqual([417, true]);
     }
   });
 
@@ -54,8 +54,8 @@ describe('exchanges', () => {
       ['GET', 2],
     ] as const) {
       const before = rig.upstream.requests.length;
-      const { answer } = await rig.ask(request('/d21', [], method));
-      expect([answer?.status, rig.upstream.requests.length - before], method).toEqual([502, times]);
+      const { response } = await rig.ask(request('/d21', [], method));
+      expect([response?.status, rig.upstream.requests.length - before], method).toEqual([502, times]);
     }
   });
 
@@ -70,15 +70,15 @@ describe('exchanges', () => {
     const client = rig.client();
     client.send(request('/d24', [`Content-Length: ${size}`], 'POST', 'x'.repeat(size)));
     await client.closed();
-    expect(client.answers.finals.map(({ status, body }) => [status, body])).toEqual([[413, 'much']]);
+    expect(client.responses.finals.map(({ status, body }) => [status, body])).toEqual([[413, 'much']]);
     const spent = rig.upstream.connections.find(({ bytes }) => bytes.includes(refusing));
     await until(() => spent?.isClosed === true);
-    expect((await rig.ask(request('/after'))).answer?.body).toBe('GET /after');
+    expect((await rig.ask(request('/after'))).response?.body).toBe('GET /after');
   });
 
   test("D25: close of the worker: not the client's; close of the client: not the worker's", async () => {
     rig.upstream.script = (got, connection) => {
-      connection.send(answerTo(got, 'ok', ['Connection: close']));
+      connection.send(responseTo(got, 'ok', ['Connection: close']));
       connection.socket.end();
     };
     const client = rig.client();
@@ -87,7 +87,7 @@ describe('exchanges', () => {
     client.send(request('/d25'));
     expect((await client.finals(2)).map(({ status }) => status)).toEqual([200, 200]);
     expect(client.text).not.toMatch(/connection: close/i);
-    rig.upstream.script = answerWithTarget;
+    rig.upstream.script = respondWithTarget;
     await rig.ask(request('/d25'));
     const connections = rig.upstream.connections.length;
     for (const lines of [
@@ -99,7 +99,7 @@ describe('exchanges', () => {
       const last = await rig.ask(request('/d25', lines) + request('/ignored'));
       await last.closed();
       expect(
-        last.answers.finals.map(({ body }) => body),
+        last.responses.finals.map(({ body }) => body),
         lines.join(),
       ).toEqual(['GET /d25']);
     }
@@ -111,7 +111,7 @@ describe('exchanges', () => {
       request('/d25', ['Connection: keep-alive'], 'GET', '', '1.0') + request('/ignored', [], 'GET', '', '1.0'),
     );
     await client.closed();
-    expect(client.answers.finals.map(({ body }) => body)).toEqual(['GET /d25']);
+    expect(client.responses.finals.map(({ body }) => body)).toEqual(['GET /d25']);
     expect(client.text).not.toMatch(/connection: keep-alive/i);
   });
 
@@ -120,16 +120,16 @@ describe('exchanges', () => {
     const first = request('/first', ['Transfer-Encoding: chunked'], 'POST', chunks);
     const client = await rig.ask(first + request('/behind'));
     await client.closed();
-    expect(client.answers.finals.map(({ body }) => body)).toEqual(['POST /first']);
+    expect(client.responses.finals.map(({ body }) => body)).toEqual(['POST /first']);
     const later = await rig.ask(first);
     later.send(request('/behind'));
     await later.closed();
-    expect(later.answers.finals.map(({ body }) => body)).toEqual(['POST /first']);
+    expect(later.responses.finals.map(({ body }) => body)).toEqual(['POST /first']);
   });
 
   test('D26: pipelined: one after the other, answered in order', async () => {
     const held: (() => void)[] = [];
-    rig.upstream.script = (got, connection) => held.push(() => answerWithTarget(got, connection));
+    rig.upstream.script = (got, connection) => held.push(() => respondWithTarget(got, connection));
     const client = rig.client();
     client.send(['/1', '/2', '/3'].map((target) => request(target)).join(''));
     for (let at = 0; at < 3; at++) {
@@ -147,9 +147,9 @@ describe('exchanges', () => {
       ['CONNECT b:443 HTTP/1.1\r\nHost: b\r\n\r\n', 405],
       [request('/ws', ['Connection: Upgrade', 'Upgrade: foo']), 400],
     ] as const) {
-      let answer = (): void => {};
+      let respond = (): void => {};
       rig.upstream.script = (got, connection) => {
-        answer = () => answerWithTarget(got, connection);
+        respond = () => respondWithTarget(got, connection);
       };
       const client = rig.client();
       const before = rig.upstream.requests.length;
@@ -157,9 +157,9 @@ describe('exchanges', () => {
       await until(() => rig.upstream.requests.length > before);
       await rig.ask('GET * HTTP/1.1\r\nHost: a\r\n\r\n');
       expect(client.text).toBe('');
-      answer();
+      respond();
       await client.closed();
-      const { finals } = client.answers;
+      const { finals } = client.responses;
       expect(
         finals.map((final) => final.status),
         behind,
@@ -173,10 +173,10 @@ describe('exchanges', () => {
       [100, 101],
       [101, 1],
     ] as const) {
-      let answer = (): void => {};
+      let respond = (): void => {};
       rig.upstream.script = (got, connection) => {
-        if (got.target === '/first') answer = () => answerWithTarget(got, connection);
-        else answerWithTarget(got, connection);
+        if (got.target === '/first') respond = () => respondWithTarget(got, connection);
+        else respondWithTarget(got, connection);
       };
       const before = rig.upstream.requests.length;
       const client = rig.client();
@@ -185,8 +185,8 @@ describe('exchanges', () => {
       await until(() => rig.upstream.requests.length > before);
       client.send(request('/next').repeat(count));
       await rig.ask('GET * HTTP/1.1\r\nHost: a\r\n\r\n');
-      answer();
-      await until(() => client.isClosed || client.answers.finals.length > count);
+      respond();
+      await until(() => client.isClosed || client.responses.finals.length > count);
       expect(rig.upstream.requests.length - before, String(count)).toBe(served);
       expect(client.isClosed).toBe(count === 101);
     }
@@ -194,7 +194,7 @@ describe('exchanges', () => {
 
   test('D26: a websocket behind a large answer that is read slowly: all of the answer, then the refusal', async () => {
     const body = 'x'.repeat(5_000_000);
-    rig.upstream.script = (got, connection) => connection.send(answerTo(got, body));
+    rig.upstream.script = (got, connection) => connection.send(responseTo(got, body));
     const client = rig.client();
     client.socket.pause();
     client.send(request('/large') + request('/ws', ['Connection: Upgrade', 'Upgrade: foo']));
@@ -202,11 +202,11 @@ describe('exchanges', () => {
     for (let round = 0; round < 20; round++) await rig.ask('GET * HTTP/1.1\r\nHost: a\r\n\r\n');
     client.socket.resume();
     await client.closed();
-    expect(client.answers.finals.map((final) => [final.status, final.body.length > 1_000])).toEqual([
+    expect(client.responses.finals.map((final) => [final.status, final.body.length > 1_000])).toEqual([
       [200, true],
       [400, false],
     ]);
-    expect(client.answers.finals[0]?.body.length).toBe(body.length);
+    expect(client.responses.finals[0]?.body.length).toBe(body.length);
   });
 
   test.each([
@@ -219,17 +219,17 @@ describe('exchanges', () => {
     const client = rig.client();
     client.send(first + request('/smuggled').repeat(3));
     await client.closed();
-    expect(client.answers.finals.map((final) => final.status)).toEqual([status]);
+    expect(client.responses.finals.map((final) => final.status)).toEqual([status]);
     expect(rig.upstream.requests.slice(before).map(({ target }) => target)).toEqual(status === 200 ? ['/'] : []);
   });
 
   test('D26: bytes behind an answer: the connection is not used again', async () => {
     const extra = 'HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nEVIL';
-    rig.upstream.script = (got, connection) => connection.send(answerTo(got, 'ok') + extra);
+    rig.upstream.script = (got, connection) => connection.send(responseTo(got, 'ok') + extra);
     const client = await rig.ask(request('/d26?extra'));
-    expect(client.answer?.body).toBe('ok');
-    rig.upstream.script = answerWithTarget;
-    expect((await rig.ask(request('/after'))).answer?.body).toBe('GET /after');
+    expect(client.response?.body).toBe('ok');
+    rig.upstream.script = respondWithTarget;
+    expect((await rig.ask(request('/after'))).response?.body).toBe('GET /after');
     const spent = rig.upstream.connections.find(({ bytes }) => bytes.includes('/d26?extra'));
     await until(() => spent?.isClosed === true);
     expect(spent?.bytes).not.toContain('/after');

@@ -24,9 +24,9 @@ async function countConnections(
     connection.send(`${head}\r\n\r\n`);
   };
   const status = Number(head.split(' ')[1]);
-  expect((await rig.ask(first)).answer?.status).toBe(status);
+  expect((await rig.ask(first)).response?.status).toBe(status);
   between();
-  expect((await rig.ask(request('/second', [], 'POST'))).answer?.status).toBe(status);
+  expect((await rig.ask(request('/second', [], 'POST'))).response?.status).toBe(status);
   return used.size;
 }
 
@@ -65,5 +65,5 @@ test.each([
 
 test('external upstream by host name: resolved, and answers', async () => {
   rig = await Rig.startPool({ lane: 'fast' }, 'localhost');
-  expect((await rig.ask(request('/named'))).answer?.body).toBe('GET /named');
+  expect((await rig.ask(request('/named'))).response?.body).toBe('GET /named');
 });

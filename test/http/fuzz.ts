@@ -1,4 +1,4 @@
-import { Dice } from '../sim/dice.ts';
+import { Rng } from '../sim/dice.ts';
 import { Oracle, type Outcome } from './oracle.ts';
 import type { Rig } from './rig.ts';
 
@@ -55,89 +55,89 @@ const fragments = [
   'chunked',
 ];
 
-function drawBody(dice: Dice): string {
-  const length = dice.int(40);
-  const plain = Array.from({ length }, () => String.fromCharCode(dice.int(256))).join('');
-  return dice.chance(0.3) ? 'GET /smuggled HTTP/1.1\r\nHost: a\r\n\r\n' : plain;
+function drawBody(rng: Rng): string {
+  const length = rng.int(40);
+  const plain = Array.from({ length }, () => String.fromCharCode(rng.int(256))).join('');
+  return rng.chance(0.3) ? 'GET /smuggled HTTP/1.1\r\nHost: a\r\n\r\n' : plain;
 }
 
-function drawFramed(dice: Dice): string {
-  if (dice.chance(0.4)) return '\r\n';
-  const body = drawBody(dice);
-  if (dice.chance(0.5)) return `Content-Length: ${dice.chance(0.2) ? '00' : ''}${body.length}\r\n\r\n${body}`;
+function drawFramed(rng: Rng): string {
+  if (rng.chance(0.4)) return '\r\n';
+  const body = drawBody(rng);
+  if (rng.chance(0.5)) return `Content-Length: ${rng.chance(0.2) ? '00' : ''}${body.length}\r\n\r\n${body}`;
   let chunked = '';
   for (let at = 0; at < body.length; ) {
-    const size = 1 + dice.int(body.length - at);
+    const size = 1 + rng.int(body.length - at);
     const hex = size.toString(16);
-    chunked += `${dice.chance(0.2) ? `0${hex.toUpperCase()}` : hex}${dice.pick(extensions)}\r\n${body.slice(at, at + size)}\r\n`;
+    chunked += `${rng.chance(0.2) ? `0${hex.toUpperCase()}` : hex}${rng.pick(extensions)}\r\n${body.slice(at, at + size)}\r\n`;
     at += size;
   }
-  return `${dice.pick(['Transfer-Encoding', 'transfer-encoding'])}: ${dice.pick(['chunked', 'Chunked'])}\r\n\r\n${chunked}0${dice.pick(extensions)}\r\n${dice.pick(trailers)}\r\n`;
+  return `${rng.pick(['Transfer-Encoding', 'transfer-encoding'])}: ${rng.pick(['chunked', 'Chunked'])}\r\n\r\n${chunked}0${rng.pick(extensions)}\r\n${rng.pick(trailers)}\r\n`;
 }
 
-function drawRequest(dice: Dice): string {
-  const method = dice.pick(methods);
+function drawRequest(rng: Rng): string {
+  const method = rng.pick(methods);
   const isForServer = method === 'OPTIONS';
-  const target = dice.pick(isForServer ? targets.filter((one) => one !== 'http://b') : targets);
-  let head = `${method} ${target} HTTP/1.1\r\n${dice.pick(['Host', 'host', 'HOST'])}: ${dice.pick(hosts)}\r\n`;
-  for (let count = dice.int(5); count > 0; count--)
-    head += `${dice.pick(names)}:${dice.pick(['', ' ', '\t '])}${dice.pick(values)}\r\n`;
-  if (dice.chance(0.2)) head += `Connection: ${dice.pick(connectionValues)}\r\n`;
-  return head + drawFramed(dice);
+  const target = rng.pick(isForServer ? targets.filter((one) => one !== 'http://b') : targets);
+  let head = `${method} ${target} HTTP/1.1\r\n${rng.pick(['Host', 'host', 'HOST'])}: ${rng.pick(hosts)}\r\n`;
+  for (let count = rng.int(5); count > 0; count--)
+    head += `${rng.pick(names)}:${rng.pick(['', ' ', '\t '])}${rng.pick(values)}\r\n`;
+  if (rng.chance(0.2)) head += `Connection: ${rng.pick(connectionValues)}\r\n`;
+  return head + drawFramed(rng);
 }
 
 /** Two requests with the same lines, spelled as browsers do: the fast lane forwards slices of the first, and recognizes the second. */
-function drawRepeated(dice: Dice): string {
-  const lines = Array.from({ length: dice.int(6) }, () => `${dice.pick(plainNames)}: ${dice.pick(plainValues)}`);
-  const body = dice.chance(0.3) ? drawBody(dice) : null;
+function drawRepeated(rng: Rng): string {
+  const lines = Array.from({ length: rng.int(6) }, () => `${rng.pick(plainNames)}: ${rng.pick(plainValues)}`);
+  const body = rng.chance(0.3) ? drawBody(rng) : null;
   const decisive = [
-    `Host: ${dice.pick(hosts)}`,
+    `Host: ${rng.pick(hosts)}`,
     'Connection: keep-alive',
     ...(body === null ? [] : [`Content-Length: ${body.length}`]),
   ];
-  for (const line of decisive) lines.splice(dice.int(lines.length + 1), 0, line);
+  for (const line of decisive) lines.splice(rng.int(lines.length + 1), 0, line);
   const request = (): string =>
-    `${dice.pick(['GET', 'POST', 'PUT'])} ${dice.pick(['/', '/a?b=c'])} HTTP/1.1\r\n${lines.join('\r\n')}\r\n\r\n${body ?? ''}`;
+    `${rng.pick(['GET', 'POST', 'PUT'])} ${rng.pick(['/', '/a?b=c'])} HTTP/1.1\r\n${lines.join('\r\n')}\r\n\r\n${body ?? ''}`;
   return request() + request();
 }
 
 /** Breaks the text in one place. */
-function mutate(text: string, dice: Dice): string {
-  const at = dice.int(text.length + 1);
+function mutate(text: string, rng: Rng): string {
+  const at = rng.int(text.length + 1);
   const before = text.slice(0, at);
   const after = text.slice(at);
   const lines = text.split('\r\n');
-  const line = dice.int(lines.length);
-  switch (dice.int(7)) {
+  const line = rng.int(lines.length);
+  switch (rng.int(7)) {
     case 0:
-      return before + String.fromCharCode((after.charCodeAt(0) || 0) ^ (1 << dice.int(8))) + after.slice(1);
+      return before + String.fromCharCode((after.charCodeAt(0) || 0) ^ (1 << rng.int(8))) + after.slice(1);
     case 1:
-      return before + dice.pick(odd) + after;
+      return before + rng.pick(odd) + after;
     case 2:
-      return before + after.slice(1 + dice.int(3));
+      return before + after.slice(1 + rng.int(3));
     case 3:
       return [...lines.slice(0, line), lines[line], ...lines.slice(line)].join('\r\n');
     case 4:
       return [...lines.slice(0, line), ...lines.slice(line + 1)].join('\r\n');
     case 5:
-      return before + dice.pick(fragments) + after;
+      return before + rng.pick(fragments) + after;
     default:
-      return [...lines.slice(0, line), (lines[line] ?? '') + dice.pick(odd), ...lines.slice(line + 1)].join('\r\n');
+      return [...lines.slice(0, line), (lines[line] ?? '') + rng.pick(odd), ...lines.slice(line + 1)].join('\r\n');
   }
 }
 
 /** One or two requests of the grammar, and the same text broken in up to three places. */
-export function drawInput(dice: Dice): { readonly sound: string; readonly text: string } {
-  const sound = dice.chance(0.3)
-    ? drawRepeated(dice)
-    : Array.from({ length: 1 + dice.int(2) }, () => drawRequest(dice)).join('');
+export function drawInput(rng: Rng): { readonly sound: string; readonly text: string } {
+  const sound = rng.chance(0.3)
+    ? drawRepeated(rng)
+    : Array.from({ length: 1 + rng.int(2) }, () => drawRequest(rng)).join('');
   let text = sound;
-  for (let breaks = dice.int(4); breaks > 0; breaks--) text = mutate(text, dice);
+  for (let breaks = rng.int(4); breaks > 0; breaks--) text = mutate(text, rng);
   return { sound, text };
 }
 
-export function cutAnywhere(text: string, dice: Dice): readonly string[] {
-  const places = Array.from({ length: dice.int(5) }, () => dice.int(text.length + 1)).sort((a, b) => a - b);
+export function cutAnywhere(text: string, rng: Rng): readonly string[] {
+  const places = Array.from({ length: rng.int(5) }, () => rng.int(text.length + 1)).sort((a, b) => a - b);
   return [...places, text.length]
     .map((end, at) => text.slice(places[at - 1] ?? 0, end))
     .filter((piece) => piece !== '');
@@ -160,10 +160,10 @@ export async function fuzz(rig: Rig, seed: number, cases: number, reference: Rig
   const tally: Tally = { cases: 0, served: 0, refused: 0, open: 0 };
   try {
     for (; tally.cases < cases; tally.cases++) {
-      const dice = new Dice(seed, tally.cases);
-      const { sound, text } = drawInput(dice);
-      const isReused = dice.chance(0.5);
-      const pieces = cutAnywhere(text, dice);
+      const rng = new Rng(seed, tally.cases);
+      const { sound, text } = drawInput(rng);
+      const isReused = rng.chance(0.5);
+      const pieces = cutAnywhere(text, rng);
       try {
         const outcome = await oracle.examine(pieces, isReused);
         count(tally, outcome);

@@ -2,14 +2,14 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { type Cluster, startCluster } from '../support/cluster.ts';
+import { type SpawnedCluster, startCluster } from '../support/cluster.ts';
 import { startLoad } from '../support/load.ts';
 import { watchMemory } from '../support/memory-watch.ts';
 import { cpuOf, peersHeldAt } from '../support/processes.ts';
 import { spanOf, waitUntil } from '../support/wait-until.ts';
 import { type Campaign, campaign } from './attacks/campaign.ts';
 import { goodClients } from './attacks/good-clients.ts';
-import type { Door } from './attacks/line.ts';
+import type { Endpoint } from './attacks/line.ts';
 
 /** The same seed makes the same attacks, though not at the same moments. */
 const seed = Number(process.env['HOSTILE_SEED'] ?? 4);
@@ -31,7 +31,7 @@ const tls = [
 const behindProxies = ['--trust-proxy', 'loopback', '--proxy-protocol', 'on'];
 
 /** The ports of a cluster: what is served, and what only redirects there. */
-function doorsOf(cluster: Cluster, isBehindProxies: boolean): readonly [Door, ...Door[]] {
+function endpointsOf(cluster: SpawnedCluster, isBehindProxies: boolean): readonly [Endpoint, ...Endpoint[]] {
   const isSecure = cluster.url.startsWith('https:');
   const front = { port: Number(new URL(cluster.url).port), isSecure, hasHttp2: isSecure, isBehindProxies };
   const redirect = cluster.events.find(({ event }) => event === 'ready')?.redirectUrl;
@@ -40,13 +40,13 @@ function doorsOf(cluster: Cluster, isBehindProxies: boolean): readonly [Door, ..
 }
 
 /** Who lives, and in which life. */
-async function livesOf(cluster: Cluster): Promise<unknown> {
+async function livesOf(cluster: SpawnedCluster): Promise<unknown> {
   const { balancers, nodes } = await cluster.status();
   return [balancers.map(({ id, pid }) => [id, pid]), nodes.map(({ id, pid, incarnation }) => [id, pid, incarnation])];
 }
 
 /** Every line of the balancers that tells of an error nobody expected: an error of the log's levels, or a stack. */
-function complaintsOf(cluster: Cluster): readonly string[] {
+function complaintsOf(cluster: SpawnedCluster): readonly string[] {
   const folder = join(cluster.runDir, 'logs');
   const files = readdirSync(folder).filter((name) => /^b\d+\.log$/.test(name));
   expect(files).toHaveLength(1);
@@ -55,9 +55,9 @@ function complaintsOf(cluster: Cluster): readonly string[] {
 }
 
 /** Every connection is let go. A tunnel whose client has half closed has 30 s. */
-async function expectAllLeft(doors: readonly Door[], campaigns: readonly Campaign[]): Promise<void> {
+async function expectAllLeft(endpoints: readonly Endpoint[], campaigns: readonly Campaign[]): Promise<void> {
   const held = (): readonly string[] =>
-    doors.flatMap(({ port }, at) =>
+    endpoints.flatMap(({ port }, at) =>
       peersHeldAt(port).map((peer) => campaigns[at]?.attackFrom.get(peer) ?? 'a good client'),
     );
   await waitUntil(() => held().length === 0, { timeout: 60_000, what: 'no connection' }).catch(() => {});
@@ -79,14 +79,16 @@ test.for([
   `hostile clients, seed ${seed}: %s: the balancer lives, its users notice nothing, and nothing is left`,
   async ([, flags, isBehindProxies], { annotate }) => {
     const cluster = await startCluster({ nodes: 2, flags });
-    const doors = doorsOf(cluster, isBehindProxies);
+    const endpoints = endpointsOf(cluster, isBehindProxies);
     const lives = await livesOf(cluster);
     const pid = (await cluster.status()).balancers[0]?.pid ?? 0;
-    const users = await goodClients(doors[0], goodCount);
+    const users = await goodClients(endpoints[0], goodCount);
     const load = startLoad(users, 5);
     const memory = watchMemory([pid]);
 
-    const campaigns = await Promise.all(doors.map((door, at) => campaign(door, { ...bounds, seed: seed + at })));
+    const campaigns = await Promise.all(
+      endpoints.map((endpoint, at) => campaign(endpoint, { ...bounds, seed: seed + at })),
+    );
     const rise = memory.end().bytes;
     const tally = await load.end();
 
@@ -109,7 +111,7 @@ test.for([
     expect(load.otherFailures).toBe(0);
     expect(tally.acknowledged).toBeGreaterThan(goodCount);
     expect(rise).toBeLessThan(memoryGrowthMax);
-    await expectAllLeft(doors, campaigns);
+    await expectAllLeft(endpoints, campaigns);
     const isIdle = async () => (await cluster.status()).nodes.every(({ inFlight }) => inFlight === 0);
     await waitUntil(isIdle, { timeout: 60_000, what: 'nothing is in flight' });
     await waitUntil(() => isQuiet(pid), { timeout: 60_000, what: 'the balancer rests' });

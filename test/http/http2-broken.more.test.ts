@@ -3,7 +3,7 @@ import { peersHeldAt } from '../support/processes.ts';
 import { waitUntil } from '../support/wait-until.ts';
 import { FrameClient, frame, get, headers, request, uint32 } from './http2-frames.ts';
 import { startHttp2Rig } from './http2-rig.ts';
-import { answerTo } from './recording-upstream.ts';
+import { responseTo } from './recording-upstream.ts';
 import { type Rig, until } from './rig.ts';
 
 /** RFC 9113 §5.4.1: a connection whose client breaks the protocol is told so, and closed: here, also when the client has gone. */
@@ -70,7 +70,7 @@ test('clients that are idle, that answer no PING, or that read nothing for a whi
   // Above what kernels take at once, and windows for all of it.
   const bytes = 24 * 2 ** 20;
   const body = 'x'.repeat(bytes);
-  rig.upstream.script = (got, connection) => connection.send(answerTo(got, body));
+  rig.upstream.script = (got, connection) => connection.send(responseTo(got, body));
   slow.socket.pause();
   slow.send(frame('settings', 0, Buffer.concat([Buffer.from([0, 4]), uint32(2 ** 31 - 1)])));
   slow.send(frame('windowUpdate', 0, uint32(2 ** 30)), headers(1, request('GET', '/')));
@@ -78,7 +78,7 @@ test('clients that are idle, that answer no PING, or that read nothing for a whi
   slow.socket.resume();
   expect(await slow.end(1)).toBe('answered');
   expect(slow.of('data', 1).reduce((sum, { payload }) => sum + payload.length, 0)).toBe(bytes);
-  rig.upstream.script = (got, connection) => connection.send(answerTo(got, 'ok'));
+  rig.upstream.script = (got, connection) => connection.send(responseTo(got, 'ok'));
   idle.send(headers(1, get('/')));
   expect(await idle.end(1)).toBe('answered');
 });

@@ -2,9 +2,9 @@ import { randomBytes } from 'node:crypto';
 import { type ClientHttp2Session, constants } from 'node:http2';
 import { clientLimitsDefault, nodeIdAt } from '@limpet/core';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { answerHead, answering, normal } from './duties.ts';
-import { answerOf, ask, connectHttp2, startHttp2Rig } from './http2-rig.ts';
-import { answerTo, answerWithTarget, idOf } from './recording-upstream.ts';
+import { answering, normal, responseHead } from './duties.ts';
+import { ask, connectHttp2, responseOf, startHttp2Rig } from './http2-rig.ts';
+import { idOf, respondWithTarget, responseTo } from './recording-upstream.ts';
 import { type Rig, until } from './rig.ts';
 
 /** D30 with a client as browsers are: HTTP/2 in, HTTP/1.1 to the worker, and back. The bytes at the worker are compared. */
@@ -15,7 +15,7 @@ beforeAll(async () => {
   rig = await startHttp2Rig();
 });
 beforeEach(() => {
-  rig.upstream.script = answerWithTarget;
+  rig.upstream.script = respondWithTarget;
   rig.upstream.onBytes = () => {};
   rig.upstream.forget();
   client = connectHttp2(rig.port);
@@ -59,14 +59,14 @@ describe('http2: requests', () => {
     const streams = client.remoteSettings.maxConcurrentStreams ?? 0;
     expect(streams).toBe(100);
     const held: (() => void)[] = [];
-    rig.upstream.script = (got, connection) => void held.push(() => connection.send(answerTo(got, 'image')));
+    rig.upstream.script = (got, connection) => void held.push(() => connection.send(responseTo(got, 'image')));
     const cookie = `JSESSIONID=${rig.cluster.sessionAt(nodeIdAt(1))}`;
     const images = Array.from({ length: streams }, (_, at) => ask(client, { ':path': `/${at}.png`, cookie }));
     await until(() => held.length === clientLimitsDefault.sessionRequests);
-    rig.upstream.script = answerWithTarget;
-    for (const answer of held) answer();
-    const answers = await Promise.all(images);
-    expect(new Set(answers.map(({ status }) => status))).toEqual(new Set([200]));
+    rig.upstream.script = respondWithTarget;
+    for (const respond of held) respond();
+    const responses = await Promise.all(images);
+    expect(new Set(responses.map(({ status }) => status))).toEqual(new Set([200]));
     expect(held).toHaveLength(clientLimitsDefault.sessionRequests);
   });
 
@@ -94,7 +94,7 @@ describe('http2: requests', () => {
       if (id === undefined || connection.rest.length > 200_000) return;
       connection.send(`HTTP/1.1 102 Processing\r\nlimpet-request: ${id}\r\n\r\n`);
     };
-    rig.upstream.script = (got, connection) => connection.send(answerTo(got, got.body));
+    rig.upstream.script = (got, connection) => connection.send(responseTo(got, got.body));
     const sent = randomBytes(3_000_000);
     const length = isKnown ? { 'content-length': sent.length } : {};
     const { status, body } = await ask(client, { ':method': 'PUT', ':path': '/', ...length }, sent);
@@ -104,11 +104,11 @@ describe('http2: requests', () => {
 
   test('Expect: asked for with a 100, then served; anything else expected: 417', async () => {
     const stream = client.request({ ':method': 'POST', ':path': '/', expect: '100-continue', 'content-length': 1 });
-    const answer = answerOf(stream);
+    const response = responseOf(stream);
     await new Promise((resolve) => stream.once('continue', resolve));
     expect(rig.upstream.bytes).toBe('');
     stream.end('x');
-    expect((await answer).body).toBe('POST /');
+    expect((await response).body).toBe('POST /');
     expect(received()).not.toMatch(/expect/i);
     expect((await ask(client, { ':method': 'POST', ':path': '/', expect: 'more' }, 'x')).status).toBe(417);
   });
@@ -117,15 +117,15 @@ describe('http2: requests', () => {
     const stream = client.request({ ':method': 'POST', ':path': '/' }, { waitForTrailers: true });
     stream.on('wantTrailers', () => stream.sendTrailers({ 'x-late': 'y' }));
     stream.end('abc');
-    expect((await answerOf(stream)).status).toBe(200);
+    expect((await responseOf(stream)).status).toBe(200);
     expect(received()).not.toMatch(/x-late/);
     expect(rig.upstream.requests[0]?.body).toBe('abc');
   });
 
   test('forty requests at once on one connection: each gets its own answer', async () => {
     const paths = Array.from({ length: 40 }, (_, at) => `/many/${at}`);
-    const answers = await Promise.all(paths.map((path) => ask(client, { ':path': path })));
-    expect(answers.map(({ body }) => body)).toEqual(paths.map((path) => `GET ${path}`));
+    const responses = await Promise.all(paths.map((path) => ask(client, { ':path': path })));
+    expect(responses.map(({ body }) => body)).toEqual(paths.map((path) => `GET ${path}`));
   });
 });
 
@@ -160,7 +160,7 @@ describe('http2: answers', () => {
     const denied = await ask(client, { ':path': '/' });
     expect([denied.status, denied.body]).toEqual([500, 'too fast']);
     const both = ['Content-Length: 99', 'Transfer-Encoding: chunked'];
-    rig.upstream.script = (got, connection) => connection.send(`${answerHead(got, both)}3\r\nabc\r\n0\r\n\r\n`);
+    rig.upstream.script = (got, connection) => connection.send(`${responseHead(got, both)}3\r\nabc\r\n0\r\n\r\n`);
     const { status, body, fields } = await ask(client, { ':path': '/' });
     expect([status, body, fields['content-length']]).toEqual([200, 'abc', undefined]);
   });
@@ -168,7 +168,7 @@ describe('http2: answers', () => {
   test('103: comes first, with its fields', async () => {
     rig.upstream.script = (got, connection) => {
       connection.send(`HTTP/1.1 103 Early Hints\r\nlimpet-request: ${idOf(got)}\r\nLink: </a>; rel=preload\r\n\r\n`);
-      connection.send(answerTo(got, 'ok'));
+      connection.send(responseTo(got, 'ok'));
     };
     const { status, interim } = await ask(client, { ':path': '/' });
     expect(status).toBe(200);
@@ -180,21 +180,21 @@ describe('http2: answers', () => {
     ['GET', '204 No Content', [], undefined],
     ['GET', '304 Not Modified', ['Content-Length: 10'], '10'],
   ] as const)('%s, %s: whole with its head', async (method, status, lines, length) => {
-    rig.upstream.script = (got, connection) => connection.send(answerHead(got, lines, status));
-    const answer = await ask(client, { ':method': method, ':path': '/' });
-    expect([answer.status, answer.body, answer.isCut]).toEqual([Number(status.slice(0, 3)), '', false]);
-    expect(answer.fields['content-length']).toBe(length);
+    rig.upstream.script = (got, connection) => connection.send(responseHead(got, lines, status));
+    const response = await ask(client, { ':method': method, ':path': '/' });
+    expect([response.status, response.body, response.isCut]).toEqual([Number(status.slice(0, 3)), '', false]);
+    expect(response.fields['content-length']).toBe(length);
   });
 
   test('chunks with trailers: the body, and no trailers', async () => {
     rig.upstream.script = (got, connection) =>
-      connection.send(`${answerHead(got, ['Transfer-Encoding: chunked'])}3\r\nabc\r\n0\r\nX-Late: 1\r\n\r\n`);
+      connection.send(`${responseHead(got, ['Transfer-Encoding: chunked'])}3\r\nabc\r\n0\r\nX-Late: 1\r\n\r\n`);
     const stream = client.request({ ':path': '/' });
     let trailers = 0;
     stream.on('trailers', () => {
       trailers += 1;
     });
-    expect(await answerOf(stream)).toMatchObject({ body: 'abc', isCut: false });
+    expect(await responseOf(stream)).toMatchObject({ body: 'abc', isCut: false });
     expect(trailers).toBe(0);
   });
 
@@ -203,9 +203,9 @@ describe('http2: answers', () => {
     ['chunks', ['Transfer-Encoding: chunked'], '3\r\nabc\r\n'],
   ])('an answer in %s that breaks off: its stream is reset, the others go on', async (_, lines, part) => {
     rig.upstream.script = (got, connection) => {
-      if (got.target !== '/broken') answerWithTarget(got, connection);
+      if (got.target !== '/broken') respondWithTarget(got, connection);
       else {
-        connection.send(`${answerHead(got, lines)}${part}`);
+        connection.send(`${responseHead(got, lines)}${part}`);
         setImmediate(() => connection.socket.destroy());
       }
     };
@@ -234,7 +234,7 @@ describe('http2: answers', () => {
     };
     const stream = client.request({ ':method': 'POST', ':path': '/' });
     stream.write(randomBytes(1_000_000));
-    expect(await answerOf(stream)).toMatchObject({ status: 413, body: 'much', reset: constants.NGHTTP2_NO_ERROR });
+    expect(await responseOf(stream)).toMatchObject({ status: 413, body: 'much', reset: constants.NGHTTP2_NO_ERROR });
     expect((await ask(client, { ':path': '/after' })).body).toBe('GET /after');
   });
 });
@@ -242,7 +242,7 @@ describe('http2: answers', () => {
 describe('http2: clients that leave, clients that are slow', () => {
   test('a reset of a GET: the worker’s connection is closed, the others go on', async () => {
     rig.upstream.script = (got, connection) => {
-      if (got.target !== '/left') answerWithTarget(got, connection);
+      if (got.target !== '/left') respondWithTarget(got, connection);
     };
     const stream = client.request({ ':path': '/left' });
     await until(() => rig.upstream.requests.length === 1);
@@ -253,39 +253,39 @@ describe('http2: clients that leave, clients that are slow', () => {
   });
 
   test('a reset of a POST that is whole: it runs to its end', async () => {
-    const answers: (() => void)[] = [];
+    const responses: (() => void)[] = [];
     rig.upstream.script = (got, connection) => {
-      answers.push(() => connection.send(answerTo(got, 'ok')));
+      responses.push(() => connection.send(responseTo(got, 'ok')));
     };
     const stream = client.request({ ':method': 'POST', ':path': '/left' });
     stream.end('abc');
-    await until(() => answers.length === 1);
+    await until(() => responses.length === 1);
     stream.close(constants.NGHTTP2_CANCEL);
-    await answerOf(stream);
-    for (const answer of answers) answer();
-    rig.upstream.script = answerWithTarget;
+    await responseOf(stream);
+    for (const respond of responses) respond();
+    rig.upstream.script = respondWithTarget;
     expect((await ask(client, { ':path': '/after' })).body).toBe('GET /after');
     expect(rig.upstream.connections.find(({ bytes }) => bytes.includes('/left'))?.isClosed).toBe(false);
   });
 
   test('a client that does not read: the worker is held back, and all of it comes once it reads', async () => {
     const body = randomBytes(8_000_000).toString('latin1');
-    rig.upstream.script = (got, connection) => connection.send(answerTo(got, body));
+    rig.upstream.script = (got, connection) => connection.send(responseTo(got, body));
     const stream = client.request({ ':path': '/slow' });
     await new Promise((resolve) => stream.once('response', resolve));
     const connection = rig.upstream.connections.find(({ bytes }) => bytes.includes('/slow'));
     await until(() => (connection?.socket.writableLength ?? 0) > 1_000_000);
-    const answer = answerOf(stream);
-    expect((await answer).body.length).toBe(body.length);
+    const response = responseOf(stream);
+    expect((await response).body.length).toBe(body.length);
   });
 });
 
 describe('http2: the balancer stops', () => {
   test('a request that runs gets its answer, every client is told to go elsewhere, and the connections end', async () => {
     const stopping = await startHttp2Rig();
-    const answers: (() => void)[] = [];
+    const responses: (() => void)[] = [];
     stopping.upstream.script = (got, connection) => {
-      answers.push(() => connection.send(answerTo(got, 'late')));
+      responses.push(() => connection.send(responseTo(got, 'late')));
     };
     const [idle, busy] = [connectHttp2(stopping.port), connectHttp2(stopping.port)];
     const goaways: number[] = [];
@@ -294,12 +294,12 @@ describe('http2: the balancer stops', () => {
       return new Promise((resolve) => session.once('close', resolve));
     });
     await new Promise((resolve) => idle.once('remoteSettings', resolve));
-    const answer = ask(busy, { ':path': '/late' });
-    await until(() => answers.length === 1);
+    const response = ask(busy, { ':path': '/late' });
+    await until(() => responses.length === 1);
     stopping.cluster.balancer?.stop(5_000);
     await until(() => goaways.length >= 2);
-    for (const send of answers) send();
-    expect(await answer).toMatchObject({ body: 'late', isCut: false });
+    for (const send of responses) send();
+    expect(await response).toMatchObject({ body: 'late', isCut: false });
     await Promise.all(ends);
     expect(goaways.every((code) => code === constants.NGHTTP2_NO_ERROR)).toBe(true);
     await until(() => stopping.cluster.ended.length === 1);

@@ -10,8 +10,8 @@ import {
   streamsMax,
 } from '../../packages/balancer/src/limits.ts';
 import { block, codes, type Field, FrameClient, flags, frame, get, headers, request, uint32 } from './http2-frames.ts';
-import { ask, connectHttp2, type Http2Answer, startHttp2Rig } from './http2-rig.ts';
-import { answerTo, answerWithTarget, idOf } from './recording-upstream.ts';
+import { ask, connectHttp2, type Http2Response, startHttp2Rig } from './http2-rig.ts';
+import { idOf, respondWithTarget, responseTo } from './recording-upstream.ts';
 import { type Rig, rigLimits, until } from './rig.ts';
 
 /** What one HTTP/2 connection may cost: each limit is met, and exceeded. Other connections are served meanwhile. */
@@ -26,7 +26,7 @@ beforeAll(async () => {
   other = connectHttp2(rig.port);
 });
 beforeEach(async () => {
-  rig.upstream.script = answerWithTarget;
+  rig.upstream.script = respondWithTarget;
   rig.upstream.forget();
   client = await FrameClient.open(rig.port);
 });
@@ -45,13 +45,13 @@ const idAt = (at: number): number => 2 * at + 1;
 const range = (count: number): readonly number[] => Array.from({ length: count }, (_, at) => at);
 
 /** Keeps the requests that come, all or those of one target, and answers them when told. */
-function hold(): { readonly answer: () => void } {
+function hold(): { readonly respond: () => void } {
   const held: (() => void)[] = [];
   rig.upstream.script = (got, connection) => {
-    if (got.target === '/other') answerWithTarget(got, connection);
-    else held.push(() => connection.send(answerTo(got, 'late')));
+    if (got.target === '/other') respondWithTarget(got, connection);
+    else held.push(() => connection.send(responseTo(got, 'late')));
   };
-  return { answer: () => held.splice(0).forEach((one) => void one()) };
+  return { respond: () => held.splice(0).forEach((one) => void one()) };
 }
 
 const othersAreServed = async (): Promise<void> => {
@@ -60,10 +60,10 @@ const othersAreServed = async (): Promise<void> => {
 
 describe('http2 limits: requests', () => {
   test('as many streams at once as allowed are served, one more of a client that knows it ends the connection', async () => {
-    const { answer } = hold();
+    const { respond } = hold();
     client.send(...range(streamsMax).map((at) => headers(idAt(at), get('/held'))));
     await until(() => rig.upstream.requests.length === streamsMax);
-    answer();
+    respond();
     for (const at of range(streamsMax)) expect(await client.end(idAt(at))).toBe('answered');
 
     client.send(...range(streamsMax + 1).map((at) => headers(idAt(at + 200), get('/more'))));
@@ -73,13 +73,13 @@ describe('http2 limits: requests', () => {
   });
 
   test('requests that were reset and still run count as streams do', async () => {
-    const { answer } = hold();
+    const { respond } = hold();
     for (const at of range(streamsMax)) client.send(headers(idAt(at), request('POST', '/held')));
     await until(() => rig.upstream.requests.length === streamsMax);
     for (const at of range(streamsMax)) client.send(frame('reset', idAt(at), uint32(codes.cancel)));
     client.send(headers(idAt(streamsMax), get('/held')));
     expect(await client.end(idAt(streamsMax))).toBe('reset refusedStream');
-    answer();
+    respond();
     await until(() => rig.upstream.open.length === rig.upstream.connections.length);
     await othersAreServed();
     client.send(headers(idAt(streamsMax + 1), get('/other')));
@@ -92,7 +92,7 @@ describe('http2 limits: requests', () => {
     ['bytes', (bytes) => [['x', 'x'.repeat(bytes)]], headBytes - 'GET / HTTP/1.1\r\nHost: a\r\nx: \r\n\r\n'.length + 2],
   ])('a head of as many %s as allowed is served, one more is 431', async (_, fieldsOf, most) => {
     const session = connectHttp2(rig.port);
-    const asking = async (fields: readonly Field[]): Promise<Http2Answer> =>
+    const asking = async (fields: readonly Field[]): Promise<Http2Response> =>
       ask(session, { ':path': '/', ...Object.fromEntries(fields) });
     expect((await asking(fieldsOf(most))).status).toBe(200);
     expect((await asking(fieldsOf(most + 1))).status).toBe(431);
@@ -138,7 +138,7 @@ describe('http2 limits: requests', () => {
     const long = 'x'.repeat(15_000);
     rig.upstream.script = (got, connection) =>
       connection.send(
-        answerTo(
+        responseTo(
           got,
           'ok',
           range(4).map((at) => `X-${at}: ${long}`),
@@ -195,12 +195,12 @@ describe('http2 limits: floods', () => {
     ['a window beyond its size', 2 ** 31 - 1],
     ['a window that grows by nothing', 0],
   ])('a client that makes us reset its request by %s: the connection ends with the first', async (_, increment) => {
-    const { answer } = hold();
+    const { respond } = hold();
     client.send(headers(1, request('POST', '/held')));
     await until(() => rig.upstream.requests.length === 1);
     client.send(frame('windowUpdate', 1, uint32(increment)));
     await client.closed();
-    answer();
+    respond();
     await othersAreServed();
   });
 
@@ -242,7 +242,7 @@ describe('http2 limits: time', () => {
     strict = await startHttp2Rig({ welcome: { clientLimits } });
   });
   beforeEach(async () => {
-    strict.upstream.script = answerWithTarget;
+    strict.upstream.script = respondWithTarget;
     strict.upstream.forget();
     slow = await FrameClient.open(strict.port);
     return () => void slow.socket.destroy();
@@ -315,7 +315,7 @@ describe('http2 limits: time', () => {
   });
 
   test('a client that takes nothing of its answer: the stream is reset, and the worker is let go', async () => {
-    strict.upstream.script = (got, connection) => connection.send(answerTo(got, 'x'.repeat(1_000_000)));
+    strict.upstream.script = (got, connection) => connection.send(responseTo(got, 'x'.repeat(1_000_000)));
     slow.send(headers(1, get('/unread')));
     const upstream = () => strict.upstream.connections.find(({ bytes }) => bytes.includes('/unread'));
     expect(await slow.end(1)).toBe('reset internal');

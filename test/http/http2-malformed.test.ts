@@ -143,9 +143,9 @@ describe('http2: malformed heads', () => {
     ['get', 501],
   ])('%s: %s', async (method, status) => {
     const session = connectHttp2(rig.port);
-    const answer = await ask(session, { ':method': method, ':path': '/' });
+    const response = await ask(session, { ':method': method, ':path': '/' });
     session.destroy();
-    expect([answer.status, rig.upstream.requests]).toEqual([status, []]);
+    expect([response.status, rig.upstream.requests]).toEqual([status, []]);
   });
 
   test('plain CONNECT: 405, and no tunnel', async () => {

@@ -17,7 +17,7 @@ export const connectHttp2 = (port: number): ClientHttp2Session => {
   return session;
 };
 
-export interface Http2Answer {
+export interface Http2Response {
   readonly status: number;
   readonly fields: { readonly [name: string]: string | readonly string[] | undefined };
   readonly body: string;
@@ -30,7 +30,7 @@ export interface Http2Answer {
 }
 
 /** What comes back on a stream, up to its end. */
-export function answerOf(stream: ClientHttp2Stream): Promise<Http2Answer> {
+export function responseOf(stream: ClientHttp2Stream): Promise<Http2Response> {
   return new Promise((resolve) => {
     let body = '';
     let fields: Record<string, string | readonly string[] | undefined> = {};
@@ -60,9 +60,9 @@ export function ask(
   session: ClientHttp2Session,
   fields: OutgoingHttpHeaders,
   body?: string | Buffer,
-): Promise<Http2Answer> {
+): Promise<Http2Response> {
   const stream = session.request({ ':authority': 'a', ...fields }, { endStream: body === undefined });
-  const answer = answerOf(stream);
+  const response = responseOf(stream);
   if (body !== undefined) stream.end(body);
-  return answer;
+  return response;
 }

@@ -1,4 +1,4 @@
-import { type BadAnswer, badAnswers } from './bad-answers.ts';
+import { type BadResponse, badResponses } from './bad-answers.ts';
 import { type Course, corpus, describeVerdict } from './corpus.ts';
 import { hazards } from './hazards.ts';
 import { knownDiscrepancies } from './known-discrepancies.ts';
@@ -44,7 +44,7 @@ function describeCourse({ served, rest }: Course): string {
   return [...(served > 0 ? [`${served} forwarded`] : []), ...then].join(', then ');
 }
 
-function describeFate({ fate }: BadAnswer): string {
+function describeFate({ fate }: BadResponse): string {
   if (fate === 'refused') return '502';
   return fate === 'cut' ? 'cut' : `${fate.status}, its own`;
 }
@@ -71,8 +71,8 @@ function discrepancies(): string {
     .join('\n');
 }
 
-function answers(): string {
-  const byName = new Map(badAnswers.map((kind) => [kind.name, kind]));
+function responses(): string {
+  const byName = new Map(badResponses.map((kind) => [kind.name, kind]));
   return hazards
     .map(([hazard, kinds], at) => {
       const fates = kinds.map((name) => {
@@ -115,10 +115,10 @@ ${discrepancies()}
 
 What the client gets: 502 of the balancer's own; *cut*: an answer that is visibly incomplete; *its own*: the answer, which can
 be read in one way only. The next request on the same connection and those of others get theirs
-(\`bad-answers.more.test.ts\`, where the others of the ${badAnswers.length} kinds are). A worker that says nothing: 504
+(\`bad-answers.more.test.ts\`, where the others of the ${badResponses.length} kinds are). A worker that says nothing: 504
 (\`silent-worker.test.ts\`).
 
 | | hazard | kinds, and what the client gets |
 |---|---|---|
-${answers()}
+${responses()}
 `;

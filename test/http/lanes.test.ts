@@ -3,7 +3,7 @@ import { afterAll, beforeEach, expect, test } from 'vitest';
 import { lingerMs, readAheadBytes } from '../../packages/balancer/src/limits.ts';
 import { spanOf } from '../support/wait-until.ts';
 import { request } from './duties.ts';
-import { answerTo, answerWithTarget, idOf } from './recording-upstream.ts';
+import { idOf, respondWithTarget, responseTo } from './recording-upstream.ts';
 import { Rig, until } from './rig.ts';
 import { valuesOf } from './strict-reader.ts';
 
@@ -18,7 +18,7 @@ afterAll(() => rig.close());
 
 const handedOver = (): number | undefined => rig.cluster.balancer?.lanes?.handedOver;
 const bodies = (client: Awaited<ReturnType<Rig['ask']>>): readonly string[] =>
-  client.answers.finals.map(({ body }) => body);
+  client.responses.finals.map(({ body }) => body);
 
 test('plain requests, one after the other and a hundred at once: all in the fast lane, answered in order', async () => {
   const client = await rig.ask(request('/first'));
@@ -64,9 +64,9 @@ test('a head that comes in two pieces, and one that comes slowly: both served, t
 });
 
 test('a client that sends ahead without end: waits outside, and is served all the same', async () => {
-  let answer = (): void => {};
+  let respond = (): void => {};
   rig.upstream.script = (got, connection) => {
-    answer = () => answerWithTarget(got, connection);
+    respond = () => respondWithTarget(got, connection);
   };
   const client = rig.client();
   client.send(request('/held'));
@@ -74,8 +74,8 @@ test('a client that sends ahead without end: waits outside, and is served all th
   const count = 400;
   client.send(request('/next', [`X: ${'x'.repeat(12_000)}`]).repeat(count));
   await until(() => client.socket.writableLength > readAheadBytes);
-  rig.upstream.script = answerWithTarget;
-  answer();
+  rig.upstream.script = respondWithTarget;
+  respond();
   await until(() => rig.upstream.requests.length === count + 1);
   expect(client.socket.writableLength).toBe(0);
 });
@@ -91,9 +91,9 @@ test('the client leaves: a GET is given up at its worker, a POST runs to its end
   const [get, post] = rig.upstream.connections;
   await until(() => get?.isClosed === true);
   const held = rig.upstream.requests.at(-1);
-  if (held !== undefined) post?.send(answerTo(held, 'ok'));
-  rig.upstream.script = answerWithTarget;
-  expect((await rig.ask(request('/next'))).answer?.status).toBe(200);
+  if (held !== undefined) post?.send(responseTo(held, 'ok'));
+  rig.upstream.script = respondWithTarget;
+  expect((await rig.ask(request('/next'))).response?.status).toBe(200);
   expect(post?.isClosed).toBe(false);
 });
 
@@ -107,7 +107,7 @@ test.each(['fast', 'careful'] as const)(
     client.socket.allowHalfOpen = true;
     client.socket.end(request('/half'));
     await client.closed();
-    expect(client.answers.finals.map(({ body }) => body)).toEqual(['GET /half']);
+    expect(client.responses.finals.map(({ body }) => body)).toEqual(['GET /half']);
   },
 );
 
@@ -139,7 +139,7 @@ test('an answer that its client does not take: held back at the worker', async (
 
 test('the last answer of a connection, large, to a client that takes it late: all of it', async () => {
   const large = 'x'.repeat(16 * 1024 * 1024);
-  rig.upstream.script = (got, connection) => connection.send(answerTo(got, large));
+  rig.upstream.script = (got, connection) => connection.send(responseTo(got, large));
   const client = rig.client();
   client.socket.pause();
   client.send(request('/large', ['Connection: close']));
@@ -155,7 +155,7 @@ test('a worker that closes an idle connection: the next request takes another on
   const [connection] = rig.upstream.connections;
   connection?.socket.destroy();
   await until(() => connection?.isClosed === true);
-  expect((await rig.ask(request('/second', [], 'POST'))).answer?.body).toBe('POST /second');
+  expect((await rig.ask(request('/second', [], 'POST'))).response?.body).toBe('POST /second');
 });
 
 test('the careful lane alone: nothing is read by the fast one', async () => {

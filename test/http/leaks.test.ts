@@ -5,10 +5,10 @@ import { errorTable, internalHeaders, nodeIdAt } from '@limpet/core';
 import { afterEach, expect, test } from 'vitest';
 import { createLog } from '../../packages/balancer/src/log.ts';
 import { renderPage } from '../../packages/balancer/src/page.ts';
-import { badAnswers } from './bad-answers.ts';
+import { badResponses } from './bad-answers.ts';
 import { corpus } from './corpus.ts';
-import { answerHead, request, seenHead } from './duties.ts';
-import { answerTo, answerWithTarget } from './recording-upstream.ts';
+import { request, responseHead, seenHead } from './duties.ts';
+import { respondWithTarget, responseTo } from './recording-upstream.ts';
 import { Rig, until } from './rig.ts';
 import { valuesOf } from './strict-reader.ts';
 
@@ -41,17 +41,17 @@ test('internal headers of a worker, in head, interim answer and trailers: none r
   rig.upstream.script = (got, connection) =>
     connection.send(
       `HTTP/1.1 103 Early Hints\r\n${lines.join('\r\n')}\r\nLink: <a>\r\n\r\n` +
-        `${answerHead(got, [...lines, 'Transfer-Encoding: chunked'])}2\r\nok\r\n0\r\n${lines.join('\r\n')}\r\n\r\n`,
+        `${responseHead(got, [...lines, 'Transfer-Encoding: chunked'])}2\r\nok\r\n0\r\n${lines.join('\r\n')}\r\n\r\n`,
     );
   const client = await rig.ask(request('/'));
-  expect(client.answer?.body).toBe('ok');
+  expect(client.response?.body).toBe('ok');
   expect(client.text).not.toMatch(/limpet|leaked/i);
   expect(client.text).toMatch(/^HTTP\/1\.1 103 Early Hints\r\nLink: <a>\r\n\r\n/);
 });
 
 test('answers: no Server, no name of anything of ours is added', async () => {
   rig = await Rig.start();
-  rig.upstream.script = (got, connection) => connection.send(answerTo(got, 'ok'));
+  rig.upstream.script = (got, connection) => connection.send(responseTo(got, 'ok'));
   expect(seenHead(await rig.ask(request('/')))).toEqual(['HTTP/1.1 200 OK', 'Content-Length: 2']);
 });
 
@@ -103,13 +103,13 @@ test('log: hostile bytes from both sides: no control character, no cookie, no qu
   const canary = `JSESSIONID=${here.cluster.sessionAt(nodeIdAt(1))}; other=canary\x9b31m`;
   const evil = 'canary\x1b[31m\x07\x9b2J\x7f\r\ncanary: 1\r\n';
   here.upstream.script = (got, connection) => {
-    const kind = badAnswers[Number(/^\/kind\/(\d+)/.exec(got.target)?.[1] ?? -1)];
+    const kind = badResponses[Number(/^\/kind\/(\d+)/.exec(got.target)?.[1] ?? -1)];
     if (kind !== undefined) kind.send(got, connection);
     else if (got.target.startsWith('/evil')) connection.send(`HTTP/1.1 200 ${evil}X: ${evil}`);
-    else answerWithTarget(got, connection);
+    else respondWithTarget(got, connection);
   };
   await Promise.all(
-    badAnswers.map((_, at) => here.ask(request(`/kind/${at}?canary`, [`Cookie: ${canary}`, 'X: canary'], 'POST'))),
+    badResponses.map((_, at) => here.ask(request(`/kind/${at}?canary`, [`Cookie: ${canary}`, 'X: canary'], 'POST'))),
   );
   await here.ask(request('/evil', [], 'POST'));
   const broken = here.client();

@@ -31,14 +31,14 @@ test.each([
       client.methods.push('POST');
       client.send(text);
       await client.closed();
-      expect(client.answers.finals.at(-1)?.status).toBe(408);
+      expect(client.responses.finals.at(-1)?.status).toBe(408);
       return performance.now() - sinceMs;
     };
     const sinceMs = performance.now();
     expect(await lastsMs(rig.client(), sinceMs)).toBeGreaterThanOrEqual(timeMs);
     const kept = await rig.ask(request('/served'));
     expect(await lastsMs(kept, performance.now())).toBeGreaterThanOrEqual(timeMs);
-    expect(kept.answers.finals.map(({ status }) => status)).toEqual([200, 408]);
+    expect(kept.responses.finals.map(({ status }) => status)).toEqual([200, 408]);
     expect(rig.upstream.requests.map(({ target }) => target)).toEqual(['/served']);
   },
 );

@@ -4,7 +4,7 @@ import { type ClientLimits, clientLimitsDefault } from '@limpet/core';
 import { afterEach, expect, test } from 'vitest';
 import { request } from './duties.ts';
 import { ask, connectHttp2, startHttp2Rig } from './http2-rig.ts';
-import { answerTo } from './recording-upstream.ts';
+import { responseTo } from './recording-upstream.ts';
 import { RawClient, type Rig, type RigOptions, until } from './rig.ts';
 
 /** The limits of connections and of slow clients where TLS is between them and the balancer. */
@@ -71,7 +71,7 @@ test('a body that drips: 408; an answer that nobody reads: cut off', async () =>
   const bytes = 64 * 1024 * 1024;
   let isSent = false;
   rig.upstream.script = (got, connection) => {
-    connection.send(answerTo(got, 'x'.repeat(bytes)));
+    connection.send(responseTo(got, 'x'.repeat(bytes)));
     isSent = true;
   };
   const stalled = open();
@@ -107,10 +107,10 @@ test('a port that redirects beside it: both ports share one count; the limit ove
   const secure = open();
   await until(() => secure.isOpen);
   const plain = await redirected();
-  expect(plain.answers.finals.map(({ status }) => status)).toEqual([308]);
+  expect(plain.responses.finals.map(({ status }) => status)).toEqual([308]);
   const refused = await redirected();
   await refused.closed();
-  expect(refused.answers.finals.map(({ status }) => status)).toEqual([503]);
+  expect(refused.responses.finals.map(({ status }) => status)).toEqual([503]);
   const outside = open();
   await until(() => outside.isClosed);
   expect([outside.isOpen, secure.isClosed, plain.isClosed]).toEqual([false, false, false]);

@@ -1,7 +1,7 @@
 import { type ClientLimits, clientLimitsDefault, nodeIdAt } from '@limpet/core';
 import { afterEach, describe, expect, test } from 'vitest';
 import { refusal, request, statusOf } from './duties.ts';
-import { answerTo } from './recording-upstream.ts';
+import { responseTo } from './recording-upstream.ts';
 import { type RawClient, Rig, until } from './rig.ts';
 
 /** The beginning of a body is awaited before its request is forwarded. */
@@ -72,7 +72,7 @@ describe('heads', () => {
     later.send('GET /later HTTP/1.1\r\n');
     await Promise.all([first.closed(), later.closed()]);
     expect(first.text).toMatch(/^HTTP\/1\.1 408 /);
-    expect(later.answers.finals.map(({ status }) => status)).toEqual([200, 408]);
+    expect(later.responses.finals.map(({ status }) => status)).toEqual([200, 408]);
     expect([before, rig.upstream.bytes]).toEqual(['', seen]);
   });
 
@@ -148,16 +148,16 @@ describe('bodies', () => {
       rig.upstream.onBytes = () => {};
     };
     const piece = 'x'.repeat(50_000);
-    rig.upstream.script = (got, connection) => connection.send(answerTo(got, String(got.body.length)));
-    expect((await rig.ask(chunked(piece, piece))).answer?.body).toBe('100000');
+    rig.upstream.script = (got, connection) => connection.send(responseTo(got, String(got.body.length)));
+    expect((await rig.ask(chunked(piece, piece))).response?.body).toBe('100000');
     expect((await refusal(rig, length(100_001))).status).toBe(413);
     const whole = rig.upstream.requests.length;
     rig.upstream.onBytes = (connection) => {
       if (connection.rest.includes('limpet-admit')) connection.send('HTTP/1.1 102 Processing\r\n\r\n');
       rig.upstream.onBytes = () => {};
     };
-    const { answer } = await rig.ask(chunked(piece, `${piece}x`));
-    expect([answer?.status, rig.upstream.requests.length]).toEqual([413, whole]);
+    const { response } = await rig.ask(chunked(piece, `${piece}x`));
+    expect([response?.status, rig.upstream.requests.length]).toEqual([413, whole]);
     await until(() => rig.upstream.connections.every((one) => one.isClosed || !one.isMidway));
   });
 
@@ -221,9 +221,9 @@ describe('sessions', () => {
     const cookie = `Cookie: JSESSIONID=${session}`;
     const held: (() => void)[] = [];
     rig.upstream.script = (got, connection) => {
-      const answer = () => connection.send(answerTo(got, got.target));
-      if (got.target === '/held') held.push(answer);
-      else answer();
+      const respond = () => connection.send(responseTo(got, got.target));
+      if (got.target === '/held') held.push(respond);
+      else respond();
     };
     const clients: RawClient[] = [];
     for (let at = 0; at < 3; at++) {
@@ -235,7 +235,7 @@ describe('sessions', () => {
     await until(() => held.length === 3);
     const before = rig.upstream.bytes;
     const fourth = await rig.ask(request('/fourth', [cookie]));
-    expect([fourth.answer?.status, rig.upstream.bytes]).toEqual([429, before]);
+    expect([fourth.response?.status, rig.upstream.bytes]).toEqual([429, before]);
     expect(fourth.text).toMatch(/\r\nRetry-After: 1\r\n/i);
     expect(await served(request('/other'))).toBe(200);
     held[0]?.();
@@ -243,7 +243,7 @@ describe('sessions', () => {
     fourth.methods.push('GET');
     fourth.send(request('/again', [cookie]));
     expect((await fourth.finals(2)).map(({ status }) => status)).toEqual([429, 200]);
-    for (const answer of held.slice(1)) answer();
+    for (const respond of held.slice(1)) respond();
     for (const client of clients) expect((await client.finals(1))[0]?.status).toBe(200);
   });
 });
@@ -254,7 +254,7 @@ describe('connections', () => {
     const clients: RawClient[] = [];
     for (let at = 0; at < count; at++) {
       clients.push(await rig.ask(request(`/${at}`)));
-      expect(clients.at(-1)?.answers.finals[0]?.status).toBe(200);
+      expect(clients.at(-1)?.responses.finals[0]?.status).toBe(200);
     }
     return clients;
   }
@@ -269,13 +269,13 @@ describe('connections', () => {
       const clients = await open(5);
       const sixth = await rig.ask(request('/sixth'));
       await sixth.closed();
-      expect([sixth.answer?.status, rig.upstream.requests.length]).toEqual([status, 5]);
+      expect([sixth.response?.status, rig.upstream.requests.length]).toEqual([status, 5]);
       expect(sixth.text).toMatch(/\r\nConnection: close\r\n/);
       clients[0]?.socket.destroy();
       // The closing is heard of a moment later.
       let seventh = await rig.ask(request('/seventh'));
-      while (seventh.answer?.status === status) seventh = await rig.ask(request('/seventh'));
-      expect(seventh.answer?.status).toBe(200);
+      while (seventh.response?.status === status) seventh = await rig.ask(request('/seventh'));
+      expect(seventh.response?.status).toBe(200);
       for (const client of clients.slice(1)) expect(client.isClosed).toBe(false);
     },
   );
@@ -297,8 +297,8 @@ describe('connections', () => {
     rig = await Rig.start({ welcome: { clientLimits }, bounds: { connections: connectionsMax } });
     const held: (() => void)[] = [];
     rig.upstream.script = (got, connection) => {
-      if (got.target === '/held') held.push(() => connection.send(answerTo(got, 'held')));
-      else connection.send(answerTo(got, 'x'.repeat(64 * 1024 * 1024)));
+      if (got.target === '/held') held.push(() => connection.send(responseTo(got, 'held')));
+      else connection.send(responseTo(got, 'x'.repeat(64 * 1024 * 1024)));
     };
     const stalled = rig.client();
     stalled.send(request('/large'));
@@ -316,7 +316,7 @@ describe('connections', () => {
     // The last one gets the place of the one that was cut off.
     await until(() => held.length === connectionsMax);
     expect(connection?.isClosed).toBe(true);
-    for (const answer of held) answer();
+    for (const respond of held) respond();
     for (const client of waiting) expect((await client.finals(1))[0]?.status).toBe(200);
   });
 });

@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from 'vitest';
 import { request } from './duties.ts';
-import { answerTo } from './recording-upstream.ts';
+import { responseTo } from './recording-upstream.ts';
 import { Rig, until } from './rig.ts';
 
 /** Bodies that take their time: what has come of them is with the app, whatever the rest does. */
@@ -28,7 +28,7 @@ test.each([
   rig.upstream.onBytes = (connection) => {
     if (connection.pieces.length === 1 && way !== 'pool') connection.send('HTTP/1.1 102 Processing\r\n\r\n');
   };
-  rig.upstream.script = (got, connection) => connection.send(answerTo(got, got.body));
+  rig.upstream.script = (got, connection) => connection.send(responseTo(got, got.body));
   const { line, piece, end } = framings[by];
   const client = rig.client();
   client.send(request('/live', [line], 'POST'));
@@ -51,7 +51,7 @@ test('a live PUT whose connection breaks: sent again from its first byte, while 
   await until(
     () => rig.upstream.connections.length === 2 && rig.upstream.connections[1]?.bytes.endsWith('onetwo') === true,
   );
-  rig.upstream.script = (got, connection) => connection.send(answerTo(got, got.body));
+  rig.upstream.script = (got, connection) => connection.send(responseTo(got, got.body));
   client.send('six');
   expect((await client.finals(1))[0]?.body).toBe('onetwosix');
 });

@@ -1,19 +1,19 @@
 import { expect, test } from 'vitest';
-import { createTrust } from '../../packages/balancer/src/addresses.ts';
-import { readAnyAnswer } from '../../packages/balancer/src/fast-lane/answer-reader.ts';
-import { type ReceivedHead, readPlainAnswer } from '../../packages/balancer/src/fast-lane/plain-answer.ts';
+import { createTrustedProxies } from '../../packages/balancer/src/addresses.ts';
+import { readAnyResponse } from '../../packages/balancer/src/fast-lane/answer-reader.ts';
+import { type ReceivedHead, readPlainResponse } from '../../packages/balancer/src/fast-lane/plain-answer.ts';
 import { RequestReader } from '../../packages/balancer/src/fast-lane/request-reader.ts';
 import type { HeaderLines } from '../../packages/balancer/src/header-lines.ts';
 import { buildRequestHead, type HeadOptions } from '../../packages/balancer/src/request-head.ts';
-import { Dice } from '../sim/dice.ts';
+import { Rng } from '../sim/dice.ts';
 
 /** The one-pass readers against the general ones, without sockets: also behind a trusted proxy, at the limits, and while options change. */
 
 const cases = 10_000;
 
-function drawLines(dice: Dice, first: string, others: readonly string[]): readonly string[] {
-  const lines = Array.from({ length: dice.int(6) }, () => dice.pick(others));
-  if (dice.chance(0.95)) lines.splice(dice.int(lines.length + 1), 0, first);
+function drawLines(rng: Rng, first: string, others: readonly string[]): readonly string[] {
+  const lines = Array.from({ length: rng.int(6) }, () => rng.pick(others));
+  if (rng.chance(0.95)) lines.splice(rng.int(lines.length + 1), 0, first);
   return lines;
 }
 
@@ -44,23 +44,23 @@ const requestLines = [
 ];
 
 test('request heads on one connection: each is what the head builder makes of it, or left to the careful lane if that refuses it', () => {
-  const dice = new Dice(23, 0);
+  const rng = new Rng(23, 0);
   const peer = { address: '10.0.0.1', port: 1, isSecure: false };
   const reader = new RequestReader(peer);
   const clientLimits = { headBytes: 170, headerLines: 6, cookieBytes: 30, targetBytes: 8 };
-  const plain: HeadOptions = { headerName: null, trust: createTrust([]), pseudonym: 'here', clientLimits };
-  const behindProxy = { ...plain, headerName: 'x-id', trust: createTrust(['10.0.0.0/8']) };
+  const plain: HeadOptions = { headerName: null, trust: createTrustedProxies([]), pseudonym: 'here', clientLimits };
+  const behindProxy = { ...plain, headerName: 'x-id', trust: createTrustedProxies(['10.0.0.0/8']) };
   let options = plain;
   let lines: readonly string[] = ['Host: a'];
   let served = 0;
   for (let round = 0; round < cases; round++) {
-    if (dice.chance(0.2)) options = dice.pick([plain, behindProxy]);
-    if (dice.chance(0.7)) {
-      const last = dice.pick([[], ['Connection: close'], ['connection: Keep-Alive'], ['Content-Length: 07']]);
-      lines = [...drawLines(dice, dice.pick(['Host: a', 'Host: b', 'host: a:1', 'Host: a b']), requestLines), ...last];
+    if (rng.chance(0.2)) options = rng.pick([plain, behindProxy]);
+    if (rng.chance(0.7)) {
+      const last = rng.pick([[], ['Connection: close'], ['connection: Keep-Alive'], ['Content-Length: 07']]);
+      lines = [...drawLines(rng, rng.pick(['Host: a', 'Host: b', 'host: a:1', 'Host: a b']), requestLines), ...last];
     }
-    const method = dice.pick(['GET', 'POST', 'OPTIONS']);
-    const url = dice.pick(['/', '/a?b', '/2345678', '/23456789']);
+    const method = rng.pick(['GET', 'POST', 'OPTIONS']);
+    const url = rng.pick(['/', '/a?b', '/2345678', '/23456789']);
     const text = [`${method} ${url} HTTP/1.1`, ...lines, '', ''].join('\r\n');
     const rawHeaders = lines.flatMap((line) => /^([^:]+): *(.*?) *$/.exec(line)?.slice(1) ?? []);
     const built = buildRequestHead(
@@ -76,7 +76,7 @@ test('request heads on one connection: each is what the head builder makes of it
   expect(served).toBeGreaterThan(cases / 4);
 });
 
-const answerLines = [
+const responseLines = [
   ...['Date: x', 'A: ', 'A:1', 'A: 1 ', 'A: 1', 'Set-Cookie: a=1', 'set-cookie: b=2', 'Close: 1', 'Upgrade: h2'],
   ...['Connection: close', 'Connection: keep-alive', 'Connection: A', 'Keep-Alive: timeout=5', 'Content-Length: 2'],
   ...['limpet-request: 1', 'Limpet-Request: 2', 'limpet-view: 1.2', 'limpet-sessions: none', 'limpet-verdict: gone'],
@@ -91,20 +91,20 @@ const describeHead = (received: ReceivedHead | string | null): string =>
   );
 
 test('response heads, some with a wrong byte or cut short: read as the general parser reads them, or left to it', () => {
-  const dice = new Dice(23, 1);
+  const rng = new Rng(23, 1);
   let read = 0;
   for (let round = 0; round < cases; round++) {
-    const lines = drawLines(dice, dice.pick(framings), answerLines);
-    const bytes = Buffer.from([`HTTP/1.1 ${dice.pick(statuses)}`, ...lines, '', 'body'].join('\r\n'));
-    if (dice.chance(0.4)) bytes[dice.int(bytes.length)] = dice.pick([0, 9, 10, 13, 32, 48, 58, dice.int(256)]);
+    const lines = drawLines(rng, rng.pick(framings), responseLines);
+    const bytes = Buffer.from([`HTTP/1.1 ${rng.pick(statuses)}`, ...lines, '', 'body'].join('\r\n'));
+    if (rng.chance(0.4)) bytes[rng.int(bytes.length)] = rng.pick([0, 9, 10, 13, 32, 48, 58, rng.int(256)]);
     // The bytes after `length` are those of an earlier read.
-    const length = dice.chance(0.2) ? bytes.length - dice.int(10) : bytes.length;
-    const method = dice.pick(['GET', 'HEAD']);
-    const plain = readPlainAnswer(method, bytes, length, null);
+    const length = rng.chance(0.2) ? bytes.length - rng.int(10) : bytes.length;
+    const method = rng.pick(['GET', 'HEAD']);
+    const plain = readPlainResponse(method, bytes, length, null);
     if (plain === null) continue;
     read += 1;
     expect(describeHead(plain), bytes.toString('latin1')).toBe(
-      describeHead(readAnyAnswer(method, bytes.subarray(0, length))),
+      describeHead(readAnyResponse(method, bytes.subarray(0, length))),
     );
   }
   expect(read).toBeGreaterThan(cases / 10);

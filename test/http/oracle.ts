@@ -1,6 +1,6 @@
-import { answerTo, answerWithTarget, type Script } from './recording-upstream.ts';
+import { respondWithTarget, responseTo, type Script } from './recording-upstream.ts';
 import { RawClient, type Rig, until } from './rig.ts';
-import { type Field, type ReadRequest, readAnswers, readRequests, tokensOf, valuesOf } from './strict-reader.ts';
+import { type Field, type ReadRequest, readRequests, readResponses, tokensOf, valuesOf } from './strict-reader.ts';
 
 /**
  * What the balancer may make of any bytes at all: refuse them, so that nothing malformed reaches the worker; or forward
@@ -87,7 +87,7 @@ interface Foreseen {
  * What becomes of an input of which exactly that is taken which the strict reader takes. One thing less is: RFC 9110 §5.5
  * allows a tab behind a value, and Node's parser takes it for a part of the coding.
  */
-function foresee(text: string): Foreseen {
+function preview(text: string): Foreseen {
   if (/^transfer-encoding:.*\t\r$/im.test(text)) return { served: 0, rest: 'refused' };
   const { requests, rest } = readRequests(text);
   return { served: requests.length, rest: rest === 'invalid' ? 'refused' : rest === 'incomplete' ? 'waits' : 'end' };
@@ -106,7 +106,7 @@ export class Oracle {
   async examine(pieces: readonly string[], isReused: boolean): Promise<Outcome> {
     const { upstream, port } = this.#rig;
     upstream.forget();
-    upstream.script = answerWithTarget;
+    upstream.script = respondWithTarget;
     const client = new RawClient(port);
     if (isReused) {
       client.methods.push('GET');
@@ -130,7 +130,7 @@ export class Oracle {
   /** The same, of an input of which the balancer must take exactly what the strict reader takes, and refuse the rest. */
   async expectAsRead(name: string, pieces: readonly string[], isReused: boolean): Promise<Outcome> {
     const text = pieces.join('');
-    const foreseen = foresee(text);
+    const foreseen = preview(text);
     try {
       const outcome = await this.examine(pieces, isReused);
       const came: Foreseen = {
@@ -154,12 +154,12 @@ export class Oracle {
   /** Waits until the connection says nothing more. True: it waits for more of the request. */
   async #settle(client: RawClient, { requests, rest }: ReturnType<typeof readRequests>): Promise<boolean> {
     const isRefused = (): boolean =>
-      client.answers.finals.some(
+      client.responses.finals.some(
         ({ status, fields }) => status >= 400 && tokensOf(fields, 'connection').includes('close'),
       );
     const total = client.methods.length;
     const isOver = (): boolean => client.isClosed || isRefused();
-    await until(() => isOver() || client.answers.finals.length >= total || requests.length === 0);
+    await until(() => isOver() || client.responses.finals.length >= total || requests.length === 0);
     if (rest === 'last') await until(isOver);
     // What cannot be a request must be refused; what may still become one is waited for. Two others in between tell.
     for (let round = 0; round < 2 && rest !== 'end' && !isOver(); round++) await this.meetVictims();
@@ -187,11 +187,11 @@ export class Oracle {
     const count = Math.max(1, shared.length);
     const held: (() => void)[] = [];
     const script: Script = (request, connection) => {
-      if (!isVictim(request)) return answerWithTarget(request, connection);
+      if (!isVictim(request)) return respondWithTarget(request, connection);
       if (!(isPool ? plainVictimHead : victimHead).test(connection.last))
         throw new Error(`a victim was changed: ${JSON.stringify(connection.last)}`);
-      held.push(() => connection.send(answerTo(request, `victim ${held.length}`)));
-      if (held.length === count) for (const answer of held) answer();
+      held.push(() => connection.send(responseTo(request, `victim ${held.length}`)));
+      if (held.length === count) for (const respond of held) respond();
     };
     upstream.script = script;
     while (this.#victims.length < count) this.#victims.push(new RawClient(port));
@@ -199,8 +199,8 @@ export class Oracle {
       this.#victims.slice(0, count).map(async (victim) => {
         victim.text = '';
         victim.send(victimText);
-        const [answer] = await victim.finals(1);
-        if (answer?.status !== 200 || !/^victim [0-9]+$/.test(answer.body)) {
+        const [response] = await victim.finals(1);
+        if (response?.status !== 200 || !/^victim [0-9]+$/.test(response.body)) {
           throw new Error(`a victim got ${JSON.stringify(victim.text)}`);
         }
       }),
@@ -210,21 +210,21 @@ export class Oracle {
 
 /** Checks that every answer belongs to its request and gives the status of a refusal, if there was one. */
 function readAnswered(client: RawClient, served: readonly ReadRequest[], isReused: boolean): number | null {
-  let { finals, rest } = client.answers;
+  let { finals, rest } = client.responses;
   if (rest === 'invalid') {
     // A HEAD whose line could not be read is refused like anything else, with a page.
     const methods = client.methods.map((method, at) => (at < served.length + Number(isReused) ? method : 'GET'));
-    ({ finals, rest } = readAnswers(client.text, methods, client.isClosed));
+    ({ finals, rest } = readResponses(client.text, methods, client.isClosed));
   }
   if (rest === 'invalid') throw new Error(`the client got no HTTP: ${JSON.stringify(client.text)}`);
   let refused: number | null = null;
-  for (const [at, answer] of finals.slice(isReused ? 1 : 0).entries()) {
+  for (const [at, response] of finals.slice(isReused ? 1 : 0).entries()) {
     const request = served[at];
-    if (answer.status === 200) {
+    if (response.status === 200) {
       const own = request && (request.method === 'HEAD' ? '' : `${request.method} ${request.target}`);
-      if (answer.body !== own) throw new Error(`a wrong answer: ${JSON.stringify(client.text)}`);
-    } else if (answer.status >= 400 && ![500, 502, 503, 504].includes(answer.status)) refused ??= answer.status;
-    else if (answer.status !== 204) throw new Error(`a wrong status: ${JSON.stringify(client.text)}`);
+      if (response.body !== own) throw new Error(`a wrong answer: ${JSON.stringify(client.text)}`);
+    } else if (response.status >= 400 && ![500, 502, 503, 504].includes(response.status)) refused ??= response.status;
+    else if (response.status !== 204) throw new Error(`a wrong status: ${JSON.stringify(client.text)}`);
   }
   return refused;
 }

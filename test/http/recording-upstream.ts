@@ -45,7 +45,12 @@ export class UpstreamConnection {
 export const idOf = (request: ReadRequest): string => valuesOf(request.fields, 'limpet-request')[0] ?? '';
 
 /** An answer as a worker sends it. */
-export function answerTo(request: ReadRequest, body: string, lines: readonly string[] = [], status = '200 OK'): string {
+export function responseTo(
+  request: ReadRequest,
+  body: string,
+  lines: readonly string[] = [],
+  status = '200 OK',
+): string {
   const head = [`HTTP/1.1 ${status}`, `limpet-request: ${idOf(request)}`, 'limpet-view: 1.1', ...lines];
   return `${[...head, `Content-Length: ${body.length}`, '', ''].join('\r\n')}${request.method === 'HEAD' ? '' : body}`;
 }
@@ -54,8 +59,8 @@ export function answerTo(request: ReadRequest, body: string, lines: readonly str
 export type Script = (request: ReadRequest, connection: UpstreamConnection) => void;
 
 /** Answers with method and target: every request's answer is its own. */
-export const answerWithTarget: Script = (request, connection) =>
-  connection.send(answerTo(request, `${request.method} ${request.target}`));
+export const respondWithTarget: Script = (request, connection) =>
+  connection.send(responseTo(request, `${request.method} ${request.target}`));
 
 /** A worker of raw bytes on a real Unix socket: records what comes and sends what its script says. */
 export class RecordingUpstream {
@@ -63,7 +68,7 @@ export class RecordingUpstream {
   /** Every whole request of all connections, in the order they came. */
   readonly requests: ReadRequest[] = [];
   readonly #pieces: string[] = [];
-  script: Script = answerWithTarget;
+  script: Script = respondWithTarget;
   /** Called with every connection, and with every piece of a request before it is whole. */
   onConnection: (connection: UpstreamConnection) => void = () => {};
   onBytes: (connection: UpstreamConnection) => void = () => {};

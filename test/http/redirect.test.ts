@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { request } from './duties.ts';
 import { startHttp2Rig } from './http2-rig.ts';
 import { RawClient, type Rig } from './rig.ts';
-import { type ReadAnswer, valuesOf } from './strict-reader.ts';
+import { type ReadResponse, valuesOf } from './strict-reader.ts';
 
 /** The port that tells clients who speak plain HTTP where TLS is: every request of theirs, and nothing else. */
 
@@ -20,16 +20,19 @@ afterAll(async () => {
   await rig.close();
 });
 
-async function ask(text: string, count = 1): Promise<readonly ReadAnswer[]> {
+async function ask(text: string, count = 1): Promise<readonly ReadResponse[]> {
   const client = new RawClient(port);
   for (let at = 0; at < count; at += 1) client.methods.push(text.slice(0, text.indexOf(' ')));
   client.send(text);
-  const answers = await client.finals(count);
+  const responses = await client.finals(count);
   client.socket.destroy();
-  return answers;
+  return responses;
 }
 
-const placeOf = (answer: ReadAnswer | undefined) => [answer?.status, ...valuesOf(answer?.fields ?? [], 'location')];
+const placeOf = (response: ReadResponse | undefined) => [
+  response?.status,
+  ...valuesOf(response?.fields ?? [], 'location'),
+];
 
 describe('redirect', () => {
   test.each([
@@ -41,8 +44,8 @@ describe('redirect', () => {
     ['a', 'http://b.example/c', 'https://b.example:8443/c'],
   ])('Host %s, %s: 308 to %s', async (host, target, place) => {
     for (const method of ['GET', 'HEAD', 'DELETE']) {
-      const [answer] = await ask(`${method} ${target} HTTP/1.1\r\nHost: ${host}\r\n\r\n`);
-      expect(placeOf(answer)).toEqual([308, place]);
+      const [response] = await ask(`${method} ${target} HTTP/1.1\r\nHost: ${host}\r\n\r\n`);
+      expect(placeOf(response)).toEqual([308, place]);
     }
   });
 
@@ -57,8 +60,8 @@ describe('redirect', () => {
   });
 
   test('several on one connection: each in its turn', async () => {
-    const answers = await ask(request('/1') + request('/2') + request('/3'), 3);
-    expect(answers.map(placeOf)).toEqual([1, 2, 3].map((at) => [308, `https://a:8443/${at}`]));
+    const responses = await ask(request('/1') + request('/2') + request('/3'), 3);
+    expect(responses.map(placeOf)).toEqual([1, 2, 3].map((at) => [308, `https://a:8443/${at}`]));
   });
 
   test('the health path: answered here, whoever asks may not know of TLS', async () => {

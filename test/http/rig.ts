@@ -1,10 +1,10 @@
 import { connect, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { clientLimitsDefault, nodeIdAt, type Welcome } from '@limpet/core';
-import { type ClusterOptions, TestCluster } from '../../packages/balancer/testing/harness.ts';
+import { TestCluster, type TestClusterOptions } from '../../packages/balancer/testing/harness.ts';
 import { poolOf } from '../../packages/balancer/testing/program.ts';
 import { RecordingUpstream } from './recording-upstream.ts';
-import { type ReadAnswer, readAnswers } from './strict-reader.ts';
+import { type ReadResponse, readResponses } from './strict-reader.ts';
 
 /** A client on a real socket that sends raw bytes and keeps what comes back. */
 export class RawClient {
@@ -37,14 +37,14 @@ export class RawClient {
     }
   }
 
-  get answers(): ReturnType<typeof readAnswers> {
-    return readAnswers(this.text, this.methods, this.isClosed);
+  get responses(): ReturnType<typeof readResponses> {
+    return readResponses(this.text, this.methods, this.isClosed);
   }
 
   /** The next `count` final answers since the connection was opened. */
-  async finals(count: number): Promise<readonly ReadAnswer[]> {
-    await until(() => this.answers.finals.length >= count || this.isClosed);
-    return this.answers.finals;
+  async finals(count: number): Promise<readonly ReadResponse[]> {
+    await until(() => this.responses.finals.length >= count || this.isClosed);
+    return this.responses.finals;
   }
 
   async closed(): Promise<void> {
@@ -62,11 +62,11 @@ export async function until(isMet: () => boolean): Promise<void> {
   for (let turns = 0; !isMet(); turns++) await (turns < eagerTurns ? turn() : sleep(5));
 }
 
-type Log = NonNullable<ClusterOptions['log']>;
+type Log = NonNullable<TestClusterOptions['log']>;
 
 export interface RigOptions {
   readonly welcome?: Partial<Welcome>;
-  readonly bounds?: ClusterOptions['bounds'];
+  readonly bounds?: TestClusterOptions['bounds'];
   /** Gets what the balancer logs, besides the rig. */
   readonly log?: Log;
 }
@@ -145,12 +145,12 @@ export class Rig {
   }
 
   /** One request on a connection of its own, to its first final answer or the connection's end. */
-  async ask(text: string): Promise<RawClient & { readonly answer: ReadAnswer | undefined }> {
+  async ask(text: string): Promise<RawClient & { readonly response: ReadResponse | undefined }> {
     const client = this.client();
     client.methods.push(text.slice(0, text.indexOf(' ')));
     client.send(text);
-    const [answer] = await client.finals(1);
-    return Object.assign(client, { answer });
+    const [response] = await client.finals(1);
+    return Object.assign(client, { response });
   }
 
   async close(): Promise<void> {

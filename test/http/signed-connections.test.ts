@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from 'vitest';
 import { request } from './duties.ts';
-import { answerTo, type UpstreamConnection } from './recording-upstream.ts';
+import { responseTo, type UpstreamConnection } from './recording-upstream.ts';
 import { type RawClient, Rig } from './rig.ts';
 import type { ReadRequest } from './strict-reader.ts';
 import { valuesOf } from './strict-reader.ts';
@@ -21,11 +21,11 @@ function signIn(got: ReadRequest, connection: UpstreamConnection): void {
   else if (scheme !== '' && users.has(connection)) users.set(connection, word);
   const user = users.get(connection);
   if (user) {
-    connection.send(answerTo(got, user));
+    connection.send(responseTo(got, user));
     return;
   }
   const challenge = `WWW-Authenticate: ${users.has(connection) ? `${scheme} challenge` : 'Negotiate, NTLM'}`;
-  connection.send(answerTo(got, 'nobody', [challenge], '401 Unauthorized'));
+  connection.send(responseTo(got, 'nobody', [challenge], '401 Unauthorized'));
 }
 
 const start = {

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { answerTimeoutMs } from '../../packages/balancer/src/limits.ts';
+import { responseTimeoutMs } from '../../packages/balancer/src/limits.ts';
 import { request } from './duties.ts';
-import { answerWithTarget } from './recording-upstream.ts';
+import { respondWithTarget } from './recording-upstream.ts';
 import { Rig, until } from './rig.ts';
 
 /** The HTTP client counts its timeouts in steps of half a second, and rounds them up to a whole one. */
@@ -29,15 +29,15 @@ test.each([
   client.send(request('/silent', [`Content-Length: ${length}`], 'POST', 'x'.repeat(length)));
   await until(() => rig.upstream.bytes.includes('POST /silent'));
   const [connection] = rig.upstream.connections.filter(({ bytes }) => bytes.includes('POST /silent'));
-  vi.advanceTimersByTime(answerTimeoutMs - slackMs);
+  vi.advanceTimersByTime(responseTimeoutMs - slackMs);
   await rig.ask('GET * HTTP/1.1\r\nHost: a\r\n\r\n');
   expect(client.text).toBe('');
   vi.advanceTimersByTime(2 * slackMs);
-  const [answer] = await client.finals(1);
-  expect(answer?.status).toBe(504);
-  expect(answer?.body).toContain('LIMPET_NO_ANSWER');
+  const [response] = await client.finals(1);
+  expect(response?.status).toBe(504);
+  expect(response?.body).toContain('LIMPET_NO_ANSWER');
   await until(() => connection?.isClosed === true);
   expect(rig.upstream.bytes.match(/POST \/silent/g)).toHaveLength(1);
-  rig.upstream.script = answerWithTarget;
-  expect((await rig.ask(request('/after'))).answer?.body).toBe('GET /after');
+  rig.upstream.script = respondWithTarget;
+  expect((await rig.ask(request('/after'))).response?.body).toBe('GET /after');
 });

@@ -8,7 +8,7 @@ import { SlowClients } from '../../packages/balancer/src/slow-clients.ts';
 import { request } from './duties.ts';
 import { FrameClient, frame, get, headers, uint32 } from './http2-frames.ts';
 import { connectHttp2, startHttp2Rig } from './http2-rig.ts';
-import { answerTo } from './recording-upstream.ts';
+import { responseTo } from './recording-upstream.ts';
 import { Rig, until } from './rig.ts';
 
 /**
@@ -77,7 +77,7 @@ test.each([
   const looks = vi.spyOn(SlowClients.prototype, 'look');
   vi.useFakeTimers({ toFake: ['performance'] });
   const stream = await open();
-  rig.upstream.script = (got, connection) => connection.send(answerTo(got, 'x'.repeat(24 * 1024 * 1024)));
+  rig.upstream.script = (got, connection) => connection.send(responseTo(got, 'x'.repeat(24 * 1024 * 1024)));
   let got = 0;
   let wanted = 0;
   stream.on('error', () => {});

@@ -2,7 +2,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { request } from './duties.ts';
 import { FrameClient, frame, get, headers, uint32 } from './http2-frames.ts';
 import { startHttp2Rig } from './http2-rig.ts';
-import { answerTo } from './recording-upstream.ts';
+import { responseTo } from './recording-upstream.ts';
 import { type RawClient, Rig, until } from './rig.ts';
 import { valuesOf } from './strict-reader.ts';
 import { handshake, openTunnel, standstill } from './upgrades.ts';
@@ -28,7 +28,7 @@ async function stays(): Promise<void> {
 
 /** A client that has stopped reading, so that an answer of a worker that is done with it waits in the balancer. */
 async function stall(): Promise<RawClient> {
-  rig.upstream.script = (got, connection) => connection.send(answerTo(got, body));
+  rig.upstream.script = (got, connection) => connection.send(responseTo(got, body));
   const client = rig.client();
   await until(() => !client.socket.connecting);
   client.socket.pause();
@@ -57,10 +57,10 @@ describe('stop: HTTP/1', () => {
     await stays();
     client.socket.resume();
     await client.closed();
-    const { finals } = client.answers;
+    const { finals } = client.responses;
     // The next one was on its way before its client could know: it is served, as the last.
     expect(finals.length).toBe(begun + 1);
-    expect(new Set(finals.map((answer) => answer.body === body))).toEqual(new Set([true]));
+    expect(new Set(finals.map((response) => response.body === body))).toEqual(new Set([true]));
     expect(valuesOf(finals.at(-1)?.fields ?? [], 'connection')).toEqual(['close']);
     await until(() => rig.cluster.ended.length === 1);
   });
@@ -88,7 +88,7 @@ describe('stop: HTTP/1', () => {
     await stays();
     client.send('cd');
     await client.closed();
-    expect(client.answers.finals.map((answer) => [answer.status, answer.body])).toEqual([[200, 'POST /late']]);
+    expect(client.responses.finals.map((response) => [response.status, response.body])).toEqual([[200, 'POST /late']]);
     await until(() => rig.cluster.ended.length === 1);
   });
 
@@ -97,7 +97,7 @@ describe('stop: HTTP/1', () => {
     const large = 'x'.repeat(16 * 1024 * 1024);
     let isSent = false;
     rig.upstream.script = (got, connection) => {
-      const text = answerTo(got, large, [], '403 Forbidden');
+      const text = responseTo(got, large, [], '403 Forbidden');
       connection.socket.write(text, 'latin1', () => {
         isSent = true;
       });
@@ -113,7 +113,9 @@ describe('stop: HTTP/1', () => {
     expect(isSent).toBe(false);
     client.socket.resume();
     await client.closed();
-    expect(client.answers.finals.map((answer) => [answer.status, answer.body.length])).toEqual([[403, large.length]]);
+    expect(client.responses.finals.map((response) => [response.status, response.body.length])).toEqual([
+      [403, large.length],
+    ]);
     await until(() => rig.cluster.ended.length === 1);
   });
 });
@@ -130,7 +132,7 @@ describe('stop: tunnels', () => {
 describe('stop: HTTP/2', () => {
   test('an answer that its worker is done with and its client has not taken: the balancer stays, the client gets all of it, and it ends', async () => {
     rig = await startHttp2Rig();
-    rig.upstream.script = (got, connection) => connection.send(answerTo(got, body));
+    rig.upstream.script = (got, connection) => connection.send(responseTo(got, body));
     const client = await FrameClient.open(rig.port);
     const bytesOf = (stream: number): number =>
       client.of('data', stream).reduce((sum, { payload }) => sum + payload.length, 0);

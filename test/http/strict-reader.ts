@@ -20,7 +20,7 @@ export interface ReadRequest {
   readonly trailers: readonly Field[];
 }
 
-export interface ReadAnswer {
+export interface ReadResponse {
   readonly status: number;
   readonly reason: string;
   readonly fields: readonly Field[];
@@ -193,7 +193,7 @@ export function readRequests(text: string): {
 }
 
 /** The answer that begins at `from`. `method`: of the request it answers; `isClosed`: no more text follows. */
-function readAnswer(text: string, from: number, method: string, isClosed: boolean): Reading<ReadAnswer> {
+function readResponse(text: string, from: number, method: string, isClosed: boolean): Reading<ReadResponse> {
   const line = readLine(text, from);
   if (line.kind !== 'read') return line;
   const match = statusLine.exec(line.message);
@@ -220,15 +220,15 @@ function readAnswer(text: string, from: number, method: string, isClosed: boolea
 }
 
 /** All answers of a connection; interim ones are left out of `finals`. `methods`: of the requests, in order. */
-export function readAnswers(
+export function readResponses(
   text: string,
   methods: readonly string[],
   isClosed: boolean,
-): { finals: ReadAnswer[]; interims: ReadAnswer[]; rest: 'end' | 'incomplete' | 'invalid' } {
-  const finals: ReadAnswer[] = [];
-  const interims: ReadAnswer[] = [];
+): { finals: ReadResponse[]; interims: ReadResponse[]; rest: 'end' | 'incomplete' | 'invalid' } {
+  const finals: ReadResponse[] = [];
+  const interims: ReadResponse[] = [];
   for (let at = 0; at < text.length; ) {
-    const reading = readAnswer(text, at, methods[finals.length] ?? 'GET', isClosed);
+    const reading = readResponse(text, at, methods[finals.length] ?? 'GET', isClosed);
     if (reading.kind !== 'read') return { finals, interims, rest: reading.kind };
     (reading.message.status < 200 ? interims : finals).push(reading.message);
     at = reading.end;

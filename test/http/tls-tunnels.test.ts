@@ -2,7 +2,7 @@ import { connect, type TLSSocket } from 'node:tls';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { request } from './duties.ts';
 import { startHttp2Rig } from './http2-rig.ts';
-import { answerTo, type UpstreamConnection } from './recording-upstream.ts';
+import { responseTo, type UpstreamConnection } from './recording-upstream.ts';
 import { type Rig, until } from './rig.ts';
 import { ended, handshake, opened, switching } from './upgrades.ts';
 
@@ -85,7 +85,7 @@ test('tls tunnel: the client is gone without a word: its worker is told, and the
 });
 
 test('tls upgrade: refused, with bytes behind it: the answer, the end, and nothing of them at the worker', async () => {
-  rig.upstream.script = (got, connection) => connection.send(answerTo(got, 'no', [], '403 Forbidden'));
+  rig.upstream.script = (got, connection) => connection.send(responseTo(got, 'no', [], '403 Forbidden'));
   const before = rig.upstream.bytes.length;
   const client = tlsClient(handshake() + request('/smuggled').repeat(1_000));
   await until(() => client.socket.readableEnded);

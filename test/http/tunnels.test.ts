@@ -3,7 +3,7 @@ import { clientLimitsDefault, nodeIdAt } from '@limpet/core';
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
 import { handshakeTimeoutMs, tunnelKeepAliveMs } from '../../packages/balancer/src/limits.ts';
 import { request } from './duties.ts';
-import { answerWithTarget } from './recording-upstream.ts';
+import { respondWithTarget } from './recording-upstream.ts';
 import { Rig, until } from './rig.ts';
 import { ended, handshake, opened, openTunnel, pour, standstill, switching, type Tunnel } from './upgrades.ts';
 
@@ -135,8 +135,8 @@ describe('ends', () => {
     await tunnels[0].client.closed();
     tunnels[1].client.send('on');
     await until(() => tunnels[1].worker.rest === 'on');
-    rig.upstream.script = answerWithTarget;
-    expect((await rig.ask(request('/after'))).answer?.body).toBe('GET /after');
+    rig.upstream.script = respondWithTarget;
+    expect((await rig.ask(request('/after'))).response?.body).toBe('GET /after');
   });
 });
 
@@ -152,8 +152,8 @@ describe('time', () => {
     await rig.ask('GET * HTTP/1.1\r\nHost: a\r\n\r\n');
     expect(client.text).toBe('');
     vi.advanceTimersByTime(1);
-    const [answer] = await client.finals(1);
-    expect(answer?.status).toBe(504);
+    const [response] = await client.finals(1);
+    expect(response?.status).toBe(504);
     await until(() => rig.upstream.connections.at(-1)?.isClosed === true);
   });
 
@@ -204,29 +204,29 @@ test('tunnels: more of a session than it may have requests: each is open, and it
   const strict = await Rig.start({ welcome: { clientLimits, deadlineMs: 200 } });
   const cookie = `Cookie: JSESSIONID=${strict.cluster.sessionAt(nodeIdAt(1))}`;
   for (let at = 0; at < 5; at += 1) await openTunnel(strict, [cookie]);
-  strict.upstream.script = answerWithTarget;
-  expect((await strict.ask(request('/page', [cookie]))).answer?.body).toBe('GET /page');
+  strict.upstream.script = respondWithTarget;
+  expect((await strict.ask(request('/page', [cookie]))).response?.body).toBe('GET /page');
   // Upgrades that are not answered yet are requests like others.
   strict.upstream.script = () => {};
   const before = strict.upstream.requests.length;
   for (let at = 0; at < 2; at += 1) strict.client().send(handshake([cookie]));
   await until(() => strict.upstream.requests.length === before + 2);
-  expect((await strict.ask(handshake([cookie]))).answer?.status).toBe(429);
+  expect((await strict.ask(handshake([cookie]))).response?.status).toBe(429);
   expect(strict.upstream.requests).toHaveLength(before + 2);
   expect(strict.failures).toEqual([]);
   await strict.close();
 });
 
 test('upgrades: three at once, answered in another order: each client gets its own tunnel', async () => {
-  const answers: (() => void)[] = [];
+  const responses: (() => void)[] = [];
   rig.upstream.script = (got, connection) => {
     connection.isTunnel = true;
-    answers.push(() => connection.send(switching(got) + got.target));
+    responses.push(() => connection.send(switching(got) + got.target));
   };
   const clients = ['/a', '/b', '/c'].map((target) => ({ target, client: rig.client() }));
   for (const { target, client } of clients) client.send(handshake([], target));
-  await until(() => answers.length === 3);
-  for (const answer of answers.reverse()) answer();
+  await until(() => responses.length === 3);
+  for (const respond of responses.reverse()) respond();
   for (const { target, client } of clients) await until(() => client.text === opened + target);
 });
 
@@ -241,11 +241,11 @@ describe('bound', () => {
       asking.send(handshake());
       await until(() => bound.upstream.requests.length === 3);
       const before = bound.upstream.bytes;
-      const { answer, text } = await bound.ask(handshake());
-      expect([answer?.status, bound.upstream.bytes]).toEqual([503, before]);
+      const { response, text } = await bound.ask(handshake());
+      expect([response?.status, bound.upstream.bytes]).toEqual([503, before]);
       expect(text).toMatch(/\r\nRetry-After: 1\r\n/i);
-      bound.upstream.script = answerWithTarget;
-      expect((await bound.ask(request('/page'))).answer?.status).toBe(200);
+      bound.upstream.script = respondWithTarget;
+      expect((await bound.ask(request('/page'))).response?.status).toBe(200);
       tunnels[0]?.client.socket.resetAndDestroy();
       let statuses: (number | undefined)[] = [503];
       bound.upstream.script = (got, connection) => connection.send(switching(got));
@@ -254,7 +254,7 @@ describe('bound', () => {
         client.methods.push('GET');
         client.send(handshake());
         await until(() => client.text !== '');
-        statuses = [...statuses, client.text === opened ? 101 : client.answers.finals[0]?.status];
+        statuses = [...statuses, client.text === opened ? 101 : client.responses.finals[0]?.status];
       }
       expect(statuses.at(-1)).toBe(101);
       expect(bound.failures).toEqual([]);

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { answerHead, request } from './duties.ts';
-import { answerTo, answerWithTarget, idOf, type Script, type UpstreamConnection } from './recording-upstream.ts';
+import { request, responseHead } from './duties.ts';
+import { idOf, respondWithTarget, responseTo, type Script, type UpstreamConnection } from './recording-upstream.ts';
 import { type RawClient, until } from './rig.ts';
 import { rigOfFile } from './rig-of-file.ts';
 import { readRequests, valuesOf } from './strict-reader.ts';
@@ -15,9 +15,9 @@ const rig = await rigOfFile();
 
 /** A request that must be served as if nothing had happened before it, on whatever connection it is sent. */
 async function expectVictimUnharmed(): Promise<void> {
-  rig.upstream.script = answerWithTarget;
-  const { answer } = await rig.ask(request('/victim'));
-  expect([answer?.status, answer?.body]).toEqual([200, 'GET /victim']);
+  rig.upstream.script = respondWithTarget;
+  const { response } = await rig.ask(request('/victim'));
+  expect([response?.status, response?.body]).toEqual([200, 'GET /victim']);
 }
 
 describe('what the worker answers', () => {
@@ -36,11 +36,11 @@ describe('what the worker answers', () => {
     const before = rig.upstream.requests.length;
     const client = await rig.ask(handshake() + request('/smuggled'));
     await client.closed();
-    expect([client.answer?.status, client.answer?.body]).toEqual(expected);
-    expect(client.answers).toMatchObject({ rest: 'end', interims: [] });
-    expect(client.answers.finals).toHaveLength(1);
-    expect(valuesOf(client.answer?.fields ?? [], 'connection')).toEqual(['close']);
-    expect(valuesOf(client.answer?.fields ?? [], 'date')).toHaveLength(1);
+    expect([client.response?.status, client.response?.body]).toEqual(expected);
+    expect(client.responses).toMatchObject({ rest: 'end', interims: [] });
+    expect(client.responses.finals).toHaveLength(1);
+    expect(valuesOf(client.response?.fields ?? [], 'connection')).toEqual(['close']);
+    expect(valuesOf(client.response?.fields ?? [], 'date')).toHaveLength(1);
     expect(client.text).not.toMatch(/limpet-|^upgrade:/im);
     await expectClosedBehind('/ws');
     expect(rig.upstream.requests.slice(before).map(({ target }) => target)).toEqual(['/ws']);
@@ -48,18 +48,18 @@ describe('what the worker answers', () => {
   });
 
   test('D19: an answer that ends with its connection: so it does for the client', async () => {
-    rig.upstream.script = (got, { socket }) => socket.end(`${answerHead(got, [], '403 Forbidden')}no`, 'latin1');
+    rig.upstream.script = (got, { socket }) => socket.end(`${responseHead(got, [], '403 Forbidden')}no`, 'latin1');
     const client = await rig.ask(handshake());
     await client.closed();
-    expect(client.answers.finals[0]).toMatchObject({ status: 403, body: 'no' });
+    expect(client.responses.finals[0]).toMatchObject({ status: 403, body: 'no' });
     expect(client.text).not.toMatch(/transfer-encoding|content-length/i);
   });
 
   test('D29: several Set-Cookie and a strange reason in a refusal: several, and none', async () => {
     rig.upstream.script = answered('', ['Set-Cookie: a=1', 'X-Odd: 1', 'set-cookie: b=2'], '401 a\x07b');
-    const { answer } = await rig.ask(handshake());
-    expect(answer?.reason).toBe('Unauthorized');
-    expect(answer?.fields.slice(0, 3)).toEqual([
+    const { response } = await rig.ask(handshake());
+    expect(response?.reason).toBe('Unauthorized');
+    expect(response?.fields.slice(0, 3)).toEqual([
       ['Set-Cookie', 'a=1'],
       ['X-Odd', '1'],
       ['set-cookie', 'b=2'],
@@ -75,7 +75,7 @@ describe('what the worker answers', () => {
     client.socket.allowHalfOpen = true;
     client.send(handshake() + request('/smuggled').repeat(20_000));
     await until(() => client.socket.readableEnded);
-    expect(client.answers.finals.map(({ status, body }) => [status, body])).toEqual([[403, 'no']]);
+    expect(client.responses.finals.map(({ status, body }) => [status, body])).toEqual([[403, 'no']]);
     // It is in the middle of something, more than the kernel would keep for anyone.
     client.socket.end(request('/smuggled').repeat(150_000));
     await client.closed();
@@ -87,7 +87,7 @@ describe('what the worker answers', () => {
     const body = 'x'.repeat(30_000_000);
     let poured: { readonly taken: number } | null = null;
     rig.upstream.script = (got, connection) => {
-      connection.send(answerHead(got, [`Content-Length: ${body.length}`], '403 Forbidden'));
+      connection.send(responseHead(got, [`Content-Length: ${body.length}`], '403 Forbidden'));
       poured = pour(connection, body);
     };
     const client = rig.client();
@@ -98,7 +98,7 @@ describe('what the worker answers', () => {
     expect(taken).toBeLessThan(body.length);
     client.socket.resume();
     await client.closed();
-    expect(client.answers.finals[0]?.body.length).toBe(body.length);
+    expect(client.responses.finals[0]?.body.length).toBe(body.length);
   });
 
   test.each([
@@ -106,10 +106,10 @@ describe('what the worker answers', () => {
     ['a coding of several words', ['Transfer-Encoding: ,chunked']],
     ['another request id beside its own', ['limpet-request: 00000000000000000000000000000000', 'Content-Length: 2']],
   ])('D22: a refusal with %s: 502, nothing of it is seen', async (_, lines) => {
-    rig.upstream.script = (got, connection) => connection.send(`${answerHead(got, lines, '403 EVIL')}no`);
+    rig.upstream.script = (got, connection) => connection.send(`${responseHead(got, lines, '403 EVIL')}no`);
     const client = await rig.ask(handshake());
     await client.closed();
-    expect(client.answers.finals.map(({ status }) => status)).toEqual([502]);
+    expect(client.responses.finals.map(({ status }) => status)).toEqual([502]);
     expect(client.text).not.toContain('EVIL');
     await expectClosedBehind('/ws');
     await expectVictimUnharmed();
@@ -119,9 +119,9 @@ describe('what the worker answers', () => {
     ['a length beside its chunks', ['Content-Length: 9', 'Transfer-Encoding: chunked'], '2\r\nno\r\n0\r\n\r\n'],
     ['the same length twice', ['Content-Length: 2', 'Content-Length: 2'], 'no'],
   ])('D19: a refusal with %s: an answer like any other', async (_, lines, body) => {
-    rig.upstream.script = (got, connection) => connection.send(`${answerHead(got, lines, '403 Forbidden')}${body}`);
-    const { answer } = await rig.ask(handshake());
-    expect([answer?.status, answer?.body]).toEqual([403, 'no']);
+    rig.upstream.script = (got, connection) => connection.send(`${responseHead(got, lines, '403 Forbidden')}${body}`);
+    const { response } = await rig.ask(handshake());
+    expect([response?.status, response?.body]).toEqual([403, 'no']);
   });
 
   test.each([
@@ -130,40 +130,40 @@ describe('what the worker answers', () => {
     ['a head that does not end', `HTTP/1.1 200 OK\r\nX: ${'x'.repeat(70_000)}`],
   ])('D22: %s as the answer to an upgrade: 502', async (_, text) => {
     rig.upstream.script = (_got, connection) => connection.send(text);
-    expect((await rig.ask(handshake())).answer?.status).toBe(502);
+    expect((await rig.ask(handshake())).response?.status).toBe(502);
     await expectClosedBehind('/ws');
     await expectVictimUnharmed();
   });
 
   test('D22: what Limpet says in the worker instead of the app: its own page, with the outcome', async () => {
     rig.upstream.script = answered('', ['limpet-verdict: not-executed'], '503 Service Unavailable');
-    const { answer } = await rig.ask(handshake());
-    expect(answer?.status).toBe(503);
-    expect(valuesOf(answer?.fields ?? [], 'limpet-outcome')).toEqual(['not-executed']);
-    expect(answer?.body).toContain('LIMPET_NOT_EXECUTED');
+    const { response } = await rig.ask(handshake());
+    expect(response?.status).toBe(503);
+    expect(valuesOf(response?.fields ?? [], 'limpet-outcome')).toEqual(['not-executed']);
+    expect(response?.body).toContain('LIMPET_NOT_EXECUTED');
   });
 
   test('D23: a refusal that breaks off while it is relayed: the client sees that it is cut', async () => {
     rig.upstream.script = (got, { socket }) => {
-      socket.write(`${answerHead(got, ['Content-Length: 100000'], '403 Forbidden')}part`, 'latin1', () =>
+      socket.write(`${responseHead(got, ['Content-Length: 100000'], '403 Forbidden')}part`, 'latin1', () =>
         socket.destroy(),
       );
     };
     const client = rig.client();
     client.send(handshake());
     await client.closed();
-    expect(client.answers).toMatchObject({ finals: [], rest: 'incomplete' });
+    expect(client.responses).toMatchObject({ finals: [], rest: 'incomplete' });
   });
 
   test('D21: a short refusal that breaks off is asked for once more', async () => {
     let count = 0;
     rig.upstream.script = (got, connection) => {
       count += 1;
-      if (count > 1) return connection.send(answerTo(got, 'whole', [], '403 Forbidden'));
+      if (count > 1) return connection.send(responseTo(got, 'whole', [], '403 Forbidden'));
       const { socket } = connection;
-      socket.write(`${answerHead(got, ['Content-Length: 5'], '403 Forbidden')}wh`, 'latin1', () => socket.destroy());
+      socket.write(`${responseHead(got, ['Content-Length: 5'], '403 Forbidden')}wh`, 'latin1', () => socket.destroy());
     };
-    expect((await rig.ask(handshake())).answer).toMatchObject({ status: 403, body: 'whole' });
+    expect((await rig.ask(handshake())).response).toMatchObject({ status: 403, body: 'whole' });
     expect(count).toBe(2);
   });
 });
@@ -184,7 +184,7 @@ describe('a 101', () => {
     rig.upstream.script = agree('EVIL', lines);
     const client = await rig.ask(`${handshake()}smuggled`);
     await client.closed();
-    expect(client.answers.finals.map(({ status }) => status)).toEqual([502]);
+    expect(client.responses.finals.map(({ status }) => status)).toEqual([502]);
     expect(client.text).not.toMatch(/EVIL|101/);
     expect((await expectClosedBehind('/ws')).rest).toBe('');
     await expectVictimUnharmed();
@@ -271,9 +271,9 @@ describe('a 101', () => {
   test('D19: the client ends its half before it: the tunnel opens, and the worker learns of the end behind all bytes', async () => {
     const client = rig.client();
     client.socket.allowHalfOpen = true;
-    const answer = await holdUpgrade(client, 'early');
+    const respond = await holdUpgrade(client, 'early');
     client.socket.end('last');
-    answer();
+    respond();
     await until(() => client.text === opened);
     const worker = tunnelsOf(rig).at(-1);
     await until(() => worker?.socket.readableEnded === true);
@@ -298,11 +298,11 @@ describe('a 101', () => {
 
 /** Answers with this body. */
 function answered(body: string, lines: readonly string[] = [], status = '200 OK'): Script {
-  return (got, connection) => connection.send(answerTo(got, body, lines, status));
+  return (got, connection) => connection.send(responseTo(got, body, lines, status));
 }
 
 function headOnly(lines: readonly string[], status: string, rest = ''): Script {
-  return (got, connection) => connection.send(answerHead(got, lines, status) + rest);
+  return (got, connection) => connection.send(responseHead(got, lines, status) + rest);
 }
 
 /** The last connection that asked for this target is closed, and nothing was asked on it before or afterwards. */
@@ -316,15 +316,15 @@ async function expectClosedBehind(target: string): Promise<UpstreamConnection> {
 
 /** Sends an upgrade that the worker leaves unanswered until the result is called. */
 async function holdUpgrade(client: RawClient, early = ''): Promise<() => void> {
-  let answer: (() => void) | null = null;
+  let respond: (() => void) | null = null;
   rig.upstream.script = (got, connection) => {
     expect(idOf(got)).not.toBe('');
     connection.isTunnel = true;
-    answer = () => connection.send(switching(got));
+    respond = () => connection.send(switching(got));
   };
   client.send(handshake() + early);
-  await until(() => answer !== null);
-  return () => answer?.();
+  await until(() => respond !== null);
+  return () => respond?.();
 }
 
 async function sendSlowly(connection: UpstreamConnection, pieces: readonly string[]): Promise<void> {

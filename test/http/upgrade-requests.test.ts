@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { forwarded, received, refusal, request } from './duties.ts';
-import { answerTo, answerWithTarget } from './recording-upstream.ts';
+import { respondWithTarget, responseTo } from './recording-upstream.ts';
 import { until } from './rig.ts';
 import { rigOfFile } from './rig-of-file.ts';
 import { readRequests, valuesOf } from './strict-reader.ts';
@@ -26,9 +26,9 @@ test.each(['POST', 'PUT', 'DELETE', 'OPTIONS', 'PROPFIND', 'HEAD'])(
   'D20: a websocket asked for with %s: 400, nothing reaches the worker, bytes behind it are read by nobody',
   async (method) => {
     const text = request('/ws', asking, method) + request('/smuggled');
-    const answer = await refusal(rig, text);
-    expect(answer.status).toBe(400);
-    expect(answer.body === '').toBe(method === 'HEAD');
+    const response = await refusal(rig, text);
+    expect(response.status).toBe(400);
+    expect(response.body === '').toBe(method === 'HEAD');
   },
 );
 
@@ -47,8 +47,8 @@ test.each([
 });
 
 test('D20: another version: 426 that names the one that is spoken', async () => {
-  const answer = await refusal(rig, handshake().replace('Version: 13', 'Version: 8'));
-  expect([answer.status, valuesOf(answer.fields, 'sec-websocket-version')]).toEqual([426, ['13']]);
+  const response = await refusal(rig, handshake().replace('Version: 13', 'Version: 8'));
+  expect([response.status, valuesOf(response.fields, 'sec-websocket-version')]).toEqual([426, ['13']]);
 });
 
 test('D20: a length of nothing is no body', async () => {
@@ -83,7 +83,7 @@ test.each([
 ])('D19: h2c with a POST and %s: the same request without the upgrade, the last of its connection', async (...row) => {
   const [name, lines, body, meant] = row;
   const protocol = name === 'a websocket beside it' ? 'websocket, h2c' : 'h2c';
-  rig.upstream.script = (got, connection) => connection.send(answerTo(got, got.body));
+  rig.upstream.script = (got, connection) => connection.send(responseTo(got, got.body));
   let isAdmitted = false;
   // A worker asks for what cannot be sent twice.
   rig.upstream.onBytes = (connection) => {
@@ -109,10 +109,10 @@ test('D19: HTTP2-Settings without an upgrade, an upgrade without Connection: not
 });
 
 test('D26: a websocket behind a running request: its turn comes, and bytes behind it are the tunnel', async () => {
-  let answer = (): void => {};
+  let respond = (): void => {};
   rig.upstream.script = (got, connection) => {
     if (got.target === '/ws') agree('')(got, connection);
-    else answer = () => answerWithTarget(got, connection);
+    else respond = () => respondWithTarget(got, connection);
   };
   const before = rig.upstream.requests.length;
   const client = rig.client();
@@ -120,9 +120,9 @@ test('D26: a websocket behind a running request: its turn comes, and bytes behin
   await until(() => rig.upstream.requests.length > before);
   await rig.ask('GET * HTTP/1.1\r\nHost: a\r\n\r\n');
   expect(rig.upstream.requests.length).toBe(before + 1);
-  answer();
+  respond();
   await until(() => client.text.endsWith(opened));
-  expect(client.answers.finals[0]?.body).toBe('GET /first');
+  expect(client.responses.finals[0]?.body).toBe('GET /first');
   await until(() => tunnelsOf(rig).at(-1)?.rest === 'early');
 });
 

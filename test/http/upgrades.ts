@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { answerHead, request } from './duties.ts';
+import { request, responseHead } from './duties.ts';
 import type { Script, UpstreamConnection } from './recording-upstream.ts';
 import { type RawClient, type Rig, until } from './rig.ts';
 import type { ReadRequest } from './strict-reader.ts';
@@ -27,7 +27,7 @@ export const agreeing = ['Connection: Upgrade', 'Upgrade: websocket', `Sec-WebSo
 
 /** The head of a 101 with these lines. */
 export const switching = (got: ReadRequest, lines: readonly string[] = agreeing): string =>
-  answerHead(got, lines, '101 Switching Protocols');
+  responseHead(got, lines, '101 Switching Protocols');
 
 /** The head of the 101 as the client must get it. */
 export const opened = [

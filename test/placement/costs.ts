@@ -6,21 +6,21 @@ import {
   createPlacementRank,
   createRank,
   decideRoute,
-  exceptionsMax,
-  type Family,
+  defaultPlacementRules,
   formatSessionId,
-  type Homing,
   nodeIdAt,
+  overridesMax,
+  type PlacementRules,
   placementBytes,
-  plainHoming,
   planRoutes,
   type RoutingTable,
   randomBytes,
+  type SessionFamily,
   type SessionId,
   sipKey,
   type View,
 } from '@limpet/core';
-import { createMint } from '@limpet/worker';
+import { createSessionIdGenerator } from '@limpet/worker';
 import { listNodes, writePlacement } from './spread.ts';
 
 /** What Limpet's placement costs with this many nodes. Times are processor time, in microseconds. */
@@ -44,7 +44,7 @@ const rankKey = sipKey(Uint8Array.from({ length: 16 }, (_, at) => at + 1));
 const macKey = sipKey(Uint8Array.from({ length: 16 }, (_, at) => 40 + at));
 
 /** Fresh every time, as if it had come over a link. */
-function makeView(count: number, homing: Homing = plainHoming): View {
+function makeView(count: number, homing: PlacementRules = defaultPlacementRules): View {
   const ring = listNodes(count);
   const members = Object.fromEntries(ring.map((id) => [id, { id, incarnation: 1 }]));
   const rest = { next: null, leaving: [], members, copies: 2, keyId: 1, hashVersion: 1 };
@@ -59,10 +59,10 @@ function makeId(at: number): SessionId {
   return formatSessionId({ arm: 0, placement, random }, macKey);
 }
 
-const exceptionsOf = (count: number, nodes: number): Homing => ({
-  ...plainHoming,
+const exceptionsOf = (count: number, nodes: number): PlacementRules => ({
+  ...defaultPlacementRules,
   exceptions: Array.from({ length: count }, (_, at) => ({
-    family: makeId(at).slice(0, 8) as Family,
+    family: makeId(at).slice(0, 8) as SessionFamily,
     arm: 0,
     node: nodeIdAt((at % nodes) + 1),
     since: 1_800_000_000_000 + at,
@@ -124,12 +124,12 @@ export async function measureCosts(nodes: number): Promise<Costs> {
   const timeTop = (top: number, numberOf: (at: number) => number): number =>
     timeOf((at) => {
       writePlacement(placement, numberOf(at));
-      return rank(placement, ring, plainHoming.weights, top);
+      return rank(placement, ring, defaultPlacementRules.weights, top);
     });
   let last = 0;
   const another = (): number => last++;
-  const mint = createMint(nodeIdAt(Math.ceil(nodes / 2)), createHomeTest(rankKey), [macKey], () => view);
-  const exceptions = exceptionsOf(exceptionsMax, nodes);
+  const mint = createSessionIdGenerator(nodeIdAt(Math.ceil(nodes / 2)), createHomeTest(rankKey), [macKey], () => view);
+  const exceptions = exceptionsOf(overridesMax, nodes);
   return {
     nodes,
     homeUs: timeTop(1, another),

@@ -22,7 +22,7 @@ export interface Spread {
   /** Users of the node that has left. */
   readonly orphans: number;
   /** The share of them that the one survivor gets who gets most. */
-  readonly heir: number;
+  readonly successor: number;
 }
 
 /** Whether it is time to stop. Asked between two batches, in which every way of hashing gets the same sessions. */
@@ -65,7 +65,7 @@ class Tally {
   readonly #homes: Homes;
   readonly #changes: { readonly join: Change; readonly leave: Change; readonly heavier: Change };
   readonly #shares = new Map<NodeId, number>();
-  readonly #heirs = new Map<NodeId, number>();
+  readonly #successors = new Map<NodeId, number>();
 
   constructor({ name, layOut }: Hashing, count: number) {
     const nodes = listNodes(count);
@@ -88,8 +88,8 @@ class Tally {
     count(this.#shares, home);
     join.add(placement, home);
     heavier.add(placement, home);
-    const heir = leave.add(placement, home);
-    if (home === leave.node) count(this.#heirs, heir);
+    const successor = leave.add(placement, home);
+    if (home === leave.node) count(this.#successors, successor);
   }
 
   sum(sessions: number): Spread {
@@ -104,7 +104,7 @@ class Tally {
       leave: leave.sum(sessions),
       heavier: heavier.sum(sessions),
       orphans,
-      heir: orphans === 0 ? 0 : Math.max(...this.#heirs.values()) / orphans,
+      successor: orphans === 0 ? 0 : Math.max(...this.#successors.values()) / orphans,
     };
   }
 }

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { homeOf, type NodeId, nodeIdAt, type RequestId, type SessionId } from '@limpet/core';
-import type { Held } from '@limpet/session';
+import type { SessionHandle } from '@limpet/session';
 import { expect, test } from 'vitest';
 import { type LogMembers, rank } from './members.ts';
 import { begin, changeOf, nextRequest, read, started, valuesOf } from './requests.ts';
@@ -15,7 +15,7 @@ async function attempt(members: LogMembers, id: SessionId, request: RequestId): 
   if (member === undefined) return false;
   const { engine } = member;
   const run = async (): Promise<boolean> => {
-    const held = (await engine.open(id, request)) as Held;
+    const held = (await engine.open(id, request)) as SessionHandle;
     if (engine.logged(held, request)?.state === 'committed') return true;
     // Long enough for a view to come between.
     if (below(3) === 0) await sleep(below(12));

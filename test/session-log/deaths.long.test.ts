@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { Pool } from 'undici';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Client } from '../support/client.ts';
-import { type Cluster, endClusters, startClusterForFile, temporaryFolder } from '../support/cluster.ts';
+import { endClusters, type SpawnedCluster, startClusterForFile, temporaryFolder } from '../support/cluster.ts';
 import { runLimpet } from '../support/command.ts';
 import { killAtOnce } from '../support/double-failure.ts';
 import { createUsers, readOnce, startLoad } from '../support/load.ts';
@@ -15,7 +15,7 @@ const idleSessions = 20_000;
 const cookies: string[] = [];
 const folder = temporaryFolder();
 const trigger = join(folder, 'kill-at');
-let cluster: Cluster;
+let cluster: SpawnedCluster;
 
 async function start(): Promise<void> {
   const preload = fileURLToPath(new URL('./kill-at.cjs', import.meta.url));

@@ -1,5 +1,5 @@
 import { homeOf, LimpetError, nodeIdAt, type RequestId, type SessionId, sessionLimitsDefault } from '@limpet/core';
-import type { Held } from '@limpet/session';
+import type { SessionHandle } from '@limpet/session';
 import { expect, test } from 'vitest';
 import { waitUntil } from '../support/wait-until.ts';
 import { rank } from './members.ts';
@@ -80,7 +80,7 @@ test('session log: a request still runs on a session that moves: its changes are
   members.publish([n2], [n1]);
   const later = ids.map((id) => increment(members, id));
   const verdicts = ids.map(async (id, at) => {
-    const [session, request] = [held[at] as Held, requests[at] as RequestId];
+    const [session, request] = [held[at] as SessionHandle, requests[at] as RequestId];
     const first = await engine.commit(session, request, changeOf({ n: 10 }));
     const second = await engine.commit(session, request, changeOf({ n: 20 }));
     const shown = await engine.safe(session, request);
@@ -96,14 +96,14 @@ test('session log: a member dies after it has forwarded a change: its request co
   const members = started([n1, n2]);
   const [id, request] = [await begin(members, n1, { n: 1 }), nextRequest()];
   const engine = engineOf(members, n1);
-  const held = (await engine.open(id, request)) as Held;
+  const held = (await engine.open(id, request)) as SessionHandle;
   members.publish([n2], [n1]);
   void engine.commit(held, request, { ...changeOf({ n: 2 }), answer: new Uint8Array([7]) });
   members.kill(n1);
   members.publish([n2]);
   const again = await homeEngine(members, id).open(id, request);
   expect(valuesOf(again)).toEqual({ n: 2 });
-  expect(homeEngine(members, id).logged(again as Held, request)?.answer).toEqual(new Uint8Array([7]));
+  expect(homeEngine(members, id).logged(again as SessionHandle, request)?.answer).toEqual(new Uint8Array([7]));
   expect(await increment(members, id, request)).toMatchObject({ kind: 'duplicate' });
 });
 
@@ -150,7 +150,7 @@ test('session log: a request runs for longer than the idle limit: its session is
   const members = started([n1, n2]);
   const [id, request] = [await begin(members, n1, { n: 1, kept: 'all the time' }), nextRequest()];
   const engine = engineOf(members, n1);
-  const held = (await engine.open(id, request)) as Held;
+  const held = (await engine.open(id, request)) as SessionHandle;
   for (let passed = 0; passed < 5; passed += 1) {
     members.advance(members.idleMs * 0.6);
     // A turn in which the uses are written, and one in which the other member reads them.

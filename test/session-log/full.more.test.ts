@@ -1,7 +1,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { type Answer, Client } from '../support/client.ts';
+import { Client, type TestResponse } from '../support/client.ts';
 import { startCluster, temporaryFolder } from '../support/cluster.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
@@ -14,12 +14,12 @@ test('sessions fill the file system of the log: changes are refused, a kill lose
   const cluster = await startCluster({ nodes: 2, through, flags: ['--session-log', disk] });
   const name = 'x'.repeat(20_000);
   const users: Client[] = [];
-  let refusal: Answer | null = null;
+  let refusal: TestResponse | null = null;
   while (refusal === null && users.length < 1_000) {
     const client = new Client(cluster.url);
-    const answer = await client.post('/login', name);
-    if (answer.status === 200) users.push(client);
-    else refusal = answer;
+    const response = await client.post('/login', name);
+    if (response.status === 200) users.push(client);
+    else refusal = response;
   }
   expect(users.length).toBeGreaterThan(100);
   expect(refusal?.body).toContain('LIMPET_SESSION_LOG_FULL');

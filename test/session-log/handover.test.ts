@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { nodeIdAt } from '@limpet/core';
-import type { Held } from '@limpet/session';
+import type { SessionHandle } from '@limpet/session';
 import { expect, test, vi } from 'vitest';
 import { waitUntil } from '../support/wait-until.ts';
 import { begin, changeOf, engineOf, increment, nextRequest, read, started } from './requests.ts';
@@ -13,7 +13,7 @@ async function running() {
   const members = started([n1, n2]);
   const id = await begin(members, n1, { n: 1 });
   const [former, first, second] = [engineOf(members, n1), nextRequest(), nextRequest()];
-  const held = (await former.open(id, first)) as Held;
+  const held = (await former.open(id, first)) as SessionHandle;
   await former.open(id, second);
   const only = (node: typeof n1) => [...members.living.values()].filter(({ member }) => member.id === node);
   return { members, id, former, held, first, second, only };

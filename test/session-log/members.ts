@@ -14,7 +14,7 @@ import {
   type View,
 } from '@limpet/core';
 import { SessionLog } from '@limpet/transport';
-import { createMint } from '../../packages/worker/src/mint.ts';
+import { createSessionIdGenerator } from '../../packages/worker/src/mint.ts';
 import { LogEngine } from '../../packages/worker/src/session-log/log-engine.ts';
 
 const key = sipKey(randomBytes(16));
@@ -79,7 +79,7 @@ export class LogMembers {
         incarnation,
         log,
         rank,
-        mint: createMint(id, createHomeTest(key), [key], () => started.engine.view),
+        mint: createSessionIdGenerator(id, createHomeTest(key), [key], () => started.engine.view),
         parse: (text) => parseSessionId(text, [key]),
         deadlineMs,
         idleMs: this.idleMs,

@@ -1,5 +1,5 @@
 import { homeOf, type NodeId, type RequestId, type SessionId } from '@limpet/core';
-import { decode, encode, type Held, type Verdict } from '@limpet/session';
+import { decode, encode, type SessionHandle, type Verdict } from '@limpet/session';
 import { onTestFinished } from 'vitest';
 import { LogMembers, type MembersOptions, rank } from './members.ts';
 
@@ -47,7 +47,7 @@ export async function begin(
   return held.id;
 }
 
-export const valuesOf = (held: Held | null) =>
+export const valuesOf = (held: SessionHandle | null) =>
   held === null ? null : Object.fromEntries([...held.attributes].map(([name, bytes]) => [name, decode(bytes)]));
 
 /** What its home has of the session. */

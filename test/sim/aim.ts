@@ -1,6 +1,6 @@
-import type { Dice } from './dice.ts';
-import type { Fault, Faults } from './faults.ts';
-import type { Kind } from './wire.ts';
+import type { Rng } from './dice.ts';
+import type { Fault, FaultInjector } from './faults.ts';
+import type { RequestKind } from './wire.ts';
 import type { Worker } from './worker.ts';
 import type { World } from './world.ts';
 
@@ -27,7 +27,7 @@ const marks = {
   leaving: 3,
   drained: 1,
 } as const;
-export type Mark = keyof typeof marks;
+export type FaultTrigger = keyof typeof marks;
 
 const aimedFaults = {
   kill: 4,
@@ -43,7 +43,7 @@ const aimedFaults = {
 } as const satisfies Partial<Record<Fault, number>>;
 
 /** The fault that is most likely to do harm at a moment. */
-const likelyFaults: { readonly [mark in Mark]?: Fault } = {
+const likelyFaults: { readonly [mark in FaultTrigger]?: Fault } = {
   renewal: 'killInside',
   released: 'lateViews',
   start: 'openFiles',
@@ -52,28 +52,28 @@ const likelyFaults: { readonly [mark in Mark]?: Fault } = {
 /** These act on file operations, so they can hit the very operation that is about to happen. */
 const immediate: ReadonlySet<Fault> = new Set(['killInside', 'fullLog', 'openFiles']);
 /** Moments that come only while sessions move between living members. */
-const moves: ReadonlySet<Mark> = new Set(['running', 'forward', 'settled', 'finished', 'leaving', 'drained']);
+const moves: ReadonlySet<FaultTrigger> = new Set(['running', 'forward', 'settled', 'finished', 'leaving', 'drained']);
 /** Moments that only a rare kind of request causes. */
-const causes: { readonly [mark in Mark]?: Kind } = { renewal: 'renew', tombstone: 'destroy' };
+const causes: { readonly [mark in FaultTrigger]?: RequestKind } = { renewal: 'renew', tombstone: 'destroy' };
 
 const aimingShare = 0.7;
 
 /** Most seeds choose one kind of moment and one fault, and inject it again and again when the moment comes. */
-export class Aim {
+export class TargetedFaults {
   readonly #world: World;
-  readonly #dice: Dice;
-  readonly #faults: Faults;
-  readonly #mark: Mark | null;
+  readonly #rng: Rng;
+  readonly #faults: FaultInjector;
+  readonly #mark: FaultTrigger | null;
   readonly #fault: Fault;
   #restsUntilMs = 0;
 
-  constructor(world: World, dice: Dice, faults: Faults) {
+  constructor(world: World, rng: Rng, faults: FaultInjector) {
     this.#world = world;
-    this.#dice = dice;
+    this.#rng = rng;
     this.#faults = faults;
-    this.#mark = dice.chance(aimingShare) ? dice.weighted(marks) : null;
-    const likely = this.#mark !== null && dice.chance(0.5) ? likelyFaults[this.#mark] : undefined;
-    this.#fault = likely ?? dice.weighted(aimedFaults);
+    this.#mark = rng.chance(aimingShare) ? rng.weighted(marks) : null;
+    const likely = this.#mark !== null && rng.chance(0.5) ? likelyFaults[this.#mark] : undefined;
+    this.#fault = likely ?? rng.weighted(aimedFaults);
     if (this.#mark !== null) world.log.line('faults', `aim at ${this.#mark}: ${this.#fault}`);
   }
 
@@ -82,18 +82,18 @@ export class Aim {
     return this.#mark !== null && moves.has(this.#mark);
   }
 
-  get wantsAsk(): Kind | null {
+  get wantsAsk(): RequestKind | null {
     return this.#mark === null ? null : (causes[this.#mark] ?? null);
   }
 
   /** The moment has come at this worker; null: at none in particular. */
-  sees(mark: Mark, worker: Worker | null): void {
+  sees(mark: FaultTrigger, worker: Worker | null): void {
     const { scheduler, settings } = this.#world;
-    const dice = this.#dice;
-    if (mark !== this.#mark || scheduler.nowMs < this.#restsUntilMs || dice.chance(0.3)) return;
-    this.#restsUntilMs = scheduler.nowMs + dice.between(0, 2 * settings.faultEveryMs);
-    const inject = () => this.#faults.inject(this.#fault, dice.chance(0.7) ? worker : null);
+    const rng = this.#rng;
+    if (mark !== this.#mark || scheduler.nowMs < this.#restsUntilMs || rng.chance(0.3)) return;
+    this.#restsUntilMs = scheduler.nowMs + rng.between(0, 2 * settings.faultEveryMs);
+    const inject = () => this.#faults.inject(this.#fault, rng.chance(0.7) ? worker : null);
     if (immediate.has(this.#fault)) inject();
-    else scheduler.at(dice.pick([0, 0, dice.between(0, 1), dice.between(0, 6)]), null, inject);
+    else scheduler.at(rng.pick([0, 0, rng.between(0, 1), rng.between(0, 6)]), null, inject);
   }
 }

@@ -1,11 +1,11 @@
 import type { Scheduler } from './scheduler.ts';
-import type { Exchange, Loose } from './service.ts';
+import type { SimExchange, SimSession } from './service.ts';
 
 /**
  * The app that runs in every worker: reads and writes several attributes, works for a while in between, commits more than
  * once, and does to sessions what apps do. Nothing in it knows of Limpet.
  */
-export async function handle(exchange: Exchange, scheduler: Scheduler): Promise<void> {
+export async function handle(exchange: SimExchange, scheduler: Scheduler): Promise<void> {
   const { ask } = exchange.wire;
   const found = (exchange.session?.['birth'] as string | undefined) ?? null;
   const work = (share: number) =>
@@ -82,13 +82,13 @@ export async function handle(exchange: Exchange, scheduler: Scheduler): Promise<
 }
 
 /** A session tells its descent: the name it got with its first change. */
-function born(session: Loose, tag: string, ballast: number): void {
+function born(session: SimSession, tag: string, ballast: number): void {
   if (session['birth'] !== undefined) return;
   session['birth'] = tag;
   if (ballast > 0) session['ballast'] = 'x'.repeat(ballast);
 }
 
-function append({ session, worker }: Exchange, name: 'log' | 'other', tag: string): void {
+function append({ session, worker }: SimExchange, name: 'log' | 'other', tag: string): void {
   if (session === null) return;
   born(session, tag, worker.world.settings.ballast);
   const list = session[name] as string[] | undefined;

@@ -1,58 +1,58 @@
 import {
-  type AttemptNote,
+  type AttemptInfo,
   type AttemptResult,
   bufferOf,
-  Cluster,
-  forwardOwnRequest,
+  ClusterState,
+  CrashQuarantine,
+  forwardInternalRequest,
   type NodeContext,
-  RetryLane,
-  SerialLane,
+  RetryBudget,
   SessionRequests,
 } from '@limpet/balancer';
-import { type FromSupervisor, type RequestId, type SessionId, Suspects, type ToSupervisor } from '@limpet/core';
-import { Connection } from './connection.ts';
+import { CrashSuspects, type FromSupervisor, type RequestId, type SessionId, type ToSupervisor } from '@limpet/core';
+import { SimConnection } from './connection.ts';
 import { hello } from './greeting.ts';
-import { Redialled } from './link.ts';
+import { ReconnectingLink } from './link.ts';
 import type { Process } from './process.ts';
 import { Thread } from './scheduler.ts';
-import { type Upstream, Upstreams } from './upstreams.ts';
-import { type Ask, type Body, decodeBody, type Outcome, type WireAnswer } from './wire.ts';
+import { type SimUpstream, SimUpstreams } from './upstreams.ts';
+import { type AppRequest, type AppResponseBody, type ClientOutcome, decodeBody, type SimResponse } from './wire.ts';
 import type { World } from './world.ts';
 
 /** Each kind has a route of its own: one that ends workers is never answered, by which the product knows it (P21). */
-const pathOf = ({ declared, kind }: Ask): string => `${declared ? '/declared' : ''}/${kind}`;
+const pathOf = ({ declared, kind }: AppRequest): string => `${declared ? '/declared' : ''}/${kind}`;
 
 /** A balancer: the product's routes, retry loop, lane and suspects, on virtual connections. */
-export class Balancer {
+export class SimBalancer {
   readonly world: World;
   readonly process: Process;
   readonly thread: Thread;
   readonly name: string;
-  readonly cluster: Cluster;
+  readonly cluster: ClusterState;
   /** With a request under way on it. */
-  readonly connections = new Set<Connection>();
-  readonly #relay: NodeContext<Upstream>;
-  readonly control: Redialled<ToSupervisor, FromSupervisor>;
+  readonly connections = new Set<SimConnection>();
+  readonly #relay: NodeContext<SimUpstream>;
+  readonly control: ReconnectingLink<ToSupervisor, FromSupervisor>;
 
   constructor(world: World, process: Process, name: string, incarnation: number) {
     this.world = world;
     this.process = process;
     this.name = name;
     this.thread = new Thread(process.name, process, true);
-    const upstreams = new Upstreams();
-    this.cluster = new Cluster((view) => upstreams.keepOnly(view));
+    const upstreams = new SimUpstreams();
+    this.cluster = new ClusterState((view) => upstreams.keepOnly(view));
     this.cluster.welcome(world.welcome);
     this.#relay = {
       cluster: this.cluster,
       upstreams,
-      suspects: new Suspects(),
-      lane: new SerialLane(),
+      suspects: new CrashSuspects(),
+      lane: new CrashQuarantine(),
       sessions: new SessionRequests(),
-      retries: new RetryLane(),
-      log: { debug: () => {}, warn: () => {}, error: () => {} } as unknown as NodeContext<Upstream>['log'],
+      retries: new RetryBudget(),
+      log: { debug: () => {}, warn: () => {}, error: () => {} } as unknown as NodeContext<SimUpstream>['log'],
       reset: ({ member }) => this.control.send({ kind: 'reset', node: member.id, incarnation: member.incarnation }),
     };
-    this.control = new Redialled(world.network, this.thread, () => world.supervisorPort(), {
+    this.control = new ReconnectingLink(world.network, this.thread, () => world.supervisorPort(), {
       open: (send) => send(hello('balancer', { name, incarnation }, this.cluster.view, this.cluster.settled)),
       message: (message) => {
         if (message.kind === 'views') for (const view of message.views) world.watch.seesView(process.name, view);
@@ -64,8 +64,8 @@ export class Balancer {
   }
 
   /** Whether it has had enough of a route or a session whose requests have ended workers (P21). */
-  refuses(ask: Ask, session: SessionId | null): boolean {
-    const route = Suspects.route(ask.method, pathOf(ask));
+  refuses(ask: AppRequest, session: SessionId | null): boolean {
+    const route = CrashSuspects.route(ask.method, pathOf(ask));
     return this.#relay.suspects.standing(route, session, this.world.scheduler.nowMs).kind === 'refused';
   }
 
@@ -75,12 +75,12 @@ export class Balancer {
   }
 
   /** A client's request has come. Calls back once, on this thread. */
-  take(ask: Ask, session: SessionId | null, done: (outcome: Outcome, request: RequestId) => void): void {
+  take(ask: AppRequest, session: SessionId | null, done: (outcome: ClientOutcome, request: RequestId) => void): void {
     const { world } = this;
     const request = world.requestId();
-    const bodies: Body[] = [];
+    const bodies: AppResponseBody[] = [];
     const own = { id: request, session, method: ask.method, path: pathOf(ask), declared: ask.declared };
-    const forwarded = forwardOwnRequest(this.#relay, own, (to, note, listener) => {
+    const forwarded = forwardInternalRequest(this.#relay, own, (to, note, listener) => {
       this.#attempt(to, note, request, session, ask, bodies).then(
         (result) => listener.attemptEnded(result),
         (error: unknown) => world.crashed(error),
@@ -104,12 +104,12 @@ export class Balancer {
 
   /** One attempt at one worker: what balancer/exchange.ts makes of the bytes that come back. */
   #attempt(
-    to: Upstream,
-    note: AttemptNote,
+    to: SimUpstream,
+    note: AttemptInfo,
     request: RequestId,
     session: SessionId | null,
-    ask: Ask,
-    bodies: Body[],
+    ask: AppRequest,
+    bodies: AppResponseBody[],
   ): Promise<AttemptResult> {
     const { world } = this;
     const worker = world.workers.get(to.address);
@@ -119,7 +119,7 @@ export class Balancer {
       `sends ${ask.tag} to ${to.address}${note.attempt > 1 ? `, attempt ${note.attempt}` : ''}`,
     );
     return new Promise((resolve) => {
-      const attempt = new Attempt(request, bodies, (result) => {
+      const attempt = new SimAttempt(request, bodies, (result) => {
         to.whenRemoved.delete(giveUp);
         this.connections.delete(connection);
         if (result.kind !== 'held') world.log.line(this.name, `${ask.tag} at ${to.address}: ${describe(result)}`);
@@ -133,16 +133,16 @@ export class Balancer {
       to.whenRemoved.add(giveUp);
       const { view, attempt: number, prior, deadlineMs } = note;
       const wire = { request, session, view, attempt: number, prior, deadlineMs, ask };
-      const connection = new Connection(world.network, this.thread, worker, wire, attempt);
+      const connection = new SimConnection(world.network, this.thread, worker, wire, attempt);
       this.connections.add(connection);
     });
   }
 }
 
 /** Answers relayed as they came, to their end. */
-const isWhole = new WeakSet<readonly Body[]>();
+const isWhole = new WeakSet<readonly AppResponseBody[]>();
 
-const failed = (status: number): Outcome => ({ kind: 'refused', outcome: `status ${status}` });
+const failed = (status: number): ClientOutcome => ({ kind: 'refused', outcome: `status ${status}` });
 
 const describe = (result: AttemptResult): string =>
   result.kind === 'verdict'
@@ -152,22 +152,22 @@ const describe = (result: AttemptResult): string =>
       : result.kind;
 
 /** What has come back of one attempt. */
-class Attempt {
+class SimAttempt {
   readonly #request: RequestId;
-  readonly #bodies: Body[];
+  readonly #bodies: AppResponseBody[];
   readonly #done: (result: AttemptResult) => void;
-  #head: (WireAnswer & { readonly kind: 'head' }) | null = null;
+  #head: (SimResponse & { readonly kind: 'head' }) | null = null;
   #back: 'nothing' | 'head' | 'part' = 'nothing';
   #pieces: Uint8Array[] = [];
   #isOver = false;
 
-  constructor(request: RequestId, bodies: Body[], done: (result: AttemptResult) => void) {
+  constructor(request: RequestId, bodies: AppResponseBody[], done: (result: AttemptResult) => void) {
     this.#request = request;
     this.#bodies = bodies;
     this.#done = done;
   }
 
-  answered(message: WireAnswer): void {
+  answered(message: SimResponse): void {
     if (this.#isOver) return;
     switch (message.kind) {
       case 'head':
@@ -197,11 +197,11 @@ class Attempt {
       isWhole.add(this.#bodies);
       this.#finish({ kind: 'relayed' });
     } else {
-      const answer = { status: head.status, lines: [] as readonly string[] } as Extract<
+      const response = { status: head.status, lines: [] as readonly string[] } as Extract<
         AttemptResult,
         { kind: 'held' }
       >['head'];
-      this.#finish({ kind: 'held', head: answer, body: this.#pieces.map((piece) => Buffer.from(piece)) });
+      this.#finish({ kind: 'held', head: response, body: this.#pieces.map((piece) => Buffer.from(piece)) });
     }
   }
 

@@ -1,5 +1,5 @@
 import { installVirtualHost } from './host.ts';
-import { addResult, emptyTally } from './tally.ts';
+import { addResult, emptyTotals } from './tally.ts';
 
 /*
  * One job: plays every `step`th seed from `first`, and tells its parent what came of it. The clock and the dice of this
@@ -16,11 +16,11 @@ const [first, seeds, step, ticks, keepsLog] = process.argv.slice(2).map(Number) 
   number,
   number,
 ];
-let tally = emptyTally();
+let tally = emptyTotals();
 const tell = () =>
   new Promise<void>((resolve) => {
     process.send?.(tally, undefined, {}, () => resolve());
-    tally = emptyTally();
+    tally = emptyTotals();
   });
 
 /** Seeds between two words to the parent. */

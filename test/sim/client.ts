@@ -1,12 +1,12 @@
 import type { RequestId } from '@limpet/core';
-import type { Balancer } from './balancer.ts';
-import type { Dice } from './dice.ts';
+import type { SimBalancer } from './balancer.ts';
+import type { Rng } from './dice.ts';
 import { never } from './settings.ts';
-import type { Ask, Kind, Outcome } from './wire.ts';
+import type { AppRequest, ClientOutcome, RequestKind } from './wire.ts';
 import type { World } from './world.ts';
 
 /** How often a visitor does what. */
-export const kinds: Readonly<Record<Kind, number>> = {
+export const kinds: Readonly<Record<RequestKind, number>> = {
   read: 24,
   bare: 3,
   append: 24,
@@ -21,7 +21,7 @@ export const kinds: Readonly<Record<Kind, number>> = {
   crash: 0.6,
 };
 
-export const methodOf = (kind: Kind): Ask['method'] =>
+export const methodOf = (kind: RequestKind): AppRequest['method'] =>
   kind === 'read' || kind === 'bare' ? 'GET' : kind === 'put' ? 'PUT' : 'POST';
 
 /** The share of requests that are of the kind an aim wants, where it wants one. */
@@ -36,21 +36,21 @@ export class Tab {
   readonly #world: World;
   readonly #user: number;
   readonly #name: string;
-  readonly #dice: Dice;
+  readonly #rng: Rng;
   readonly #thinkMs: number;
   #made = 0;
   /** Since when its request is under way, null between two. */
   busySinceMs: number | null = null;
   /** What came of its last request. */
-  outcome: Outcome | null = null;
+  outcome: ClientOutcome | null = null;
   isOver = false;
 
-  constructor(world: World, user: number, name: string, dice: Dice) {
+  constructor(world: World, user: number, name: string, rng: Rng) {
     this.#world = world;
     this.#user = user;
     this.#name = name;
-    this.#dice = dice;
-    this.#thinkMs = dice.pick([5, 15, 40]);
+    this.#rng = rng;
+    this.#thinkMs = rng.pick([5, 15, 40]);
   }
 
   get name(): string {
@@ -58,14 +58,14 @@ export class Tab {
   }
 
   /** A balancer may have had enough of the like. */
-  mayBeRefused(ask: Ask): boolean {
+  mayBeRefused(ask: AppRequest): boolean {
     const session = this.#world.history.cookieOf(this.#user);
     return this.#world.balancers.some((balancer) => balancer.refuses(ask, session));
   }
 
   /** Makes random requests until `isOver`. */
   think(): void {
-    this.#world.scheduler.at(this.#dice.between(0, 2 * this.#thinkMs), null, () => {
+    this.#world.scheduler.at(this.#rng.between(0, 2 * this.#thinkMs), null, () => {
       if (this.isOver) return;
       this.ask(this.#draw());
     });
@@ -80,31 +80,31 @@ export class Tab {
     return settings.idleMs < never && this.#user === 1 && history.cookieOf(this.#user) !== null;
   }
 
-  #draw(): Ask {
-    const dice = this.#dice;
+  #draw(): AppRequest {
+    const rng = this.#rng;
     const { aim } = this.#world;
-    const drawn = dice.weighted(kinds);
-    const wanted = dice.chance(wantedShare) ? (aim?.wantsAsk ?? null) : null;
+    const drawn = rng.weighted(kinds);
+    const wanted = rng.chance(wantedShare) ? (aim?.wantsAsk ?? null) : null;
     const kind = this.#onlyReads ? 'read' : (wanted ?? drawn);
     this.#made += 1;
     const tag = `${this.#name}${this.#made}`;
     const method = methodOf(kind);
     const work = aim?.wantsMoves ? spanningWork : usualWork;
-    const long = dice.chance(work.long) ? dice.between(300, 2_600) : dice.between(2, 120);
+    const long = rng.chance(work.long) ? rng.between(300, 2_600) : rng.between(2, 120);
     return {
       kind,
       tag,
       method,
-      declared: method === 'POST' && dice.chance(wanted === null ? 0.25 : 0.75),
-      workMs: dice.chance(work.none) ? 0 : long,
+      declared: method === 'POST' && rng.chance(wanted === null ? 0.25 : 0.75),
+      workMs: rng.chance(work.none) ? 0 : long,
     };
   }
 
   /** Makes the request now. */
-  ask(ask: Ask, via: Balancer | null = null): void {
+  ask(ask: AppRequest, via: SimBalancer | null = null): void {
     const world = this.#world;
     const { balancers } = world;
-    const balancer = via ?? balancers[this.#dice.int(balancers.length)];
+    const balancer = via ?? balancers[this.#rng.int(balancers.length)];
     if (!balancer?.isListening) {
       // Refused by the kernel, or the port's queue waits for a balancer: the browser tries again.
       world.scheduler.at(10, null, () => (this.isOver ? undefined : this.ask(ask)));
@@ -115,7 +115,7 @@ export class Tab {
     const operation = history.begin(this.#user, ask);
     world.log.line(this.#name, `sends ${ask.tag} (${ask.method} ${ask.kind}) to ${balancer.name}`);
     let isOver = false;
-    const end = (outcome: Outcome, request: RequestId | null) => {
+    const end = (outcome: ClientOutcome, request: RequestId | null) => {
       if (isOver) return;
       isOver = true;
       this.busySinceMs = null;
@@ -124,7 +124,7 @@ export class Tab {
       history.end(operation, outcome, request ?? ('' as RequestId));
       this.think();
     };
-    const back = (outcome: Outcome, request: RequestId | null) =>
+    const back = (outcome: ClientOutcome, request: RequestId | null) =>
       scheduler.at(network.delay(), null, () => end(outcome, request));
     balancer.process.whenDead(() => isOver || back({ kind: 'broken', bodies: [] }, null));
     scheduler.at(network.delay(), balancer.thread, () => {
@@ -133,7 +133,7 @@ export class Tab {
   }
 }
 
-function describe(outcome: Outcome): string {
+function describe(outcome: ClientOutcome): string {
   if (outcome.kind === 'refused') return `fails: ${outcome.outcome}`;
   const shown = outcome.bodies.map(({ birth, log, other }) =>
     birth === null

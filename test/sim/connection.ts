@@ -2,22 +2,22 @@ import type { Network } from './network.ts';
 import { Pipe } from './network.ts';
 import type { Process } from './process.ts';
 import type { Thread } from './scheduler.ts';
-import type { WireAnswer, WireRequest } from './wire.ts';
+import type { SimRequest, SimResponse } from './wire.ts';
 
 /** The balancer's side of one connection to a worker. */
 export interface ConnectionEnd {
-  answered(message: WireAnswer): void;
+  answered(message: SimResponse): void;
   /** The worker's side has ended: nothing more comes. */
   ended(): void;
 }
 
 /** One request on its connection to a worker: the bytes of each side outlive its writer. */
-export class Connection {
-  readonly request: WireRequest;
+export class SimConnection {
+  readonly request: SimRequest;
   readonly #forth: Pipe<null>;
-  readonly #back: Pipe<WireAnswer>;
+  readonly #back: Pipe<SimResponse>;
   readonly #end: ConnectionEnd;
-  readonly #worker: { readonly thread: Thread; readonly accept: (connection: Connection) => void };
+  readonly #worker: { readonly thread: Thread; readonly accept: (connection: SimConnection) => void };
   /** As the worker sees it: the balancer has left. */
   isClosed = false;
   #whenClosed: (() => void)[] = [];
@@ -26,8 +26,12 @@ export class Connection {
   constructor(
     network: Network,
     from: Thread,
-    worker: { readonly thread: Thread; readonly process: Process; readonly accept: (connection: Connection) => void },
-    request: WireRequest,
+    worker: {
+      readonly thread: Thread;
+      readonly process: Process;
+      readonly accept: (connection: SimConnection) => void;
+    },
+    request: SimRequest,
     end: ConnectionEnd,
   ) {
     this.request = request;
@@ -41,7 +45,7 @@ export class Connection {
   }
 
   /** Written by the worker. */
-  send(message: WireAnswer): void {
+  send(message: SimResponse): void {
     if (!this.#isOver) this.#back.send(message);
   }
 

@@ -1,7 +1,7 @@
 const idBytes = Buffer.alloc(16);
 
 /** Random numbers from a seed. Each part of the world has a stream of its own, so that a draw more in one moves no other. */
-export class Dice {
+export class Rng {
   #state: number;
 
   constructor(seed: number, stream: number) {

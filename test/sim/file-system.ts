@@ -30,7 +30,7 @@ export class File {
 export type Folders = Map<string, Map<string, File>>;
 
 /** The file system at one moment. */
-export interface Snapshot {
+export interface FileSystemSnapshot {
   readonly folders: Folders;
   readonly contents: ReadonlyMap<File, Pick<File, 'bytes' | 'size'>>;
 }
@@ -43,7 +43,7 @@ export class FileSystem {
   /** Bytes that can still be written. */
   room = Number.POSITIVE_INFINITY;
 
-  snapshot(): Snapshot {
+  snapshot(): FileSystemSnapshot {
     const folders = new Map([...this.folders].map(([name, files]) => [name, new Map(files)]));
     const files = [...folders.values()].flatMap((folder) => [...folder.values()]);
     return { folders, contents: new Map(files.map((file) => [file, { bytes: file.bytes, size: file.size }])) };

@@ -1,19 +1,19 @@
 import type { RequestId, SessionId } from '@limpet/core';
-import type { Ask, Body, Outcome } from './wire.ts';
+import type { AppRequest, AppResponseBody, ClientOutcome } from './wire.ts';
 import type { World } from './world.ts';
 
 /** One request as its client knows it. */
-export interface Operation {
+export interface ClientOperation {
   readonly user: number;
-  readonly ask: Ask;
+  readonly ask: AppRequest;
   readonly presented: SessionId | null;
   readonly startMs: number;
   /** What was known of the presented id when it began. */
-  readonly known: Known | null;
+  readonly known: KnownSession | null;
 }
 
 /** What the clients have been told of one session id. */
-interface Known {
+interface KnownSession {
   readonly birth: string;
   /** The requests that may have ended it, by their tags. */
   readonly enders: Set<string>;
@@ -28,20 +28,20 @@ interface Known {
 }
 
 /** What answers have shown of one session, under whatever id. */
-interface Line {
+interface SessionLineage {
   log: readonly string[];
   other: readonly string[];
   readonly shown: { readonly atMs: number; readonly log: number; readonly other: number }[];
 }
 
-const enders = new Set<Ask['kind']>(['renew', 'regenerate', 'destroy']);
-const appends = new Set<Ask['kind']>(['append', 'appendTwice', 'put', 'save', 'stream', 'renew', 'regenerate']);
+const enders = new Set<AppRequest['kind']>(['renew', 'regenerate', 'destroy']);
+const appends = new Set<AppRequest['kind']>(['append', 'appendTwice', 'put', 'save', 'stream', 'renew', 'regenerate']);
 
 /** Checks what clients were told against each other: every visible answer, in real time. */
-export class History {
+export class HistoryChecker {
   readonly #world: World;
-  readonly #ids = new Map<SessionId, Known>();
-  readonly #lines = new Map<string, Line>();
+  readonly #ids = new Map<SessionId, KnownSession>();
+  readonly #lines = new Map<string, SessionLineage>();
   readonly #notExecuted = new Set<string>();
   readonly #users = new Map<number, SessionId | null>();
 
@@ -54,7 +54,7 @@ export class History {
     return this.#users.get(user) ?? null;
   }
 
-  begin(user: number, ask: Ask): Operation {
+  begin(user: number, ask: AppRequest): ClientOperation {
     const presented = this.cookieOf(user);
     const startMs = this.#world.scheduler.nowMs;
     const known = presented === null ? undefined : this.#ids.get(presented);
@@ -65,7 +65,7 @@ export class History {
     return { user, ask, presented, startMs, known: known ?? null };
   }
 
-  end(operation: Operation, outcome: Outcome, request: RequestId): void {
+  end(operation: ClientOperation, outcome: ClientOutcome, request: RequestId): void {
     this.#world.count(`requests: ${outcome.kind === 'refused' ? outcome.outcome : outcome.kind}`);
     this.#world.count('requests');
     const bodies = outcome.kind === 'refused' ? [] : outcome.bodies;
@@ -84,7 +84,7 @@ export class History {
 
   // ——— Certainly not run means no effect ———
 
-  #refuted({ tag }: Ask): void {
+  #refuted({ tag }: AppRequest): void {
     this.#notExecuted.add(tag);
     for (const line of this.#lines.values()) this.#checkRefuted([...line.log, ...line.other]);
   }
@@ -98,7 +98,7 @@ export class History {
 
   // ——— What an answer may show ———
 
-  #check(operation: Operation, body: Body, request: RequestId): void {
+  #check(operation: ClientOperation, body: AppResponseBody, request: RequestId): void {
     if (body.request !== request) this.#world.fail('outcome', `the answer of ${body.request} reaches ${request}`);
     this.#checkFound(operation, body);
     const { ask } = operation;
@@ -119,16 +119,21 @@ export class History {
     line.shown.push({ atMs: this.#world.scheduler.nowMs, log: body.log.length, other: body.other.length });
   }
 
-  #lineOf(birth: string): Line {
+  #lineOf(birth: string): SessionLineage {
     const known = this.#lines.get(birth);
     if (known !== undefined) return known;
-    const line: Line = { log: [], other: [], shown: [] };
+    const line: SessionLineage = { log: [], other: [], shown: [] };
     this.#lines.set(birth, line);
     return line;
   }
 
   /** All that answers show of a list is one list that grows; nobody sees less than was shown before. */
-  #checkList({ ask, startMs }: Operation, line: Line, body: Body, name: 'log' | 'other'): void {
+  #checkList(
+    { ask, startMs }: ClientOperation,
+    line: SessionLineage,
+    body: AppResponseBody,
+    name: 'log' | 'other',
+  ): void {
     const shown = line[name];
     const seen = body[name];
     const [short, long] = seen.length < shown.length ? [seen, shown] : [shown, seen];
@@ -159,7 +164,7 @@ export class History {
   }
 
   /** A session that must be there is there, and one that has ended is not. */
-  #checkFound({ ask, presented, startMs }: Operation, body: Body): void {
+  #checkFound({ ask, presented, startMs }: ClientOperation, body: AppResponseBody): void {
     const known = presented === null ? undefined : this.#ids.get(presented);
     if (presented === null || known === undefined) return;
     const { idleMs, absoluteMs } = this.#world.settings;
@@ -182,7 +187,7 @@ export class History {
       this.#world.fail('lifetime', `${ask.tag} at ${body.at} finds ${known.birth}, which must have expired`);
   }
 
-  #mayHaveExpired(id: SessionId, { lastUseFromMs, createdFromMs }: Known): boolean {
+  #mayHaveExpired(id: SessionId, { lastUseFromMs, createdFromMs }: KnownSession): boolean {
     const { settings, scheduler, ledger } = this.#world;
     return (
       scheduler.nowMs - (ledger.hasUnloggedUse(id) ? createdFromMs : lastUseFromMs) >= settings.idleMs ||
@@ -191,7 +196,7 @@ export class History {
   }
 
   /** What the head said about the cookie, and what that says about the session. */
-  #told(operation: Operation, body: Body, isWhole: boolean): void {
+  #told(operation: ClientOperation, body: AppResponseBody, isWhole: boolean): void {
     const { user, ask, presented, startMs } = operation;
     const { nowMs } = this.#world.scheduler;
     const known = presented === null ? undefined : this.#ids.get(presented);
@@ -200,7 +205,7 @@ export class History {
     if (isWhole && known !== undefined && hasEnded) known.endedAtMs = Math.min(known.endedAtMs, nowMs);
     if (cookie.kind === 'give') {
       if (body.birth !== null && !this.#ids.has(cookie.id)) {
-        const given: Known = {
+        const given: KnownSession = {
           birth: body.birth,
           enders: new Set(),
           endedAtMs: Number.POSITIVE_INFINITY,

@@ -1,13 +1,13 @@
 import crypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
-import { Dice } from './dice.ts';
-import type { Happening, Scheduler, Thread } from './scheduler.ts';
+import { Rng } from './dice.ts';
+import type { ScheduledEvent, Scheduler, Thread } from './scheduler.ts';
 
 /**
  * The clock, the timers and the dice that code of the product finds in its global scope, made virtual: the relay, the
  * reception and the engine run unchanged, and a seed decides everything. A timer belongs to the thread that set it.
  */
-export interface World {
+export interface VirtualHost {
   readonly scheduler: Scheduler;
   readonly random: () => number;
   /** The product warns the person who runs it. */
@@ -18,22 +18,22 @@ export interface World {
 export const epochMs = 1_000_000;
 
 /** Not the dice of a world: the product keeps random bytes for later, so the seeds before would change the course of this one. */
-const byteDice = new Dice(0, 0);
+const byteRng = new Rng(0, 0);
 
-let world: World | null = null;
+let world: VirtualHost | null = null;
 
-const here = (): World => {
+const here = (): VirtualHost => {
   if (world === null) throw new Error('no simulated world is running');
   return world;
 };
 
 /** From now on time passes in this world. Null: in none, and whoever asks for it is wrong. */
-export function enterWorld(next: World | null): void {
+export function enterWorld(next: VirtualHost | null): void {
   world = next;
 }
 
 class Timer {
-  #happening: Happening;
+  #event: ScheduledEvent;
   readonly #thread: Thread | null;
   readonly #everyMs: number | null;
   readonly #run: () => void;
@@ -43,20 +43,20 @@ class Timer {
     this.#run = run;
     this.#thread = scheduler.current;
     this.#everyMs = everyMs;
-    this.#happening = this.#schedule(delayMs);
+    this.#event = this.#schedule(delayMs);
   }
 
-  #schedule(delayMs: number): Happening {
+  #schedule(delayMs: number): ScheduledEvent {
     return here().scheduler.at(delayMs, this.#thread, () => {
-      if (this.#happening.isOff) return;
+      if (this.#event.isOff) return;
       // As in Node: a late interval comes once, and then again in its time.
-      if (this.#everyMs !== null) this.#happening = this.#schedule(this.#everyMs);
+      if (this.#everyMs !== null) this.#event = this.#schedule(this.#everyMs);
       this.#run();
     });
   }
 
   clear(): void {
-    this.#happening.isOff = true;
+    this.#event.isOff = true;
   }
   unref(): this {
     return this;
@@ -69,13 +69,13 @@ class Timer {
   }
 }
 
-type Callback = (...args: unknown[]) => void;
+type TimerCallback = (...args: unknown[]) => void;
 
 /** Installed before any code of the product runs. The result puts the real host back. */
 export function installVirtualHost(): () => void {
   const wait =
     (everyTime: boolean) =>
-    (run: Callback, delayMs?: number, ...args: unknown[]) => {
+    (run: TimerCallback, delayMs?: number, ...args: unknown[]) => {
       const ms = Math.max(1, Number(delayMs ?? 0) || 0);
       return new Timer(() => run(...args), ms, everyTime ? ms : null);
     };
@@ -85,7 +85,7 @@ export function installVirtualHost(): () => void {
   const virtual: Record<string, unknown> = {
     setTimeout: wait(false),
     setInterval: wait(true),
-    setImmediate: (run: Callback, ...args: unknown[]) => new Timer(() => run(...args), 0.002, null),
+    setImmediate: (run: TimerCallback, ...args: unknown[]) => new Timer(() => run(...args), 0.002, null),
     clearTimeout: clear,
     clearInterval: clear,
     clearImmediate: clear,
@@ -95,7 +95,7 @@ export function installVirtualHost(): () => void {
     ...Object.entries(virtual).map(([name, value]) => replace(globalThis, name, value)),
     replace(process, 'emitWarning', (warning: string | Error) => world?.warned(warning)),
     replace(Math, 'random', () => here().random()),
-    replace(crypto, 'randomBytes', (size: number) => Buffer.alloc(size).map(() => byteDice.int(256))),
+    replace(crypto, 'randomBytes', (size: number) => Buffer.alloc(size).map(() => byteRng.int(256))),
     replace(Date, 'now', () => Math.floor(here().scheduler.nowMs)),
   ];
   syncBuiltinESMExports();

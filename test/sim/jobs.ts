@@ -1,14 +1,14 @@
 import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { addTally, emptyTally, type Tally } from './tally.ts';
+import { addTotals, emptyTotals, type SeedTotals } from './tally.ts';
 
-export interface Play {
+export interface SeedBatch {
   readonly first: number;
   readonly seeds: number;
   readonly ticks: number;
   readonly jobs: number;
   readonly keepsLog: boolean;
-  readonly progress: (tally: Tally) => void;
+  readonly progress: (tally: SeedTotals) => void;
 }
 
 /** A whole seed fits into the young generation, so hardly any of its objects is ever copied. */
@@ -21,15 +21,15 @@ const execArgv = [
 const childPath = fileURLToPath(new URL('./child.js', import.meta.url));
 
 /** Plays seeds in processes of their own, and sums up what they tell. */
-export async function playSeeds(play: Play): Promise<Tally> {
-  const total = emptyTally();
+export async function playSeeds(play: SeedBatch): Promise<SeedTotals> {
+  const total = emptyTotals();
   const jobs = Array.from({ length: Math.min(play.jobs, play.seeds) }, (_, job) => playJob(play, job, total));
   await Promise.all(jobs);
   total.failures.sort((a, b) => a.seed - b.seed);
   return total;
 }
 
-function playJob(play: Play, job: number, total: Tally): Promise<void> {
+function playJob(play: SeedBatch, job: number, total: SeedTotals): Promise<void> {
   const { first, seeds, ticks, jobs, keepsLog } = play;
   const given = [first + job, seeds - job, jobs, ticks, Number(keepsLog)];
   const child = fork(childPath, given.map(String), { execArgv, stdio: ['ignore', 'inherit', 'pipe', 'ipc'] });
@@ -38,7 +38,7 @@ function playJob(play: Play, job: number, total: Tally): Promise<void> {
     complaint += chunk.toString();
   });
   child.on('message', (tally) => {
-    addTally(total, tally as Tally);
+    addTotals(total, tally as SeedTotals);
     play.progress(total);
   });
   return new Promise((resolve, reject) => {

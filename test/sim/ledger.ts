@@ -1,13 +1,13 @@
 import { homeOf, type SessionId } from '@limpet/core';
 import { type Note, SessionLog } from '@limpet/transport';
-import type { Mark } from './aim.ts';
+import type { FaultTrigger } from './aim.ts';
 import { logFolder } from './file-system.ts';
 import { Process } from './process.ts';
 import { ProcessFiles } from './process-files.ts';
 import type { Worker } from './worker.ts';
 import type { World } from './world.ts';
 
-export type Entry = Parameters<SessionLog['write']>[0][number];
+export type WrittenRecord = Parameters<SessionLog['write']>[0][number];
 
 interface Newest {
   readonly version: number;
@@ -17,7 +17,7 @@ interface Newest {
 }
 
 /** The newest version of each session by all complete writes to the logs. Checks commits, responses and files against it. */
-export class Ledger {
+export class DurabilityChecker {
   readonly #world: World;
   readonly #newest = new Map<SessionId, Newest>();
   readonly #crashed = new Set<SessionId>();
@@ -42,7 +42,7 @@ export class Ledger {
   }
 
   /** What kind of write this is; null for last uses. */
-  classify(worker: Worker, entry: Entry): Mark | null {
+  classify(worker: Worker, entry: WrittenRecord): FaultTrigger | null {
     if (entry.kind === 'touches') return null;
     if (entry.kind === 'note') return 'id' in entry.note || entry.note.kind === 'settled' ? entry.note.kind : null;
     if (entry.kind === 'change') {
@@ -56,7 +56,7 @@ export class Ledger {
     return indexed !== null && worker.log.isOwn(indexed) ? 'rewrite' : 'takeover';
   }
 
-  written(worker: Worker, entry: Entry, kind: Mark | null): void {
+  written(worker: Worker, entry: WrittenRecord, kind: FaultTrigger | null): void {
     const world = this.#world;
     const { address: by } = worker;
     if (entry.kind === 'touches') return;
@@ -88,7 +88,7 @@ export class Ledger {
   }
 
   /** A write that begins with this entry has failed. */
-  refused(entry: Entry | undefined): void {
+  refused(entry: WrittenRecord | undefined): void {
     if (entry?.kind === 'whole' && entry.record.deleted)
       this.#unloggedEnds.set(entry.record.id, entry.record.mark.version);
     if (entry?.kind === 'touches') for (const [id] of entry.sessions) this.#unloggedUses.add(id);

@@ -10,7 +10,7 @@ export interface Dialler<Up, Down> {
 }
 
 /** What the listening side does with one connection; made anew for each. */
-export interface Listener<Up, Down> {
+export interface LinkAcceptor<Up, Down> {
   message(message: Up): void;
   close(): void;
   /** Given its way back when the connection is accepted. */
@@ -24,18 +24,18 @@ const redialMs = 10;
  * A connection that is dialled again whenever it ends: transport's `dial`, on virtual time.
  * A living listener accepts at once, even while it is stopped: the kernel does that.
  */
-export class Redialled<Up, Down> {
+export class ReconnectingLink<Up, Down> {
   readonly #network: Network;
   readonly #from: Thread;
-  readonly #to: () => { readonly thread: Thread; readonly listen: () => Listener<Up, Down> } | null;
+  readonly #to: () => { readonly thread: Thread; readonly listen: () => LinkAcceptor<Up, Down> } | null;
   readonly #dialler: Dialler<Up, Down>;
-  #connection: { up: Pipe<Up>; down: Pipe<Down>; listener: Listener<Up, Down> } | null = null;
+  #connection: { up: Pipe<Up>; down: Pipe<Down>; listener: LinkAcceptor<Up, Down> } | null = null;
   #isOpen = false;
 
   constructor(
     network: Network,
     from: Thread,
-    to: () => { readonly thread: Thread; readonly listen: () => Listener<Up, Down> } | null,
+    to: () => { readonly thread: Thread; readonly listen: () => LinkAcceptor<Up, Down> } | null,
     dialler: Dialler<Up, Down>,
   ) {
     this.#network = network;
@@ -74,7 +74,7 @@ export class Redialled<Up, Down> {
     });
   }
 
-  #connect(thread: Thread, listener: Listener<Up, Down>): void {
+  #connect(thread: Thread, listener: LinkAcceptor<Up, Down>): void {
     const connection = {
       up: new Pipe<Up>(this.#network, thread, (message) => listener.message(message)),
       down: new Pipe<Down>(this.#network, this.#from, (message) => {
@@ -92,7 +92,7 @@ export class Redialled<Up, Down> {
   }
 
   /** The far process is gone: what it has written still arrives, then the end. */
-  #lost(connection: { up: Pipe<Up>; down: Pipe<Down>; listener: Listener<Up, Down> }): void {
+  #lost(connection: { up: Pipe<Up>; down: Pipe<Down>; listener: LinkAcceptor<Up, Down> }): void {
     connection.down.end(() => {
       if (this.#connection !== connection) return;
       this.#connection = null;
@@ -102,7 +102,7 @@ export class Redialled<Up, Down> {
     });
   }
 
-  #ended(connection: { up: Pipe<Up>; down: Pipe<Down>; listener: Listener<Up, Down> }): void {
+  #ended(connection: { up: Pipe<Up>; down: Pipe<Down>; listener: LinkAcceptor<Up, Down> }): void {
     this.#lost(connection);
     connection.up.end(() => connection.listener.close());
   }

@@ -1,17 +1,17 @@
-interface Line {
+interface TraceLine {
   readonly atMs: number;
   readonly who: string;
   readonly what: string | (() => string);
 }
 
-const format = ({ atMs, who, what }: Line): string =>
+const format = ({ atMs, who, what }: TraceLine): string =>
   `${atMs.toFixed(3).padStart(10)} ${who.padEnd(10)} ${typeof what === 'string' ? what : what()}`;
 
 /** What happened, as text. Kept whole only when asked for: a seed makes tens of thousands of lines. */
-export class Log {
+export class Trace {
   readonly #clock: () => number;
   readonly #keepsAll: boolean;
-  #lines: Line[] = [];
+  #lines: TraceLine[] = [];
   readonly views: string[] = [];
 
   constructor(clock: () => number, keepsAll: boolean) {

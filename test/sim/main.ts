@@ -3,7 +3,7 @@ import { playSeeds } from './jobs.ts';
 import { tryMutants } from './mutants/all.ts';
 import { help, type Options, parseOptions } from './options.ts';
 import { writeReport } from './report.ts';
-import type { Failure, Tally } from './tally.ts';
+import type { Failure, SeedTotals } from './tally.ts';
 
 /** How often a long run says how far it is, in milliseconds. */
 const progressMs = 10_000;
@@ -30,7 +30,7 @@ async function play(): Promise<number> {
   const startedAt = performance.now();
   let toldAt = startedAt;
   let named = 0;
-  const progress = (tally: Tally): void => {
+  const progress = (tally: SeedTotals): void => {
     // At once: a long run that is ended early has told what it found.
     for (const { seed, what } of tally.failures.slice(named)) say(`seed ${seed} fails: ${what.split('\n')[0]}`);
     named = tally.failures.length;

@@ -1,8 +1,8 @@
-import type { Dice } from './dice.ts';
+import type { Rng } from './dice.ts';
 import type { Scheduler, Thread } from './scheduler.ts';
 
 /** How long things take on their way, in milliseconds. */
-export interface Weather {
+export interface NetworkDelays {
   /** A message of one connection. */
   readonly fastMs: number;
   /** Now and then one is slow. */
@@ -13,19 +13,19 @@ export interface Weather {
 /** The sockets between processes: ordered streams, each as slow as it likes. */
 export class Network {
   readonly scheduler: Scheduler;
-  readonly dice: Dice;
-  weather: Weather;
+  readonly rng: Rng;
+  delays: NetworkDelays;
 
-  constructor(scheduler: Scheduler, dice: Dice, weather: Weather) {
+  constructor(scheduler: Scheduler, rng: Rng, delays: NetworkDelays) {
     this.scheduler = scheduler;
-    this.dice = dice;
-    this.weather = weather;
+    this.rng = rng;
+    this.delays = delays;
   }
 
   delay(): number {
-    const { fastMs, slowMs, slowChance } = this.weather;
-    const { dice } = this;
-    return dice.chance(slowChance) ? dice.between(fastMs, slowMs) : dice.between(0.02, fastMs);
+    const { fastMs, slowMs, slowChance } = this.delays;
+    const { rng } = this;
+    return rng.chance(slowChance) ? rng.between(fastMs, slowMs) : rng.between(0.02, fastMs);
   }
 }
 

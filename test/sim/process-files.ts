@@ -1,5 +1,5 @@
 import type { LogFiles } from '@limpet/transport';
-import { File, type FileSystem, type Folders, logFolder, type Snapshot } from './file-system.ts';
+import { File, type FileSystem, type FileSystemSnapshot, type Folders, logFolder } from './file-system.ts';
 import type { Process } from './process.ts';
 
 /** How many bytes of a write reach the file, given its length and that of its first record. */
@@ -29,7 +29,7 @@ export class ProcessFiles implements LogFiles {
   readonly #open = new Map<number, File>();
   #descriptors = 0;
   #kill: { changesLeft: number; readonly tear: Tear } | null = null;
-  #past: { readsLeft: number; readonly snapshot: Snapshot } | null = null;
+  #past: { readsLeft: number; readonly snapshot: FileSystemSnapshot } | null = null;
   /** After so many more opens, all fail with EMFILE. */
   opensLeft = Number.POSITIVE_INFINITY;
 
@@ -52,7 +52,7 @@ export class ProcessFiles implements LogFiles {
    * An event cannot be interrupted. So a pause in its middle is simulated afterwards: its first reads, up to its first change at most, see
    * the files as they were before the pause.
    */
-  resume(snapshot: Snapshot, reads: number, run: () => void): void {
+  resume(snapshot: FileSystemSnapshot, reads: number, run: () => void): void {
     this.#past = { snapshot, readsLeft: reads };
     run();
     this.#past = null;
@@ -170,7 +170,7 @@ export class ProcessFiles implements LogFiles {
   }
 
   /** What this read sees; null: the present. */
-  #read(): Snapshot | null {
+  #read(): FileSystemSnapshot | null {
     if (this.#past === null || this.#past.readsLeft === 0) return null;
     this.#past.readsLeft -= 1;
     return this.#past.snapshot;

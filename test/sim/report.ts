@@ -4,7 +4,7 @@ import { cellOf, moments } from './coverage.ts';
 import { faults } from './faults.ts';
 import { invariants } from './invariants.ts';
 import type { Options } from './options.ts';
-import type { Tally } from './tally.ts';
+import type { SeedTotals } from './tally.ts';
 
 const machine = (): string =>
   `${cpus()[0]?.model ?? 'unknown processor'}, ${availableParallelism()} processors, ${Math.round(totalmem() / 2 ** 30)} GiB, Node ${process.version}, ${process.platform}`;
@@ -22,7 +22,7 @@ function formatCells(cells: Readonly<Record<string, number>>): string {
   return `${legend.join(' ')}\n\n${table(['fault', ...names], rows)}`;
 }
 
-export function writeReport(path: string, options: Options, tally: Tally, seconds: number): void {
+export function writeReport(path: string, options: Options, tally: SeedTotals, seconds: number): void {
   const { seed, seeds, ticks, jobs } = options;
   if (path.endsWith('.json')) {
     const { counts, cells, failures } = tally;

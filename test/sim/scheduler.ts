@@ -8,7 +8,7 @@ export class Thread {
   readonly awaits: boolean;
   #blocks = 0;
   /** What has arrived while it could not run: a socket's buffer, timers that are due. */
-  readonly backlog: Happening[] = [];
+  readonly backlog: ScheduledEvent[] = [];
 
   constructor(name: string, process: Process, awaits: boolean) {
     this.name = name;
@@ -32,7 +32,7 @@ export class Thread {
 }
 
 /** Something that will happen. */
-export interface Happening {
+export interface ScheduledEvent {
   at: number;
   order: number;
   readonly thread: Thread | null;
@@ -51,7 +51,7 @@ export class Scheduler {
   current: Thread | null = null;
   count = 0;
   #order = 0;
-  readonly #heap: Happening[] = [];
+  readonly #heap: ScheduledEvent[] = [];
 
   readonly #threw: (error: unknown) => void;
 
@@ -69,8 +69,8 @@ export class Scheduler {
     this.at(ms, thread, again);
   }
 
-  at(delayMs: number, thread: Thread | null, run: () => void, arrives: (() => boolean) | null = null): Happening {
-    const happening: Happening = {
+  at(delayMs: number, thread: Thread | null, run: () => void, arrives: (() => boolean) | null = null): ScheduledEvent {
+    const event: ScheduledEvent = {
       at: this.nowMs + Math.max(0, delayMs),
       order: 0,
       thread,
@@ -78,8 +78,8 @@ export class Scheduler {
       arrives,
       isOff: false,
     };
-    this.#push(happening);
-    return happening;
+    this.#push(event);
+    return event;
   }
 
   /** SIGSTOP, and SIGCONT so much later; null: nobody will ever let it go on. */
@@ -138,7 +138,7 @@ export class Scheduler {
   }
 
   /** Advances the time to the next event that can run; null when there is none up to `untilMs`. */
-  #take(untilMs: number): Happening | null {
+  #take(untilMs: number): ScheduledEvent | null {
     for (let next = this.#heap[0]; next !== undefined && next.at <= untilMs; next = this.#heap[0]) {
       this.#pop();
       if (next.isOff) continue;
@@ -153,20 +153,20 @@ export class Scheduler {
     return null;
   }
 
-  #push(happening: Happening): void {
+  #push(event: ScheduledEvent): void {
     this.#order += 1;
-    happening.order = this.#order;
+    event.order = this.#order;
     const heap = this.#heap;
     let at = heap.length;
-    heap.push(happening);
+    heap.push(event);
     while (at > 0) {
       const parentAt = (at - 1) >> 1;
       const parent = heap[parentAt];
-      if (parent === undefined || isBefore(parent, happening)) break;
+      if (parent === undefined || isBefore(parent, event)) break;
       heap[at] = parent;
       at = parentAt;
     }
-    heap[at] = happening;
+    heap[at] = event;
   }
 
   #pop(): void {
@@ -191,4 +191,4 @@ export class Scheduler {
   }
 }
 
-const isBefore = (a: Happening, b: Happening): boolean => a.at < b.at || (a.at === b.at && a.order < b.order);
+const isBefore = (a: ScheduledEvent, b: ScheduledEvent): boolean => a.at < b.at || (a.at === b.at && a.order < b.order);

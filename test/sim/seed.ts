@@ -1,15 +1,15 @@
-import { hasMember, isSameHoming, plainHoming } from '@limpet/core';
+import { defaultPlacementRules, hasMember, isSamePlacementRules } from '@limpet/core';
 import { Tab } from './client.ts';
-import { Dice } from './dice.ts';
-import { Faults } from './faults.ts';
+import { Rng } from './dice.ts';
+import { FaultInjector } from './faults.ts';
 import { enterWorld } from './host.ts';
 import type { Invariant } from './invariants.ts';
-import { drawSettings, never, type Settings } from './settings.ts';
+import { drawSettings, never, type SimSettings } from './settings.ts';
 import { World } from './world.ts';
 
-export interface Result {
+export interface SeedResult {
   readonly seed: number;
-  readonly settings: Settings;
+  readonly settings: SimSettings;
   readonly failure: string | null;
   readonly counts: Readonly<Record<string, number>>;
   readonly coverage: ReadonlyMap<string, number>;
@@ -25,8 +25,8 @@ const restMs = 30_000;
 const forgottenMs = 130_000;
 
 /** One seed, from start to rest. */
-export async function playSeed(seed: number, ticks: number, keepsLog = false): Promise<Result> {
-  const settings = drawSettings(seed, ticks, new Dice(seed, 0));
+export async function playSeed(seed: number, ticks: number, keepsLog = false): Promise<SeedResult> {
+  const settings = drawSettings(seed, ticks, new Rng(seed, 0));
   const world = new World(settings, keepsLog);
   world.log.line('seed', JSON.stringify(settings));
   try {
@@ -54,11 +54,11 @@ async function play(world: World): Promise<void> {
   const tabs: Tab[] = [];
   for (let user = 1; user <= settings.users; user += 1) {
     for (let tab = 0; tab < settings.tabs; tab += 1) {
-      tabs.push(new Tab(world, user, `u${user}${'abc'[tab]}`, new Dice(settings.seed, 100 + 10 * user + tab)));
+      tabs.push(new Tab(world, user, `u${user}${'abc'[tab]}`, new Rng(settings.seed, 100 + 10 * user + tab)));
     }
   }
   for (const tab of tabs) tab.think();
-  const faults = new Faults(world, new Dice(settings.seed, 5));
+  const faults = new FaultInjector(world, new Rng(settings.seed, 5));
   await scheduler.run(startMs + settings.ticks, failed);
   if (failed()) return;
   faults.heal();
@@ -119,7 +119,7 @@ export function isWhole({ supervisor, wanted, homing, living, balancers, setting
   return (
     view.leaving.length === 0 &&
     view.ring.join() === wanted.join() &&
-    (homing === null || isSameHoming(homing, view.homing ?? plainHoming)) &&
+    (homing === null || isSamePlacementRules(homing, view.homing ?? defaultPlacementRules)) &&
     living.filter(
       ({ views, thread, service, node, incarnation }) =>
         views.current === view &&

@@ -1,16 +1,16 @@
-import type { Held, RequestContext, Verdict } from '@limpet/session';
+import type { SessionHandle, Verdict, WorkerRequestContext } from '@limpet/session';
 import { RequestSession, ResponseCookie, unloadedBy } from '@limpet/session';
 import { decideRelease } from '@limpet/worker';
 import { handle } from './app.ts';
-import type { Connection } from './connection.ts';
-import { type Body, encodeBody, type WireRequest } from './wire.ts';
+import type { SimConnection } from './connection.ts';
+import { type AppResponseBody, encodeBody, type SimRequest } from './wire.ts';
 import type { Worker } from './worker.ts';
 
 /** How long a request whose client has gone may still change its session, in milliseconds: as the middleware has it. */
 const lingerMs = 30_000;
 
 /** What an app's session looks like to the handlers. */
-export type Loose = Record<string, unknown> & {
+export type SimSession = Record<string, unknown> & {
   save(): Promise<void>;
   regenerate(): Promise<void>;
   renew(): Promise<void>;
@@ -22,14 +22,14 @@ export class Service {
   readonly #worker: Worker;
   /** Responses held, sessions being loaded, handlers at work: what a fault may meet. */
   readonly holding = { responses: 0, openings: 0, handlers: 0 };
-  readonly #running = new Set<Exchange>();
+  readonly #running = new Set<SimExchange>();
 
   constructor(worker: Worker) {
     this.#worker = worker;
   }
 
-  serve(connection: Connection): void {
-    const exchange = new Exchange(this.#worker, this.holding, connection, () => this.#running.delete(exchange));
+  serve(connection: SimConnection): void {
+    const exchange = new SimExchange(this.#worker, this.holding, connection, () => this.#running.delete(exchange));
     this.#running.add(exchange);
     exchange.begin();
   }
@@ -42,15 +42,15 @@ export class Service {
 }
 
 /** One request at a worker. */
-export class Exchange {
+export class SimExchange {
   readonly worker: Worker;
-  readonly wire: WireRequest;
+  readonly wire: SimRequest;
   readonly #holding: Service['holding'];
-  readonly #connection: Connection;
-  readonly #context: RequestContext;
+  readonly #connection: SimConnection;
+  readonly #context: WorkerRequestContext;
   readonly #leave: () => void;
   #owner: RequestSession | null = null;
-  #session: Loose | null = null;
+  #session: SimSession | null = null;
   #isHeadSent = false;
   #isOut = false;
   #isEnded = false;
@@ -58,14 +58,14 @@ export class Exchange {
   /** Answered by Limpet instead, or cut: what the handler still says goes nowhere. */
   #isCut = false;
 
-  constructor(worker: Worker, holding: Service['holding'], connection: Connection, over: () => void) {
+  constructor(worker: Worker, holding: Service['holding'], connection: SimConnection, over: () => void) {
     this.worker = worker;
     this.wire = connection.request;
     this.#holding = holding;
     this.#connection = connection;
     const { request, session, deadlineMs } = this.wire;
     this.#context = { request, session, keyed: null, waitLeftMs: deadlineMs, participant: null, isOver: false };
-    const leave = worker.reception.enter(this.#context);
+    const leave = worker.admission.enter(this.#context);
     this.#leave = () => {
       over();
       leave();
@@ -75,7 +75,7 @@ export class Exchange {
 
   begin(): void {
     const { ask, view, attempt, prior } = this.wire;
-    this.worker.reception.admit({
+    this.worker.admission.admit({
       context: this.#context,
       method: ask.method,
       target: ask.declared ? '/declared' : '/',
@@ -85,8 +85,8 @@ export class Exchange {
       isProbe: false,
       isGone: () => this.#connection.isClosed,
       proceed: () => void this.#proceed().catch((error) => this.worker.world.crashed(error)),
-      replay: (answer) => this.#replay(answer),
-      answer: (answer) => this.#answer(answer.status, answer.verdict),
+      replay: (response) => this.#replay(response),
+      respond: (response) => this.#respond(response.status, response.verdict),
     });
   }
 
@@ -96,14 +96,14 @@ export class Exchange {
     const { session, request } = this.#context;
     const from = performance.now();
     const opened = session === null ? null : engine.open(session, request, this.#context.waitLeftMs);
-    let held: Held | null;
+    let held: SessionHandle | null;
     try {
       this.#holding.openings += 1;
       held = opened instanceof Promise ? await opened : opened;
     } catch (error) {
       if (this.#context.isOver) return;
       this.#attach(null).fail(unloadedBy(error));
-      await this.#answerApp(500);
+      await this.#respondAsApp(500);
       return;
     } finally {
       this.#holding.openings -= 1;
@@ -120,26 +120,26 @@ export class Exchange {
     } catch (error) {
       if (!(error instanceof Error) || !('code' in error)) throw error;
       world.log.line(this.worker.address, `handler: ${String(error.code)}`);
-      await this.#answerApp(500);
+      await this.#respondAsApp(500);
     } finally {
       this.#holding.handlers -= 1;
     }
   }
 
-  #attach(held: Held | null): RequestSession {
+  #attach(held: SessionHandle | null): RequestSession {
     const { engine } = this.worker;
     const { session } = this.#context;
     const owner = new RequestSession(engine, this.#context, session, held, {
       isHeadSent: () => this.#isHeadSent,
       makeCookie: () => new ResponseCookie({}),
       show: (shown) => {
-        this.#session = (shown ?? null) as unknown as Loose | null;
+        this.#session = (shown ?? null) as unknown as SimSession | null;
       },
       refuse: () => {},
     });
     this.#owner = owner;
     this.#context.participant = {
-      reach: (answer) => owner.reach(answer),
+      reach: (response) => owner.reach(response),
       delivered: () => owner.delivered(),
       held: () => owner.held(),
       end: (over) => this.#endWith(owner, over),
@@ -171,12 +171,12 @@ export class Exchange {
 
   // ——— What a handler sees ———
 
-  get session(): Loose | null {
+  get session(): SimSession | null {
     return this.#session;
   }
 
   /** The session that was there when the handler began, by its birth name. */
-  readonly bodyOf = (found: string | null): Omit<Body, 'cookie'> => {
+  readonly bodyOf = (found: string | null): Omit<AppResponseBody, 'cookie'> => {
     const session = this.#session;
     const list = (name: string) => [...((session?.[name] as string[] | undefined) ?? [])];
     return {
@@ -191,7 +191,7 @@ export class Exchange {
   };
 
   /** The whole response at once. Resolves when it has left, or never will. */
-  async respond(body: Omit<Body, 'cookie'>): Promise<void> {
+  async respond(body: Omit<AppResponseBody, 'cookie'>): Promise<void> {
     const owner = this.#owner;
     if (owner === null) return;
     owner.assertCommittable();
@@ -208,7 +208,7 @@ export class Exchange {
   }
 
   /** A piece of a stream; the first with the head. False: nobody gets it, and no further one. */
-  async piece(body: Omit<Body, 'cookie'>): Promise<boolean> {
+  async piece(body: Omit<AppResponseBody, 'cookie'>): Promise<boolean> {
     const owner = this.#owner;
     if (owner === null || this.#isCut) return false;
     const isFirst = !this.#isHeadSent;
@@ -233,11 +233,11 @@ export class Exchange {
   }
 
   /** A commit point, as worker/gate.ts asks for it. */
-  async #gate(answer: Uint8Array | null): Promise<boolean> {
+  async #gate(response: Uint8Array | null): Promise<boolean> {
     const { world } = this.worker;
     const participant = this.#context.participant;
     if (participant === null || this.#connection.isClosed) return !this.#connection.isClosed;
-    const asked = this.#reach(answer);
+    const asked = this.#reach(response);
     const held = participant.held();
     const shown = held === null ? null : { id: held.id, version: held.mark.version };
     const verdict = asked instanceof Promise ? await this.#withDeadline(asked) : asked;
@@ -254,15 +254,15 @@ export class Exchange {
       case 'replay':
         this.#replay(release.answer);
         return false;
-      case 'answer':
-        this.#answer(release.status, release.verdict);
+      case 'respond':
+        this.#respond(release.status, release.verdict);
         return false;
     }
   }
 
-  #reach(answer: Uint8Array | null): Verdict | Promise<Verdict> {
+  #reach(response: Uint8Array | null): Verdict | Promise<Verdict> {
     try {
-      return this.#context.participant?.reach(answer) ?? { kind: 'safe' };
+      return this.#context.participant?.reach(response) ?? { kind: 'safe' };
     } catch {
       return { kind: 'unknown', why: 'handed-over' };
     }
@@ -292,18 +292,18 @@ export class Exchange {
 
   // ——— What goes out ———
 
-  #replay(answer: Uint8Array): void {
-    this.#write(200, null, [answer], false, true);
+  #replay(response: Uint8Array): void {
+    this.#write(200, null, [response], false, true);
     this.#over();
   }
 
-  #answer(status: number, verdict: string | null): void {
+  #respond(status: number, verdict: string | null): void {
     this.#write(status, verdict, [], false, true);
     this.#over();
   }
 
   /** An error page of the app. */
-  async #answerApp(status: number): Promise<void> {
+  async #respondAsApp(status: number): Promise<void> {
     this.#isEnded = true;
     this.#isHeadSent = true;
     const owner = this.#owner;
@@ -337,8 +337,8 @@ export class Exchange {
 
   /** The app's own answer has been accepted by the connection. */
   #finish(): void {
-    const { scheduler, dice } = this.worker.world;
-    scheduler.at(dice.between(0.01, 0.5), this.worker.thread, () => {
+    const { scheduler, rng } = this.worker.world;
+    scheduler.at(rng.between(0.01, 0.5), this.worker.thread, () => {
       this.#context.participant?.delivered();
       this.#connection.over();
       this.#leave();

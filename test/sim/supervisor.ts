@@ -10,24 +10,24 @@ import {
   type HealthEvent,
   HealthMachine,
   hasMember,
-  type LeftProcess,
   Membership,
   type MembershipEffect,
   type MembershipEvent,
   type NodeId,
+  type OrphanProcess,
   parseNodeId,
   type ToSupervisor,
   type View,
   type ViewNumber,
 } from '@limpet/core';
-import type { Listener } from './link.ts';
+import type { LinkAcceptor } from './link.ts';
 import type { Process } from './process.ts';
 import { Thread } from './scheduler.ts';
 import { ViewLog } from './views.ts';
 import type { World } from './world.ts';
 
 /** What the supervisor knows of one incarnation. */
-interface Life {
+interface SupervisedProcess {
   readonly node: NodeId;
   readonly incarnation: number;
   listening: boolean;
@@ -36,7 +36,7 @@ interface Life {
   stopped: boolean;
 }
 
-interface Peer {
+interface SimPeer {
   readonly role: string;
   readonly name: string;
   readonly incarnation: number;
@@ -56,8 +56,8 @@ export class Supervisor {
   membership: Membership | null = null;
   adoption: Adoption | null = null;
   readonly #health = new HealthMachine({ hangKillMs: 4_000 });
-  readonly #lives = new Map<string, Life>();
-  readonly #peers = new Set<Peer>();
+  readonly #lives = new Map<string, SupervisedProcess>();
+  readonly #peers = new Set<SimPeer>();
   readonly #views: ViewLog;
   /** Deaths proven while the adoption is not over. */
   readonly #early: Death[] = [];
@@ -105,18 +105,18 @@ export class Supervisor {
   }
 
   /** A worker or a balancer has dialled. */
-  listen(): Listener<ToSupervisor, FromSupervisor> {
-    let peer: Peer | null = null;
+  listen(): LinkAcceptor<ToSupervisor, FromSupervisor> {
+    let peer: SimPeer | null = null;
     let hello: (ToSupervisor & { readonly kind: 'hello' }) | null = null;
-    let answer: (message: FromSupervisor) => void = () => {};
+    let respond: (message: FromSupervisor) => void = () => {};
     return {
       accepted: (send) => {
-        answer = send;
+        respond = send;
       },
       message: (message) => {
         if (message.kind === 'hello') {
           hello = message;
-          peer = this.#admit(message, answer);
+          peer = this.#admit(message, respond);
         } else if (hello !== null) this.#take(hello, message);
       },
       close: () => {
@@ -125,9 +125,9 @@ export class Supervisor {
     };
   }
 
-  #admit(hello: ToSupervisor & { readonly kind: 'hello' }, send: (message: FromSupervisor) => void): Peer | null {
+  #admit(hello: ToSupervisor & { readonly kind: 'hello' }, send: (message: FromSupervisor) => void): SimPeer | null {
     const { role, name, incarnation } = hello;
-    const peer: Peer = { role, name, incarnation, send, seen: hello.seen };
+    const peer: SimPeer = { role, name, incarnation, send, seen: hello.seen };
     this.#peers.add(peer);
     // While it takes over, it only listens.
     if (this.membership !== null && !this.#catchUp(peer)) return null;
@@ -139,7 +139,7 @@ export class Supervisor {
   }
 
   /** Sends what it has not seen; false: it is too far behind, and its next incarnation joins anew. */
-  #catchUp(peer: Peer): boolean {
+  #catchUp(peer: SimPeer): boolean {
     const missed = this.#views.missedSince(peer.seen);
     if (missed === null) {
       this.#peers.delete(peer);
@@ -183,22 +183,22 @@ export class Supervisor {
     return this.#lives.has(address);
   }
 
-  #note(node: NodeId, incarnation: number): Life {
-    const life: Life = { node, incarnation, listening: false, ready: false, stopped: false };
+  #note(node: NodeId, incarnation: number): SupervisedProcess {
+    const life: SupervisedProcess = { node, incarnation, listening: false, ready: false, stopped: false };
     this.#lives.set(formatAddress({ id: node, incarnation }), life);
     return life;
   }
 
-  #noteLeft({ role, name, incarnation }: LeftProcess): void {
+  #noteLeft({ role, name, incarnation }: OrphanProcess): void {
     const node = parseNodeId(name);
     if (role === 'worker' && node !== null) this.#note(node, incarnation);
   }
 
-  #lifeOf(name: string, incarnation: number): Life | null {
+  #lifeOf(name: string, incarnation: number): SupervisedProcess | null {
     return this.#lives.get(`${name}.${incarnation}`) ?? null;
   }
 
-  #checkReady(life: Life | null): void {
+  #checkReady(life: SupervisedProcess | null): void {
     if (life === null || life.ready || !life.listening) return;
     if (this.membership === null) return;
     life.ready = true;
@@ -372,7 +372,7 @@ export class Supervisor {
     for (const peer of this.#peers) if (peer.role === 'balancer') this.#tellSuspects(peer);
   }
 
-  #tellSuspects(peer: Peer): void {
+  #tellSuspects(peer: SimPeer): void {
     const suspects = this.#health.suspects(this.world.scheduler.nowMs);
     peer.send({ kind: 'suspects', members: suspects.map(({ node: id, incarnation }) => ({ id, incarnation })) });
   }

@@ -1,4 +1,4 @@
-import type { Result } from './seed.ts';
+import type { SeedResult } from './seed.ts';
 
 /** A seed that broke an invariant, with what a person needs to look into it. */
 export interface Failure {
@@ -9,7 +9,7 @@ export interface Failure {
 }
 
 /** Sums over many seeds, as they travel from a job to its parent. */
-export interface Tally {
+export interface SeedTotals {
   seeds: number;
   counts: Record<string, number>;
   cells: Record<string, number>;
@@ -19,9 +19,9 @@ export interface Tally {
 /** Failures kept with their log; more are only counted by their seed. */
 const failuresKept = 20;
 
-export const emptyTally = (): Tally => ({ seeds: 0, counts: {}, cells: {}, failures: [] });
+export const emptyTotals = (): SeedTotals => ({ seeds: 0, counts: {}, cells: {}, failures: [] });
 
-export function addResult(tally: Tally, result: Result): void {
+export function addResult(tally: SeedTotals, result: SeedResult): void {
   tally.seeds += 1;
   for (const [name, count] of Object.entries(result.counts)) tally.counts[name] = (tally.counts[name] ?? 0) + count;
   for (const [name, count] of result.coverage) tally.cells[name] = (tally.cells[name] ?? 0) + count;
@@ -31,7 +31,7 @@ export function addResult(tally: Tally, result: Result): void {
   tally.failures.push({ seed, what, views: isKept ? result.views : [], last: isKept ? result.last : [] });
 }
 
-export function addTally(tally: Tally, other: Tally): void {
+export function addTotals(tally: SeedTotals, other: SeedTotals): void {
   tally.seeds += other.seeds;
   for (const [name, count] of Object.entries(other.counts)) tally.counts[name] = (tally.counts[name] ?? 0) + count;
   for (const [name, count] of Object.entries(other.cells)) tally.cells[name] = (tally.cells[name] ?? 0) + count;

@@ -1,17 +1,17 @@
-import type { Destination } from '@limpet/balancer';
+import type { NodeEndpoint } from '@limpet/balancer';
 import { formatAddress, type Member, type View } from '@limpet/core';
 
 /** Where an attempt goes, and who is told when it is removed. */
-export interface Upstream extends Destination {
+export interface SimUpstream extends NodeEndpoint {
   inFlightAtDeath: number | null;
   readonly whenRemoved: Set<() => void>;
 }
 
 /** What a balancer knows of its members, without connections: as `balancer/upstreams.ts` for real ones. */
-export class Upstreams {
-  readonly #upstreams = new Map<string, Upstream>();
+export class SimUpstreams {
+  readonly #upstreams = new Map<string, SimUpstream>();
 
-  get(member: Member): Upstream {
+  get(member: Member): SimUpstream {
     const address = formatAddress(member);
     const known = this.#upstreams.get(address);
     if (known !== undefined) return known;

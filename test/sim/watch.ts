@@ -1,21 +1,21 @@
 import {
+  acceptsNewSessions,
   changedFamilies,
   compareViews,
   type Death,
   deathsMax,
+  defaultPlacementRules,
   familyOf,
   formatViewNumber,
   homeOf,
   isIdempotent,
   type NodeId,
-  plainHoming,
   type RequestId,
   type SessionId,
-  takesNew,
   type View,
 } from '@limpet/core';
-import { placeOf } from './homing.ts';
-import type { WireRequest } from './wire.ts';
+import { expectedPlacement } from './homing.ts';
+import type { SimRequest } from './wire.ts';
 import type { Worker } from './worker.ts';
 import type { World } from './world.ts';
 
@@ -23,7 +23,7 @@ import type { World } from './world.ts';
 const surelySilentMs = 1_400;
 
 /** Checks views, the runs of handlers and the supervisor's kills while they happen. */
-export class Watch {
+export class ClusterChecker {
   readonly #world: World;
   /** The newest view that each thread was given. */
   readonly #seen = new Map<string, View>();
@@ -62,13 +62,13 @@ export class Watch {
   minted(by: string, id: SessionId, view: View | null): void {
     if (view === null) return;
     const node = view.ring.find((member) => by.startsWith(`${member}.`));
-    if (node === undefined || !takesNew(view, node)) return;
+    if (node === undefined || !acceptsNewSessions(view, node)) return;
     const home = homeOf(this.#world.rank, view, id);
     if (home !== node) this.#world.fail('placement', `${by} made ${id}, whose home is ${home}`);
   }
 
   /** The handler of a request begins. `isHeld`: its session is there, and has not ended. */
-  runs(worker: Worker, { request, ask, session }: WireRequest, isHeld: boolean): void {
+  runs(worker: Worker, { request, ask, session }: SimRequest, isHeld: boolean): void {
     const view = worker.views.current;
     const isMember = view?.members[worker.node]?.incarnation === worker.incarnation;
     if (!isMember) this.#world.fail('placement', `${worker.address} runs a request and is no member of its view`);
@@ -91,7 +91,7 @@ export class Watch {
 
   /** Nobody serves a session that was put elsewhere, or whose version somebody else runs. */
   #livesWhereItShould({ address, node }: Worker, id: SessionId, view: View): void {
-    const { arm, node: place } = placeOf(view, id);
+    const { arm, node: place } = expectedPlacement(view, id);
     if (place !== null && view.ring.includes(place)) {
       if (place !== node) this.#world.fail('placement', `${address} serves ${id}, which was put on ${place}`);
       return;
@@ -102,13 +102,13 @@ export class Watch {
   }
 
   /** Its request ends the worker. */
-  ends({ request }: WireRequest): void {
+  ends({ request }: SimRequest): void {
     this.#ended.set(request, (this.#ended.get(request) ?? 0) + 1);
   }
 
   /** A view, and the one before it. */
   published(before: View | null, view: View, deaths: readonly Death[]): void {
-    this.#buried(deaths);
+    this.#replaced(deaths);
     if (before === null) return;
     this.#moved(before, view);
     if (deaths.length > 0) return;
@@ -117,7 +117,7 @@ export class Watch {
   }
 
   /** From now on the balancers can know who ended it. */
-  #buried(deaths: readonly Death[]): void {
+  #replaced(deaths: readonly Death[]): void {
     for (const { cause, running } of deaths) {
       const [only] = running ?? [];
       if (cause === 'self' && running?.length === 1 && only !== undefined) this.#condemned.add(only);
@@ -145,7 +145,7 @@ export class Watch {
   #moved(before: View, view: View): void {
     const gone = before.ring.filter((node) => !view.ring.includes(node));
     const come = view.ring.filter((node) => !before.ring.includes(node));
-    const moved = changedFamilies(before.homing ?? plainHoming, view.homing ?? plainHoming);
+    const moved = changedFamilies(before.homing ?? defaultPlacementRules, view.homing ?? defaultPlacementRules);
     for (const id of this.#world.ledger.sessions) {
       const [was, is] = [homeOf(this.#world.rank, before, id), homeOf(this.#world.rank, view, id)];
       if (was === is || was === null || is === null) continue;

@@ -1,8 +1,8 @@
-import type { Prior, RequestId, SessionId, View, ViewNumber } from '@limpet/core';
+import type { PriorResponse, RequestId, SessionId, View, ViewNumber } from '@limpet/core';
 
 /** What a visitor asks the app for. */
-export interface Ask {
-  readonly kind: Kind;
+export interface AppRequest {
+  readonly kind: RequestKind;
   /** Names the effect: it is appended to a list of the session, once or twice per request. */
   readonly tag: string;
   readonly method: 'GET' | 'PUT' | 'POST';
@@ -12,7 +12,7 @@ export interface Ask {
   readonly workMs: number;
 }
 
-export type Kind =
+export type RequestKind =
   | 'read'
   | 'append'
   | 'appendTwice'
@@ -27,18 +27,18 @@ export type Kind =
   | 'crash';
 
 /** A request as a balancer sends it to a worker. */
-export interface WireRequest {
+export interface SimRequest {
   readonly request: RequestId;
   readonly session: SessionId | null;
   readonly view: ViewNumber;
   readonly attempt: number;
-  readonly prior: Prior | null;
+  readonly prior: PriorResponse | null;
   readonly deadlineMs: number;
-  readonly ask: Ask;
+  readonly ask: AppRequest;
 }
 
 /** What a worker writes on a connection. */
-export type WireAnswer =
+export type SimResponse =
   | {
       readonly kind: 'head';
       readonly status: number;
@@ -53,7 +53,7 @@ export type WireAnswer =
   | { readonly kind: 'end' };
 
 /** What the app found and did, as the client reads it. */
-export interface Body {
+export interface AppResponseBody {
   readonly request: RequestId;
   /** Where the handler ran. */
   readonly at: string;
@@ -71,12 +71,13 @@ export interface Body {
     | { readonly kind: 'take' };
 }
 
-export const encodeBody = (body: Body): Uint8Array => Buffer.from(JSON.stringify(body));
-export const decodeBody = (bytes: Uint8Array): Body => JSON.parse(Buffer.from(bytes).toString()) as Body;
+export const encodeBody = (body: AppResponseBody): Uint8Array => Buffer.from(JSON.stringify(body));
+export const decodeBody = (bytes: Uint8Array): AppResponseBody =>
+  JSON.parse(Buffer.from(bytes).toString()) as AppResponseBody;
 
 /** How a request ended for the client. */
-export type Outcome =
-  | { readonly kind: 'answered'; readonly bodies: readonly Body[] }
+export type ClientOutcome =
+  | { readonly kind: 'answered'; readonly bodies: readonly AppResponseBody[] }
   | { readonly kind: 'refused'; readonly outcome: string }
   /** Its balancer is gone, or the answer was cut. */
-  | { readonly kind: 'broken'; readonly bodies: readonly Body[] };
+  | { readonly kind: 'broken'; readonly bodies: readonly AppResponseBody[] };

@@ -8,13 +8,13 @@ import {
   type ToSupervisor,
 } from '@limpet/core';
 import { SessionLog } from '@limpet/transport';
-import { createMint, LogEngine, Reception, Running, ViewFeed } from '@limpet/worker';
-import type { Connection } from './connection.ts';
+import { createSessionIdGenerator, LogEngine, RequestAdmission, RunningRequests, ViewFeed } from '@limpet/worker';
+import type { SimConnection } from './connection.ts';
 import { logFolder } from './file-system.ts';
 import { hello } from './greeting.ts';
 import { epochMs } from './host.ts';
-import type { Entry } from './ledger.ts';
-import { Redialled } from './link.ts';
+import type { WrittenRecord } from './ledger.ts';
+import { ReconnectingLink } from './link.ts';
 import type { Process } from './process.ts';
 import { ProcessFiles } from './process-files.ts';
 import { Thread } from './scheduler.ts';
@@ -31,7 +31,7 @@ class WatchedLog extends SessionLog {
     this.#worker = worker;
   }
 
-  override write(entries: readonly Entry[], usesReserve?: boolean): boolean {
+  override write(entries: readonly WrittenRecord[], usesReserve?: boolean): boolean {
     const worker = this.#worker;
     const { ledger, aim } = worker.world;
     const marks = entries.map((entry) => ledger.classify(worker, entry));
@@ -68,10 +68,10 @@ export class Worker {
   readonly log: SessionLog;
   readonly engine: LogEngine;
   readonly views = new ViewFeed();
-  readonly running = new Running();
-  readonly reception: Reception;
+  readonly running = new RunningRequests();
+  readonly admission: RequestAdmission;
   readonly service = new Service(this);
-  readonly control: Redialled<ToSupervisor, FromSupervisor>;
+  readonly control: ReconnectingLink<ToSupervisor, FromSupervisor>;
   #isStopping = false;
   #pause: { readonly reads: number; readonly ms: number } | null = null;
 
@@ -95,8 +95,8 @@ export class Worker {
     views.subscribe((fresh) => {
       for (const view of fresh) engine.enter(view);
     });
-    this.reception = new Reception({ node, incarnation, views, engine, rank, running, replayable });
-    this.control = new Redialled(world.network, this.thread, () => world.supervisorPort(), {
+    this.admission = new RequestAdmission({ node, incarnation, views, engine, rank, running, replayable });
+    this.control = new ReconnectingLink(world.network, this.thread, () => world.supervisorPort(), {
       open: (send) => {
         send(hello('app', { name: node, incarnation }, engine.view));
         if (!this.#isStopping) send({ kind: 'ready', notes: [] });
@@ -108,7 +108,7 @@ export class Worker {
   }
 
   /** A balancer has connected and sent a request. */
-  accept(connection: Connection): void {
+  accept(connection: SimConnection): void {
     this.service.serve(connection);
   }
 
@@ -127,13 +127,13 @@ export class Worker {
     const { world, node, incarnation, log, views } = this;
     const { settings, rank, macKey, bounds, scheduler } = world;
     const { deadlineMs, idleMs, absoluteMs } = settings;
-    const mint = createMint(
+    const mint = createSessionIdGenerator(
       node,
       world.isBest,
       [macKey],
       () => views.current,
       (bytes) => {
-        world.dice.bytes(bytes);
+        world.rng.bytes(bytes);
         return bytes;
       },
     );
@@ -147,9 +147,9 @@ export class Worker {
       idleMs,
       absoluteMs,
       keyLifeMs: absoluteMs,
-      mint: (kin) => {
-        const id = mint(kin);
-        if (kin === null) world.watch.minted(this.address, id, views.current);
+      mint: (sibling) => {
+        const id = mint(sibling);
+        if (sibling === null) world.watch.minted(this.address, id, views.current);
         return id;
       },
       parse: (text) => parseSessionId(text, [macKey]),
@@ -185,7 +185,7 @@ export class Worker {
   /** Drained: finishes its requests, then exits. */
   #stop(): void {
     this.#isStopping = true;
-    this.reception.stop();
+    this.admission.stop();
     this.world.scheduler.every(20, this.thread, () => {
       if (this.running.size > 0) return;
       this.engine.flush();

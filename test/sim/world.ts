@@ -1,5 +1,4 @@
 import {
-  type Bounds,
   bounds,
   createHomeTest,
   createRank,
@@ -7,48 +6,49 @@ import {
   formatAddress,
   formatViewNumber,
   type HomeTest,
-  type Homing,
-  type LeftProcess,
   type NodeId,
   nodeIdAt,
+  type OrphanProcess,
+  type PlacementRules,
   parseReplayables,
   type Rank,
   type RequestId,
+  type RequestLogBounds,
   type SipKey,
   sipKey,
   type View,
   type Welcome,
 } from '@limpet/core';
-import type { Aim } from './aim.ts';
-import { Balancer } from './balancer.ts';
+import type { TargetedFaults } from './aim.ts';
+import { SimBalancer } from './balancer.ts';
 import { Coverage } from './coverage.ts';
-import { Dice } from './dice.ts';
+import { Rng } from './dice.ts';
 import { Disk } from './disk.ts';
 import { FileSystem } from './file-system.ts';
-import { History } from './history.ts';
+import { HistoryChecker } from './history.ts';
 import { enterWorld } from './host.ts';
 import type { Invariant } from './invariants.ts';
-import { Ledger } from './ledger.ts';
-import { Log } from './log.ts';
+import { DurabilityChecker } from './ledger.ts';
+import { Trace } from './log.ts';
 import { Network } from './network.ts';
 import { Process } from './process.ts';
 import { Scheduler, type Thread } from './scheduler.ts';
-import { type Settings, tightBounds } from './settings.ts';
+import { type SimSettings, tightBounds } from './settings.ts';
 import { Supervisor } from './supervisor.ts';
-import { Watch } from './watch.ts';
+import { ClusterChecker } from './watch.ts';
 import { Worker } from './worker.ts';
 
 /** One simulated machine with a whole cluster on it. */
 export class World {
-  readonly settings: Settings;
+  readonly settings: SimSettings;
   readonly scheduler: Scheduler = new Scheduler((error) => this.crashed(error));
-  readonly dice: Dice;
+  readonly rng: Rng;
   readonly network: Network;
-  readonly log: Log;
+  readonly log: Trace;
   readonly disk = new Disk();
-  readonly watch = new Watch(this);
-  readonly history: History;
-  readonly ledger = new Ledger(this);
+  readonly watch = new ClusterChecker(this);
+  readonly history: HistoryChecker;
+  readonly ledger = new DurabilityChecker(this);
   readonly fileSystem = new FileSystem();
   readonly coverage = new Coverage();
   readonly counts: Record<string, number> = {};
@@ -56,39 +56,39 @@ export class World {
   readonly isBest: HomeTest;
   readonly macKey: SipKey;
   readonly welcome: Welcome;
-  readonly bounds: Bounds;
+  readonly bounds: RequestLogBounds;
   readonly replayable = parseReplayables(['POST /declared']);
   /** Every incarnation there ever was. */
   readonly workers = new Map<string, Worker>();
   readonly #nodes = new Map<NodeId, { incarnation: number; process: Process | null }>();
-  readonly #balancers = new Map<string, { incarnation: number; balancer: Balancer | null }>();
+  readonly #balancers = new Map<string, { incarnation: number; balancer: SimBalancer | null }>();
   supervisor: Supervisor | null = null;
   /** What the operator wants. */
   wanted: readonly NodeId[];
   readonly out = new Set<NodeId>();
   /** Where the operator wants sessions to live; null: nothing was said. */
-  homing: Homing | null = null;
+  homing: PlacementRules | null = null;
   /** Whether or not it is on disk. */
   newestView: View | null = null;
   /** Nodes that are not started again for now. */
   readonly keptDown = new Set<NodeId>();
-  balancers: readonly Balancer[] = [];
+  balancers: readonly SimBalancer[] = [];
   living: readonly Worker[] = [];
   readonly #unproven = new Set<string>();
   failure: string | null = null;
   /** Looks for the moment to strike. */
-  aim: Aim | null = null;
+  aim: TargetedFaults | null = null;
   #supervisors = 0;
-  readonly #ids: Dice;
+  readonly #ids: Rng;
 
-  constructor(settings: Settings, keepsLog: boolean) {
+  constructor(settings: SimSettings, keepsLog: boolean) {
     this.settings = settings;
     this.bounds = settings.isTight ? tightBounds : bounds;
-    this.dice = new Dice(settings.seed, 1);
-    this.#ids = new Dice(settings.seed, 2);
-    this.network = new Network(this.scheduler, new Dice(settings.seed, 3), settings.weather);
-    this.log = new Log(() => this.scheduler.nowMs, keepsLog);
-    this.history = new History(this);
+    this.rng = new Rng(settings.seed, 1);
+    this.#ids = new Rng(settings.seed, 2);
+    this.network = new Network(this.scheduler, new Rng(settings.seed, 3), settings.delays);
+    this.log = new Trace(() => this.scheduler.nowMs, keepsLog);
+    this.history = new HistoryChecker(this);
     const rankKey = new Uint8Array(16).fill(7);
     const macKey = new Uint8Array(16).fill(9);
     this.macKey = sipKey(macKey);
@@ -108,7 +108,7 @@ export class World {
       replayable: ['POST /declared'],
     } as unknown as Welcome;
     this.wanted = Array.from({ length: settings.nodes }, (_, at) => nodeIdAt(at + 1));
-    const random = new Dice(settings.seed, 4);
+    const random = new Rng(settings.seed, 4);
     enterWorld({
       scheduler: this.scheduler,
       random: () => random.next(),
@@ -170,7 +170,7 @@ export class World {
     return [...this.#nodes.keys()];
   }
 
-  balancerOf(name: string): Balancer | null {
+  balancerOf(name: string): SimBalancer | null {
     return this.#balancers.get(name)?.balancer ?? null;
   }
 
@@ -187,7 +187,7 @@ export class World {
     this.#balancers.set(name, slot);
     slot.incarnation += 1;
     const process = new Process(`${name}.${slot.incarnation}`);
-    slot.balancer = new Balancer(this, process, name, slot.incarnation);
+    slot.balancer = new SimBalancer(this, process, name, slot.incarnation);
     this.balancers = [...this.balancers, slot.balancer];
     process.whenDead(() => {
       this.balancers = this.balancers.filter((each) => each.process !== process);
@@ -203,7 +203,7 @@ export class World {
       if (isServing) run();
       else this.scheduler.at(25, null, again);
     };
-    this.scheduler.at(this.dice.between(low, high), null, again);
+    this.scheduler.at(this.rng.between(low, high), null, again);
   }
 
   spawn(node: NodeId): void {
@@ -240,7 +240,7 @@ export class World {
       this.ledger.crashed(address);
     }
     this.#unproven.add(address);
-    this.scheduler.at(this.dice.between(0.3, 6), null, () => this.#prove(address, node, incarnation, process));
+    this.scheduler.at(this.rng.between(0.3, 6), null, () => this.#prove(address, node, incarnation, process));
   }
 
   isMember(address: string): boolean {
@@ -285,8 +285,8 @@ export class World {
     for (const node of this.wanted) if (this.isWanted(node)) this.#restart(node);
   }
 
-  leftProcesses(): readonly LeftProcess[] {
-    const left: LeftProcess[] = [];
+  leftProcesses(): readonly OrphanProcess[] {
+    const left: OrphanProcess[] = [];
     for (const { node, incarnation, process } of this.workers.values()) {
       if (process.isAlive) left.push({ role: 'worker', name: node, incarnation });
     }
@@ -315,7 +315,7 @@ export class World {
     for (const node of nodes) this.#restart(node);
   }
 
-  rehome(homing: Homing): void {
+  rehome(homing: PlacementRules): void {
     this.homing = homing;
     this.log.line('faults', () => `rehome ${JSON.stringify(homing)}`);
     this.supervisor?.membershipStep({ kind: 'home', homing });

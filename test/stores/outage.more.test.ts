@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { hasProgram, startMemcached, startRedis, type TestServer } from '../../packages/session/testing/server.ts';
-import { tallyOf } from '../support/checker.ts';
+import { totalsOf } from '../support/checker.ts';
 import { startCluster, temporaryFolder } from '../support/cluster.ts';
 import { createUsers, type User, writeOnce } from '../support/load.ts';
 import { killAll } from '../support/processes.ts';
@@ -24,7 +24,7 @@ const stores = [
   { store: 'sealed', program: 'node', urlOf: async () => 'sealed' },
 ];
 
-const wellOf = (users: readonly User[]) => tallyOf(users.map(({ check }) => check));
+const wellOf = (users: readonly User[]) => totalsOf(users.map(({ check }) => check));
 const well = { failedReads: 0, lost: 0, doubled: 0, refused: 0, failedWrites: 0, notes: [] };
 
 describe.each(stores)('outage: store $store', ({ program, urlOf }) => {

@@ -108,7 +108,7 @@ describe.skipIf(!hasProgram('redis-server'))('store redis: several servers', () 
     for (const server of group.servers) await ask(server, 'CONFIG', 'SET', 'cluster-require-full-coverage', 'no');
     replica.signal('SIGSTOP');
     dead.signal('SIGKILL');
-    const late = await openNode(group.url, { patienceMs: 1_500 });
+    const late = await openNode(group.url, { timeoutMs: 1_500 });
     ends.push(() => late.stop());
     await until(() => isServed(late, there), 'a session of another master');
     await expect(read(late, away)).rejects.toThrow('silent');
@@ -147,7 +147,7 @@ describe.skipIf(!hasProgram('redis-server'))('store redis: several servers', () 
     const dead = await group.masterOf('any');
     await until(() => isReplicated(dead), 'the replica to have everything');
     dead.signal('SIGKILL');
-    const late = await openNode(group.url, { patienceMs: 1_500 });
+    const late = await openNode(group.url, { timeoutMs: 1_500 });
     ends.push(() => late.stop());
     await until(() => isServed(late, id), 'the successor');
   });

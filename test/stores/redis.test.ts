@@ -7,7 +7,7 @@ import { fetchOnce } from '../support/client.ts';
 import { startCluster } from '../support/cluster.ts';
 import { createUsers, startLoad } from '../support/load.ts';
 import { startedWith } from '../support/processes.ts';
-import type { Status } from '../support/status.ts';
+import type { StatusJson } from '../support/status.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 const password = 'k4Xw-not-to-be-seen';
@@ -42,8 +42,8 @@ describe.skipIf(!hasProgram('redis-server'))('store redis', () => {
     const outcomes = await Promise.all(
       users.map(async ({ client }, at) => {
         const from = performance.now();
-        const answer = await (at % 2 === 0 ? client.get('/api/counter') : client.post('/api/counter'));
-        return { ms: performance.now() - from, status: answer.status, outcome: answer.outcome };
+        const response = await (at % 2 === 0 ? client.get('/api/counter') : client.post('/api/counter'));
+        return { ms: performance.now() - from, status: response.status, outcome: response.outcome };
       }),
     );
     expect(Math.max(...outcomes.map(({ ms }) => ms))).toBeLessThan(2_000);
@@ -65,7 +65,7 @@ describe.skipIf(!hasProgram('redis-server'))('store redis', () => {
     });
 
     expect(cluster.output()).toContain('does not answer');
-    const lives = ({ nodes }: Status) => nodes.map(({ id, incarnation }) => `${id}.${incarnation}`);
+    const lives = ({ nodes }: StatusJson) => nodes.map(({ id, incarnation }) => `${id}.${incarnation}`);
     expect(lives(await cluster.status())).toEqual(lives(settled));
     expect(JSON.stringify(await cluster.status())).toContain(`rediss://localhost:${redis.port}`);
     const shown = [cluster.output(), JSON.stringify(await cluster.status()), ...filesUnder(cluster.runDir)];

@@ -27,8 +27,8 @@ describe.skipIf(!hasProgram('redis-server'))('redis rejects writes', () => {
       ['READONLY', 'LIMPET_STORE_READ_ONLY', `REPLICAOF 127.0.0.1 ${redis.port}`, 'REPLICAOF NO ONE'],
     ] as const) {
       await ask(redis, ...on.split(' '));
-      const answer = await user.client.post('/api/counter');
-      expect([answer.status, answer.outcome, answer.body]).toEqual([503, 'full', expect.stringContaining(code)]);
+      const response = await user.client.post('/api/counter');
+      expect([response.status, response.outcome, response.body]).toEqual([503, 'full', expect.stringContaining(code)]);
       expect(await counter()).toEqual(before);
       await until(async () => JSON.stringify((await cluster.status()).repository).includes(reply), 'the status');
       await until(() => cluster.output().includes(reply), 'the log');
@@ -61,7 +61,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis rejects writes', () => {
 
   test('OOM with serve-from-memory: served, and written when there is room', async () => {
     const redis = await forTest(startRedis(['--maxmemory', '1']));
-    const { node } = await openLogged(urlOf(redis), { trouble: 'serve-from-memory', patienceMs: 3_600_000 });
+    const { node } = await openLogged(urlOf(redis), { trouble: 'serve-from-memory', timeoutMs: 3_600_000 });
     const id = await begin(node, { n: 1 });
     expect(await write(node, id, { n: 2 })).toBe('safe');
     await ask(redis, 'CONFIG', 'SET', 'maxmemory', '0');

@@ -4,8 +4,8 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { isReplicated, startRedisCluster } from '../../packages/session/testing/redis-groups.ts';
 import { hasProgram, startRedis } from '../../packages/session/testing/server.ts';
 import { startSlowLink } from '../../packages/session/testing/slow-link.ts';
-import { type Answer, Client, type RequestOptions } from '../support/client.ts';
-import { type Cluster, startCluster, temporaryFolder } from '../support/cluster.ts';
+import { Client, type RequestOptions, type TestResponse } from '../support/client.ts';
+import { type SpawnedCluster, startCluster, temporaryFolder } from '../support/cluster.ts';
 import { createUsers, startLoad } from '../support/load.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
@@ -19,7 +19,7 @@ class Hopper extends Client {
   }
 
   /** A whole URL says where it goes. */
-  override send(path: string, options?: RequestOptions): Promise<Answer> {
+  override send(path: string, options?: RequestOptions): Promise<TestResponse> {
     const url = this.#urls[Math.floor(Math.random() * this.#urls.length)];
     return super.send(new URL(path, url).href, options);
   }
@@ -39,7 +39,7 @@ describe.skipIf(!hasProgram('redis-server'))('store redis: two clusters', () => 
     for (const end of ends.splice(0).reverse()) await end();
   });
 
-  const startAt = (host: string, store: string, secret?: string): Promise<Cluster> => {
+  const startAt = (host: string, store: string, secret?: string): Promise<SpawnedCluster> => {
     const shared = secret === undefined ? [] : ['--secret-file', secret];
     return startCluster({ nodes: 2, flags: ['--host', host, ...shared], env: { LIMPET_STORE: store } });
   };

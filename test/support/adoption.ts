@@ -1,11 +1,11 @@
 import { expect } from 'vitest';
-import { type Cluster, type ClusterOptions, startCluster } from './cluster.ts';
+import { type SpawnedCluster, type SpawnedClusterOptions, startCluster } from './cluster.ts';
 import { readOnce, type User, writeOnce } from './load.ts';
 import { isRunning } from './processes.ts';
 import { waitUntil } from './wait-until.ts';
 
 /** SIGKILL for the supervisor of `cluster`, and waits for its end. */
-export async function killSupervisor(cluster: Cluster): Promise<void> {
+export async function killSupervisor(cluster: SpawnedCluster): Promise<void> {
   const { pid } = cluster.supervisor;
   if (pid === undefined) throw new Error('no supervisor');
   process.kill(pid, 'SIGKILL');
@@ -13,11 +13,11 @@ export async function killSupervisor(cluster: Cluster): Promise<void> {
 }
 
 /** Another `limpet start` in the run directory of `cluster`. */
-export const startAgain = (cluster: Cluster, options: ClusterOptions = {}): Promise<Cluster> =>
+export const startAgain = (cluster: SpawnedCluster, options: SpawnedClusterOptions = {}): Promise<SpawnedCluster> =>
   startCluster({ ...options, folder: cluster.folder });
 
 /** The first line of this event that `limpet start` has printed. */
-export const eventOf = (cluster: Cluster, name: string) => cluster.events.find(({ event }) => event === name);
+export const eventOf = (cluster: SpawnedCluster, name: string) => cluster.events.find(({ event }) => event === name);
 
 /** Every user reads and writes once; nothing may be lost or doubled. */
 export async function checkAll(users: readonly User[]): Promise<void> {
@@ -29,4 +29,4 @@ export async function checkAll(users: readonly User[]): Promise<void> {
 }
 
 /** The workers' pids, in the order of the nodes. */
-export const pidsOf = async (cluster: Cluster) => (await cluster.status()).nodes.map(({ pid }) => pid);
+export const pidsOf = async (cluster: SpawnedCluster) => (await cluster.status()).nodes.map(({ pid }) => pid);

@@ -1,17 +1,22 @@
-import { emptyHistory, type Happening, type History, stepHistory } from '../../packages/demo/src/load/history.ts';
-import type { Answer } from './client.ts';
+import {
+  type CounterHistory,
+  emptyHistory,
+  type RequestResult,
+  stepHistory,
+} from '../../packages/demo/src/load/history.ts';
+import type { TestResponse } from './client.ts';
 
-const answered = (effect: 'add' | 'read', answer: Answer): Happening => ({
+const answered = (effect: 'add' | 'read', response: TestResponse): RequestResult => ({
   kind: 'answered',
   effect,
   marker: null,
-  counter: Number(answer.json().count),
+  counter: Number(response.json().count),
   node: null,
 });
 
 /** One session of the counter app: every answer is held against what was acknowledged, and what failed is counted. */
 export class CounterCheck {
-  #history: History = emptyHistory;
+  #history: CounterHistory = emptyHistory;
   lost = 0;
   doubled = 0;
   /** Writes of which Limpet said `unknown` or `executed`, or whose connection broke. */
@@ -24,32 +29,32 @@ export class CounterCheck {
   readonly notes: string[] = [];
 
   /** An answer to a write that adds one. `null`: the connection broke. */
-  wrote(answer: Answer | null): void {
-    if (answer?.status === 200) {
-      this.#take(answered('add', answer), 'POST');
-    } else if (answer?.outcome === 'executed') {
+  wrote(response: TestResponse | null): void {
+    if (response?.status === 200) {
+      this.#take(answered('add', response), 'POST');
+    } else if (response?.outcome === 'executed') {
       this.unknown += 1;
       this.#take({ kind: 'ran', effect: 'add' }, 'POST');
-    } else if (answer?.outcome === 'not-executed') {
+    } else if (response?.outcome === 'not-executed') {
       this.refused += 1;
-      this.#note(`POST refused: ${answer.status}`);
+      this.#note(`POST refused: ${response.status}`);
     } else {
       this.unknown += 1;
       this.#take({ kind: 'uncertain', effect: 'add' }, 'POST');
-      if (answer?.outcome === 'unknown') return;
+      if (response?.outcome === 'unknown') return;
       this.failedWrites += 1;
-      this.#note(`POST failed: ${answer ? `${answer.status} ${answer.body.slice(0, 80)}` : 'connection'}`);
+      this.#note(`POST failed: ${response ? `${response.status} ${response.body.slice(0, 80)}` : 'connection'}`);
     }
   }
 
   /** An answer to a read of the counter. `null`: the connection broke. */
-  read(answer: Answer | null): void {
-    if (answer?.status === 200) {
-      this.#take(answered('read', answer), 'GET');
+  read(response: TestResponse | null): void {
+    if (response?.status === 200) {
+      this.#take(answered('read', response), 'GET');
       return;
     }
     this.failedReads += 1;
-    this.#note(`GET failed: ${answer ? `${answer.status} ${answer.outcome}` : 'connection'}`);
+    this.#note(`GET failed: ${response ? `${response.status} ${response.outcome}` : 'connection'}`);
   }
 
   /** How many writes it has seen acknowledged, at least. */
@@ -57,7 +62,7 @@ export class CounterCheck {
     return this.#history.least;
   }
 
-  #take(happening: Happening, what: string): void {
+  #take(happening: RequestResult, what: string): void {
     const { least, most } = this.#history;
     const { history, findings } = stepHistory(this.#history, happening);
     this.#history = history;
@@ -74,7 +79,7 @@ export class CounterCheck {
 }
 
 /** Sums of many sessions. */
-export interface Tally {
+export interface CheckTotals {
   readonly sessions: number;
   readonly acknowledged: number;
   readonly failedReads: number;
@@ -86,7 +91,7 @@ export interface Tally {
   readonly notes: readonly string[];
 }
 
-export function tallyOf(checks: readonly CounterCheck[]): Tally {
+export function totalsOf(checks: readonly CounterCheck[]): CheckTotals {
   const sum = (pick: (check: CounterCheck) => number): number =>
     checks.reduce((total, check) => total + pick(check), 0);
   return {

@@ -1,6 +1,6 @@
 import { Agent, request as httpRequest, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http';
 
-export interface Answer {
+export interface TestResponse {
   readonly status: number;
   readonly headers: IncomingHttpHeaders;
   readonly body: string;
@@ -20,7 +20,7 @@ export interface RequestOptions {
 const sharedAgent = new Agent({ keepAlive: true, maxSockets: 256 });
 
 /** One request, whole answer. Rejects only when the connection fails or the time is over. */
-export function fetchOnce(url: string | URL, options: RequestOptions = {}): Promise<Answer> {
+export function fetchOnce(url: string | URL, options: RequestOptions = {}): Promise<TestResponse> {
   const { method = 'GET', headers = {}, body, timeoutMs = 20_000, agent = sharedAgent } = options;
   return new Promise((resolve, reject) => {
     const framing = body === undefined ? {} : { 'content-length': Buffer.byteLength(body) };
@@ -47,13 +47,13 @@ export function fetchOnce(url: string | URL, options: RequestOptions = {}): Prom
 }
 
 /** The connections that a client's requests go over. */
-export interface Way {
-  fetch(url: URL, options: RequestOptions): Promise<Answer>;
+export interface ClientTransport {
+  fetch(url: URL, options: RequestOptions): Promise<TestResponse>;
   close(): void;
 }
 
 /** Connections of HTTP/1 that stay open. */
-export const keptConnections = (agent = new Agent({ keepAlive: true, maxSockets: 100 })): Way => ({
+export const keptConnections = (agent = new Agent({ keepAlive: true, maxSockets: 100 })): ClientTransport => ({
   fetch: (url, options) => fetchOnce(url, { agent, ...options }),
   close: () => agent.destroy(),
 });
@@ -62,9 +62,9 @@ export const keptConnections = (agent = new Agent({ keepAlive: true, maxSockets:
 export class Client {
   readonly url: string;
   readonly cookies = new Map<string, string>();
-  readonly #way: Way;
+  readonly #way: ClientTransport;
 
-  constructor(url: string, way: Way = keptConnections()) {
+  constructor(url: string, way: ClientTransport = keptConnections()) {
     this.url = url;
     this.#way = way;
   }
@@ -73,19 +73,19 @@ export class Client {
     return [...this.cookies].map(([name, value]) => `${name}=${value}`).join('; ');
   }
 
-  async send(path: string, options: RequestOptions = {}): Promise<Answer> {
+  async send(path: string, options: RequestOptions = {}): Promise<TestResponse> {
     const cookie = this.cookieHeader;
     const headers = { ...(cookie ? { cookie } : {}), ...options.headers };
-    const answer = await this.#way.fetch(new URL(path, this.url), { ...options, headers });
-    for (const line of answer.headers['set-cookie'] ?? []) this.#take(line);
-    return answer;
+    const response = await this.#way.fetch(new URL(path, this.url), { ...options, headers });
+    for (const line of response.headers['set-cookie'] ?? []) this.#take(line);
+    return response;
   }
 
-  get(path: string, options: RequestOptions = {}): Promise<Answer> {
+  get(path: string, options: RequestOptions = {}): Promise<TestResponse> {
     return this.send(path, options);
   }
 
-  post(path: string, body: string | Buffer = '', options: RequestOptions = {}): Promise<Answer> {
+  post(path: string, body: string | Buffer = '', options: RequestOptions = {}): Promise<TestResponse> {
     return this.send(path, { ...options, method: 'POST', body });
   }
 

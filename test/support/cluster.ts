@@ -8,14 +8,14 @@ import { afterEach } from 'vitest';
 import { runLimpet } from './command.ts';
 import { killAll, pidsMarked } from './processes.ts';
 import { logsInSharedMemory } from './shared-memory.ts';
-import { allAlive, readStatus, type Status } from './status.ts';
+import { allAlive, readStatus, type StatusJson } from './status.ts';
 import { spanOf, waitUntil } from './wait-until.ts';
 
 /** The command as its users run it. */
 export const limpetBin = fileURLToPath(new URL('../../packages/limpet/bin/limpet.js', import.meta.url));
 export const counterApp = fileURLToPath(new URL('../fixtures/counter-app.mjs', import.meta.url));
 
-export interface ClusterOptions {
+export interface SpawnedClusterOptions {
   /** Null: none, in front of the pools of a configuration file. */
   readonly app?: string | null;
   /** `n1=http://127.0.0.1:8081`: programs that run already, instead of an app. */
@@ -40,7 +40,7 @@ export interface LogLine {
 }
 
 /** A running cluster of real processes. Ended after the test that started it, whatever that test does. */
-export interface Cluster {
+export interface SpawnedCluster {
   readonly folder: string;
   readonly runDir: string;
   readonly supervisor: ChildProcess;
@@ -50,13 +50,13 @@ export interface Cluster {
   readonly events: readonly LogLine[];
   /** All it has printed, both streams. */
   output(): string;
-  status(): Promise<Status>;
+  status(): Promise<StatusJson>;
   /** Sends `signal` (SIGKILL) to the worker of `node`; returns its pid. `moment`: waited for once the pid is known, right before the signal. */
   kill(node: string, signal?: NodeJS.Signals, moment?: () => Promise<void>): Promise<number>;
   /** All processes of this cluster that run now, from /proc. */
   pids(): readonly number[];
   /** Resolves when every node is alive and has taken over its sessions. */
-  settled(timeout?: number): Promise<Status>;
+  settled(timeout?: number): Promise<StatusJson>;
   /** Resolves with the exit code (128 + signal number is the shell's business: a signal gives null). */
   ended(timeout?: number): Promise<number | null>;
   /** SIGTERM, and waits for the end. */
@@ -101,7 +101,7 @@ afterEach(() => {
 });
 
 /** Starts a cluster for all tests of a file: call it in `beforeAll`, and `endClusters` in `afterAll`. */
-export async function startClusterForFile(options: ClusterOptions = {}): Promise<Cluster> {
+export async function startClusterForFile(options: SpawnedClusterOptions = {}): Promise<SpawnedCluster> {
   keepForFile = true;
   return startCluster(options);
 }
@@ -115,7 +115,7 @@ export function temporaryFolder(): string {
 }
 
 /** Starts `limpet start` as a user would and waits until every node is alive. */
-export async function startCluster(options: ClusterOptions = {}): Promise<Cluster> {
+export async function startCluster(options: SpawnedClusterOptions = {}): Promise<SpawnedCluster> {
   const folder = options.folder ?? temporaryFolder();
   const mark = `limpet-test-mark-${randomBytes(8).toString('hex')}`;
   running.set(mark, folder);
@@ -157,9 +157,9 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
     const address = ready()?.[key];
     return typeof address === 'string' ? address : '';
   };
-  const status = (): Promise<Status> =>
+  const status = (): Promise<StatusJson> =>
     addressOf('adminUrl') ? readStatus(addressOf('adminUrl')) : statusByCommand(folder, runDir);
-  const cluster: Cluster = {
+  const cluster: SpawnedCluster = {
     folder,
     runDir,
     supervisor,
@@ -182,15 +182,15 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
       return found.pid;
     },
     async settled(timeout = 20_000) {
-      let last: Status | null = null;
-      const look = async (): Promise<Status | null> => {
+      let last: StatusJson | null = null;
+      const look = async (): Promise<StatusJson | null> => {
         last = await status();
         // For a moment after a kill everything still looks well.
         if (last.nodes.some(({ pid }) => pid !== null && killed.has(pid))) return null;
         return allAlive(last, nodes) ? last : null;
       };
       try {
-        return (await waitUntil(look, { timeout, what: `${nodes} nodes alive and settled` })) as Status;
+        return (await waitUntil(look, { timeout, what: `${nodes} nodes alive and settled` })) as StatusJson;
       } catch (error) {
         throw new Error(`not settled: ${JSON.stringify(last)}`, { cause: error });
       }
@@ -219,7 +219,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
   return cluster;
 }
 
-async function statusByCommand(folder: string, runDir: string): Promise<Status> {
+async function statusByCommand(folder: string, runDir: string): Promise<StatusJson> {
   const { stdout } = await runLimpet(['status', '--json', '--run-dir', runDir], { folder });
   return JSON.parse(stdout);
 }

@@ -1,4 +1,4 @@
-import type { Cluster } from './cluster.ts';
+import type { SpawnedCluster } from './cluster.ts';
 import type { User } from './load.ts';
 import { waitUntil } from './wait-until.ts';
 
@@ -6,7 +6,7 @@ import { waitUntil } from './wait-until.ts';
 const steadyMs = 1_500;
 
 /** Until all of `sessions` have been counted with all their copies, and nothing has changed for a while. */
-export async function quiet(cluster: Cluster, sessions: number): Promise<void> {
+export async function quiet(cluster: SpawnedCluster, sessions: number): Promise<void> {
   let since = performance.now();
   const isQuiet = async (): Promise<boolean> => {
     const { nodes, settled, unprotected } = await cluster.status();
@@ -21,7 +21,7 @@ export async function quiet(cluster: Cluster, sessions: number): Promise<void> {
  * SIGKILL to several nodes, none of which does anything between the first one's death and its own: this process may lose
  * its processor between two signals, so all are stopped first. Resolves when the cluster knows of their deaths.
  */
-export async function killAtOnce(cluster: Cluster, nodes: readonly string[]): Promise<void> {
+export async function killAtOnce(cluster: SpawnedCluster, nodes: readonly string[]): Promise<void> {
   const status = await cluster.status();
   const pids = nodes.map((node) => {
     const pid = status.nodes.find(({ id }) => id === node)?.pid;
@@ -35,7 +35,7 @@ export async function killAtOnce(cluster: Cluster, nodes: readonly string[]): Pr
 }
 
 /** What became of the sessions of users who have each written once. */
-export interface Survey {
+export interface SessionAudit {
   /** As it was. */
   readonly kept: number;
   /** Empty: theirs is lost. */
@@ -46,16 +46,16 @@ export interface Survey {
 }
 
 /** Asks for every session. */
-export async function survey(users: readonly User[]): Promise<Survey> {
+export async function auditSessions(users: readonly User[]): Promise<SessionAudit> {
   const counts = await Promise.all(
     users.map(async ({ client, check }) => {
-      const answer = await client.get('/api/counter').catch(() => null);
-      if (answer?.status !== 200) return 'failed';
-      const count = Number(answer.json().count);
+      const response = await client.get('/api/counter').catch(() => null);
+      if (response?.status !== 200) return 'failed';
+      const count = Number(response.json().count);
       if (count === check.acknowledged) return 'kept';
       return count === 0 ? 'fresh' : 'strange';
     }),
   );
-  const of = (kind: keyof Survey): number => counts.filter((found) => found === kind).length;
+  const of = (kind: keyof SessionAudit): number => counts.filter((found) => found === kind).length;
   return { kept: of('kept'), fresh: of('fresh'), failed: of('failed'), strange: of('strange') };
 }

@@ -1,34 +1,34 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { Client } from './client.ts';
-import type { Cluster, LogLine } from './cluster.ts';
+import type { LogLine, SpawnedCluster } from './cluster.ts';
 import type { User } from './load.ts';
 import { killAll } from './processes.ts';
 import { waitUntil } from './wait-until.ts';
 
 /** What is in the folder of saved sessions. */
-export function savedFiles({ runDir }: Pick<Cluster, 'runDir'>): readonly string[] {
+export function savedFiles({ runDir }: Pick<SpawnedCluster, 'runDir'>): readonly string[] {
   const folder = join(runDir, 'sessions');
   return existsSync(folder) ? readdirSync(folder).sort() : [];
 }
 
 /** The newest event of this kind that the supervisor has told of. */
-export const eventOf = ({ events }: Cluster, kind: string): LogLine | undefined =>
+export const eventOf = ({ events }: SpawnedCluster, kind: string): LogLine | undefined =>
   events.filter(({ event }) => event === kind).at(-1);
 
 /** The same browser at another address: the port of a new start. */
-export function movedTo({ url }: Cluster, client: Client): Client {
+export function movedTo({ url }: SpawnedCluster, client: Client): Client {
   const moved = new Client(url);
   for (const [name, value] of client.cookies) moved.cookies.set(name, value);
   client.close();
   return moved;
 }
 
-export const usersAt = (cluster: Cluster, users: readonly User[]): readonly User[] =>
+export const usersAt = (cluster: SpawnedCluster, users: readonly User[]): readonly User[] =>
   users.map(({ client, check }) => ({ client: movedTo(cluster, client), check }));
 
 /** SIGKILL for every process at once. */
-export async function pullThePlug(cluster: Cluster): Promise<void> {
+export async function killEveryProcess(cluster: SpawnedCluster): Promise<void> {
   const none = (): boolean => {
     const pids = cluster.pids();
     killAll(pids);
@@ -38,5 +38,5 @@ export async function pullThePlug(cluster: Cluster): Promise<void> {
 }
 
 /** The first segment of the log that a stop has saved. */
-export const savedSegment = (cluster: Cluster): string =>
+export const savedSegment = (cluster: SpawnedCluster): string =>
   join(cluster.runDir, 'sessions', savedFiles(cluster)[0] ?? '', 'logs', 'compacted-1', '00000001.log');

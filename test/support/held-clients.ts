@@ -11,14 +11,14 @@ export interface HeldKinds {
   readonly readers?: number;
 }
 
-type Counts = { readonly [key: string]: number };
+type HeldCounts = { readonly [key: string]: number };
 
 /** A process that holds many connections to a port. */
 export class HeldClients {
   /** Open connections and those that were cut off, by kind; answers, as `heads 408`. Readers that were cut off do not know it. */
-  open: Counts = {};
-  cut: Counts = {};
-  statuses: Counts = {};
+  open: HeldCounts = {};
+  cut: HeldCounts = {};
+  statuses: HeldCounts = {};
   #isHeld = false;
   #answered: number | null = null;
   readonly #child: ChildProcess;
@@ -33,7 +33,7 @@ export class HeldClients {
     this.#ended = new Promise((resolve) => this.#child.once('exit', resolve));
     this.#child.on(
       'message',
-      (message: { open?: Counts; cut?: Counts; statuses?: Counts; held?: true; answered?: number }) => {
+      (message: { open?: HeldCounts; cut?: HeldCounts; statuses?: HeldCounts; held?: true; answered?: number }) => {
         if (message.held) this.#isHeld = true;
         if (message.answered !== undefined) this.#answered = message.answered;
         this.open = message.open ?? this.open;

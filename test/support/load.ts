@@ -1,5 +1,5 @@
-import { CounterCheck, type Tally, tallyOf } from './checker.ts';
-import { type Answer, Client } from './client.ts';
+import { type CheckTotals, CounterCheck, totalsOf } from './checker.ts';
+import { Client, type TestResponse } from './client.ts';
 import { spanOf } from './wait-until.ts';
 
 /** One user of the counter app, whose every answer is checked. */
@@ -8,7 +8,7 @@ export interface User {
   readonly check: CounterCheck;
 }
 
-const orNull = (answer: Promise<Answer>): Promise<Answer | null> => answer.catch(() => null);
+const orNull = (response: Promise<TestResponse>): Promise<TestResponse | null> => response.catch(() => null);
 
 /** Makes `count` sessions, a few at a time; each has written once. */
 export async function createUsers(
@@ -37,20 +37,20 @@ export async function readOnce({ client, check }: User): Promise<void> {
   check.read(await orNull(client.get('/api/counter')));
 }
 
-export interface Load {
+export interface RunningLoad {
   /** Requests answered so far, whatever the answer. */
   readonly requests: number;
   /** GETs of `/api/me` that were not 200. */
   readonly otherFailures: number;
   /** Ends the load; resolves with the sums once every user has had the last answer and read the counter once more. */
-  end(): Promise<Tally>;
+  end(): Promise<CheckTotals>;
 }
 
 /**
  * A closed loop per user: write, read the counter, read another page, and so on. `pauseMs`: a user's pause between two
  * requests; 0 is as fast as it goes, which on two cores starves the nodes that are being started.
  */
-export function startLoad(users: readonly User[], pauseMs = 0): Load {
+export function startLoad(users: readonly User[], pauseMs = 0): RunningLoad {
   let ended = false;
   let requests = 0;
   let otherFailures = 0;
@@ -60,8 +60,8 @@ export function startLoad(users: readonly User[], pauseMs = 0): Load {
       if (turn % 3 === 0) await writeOnce(user);
       else if (turn % 3 === 1) await readOnce(user);
       else {
-        const answer = await orNull(user.client.get('/api/me'));
-        if (answer?.status !== 200) otherFailures += 1;
+        const response = await orNull(user.client.get('/api/me'));
+        if (response?.status !== 200) otherFailures += 1;
       }
       if (pauseMs > 0) await spanOf(pauseMs);
     }
@@ -79,7 +79,7 @@ export function startLoad(users: readonly User[], pauseMs = 0): Load {
       ended = true;
       await Promise.all(loops);
       for (const { client } of users) client.close();
-      return tallyOf(users.map(({ check }) => check));
+      return totalsOf(users.map(({ check }) => check));
     },
   };
 }

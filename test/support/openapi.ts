@@ -1,14 +1,14 @@
 import { readFileSync } from 'node:fs';
 import { Ajv2020 } from 'ajv/dist/2020.js';
-import type { Answer } from './client.ts';
+import type { TestResponse } from './client.ts';
 
-interface Operation {
+interface OpenApiOperation {
   readonly responses: { readonly [status: string]: { readonly content: { readonly [type: string]: unknown } } };
 }
 
 /** An OpenAPI file, and which of the answers in it have been seen. */
-export class Described {
-  readonly #paths: { readonly [path: string]: { readonly [method: string]: Operation } };
+export class OpenApiCoverage {
+  readonly #paths: { readonly [path: string]: { readonly [method: string]: OpenApiOperation } };
   readonly #ajv = new Ajv2020({ strict: false });
   readonly #seen = new Set<string>();
 
@@ -28,11 +28,14 @@ export class Described {
   }
 
   get unseen(): readonly string[] {
-    return this.answers.filter((answer) => !this.#seen.has(answer));
+    return this.answers.filter((response) => !this.#seen.has(response));
   }
 
   /** What is wrong with a real answer; null: it is as described. `operation`: `GET /api/status`. */
-  check(operation: string, { status, headers, body }: Pick<Answer, 'status' | 'headers' | 'body'>): string | null {
+  check(
+    operation: string,
+    { status, headers, body }: Pick<TestResponse, 'status' | 'headers' | 'body'>,
+  ): string | null {
     const [method = '', path = ''] = operation.split(' ');
     const content = this.#paths[path]?.[method.toLowerCase()]?.responses[status]?.content;
     if (content === undefined) return `${operation} ${status} is not described: ${body}`;

@@ -1,8 +1,11 @@
-import type { Cluster } from './cluster.ts';
+import type { SpawnedCluster } from './cluster.ts';
 import { runLimpet } from './command.ts';
 
 /** Runs an operator's command against the cluster; gives what it printed, once it has succeeded. */
-export async function operate({ folder, runDir, output }: Cluster, ...words: readonly string[]): Promise<string> {
+export async function operate(
+  { folder, runDir, output }: SpawnedCluster,
+  ...words: readonly string[]
+): Promise<string> {
   const { code, stdout, stderr } = await runLimpet([...words, '--run-dir', runDir], { folder, timeoutMs: 240_000 });
   if (code !== 0)
     throw new Error(`limpet ${words.join(' ')}: exit ${code}: ${stdout}${stderr}\n${output().slice(-3_000)}`);

@@ -45,14 +45,14 @@ export function memoryOf(pid: number): number {
   return line ? Number(line[1]) * 1024 : 0;
 }
 
-interface Connection {
+interface TcpConnection {
   readonly state: string;
   readonly peerPort: number;
   readonly inode: string;
 }
 
 /** The kernel's IPv4 connections to this port of the machine, seen from its side. */
-function connectionRows(port: number): readonly Connection[] {
+function connectionRows(port: number): readonly TcpConnection[] {
   const local = `:${port.toString(16).toUpperCase().padStart(4, '0')}`;
   const rows = readFileSync('/proc/net/tcp', 'latin1')
     .split('\n')

@@ -1,7 +1,7 @@
 import type { SessionLogStatus } from '@limpet/supervisor';
 
 /** What a test reads of `limpet status --json`; the command prints more. */
-export interface Status {
+export interface StatusJson {
   readonly view: { readonly term: number; readonly number: number } | null;
   /** Nodes that new sessions are homed at. */
   readonly ring: readonly string[];
@@ -25,7 +25,7 @@ export interface Status {
   readonly lastRecall: { readonly version: string; readonly why: string } | null;
   readonly exceptions: number;
   /** What came of each death, the newest last. */
-  readonly lastDeaths: readonly DeathFigures[];
+  readonly lastDeaths: readonly DeathJson[];
   readonly nodes: readonly {
     readonly id: string;
     readonly pid: number | null;
@@ -39,7 +39,7 @@ export interface Status {
   }[];
 }
 
-export interface DeathFigures {
+export interface DeathJson {
   readonly node: string;
   readonly incarnation: number;
   readonly how: string;
@@ -52,14 +52,14 @@ export interface DeathFigures {
 }
 
 /** The status as the admin port tells it. */
-export async function readStatus(adminUrl: string): Promise<Status> {
+export async function readStatus(adminUrl: string): Promise<StatusJson> {
   const response = await fetch(new URL('/api/status', adminUrl), { signal: AbortSignal.timeout(5_000) });
   if (!response.ok) throw new Error(`status: ${response.status}`);
-  return (await response.json()) as Status;
+  return (await response.json()) as StatusJson;
 }
 
 /** Every wanted node alive and ready, and the view settled. */
-export const allAlive = (status: Status, nodes: number): boolean =>
+export const allAlive = (status: StatusJson, nodes: number): boolean =>
   status.settled &&
   status.nodes.length === nodes &&
   status.nodes.every(({ health, mode }) => health === 'alive' && mode === 'ready');

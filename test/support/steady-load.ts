@@ -21,9 +21,9 @@ export function startSteadyLoad(url: string | URL, perSecond: number): SteadyLoa
   let answered = 0;
   const timer = setInterval(() => {
     const exchange = fetchOnce(url, { headers: { connection: 'close' }, timeoutMs: 12_000 }).then(
-      (answer) => {
+      (response) => {
         answered += 1;
-        if (answer.status !== 200) failures.push(`${answer.status} ${answer.outcome}`);
+        if (response.status !== 200) failures.push(`${response.status} ${response.outcome}`);
       },
       (error: unknown) => {
         if (isRefused(error)) clearInterval(timer);

@@ -1,21 +1,21 @@
 import { randomUUID } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
-import { type Answer, Client } from './client.ts';
-import type { Cluster } from './cluster.ts';
+import { Client, type TestResponse } from './client.ts';
+import type { SpawnedCluster } from './cluster.ts';
 import { waitUntil } from './wait-until.ts';
 
 export const demoApp = fileURLToPath(new URL('../../packages/demo/dist/app.js', import.meta.url));
 
 /** A transfer and its first answer. */
-interface Made {
+interface CompletedTransfer {
   readonly key: string;
   readonly cents: number;
-  readonly answer: Answer;
+  readonly answer: TestResponse;
 }
 
 /** Somebody signed in to the demo who transfers money, each order under a key of its own. */
 export class Payer {
-  readonly made: Made[] = [];
+  readonly made: CompletedTransfer[] = [];
   /** Answers that were not the order's: what made it repeat, by status and outcome. */
   readonly repeatedAfter: string[] = [];
   /** An order is sent and not answered. */
@@ -53,7 +53,7 @@ export class Payer {
   async transfer(cents: number): Promise<void> {
     const key = randomUUID();
     this.isWaiting = true;
-    const answer = await waitUntil(
+    const response = await waitUntil(
       async () => {
         const got = await this.#order(key, cents);
         if (got?.status === 200) return got;
@@ -63,7 +63,7 @@ export class Payer {
       { what: `an answer to the transfer ${key}` },
     );
     this.isWaiting = false;
-    this.made.push({ key, cents, answer: answer as Answer });
+    this.made.push({ key, cents, answer: response as TestResponse });
   }
 
   /** The answers to orders sent once more that differ from the first. */
@@ -81,7 +81,7 @@ export class Payer {
     this.#client.close();
   }
 
-  #order(key: string, cents: number): Promise<Answer | null> {
+  #order(key: string, cents: number): Promise<TestResponse | null> {
     const order = {
       payee: 'Corner Bakery',
       amount: `${Math.floor(cents / 100)}.${String(cents % 100).padStart(2, '0')}`,
@@ -89,7 +89,7 @@ export class Payer {
     return this.#post('/api/transfer', order, { 'idempotency-key': `"${key}"` }).catch(() => null);
   }
 
-  #post(path: string, body: object, headers: { readonly [name: string]: string } = {}): Promise<Answer> {
+  #post(path: string, body: object, headers: { readonly [name: string]: string } = {}): Promise<TestResponse> {
     const options = { headers: { 'content-type': 'application/json', ...headers } };
     return this.#client.post(path, JSON.stringify(body), options);
   }
@@ -103,7 +103,7 @@ const momentStepMs = 0.5;
  * session has been taken over.
  */
 export async function sendThroughKills(
-  cluster: Cluster,
+  cluster: SpawnedCluster,
   rounds: number,
   victim: (round: number) => Promise<string>,
   send: () => Promise<unknown>,

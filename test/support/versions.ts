@@ -1,9 +1,9 @@
-import type { Cluster } from './cluster.ts';
+import type { SpawnedCluster } from './cluster.ts';
 import type { User } from './load.ts';
 import { waitUntil } from './wait-until.ts';
 
 /** The version that each of them sees now, in their order. */
-export async function versionsSeen(cluster: Cluster, users: readonly User[]): Promise<readonly string[]> {
+export async function versionsSeen(cluster: SpawnedCluster, users: readonly User[]): Promise<readonly string[]> {
   const { versions } = await cluster.status();
   const seen: string[] = [];
   for (let from = 0; from < users.length; from += 50) {
@@ -17,7 +17,7 @@ export async function versionsSeen(cluster: Cluster, users: readonly User[]): Pr
 }
 
 /** Every node of every version alive, and the view settled. */
-export const allAtHome = (cluster: Cluster): Promise<unknown> =>
+export const allAtHome = (cluster: SpawnedCluster): Promise<unknown> =>
   waitUntil(async () => {
     const { settled, nodes } = await cluster.status();
     return settled && nodes.every(({ health, mode }) => health === 'alive' && mode === 'ready');

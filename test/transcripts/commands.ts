@@ -1,17 +1,17 @@
 import { kinds, methodOf } from '../sim/client.ts';
-import type { Kind } from '../sim/wire.ts';
-import { nodeOf, Story } from './story.ts';
+import type { RequestKind } from '../sim/wire.ts';
+import { nodeOf, ScriptedCluster } from './story.ts';
 
-type Command = readonly [pattern: RegExp, act: (story: Story, ...words: string[]) => unknown];
+type ScriptCommand = readonly [pattern: RegExp, act: (story: ScriptedCluster, ...words: string[]) => unknown];
 
-const commands: readonly Command[] = [
+const commands: readonly ScriptCommand[] = [
   [/^u(\d) has a session on (.+)$/, (story, user, nodes) => story.signIn(Number(user), nodes.split(' '))],
   [
     new RegExp(
       `^u(\\d) sends (\\w+): (${Object.keys(kinds).join('|')})(, replayable)?(?:, takes (\\d+) ms)?(?:, via (b\\d))?$`,
     ),
     (story, user, tag, word, replayable, ms, via) => {
-      const kind = word as Kind;
+      const kind = word as RequestKind;
       const ask = { kind, tag, method: methodOf(kind), declared: replayable !== '', workMs: Number(ms) };
       story.request(Number(user), ask, via || 'b1');
     },
@@ -52,15 +52,15 @@ const commands: readonly Command[] = [
 ];
 
 /** Runs the first command of a script. */
-export async function begin(line: string): Promise<Story> {
+export async function begin(line: string): Promise<ScriptedCluster> {
   const [, nodes, copies = 2] = /^cluster of (\d) nodes(?:, (\d) copy)?$/.exec(line) ?? [];
   if (nodes === undefined) throw new Error(`a script begins with its cluster, not with: ${line}`);
-  const story = new Story({ nodes: Number(nodes), copies: Number(copies) });
+  const story = new ScriptedCluster({ nodes: Number(nodes), copies: Number(copies) });
   await story.start();
   return story;
 }
 
-export async function run(story: Story, line: string): Promise<void> {
+export async function run(story: ScriptedCluster, line: string): Promise<void> {
   for (const [pattern, act] of commands) {
     const words = pattern.exec(line)?.slice(1);
     if (words === undefined) continue;

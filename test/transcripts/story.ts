@@ -1,11 +1,11 @@
 import { type NodeId, parseNodeId } from '@limpet/core';
 import { encode } from '@limpet/session';
-import type { Balancer } from '../sim/balancer.ts';
+import type { SimBalancer } from '../sim/balancer.ts';
 import { Tab } from '../sim/client.ts';
-import { Dice } from '../sim/dice.ts';
+import { Rng } from '../sim/dice.ts';
 import { isWhole } from '../sim/seed.ts';
-import { calmSettings, type Settings } from '../sim/settings.ts';
-import type { Ask } from '../sim/wire.ts';
+import { calmSettings, type SimSettings } from '../sim/settings.ts';
+import type { AppRequest } from '../sim/wire.ts';
 import type { Worker } from '../sim/worker.ts';
 import { World } from '../sim/world.ts';
 
@@ -19,11 +19,11 @@ export function nodeOf(name: string): NodeId {
 }
 
 /** A simulated cluster in which only a script makes requests and faults. */
-export class Story {
+export class ScriptedCluster {
   readonly world: World;
   readonly #users: number[] = [];
 
-  constructor(settings: Partial<Settings>) {
+  constructor(settings: Partial<SimSettings>) {
     this.world = new World({ ...calmSettings, ...settings }, true);
   }
 
@@ -50,7 +50,7 @@ export class Story {
   }
 
   /** A worker or a balancer. */
-  peer(name: string): Worker | Balancer {
+  peer(name: string): Worker | SimBalancer {
     return this.world.balancerOf(name) ?? this.worker(name);
   }
 
@@ -87,8 +87,8 @@ export class Story {
     this.#users.push(user);
   }
 
-  request(user: number, ask: Ask, via: string): Tab {
-    const tab = new Tab(this.world, user, `u${user}`, new Dice(1, user));
+  request(user: number, ask: AppRequest, via: string): Tab {
+    const tab = new Tab(this.world, user, `u${user}`, new Rng(1, user));
     tab.isOver = true;
     tab.ask(ask, this.world.balancerOf(via));
     return tab;
@@ -104,4 +104,4 @@ export class Story {
   }
 }
 
-const readOf = (tag: string): Ask => ({ kind: 'read', tag, method: 'GET', declared: false, workMs: 0 });
+const readOf = (tag: string): AppRequest => ({ kind: 'read', tag, method: 'GET', declared: false, workMs: 0 });

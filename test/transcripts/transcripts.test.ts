@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { installVirtualHost } from '../sim/host.ts';
 import { begin, run } from './commands.ts';
 import { type Block, formatScript, parseScript } from './script.ts';
-import type { Story } from './story.ts';
+import type { ScriptedCluster } from './story.ts';
 
 const folder = new URL('./', import.meta.url);
 const isWriting = process.env['LIMPET_TRANSCRIPTS'] === 'write';
@@ -13,7 +13,7 @@ const scripts = readdirSync(folder).filter((name) => name.endsWith('.txt'));
 async function play(text: string): Promise<string> {
   const restoreHost = installVirtualHost();
   try {
-    let story: Story | null = null;
+    let story: ScriptedCluster | null = null;
     const played: Block[] = [];
     for (const block of parseScript(text)) {
       for (const line of block.commands) {

@@ -1,10 +1,10 @@
 import type { AccessLogSettings } from '@limpet/core';
-import type { Trust } from './addresses.ts';
+import type { TrustedProxies } from './addresses.ts';
 import { clientOf } from './forwarded.ts';
 import { LineFile } from './line-file.ts';
-import { escapeControls, type Log } from './log.ts';
+import { escapeControls, type Logger } from './log.ts';
 import type { RawHead } from './request-head.ts';
-import type { Reader, ResponseStats, RouteSummary } from './traffic.ts';
+import type { ParserKind, ResponseStats, RouteSummary } from './traffic.ts';
 
 /** A request as its line names it. */
 export type LoggedRequest = Pick<RawHead, 'method' | 'url' | 'httpVersion' | 'address' | 'rawHeaders'>;
@@ -19,18 +19,18 @@ const troubleEveryMs = 60_000;
  * before the `?`: behind it are tokens of log-ins and resets, search words and names.
  */
 export class AccessLog {
-  readonly #log: Pick<Log, 'error'>;
+  readonly #log: Pick<Logger, 'error'>;
   #settings: AccessLogSettings | null = null;
-  #trust: Trust = () => false;
+  #trust: TrustedProxies = () => false;
   #file: LineFile | null = null;
   #toldAt = Number.NEGATIVE_INFINITY;
 
-  constructor(log: Pick<Log, 'error'>) {
+  constructor(log: Pick<Logger, 'error'>) {
     this.#log = log;
   }
 
   /** New settings hold for the next line. `trust`: whose word on the client's address is taken. */
-  follow(settings: AccessLogSettings | null, trust: Trust): void {
+  follow(settings: AccessLogSettings | null, trust: TrustedProxies): void {
     this.#settings = settings;
     this.#trust = trust;
     if (settings?.file === this.#file?.path) return;
@@ -45,7 +45,7 @@ export class AccessLog {
     return status === 0 || status >= 500 || settings.sample >= 1 || Math.random() < settings.sample;
   }
 
-  write(asked: LoggedRequest, reader: Reader, answered: ResponseStats, way: RouteSummary | null, ms: number): void {
+  write(asked: LoggedRequest, reader: ParserKind, answered: ResponseStats, way: RouteSummary | null, ms: number): void {
     const settings = this.#settings;
     if (settings === null) return;
     const line = lineOf(asked, clientOf(asked.address, asked.rawHeaders, this.#trust), reader, answered, way, ms);
@@ -66,12 +66,12 @@ export class AccessLog {
 }
 
 /** One line, before it has a format. */
-type Line = ReturnType<typeof lineOf>;
+type AccessLogEntry = ReturnType<typeof lineOf>;
 
 function lineOf(
   { method, url, httpVersion, rawHeaders }: LoggedRequest,
   address: string,
-  lane: Reader,
+  lane: ParserKind,
   { status, bytes }: ResponseStats,
   way: RouteSummary | null,
   ms: number,
@@ -110,11 +110,11 @@ function valueIn(rawHeaders: readonly string[], wanted: string): string | null {
   return null;
 }
 
-const formatJson = (line: Line): string => escapeControls(JSON.stringify(line));
+const formatJson = (line: AccessLogEntry): string => escapeControls(JSON.stringify(line));
 
 const months = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec'];
 /** As nginx and Apache write it, and behind that: request id, node, lane, seconds, retries. */
-function formatCombined(line: Line): string {
+function formatCombined(line: AccessLogEntry): string {
   const { time, request, address, method, path, protocol, status, bytes, durationMs, node, lane, retries } = line;
   const day = `${time.slice(8, 10)}/${months[Number(time.slice(5, 7)) - 1]}/${time.slice(0, 4)}`;
   const common = `${address} - - [${day}:${time.slice(11, 19)} +0000] "${quote(`${method} ${path} ${protocol}`)}" ${status} ${bytes}`;

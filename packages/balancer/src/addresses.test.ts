@@ -1,6 +1,6 @@
 import { BlockList } from 'node:net';
 import { describe, expect, test } from 'vitest';
-import { createTrust, parseForwardedAddress, plainAddress } from './addresses.ts';
+import { createTrustedProxies, parseForwardedAddress, plainAddress } from './addresses.ts';
 import { forwardedLines } from './forwarded.ts';
 
 describe('trust', () => {
@@ -20,7 +20,7 @@ describe('trust', () => {
   ];
   for (const [entries, trusted, others] of rows) {
     test(`${entries.join(', ') || 'nobody'}: exactly these`, () => {
-      const trust = createTrust(entries);
+      const trust = createTrustedProxies(entries);
       expect(trusted.filter((address) => !trust(address))).toEqual([]);
       expect(others.filter(trust)).toEqual([]);
     });
@@ -29,7 +29,7 @@ describe('trust', () => {
   test('a peer of a dual-stack listener: its IPv4 address; a zone is left out', () => {
     const shown = ['::ffff:10.1.2.3', '::FFFF:10.1.2.3', 'fe80::1%eth0', '::ffff:a01:203', undefined];
     expect(shown.map(plainAddress)).toEqual(['10.1.2.3', '10.1.2.3', 'fe80::1', '::ffff:a01:203', '']);
-    expect(createTrust(['10.0.0.0/8'])('::ffff:a01:203')).toBe(true);
+    expect(createTrustedProxies(['10.0.0.0/8'])('::ffff:a01:203')).toBe(true);
   });
 });
 
@@ -111,7 +111,7 @@ test.each([
     for (let bits = 0; bits <= bitsMax; bits++) {
       const list = new BlockList();
       list.addSubnet(network, bits, family);
-      expect(addresses.filter(createTrust([`${network}/${bits}`])), `/${bits}`).toEqual(
+      expect(addresses.filter(createTrustedProxies([`${network}/${bits}`])), `/${bits}`).toEqual(
         addresses.filter((address) => list.check(address)),
       );
     }

@@ -3,13 +3,13 @@ import type { Duplex } from 'node:stream';
 import { networksOf } from '@limpet/core';
 
 /** Addresses of proxies that are believed. */
-export type Trust = (address: string) => boolean;
+export type TrustedProxies = (address: string) => boolean;
 
 /**
  * The trust in these addresses, networks and names of networks. What is none of them is passed over: the options check
  * names it.
  */
-export function createTrust(entries: readonly string[]): Trust {
+export function createTrustedProxies(entries: readonly string[]): TrustedProxies {
   if (entries.length === 0) return () => false;
   const networks = entries.flatMap(networksOf).flatMap(parseNetwork);
   const list = listOf(networks);
@@ -26,13 +26,13 @@ export function createTrust(entries: readonly string[]): Trust {
   };
 }
 
-interface Network {
+interface IpNetwork {
   readonly address: string;
   readonly bits: number;
   readonly family: 'ipv4' | 'ipv6';
 }
 
-function parseNetwork(entry: string): readonly Network[] {
+function parseNetwork(entry: string): readonly IpNetwork[] {
   const [address = '', prefix, ...more] = entry.split('/');
   const family = isIP(address) === 6 ? 'ipv6' : 'ipv4';
   const bitsMax = family === 'ipv6' ? 128 : 32;
@@ -41,13 +41,13 @@ function parseNetwork(entry: string): readonly Network[] {
   return /^[0-9]{1,3}$/.test(prefix) && Number(prefix) <= bitsMax ? [{ address, bits: Number(prefix), family }] : [];
 }
 
-function listOf(networks: readonly Network[]): BlockList {
+function listOf(networks: readonly IpNetwork[]): BlockList {
   const list = new BlockList();
   for (const { address, bits, family } of networks) list.addSubnet(address, bits, family);
   return list;
 }
 
-const overlapsMapped = ({ address, bits, family }: Network): boolean =>
+const overlapsMapped = ({ address, bits, family }: IpNetwork): boolean =>
   family === 'ipv6' && listOf([{ address, bits: Math.min(bits, 96), family }]).check('::ffff:0:0', family);
 
 /** The 32 bits of a valid IPv4 address. */
@@ -82,15 +82,15 @@ export function parseForwardedAddress(element: string): string | null {
 }
 
 /** What a connection's PROXY header said, and how many bytes it had. */
-interface Introduction {
+interface ProxiedAddress {
   readonly address: string | null;
   readonly bytes: number;
 }
 
-const introductions = new WeakMap<Duplex, Introduction>();
+const introductions = new WeakMap<Duplex, ProxiedAddress>();
 
 /** From now on the connection is that of a client with this address; null: its peer's own. The `bytes` are not the client's. */
-export const introduce = (connection: Duplex, address: string | null, bytes: number): void => {
+export const setClientAddress = (connection: Duplex, address: string | null, bytes: number): void => {
   introductions.set(connection, { address, bytes });
 };
 

@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest';
-import { Allowance } from './allowance.ts';
+import { TokenBucket } from './allowance.ts';
 
 test('allowance: as many as allowed at once, one more is too many', () => {
-  const allowance = new Allowance(3, 1_000, 0);
+  const allowance = new TokenBucket(3, 1_000, 0);
   expect([1, 2, 3, 4].map(() => allowance.take(0))).toEqual([true, true, true, false]);
 });
 
 test('allowance: comes back evenly over the window, and no more than was allowed at first', () => {
-  const allowance = new Allowance(2, 1_000, 0);
+  const allowance = new TokenBucket(2, 1_000, 0);
   allowance.take(0);
   allowance.take(0);
   expect([allowance.take(499), allowance.take(500), allowance.take(501)]).toEqual([false, true, false]);

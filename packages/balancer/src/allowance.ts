@@ -1,5 +1,5 @@
 /** How often something may happen: `max` times at once, and as many again over each `windowMs`. */
-export class Allowance {
+export class TokenBucket {
   readonly #max: number;
   readonly #windowMs: number;
   #left: number;

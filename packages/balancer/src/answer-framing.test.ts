@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net';
 import { Readable } from 'node:stream';
 import { expect, test } from 'vitest';
-import { frameAnswer } from './answer-framing.ts';
-import { plainHead, readHeadsFirst } from './plain-heads.ts';
+import { frameResponse } from './answer-framing.ts';
+import { normalizeHead, readHeadsFirst } from './plain-heads.ts';
 
 const fault = (why: string) => ({ kind: 'fault', why });
 
@@ -21,7 +21,7 @@ test.each([
   ['anything behind HEAD', 'HEAD', 200, ['5', '6'], ['gzip'], { kind: 'none' }],
   ['anything in a 304', 'GET', 304, ['5'], ['chunked'], { kind: 'none' }],
 ] as const)('framing of an answer: %s', (_, method, status, lengths, codings, framing) => {
-  expect(frameAnswer(method, status, lengths, codings)).toEqual(framing);
+  expect(frameResponse(method, status, lengths, codings)).toEqual(framing);
 });
 
 const head = (...lines: readonly string[]): string => ['HTTP/1.1 200 OK', ...lines].join('\r\n');
@@ -60,7 +60,7 @@ test.each([
     ['Content-Length: 5', ' 5', 'Transfer-Encoding: chunked'],
   ],
 ])('head for the parser: %s', (_, method, lines, plain) => {
-  expect(plainHead(method, head(...lines))).toBe(head(...plain));
+  expect(normalizeHead(method, head(...lines))).toBe(head(...plain));
 });
 
 test.each([['HTTP/1.1 103'], ['HTTP/1.1 103 Early Hints'], ['HTTP/1.0 102 ']])(

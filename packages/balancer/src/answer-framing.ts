@@ -1,7 +1,7 @@
 import { isChunked } from './fields.ts';
 
 /** How the body of an answer ends. */
-export type AnswerFraming =
+export type ResponseFraming =
   | { readonly kind: 'none' }
   | { readonly kind: 'length'; readonly bytes: number }
   | { readonly kind: 'chunked' }
@@ -9,9 +9,9 @@ export type AnswerFraming =
   /** Two readers could end it at different bytes. `why`: for the log. */
   | { readonly kind: 'fault'; readonly why: string };
 
-const none: AnswerFraming = { kind: 'none' };
-const chunked: AnswerFraming = { kind: 'chunked' };
-const untilClose: AnswerFraming = { kind: 'until-close' };
+const none: ResponseFraming = { kind: 'none' };
+const chunked: ResponseFraming = { kind: 'chunked' };
+const untilClose: ResponseFraming = { kind: 'until-close' };
 
 /** HEAD, 1xx, 204 and 304: the answer ends with its head, whatever its fields say. */
 export const isBodiless = (method: string, status: number): boolean =>
@@ -21,12 +21,12 @@ export const isBodiless = (method: string, status: number): boolean =>
  * RFC 9112 §6.3: chunks go before a length, and lengths that agree are one. `lengths` and `codings`: the values of all
  * Content-Length and Transfer-Encoding lines.
  */
-export function frameAnswer(
+export function frameResponse(
   method: string,
   status: number,
   lengths: readonly string[],
   codings: readonly string[],
-): AnswerFraming {
+): ResponseFraming {
   if (isBodiless(method, status)) return none;
   if (codings.length > 0) {
     // Another coding would have to be undone here: the client has not asked for it.

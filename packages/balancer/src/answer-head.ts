@@ -1,10 +1,10 @@
 import { internalHeaders, parseViewNumber, type ViewNumber } from '@limpet/core';
-import { commonLength, frameAnswer } from './answer-framing.ts';
-import { and, connectionTokens, isHopByHop, isInternal, none, withoutSpace } from './fields.ts';
+import { commonLength, frameResponse } from './answer-framing.ts';
+import { connectionTokens, isHopByHop, isInternal, noValues, withoutSpace, withValue } from './fields.ts';
 import { HeaderLines } from './header-lines.ts';
 
 /** A worker's answer head: what it says to the balancer, and what the client may see. */
-export class AnswerHead {
+export class ResponseHead {
   readonly status: number;
   readonly statusText: string;
   /** As sent, without hop-by-hop and internal fields. Several Set-Cookie stay several. */
@@ -49,17 +49,17 @@ export class AnswerHead {
 }
 
 /** The values of the lines that decide how the others are read. */
-interface Decisive {
+interface ControlHeaders {
   lengths: string[];
   codings: string[];
   /** Fields that are meant for this connection alone, lower case: what its Connection lines name beside the usual. */
   named: ReadonlySet<string>;
 }
 
-function readDecisive(raw: readonly (string | Buffer)[]): Decisive {
-  let lengths = none;
-  let codings = none;
-  let named = none;
+function readDecisive(raw: readonly (string | Buffer)[]): ControlHeaders {
+  let lengths = noValues;
+  let codings = noValues;
+  let named = noValues;
   for (let at = 0; at + 1 < raw.length; at += 2) {
     const part = raw[at] ?? '';
     // Most names have another length than these three, and are not looked at.
@@ -67,25 +67,25 @@ function readDecisive(raw: readonly (string | Buffer)[]): Decisive {
     const name = text(part).toLowerCase();
     // llhttp leaves the blanks behind a value on, which are no part of it (RFC 9112 §5.1): a length would be none.
     const value = (): string => withoutSpace(text(raw[at + 1]));
-    if (name === 'content-length') lengths = and(lengths, value());
-    else if (name === 'transfer-encoding') codings = and(codings, value());
+    if (name === 'content-length') lengths = withValue(lengths, value());
+    else if (name === 'transfer-encoding') codings = withValue(codings, value());
     else if (name === 'connection')
-      for (const token of connectionTokens(value())) if (!isHopByHop(token)) named = and(named, token);
+      for (const token of connectionTokens(value())) if (!isHopByHop(token)) named = withValue(named, token);
   }
-  return { lengths, codings, named: named === none ? nothing : new Set(named) };
+  return { lengths, codings, named: named === noValues ? nothing : new Set(named) };
 }
 
 const nothing: ReadonlySet<string> = new Set();
 
 /** Reads an answer head out of its raw lines (names and values alternating). */
-export function readAnswerHead(
+export function readResponseHead(
   method: string,
   status: number,
   statusText: string,
   raw: readonly (string | Buffer)[],
-): AnswerHead {
+): ResponseHead {
   const { lengths, codings, named } = readDecisive(raw);
-  const framing = frameAnswer(method, status, lengths, codings);
+  const framing = frameResponse(method, status, lengths, codings);
   let length = formatLength(status, lengths, codings);
   const lines: string[] = [];
   let echo: string | undefined;
@@ -115,7 +115,7 @@ export function readAnswerHead(
   // Each line has a colon, a blank and its end besides.
   const size = raw.reduce((sum, part) => sum + part.length + 2, 0);
   const bytes = framing.kind === 'length' ? framing.bytes : framing.kind === 'none' ? 0 : null;
-  const head = new AnswerHead(
+  const head = new ResponseHead(
     status,
     printable.test(statusText) ? statusText : '',
     HeaderLines.ofList(lines),

@@ -10,7 +10,7 @@ const odd = /[\0-\x08\n-\x1f\x7f]/;
 const bareLineEnd = /(?:^|[^\r])\n/;
 
 /** Whether this may become a head: nonsense is not waited for. */
-export function isBeginning(bytes: Buffer): boolean {
+export function isHeadPrefix(bytes: Buffer): boolean {
   const text = bytes.toString('latin1');
   if (bareLineEnd.test(text)) return false;
   const lineEnd = text.indexOf('\r\n');

@@ -1,30 +1,30 @@
 import type { Server, Socket } from 'node:net';
 import { type TLSSocket, Server as TlsServer } from 'node:tls';
-import { introduce, plainAddress } from './addresses.ts';
+import { plainAddress, setClientAddress } from './addresses.ts';
 import type { BalancerContext } from './context.ts';
 import { proxyFaultLogMs, proxyHeaderMs } from './limits.ts';
-import type { Places } from './places.ts';
+import type { Semaphore } from './places.ts';
 import { type ProxyHeader, parseProxyHeader } from './proxy-protocol.ts';
 
-type Listener = (socket: Socket) => void;
+type SocketHandler = (socket: Socket) => void;
 
 /**
  * Puts the PROXY header in front of all that a server does with a new connection, a TLS handshake included. Only those
  * who are trusted are asked for one, and nobody is served who owes it: there is no guessing by what comes first.
  * `waiting`: the places of those that owe it still.
  */
-export function expectProxyHeaders(
+export function acceptProxyProtocol(
   server: Server,
   { cluster, log }: Pick<BalancerContext, 'cluster' | 'log'>,
-  waiting: Places,
+  waiting: Semaphore,
 ): void {
-  const listeners = server.listeners('connection') as Listener[];
+  const listeners = server.listeners('connection') as SocketHandler[];
   server.removeAllListeners('connection');
-  const admit: Listener = (socket) => {
+  const admit: SocketHandler = (socket) => {
     for (const listener of listeners) listener.call(server, socket);
   };
-  const faults = new Faults(log);
-  const handshakes = server instanceof TlsServer ? new Handshakes(server) : null;
+  const faults = new ProxyErrorLog(log);
+  const handshakes = server instanceof TlsServer ? new TlsAddressMap(server) : null;
   server.on('connection', (socket: Socket) => {
     const { settings } = cluster;
     const address = plainAddress(socket.remoteAddress);
@@ -44,7 +44,7 @@ export function expectProxyHeaders(
         if (header.why !== null) faults.note(address, header.why);
         return;
       }
-      introduce(socket, header.address, header.bytes);
+      setClientAddress(socket, header.address, header.bytes);
       if (header.address !== null) handshakes?.begin(socket, header.address);
       admit(socket);
     });
@@ -52,13 +52,15 @@ export function expectProxyHeaders(
 }
 
 /** `why` null: not a byte has come, as when a proxy looks whether the port is open. */
-type Read = (ProxyHeader & { readonly kind: 'header' }) | { readonly kind: 'fault'; readonly why: string | null };
+type ProxyHeaderResult =
+  | (ProxyHeader & { readonly kind: 'header' })
+  | { readonly kind: 'fault'; readonly why: string | null };
 
 /** Takes the header off a connection's bytes and leaves the rest in it. */
-function readHeader(socket: Socket, done: (read: Read) => void): void {
+function readHeader(socket: Socket, done: (read: ProxyHeaderResult) => void): void {
   let bytes: Buffer = Buffer.alloc(0);
   let isDone = false;
-  const finish = (read: Read): void => {
+  const finish = (read: ProxyHeaderResult): void => {
     if (isDone) return;
     isDone = true;
     clearTimeout(timer);
@@ -93,13 +95,13 @@ function readHeader(socket: Socket, done: (read: Read) => void): void {
  * Carries addresses over a handshake: a TLS socket does not tell which connection it runs on, but both have the same
  * two ends, and no two open connections have.
  */
-class Handshakes {
+class TlsAddressMap {
   readonly #addresses = new Map<string, string>();
 
   constructor(server: TlsServer) {
     server.prependListener('secureConnection', (secure: TLSSocket) => {
       const address = this.#addresses.get(endsOf(secure));
-      if (address !== undefined) introduce(secure, address, 0);
+      if (address !== undefined) setClientAddress(secure, address, 0);
     });
   }
 
@@ -114,7 +116,7 @@ const endsOf = ({ remoteAddress, remotePort, localAddress, localPort }: Socket):
   `${remoteAddress} ${remotePort} ${localAddress} ${localPort}`;
 
 /** Tells of connections without a valid header: a proxy that is set up wrongly makes one after the other. */
-class Faults {
+class ProxyErrorLog {
   readonly #log: BalancerContext['log'];
   #toldAt = Number.NEGATIVE_INFINITY;
   #untold = 0;

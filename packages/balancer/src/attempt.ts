@@ -1,11 +1,11 @@
 import type { ViewNumber, WorkerVerdict } from '@limpet/core';
-import type { AnswerHead } from './answer-head.ts';
-import type { BodyPiece } from './body-piece.ts';
+import type { ResponseHead } from './answer-head.ts';
+import type { BodyChunk } from './body-piece.ts';
 
 /** How an attempt ended. */
 export type AttemptResult =
   /** Held whole, nothing out yet. */
-  | { readonly kind: 'held'; readonly head: AnswerHead; readonly body: readonly BodyPiece[] }
+  | { readonly kind: 'held'; readonly head: ResponseHead; readonly body: readonly BodyChunk[] }
   /** Relayed as it came, to its end. */
   | { readonly kind: 'relayed' }
   | { readonly kind: 'refused'; readonly view: ViewNumber | null }

@@ -1,6 +1,6 @@
 import { setFlagsFromString } from 'node:v8';
-import { Holder } from './holder.ts';
-import { parseRun, type Run } from './run.ts';
+import { PortHolder } from './holder.ts';
+import { type BalancerIdentity, parseIdentity } from './run.ts';
 
 /** The entry of a balancer process, or of the port's holder: `LIMPET_RUN` says who it is, descriptor 3 is the listening socket. */
 
@@ -10,7 +10,7 @@ setFlagsFromString('--no-allocation-site-pretenuring');
 // Buffers are freed here, not by a helper thread: on busy processors it comes late, and they pile up (decision 0127).
 setFlagsFromString('--no-concurrent-array-buffer-sweeping');
 
-const run = parseRun(process.env.LIMPET_RUN);
+const run = parseIdentity(process.env.LIMPET_RUN);
 delete process.env.LIMPET_RUN;
 if (run === null) {
   process.stderr.write('this file is started by limpet start\n');
@@ -24,9 +24,9 @@ process.on('SIGHUP', () => {});
 process.on('SIGTERM', await begin(run));
 
 /** Gives what ends it in good order. A holder has little to do and loads little. */
-async function begin(me: Run): Promise<() => void> {
+async function begin(me: BalancerIdentity): Promise<() => void> {
   const onEnd = (code: number): never => process.exit(code);
   if (me.role === 'balancer') return (await import('./process.ts')).startBalancer(me, onEnd);
-  const holder = new Holder(me, onEnd);
+  const holder = new PortHolder(me, onEnd);
   return () => holder.end();
 }

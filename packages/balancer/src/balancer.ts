@@ -1,42 +1,51 @@
 import type { AddressInfo, ListenOptions } from 'node:net';
 import {
+  CrashSuspects,
   clientLimitsDefault,
   type FromSupervisor,
   planNodeConnections,
   planUpstreamConnections,
-  Suspects,
   sipKey,
   type ToSupervisor,
   unreachable,
   type Welcome,
 } from '@limpet/core';
-import { dial, every, type Link, Prover, readOpenFilesMax, socketPath, watchUse, whoOf } from '@limpet/transport';
+import {
+  dial,
+  every,
+  type Link,
+  Prover,
+  peerNameOf,
+  readOpenFilesMax,
+  socketPath,
+  watchUsage,
+} from '@limpet/transport';
 import { AccessLog } from './access-log.ts';
-import { BodyRoom } from './body-room.ts';
-import { Cluster, type Settings } from './cluster.ts';
+import { BodyBufferLimit } from './body-room.ts';
+import { type BalancerSettings, ClusterState } from './cluster.ts';
 import { ConnectionBudget } from './connection-budget.ts';
 import type { BalancerContext } from './context.ts';
-import { Front } from './front.ts';
-import { RetryLane, SerialLane } from './lane.ts';
+import { HttpListener } from './front.ts';
+import { CrashQuarantine, RetryBudget } from './lane.ts';
 import {
-  bodyRoomBytesMax,
+  bodyBufferBytesMax,
   orphanGraceMs,
   proxyWaitingMax,
-  sessionLookMs,
+  sessionCheckMs,
   statsMs,
   trafficMs,
   tunnelsMax,
 } from './limits.ts';
-import type { Log } from './log.ts';
-import { Orphanage } from './orphanage.ts';
-import { Places, Tally } from './places.ts';
+import type { Logger } from './log.ts';
+import { OrphanTimer } from './orphanage.ts';
+import { OpenCounter, Semaphore } from './places.ts';
 import { Pools } from './pools/pools.ts';
 import { probe } from './probe.ts';
 import { SessionRequests } from './session-requests.ts';
 import { spawnSibling } from './spawn.ts';
 import { Tls } from './tls.ts';
 import { Traffic } from './traffic.ts';
-import { type Upstream, Upstreams } from './upstreams.ts';
+import { type NodeConnections, NodeConnectionTable } from './upstreams.ts';
 import { UserLoads } from './user-load.ts';
 
 export interface BalancerOptions {
@@ -49,12 +58,12 @@ export interface BalancerOptions {
   readonly listen: ListenOptions & { readonly fd?: number };
   /** Where those connect that are to be told where TLS is, if anybody is. */
   readonly redirect: ListenOptions & { readonly fd?: number };
-  readonly log: Log & { level?: string };
+  readonly log: Logger & { level?: string };
   /** Other bounds than those of limits.ts. */
   readonly bounds?: {
     readonly tunnels?: number;
     readonly proxyWaiting?: number;
-    readonly bodyRoom?: number;
+    readonly bodyBufferLimit?: number;
     /** Connections to all nodes and upstreams. */
     readonly connections?: number;
   };
@@ -70,16 +79,16 @@ const resetEveryMs = 5;
 /** A balancer: follows the supervisor's views over the control link and serves clients, with or without a supervisor. */
 export class Balancer {
   readonly #options: BalancerOptions;
-  readonly #cluster: Cluster;
-  readonly #upstreams: Upstreams;
+  readonly #cluster: ClusterState;
+  readonly #upstreams: NodeConnectionTable;
   readonly #context: BalancerContext;
   /** Null before it is known what is spoken to clients. */
-  #front: Front | null = null;
+  #front: HttpListener | null = null;
   readonly #link: Link<FromSupervisor, ToSupervisor>;
   readonly #stopReports: readonly (() => void)[];
-  readonly #use = watchUse();
+  readonly #use = watchUsage();
   readonly #users = new UserLoads();
-  readonly #orphanage: Orphanage;
+  readonly #orphanTimer: OrphanTimer;
   readonly #prover: Prover;
   #proofKey: Uint8Array | null = null;
   #isStarted = false;
@@ -91,13 +100,13 @@ export class Balancer {
   constructor(options: BalancerOptions) {
     this.#options = options;
     const budget = this.#planBudget(options);
-    this.#upstreams = new Upstreams(
+    this.#upstreams = new NodeConnectionTable(
       options.sockets,
       () => this.#cluster.settings?.lane ?? 'auto',
       budget,
       () => planNodeConnections(this.#cluster.settings?.balancers ?? 1, readOpenFilesMax()),
     );
-    this.#cluster = new Cluster((view) => {
+    this.#cluster = new ClusterState((view) => {
       this.#upstreams.keepOnly(view);
       // Whoever leaves in this view is told to end only when no balancer sends it anything any more.
       setImmediate(() => this.#tellStats());
@@ -105,14 +114,14 @@ export class Balancer {
     this.#context = {
       cluster: this.#cluster,
       upstreams: this.#upstreams,
-      suspects: new Suspects(),
-      lane: new SerialLane(),
+      suspects: new CrashSuspects(),
+      lane: new CrashQuarantine(),
       sessions: new SessionRequests(),
-      retries: new RetryLane(),
-      tunnels: new Places(options.bounds?.tunnels ?? tunnelsMax),
+      retries: new RetryBudget(),
+      tunnels: new Semaphore(options.bounds?.tunnels ?? tunnelsMax),
       budget,
-      answers: new Tally(),
-      bodies: new BodyRoom(options.bounds?.bodyRoom ?? bodyRoomBytesMax),
+      responses: new OpenCounter(),
+      bodies: new BodyBufferLimit(options.bounds?.bodyBufferLimit ?? bodyBufferBytesMax),
       pools: new Pools(
         options.log,
         {
@@ -130,15 +139,15 @@ export class Balancer {
     this.#stopReports = [
       every(statsMs, () => this.#tellStats()),
       every(trafficMs, () => this.#tellTraffic()),
-      every(sessionLookMs, () => this.#context.sessions.look()),
+      every(sessionCheckMs, () => this.#context.sessions.look()),
     ];
     // An orphan keeps serving with the last view for a while; for ever it would hold the port against its successor.
-    this.#orphanage = new Orphanage(() => this.stop(orphanGraceMs));
-    this.#prover = new Prover(whoOf({ role: 'balancer', ...options }), () => this.#proofKey);
+    this.#orphanTimer = new OrphanTimer(() => this.stop(orphanGraceMs));
+    this.#prover = new Prover(peerNameOf({ role: 'balancer', ...options }), () => this.#proofKey);
     this.#link = dial<FromSupervisor, ToSupervisor>(socketPath(options.sockets, 'control'), {
       open: () => this.#greet(),
       message: (message) => this.#take(message),
-      close: () => this.#orphanage.lost(),
+      close: () => this.#orphanTimer.lost(),
     });
   }
 
@@ -207,7 +216,7 @@ export class Balancer {
     // The last second counts, too.
     this.#tellTraffic();
     this.#context.accessLog.close();
-    this.#orphanage.end();
+    this.#orphanTimer.end();
     this.#link.close();
     this.#front?.close();
     await Promise.all([this.#upstreams.close(), this.#context.pools.destroy()]);
@@ -242,7 +251,7 @@ export class Balancer {
     if (!this.#prover.isProven) return;
     switch (message.kind) {
       case 'welcome':
-        this.#orphanage.found(message.orphanMs);
+        this.#orphanTimer.found(message.orphanMs);
         this.#proofKey = message.proofKey;
         this.#cluster.welcome(message);
         this.#followPools(message);
@@ -255,7 +264,7 @@ export class Balancer {
         if (this.#isReady) this.#tell({ kind: 'ready', notes: [] });
         return;
       case 'spawn':
-        spawnSibling(message, this.#cluster.settings?.redirectsTo != null, (answer) => this.#tell(answer));
+        spawnSibling(message, this.#cluster.settings?.redirectsTo != null, (response) => this.#tell(response));
         return;
       case 'views':
         this.#cluster.tell(message);
@@ -314,10 +323,10 @@ export class Balancer {
   }
 
   /** Throws LIMPET_TLS. */
-  #listen(settings: Settings): void {
+  #listen(settings: BalancerSettings): void {
     const { log, listen, redirect, bounds } = this.#options;
     const tls = settings.tls.length === 0 ? null : new Tls(settings, log);
-    const front = new Front(this.#context, tls, new Places(bounds?.proxyWaiting ?? proxyWaitingMax), {
+    const front = new HttpListener(this.#context, tls, new Semaphore(bounds?.proxyWaiting ?? proxyWaitingMax), {
       isCrowded: () => this.#upstreams.isCrowded || this.#context.pools.isCrowded,
       request: () => this.#tellBusy(),
       error: (error) => this.#fail(error),
@@ -341,7 +350,7 @@ export class Balancer {
     this.#tell({ kind: 'probed', sequence: message.sequence, ok });
   }
 
-  #tellReset(upstream: Upstream): void {
+  #tellReset(upstream: NodeConnections): void {
     const nowMs = performance.now();
     if (nowMs - upstream.resetToldAt < resetEveryMs) return;
     upstream.resetToldAt = nowMs;

@@ -26,10 +26,10 @@ describe('bodies', () => {
       });
     });
     const body = randomBytes(1_000_000);
-    const answer = await raw(port, get('/', [`Content-Length: ${body.length}`], 'POST'), body);
-    expect(answer.body).toBe(createHash('sha256').update(body).digest('hex'));
+    const response = await raw(port, get('/', [`Content-Length: ${body.length}`], 'POST'), body);
+    expect(response.body).toBe(createHash('sha256').update(body).digest('hex'));
     expect(atAdmission).toBeLessThanOrEqual(2 * 65_536);
-    expect(answer.text).not.toContain(' 102 ');
+    expect(response.text).not.toContain(' 102 ');
   });
 
   test('long upload refused with 421: sent whole to the next member', async () => {
@@ -51,8 +51,8 @@ describe('bodies', () => {
     const body = randomBytes(300_000);
     const lines = [`Cookie: JSESSIONID=${cluster.sessionAt(n1)}`, 'Transfer-Encoding: chunked'];
     const chunked = Buffer.concat([Buffer.from(`${body.length.toString(16)}\r\n`), body, Buffer.from('\r\n0\r\n\r\n')]);
-    const answer = await raw(port, get('/', lines, 'POST'), chunked);
-    expect(answer.body).toBe('300000');
+    const response = await raw(port, get('/', lines, 'POST'), chunked);
+    expect(response.body).toBe('300000');
   });
 
   test('early answer to a long upload: the client sees it', async () => {
@@ -62,8 +62,8 @@ describe('bodies', () => {
       response.end('too large');
     });
     const body = Buffer.alloc(5_000_000);
-    const answer = await raw(port, get('/', [`Content-Length: ${body.length}`], 'POST'), body);
-    expect(answer.status).toBe(413);
-    expect(answer.body).toBe('too large');
+    const response = await raw(port, get('/', [`Content-Length: ${body.length}`], 'POST'), body);
+    expect(response.status).toBe(413);
+    expect(response.body).toBe('too large');
   });
 });

@@ -2,10 +2,10 @@
  * A piece of a response's body. A small body that arrives with its head is a string with one character for each byte: V8 makes that in its young
  * generation, while a Buffer needs memory outside the heap.
  */
-export type BodyPiece = Buffer | string;
+export type BodyChunk = Buffer | string;
 
 /** Node writes a string of up to this length from the stack. */
 export const textBytesMax = 16 * 1024;
 
-export const bufferOf = (piece: BodyPiece): Buffer =>
+export const bufferOf = (piece: BodyChunk): Buffer =>
   typeof piece === 'string' ? Buffer.from(piece, 'latin1') : piece;

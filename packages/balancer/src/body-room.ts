@@ -1,11 +1,11 @@
 /** A body that is being read. */
-interface Tenant {
+interface BufferedBody {
   bytes: number;
   readonly giveUp: () => void;
 }
 
 /** What one body has of the room. */
-export interface Share {
+export interface BufferReservation {
   take(bytes: number): void;
   leave(): void;
 }
@@ -15,10 +15,10 @@ export interface Share {
  * too slow, and a connection of HTTP/2 a hundred of them. When there is no more room, the body that began first is given up:
  * others have come and gone meanwhile.
  */
-export class BodyRoom {
+export class BodyBufferLimit {
   readonly #bytesMax: number;
   /** Oldest first. */
-  readonly #tenants = new Set<Tenant>();
+  readonly #tenants = new Set<BufferedBody>();
   #bytes = 0;
 
   constructor(bytesMax: number) {
@@ -30,28 +30,28 @@ export class BodyRoom {
   }
 
   /** `giveUp`: called at most once, when the body has to go. It has left by then. */
-  enter(giveUp: () => void): Share {
-    const tenant: Tenant = { bytes: 0, giveUp };
-    this.#tenants.add(tenant);
+  enter(giveUp: () => void): BufferReservation {
+    const body: BufferedBody = { bytes: 0, giveUp };
+    this.#tenants.add(body);
     return {
       take: (bytes) => {
-        tenant.bytes += bytes;
+        body.bytes += bytes;
         this.#bytes += bytes;
         this.#makeRoom();
       },
-      leave: () => this.#leave(tenant),
+      leave: () => this.#leave(body),
     };
   }
 
   #makeRoom(): void {
-    for (const tenant of this.#tenants) {
+    for (const body of this.#tenants) {
       if (this.#bytes <= this.#bytesMax) return;
-      this.#leave(tenant);
-      tenant.giveUp();
+      this.#leave(body);
+      body.giveUp();
     }
   }
 
-  #leave(tenant: Tenant): void {
-    if (this.#tenants.delete(tenant)) this.#bytes -= tenant.bytes;
+  #leave(body: BufferedBody): void {
+    if (this.#tenants.delete(body)) this.#bytes -= body.bytes;
   }
 }

@@ -1,13 +1,13 @@
-import { nodeIdAt, parseRequestId, Suspects, type View, type Welcome } from '@limpet/core';
+import { CrashSuspects, nodeIdAt, parseRequestId, type View, type Welcome } from '@limpet/core';
 import { afterEach, describe, expect, test } from 'vitest';
-import { Cluster } from './cluster.ts';
+import { ClusterState } from './cluster.ts';
 import { ConnectionBudget } from './connection-budget.ts';
-import { RetryLane, SerialLane } from './lane.ts';
+import { CrashQuarantine, RetryBudget } from './lane.ts';
 import { queueMax, waitersMax } from './limits.ts';
 import type { NodeContext, SendToNode } from './node-router.ts';
-import { forwardOwnRequest, NoClient } from './own-request.ts';
+import { forwardInternalRequest, NullDownstream } from './own-request.ts';
 import { SessionRequests } from './session-requests.ts';
-import { Upstream } from './upstreams.ts';
+import { NodeConnections } from './upstreams.ts';
 
 /** Every queue met exactly and exceeded by one; the lanes in lane.test.ts, pipelined requests in test/http. */
 
@@ -31,13 +31,13 @@ const welcome: Welcome = {
 };
 
 const connectionsMax = 100;
-const upstreams: Upstream[] = [];
+const upstreams: NodeConnections[] = [];
 afterEach(async () => {
   for (const upstream of upstreams.splice(0)) await upstream.destroy();
 });
 
-function startCluster(views: readonly View[]): Cluster {
-  const cluster = new Cluster(() => {});
+function startCluster(views: readonly View[]): ClusterState {
+  const cluster = new ClusterState(() => {});
   cluster.welcome(welcome);
   cluster.tell({ kind: 'views', views, deaths: [] });
   return cluster;
@@ -46,34 +46,39 @@ function startCluster(views: readonly View[]): Cluster {
 interface Plan {
   readonly fault?: Error;
   readonly method?: string;
-  readonly cluster?: Cluster;
-  readonly client?: NoClient;
+  readonly cluster?: ClusterState;
+  readonly client?: NullDownstream;
 }
 
 /** One request to a member with so many under way, which answers at once. */
 async function forward(
   inFlight: number,
-  { fault, method = 'POST', cluster = startCluster([view]), client = new NoClient() }: Plan = {},
+  { fault, method = 'POST', cluster = startCluster([view]), client = new NullDownstream() }: Plan = {},
 ): Promise<{ readonly sent: number; readonly end: unknown }> {
-  const upstream = new Upstream(member, '/nowhere', () => 'auto', new ConnectionBudget(() => connectionsMax));
+  const upstream = new NodeConnections(member, '/nowhere', () => 'auto', new ConnectionBudget(() => connectionsMax));
   upstreams.push(upstream);
   upstream.inFlight = inFlight;
-  const shared: NodeContext<Upstream> = {
+  const shared: NodeContext<NodeConnections> = {
     cluster,
     upstreams: { get: () => upstream, inFlight: () => upstream.inFlight },
-    ...{ suspects: new Suspects(), lane: new SerialLane(), retries: new RetryLane(), sessions: new SessionRequests() },
+    ...{
+      suspects: new CrashSuspects(),
+      lane: new CrashQuarantine(),
+      retries: new RetryBudget(),
+      sessions: new SessionRequests(),
+    },
     log: { debug: () => {}, warn: () => {}, error: () => {} },
     reset: () => {},
   };
   let sent = 0;
-  const send: SendToNode<Upstream> = (_to, _note, listener) => {
+  const send: SendToNode<NodeConnections> = (_to, _note, listener) => {
     if (fault !== undefined) throw fault;
     sent += 1;
     listener.attemptEnded({ kind: 'relayed' });
   };
   const id = parseRequestId('a'.repeat(32));
   if (id === null) throw new Error('no request id');
-  const end = await forwardOwnRequest(
+  const end = await forwardInternalRequest(
     shared,
     { id, session: null, method, path: '/', declared: false },
     send,
@@ -99,7 +104,7 @@ describe('queues of the balancer', () => {
   test('the client leaves while its request waits for a view: what may be asked again is not sent, a POST is', async () => {
     const sentOf = async (method: string): Promise<number> => {
       const cluster = startCluster([]);
-      const client = new NoClient();
+      const client = new NullDownstream();
       const travels = forward(0, { method, cluster, client });
       client.isGone = true;
       cluster.tell({ kind: 'views', views: [view], deaths: [] });

@@ -5,7 +5,7 @@ import type { TLSSocket, Server as TlsServer } from 'node:tls';
  * nobody reads there any more, nobody is told, and a client could leave as many such connections open as it likes.
  * The event is Node's own, and undocumented; `hostile.long.test.ts` leaves connections behind without it.
  */
-export function closeBroken(server: TlsServer): void {
+export function closeOnTlsError(server: TlsServer): void {
   // Once for each connection: it comes here again behind each upgrade that is not spoken.
   server.on('secureConnection', (secure: TLSSocket) => secure.off('_tlsError', close).on('_tlsError', close));
 }

@@ -1,8 +1,8 @@
 import { createServer } from 'node:http';
 import { Duplex } from 'node:stream';
 import type { ClientLimits } from '@limpet/core';
-import { breakOff } from './refusal.ts';
-import type { Turn } from './turns.ts';
+import { abortConnection } from './refusal.ts';
+import type { PipelinedRequest } from './turns.ts';
 
 /**
  * Bounds the extensions of a body in chunks, over all its chunks: Node's parser bounds those of one, so that a body could be
@@ -18,11 +18,14 @@ import type { Turn } from './turns.ts';
  * Newer versions of Node join the chunks of a packet: each byte can then have been one of its own, and a body is refused only for more
  * extensions than the limit and 20 times its content.
  */
-export function boundExtensions(turn: Turn, limits: () => Pick<ClientLimits, 'chunkExtensionBytes'>): void {
+export function limitChunkExtensions(
+  turn: PipelinedRequest,
+  limits: () => Pick<ClientLimits, 'chunkExtensionBytes'>,
+): void {
   const { request, body } = turn;
   if (request.headers['transfer-encoding'] === undefined) return;
   const { socket } = request;
-  const count = new Extensions();
+  const count = new ChunkExtensionCounter();
   // Not sooner: Node lets other work run between two pieces of a packet, when the rest of it has come and has not been read.
   setImmediate(() => count.begin(socket.bytesRead, request.readableLength));
   let isDue = false;
@@ -38,7 +41,7 @@ export function boundExtensions(turn: Turn, limits: () => Pick<ClientLimits, 'ch
       if (request.readableLength > 0 || socket.readableLength > 0) return;
       const { chunkExtensionBytes } = limits();
       if (chunkExtensionBytes > 0 && count.bytesAt(socket.bytesRead) > chunkExtensionBytes)
-        breakOff(socket, 'LIMPET_CHUNK_EXTENSIONS');
+        abortConnection(socket, 'LIMPET_CHUNK_EXTENSIONS');
     });
   };
 }
@@ -48,7 +51,7 @@ let areJoined = true;
 export const joinsChunks = (): boolean => areJoined;
 
 /** Asks Node's parser by a request that nobody sent: a later version of an older line may do the same. */
-export function learnJoining(): void {
+export function detectChunkJoining(): void {
   const server = createServer((request, response) => {
     request.once('data', ({ length }: Buffer) => {
       areJoined = length > 1;
@@ -65,7 +68,7 @@ const sizeDigits = 16;
 /** Behind a size, and behind the content of its chunk. */
 const lineEndsBytes = 4;
 
-class Extensions {
+class ChunkExtensionCounter {
   /** What had come of the connection before anything is counted. */
   #startBytes = 0;
   /** Content that had come by then, and was not read yet. */

@@ -3,14 +3,14 @@ import { Server } from 'node:net';
 /** A turn of the event loop this short leaves hardly anybody the time to come between the look at the queue and the close. */
 const shortTurnMs = 0.1;
 /** Where new connections never cease, some are refused in the end. */
-const patienceMs = 250;
+const timeoutMs = 250;
 
 /**
  * Closes listening sockets, then calls `done`. Closing the last descriptor resets what the kernel has queued and nobody has accepted, and
  * Node accepts one connection per turn: so it waits for a short turn in which nobody came.
  */
 export function closePorts(servers: readonly Server[], done: () => void): void {
-  const latestMs = performance.now() + patienceMs;
+  const latestMs = performance.now() + timeoutMs;
   let turnBeganMs = Number.NEGATIVE_INFINITY;
   let hasArrival = false;
   const arrived = (): void => {

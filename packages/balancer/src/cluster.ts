@@ -31,18 +31,18 @@ import {
   type Welcome,
 } from '@limpet/core';
 import { readOpenFilesMax } from '@limpet/transport';
-import { createTrust, type Trust } from './addresses.ts';
+import { createTrustedProxies, type TrustedProxies } from './addresses.ts';
 import { clientIdleMs, deathsKept, waitersMax } from './limits.ts';
 
 /** Settings from the supervisor, ready for use. */
-export interface Settings extends SessionNames {
+export interface BalancerSettings extends SessionNames {
   readonly deadlineMs: number;
-  readonly trust: Trust;
+  readonly trust: TrustedProxies;
   readonly clientLimits: ClientLimits;
   /** Of the cluster: together they must not take all file descriptors of a node. */
   readonly balancers: number;
   /** Whether many clients share this address, so that their connections are not counted together. */
-  readonly isShared: Trust;
+  readonly isShared: TrustedProxies;
   /** Connections from those who are trusted begin with a header of the PROXY protocol. */
   readonly proxyProtocol: boolean;
   /** Where clients are told whether requests are served. */
@@ -73,15 +73,15 @@ export interface Settings extends SessionNames {
 
 const oneVersion: VersionPlan = { ...noVersionRules, main: 'v1', arms: { v1: 0 } };
 
-interface Waiter {
+interface StateWaiter {
   readonly isMet: () => boolean;
   readonly done: (met: boolean) => void;
   readonly timer: NodeJS.Timeout;
 }
 
 /** What the supervisor has told, and waiting for what it will tell. Keeps the last view when the supervisor is gone. */
-export class Cluster {
-  #settings: Settings | null = null;
+export class ClusterState {
+  #settings: BalancerSettings | null = null;
   #rankKey: Uint8Array | null = null;
   #isBest: HomeTest | null = null;
   #table: RoutingTable | null = null;
@@ -91,14 +91,14 @@ export class Cluster {
   readonly #deaths = new Map<string, Death>();
   /** Addresses of the members that are suspect. */
   #suspects: ReadonlySet<string> = new Set();
-  readonly #waiters = new Set<Waiter>();
+  readonly #waiters = new Set<StateWaiter>();
   readonly #onView: (view: View) => void;
 
   constructor(onView: (view: View) => void) {
     this.#onView = onView;
   }
 
-  get settings(): Settings | null {
+  get settings(): BalancerSettings | null {
     return this.#settings;
   }
 
@@ -156,10 +156,10 @@ export class Cluster {
       headerName: welcome.headerName?.toLowerCase() ?? null,
       macKeys,
       deadlineMs: welcome.deadlineMs,
-      trust: createTrust(welcome.trustProxy ?? []),
+      trust: createTrustedProxies(welcome.trustProxy ?? []),
       clientLimits,
       balancers: welcome.balancers ?? 1,
-      isShared: createTrust([...clientLimits.sharedAddresses, ...(welcome.trustProxy ?? [])]),
+      isShared: createTrustedProxies([...clientLimits.sharedAddresses, ...(welcome.trustProxy ?? [])]),
       proxyProtocol: welcome.proxyProtocol ?? false,
       healthPath: welcome.healthPath ?? null,
       keepAliveMs: welcome.keepAliveMs ?? clientIdleMs,
@@ -210,7 +210,7 @@ export class Cluster {
         this.#waiters.delete(waiter);
         done(isMet());
       }, ms);
-      const waiter: Waiter = { isMet, done, timer };
+      const waiter: StateWaiter = { isMet, done, timer };
       this.#waiters.add(waiter);
     });
   }
@@ -241,11 +241,11 @@ export class Cluster {
 }
 
 /** The waiting Limpet may add to one request, over all its attempts. */
-export class Patience {
+export class WaitBudget {
   #leftMs: number;
-  readonly #cluster: Cluster;
+  readonly #cluster: ClusterState;
 
-  constructor(cluster: Cluster, totalMs: number) {
+  constructor(cluster: ClusterState, totalMs: number) {
     this.#cluster = cluster;
     this.#leftMs = totalMs;
   }

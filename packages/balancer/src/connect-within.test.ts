@@ -5,6 +5,6 @@ test('connections: all are taken, and read by undici: a request that waits gets 
   const cluster = new TestCluster({ nodes: 2, welcome: { lane: 'careful' }, bounds: { connections: 2 } });
   onTestFinished(() => cluster.close());
   const port = await cluster.start((_, response) => void setTimeout(() => response.end('page'), 20));
-  const answers = await Promise.all(Array.from({ length: 8 }, () => raw(port, get('/'))));
-  expect(answers.map(({ body }) => body)).toEqual(answers.map(() => 'page'));
+  const responses = await Promise.all(Array.from({ length: 8 }, () => raw(port, get('/'))));
+  expect(responses.map(({ body }) => body)).toEqual(responses.map(() => 'page'));
 });

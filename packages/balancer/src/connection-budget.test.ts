@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { type Borrower, ConnectionBudget } from './connection-budget.ts';
+import { type BudgetConsumer, ConnectionBudget } from './connection-budget.ts';
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
@@ -24,7 +24,7 @@ test('connections: one node has as many as it may, all together as many as there
 test('connections: all are taken, some of them idle: an idle one is closed for the request that waits', async () => {
   const whole = new ConnectionBudget(() => 2);
   const idle = [whole.take(), whole.take()];
-  const lender: Borrower = {
+  const lender: BudgetConsumer = {
     serve: () => {},
     closeIdle: () => {
       const close = idle.shift();

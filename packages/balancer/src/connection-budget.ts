@@ -3,7 +3,7 @@ const nearShare = 0.9;
 const calmShare = 0.5;
 
 /** A group of connections that shares the budget. */
-export interface Borrower {
+export interface BudgetConsumer {
   /** Called when a connection may have come free: takes it for a request that waits. */
   serve(): void;
   /** Closes an idle connection; false: there is none. */
@@ -18,8 +18,8 @@ export class ConnectionBudget {
   readonly #max: () => number;
   readonly #whole: ConnectionBudget | null;
   readonly #near: (taken: number, max: number) => void;
-  readonly #borrowers = new Set<Borrower>();
-  readonly #waiting = new Set<Borrower>();
+  readonly #borrowers = new Set<BudgetConsumer>();
+  readonly #waiting = new Set<BudgetConsumer>();
   #taken = 0;
   #isNear = false;
   #isWaking = false;
@@ -72,7 +72,7 @@ export class ConnectionBudget {
   }
 
   /** Takes part until the result is called: its idle connections are closed when others wait. */
-  join(borrower: Borrower): () => void {
+  join(borrower: BudgetConsumer): () => void {
     this.#borrowers.add(borrower);
     const leave = this.#whole?.join(borrower);
     return () => {
@@ -82,7 +82,7 @@ export class ConnectionBudget {
   }
 
   /** Has the borrower served once a connection has closed; an idle one of another is closed for that. */
-  wait(borrower: Borrower): void {
+  wait(borrower: BudgetConsumer): void {
     // Where this part has as many as it may, no connection that another part closes is of use.
     if (this.#whole !== null && this.#taken < this.#max()) {
       this.#whole.wait(borrower);
@@ -93,7 +93,7 @@ export class ConnectionBudget {
   }
 
   /** Takes the wish to be served back. */
-  forget(borrower: Borrower): void {
+  forget(borrower: BudgetConsumer): void {
     this.#waiting.delete(borrower);
     this.#whole?.forget(borrower);
   }
@@ -108,7 +108,7 @@ export class ConnectionBudget {
         this.forget(borrower);
         resolve(result);
       };
-      const borrower: Borrower = {
+      const borrower: BudgetConsumer = {
         serve: () => {
           const found = this.take();
           if (found === null) this.wait(borrower);

@@ -1,12 +1,12 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { Connections, countedAs } from './connections.ts';
+import { ConnectionCounter, connectionLimitKey } from './connections.ts';
 
 const limits = { connections: 4, addressConnections: 2 };
 const nobody = () => false;
 
 test('connections: exactly as many as may be, of one address and of all; one more of either: refused', () => {
-  const connections = new Connections();
+  const connections = new ConnectionCounter();
   const admit = (address: string, isShared = nobody) => connections.admit(address, limits, isShared).kind;
   expect([admit('1.1.1.1'), admit('1.1.1.1'), admit('1.1.1.1')]).toEqual(['admitted', 'admitted', 'address-busy']);
   expect([admit('2.2.2.2'), admit('3.3.3.3'), admit('4.4.4.4')]).toEqual(['admitted', 'admitted', 'full']);
@@ -15,7 +15,7 @@ test('connections: exactly as many as may be, of one address and of all; one mor
 });
 
 test('connections: an address that many share: bounded by all only, and none of its places is left behind', () => {
-  const connections = new Connections();
+  const connections = new ConnectionCounter();
   const admissions = Array.from({ length: 5 }, () => connections.admit('1.1.1.1', limits, () => true));
   expect(admissions.map(({ kind }) => kind)).toEqual([...Array(4).fill('admitted'), 'full']);
   for (const admission of admissions) if (admission.kind === 'admitted') connections.leave(admission.key);
@@ -33,7 +33,7 @@ test.each([
   ['::1', '0:0:0:0::/64'],
   ['64:ff9b::1.2.3.4', '64:ff9b:0:0::/64'],
 ])('connections: %s: counted as %s', (address, key) => {
-  expect(countedAs(address)).toBe(key);
+  expect(connectionLimitKey(address)).toBe(key);
 });
 
 test('connections: addresses of one IPv6 network, however they are spelled: counted together', () => {
@@ -43,9 +43,9 @@ test('connections: addresses of one IPv6 network, however they are spelled: coun
       fc.array(group, { minLength: 4, maxLength: 4 }),
       fc.array(group, { minLength: 4, maxLength: 4 }),
       (front, back) => {
-        const whole = countedAs([...front, ...back].join(':'));
+        const whole = connectionLimitKey([...front, ...back].join(':'));
         expect(whole).toBe(`${front.map((one) => Number.parseInt(one, 16).toString(16)).join(':')}::/64`);
-        expect(countedAs(`${front.join(':')}::${back.at(-1)}`)).toBe(whole);
+        expect(connectionLimitKey(`${front.join(':')}::${back.at(-1)}`)).toBe(whole);
       },
     ),
   );

@@ -2,13 +2,13 @@ import { isIPv6 } from 'node:net';
 import type { ClientLimits } from '@limpet/core';
 
 /** What may be counted against a client: `key` null where its address stands for many. */
-export type Admission =
+export type ConnectionAdmission =
   | { readonly kind: 'admitted'; readonly key: string | null }
   | { readonly kind: 'address-busy' }
   | { readonly kind: 'full' };
 
 /** Counts the connections of clients: of all, and of each address. */
-export class Connections {
+export class ConnectionCounter {
   #total = 0;
   readonly #byKey = new Map<string, number>();
 
@@ -21,9 +21,9 @@ export class Connections {
     address: string,
     { connections, addressConnections }: Pick<ClientLimits, 'connections' | 'addressConnections'>,
     isShared: (address: string) => boolean,
-  ): Admission {
+  ): ConnectionAdmission {
     if (this.#total >= connections) return { kind: 'full' };
-    const key = isShared(address) ? null : countedAs(address);
+    const key = isShared(address) ? null : connectionLimitKey(address);
     if (key !== null) {
       const count = this.#byKey.get(key) ?? 0;
       if (count >= addressConnections) return { kind: 'address-busy' };
@@ -44,7 +44,7 @@ export class Connections {
 }
 
 /** Whom an address is counted as: whoever has one IPv6 address has the 2^64 of its network. */
-export function countedAs(address: string): string {
+export function connectionLimitKey(address: string): string {
   // Node's first look for one takes some 10 ms, which the first client would wait for.
   if (!address.includes(':') || !isIPv6(address)) return address;
   const [plain = ''] = address.split('%');

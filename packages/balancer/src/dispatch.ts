@@ -1,10 +1,10 @@
 import type { Dispatcher } from 'undici';
-import { type AnswerHead, readAnswerHead } from './answer-head.ts';
-import type { BodyPiece } from './body-piece.ts';
+import { type ResponseHead, readResponseHead } from './answer-head.ts';
+import type { BodyChunk } from './body-piece.ts';
 import type { Upload } from './upload.ts';
 
 /** Who writes a request and reads its answer: the part of undici's contract that is used. */
-export interface Connections {
+export interface RequestDispatcher {
   dispatch(request: WireRequest, handler: Dispatcher.DispatchHandler): unknown;
 }
 
@@ -21,15 +21,15 @@ export interface WireRequest {
 }
 
 /** Controls one exchange. Does nothing once that is over: the connection then carries another one. */
-export type Control = Pick<Dispatcher.DispatchController, 'abort' | 'pause' | 'resume'>;
+export type ExchangeController = Pick<Dispatcher.DispatchController, 'abort' | 'pause' | 'resume'>;
 
 /** Takes a response, from undici or from the fast lane's connections. */
 export interface ResponseHandler {
   /** There is a connection, and the request is about to be written. */
-  started(control: Control): void;
+  started(control: ExchangeController): void;
   /** An interim one too. */
-  head(head: AnswerHead): void;
-  data(piece: BodyPiece): void;
+  head(head: ResponseHead): void;
+  data(piece: BodyChunk): void;
   end(): void;
   failed(error: Error): void;
 }
@@ -38,7 +38,7 @@ export interface ResponseHandler {
 export const forUndici = (method: string, handler: ResponseHandler): Dispatcher.DispatchHandler => ({
   onRequestStart: (controller) => handler.started(controller),
   onResponseStart: ({ rawHeaders }, status, _, statusText = '') =>
-    handler.head(readAnswerHead(method, status, statusText, (rawHeaders ?? []) as readonly (string | Buffer)[])),
+    handler.head(readResponseHead(method, status, statusText, (rawHeaders ?? []) as readonly (string | Buffer)[])),
   onResponseData: (_, piece) => handler.data(piece),
   onResponseEnd: () => handler.end(),
   onResponseError: (_, error) => handler.failed(error),

@@ -2,12 +2,12 @@ import type { Server, Socket } from 'node:net';
 import { Server as TlsServer } from 'node:tls';
 import type { ClientLimits } from '@limpet/core';
 import { addressOf } from './addresses.ts';
-import type { Connections } from './connections.ts';
+import type { ConnectionCounter } from './connections.ts';
 import { refusedMax } from './limits.ts';
 import { refuseBytes } from './refusal.ts';
 
 /** What is asked at the door; read for each connection anew. */
-export interface DoorSettings {
+export interface ConnectionLimitSettings {
   readonly clientLimits: Pick<ClientLimits, 'connections' | 'addressConnections'>;
   /** Whether many clients share this address. */
   readonly isShared: (address: string) => boolean;
@@ -17,7 +17,7 @@ export interface DoorSettings {
  * Closes the connection of a client that has no address: it had reset it before anybody looked. What it has sent can still be
  * read, and would be a request from nowhere, which apps take for one of their own machine.
  */
-export function dismiss(socket: Socket): void {
+export function closeUnidentified(socket: Socket): void {
   socket.on('error', () => {});
   socket.destroy();
 }
@@ -26,10 +26,10 @@ export function dismiss(socket: Socket): void {
  * Puts the bounds of connections in front of a server: what is above them costs no parser and no handshake. `connections`
  * is the count of all doors that share these bounds. `enter` is called with each connection that is let in, `noteRefusal` with the limit that another is above.
  */
-export function guardDoor(
+export function limitConnections(
   server: Server,
-  connections: Connections,
-  settings: () => DoorSettings | null,
+  connections: ConnectionCounter,
+  settings: () => ConnectionLimitSettings | null,
   enter: (socket: Socket) => void,
   noteRefusal: (limit: 'connections' | 'addressConnections') => void = () => {},
 ): void {
@@ -56,7 +56,7 @@ export function guardDoor(
     // A socket that was in already comes again when an upgrade is not spoken.
     if (clientLimits !== undefined && isShared !== undefined && !inside.has(socket)) {
       const address = addressOf(socket);
-      if (address === '') return dismiss(socket);
+      if (address === '') return closeUnidentified(socket);
       const admission = connections.admit(address, clientLimits, isShared);
       if (admission.kind !== 'admitted') return refuse(socket, admission.kind);
       inside.add(socket);

@@ -1,7 +1,7 @@
 import type { EventEmitter } from 'node:events';
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http';
-import type { AnswerHead } from './answer-head.ts';
-import { type BodyPiece, bufferOf } from './body-piece.ts';
+import type { ResponseHead } from './answer-head.ts';
+import { type BodyChunk, bufferOf } from './body-piece.ts';
 import { lingerMs } from './limits.ts';
 import type { Page } from './page.ts';
 
@@ -29,7 +29,7 @@ export interface Downstream {
   write(chunk: Buffer): boolean;
   end(): void;
   /** `head`, `write` and `end` at once, where that is cheaper. */
-  whole?(head: AnswerHead, body: readonly BodyPiece[]): void;
+  whole?(head: ResponseHead, body: readonly BodyChunk[]): void;
   /** Ends an answer that has begun so that the client sees that it is incomplete. */
   cut(): void;
 }
@@ -144,7 +144,7 @@ export class ClientDownstream implements Downstream {
 }
 
 /** Sends a response that has been received completely. */
-export function sendWhole(downstream: Downstream, head: AnswerHead, body: readonly BodyPiece[]): void {
+export function sendWhole(downstream: Downstream, head: ResponseHead, body: readonly BodyChunk[]): void {
   if (downstream.whole !== undefined) {
     downstream.whole(head, body);
     return;

@@ -5,7 +5,7 @@ import { codeOf, renderPage } from './page.ts';
 import type { RequestContext } from './request-context.ts';
 
 /** The end of a request: an answer of the app, a page of ours, or nobody left to tell. */
-export type End =
+export type FinalResult =
   | Extract<AttemptResult, { readonly kind: 'held' }>
   | { readonly kind: 'page'; readonly code: ErrorCode; readonly outcome: Outcome; readonly retryAfter?: number }
   /** `error`: the exception that ended it. */
@@ -13,25 +13,27 @@ export type End =
   | { readonly kind: 'done' };
 
 /** What a client is told of a request that brought no answer. */
-export interface Told {
+export interface FailureResponse {
   readonly outcome: Outcome;
   readonly status: 502 | 503 | 504;
 }
 
 /** The page that tells it. */
-export function endWith({ outcome, status }: Told): End {
+export function failureResult({ outcome, status }: FailureResponse): FinalResult {
   // It ran, or may have, and may come back all the same: it asks for no change.
   if (status === 503 && outcome !== 'not-executed')
     return { kind: 'page', code: 'LIMPET_NOT_ANSWERED', outcome, retryAfter: 1 };
-  return endOf(outcome, status === 504);
+  return resultOfOutcome(outcome, status === 504);
 }
 
 /** The page for a request whose answer was refused. */
-export const endRefused = (told: Told): End =>
-  told.outcome === 'unknown' ? { kind: 'page', code: 'LIMPET_UNKNOWN_ANSWER', outcome: 'unknown' } : endWith(told);
+export const refusedResult = (told: FailureResponse): FinalResult =>
+  told.outcome === 'unknown'
+    ? { kind: 'page', code: 'LIMPET_UNKNOWN_ANSWER', outcome: 'unknown' }
+    : failureResult(told);
 
 /** The page for an outcome. `isLate`: because a time was over. */
-export function endOf(outcome: Outcome, isLate: boolean): End {
+export function resultOfOutcome(outcome: Outcome, isLate: boolean): FinalResult {
   const code = codeOf(outcome, isLate);
   return outcome === 'not-executed' || outcome === 'running' || outcome === 'full'
     ? { kind: 'page', code, outcome, retryAfter: 1 }
@@ -39,7 +41,7 @@ export function endOf(outcome: Outcome, isLate: boolean): End {
 }
 
 /** Gives the client what it has not received yet. */
-export function sendEnd(end: End, { head, down }: RequestContext): void {
+export function sendResult(end: FinalResult, { head, down }: RequestContext): void {
   switch (end.kind) {
     case 'held':
       sendWhole(down, end.head, end.body);

@@ -1,15 +1,15 @@
 import { assert, isSafe, type WorkerVerdict } from '@limpet/core';
-import type { AnswerHead } from './answer-head.ts';
+import type { ResponseHead } from './answer-head.ts';
 import type { AttemptListener, AttemptResult } from './attempt.ts';
-import { type BodyPiece, bufferOf } from './body-piece.ts';
-import { type Connections, type Control, forUndici, type ResponseHandler } from './dispatch.ts';
+import { type BodyChunk, bufferOf } from './body-piece.ts';
+import { type ExchangeController, forUndici, type RequestDispatcher, type ResponseHandler } from './dispatch.ts';
 import type { Downstream } from './downstream.ts';
-import type { FarSide, PendingAttempt } from './far-side.ts';
+import type { PendingAttempt, UpstreamTarget } from './far-side.ts';
 import { ConnectionPool } from './fast-lane/connection-pool.ts';
 import { splitLines } from './header-lines.ts';
 import { heldBytesMax, interimMax, unreadMs } from './limits.ts';
 import type { RequestContext } from './request-context.ts';
-import { ownConnections } from './signed-connections.ts';
+import { dedicatedConnections } from './signed-connections.ts';
 import { Upload } from './upload.ts';
 
 const verdicts: ReadonlySet<string> = new Set<WorkerVerdict>([
@@ -30,7 +30,7 @@ const verdicts: ReadonlySet<string> = new Set<WorkerVerdict>([
 ]);
 
 /** Makes one attempt: sends the request, and buffers or streams the response. */
-export function exchange(request: RequestContext, side: FarSide, listener: AttemptListener): void {
+export function exchange(request: RequestContext, side: UpstreamTarget, listener: AttemptListener): void {
   if (request.upgrade === null) new Attempt(request, side, listener).start();
   else request.upgrade(side, listener);
 }
@@ -38,14 +38,14 @@ export function exchange(request: RequestContext, side: FarSide, listener: Attem
 class Attempt implements ResponseHandler, PendingAttempt {
   at = 0;
   readonly #request: RequestContext;
-  readonly #side: FarSide;
+  readonly #side: UpstreamTarget;
   readonly #down: Downstream;
   readonly #listener: AttemptListener;
-  #controller: Control | null = null;
+  #controller: ExchangeController | null = null;
   #upload: Upload | null = null;
   #timer: NodeJS.Timeout | null = null;
-  #head: AnswerHead | null = null;
-  #chunks: BodyPiece[] = [];
+  #head: ResponseHead | null = null;
+  #chunks: BodyChunk[] = [];
   #back: 'nothing' | 'head' | 'part' = 'nothing';
   #isHeld = false;
   #isOut = false;
@@ -57,7 +57,7 @@ class Attempt implements ResponseHandler, PendingAttempt {
   #isAdmitAwaited = false;
   #isByUndici = false;
 
-  constructor(request: RequestContext, side: FarSide, listener: AttemptListener) {
+  constructor(request: RequestContext, side: UpstreamTarget, listener: AttemptListener) {
     this.#request = request;
     this.#side = side;
     this.#down = request.down;
@@ -72,7 +72,7 @@ class Attempt implements ResponseHandler, PendingAttempt {
     side.attempts?.enter(this);
     try {
       const connections =
-        ownConnections(this.#down.connection, head.client, side.place, head.lines) ?? side.connections;
+        dedicatedConnections(this.#down.connection, head.client, side.place, head.lines) ?? side.connections;
       if (connections instanceof ConnectionPool) {
         assert(body.kind === 'whole', 'a long body is sent by undici');
         connections.send(head, side.lines, body.bytes, answerMs, this);
@@ -83,7 +83,7 @@ class Attempt implements ResponseHandler, PendingAttempt {
     }
   }
 
-  #dispatch(connections: Connections, answerMs: number): void {
+  #dispatch(connections: RequestDispatcher, answerMs: number): void {
     const { head, body } = this.#request;
     const { method, path } = head;
     const isLong = body.kind === 'long';
@@ -112,13 +112,13 @@ class Attempt implements ResponseHandler, PendingAttempt {
     );
   }
 
-  started(controller: Control): void {
+  started(controller: ExchangeController): void {
     this.#controller = controller;
     if (this.#isAbandoned) controller.abort(new Error('the client left'));
     else if (!this.#side.admits) this.#admit();
   }
 
-  head(received: AnswerHead) {
+  head(received: ResponseHead) {
     const head = this.#side.read(received);
     const { status } = head;
     if (status < 200 && head.fault === null) return this.#interim(head);
@@ -141,7 +141,7 @@ class Attempt implements ResponseHandler, PendingAttempt {
     else if (!this.#isHeld) this.#sendHead(head);
   }
 
-  data(chunk: BodyPiece): void {
+  data(chunk: BodyChunk): void {
     this.#back = 'part';
     if (this.#isDone) return;
     // An answer with a known end may take as long as it likes, as long as it goes on.
@@ -153,7 +153,7 @@ class Attempt implements ResponseHandler, PendingAttempt {
   end() {
     const head = this.#head;
     if (head === null || this.#isDone) return;
-    const word = ownWord(head);
+    const word = workerVerdictOf(head);
     if (word !== null) return this.#finish(word);
     if (this.#isOut) {
       this.#down.end();
@@ -174,16 +174,17 @@ class Attempt implements ResponseHandler, PendingAttempt {
     const code = codeOf(error);
     if (code === 'UND_ERR_HEADERS_TIMEOUT' || error.message === 'no answer in time')
       return this.#finish({ kind: 'late' });
-    if (this.#back === 'nothing' && isNoHttp(error)) return this.#finish({ kind: 'malformed', why: error.message });
+    if (this.#back === 'nothing' && isMalformedResponse(error))
+      return this.#finish({ kind: 'malformed', why: error.message });
     this.#finish({ kind: 'broken', back: this.#back, out: this.#isOut });
   }
 
-  #explainSize({ size }: AnswerHead): string | null {
+  #explainSize({ size }: ResponseHead): string | null {
     const most = this.#request.settings.clientLimits.answerHeadBytes;
     return size > most ? 'its head is larger than --answer-head-bytes allows' : null;
   }
 
-  #interim(head: AnswerHead) {
+  #interim(head: ResponseHead) {
     if (head.status === 102 && this.#isAdmitAwaited) return this.#admit();
     this.#interims += 1;
     if (this.#interims <= interimMax) this.#down.interim(head.status, head.lines);
@@ -199,7 +200,7 @@ class Attempt implements ResponseHandler, PendingAttempt {
     });
   }
 
-  #sendHead(head: AnswerHead): void {
+  #sendHead(head: ResponseHead): void {
     this.#isOut = true;
     this.#down.onDrain = () => this.#controller?.resume();
     this.#down.head(head.status, head.statusText, head.lines, head.isUntilClose);
@@ -255,7 +256,7 @@ class Attempt implements ResponseHandler, PendingAttempt {
 }
 
 /** What Limpet in the worker has answered instead of the app. An app's own 421 has no verdict: an answer like any other. */
-export function ownWord({ status, verdict, view }: AnswerHead): AttemptResult | null {
+export function workerVerdictOf({ status, verdict, view }: ResponseHead): AttemptResult | null {
   if (verdict === undefined) return null;
   // Nothing has run there.
   if (status === 421 && verdict === 'not-executed') return { kind: 'refused', view };
@@ -265,7 +266,7 @@ export function ownWord({ status, verdict, view }: AnswerHead): AttemptResult | 
 }
 
 /** The worker's answer is no HTTP. Not so when the connection ended in the middle of a good head. */
-export function isNoHttp(error: unknown): boolean {
+export function isMalformedResponse(error: unknown): boolean {
   const code = codeOf(error);
   if (code === 'HPE_INVALID_EOF_STATE') return false;
   return code?.startsWith('HPE_') === true || code === 'UND_ERR_HEADERS_OVERFLOW' || code === 'LIMPET_NO_ANSWER';

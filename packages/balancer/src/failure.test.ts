@@ -1,7 +1,7 @@
 import { connect } from 'node:net';
 import { type Death, type NodeId, nodeIdAt, servedMin } from '@limpet/core';
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { get, type Handler, raw, startNamed, TestCluster, until } from '../testing/harness.ts';
+import { get, raw, startNamed, TestCluster, until, type WorkerHandler } from '../testing/harness.ts';
 
 const n1 = nodeIdAt(1);
 const n2 = nodeIdAt(2);
@@ -28,7 +28,10 @@ function publishOnReset(death: (node: NodeId) => Death): void {
 }
 
 /** Dies at the first request it gets; every other worker answers with its name. */
-function dieAt(node: NodeId, ...how: ((...parts: Parameters<Handler>) => void)[]): (name: NodeId) => Handler {
+function dieAt(
+  node: NodeId,
+  ...how: ((...parts: Parameters<WorkerHandler>) => void)[]
+): (name: NodeId) => WorkerHandler {
   return (name) => (request, response) => {
     request.resume();
     if (name !== node) {
@@ -40,7 +43,7 @@ function dieAt(node: NodeId, ...how: ((...parts: Parameters<Handler>) => void)[]
   };
 }
 
-async function startWith(handlerOf: (name: NodeId) => Handler, nodes = 2, deadlineMs = 10_000): Promise<number> {
+async function startWith(handlerOf: (name: NodeId) => WorkerHandler, nodes = 2, deadlineMs = 10_000): Promise<number> {
   cluster = new TestCluster({ nodes, welcome: { deadlineMs } });
   return startNamed(cluster, handlerOf);
 }
@@ -50,8 +53,8 @@ describe('death of a worker', () => {
     const port = await startWith(dieAt(n1));
     publishOnReset(killed);
     const id = cluster.sessionAt(n1);
-    const answer = await raw(port, get('/', [`Cookie: JSESSIONID=${id}`]));
-    expect(answer.body).toBe(n2);
+    const response = await raw(port, get('/', [`Cookie: JSESSIONID=${id}`]));
+    expect(response.body).toBe(n2);
     const headers = cluster.worker(n2).received[0]?.headers;
     expect(headers?.['limpet-attempt']).toBe('2');
     expect(headers?.['limpet-prior']).toBe('nothing');
@@ -70,11 +73,11 @@ describe('death of a worker', () => {
     });
     publishOnReset(killed);
     const lines = [`Cookie: JSESSIONID=${cluster.sessionAt(n1)}`, 'Content-Length: 3', 'Accept: text/html'];
-    const answer = await raw(port, `${get('/', lines, 'POST')}abc`);
-    expect(answer.status).toBe(502);
-    expect(answer.head).toMatch(/limpet-outcome: unknown/i);
-    expect(answer.head).not.toMatch(/retry-after|limpet-verdict/i);
-    expect(answer.body).toContain('look before you repeat');
+    const response = await raw(port, `${get('/', lines, 'POST')}abc`);
+    expect(response.status).toBe(502);
+    expect(response.head).toMatch(/limpet-outcome: unknown/i);
+    expect(response.head).not.toMatch(/retry-after|limpet-verdict/i);
+    expect(response.body).toContain('look before you repeat');
     expect(cluster.worker(n2).received[0]?.headers['limpet-attempt']).toBe('2');
   });
 
@@ -84,11 +87,11 @@ describe('death of a worker', () => {
       for (const worker of cluster.workers.values()) if (worker.received.length > 0) worker.die();
     });
     publishOnReset(killed);
-    const answer = await raw(port, `${get('/', ['Content-Length: 3'], 'POST')}abc`);
-    expect(answer.status).toBe(502);
-    expect(answer.head).toMatch(/limpet-outcome: unknown/i);
-    expect(answer.head).not.toMatch(/retry-after/i);
-    expect(JSON.parse(answer.body)).toMatchObject({ status: 502, code: 'LIMPET_UNKNOWN', outcome: 'unknown' });
+    const response = await raw(port, `${get('/', ['Content-Length: 3'], 'POST')}abc`);
+    expect(response.status).toBe(502);
+    expect(response.head).toMatch(/limpet-outcome: unknown/i);
+    expect(response.head).not.toMatch(/retry-after/i);
+    expect(JSON.parse(response.body)).toMatchObject({ status: 502, code: 'LIMPET_UNKNOWN', outcome: 'unknown' });
     expect(cluster.worker(n1).received.length + cluster.worker(n2).received.length).toBe(1);
   });
 
@@ -101,9 +104,9 @@ describe('death of a worker', () => {
     );
     // The bytes must have left before the worker ends.
     publishOnReset(killed);
-    const answer = await raw(port, get('/', [`Cookie: JSESSIONID=${cluster.sessionAt(n1)}`]));
-    expect(answer.status).toBe(200);
-    expect(answer.body).toBe(n2);
+    const response = await raw(port, get('/', [`Cookie: JSESSIONID=${cluster.sessionAt(n1)}`]));
+    expect(response.status).toBe(200);
+    expect(response.body).toBe(n2);
   });
 
   test('large answer: cut in its middle: visibly incomplete for the client', async () => {
@@ -114,9 +117,9 @@ describe('death of a worker', () => {
       response.setHeader('Content-Length', '1000000');
       response.write(Buffer.alloc(100_000), () => cluster.worker(n1).die());
     });
-    const answer = await raw(port, get('/')).catch((error: NodeJS.ErrnoException) => error);
-    if (answer instanceof Error) expect(answer).toMatchObject({ code: 'ECONNRESET' });
-    else expect(answer.body.length).toBeLessThan(1_000_000);
+    const response = await raw(port, get('/')).catch((error: NodeJS.ErrnoException) => error);
+    if (response instanceof Error) expect(response).toMatchObject({ code: 'ECONNRESET' });
+    else expect(response.body.length).toBeLessThan(1_000_000);
   });
 
   test('broken connection, worker alive: GET once more, POST unknown', async () => {
@@ -136,8 +139,8 @@ describe('death of a worker', () => {
     const id = cluster.sessionAt(n1);
     cluster.worker(n1).die();
     publishOnReset(killed);
-    const answer = await raw(port, get('/', [`Cookie: JSESSIONID=${id}`], 'POST'));
-    expect(answer.body).toBe(n2);
+    const response = await raw(port, get('/', [`Cookie: JSESSIONID=${id}`], 'POST'));
+    expect(response.body).toBe(n2);
     expect(cluster.worker(n2).received[0]?.headers['limpet-attempt']).toBe('1');
   });
 });
@@ -164,11 +167,11 @@ describe('refused answers and placement', () => {
       response.end();
       cluster.publishWithout([n1]);
     });
-    const answer = await raw(
+    const response = await raw(
       port,
       `${get('/', [`Cookie: JSESSIONID=${cluster.sessionAt(n1)}`, 'Content-Length: 3'], 'POST')}abc`,
     );
-    expect(answer.body).toBe(n2);
+    expect(response.body).toBe(n2);
     expect(cluster.worker(n2).received[0]?.headers).toMatchObject({ 'limpet-view': '1.2', 'limpet-attempt': '1' });
   });
 
@@ -178,8 +181,8 @@ describe('refused answers and placement', () => {
       response.end('mine');
     });
     const cookie = `Cookie: JSESSIONID=${cluster.sessionAt(n1)}`;
-    const answer = await raw(port, `${get('/', [cookie, 'Content-Length: 3'], 'POST')}abc`);
-    expect([answer.status, answer.body, cluster.worker(n1).received.length]).toEqual([421, 'mine', 1]);
+    const response = await raw(port, `${get('/', [cookie, 'Content-Length: 3'], 'POST')}abc`);
+    expect([response.status, response.body, cluster.worker(n1).received.length]).toEqual([421, 'mine', 1]);
   });
 
   test('421 for ever: after three re-routes 503 with Retry-After', async () => {
@@ -188,10 +191,10 @@ describe('refused answers and placement', () => {
       response.setHeader('limpet-verdict', 'not-executed');
       response.end();
     });
-    const answer = await raw(port, get('/'));
-    expect(answer.status).toBe(503);
-    expect(answer.head).toMatch(/limpet-outcome: not-executed/i);
-    expect(answer.head).toMatch(/retry-after: 1/i);
+    const response = await raw(port, get('/'));
+    expect(response.status).toBe(503);
+    expect(response.head).toMatch(/limpet-outcome: not-executed/i);
+    expect(response.head).toMatch(/retry-after: 1/i);
     expect(cluster.worker(n1).received.length + cluster.worker(n2).received.length).toBe(4);
   });
 
@@ -210,11 +213,11 @@ describe('refused answers and placement', () => {
       response.end();
     });
     for (row of rows) {
-      const answer = await raw(port, get('/', ['Accept: text/html']));
-      expect(answer.status).toBe(row[2]);
-      expect(answer.head).toMatch(new RegExp(`limpet-outcome: ${row[0]}`, 'i'));
-      expect(/retry-after/i.test(answer.head)).toBe(row[0] === 'not-executed');
-      expect(answer.head).not.toMatch(/limpet-(verdict|request|view)/i);
+      const response = await raw(port, get('/', ['Accept: text/html']));
+      expect(response.status).toBe(row[2]);
+      expect(response.head).toMatch(new RegExp(`limpet-outcome: ${row[0]}`, 'i'));
+      expect(/retry-after/i.test(response.head)).toBe(row[0] === 'not-executed');
+      expect(response.head).not.toMatch(/limpet-(verdict|request|view)/i);
     }
   });
 
@@ -222,10 +225,10 @@ describe('refused answers and placement', () => {
     const port = await startWith(() => (_, response) => {
       response.writeHead(503, { 'limpet-verdict': 'schema' }).end();
     });
-    const answer = await raw(port, get('/'));
-    expect([answer.status, JSON.parse(answer.body).code]).toEqual([503, 'LIMPET_SESSION_SCHEMA']);
-    expect(answer.head).toMatch(/limpet-outcome: not-executed/i);
-    expect(answer.head).toMatch(/retry-after: 1/i);
+    const response = await raw(port, get('/'));
+    expect([response.status, JSON.parse(response.body).code]).toEqual([503, 'LIMPET_SESSION_SCHEMA']);
+    expect(response.head).toMatch(/limpet-outcome: not-executed/i);
+    expect(response.head).toMatch(/retry-after: 1/i);
   });
 
   test('verdict whose connection breaks behind the head: what it says, not that something ran', async () => {
@@ -234,9 +237,9 @@ describe('refused answers and placement', () => {
       response.flushHeaders();
       request.socket.end();
     });
-    const answer = await raw(port, get('/'));
-    expect(answer.status).toBe(503);
-    expect(answer.head).toMatch(/limpet-outcome: not-executed/i);
+    const response = await raw(port, get('/'));
+    expect(response.status).toBe(503);
+    expect(response.head).toMatch(/limpet-outcome: not-executed/i);
   });
 
   test('answer that echoes another request: 502, nothing of it let out', async () => {
@@ -244,9 +247,9 @@ describe('refused answers and placement', () => {
       response.setHeader('limpet-request', '0'.repeat(32));
       response.end('secret of another');
     });
-    const answer = await raw(port, get('/'));
-    expect(answer.status).toBe(502);
-    expect(answer.text).not.toContain('secret');
+    const response = await raw(port, get('/'));
+    expect(response.status).toBe(502);
+    expect(response.text).not.toContain('secret');
   });
 
   test('no node ready: 503 with Retry-After at the deadline', async () => {
@@ -254,10 +257,10 @@ describe('refused answers and placement', () => {
     cluster.publishWithout([n1]);
     cluster.tell({ kind: 'probe', node: n1, sequence: 1 });
     await cluster.until('probed');
-    const answer = await raw(port, get('/'));
-    expect(answer.status).toBe(503);
-    expect(answer.head).toMatch(/retry-after: 1/i);
-    expect(JSON.parse(answer.body)).toMatchObject({ code: 'LIMPET_NO_NODE', outcome: 'not-executed' });
+    const response = await raw(port, get('/'));
+    expect(response.status).toBe(503);
+    expect(response.head).toMatch(/retry-after: 1/i);
+    expect(JSON.parse(response.body)).toMatchObject({ code: 'LIMPET_NO_NODE', outcome: 'not-executed' });
   });
 
   test('probe: for a node that died: served by the member that has its placements now', async () => {
@@ -323,9 +326,9 @@ describe('no worker can be reached', () => {
   test('no session, every connection refused, and no newer view: 503 at the deadline', async () => {
     const port = await startWith(() => () => {}, 3, 600);
     for (const worker of cluster.workers.values()) worker.die();
-    const answer = await raw(port, get('/', [], 'POST'));
-    expect(answer.status).toBe(503);
-    expect(answer.head).toMatch(/limpet-outcome: not-executed/i);
+    const response = await raw(port, get('/', [], 'POST'));
+    expect(response.status).toBe(503);
+    expect(response.head).toMatch(/limpet-outcome: not-executed/i);
     expect(cluster.told.filter(({ kind }) => kind === 'reset').length).toBeLessThanOrEqual(3);
   });
 });

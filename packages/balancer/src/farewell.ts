@@ -6,7 +6,7 @@ import { lingerMs } from './limits.ts';
  * unread is reset (RFC 9112 §9.6). What the client still sends is thrown away, for so long; then the connection goes, also
  * if the client has not closed its half.
  */
-export function farewell(socket: Duplex, last?: Buffer): void {
+export function lingeringClose(socket: Duplex, last?: Buffer): void {
   socket.on('error', () => {});
   const timer = setTimeout(() => socket.destroy(), lingerMs).unref();
   socket.once('close', () => clearTimeout(timer));

@@ -59,18 +59,18 @@ const rewritten = new Set(['x-forwarded-for', 'x-forwarded-proto', 'x-forwarded-
 export const isRelayedFromProxy = (name: string): boolean => isForwarded(name) && !rewritten.has(name);
 
 /** A name with underscores that CGI-like apps read as one of ours (`X_Forwarded_For`): such a line is dropped. */
-export function isDisguised(name: string): boolean {
+export function isUnderscoreAlias(name: string): boolean {
   if (!name.includes('_')) return false;
   const plain = name.replaceAll('_', '-');
   return isInternal(plain) || isForwarded(plain) || isProtected(plain) || isHopByHop(plain);
 }
 
 /** A list to begin with. Most heads have most fields once or never, so a list of values is made when there is one. */
-export const none: string[] = [];
+export const noValues: string[] = [];
 
 /** The list with the value behind the others. */
-export function and(values: string[], value: string): string[] {
-  if (values === none) return [value];
+export function withValue(values: string[], value: string): string[] {
+  if (values === noValues) return [value];
   values.push(value);
   return values;
 }

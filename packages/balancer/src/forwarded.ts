@@ -1,16 +1,16 @@
-import { parseForwardedAddress, type Trust } from './addresses.ts';
+import { parseForwardedAddress, type TrustedProxies } from './addresses.ts';
 import { withoutSpace } from './fields.ts';
 import { isHost } from './target.ts';
 
 /** What the X-Forwarded-* lines of a request said, each line's value as it came, in order. */
-export interface Claimed {
+export interface ForwardedHeaders {
   readonly for: readonly string[];
   readonly proto: readonly string[];
   readonly host: readonly string[];
 }
 
 /** The other end of the connection. */
-export interface Peer {
+export interface RemotePeer {
   readonly address: string;
   readonly isSecure: boolean;
   readonly port?: number | undefined;
@@ -18,9 +18,9 @@ export interface Peer {
 
 /** The lines the worker gets, alternating name and value. Without trust they say only what this connection shows. */
 export function forwardedLines(
-  { address, isSecure }: Peer,
+  { address, isSecure }: RemotePeer,
   host: string,
-  claimed: Claimed,
+  claimed: ForwardedHeaders,
   isTrusted: boolean,
 ): string[] {
   const chain = isTrusted ? [...chainOf(claimed.for), address] : [address];
@@ -31,27 +31,31 @@ export function forwardedLines(
 }
 
 /** What the client speaks: with the nearest proxy that is believed, or with us. */
-function protocolOf(isSecure: boolean, { proto }: Claimed, isTrusted: boolean): 'http' | 'https' {
+function protocolOf(isSecure: boolean, { proto }: ForwardedHeaders, isTrusted: boolean): 'http' | 'https' {
   const outer = isTrusted ? lastOf(proto)?.toLowerCase() : undefined;
   if (outer === 'https' || outer === 'http') return outer;
   return isSecure ? 'https' : 'http';
 }
 
 /** Whose request it is, for the internal headers: address, port and protocol. Of a client behind a proxy the port is the proxy's. */
-export function describeClient({ address, isSecure, port = 0 }: Peer, claimed: Claimed, isTrusted: Trust): string {
+export function describeClient(
+  { address, isSecure, port = 0 }: RemotePeer,
+  claimed: ForwardedHeaders,
+  isTrusted: TrustedProxies,
+): string {
   const isProxy = isTrusted(address);
   const client = isProxy ? clientIn(chainOf(claimed.for), address, isTrusted) : address;
   return `${client} ${port} ${protocolOf(isSecure, claimed, isProxy)}`;
 }
 
 /** The address that a request comes from: behind proxies that are believed, the nearest one that is none of them. */
-export function clientOf(peer: string, rawHeaders: readonly string[], isTrusted: Trust): string {
+export function clientOf(peer: string, rawHeaders: readonly string[], isTrusted: TrustedProxies): string {
   if (!isTrusted(peer)) return peer;
   const lines = rawHeaders.filter((_, at) => at % 2 === 1 && rawHeaders[at - 1]?.toLowerCase() === 'x-forwarded-for');
   return clientIn(chainOf(lines), peer, isTrusted);
 }
 
-const clientIn = (chain: readonly string[], peer: string, isTrusted: Trust): string =>
+const clientIn = (chain: readonly string[], peer: string, isTrusted: TrustedProxies): string =>
   chain.findLast((address) => !isTrusted(address)) ?? chain[0] ?? peer;
 
 const elementsOf = (lines: readonly string[]): readonly string[] =>

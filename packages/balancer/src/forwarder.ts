@@ -1,30 +1,30 @@
 import { decideOutcome, type ErrorCode, isHarmless, isIdempotent } from '@limpet/core';
 import type { AttemptListener, AttemptResult, FailedAttempt } from './attempt.ts';
-import type { BodyPiece } from './body-piece.ts';
+import type { BodyChunk } from './body-piece.ts';
 import type { BalancerContext } from './context.ts';
-import { type End, endWith, sendEnd } from './end.ts';
-import { holdPlace } from './lane.ts';
+import { type FinalResult, failureResult, sendResult } from './end.ts';
+import { holdPermit } from './lane.ts';
 import { retryHoldMs } from './limits.ts';
-import { noteLargeHead } from './note-limit.ts';
+import { warnOfLargeHead } from './note-limit.ts';
 import type { RequestContext } from './request-context.ts';
-import { warnSparingly } from './warn-sparingly.ts';
+import { warnRateLimited } from './warn-sparingly.ts';
 
 /** The end of the request, or null to go on. A promise only if the request has to wait. */
-export type Step = End | null | Promise<End | null>;
+export type ForwardStep = FinalResult | null | Promise<FinalResult | null>;
 
 /** What differs between the app's nodes and a pool of external upstreams. One for each request. */
 export interface Router {
   /** Called once, before the first attempt. */
-  admit(): Step;
+  admit(): ForwardStep;
   /** Chooses the upstream of the next attempt, and counts the request there until `release`. */
-  choose(): Step;
+  choose(): ForwardStep;
   /** The name of the chosen upstream. */
   readonly chosen: string;
   send(listener: AttemptListener): void;
   /** The app has responded. `body`: its first piece, if the response was buffered. */
-  served(body: BodyPiece | undefined): void;
+  served(body: BodyChunk | undefined): void;
   /** Decides whether another attempt follows, and waits until it may. */
-  failed(result: FailedAttempt): Step;
+  failed(result: FailedAttempt): ForwardStep;
   /** The attempt is over. Does nothing if no upstream is chosen. */
   release(): void;
   /** The request is over. */
@@ -33,10 +33,10 @@ export interface Router {
 
 export interface RequestListener {
   /** Called once, when the response has been written. May be called before `start` returns. */
-  requestEnded(request: RequestContext, end: End): void;
+  requestEnded(request: RequestContext, end: FinalResult): void;
 }
 
-const done: End = { kind: 'done' };
+const done: FinalResult = { kind: 'done' };
 
 /**
  * The retry loop: admit, then choose, send and conclude until the request has an end. It is driven by callbacks, so that a request that
@@ -80,7 +80,7 @@ export class Forwarder implements AttemptListener {
   }
 
   /** Goes on from the result of the present state. */
-  #advance(step: Step): void {
+  #advance(step: ForwardStep): void {
     if (this.#state === 'ended') return;
     if (step instanceof Promise) this.#await(step);
     else if (step !== null) this.#end(step);
@@ -90,7 +90,7 @@ export class Forwarder implements AttemptListener {
     else this.#choose();
   }
 
-  #await(step: Promise<End | null>): void {
+  #await(step: Promise<FinalResult | null>): void {
     step.then((end) => this.#advance(end)).catch((error: unknown) => this.#fail(error));
   }
 
@@ -101,11 +101,11 @@ export class Forwarder implements AttemptListener {
     this.#advance(this.#request.isRetry ? this.#chooseAgain() : this.#router.choose());
   }
 
-  async #chooseAgain(): Promise<End | null> {
-    const { patience } = this.#request;
-    const release = await patience.charge(this.#context.retries.acquire(patience.leftMs));
+  async #chooseAgain(): Promise<FinalResult | null> {
+    const { waitBudget } = this.#request;
+    const release = await waitBudget.charge(this.#context.retries.acquire(waitBudget.leftMs));
     if (release === null) return giveUp(this.#request, 'LIMPET_OVERLOADED');
-    this.#releaseRetry = holdPlace(release, retryHoldMs);
+    this.#releaseRetry = holdPermit(release, retryHoldMs);
     return this.#router.choose();
   }
 
@@ -119,11 +119,11 @@ export class Forwarder implements AttemptListener {
     this.#router.send(this);
   }
 
-  #conclude(result: AttemptResult): Step {
+  #conclude(result: AttemptResult): ForwardStep {
     const request = this.#request;
     switch (result.kind) {
       case 'held':
-        noteLargeHead(this.#context.log, request.node, result.head.size);
+        warnOfLargeHead(this.#context.log, request.node, result.head.size);
         this.#router.served(result.body[0]);
         return result;
       case 'relayed':
@@ -136,7 +136,7 @@ export class Forwarder implements AttemptListener {
         return result.out ? { kind: 'cut' } : { kind: 'page', code: 'LIMPET_BODY_TOO_LARGE', outcome: 'unknown' };
       case 'malformed': {
         const about = { request: request.id, node: request.node, why: result.why };
-        warnSparingly(this.#context.log, `answer ${about.node} ${about.why}`, about, 'refused an answer');
+        warnRateLimited(this.#context.log, `answer ${about.node} ${about.why}`, about, 'refused an answer');
         request.runs += 1;
         break;
       }
@@ -147,8 +147,8 @@ export class Forwarder implements AttemptListener {
     return this.#router.failed(result);
   }
 
-  #end(end: End): void {
-    sendEnd(end, this.#request);
+  #end(end: FinalResult): void {
+    sendResult(end, this.#request);
     if (this.#state !== 'admitting') this.#context.retries.underWay -= 1;
     this.#state = 'ended';
     this.#releaseRetry?.();
@@ -165,7 +165,9 @@ export class Forwarder implements AttemptListener {
 }
 
 /** The error page when no further attempt is made: `code` if nothing has run, else the outcome of the earlier attempts. */
-export function giveUp({ head, prior, mayRun }: RequestContext, code: ErrorCode): End {
+export function giveUp({ head, prior, mayRun }: RequestContext, code: ErrorCode): FinalResult {
   const told = decideOutcome(prior, isHarmless({ method: head.method, mayRun }));
-  return told.outcome === 'not-executed' ? { kind: 'page', code, outcome: told.outcome, retryAfter: 1 } : endWith(told);
+  return told.outcome === 'not-executed'
+    ? { kind: 'page', code, outcome: told.outcome, retryAfter: 1 }
+    : failureResult(told);
 }

@@ -2,28 +2,28 @@ import type { AddressInfo, ListenOptions, Socket } from 'node:net';
 import { type TLSSocket, Server as TlsServer } from 'node:tls';
 import { clientLimitsDefault } from '@limpet/core';
 import { addressOf } from './addresses.ts';
-import { expectProxyHeaders } from './arrivals.ts';
-import { closeBroken } from './broken-tls.ts';
+import { acceptProxyProtocol } from './arrivals.ts';
+import { closeOnTlsError } from './broken-tls.ts';
 import { closePorts } from './close-ports.ts';
-import type { Settings } from './cluster.ts';
-import { Connections } from './connections.ts';
+import type { BalancerSettings } from './cluster.ts';
+import { ConnectionCounter } from './connections.ts';
 import type { BalancerContext } from './context.ts';
-import { dismiss, guardDoor } from './door.ts';
+import { closeUnidentified, limitConnections } from './door.ts';
 import { FastLane } from './fast-lane/fast-lane.ts';
-import { Http2Front } from './http2-front.ts';
-import { keepIdle } from './idle.ts';
+import { Http2Listener } from './http2-front.ts';
+import { setKeepAliveTimeout } from './idle.ts';
 import { crowdedGraceMs, crowdedStallMs, lookEveryMs } from './limits.ts';
-import { type NotedLimit, noteLimit } from './note-limit.ts';
-import type { Places } from './places.ts';
+import { type ReportedLimit, warnOfLimit } from './note-limit.ts';
+import type { Semaphore } from './places.ts';
 import { SendQueues } from './send-queues.ts';
-import { createHttp1Server, followLimits, type Server } from './server.ts';
+import { applyLimits, createHttp1Server, type Http1Server } from './server.ts';
 import { SlowClients } from './slow-clients.ts';
 import type { Tls } from './tls.ts';
 
-type Place = ListenOptions & { readonly fd?: number };
+type ListenTarget = ListenOptions & { readonly fd?: number };
 
 /** What a front tells, and asks. */
-export interface FrontEvents {
+export interface HttpListenerEvents {
   /** Whether requests wait for a connection to a worker. */
   isCrowded(): boolean;
   /** A request has come. */
@@ -35,22 +35,22 @@ export interface FrontEvents {
  * The port that clients connect to: HTTP/1.1 and, where it is asked for, HTTP/2 on it. And, where it is asked for, the port
  * that tells clients who speak plain HTTP to come here.
  */
-export class Front {
-  readonly #server: Server;
-  readonly #redirect: Server | null;
+export class HttpListener {
+  readonly #server: Http1Server;
+  readonly #redirect: Http1Server | null;
   readonly #tls: Tls | null;
-  readonly #http2: Http2Front | null = null;
+  readonly #http2: Http2Listener | null = null;
   readonly #fast: FastLane;
   readonly #context: BalancerContext;
-  readonly #events: FrontEvents;
+  readonly #events: HttpListenerEvents;
   readonly #queues = new SendQueues();
-  readonly #slow = new SlowClients(this.#queues, () => noteLimit(this.#context.log, 'bodyRate'));
+  readonly #slow = new SlowClients(this.#queues, () => warnOfLimit(this.#context.log, 'bodyRate'));
   /** Of both ports: what bounds them bounds this process. */
-  readonly #connections = new Connections();
+  readonly #connections = new ConnectionCounter();
   #timer: NodeJS.Timeout | null = null;
 
   /** `proxyWaiting`: the places of connections whose PROXY header has not come, on both ports. */
-  constructor(context: BalancerContext, tls: Tls | null, proxyWaiting: Places, events: FrontEvents) {
+  constructor(context: BalancerContext, tls: Tls | null, proxyWaiting: Semaphore, events: HttpListenerEvents) {
     this.#context = context;
     this.#events = events;
     const redirectsTo = context.cluster.settings?.redirectsTo ?? null;
@@ -59,25 +59,25 @@ export class Front {
     this.#fast = new FastLane(server, context, () => events.request());
     this.#server = this.#prepare(server, events);
     this.#redirect = redirectsTo === null ? null : this.#prepare(createHttp1Server(context, null, redirectsTo), events);
-    if (tls?.hasHttp2) this.#http2 = new Http2Front(context, this.#queues, () => events.request());
+    if (tls?.hasHttp2) this.#http2 = new Http2Listener(context, this.#queues, () => events.request());
     if (tls !== null) guardHandshakes(this.#server, this.#http2);
-    if (this.#server instanceof TlsServer) closeBroken(this.#server);
-    for (const server of this.#servers) expectProxyHeaders(server, context, proxyWaiting);
+    if (this.#server instanceof TlsServer) closeOnTlsError(this.#server);
+    for (const server of this.#servers) acceptProxyProtocol(server, context, proxyWaiting);
     this.#look();
   }
 
-  #prepare(server: Server, events: FrontEvents): Server {
+  #prepare(server: Http1Server, events: HttpListenerEvents): Http1Server {
     server.on('request', () => events.request());
     server.on('error', (error) => events.error(error));
     const watch = (socket: Socket): void => this.#slow.watch(socket, performance.now());
     const enter = server instanceof TlsServer ? () => {} : watch;
-    const refused = (limit: NotedLimit): void => noteLimit(this.#context.log, limit);
-    guardDoor(server, this.#connections, () => this.#context.cluster.settings, enter, refused);
+    const refused = (limit: ReportedLimit): void => warnOfLimit(this.#context.log, limit);
+    limitConnections(server, this.#connections, () => this.#context.cluster.settings, enter, refused);
     server.on('secureConnection', watch);
     return server;
   }
 
-  get #servers(): readonly Server[] {
+  get #servers(): readonly Http1Server[] {
     return this.#redirect === null ? [this.#server] : [this.#server, this.#redirect];
   }
 
@@ -92,17 +92,17 @@ export class Front {
   }
 
   /** `redirect`: where the redirect listens, if there is one. */
-  listen(options: Place, redirect: Place, done: () => void): void {
+  listen(options: ListenTarget, redirect: ListenTarget, done: () => void): void {
     if (this.#server instanceof TlsServer) this.#tls?.follow(this.#server);
     const server = this.#redirect;
     this.#server.listen(options, server === null ? done : () => server.listen(redirect, done));
   }
 
   /** New limits hold for new connections, and times for all. */
-  follow({ clientLimits, keepAliveMs }: Settings): void {
+  follow({ clientLimits, keepAliveMs }: BalancerSettings): void {
     for (const server of this.#servers) {
-      followLimits(server, clientLimits);
-      keepIdle(server, keepAliveMs);
+      applyLimits(server, clientLimits);
+      setKeepAliveTimeout(server, keepAliveMs);
     }
   }
 
@@ -126,14 +126,14 @@ export class Front {
 
   /** Every request that has begun has its answer, and all of that is with the kernel. */
   get hasAnswered(): boolean {
-    return this.#context.answers.count === 0 && this.#http2?.hasAnswered !== false;
+    return this.#context.responses.count === 0 && this.#http2?.hasAnswered !== false;
   }
 
   /** Closes the connections on which nothing is going on. */
   closeIdle(): void {
     // For Node a connection is idle once its answer is written, however much of it the client has still to take: none is closed
     // while there is such a one. Whoever asks meanwhile is served, and told to come no more.
-    if (this.#context.answers.count === 0) {
+    if (this.#context.responses.count === 0) {
       for (const server of this.#servers) server.closeIdleConnections();
       this.#fast.closeIdle();
     }
@@ -168,7 +168,7 @@ export class Front {
 }
 
 /** A client that reads nothing, or whose body pauses, holds a connection that others wait for. */
-function inCrowds(settings: Settings): Settings {
+function inCrowds(settings: BalancerSettings): BalancerSettings {
   const { clientLimits } = settings;
   return {
     ...settings,
@@ -181,12 +181,12 @@ function inCrowds(settings: Settings): Settings {
 }
 
 /** Leads each connection behind its handshake to the version of HTTP that was agreed on, if its client is still known. */
-function guardHandshakes(server: Server, http2: Http2Front | null): void {
+function guardHandshakes(server: Http1Server, http2: Http2Listener | null): void {
   const speakHttp1 = server.listeners('secureConnection');
   server.removeAllListeners('secureConnection');
   server.on('secureConnection', (socket: TLSSocket) => {
     // Asked for the first time here: it is another socket than the one that has come in at the door.
-    if (addressOf(socket) === '') dismiss(socket);
+    if (addressOf(socket) === '') closeUnidentified(socket);
     else if (http2 !== null && socket.alpnProtocol === 'h2') http2.accept(socket);
     else for (const speak of speakHttp1) speak.call(server, socket);
   });

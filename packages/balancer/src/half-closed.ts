@@ -6,11 +6,11 @@ import { lingerMs } from './limits.ts';
  * gone, and the network says the same of both. So it is served as long as there is something for it at least every 2 s:
  * an event stream that is silent, or a page that takes longer, runs for nobody.
  */
-export function outlast(socket: Socket): void {
+export function serveHalfClosed(socket: Socket): void {
   const { bytesWritten } = socket;
   setTimeout(() => {
     if (socket.destroyed) return;
     if (socket.bytesWritten === bytesWritten) socket.destroy();
-    else outlast(socket);
+    else serveHalfClosed(socket);
   }, lingerMs).unref();
 }

@@ -1,17 +1,17 @@
 import type { ErrorCode } from '@limpet/core';
 import type { LoggedRequest } from './access-log.ts';
-import { Patience } from './cluster.ts';
+import { WaitBudget } from './cluster.ts';
 import type { BalancerContext } from './context.ts';
 import { type Downstream, sendPage } from './downstream.ts';
-import { answerHealth, asksHealth } from './health.ts';
+import { isHealthRequest, serveHealth } from './health.ts';
 import { liveBodyMs } from './limits.ts';
-import { noteLimit } from './note-limit.ts';
+import { warnOfLimit } from './note-limit.ts';
 import { allowedMethods, renderPage } from './page.ts';
 import { sendRedirect } from './redirect.ts';
 import { RequestContext } from './request-context.ts';
-import type { HeadOptions, Refused, RequestHead } from './request-head.ts';
+import type { HeadOptions, RefusedRequest, RequestHead } from './request-head.ts';
 import { untilRouted } from './route-request.ts';
-import { asksTravel, followLink } from './travel-link.ts';
+import { followLink, isPinLinkRequest } from './travel-link.ts';
 import { type BodySource, readBody } from './upload.ts';
 
 /** A request as its connection brings it, whatever version of HTTP that speaks. */
@@ -22,7 +22,7 @@ export interface IncomingRequest {
   /** Its Accept and Expect, for what is said before its head is read. */
   readonly accept: string;
   readonly expect: string | undefined;
-  readHead(options: HeadOptions): RequestHead | Refused;
+  readHead(options: HeadOptions): RequestHead | RefusedRequest;
   readonly body: BodySource;
   readonly down: Downstream;
   /** The port takes further connections: this balancer is not stopping. */
@@ -67,17 +67,17 @@ async function pass(context: BalancerContext, arrival: IncomingRequest): Promise
   if (head.kind === 'refused') {
     // What follows a request that is not understood is not understood either.
     arrival.beLast();
-    if (head.limit !== undefined) noteLimit(context.log, head.limit);
+    if (head.limit !== undefined) warnOfLimit(context.log, head.limit);
     sendPage(down, renderPage(head.code, { accept, detail: { what: head.what, method: head.what } }), isHead);
     return null;
   }
   if (head.isLast) arrival.beLast();
-  const isHealth = asksHealth(head.path, settings.healthPath);
-  const isTravel = asksTravel(head.path);
-  if (isHealth || isTravel || arrival.redirectsTo !== null) {
+  const isHealth = isHealthRequest(head.path, settings.healthPath);
+  const isPinLink = isPinLinkRequest(head.path);
+  if (isHealth || isPinLink || arrival.redirectsTo !== null) {
     // Without a body it is over with this, and its connection can be kept.
     if (head.framing.kind === 'none') await readBody(arrival.body, head.framing, 0, context.bodies);
-    if (isHealth) answerHealth(head, arrival.isOpen && isServing(context), down);
+    if (isHealth) serveHealth(head, arrival.isOpen && isServing(context), down);
     else if (arrival.redirectsTo !== null) sendRedirect(head, arrival.redirectsTo, down);
     else await followLink(context, head, accept, down);
     return null;
@@ -90,17 +90,17 @@ async function pass(context: BalancerContext, arrival: IncomingRequest): Promise
   const { bodyBytes } = settings.clientLimits;
   const refuseBody = (code: ErrorCode): null => {
     arrival.beLast();
-    if (code === 'LIMPET_BODY_TOO_LARGE') noteLimit(context.log, 'bodyBytes');
+    if (code === 'LIMPET_BODY_TOO_LARGE') warnOfLimit(context.log, 'bodyBytes');
     sendPage(down, renderPage(code, { accept, outcome: 'not-executed' }), isHead);
     return null;
   };
   if (bodyBytes > 0 && head.framing.kind === 'length' && head.framing.bytes > bodyBytes)
     return refuseBody('LIMPET_BODY_TOO_LARGE');
-  const patience = new Patience(context.cluster, settings.deadlineMs);
+  const waitBudget = new WaitBudget(context.cluster, settings.deadlineMs);
   if (expect !== undefined && head.framing.kind !== 'none') {
     // A client that waits for a 100 is not asked for its body before there is a worker to take it (RFC 9110 §10.1.1).
     const isForNodes = context.pools.choose(head) === null && settings.hasNodes;
-    if (isForNodes && !(await patience.until(() => context.cluster.hasHomes))) return noNode();
+    if (isForNodes && !(await waitBudget.until(() => context.cluster.hasHomes))) return noNode();
     arrival.askForBody();
   }
   // What an Idempotency-Key came with is known by its body: that is read first.
@@ -111,7 +111,7 @@ async function pass(context: BalancerContext, arrival: IncomingRequest): Promise
   if (body.kind === 'crowded-out') return refuseBody('LIMPET_REQUEST_TIMEOUT');
   return await untilRouted(
     context,
-    new RequestContext(context.cluster.settings ?? settings, head, body, down, patience),
+    new RequestContext(context.cluster.settings ?? settings, head, body, down, waitBudget),
   );
 }
 

@@ -2,14 +2,14 @@ import { createHash } from 'node:crypto';
 import type { ClientRequest, IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import httpProxy from 'http-proxy';
-import { type AnswerHead, readAnswerHead } from './answer-head.ts';
+import { type ResponseHead, readResponseHead } from './answer-head.ts';
 import type { AttemptResult } from './attempt.ts';
-import { codeOf, isNoHttp, ownWord } from './exchange.ts';
-import type { FarSide, PendingAttempt, UpgradeTarget } from './far-side.ts';
-import { outlast } from './half-closed.ts';
+import { codeOf, isMalformedResponse, workerVerdictOf } from './exchange.ts';
+import type { PendingAttempt, UpgradeTarget, UpstreamTarget } from './far-side.ts';
+import { serveHalfClosed } from './half-closed.ts';
 import { splitLines } from './header-lines.ts';
 import { handshakeTimeoutMs, heldBytesMax, interimMax } from './limits.ts';
-import type { Log } from './log.ts';
+import type { Logger } from './log.ts';
 import { readHeadsFirst } from './plain-heads.ts';
 import type { RequestContext } from './request-context.ts';
 import { keepTunnel } from './tunnel.ts';
@@ -19,13 +19,13 @@ import type { UpgradeClient } from './upgrade-client.ts';
 export interface Handshake {
   readonly request: RequestContext;
   readonly client: UpgradeClient;
-  readonly side: FarSide;
+  readonly side: UpstreamTarget;
   /** Told when the tunnel is open. */
   readonly opened: () => void;
-  readonly log: Pick<Log, 'error'>;
+  readonly log: Pick<Logger, 'error'>;
 }
 
-type Listener = (...values: unknown[]) => void;
+type EventHandler = (...values: unknown[]) => void;
 
 /**
  * Sends an upgrade to one worker, through http-proxy's `ws()`, and opens the tunnel on its 101. All other answers take the
@@ -73,7 +73,7 @@ class UpgradeAttempt implements PendingAttempt {
   #isConnected = false;
   #isLate = false;
   #isDone = false;
-  #head: AnswerHead | null = null;
+  #head: ResponseHead | null = null;
   #interims = 0;
 
   constructor(way: Handshake, request: ClientRequest, resolve: (result: AttemptResult) => void) {
@@ -98,7 +98,7 @@ class UpgradeAttempt implements PendingAttempt {
     });
     request.on('error', (error) => this.#fail(error));
     request.on('information', ({ statusCode, rawHeaders }) => this.#interim(statusCode, rawHeaders));
-    request.on('response', (response: IncomingMessage) => this.#answer(response));
+    request.on('response', (response: IncomingMessage) => this.#respond(response));
     request.on('upgrade', (response: IncomingMessage, socket: Socket, early: Buffer) => {
       this.#switch(response, socket, () => open(response, socket, early));
     });
@@ -115,7 +115,7 @@ class UpgradeAttempt implements PendingAttempt {
     if (this.#way.client.down.isGone) this.#finish({ kind: 'gone' });
     else if (this.#isLate) this.#finish({ kind: 'late' });
     else if (!this.#isConnected) this.#finish({ kind: 'unsent', why: codeOf(error) ?? 'no connection' });
-    else if (this.#head === null && isNoHttp(error)) {
+    else if (this.#head === null && isMalformedResponse(error)) {
       this.#finish({ kind: 'malformed', why: error.message });
     } else if (this.#head === null) this.#finish({ kind: 'broken', back: 'nothing', out: false });
   }
@@ -124,28 +124,28 @@ class UpgradeAttempt implements PendingAttempt {
     if (status === 101) return this.#refuse('a 101 without an upgrade');
     this.#interims += 1;
     if (status === 100 || this.#interims > interimMax) return;
-    const { lines, fault } = readAnswerHead('GET', status, '', rawHeaders);
+    const { lines, fault } = readResponseHead('GET', status, '', rawHeaders);
     if (fault === null) this.#way.client.down.interim(status, lines);
   }
 
   /** The worker does not upgrade. Its answer is an answer like any other, but for the connection, which ends with it. */
-  #answer(response: IncomingMessage) {
+  #respond(response: IncomingMessage) {
     const { client, side } = this.#way;
     const { down } = client;
     const { statusCode = 0, statusMessage = '', rawHeaders } = response;
-    const head = side.read(readAnswerHead('GET', statusCode, statusMessage, rawHeaders));
+    const head = side.read(readResponseHead('GET', statusCode, statusMessage, rawHeaders));
     this.#head = head;
     clearTimeout(this.#timer);
     // A 101 without its two lines is none to Node, and would be relayed as the end of the matter.
     const why = head.status < 200 ? 'a 101 without an upgrade' : side.explain(head);
     if (why !== null) return this.#refuse(why);
-    const word = ownWord(head);
+    const word = workerVerdictOf(head);
     if (word !== null) {
       response.resume();
       return this.#finish(word);
     }
     // Read from now on, if only to learn that it has gone: the answer may never be whole.
-    client.socket.once('end', () => outlast(client.socket)).resume();
+    client.socket.once('end', () => serveHalfClosed(client.socket)).resume();
     const isHeld = head.bytes !== null && head.bytes <= heldBytesMax;
     const body: Buffer[] = [];
     if (!isHeld) {
@@ -171,7 +171,7 @@ class UpgradeAttempt implements PendingAttempt {
     const { client, side, opened, log } = this.#way;
     worker.on('error', () => {});
     const { statusCode = 0, statusMessage = '', rawHeaders } = response;
-    const head = side.read(readAnswerHead('GET', statusCode, statusMessage, rawHeaders));
+    const head = side.read(readResponseHead('GET', statusCode, statusMessage, rawHeaders));
     this.#head = head;
     const why = side.explain(head) ?? this.#explainNoTunnel(response);
     if (why !== null || client.down.isGone || client.socket.destroyed) {
@@ -226,8 +226,8 @@ class UpgradeAttempt implements PendingAttempt {
 }
 
 /** Takes http-proxy's listeners off the upstream request. Gives the one that opens the tunnel, to be called when it may. */
-function takeOver(request: ClientRequest): Listener {
-  const listeners = request.listeners('upgrade') as Listener[];
+function takeOver(request: ClientRequest): EventHandler {
+  const listeners = request.listeners('upgrade') as EventHandler[];
   for (const event of ['upgrade', 'response', 'error']) request.removeAllListeners(event);
   return (...values) => {
     for (const listener of listeners) listener.call(request, ...values);
@@ -252,7 +252,7 @@ function headersOf(lines: readonly string[]): Record<string, string | string[]> 
 }
 
 /** The request as http-proxy reads it: the head that was built here, and nothing else of the client's. */
-function plainRequest(request: RequestContext, { socket }: IncomingMessage, side: FarSide): IncomingMessage {
+function plainRequest(request: RequestContext, { socket }: IncomingMessage, side: UpstreamTarget): IncomingMessage {
   const lines = [
     'Host',
     request.head.host,

@@ -2,11 +2,11 @@ import type { Downstream } from './downstream.ts';
 import type { RequestHead } from './request-head.ts';
 
 /** Whether the request asks at the health path, whatever its query. */
-export const asksHealth = (path: string, healthPath: string | null): boolean =>
+export const isHealthRequest = (path: string, healthPath: string | null): boolean =>
   healthPath !== null && (path === healthPath || path.startsWith(`${healthPath}?`));
 
 /** Tells a balancer in front whether requests are served here, and nothing else: whoever sees it may be anyone. */
-export function answerHealth({ method }: RequestHead, isServing: boolean, down: Downstream): void {
+export function serveHealth({ method }: RequestHead, isServing: boolean, down: Downstream): void {
   const isAsked = method === 'GET' || method === 'HEAD';
   const text = !isAsked ? 'GET or HEAD\n' : isServing ? 'ok\n' : 'not ready\n';
   const lines = ['Content-Type', 'text/plain; charset=utf-8', 'Content-Length', String(text.length)];

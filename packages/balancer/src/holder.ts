@@ -1,30 +1,30 @@
 import type { FromSupervisor, ToSupervisor, Welcome } from '@limpet/core';
-import { dial, type Link, Prover, socketPath, whoOf } from '@limpet/transport';
-import { Orphanage } from './orphanage.ts';
-import type { Run } from './run.ts';
+import { dial, type Link, Prover, peerNameOf, socketPath } from '@limpet/transport';
+import { OrphanTimer } from './orphanage.ts';
+import type { BalancerIdentity } from './run.ts';
 import { spawnSibling } from './spawn.ts';
 
 /**
  * Keeps the listening socket open and starts the next balancer on it, for a supervisor that adopted a cluster and could
  * not inherit the socket. It never accepts: with it, the death of the only balancer refuses nobody (P18).
  */
-export class Holder {
+export class PortHolder {
   readonly #link: Link<FromSupervisor, ToSupervisor>;
-  readonly #run: Run;
+  readonly #run: BalancerIdentity;
   readonly #prover: Prover;
-  readonly #orphanage: Orphanage;
+  readonly #orphanTimer: OrphanTimer;
   readonly #onEnd: (code: number) => void;
   #welcome: Welcome | null = null;
 
-  constructor(run: Run, onEnd: (code: number) => void) {
+  constructor(run: BalancerIdentity, onEnd: (code: number) => void) {
     this.#run = run;
     this.#onEnd = onEnd;
-    this.#prover = new Prover(whoOf(run), () => this.#welcome?.proofKey ?? null);
-    this.#orphanage = new Orphanage(() => this.end());
+    this.#prover = new Prover(peerNameOf(run), () => this.#welcome?.proofKey ?? null);
+    this.#orphanTimer = new OrphanTimer(() => this.end());
     this.#link = dial<FromSupervisor, ToSupervisor>(socketPath(run.sockets, 'control'), {
       open: () => this.#greet(),
       message: (message) => this.#take(message),
-      close: () => this.#orphanage.lost(),
+      close: () => this.#orphanTimer.lost(),
     });
   }
 
@@ -35,7 +35,7 @@ export class Holder {
 
   #spawn(message: FromSupervisor & { readonly kind: 'spawn' }): void {
     const hasRedirect = this.#welcome?.redirect !== undefined;
-    spawnSibling(message, hasRedirect, (answer) => void this.#link.send(answer));
+    spawnSibling(message, hasRedirect, (response) => void this.#link.send(response));
   }
 
   #greet(): void {
@@ -55,7 +55,7 @@ export class Holder {
     else if (message.kind === 'spawn') this.#spawn(message);
     else if (message.kind === 'welcome') {
       this.#welcome = message;
-      this.#orphanage.found(message.orphanMs);
+      this.#orphanTimer.found(message.orphanMs);
       this.#link.send({ kind: 'ready', notes: [] });
     }
   }

@@ -1,14 +1,14 @@
 import { constants, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import type { ClientLimits } from '@limpet/core';
 import type { LoggedRequest } from './access-log.ts';
-import { BodyPace } from './body-pace.ts';
-import type { Peer } from './forwarded.ts';
+import { BodyRate } from './body-pace.ts';
+import type { RemotePeer } from './forwarded.ts';
 import type { IncomingRequest } from './handle-request.ts';
 import { Http2Downstream } from './http2-downstream.ts';
 import { readHttp2Head } from './http2-head.ts';
 import { renderPage } from './page.ts';
-import { buildRequestHead, type HeadOptions, type Refused, type RequestHead } from './request-head.ts';
-import type { Taking } from './send-queues.ts';
+import { buildRequestHead, type HeadOptions, type RefusedRequest, type RequestHead } from './request-head.ts';
+import type { ReadProgress } from './send-queues.ts';
 import type { BodySource } from './upload.ts';
 
 /** What a stream of HTTP/2 begins with. */
@@ -21,7 +21,7 @@ export interface StreamStart {
 }
 
 /** A request of HTTP/2. */
-export class Http2Arrival implements IncomingRequest {
+export class Http2Request implements IncomingRequest {
   readonly method: string;
   readonly accept: string;
   readonly expect: string | undefined;
@@ -32,14 +32,14 @@ export class Http2Arrival implements IncomingRequest {
   readonly redirectsTo = null;
   readonly #target: string;
   readonly #list: readonly string[];
-  readonly #peer: Peer;
-  readonly #taking: Taking;
+  readonly #peer: RemotePeer;
+  readonly #taking: ReadProgress;
   /** The head was all of it. */
   readonly #isEnded: boolean;
   readonly #sinceMs = performance.now();
-  #pace: BodyPace | null = null;
+  #pace: BodyRate | null = null;
 
-  constructor({ stream, fields, flags, list }: StreamStart, peer: Peer, taking: Taking) {
+  constructor({ stream, fields, flags, list }: StreamStart, peer: RemotePeer, taking: ReadProgress) {
     this.method = fields[':method'] ?? '';
     this.accept = fields.accept ?? '';
     this.expect = fields.expect;
@@ -68,7 +68,7 @@ export class Http2Arrival implements IncomingRequest {
     return { method, url: this.#target, httpVersion: '2.0', address: this.#peer.address, rawHeaders: this.#list };
   }
 
-  readHead(options: HeadOptions): RequestHead | Refused {
+  readHead(options: HeadOptions): RequestHead | RefusedRequest {
     const raw = readHttp2Head(this.#list, this.#isEnded, this.#peer);
     return 'kind' in raw ? raw : buildRequestHead(raw, options);
   }
@@ -97,7 +97,7 @@ export class Http2Arrival implements IncomingRequest {
     const { stream, isWhole, bytesRead } = this.body;
     if (isWhole || stream.readableEnded || stream.readableFlowing !== true) return false;
     if (this.#pace !== null) return this.#pace.isTooSlow(bytesRead, limits, passedMs);
-    this.#pace = new BodyPace(bytesRead, limits);
+    this.#pace = new BodyRate(bytesRead, limits);
     return false;
   }
 }

@@ -8,12 +8,11 @@ import {
 import type { TLSSocket } from 'node:tls';
 import type { ClientLimits } from '@limpet/core';
 import { addressOf } from './addresses.ts';
-import { Allowance } from './allowance.ts';
-import type { Peer } from './forwarded.ts';
+import { TokenBucket } from './allowance.ts';
+import type { RemotePeer } from './forwarded.ts';
 import type { IncomingRequest } from './handle-request.ts';
-import { Http2Arrival, type StreamStart } from './http2-arrival.ts';
+import { Http2Request, type StreamStart } from './http2-arrival.ts';
 import {
-  answerHeadBytesMax,
   connectionMegabytesMax,
   controlFramesMax,
   cookieCrumbsMax,
@@ -22,11 +21,12 @@ import {
   lingerMs,
   refusedStreamsMax,
   resetsMax,
+  responseHeadBytesMax,
   streamsMax,
   streamWindowBytes,
 } from './limits.ts';
-import { type SendQueues, Taking } from './send-queues.ts';
-import { Standstill } from './standstill.ts';
+import { ReadProgress, type SendQueues } from './send-queues.ts';
+import { Http2StallDetector } from './standstill.ts';
 
 /** Size of a line in a header list beside its name and value (RFC 9113 §6.5.2). */
 const lineOverheadBytes = 32;
@@ -37,7 +37,7 @@ const sessionOptions = ({ headBytes, headerLines }: ClientLimits) => ({
   maxSessionRejectedStreams: refusedStreamsMax,
   maxSessionMemory: connectionMegabytesMax,
   maxHeaderListPairs: 2 * headerLines + cookieCrumbsMax,
-  maxSendHeaderBlockLength: 2 * answerHeadBytesMax,
+  maxSendHeaderBlockLength: 2 * responseHeadBytesMax,
   settings: {
     maxConcurrentStreams: streamsMax,
     initialWindowSize: streamWindowBytes,
@@ -62,15 +62,15 @@ export class Http2Connection {
   readonly #session: ServerHttp2Session;
   readonly #socket: TLSSocket;
   readonly #owner: Http2Owner;
-  readonly #peer: Peer;
+  readonly #peer: RemotePeer;
   readonly #queues: SendQueues;
-  readonly #standstill: Standstill;
+  readonly #stallDetector: Http2StallDetector;
   /** Streams that are open. */
-  readonly #open = new Set<Http2Arrival>();
+  readonly #open = new Set<Http2Request>();
   /** Requests that something is still done for. One whose stream was reset counts: else resets would buy work without bound (CVE-2023-44487, CVE-2025-8671). */
   #running = 0;
-  readonly #resets = new Allowance(resetsMax, http2WindowMs, performance.now());
-  readonly #controls = new Allowance(controlFramesMax, http2WindowMs, performance.now());
+  readonly #resets = new TokenBucket(resetsMax, http2WindowMs, performance.now());
+  readonly #controls = new TokenBucket(controlFramesMax, http2WindowMs, performance.now());
   #hasServed = false;
   /** Its client is told, or about to be, that no further stream is served. */
   #isDrained = false;
@@ -85,7 +85,7 @@ export class Http2Connection {
     this.#peer = { address: addressOf(socket), isSecure: true, port: socket.remotePort };
     const session = performServerHandshake(socket, sessionOptions(limits));
     this.#session = session;
-    this.#standstill = new Standstill(session, socket, performance.now());
+    this.#stallDetector = new Http2StallDetector(session, socket, performance.now());
     // A stream whose body waits for its worker must not keep the others' from coming.
     session.setLocalWindowSize(streamsMax * streamWindowBytes);
     session.on('error', () => {});
@@ -123,7 +123,7 @@ export class Http2Connection {
    * first. `passedMs`: since the last look.
    */
   look(limits: ClientLimits, keepAliveMs: number, passedMs: number, nowMs: number): void {
-    if (this.#isOver(nowMs) || this.#standstill.isReached(nowMs)) {
+    if (this.#isOver(nowMs) || this.#stallDetector.isReached(nowMs)) {
       this.#socket.destroy();
       return;
     }
@@ -141,13 +141,13 @@ export class Http2Connection {
 
   #accept(start: StreamStart): void {
     const { stream } = start;
-    const arrival = new Http2Arrival(start, this.#peer, new Taking(this.#socket, this.#queues));
+    const arrival = new Http2Request(start, this.#peer, new ReadProgress(this.#socket, this.#queues));
     stream.on('error', () => {});
     stream.on('priority', () => this.#countControl());
     stream.once('close', () => this.#closed(stream, arrival));
     this.#hasServed = true;
     this.#open.add(arrival);
-    this.#standstill.stir(performance.now());
+    this.#stallDetector.stir(performance.now());
     // Reset in the packet that it came in.
     if (stream.closed) return;
     // A stream can still come ahead of the GOAWAY, which names the last one of its own moment: served, its client would send it again.
@@ -161,10 +161,10 @@ export class Http2Connection {
     });
   }
 
-  #closed(stream: ServerHttp2Stream, arrival: Http2Arrival): void {
+  #closed(stream: ServerHttp2Stream, arrival: Http2Request): void {
     this.#open.delete(arrival);
     this.#idleSinceMs = performance.now();
-    this.#standstill.stir(this.#idleSinceMs);
+    this.#stallDetector.stir(this.#idleSinceMs);
     // By whichever side: a client can also make a server do it (CVE-2025-8671).
     const isReset = stream.rstCode !== constants.NGHTTP2_NO_ERROR || (stream.aborted && !arrival.down.isEnded);
     if (isReset && !arrival.down.isCut && !this.#resets.take(performance.now())) this.#exceed('resets of streams');

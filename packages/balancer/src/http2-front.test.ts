@@ -3,20 +3,20 @@ import { connect as connectHttp2, constants } from 'node:http2';
 import { type AddressInfo, connect } from 'node:net';
 import { createServer, connect as secure } from 'node:tls';
 import { fileURLToPath } from 'node:url';
-import { Suspects } from '@limpet/core';
+import { CrashSuspects } from '@limpet/core';
 import { afterEach, expect, test } from 'vitest';
 import { AccessLog } from './access-log.ts';
-import { BodyRoom } from './body-room.ts';
-import { Cluster } from './cluster.ts';
+import { BodyBufferLimit } from './body-room.ts';
+import { ClusterState } from './cluster.ts';
 import { ConnectionBudget } from './connection-budget.ts';
-import { Http2Front } from './http2-front.ts';
-import { RetryLane, SerialLane } from './lane.ts';
-import { Places, Tally } from './places.ts';
+import { Http2Listener } from './http2-front.ts';
+import { CrashQuarantine, RetryBudget } from './lane.ts';
+import { OpenCounter, Semaphore } from './places.ts';
 import { Pools } from './pools/pools.ts';
 import { SendQueues } from './send-queues.ts';
 import { SessionRequests } from './session-requests.ts';
 import { Traffic } from './traffic.ts';
-import { Upstreams } from './upstreams.ts';
+import { NodeConnectionTable } from './upstreams.ts';
 
 const fixture = (name: string): Buffer =>
   readFileSync(fileURLToPath(new URL(`../../../test/fixtures/tls/${name}`, import.meta.url)));
@@ -27,20 +27,25 @@ afterEach(() => {
 });
 
 /** A front that TLS connections are given to as their handshakes end. */
-async function start(): Promise<{ readonly front: Http2Front; readonly port: number; readonly served: string[] }> {
+async function start(): Promise<{ readonly front: Http2Listener; readonly port: number; readonly served: string[] }> {
   const served: string[] = [];
   const log = { debug: () => {}, warn: () => {}, error: () => {} };
-  const front = new Http2Front(
+  const front = new Http2Listener(
     {
-      ...{ cluster: new Cluster(() => {}), upstreams: new Upstreams('/nowhere'), reset: () => {}, put: () => {} },
       ...{
-        suspects: new Suspects(),
-        lane: new SerialLane(),
-        retries: new RetryLane(),
+        cluster: new ClusterState(() => {}),
+        upstreams: new NodeConnectionTable('/nowhere'),
+        reset: () => {},
+        put: () => {},
+      },
+      ...{
+        suspects: new CrashSuspects(),
+        lane: new CrashQuarantine(),
+        retries: new RetryBudget(),
         sessions: new SessionRequests(),
       },
-      ...{ bodies: new BodyRoom(0), pools: new Pools(log, { reports: () => {}, pins: () => {} }) },
-      ...{ tunnels: new Places(0), budget: new ConnectionBudget(), answers: new Tally() },
+      ...{ bodies: new BodyBufferLimit(0), pools: new Pools(log, { reports: () => {}, pins: () => {} }) },
+      ...{ tunnels: new Semaphore(0), budget: new ConnectionBudget(), responses: new OpenCounter() },
       ...{ log, traffic: new Traffic(), accessLog: new AccessLog(log) },
     },
     new SendQueues(),

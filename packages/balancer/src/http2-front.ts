@@ -1,13 +1,13 @@
 import type { TLSSocket } from 'node:tls';
 import { clientLimitsDefault } from '@limpet/core';
-import type { Settings } from './cluster.ts';
+import type { BalancerSettings } from './cluster.ts';
 import type { BalancerContext } from './context.ts';
 import { handleRequest, type IncomingRequest } from './handle-request.ts';
 import { Http2Connection, type Http2Owner } from './http2-connection.ts';
 import type { SendQueues } from './send-queues.ts';
 
 /** The HTTP/2 connections of the front. */
-export class Http2Front implements Http2Owner {
+export class Http2Listener implements Http2Owner {
   readonly #context: BalancerContext;
   readonly #queues: SendQueues;
   readonly #onRequest: () => void;
@@ -50,7 +50,7 @@ export class Http2Front implements Http2Owner {
   }
 
   /** Ends what clients hold without use. */
-  look({ clientLimits, keepAliveMs }: Pick<Settings, 'clientLimits' | 'keepAliveMs'>, nowMs: number): void {
+  look({ clientLimits, keepAliveMs }: Pick<BalancerSettings, 'clientLimits' | 'keepAliveMs'>, nowMs: number): void {
     const passedMs = nowMs - this.#lookedAtMs;
     this.#lookedAtMs = nowMs;
     for (const connection of this.#connections) connection.look(clientLimits, keepAliveMs, passedMs, nowMs);

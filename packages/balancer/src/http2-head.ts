@@ -1,5 +1,5 @@
-import type { Peer } from './forwarded.ts';
-import { httpMethods, type RawHead, type Refused } from './request-head.ts';
+import type { RemotePeer } from './forwarded.ts';
+import { httpMethods, type RawHead, type RefusedRequest } from './request-head.ts';
 
 /** Field names and values that are the same in HTTP/1.1: without them a line could become two (RFC 9113 §8.2.1, §10.3). */
 const namePattern = /^[!#$%&'*+\-.^_`|~0-9a-z]+$/;
@@ -12,14 +12,14 @@ const pseudoNames = new Set([':method', ':scheme', ':authority', ':path']);
 /** Fields of a connection, which HTTP/2 does not have (RFC 9113 §8.2.2). */
 const connectionNames = new Set(['connection', 'proxy-connection', 'keep-alive', 'transfer-encoding', 'upgrade']);
 
-const bad = (what: string): Refused => ({ kind: 'refused', code: 'LIMPET_BAD_REQUEST', what });
+const bad = (what: string): RefusedRequest => ({ kind: 'refused', code: 'LIMPET_BAD_REQUEST', what });
 
 /**
  * The head of an HTTP/2 request as HTTP/1.1 would have brought it, out of its header list (name and value alternating), or
  * why it is malformed. The library underneath has looked at most of it: what an attack hangs on is looked at here, too, and
  * what it lets pass, as it is meant for any server (RFC 9113 §8.2, §8.3).
  */
-export function readHttp2Head(list: readonly string[], isEnded: boolean, peer: Peer): RawHead | Refused {
+export function readHttp2Head(list: readonly string[], isEnded: boolean, peer: RemotePeer): RawHead | RefusedRequest {
   const pseudo = new Map<string, string>();
   const rawHeaders: string[] = [];
   let host: string | null = null;

@@ -30,7 +30,7 @@ class Client {
       });
   }
 
-  get answers(): number {
+  get responses(): number {
     return this.text.match(/HTTP\/1\.1 200/g)?.length ?? 0;
   }
 
@@ -40,9 +40,9 @@ class Client {
 
   /** Sends and waits for the answer, or the end. */
   async ask(): Promise<void> {
-    const before = this.answers;
+    const before = this.responses;
     this.send();
-    await until(() => this.answers > before || this.isClosed);
+    await until(() => this.responses > before || this.isClosed);
   }
 }
 
@@ -70,10 +70,10 @@ describe('idle connections', () => {
       await pause(650);
       const idleMs = performance.now() - from;
       await client.ask();
-      return idleMs <= keepAliveMs ? client.answers : idleAndAsk();
+      return idleMs <= keepAliveMs ? client.responses : idleAndAsk();
     };
-    const answers = await Promise.all(Array.from({ length: 100 }, idleAndAsk));
-    expect(answers).toEqual(answers.map(() => 2));
+    const responses = await Promise.all(Array.from({ length: 100 }, idleAndAsk));
+    expect(responses).toEqual(responses.map(() => 2));
   });
 
   test('idle longer: closed, not before what it was told is over; another supervisor may set another time', async () => {
@@ -94,9 +94,9 @@ describe('idle connections', () => {
     client.send();
     const dueMs = keepAliveMs + idleSlackMs + 1_000;
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, dueMs + 200);
-    await until(() => client.answers === 2 || client.isClosed);
-    expect(client.answers).toBe(2);
+    await until(() => client.responses === 2 || client.isClosed);
+    expect(client.responses).toBe(2);
     await client.ask();
-    expect(client.answers).toBe(3);
+    expect(client.responses).toBe(3);
   });
 });

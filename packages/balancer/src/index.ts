@@ -2,10 +2,10 @@
 export const balancerEntry: URL = new URL('./balancer-main.js', import.meta.url);
 export type { AttemptResult } from './attempt.ts';
 export { bufferOf } from './body-piece.ts';
-export { Cluster } from './cluster.ts';
-export type { End } from './end.ts';
-export { RetryLane, SerialLane } from './lane.ts';
-export type { Destination, NodeContext, SendToNode } from './node-router.ts';
-export { forwardOwnRequest } from './own-request.ts';
+export { ClusterState } from './cluster.ts';
+export type { FinalResult } from './end.ts';
+export { CrashQuarantine, RetryBudget } from './lane.ts';
+export type { NodeContext, NodeEndpoint, SendToNode } from './node-router.ts';
+export { forwardInternalRequest } from './own-request.ts';
 export { SessionRequests } from './session-requests.ts';
-export type { AttemptNote } from './worker-side.ts';
+export type { AttemptInfo } from './worker-side.ts';

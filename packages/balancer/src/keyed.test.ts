@@ -62,8 +62,8 @@ describe('a request with an Idempotency-Key', () => {
   ])('key: %s: 400, nothing reaches a worker', async (_, lines) => {
     cluster = new TestCluster({ nodes: 1 });
     const port = await cluster.start();
-    const answer = await raw(port, post('/a', 'x', lines));
-    expect([answer.status, JSON.parse(answer.body).code]).toEqual([400, 'LIMPET_KEY_MALFORMED']);
+    const response = await raw(port, post('/a', 'x', lines));
+    expect([response.status, JSON.parse(response.body).code]).toEqual([400, 'LIMPET_KEY_MALFORMED']);
     expect(cluster.worker(n1).received).toEqual([]);
   });
 
@@ -85,10 +85,10 @@ describe('a request with an Idempotency-Key', () => {
       response.statusCode = status;
       response.end();
     });
-    const answer = await raw(port, post('/a', 'x', ['Idempotency-Key: k']));
-    expect([answer.status, JSON.parse(answer.body).code]).toEqual([status, code]);
-    expect(/limpet-outcome: (.*)/i.exec(answer.head)?.[1]?.trim()).toBe(outcome);
-    expect(/retry-after: (.*)/i.exec(answer.head)?.[1]?.trim()).toBe(after);
+    const response = await raw(port, post('/a', 'x', ['Idempotency-Key: k']));
+    expect([response.status, JSON.parse(response.body).code]).toEqual([status, code]);
+    expect(/limpet-outcome: (.*)/i.exec(response.head)?.[1]?.trim()).toBe(outcome);
+    expect(/retry-after: (.*)/i.exec(response.head)?.[1]?.trim()).toBe(after);
     const page = await raw(port, post('/a', 'x', ['Idempotency-Key: k', 'Accept: text/html']));
     expect([page.status, page.body.startsWith('<!doctype html>')]).toEqual([status, true]);
   });
@@ -116,13 +116,13 @@ describe('death of a worker under a request that was declared', () => {
 
   /** Sends without a session until one came to n1. */
   async function untilDeath(port: number, request: string): Promise<readonly string[]> {
-    const answers: string[] = [];
+    const responses: string[] = [];
     while (cluster.worker(n1).received.length === 0) {
       const { status, body } = await raw(port, request);
-      answers.push(status === 200 ? body : String(status));
+      responses.push(status === 200 ? body : String(status));
     }
     await until(() => cluster.view.number === 2);
-    return answers;
+    return responses;
   }
 
   test.each([
@@ -131,8 +131,8 @@ describe('death of a worker under a request that was declared', () => {
     ['of another route', ['POST /cart', 'PATCH /cart/*'], [], '502'],
   ])('POST %s, without a session: its worker dies', async (_, replayable, lines, last) => {
     const port = await startDying(replayable);
-    const answers = await untilDeath(port, post('/cart/7', 'x', lines));
-    expect(answers.at(-1)).toBe(last);
+    const responses = await untilDeath(port, post('/cart/7', 'x', lines));
+    expect(responses.at(-1)).toBe(last);
     const again = cluster.worker(n2).received.filter(({ headers }) => headers['limpet-attempt'] === '2');
     expect(again.map(({ headers }) => headers['limpet-prior'])).toEqual(last === 'n2' ? ['nothing'] : []);
   });

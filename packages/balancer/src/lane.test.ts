@@ -1,12 +1,12 @@
 import { planRetries } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
-import { RetryLane, SerialLane } from './lane.ts';
-import { laneMax, retriesWaitingMax } from './limits.ts';
+import { CrashQuarantine, RetryBudget } from './lane.ts';
+import { quarantineMax, retriesWaitingMax } from './limits.ts';
 
 /** Long enough: everything here happens in one turn. */
 const patientMs = 60_000;
 
-type Lane = SerialLane | RetryLane;
+type Lane = CrashQuarantine | RetryBudget;
 
 /** Takes so many places, and gives them back. */
 async function take(lane: Lane, count: number): Promise<(() => void)[]> {
@@ -31,7 +31,7 @@ const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve)
 
 describe('serial lane', () => {
   test('one at a time, in order; a place given back twice is one place', async () => {
-    const lane = new SerialLane();
+    const lane = new CrashQuarantine();
     const [first] = await take(lane, 1);
     const { got } = queue(lane, 2);
     await turn();
@@ -45,24 +45,24 @@ describe('serial lane', () => {
     expect(got).toHaveLength(2);
   });
 
-  test(`${laneMax} wait; one more: refused at once`, async () => {
-    const lane = new SerialLane();
+  test(`${quarantineMax} wait; one more: refused at once`, async () => {
+    const lane = new CrashQuarantine();
     const [first] = await take(lane, 1);
-    const { got, all } = queue(lane, laneMax);
+    const { got, all } = queue(lane, quarantineMax);
     expect(await lane.acquire(patientMs)).toBeNull();
     const release = async (): Promise<void> => {
-      for (let at = 0; at < laneMax; at += 1) {
+      for (let at = 0; at < quarantineMax; at += 1) {
         await turn();
         got[at]?.();
       }
     };
     first?.();
     await Promise.all([all, release()]);
-    expect(got).toHaveLength(laneMax);
+    expect(got).toHaveLength(quarantineMax);
   });
 
   test('the time of one is over: it has no place, and the next one is not held up by it', async () => {
-    const lane = new SerialLane();
+    const lane = new CrashQuarantine();
     const [first] = await take(lane, 1);
     expect(await lane.acquire(0)).toBeNull();
     expect(await lane.acquire(5)).toBeNull();
@@ -75,7 +75,7 @@ describe('serial lane', () => {
 
 describe('repetitions', () => {
   test('little is under way: ten at a time; the eleventh waits until one is done', async () => {
-    const lane = new RetryLane();
+    const lane = new RetryBudget();
     lane.underWay = 1;
     const running = await take(lane, 10);
     const { got } = queue(lane, 1);
@@ -87,7 +87,7 @@ describe('repetitions', () => {
   });
 
   test('a thousand requests are under way: two hundred at a time, and one more waits', async () => {
-    const lane = new RetryLane();
+    const lane = new RetryBudget();
     lane.underWay = 1_000;
     const running = await take(lane, planRetries(1_000));
     expect(running).toHaveLength(200);
@@ -108,7 +108,7 @@ describe('repetitions', () => {
   });
 
   test(`${retriesWaitingMax} wait; one more: refused at once`, async () => {
-    const lane = new RetryLane();
+    const lane = new RetryBudget();
     const running = await take(lane, 10);
     const { got, all } = queue(lane, retriesWaitingMax);
     expect(await lane.acquire(patientMs)).toBeNull();

@@ -1,8 +1,8 @@
 import { planRetries } from '@limpet/core';
-import { laneMax, retriesWaitingMax } from './limits.ts';
+import { quarantineMax, retriesWaitingMax } from './limits.ts';
 
 /** So many at a time; the others wait in order, and there are not too many of them. */
-abstract class Lane {
+abstract class ConcurrencyQueue {
   #taken = 0;
   readonly #waiting: (() => void)[] = [];
 
@@ -43,16 +43,16 @@ abstract class Lane {
 }
 
 /** One at a time: suspects of a worker's death must not meet, or one crash would take several workers (P21). */
-export class SerialLane extends Lane {
+export class CrashQuarantine extends ConcurrencyQueue {
   protected override readonly places = 1;
-  protected override readonly waitingMax = laneMax;
+  protected override readonly waitingMax = quarantineMax;
 }
 
 /**
  * Repetitions, a share of what is under way: when a node dies, all its requests come again at once, and must not bury
  * those who have not failed (P20). They wait rather than fail: none of them has done anything wrong.
  */
-export class RetryLane extends Lane {
+export class RetryBudget extends ConcurrencyQueue {
   /** Requests of this balancer that have come and are not answered. */
   underWay = 0;
   protected override readonly waitingMax = retriesWaitingMax;
@@ -63,7 +63,7 @@ export class RetryLane extends Lane {
 }
 
 /** Gives a place back when its request is done with it, or when it has had it for long enough. */
-export function holdPlace(release: () => void, holdMs: number): () => void {
+export function holdPermit(release: () => void, holdMs: number): () => void {
   const timer = setTimeout(release, holdMs);
   return () => {
     clearTimeout(timer);

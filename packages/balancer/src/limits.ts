@@ -1,6 +1,6 @@
 /** Every bound of the balancer by name, but for those that are options: what clients may do stands in core/client-limits.ts. */
 
-import { headBytesMost } from '@limpet/core';
+import { headBytesCeiling } from '@limpet/core';
 
 /** What is read of a client before anyone takes it: of a body, and behind an upgrade that is not a tunnel yet. */
 export const readAheadBytes = 64 * 1024;
@@ -11,7 +11,7 @@ export const pipelinedMax = 100;
 /** A header of the PROXY protocol, with what it carries besides addresses. Longer: the connection is closed. */
 export const proxyHeaderBytesMax = 4 * 1024;
 /** Header block of an answer, whatever the option allows. */
-export const answerHeadBytesMax = headBytesMost;
+export const responseHeadBytesMax = headBytesCeiling;
 /** So much of an answer's head is looked at before Node's parser has it. */
 export const plainHeadBytesMax = 64 * 1024;
 /** A request body up to here is read whole before it is sent, so that it can be sent again (P20). */
@@ -19,7 +19,7 @@ export const replayBytesMax = 64 * 1024;
 /** A body that has not come whole within this is sent on as it comes. */
 export const liveBodyMs = 200;
 /** Bodies that are being read, of all clients together. More: the one that began first is given up. */
-export const bodyRoomBytesMax = 64 * 1024 * 1024;
+export const bodyBufferBytesMax = 64 * 1024 * 1024;
 /** An answer of known length up to here is held whole, so that a death in its middle can still be retried (P20). */
 export const heldBytesMax = 64 * 1024;
 /** Requests that may wait for a connection to one member. More: 503. */
@@ -29,9 +29,9 @@ export const tunnelsMax = 10_000;
 /** Requests waiting for a newer view, a settled cluster or a death's proof. More: 503. */
 export const waitersMax = 10_000;
 /** Suspects waiting for their turn (P21). */
-export const laneMax = 256;
+export const quarantineMax = 256;
 /** A suspect has the lane for itself this long; an endless answer must not keep the others out. */
-export const laneHoldMs = 5_000;
+export const quarantineHoldMs = 5_000;
 /** Repetitions waiting until fewer of them are under way: what a node with very many requests can have had. More: 503. */
 export const retriesWaitingMax = 20_000;
 /** A repetition counts as one this long at most: an event stream or a long poll is a request like any other then. */
@@ -49,7 +49,7 @@ export const handshakeMs = 10_000;
 /** A TLS session may be resumed for so long, or until its ticket's key is replaced. */
 export const tlsSessionMs = 3_600_000;
 /** How often the files of certificates are looked at. */
-export const certificateLookMs = 2_000;
+export const certificateCheckMs = 2_000;
 /** Connections whose PROXY header has not come; those that have sent it count with all the others. More: closed. */
 export const proxyWaitingMax = 4_096;
 /** A PROXY header must be here within this. */
@@ -61,7 +61,7 @@ export const clientIdleMs = 75_000;
 /** An idle connection is kept this much longer than its client was told, so that a request sent in time is not met by its end. */
 export const idleSlackMs = 1_000;
 /** From the last byte sent upstream to the answer's head, where no option says otherwise. */
-export const answerTimeoutMs = 300_000;
+export const responseTimeoutMs = 300_000;
 /**
  * An answer goes on for so long when its client has left, or so long after its last byte if its length is known: the app may still
  * have to finish what it was asked.
@@ -85,17 +85,17 @@ export const upstreamIdleMs = 60_000;
 /** Connecting to a Unix socket. */
 export const connectTimeoutMs = 2_000;
 /** Connecting to a program that Limpet did not start, a TLS handshake included. */
-export const programConnectMs = 3_000;
+export const externalConnectMs = 3_000;
 /**
  * An idle connection to such a program is closed after this, unless it has said how long it keeps one: gunicorn closes after 2 s,
  * Node after 5, Tomcat after 20, and a request that meets the closing may not be sent again.
  */
-export const programIdleMs = 1_500;
+export const externalIdleMs = 1_500;
 /** If it has said so (`Keep-Alive: timeout`), the connection is closed this much earlier, and after the second time at the latest. */
 export const announcedIdleMarginMs = 2_000;
 export const announcedIdleMsMax = 600_000;
 /** After so long without a byte the kernel asks whether the host of an external upstream is still there. */
-export const programKeepAliveMs = 60_000;
+export const externalKeepAliveMs = 60_000;
 /**
  * Before a program whose connection broke is asked again. One that is killed closes its connections before its port: whoever comes
  * at once gets another connection to nobody.
@@ -108,7 +108,7 @@ export const poolWaitingMax = 1_024;
 /** What was seen of upstreams is told each second, and this soon after one of them has let nobody connect. */
 export const reportPauseMs = 5;
 /** That users are not served where they belong is logged at most this often, for each upstream and reason. */
-export const breakLogMs = 10_000;
+export const affinityMissLogMs = 10_000;
 /** Upgrade request to the head of the worker's answer. */
 export const handshakeTimeoutMs = 10_000;
 /** A tunnel may be idle for ever; after so long without a byte the kernel asks whether the client's host is still there. */
@@ -130,7 +130,7 @@ export const welcomeMs = 10_000;
 /** What running requests get when a balancer without a supervisor ends itself. */
 export const orphanGraceMs = 10_000;
 /** A request that runs through two looks, this far apart, does not count against the others of its session any more. */
-export const sessionLookMs = 1_000;
+export const sessionCheckMs = 1_000;
 /** In-flight count to the supervisor. */
 export const statsMs = 500;
 /** How often it is told what this process has counted. */
@@ -153,6 +153,6 @@ export const controlFramesMax = 500;
 /** HTTP/2: frames that are malformed or empty, in the life of one connection. More: it is closed. */
 export const invalidFramesMax = 100;
 /** HTTP/2: a connection on which no stream begins or ends for so long is asked whether Node still writes on it. */
-export const standstillLookMs = 2_000;
+export const stallCheckMs = 2_000;
 /** HTTP/2: streams refused because too many were open, in the life of one connection. More: it is closed. */
 export const refusedStreamsMax = 100;

@@ -2,7 +2,7 @@ import { writeLog } from '@limpet/transport';
 import pino from 'pino';
 
 /** The balancer's own log, into its output file. Never a cookie, an id of a session or a request's bytes. */
-export type Log = Pick<pino.Logger, 'debug' | 'warn' | 'error'>;
+export type Logger = Pick<pino.Logger, 'debug' | 'warn' | 'error'>;
 
 /** Control characters that JSON leaves as they are: DEL, and C1, of which \x9b begins a command of a terminal. */
 const controls = /[\x7f-\x9f\u2028\u2029]/g;
@@ -14,7 +14,7 @@ export const escapeControls = (line: string): string => line.replace(controls, e
 const describeError = ({ name, code, message, stack }: NodeJS.ErrnoException) => ({ name, code, message, stack });
 
 /** A log on standard output, written at once so that nothing is lost at an exit but what the disk has no room for. No line holds a control character. */
-export const createLog = (fd = 1): Log & Pick<pino.Logger, 'level'> =>
+export const createLog = (fd = 1): Logger & Pick<pino.Logger, 'level'> =>
   pino(
     {
       ...{ base: null, level: 'warn', timestamp: pino.stdTimeFunctions.isoTime },

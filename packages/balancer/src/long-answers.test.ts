@@ -1,19 +1,19 @@
 import { connect } from 'node:net';
 import { type ClientLimits, clientLimitsDefault } from '@limpet/core';
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { get, type Handler, raw, TestCluster, until } from '../testing/harness.ts';
+import { get, raw, TestCluster, until, type WorkerHandler } from '../testing/harness.ts';
 
 // What takes seconds and minutes here takes a moment.
 vi.mock('./limits.ts', async (original) => ({
   ...(await original<typeof import('./limits.ts')>()),
-  ...{ answerTimeoutMs: 1_000, unreadMs: 200, connectionWaitMs: 50, lookMs: 20 },
+  ...{ responseTimeoutMs: 1_000, unreadMs: 200, connectionWaitMs: 50, lookMs: 20 },
 }));
 
 let cluster: TestCluster;
 afterEach(() => cluster.close());
 
 const start = (
-  handler: Handler,
+  handler: WorkerHandler,
   limits: Partial<ClientLimits> = {},
   lane: 'auto' | 'careful' = 'auto',
   connections = 2,
@@ -30,8 +30,8 @@ const start = (
 /** The page, as soon as there is a connection for it. */
 async function untilServed(port: number): Promise<Awaited<ReturnType<typeof raw>>> {
   for (;;) {
-    const answer = await raw(port, get('/'));
-    if (answer.status !== 503) return answer;
+    const response = await raw(port, get('/'));
+    if (response.status !== 503) return response;
   }
 }
 
@@ -175,8 +175,8 @@ test('all connections to a node are held by streams: who waits for one is told a
     });
   }
   await until(() => answered === 2);
-  const answer = await raw(port, get('/'));
-  expect([answer.status, JSON.parse(answer.body)]).toMatchObject([503, { outcome: 'not-executed' }]);
+  const response = await raw(port, get('/'));
+  expect([response.status, JSON.parse(response.body)]).toMatchObject([503, { outcome: 'not-executed' }]);
   for (const stream of streams) stream.destroy();
 });
 

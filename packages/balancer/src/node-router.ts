@@ -1,39 +1,39 @@
 import {
   type AttemptEnd,
   assert,
-  decideNext,
+  CrashSuspects,
+  decideRetry,
   decideRoute,
   decideSuspicion,
-  isAccusing,
+  implicatesRequest,
   isStoreRejection,
   type Member,
   type NodeId,
   type RoutingTable,
   type SessionId,
-  Suspects,
   storeRejections,
   unreachable,
   type View,
   type ViewNumber,
 } from '@limpet/core';
-import { accuse, whoOf } from './accuse.ts';
+import { recordCrash, requesterOf } from './accuse.ts';
 import type { AttemptListener, FailedAttempt } from './attempt.ts';
-import type { BodyPiece } from './body-piece.ts';
-import { isOwnWant } from './connect-within.ts';
+import type { BodyChunk } from './body-piece.ts';
+import { isLocalExhaustion } from './connect-within.ts';
 import type { BalancerContext } from './context.ts';
-import { type End, endOf, endRefused, endWith } from './end.ts';
-import { giveUp, type Router, type Step } from './forwarder.ts';
-import { holdPlace } from './lane.ts';
-import { deathProofMs, laneHoldMs } from './limits.ts';
-import { noteLimit } from './note-limit.ts';
-import type { NodeVisit } from './pools/node-affinity.ts';
+import { type FinalResult, failureResult, refusedResult, resultOfOutcome } from './end.ts';
+import { type ForwardStep, giveUp, type Router } from './forwarder.ts';
+import { holdPermit } from './lane.ts';
+import { deathProofMs, quarantineHoldMs } from './limits.ts';
+import { warnOfLimit } from './note-limit.ts';
+import type { NodeAffinityRequest } from './pools/node-affinity.ts';
 import type { RequestContext } from './request-context.ts';
-import { signedInPlaces } from './signed-connections.ts';
-import { Waits } from './waits.ts';
-import type { AttemptNote } from './worker-side.ts';
+import { authenticatedTargets } from './signed-connections.ts';
+import { RetryDelay } from './waits.ts';
+import type { AttemptInfo } from './worker-side.ts';
 
 /** A node as its router sees it. */
-export interface Destination {
+export interface NodeEndpoint {
   readonly member: Member;
   readonly address: string;
   readonly isFull: boolean;
@@ -52,28 +52,28 @@ export type NodeContext<To> = Pick<
 /** Makes one attempt at one worker. */
 export type SendToNode<To> = (
   to: To,
-  note: AttemptNote,
+  note: AttemptInfo,
   listener: AttemptListener,
   request: RequestContext,
-  visit: NodeVisit | null,
+  visit: NodeAffinityRequest | null,
 ) => void;
 
 const nowhere: readonly Member[] = [];
 const noAddresses: readonly string[] = [];
 
 /** Chooses among the app's nodes for one request, and decides on retries by P19 to P21. Uses no socket. */
-export class NodeRouter<To extends Destination> implements Router {
+export class NodeRouter<To extends NodeEndpoint> implements Router {
   chosen = '';
   readonly #context: NodeContext<To>;
   readonly #request: RequestContext;
   readonly #send: SendToNode<To>;
   /** Session affinity for a user without a session of Limpet; null: the request is the balancer's own. */
-  readonly #visit: NodeVisit | null;
+  readonly #visit: NodeAffinityRequest | null;
   readonly #route: string;
   /** The node of the present attempt, and the view by which it was chosen. */
   #upstream: To | null = null;
   #view: View | null = null;
-  #madeWaits: Waits | null = null;
+  #madeWaits: RetryDelay | null = null;
   /** Workers that died under this request. */
   #deaths = 0;
   /** Addresses of those that it may have ended. */
@@ -85,15 +85,20 @@ export class NodeRouter<To extends Destination> implements Router {
   /** Has been sent through the lane, as every attempt must be from then on. */
   #isSerial = false;
 
-  constructor(context: NodeContext<To>, request: RequestContext, send: SendToNode<To>, visit: NodeVisit | null) {
+  constructor(
+    context: NodeContext<To>,
+    request: RequestContext,
+    send: SendToNode<To>,
+    visit: NodeAffinityRequest | null,
+  ) {
     this.#context = context;
     this.#request = request;
     this.#send = send;
     this.#visit = visit;
-    this.#route = Suspects.route(request.head.method, request.head.path);
+    this.#route = CrashSuspects.route(request.head.method, request.head.path);
   }
 
-  admit(): Step {
+  admit(): ForwardStep {
     const { session, settings } = this.#request;
     if (session !== null) {
       this.#request.leaveSession = this.#context.sessions.enter(session, settings.clientLimits.sessionRequests);
@@ -102,20 +107,20 @@ export class NodeRouter<To extends Destination> implements Router {
     return this.#context.suspects.isEmpty ? null : this.#checkSuspicion();
   }
 
-  choose(): Step {
+  choose(): ForwardStep {
     return this.#context.cluster.hasHomes ? this.#chooseNow() : this.#awaitNodes();
   }
 
   send(listener: AttemptListener): void {
     assert(this.#upstream !== null && this.#view !== null, 'a node is chosen before an attempt');
-    const { prior, runs, patience } = this.#request;
+    const { prior, runs, waitBudget } = this.#request;
     // Above 1 the worker asks its log before it runs anything, so attempts at which nothing ran do not count.
     const attempt = prior === null ? 1 : runs + 1;
-    const note = { view: this.#view, attempt, prior, deadlineMs: patience.leftMs };
+    const note = { view: this.#view, attempt, prior, deadlineMs: waitBudget.leftMs };
     this.#send(this.#upstream, note, listener, this.#request, this.#visit);
   }
 
-  served(body: BodyPiece | undefined): void {
+  served(body: BodyChunk | undefined): void {
     this.#visit?.readBody(body);
     this.#context.suspects.served(this.#route, this.#request.session);
   }
@@ -131,16 +136,21 @@ export class NodeRouter<To extends Destination> implements Router {
   }
 
   /** The session has as many concurrent requests as it may. */
-  async #awaitSession(session: SessionId): Promise<End | null> {
-    const { settings, patience, down } = this.#request;
-    const waiting = this.#context.sessions.wait(session, settings.clientLimits.sessionRequests, patience.leftMs, down);
-    this.#request.leaveSession = await patience.charge(waiting);
+  async #awaitSession(session: SessionId): Promise<FinalResult | null> {
+    const { settings, waitBudget, down } = this.#request;
+    const waiting = this.#context.sessions.wait(
+      session,
+      settings.clientLimits.sessionRequests,
+      waitBudget.leftMs,
+      down,
+    );
+    this.#request.leaveSession = await waitBudget.charge(waiting);
     if (this.#request.leaveSession !== null) return this.#checkSuspicion();
-    noteLimit(this.#context.log, 'sessionRequests');
+    warnOfLimit(this.#context.log, 'sessionRequests');
     return down.isGone ? { kind: 'done' } : giveUp(this.#request, 'LIMPET_SESSION_BUSY');
   }
 
-  #checkSuspicion(): Step {
+  #checkSuspicion(): ForwardStep {
     const standing = this.#context.suspects.standing(this.#route, this.#request.session, performance.now());
     if (standing.kind === 'free') return null;
     if (standing.kind === 'watched')
@@ -154,19 +164,19 @@ export class NodeRouter<To extends Destination> implements Router {
     return this.#request.session !== null || this.#visit?.isHeld === true;
   }
 
-  get #waits(): Waits {
-    this.#madeWaits ??= new Waits(this.#context.cluster, this.#request.patience, () => this.#isHeld);
+  get #waits(): RetryDelay {
+    this.#madeWaits ??= new RetryDelay(this.#context.cluster, this.#request.waitBudget, () => this.#isHeld);
     return this.#madeWaits;
   }
 
-  async #awaitNodes(): Promise<End | null> {
+  async #awaitNodes(): Promise<FinalResult | null> {
     const { cluster } = this.#context;
-    return (await this.#request.patience.until(() => cluster.hasHomes))
+    return (await this.#request.waitBudget.until(() => cluster.hasHomes))
       ? this.#chooseNow()
       : giveUp(this.#request, 'LIMPET_NO_NODE');
   }
 
-  #chooseNow(): End | null {
+  #chooseNow(): FinalResult | null {
     const { table } = this.#context.cluster;
     const { session, cache } = this.#request;
     const member = table && (session === null ? this.#pickWithoutSession(table) : cache.primaryOf(session, table));
@@ -186,20 +196,20 @@ export class NodeRouter<To extends Destination> implements Router {
     if (known !== null) return known;
     const draws: [number, number] = [Math.random(), Math.random()];
     const inFlight = (member: Member) => this.#context.upstreams.inFlight(member);
-    const newcomer = { arm: this.#request.greeting?.arm ?? null, avoid: this.#avoid };
-    const route = decideRoute(table, null, inFlight, draws, newcomer);
+    const newClient = { arm: this.#request.greeting?.arm ?? null, avoid: this.#avoid };
+    const route = decideRoute(table, null, inFlight, draws, newClient);
     return route.kind === 'none' ? null : route.member;
   }
 
   /** Where a client without a session has signed in its connection. */
   #findSignedIn({ ring, members }: View): readonly Member[] {
-    const places = signedInPlaces(this.#request.down.connection, this.#request.head.client);
+    const places = authenticatedTargets(this.#request.down.connection, this.#request.head.client);
     if (places === null) return nowhere;
     const others = ring.flatMap((id) => (id === this.#avoid ? [] : (members[id] ?? [])));
     return others.filter((member) => places.has(this.#context.upstreams.get(member)));
   }
 
-  failed(result: FailedAttempt): Step {
+  failed(result: FailedAttempt): ForwardStep {
     const [upstream, view] = [this.#upstream, this.#view];
     assert(upstream !== null && view !== null, 'a node stays chosen until its attempt is concluded');
     switch (result.kind) {
@@ -212,7 +222,7 @@ export class NodeRouter<To extends Destination> implements Router {
           return { kind: 'page', code: 'LIMPET_SESSION_LOG_FULL', outcome: 'full', retryAfter: 1 };
         if (isStoreRejection(result.outcome))
           return { kind: 'page', code: storeRejections[result.outcome], outcome: 'full', retryAfter: 1 };
-        return endOf(result.outcome, result.isLate);
+        return resultOfOutcome(result.outcome, result.isLate);
       case 'ended':
         this.#request.skipSession();
         // Nothing has gone wrong there: the next node is no failover.
@@ -222,7 +232,7 @@ export class NodeRouter<To extends Destination> implements Router {
         this.#waits.reroutes += 1;
         return this.#follow({ kind: 'refused' }, upstream, result.view);
       case 'unsent':
-        if (isOwnWant(result.why)) {
+        if (isLocalExhaustion(result.why)) {
           // At the same node it would wait again, behind later requests. One that needs no certain node tries another.
           if (this.#isHeld || this.#avoid !== null) return giveUp(this.#request, 'LIMPET_OVERLOADED');
           this.#avoid = upstream.member.id;
@@ -246,7 +256,7 @@ export class NodeRouter<To extends Destination> implements Router {
   }
 
   /** Part of the answer is out. What the death says about the request is noted all the same. */
-  async #cutAfter(upstream: To): Promise<End> {
+  async #cutAfter(upstream: To): Promise<FinalResult> {
     this.#request.down.cut();
     const end = await this.#proof('part', upstream);
     if (end.kind === 'died' && end.suspicion === 'alone') this.#tellCulprit();
@@ -256,7 +266,7 @@ export class NodeRouter<To extends Destination> implements Router {
   /** Waits for the proof of the worker's death: a broken connection alone proves nothing (P7). */
   async #proof(back: 'nothing' | 'head' | 'part', upstream: To): Promise<AttemptEnd> {
     const { cluster } = this.#context;
-    const isRemoved = await this.#request.patience.until(() => !cluster.isListed(upstream.member), deathProofMs);
+    const isRemoved = await this.#request.waitBudget.until(() => !cluster.isListed(upstream.member), deathProofMs);
     if (!isRemoved) {
       this.#request.mayRun = true;
       return { kind: 'reset', back };
@@ -264,17 +274,17 @@ export class NodeRouter<To extends Destination> implements Router {
     const inFlight = upstream.inFlightAtDeath ?? upstream.inFlight;
     const found = decideSuspicion(cluster.deathOf(upstream.member), this.#request.id, inFlight);
     const about = { route: this.#route, isSerial: this.#isSerial, ended: upstream.address };
-    const suspicion = accuse(this.#context, this.#request, found, about);
+    const suspicion = recordCrash(this.#context, this.#request, found, about);
     this.#deaths += 1;
-    if (isAccusing(suspicion)) this.#ended = [...this.#ended, upstream.address];
+    if (implicatesRequest(suspicion)) this.#ended = [...this.#ended, upstream.address];
     else if (suspicion === 'none') this.#cleared += 1;
     return { kind: 'died', back, suspicion };
   }
 
   /** Does what the table says. `named`: the view that the worker told of. */
-  async #follow(end: AttemptEnd, upstream: To, named: ViewNumber | null = null): Promise<End | null> {
+  async #follow(end: AttemptEnd, upstream: To, named: ViewNumber | null = null): Promise<FinalResult | null> {
     const { head, session, declared } = this.#request;
-    const next = decideNext({
+    const next = decideRetry({
       method: head.method,
       declared,
       hasSession: session !== null,
@@ -291,9 +301,9 @@ export class NodeRouter<To extends Destination> implements Router {
       mayRun: this.#request.mayRun,
     });
     if (next.kind === 'cut') return next;
-    if (next.kind === 'answer') {
+    if (next.kind === 'respond') {
       if (next.culprit) await this.#holdBack();
-      return end.kind === 'malformed' ? endRefused(next) : endWith(next);
+      return end.kind === 'malformed' ? refusedResult(next) : failureResult(next);
     }
     this.#context.log.debug(
       { request: this.#request.id, node: upstream.member.id, end: end.kind },
@@ -314,13 +324,13 @@ export class NodeRouter<To extends Destination> implements Router {
   async #enterLane(): Promise<boolean> {
     this.#isSerial = true;
     const { cluster, lane } = this.#context;
-    const release = await this.#request.patience.charge(lane.acquire(this.#request.patience.leftMs));
+    const release = await this.#request.waitBudget.charge(lane.acquire(this.#request.waitBudget.leftMs));
     if (release === null) return false;
-    if (!(await this.#request.patience.until(() => cluster.isWhole))) {
+    if (!(await this.#request.waitBudget.until(() => cluster.isWhole))) {
       release();
       return false;
     }
-    this.#releaseLane = holdPlace(release, laneHoldMs);
+    this.#releaseLane = holdPermit(release, quarantineHoldMs);
     return true;
   }
 
@@ -328,11 +338,11 @@ export class NodeRouter<To extends Destination> implements Router {
   async #holdBack(): Promise<void> {
     this.#tellCulprit();
     const { cluster } = this.#context;
-    await this.#request.patience.until(() => cluster.isWhole);
+    await this.#request.waitBudget.until(() => cluster.isWhole);
   }
 
   #tellCulprit(): void {
-    const who = whoOf(this.#request);
+    const who = requesterOf(this.#request);
     this.#context.log.warn({ ...who, ended: this.#ended }, 'a request ended the node that ran it');
   }
 }

@@ -1,6 +1,6 @@
 import type { ClientLimits } from '@limpet/core';
-import type { Log } from './log.ts';
-import { warnSparingly } from './warn-sparingly.ts';
+import type { Logger } from './log.ts';
+import { warnRateLimited } from './warn-sparingly.ts';
 
 /** What a request was refused for, in the words of the operator. */
 const reasons = {
@@ -17,21 +17,24 @@ const reasons = {
   connections: 'there are more connections than --connections',
 } as const satisfies { readonly [limit in keyof ClientLimits]?: string };
 
-export type NotedLimit = keyof typeof reasons;
+export type ReportedLimit = keyof typeof reasons;
 
 const hourMs = 3_600_000;
 
 /** Tells the operator, once an hour, which option has refused a request: its client is told in other words. */
-export const noteLimit = (log: Pick<Log, 'warn'>, limit: NotedLimit): void =>
-  warnSparingly(log, `limit ${limit}`, {}, `refused a request: ${reasons[limit]} allows`, { most: 1, everyMs: hourMs });
+export const warnOfLimit = (log: Pick<Logger, 'warn'>, limit: ReportedLimit): void =>
+  warnRateLimited(log, `limit ${limit}`, {}, `refused a request: ${reasons[limit]} allows`, {
+    most: 1,
+    everyMs: hourMs,
+  });
 
 /** What most proxies and browsers take of an answer's head. */
 const usualHeadBytes = 64 * 1024;
 
 /** Tells the operator, once an hour, that a node sets more cookies and headers than others may take. */
-export function noteLargeHead(log: Pick<Log, 'warn'>, node: string | null, bytes: number): void {
+export function warnOfLargeHead(log: Pick<Logger, 'warn'>, node: string | null, bytes: number): void {
   if (bytes > usualHeadBytes) {
     const text = 'the head of an answer is larger than 64 KiB: some browsers and proxies refuse it';
-    warnSparingly(log, `large head ${node}`, { node, bytes }, text, { most: 1, everyMs: hourMs });
+    warnRateLimited(log, `large head ${node}`, { node, bytes }, text, { most: 1, everyMs: hourMs });
   }
 }

@@ -1,7 +1,7 @@
 import { welcomeMs } from './limits.ts';
 
 /** Counts the time without a supervisor. A process that never had one ends soon: whoever started it is gone. */
-export class Orphanage {
+export class OrphanTimer {
   readonly #onEnd: () => void;
   /** What the last supervisor allowed; 0: for ever. */
   #allowedMs = welcomeMs;

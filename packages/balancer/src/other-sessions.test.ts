@@ -9,8 +9,8 @@ test('sessions: the first of two has ended: the node of the second answers, whic
     else response.end(`${name} ${headers.cookie}`);
   });
   const [ended, living] = cluster.view.ring.map((node) => `JSESSIONID=${cluster.sessionAt(node)}`);
-  const answer = await raw(port, get('/', [`Cookie: ${ended}; ${living}`]));
-  expect(answer.body).toBe(`${cluster.view.ring[1]} ${living}`);
+  const response = await raw(port, get('/', [`Cookie: ${ended}; ${living}`]));
+  expect(response.body).toBe(`${cluster.view.ring[1]} ${living}`);
   const nodes = () => cluster.told.flatMap((message) => (message.kind === 'traffic' ? message.nodes : []));
   await until(() => nodes().some(({ codes }) => codes.length > 0));
   expect(nodes().find(({ codes }) => codes.length > 0)).toMatchObject({

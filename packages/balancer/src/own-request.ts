@@ -1,16 +1,16 @@
 import { assert, type RequestId, type SessionId } from '@limpet/core';
-import { Patience } from './cluster.ts';
+import { WaitBudget } from './cluster.ts';
 import type { Downstream } from './downstream.ts';
-import type { End } from './end.ts';
+import type { FinalResult } from './end.ts';
 import { Forwarder } from './forwarder.ts';
 import { HeaderLines } from './header-lines.ts';
-import { type Destination, type NodeContext, NodeRouter, type SendToNode } from './node-router.ts';
+import { type NodeContext, type NodeEndpoint, NodeRouter, type SendToNode } from './node-router.ts';
 import { RequestContext } from './request-context.ts';
 import type { RequestHead } from './request-head.ts';
 import { emptyBody } from './upload.ts';
 
 /** A request without a client connection: a probe, or one of the simulator. */
-export interface OwnRequest {
+export interface InternalRequest {
   readonly id: RequestId;
   readonly session: SessionId | null;
   readonly method: string;
@@ -21,17 +21,17 @@ export interface OwnRequest {
 }
 
 /** Runs the retry loop for such a request, with `send` for its attempts. Rejects if the loop throws. */
-export function forwardOwnRequest<To extends Destination>(
+export function forwardInternalRequest<To extends NodeEndpoint>(
   context: NodeContext<To>,
-  own: OwnRequest,
+  own: InternalRequest,
   send: SendToNode<To>,
-  down = new NoClient(),
-): Promise<End> {
+  down = new NullDownstream(),
+): Promise<FinalResult> {
   const { cluster } = context;
   const { settings } = cluster;
   assert(settings !== null, 'requests come after the welcome');
-  const patience = new Patience(cluster, settings.deadlineMs);
-  const request = new RequestContext(settings, headOf(own), emptyBody, down, patience);
+  const waitBudget = new WaitBudget(cluster, settings.deadlineMs);
+  const request = new RequestContext(settings, headOf(own), emptyBody, down, waitBudget);
   request.id = own.id;
   request.session = own.session;
   request.declared = own.declared;
@@ -43,7 +43,7 @@ export function forwardOwnRequest<To extends Destination>(
   });
 }
 
-const headOf = ({ method, path, lines = [] }: OwnRequest): RequestHead => ({
+const headOf = ({ method, path, lines = [] }: InternalRequest): RequestHead => ({
   kind: 'head',
   method,
   path,
@@ -60,7 +60,7 @@ const headOf = ({ method, path, lines = [] }: OwnRequest): RequestHead => ({
 });
 
 /** Discards the response. */
-export class NoClient implements Downstream {
+export class NullDownstream implements Downstream {
   isGone = false;
   onGone: (() => void) | null = null;
   onDrain: (() => void) | null = null;

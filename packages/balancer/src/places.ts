@@ -1,5 +1,5 @@
 /** How many of something are open. */
-export class Tally {
+export class OpenCounter {
   #count = 0;
 
   get count(): number {
@@ -23,9 +23,9 @@ export class Tally {
 }
 
 /** How many of something there may be at a time, and how many there are. */
-export class Places {
+export class Semaphore {
   readonly #max: number;
-  readonly #taken = new Tally();
+  readonly #taken = new OpenCounter();
 
   constructor(max: number) {
     this.#max = max;

@@ -2,17 +2,17 @@ import { subscribe } from 'node:diagnostics_channel';
 import type { Socket } from 'node:net';
 import type { buildConnector } from 'undici';
 import { commonLength, isBodiless } from './answer-framing.ts';
-import { headEnd, isBeginning, readLines, statusLine } from './answer-lines.ts';
+import { headEnd, isHeadPrefix, readLines, statusLine } from './answer-lines.ts';
 import { isChunked, withoutSpace } from './fields.ts';
 import { plainHeadBytesMax } from './limits.ts';
-import { asksToSignIn } from './signed-connections.ts';
+import { isConnectionAuthChallenge } from './signed-connections.ts';
 
 /**
  * Node's parser refuses an answer with both a Content-Length and chunks, or with the same Content-Length twice. Its lenient mode would allow
  * that, and much else. So the heads of answers are read here first, and the parser gets them with one framing (RFC 9112 §6.3). All other
  * faults of a head are left to the parser.
  */
-class PlainHeads {
+class HeadNormalizer {
   readonly #push: Socket['push'];
   /** Method of the request whose answer is awaited; null: the next bytes are no head. */
   #method: string | null = null;
@@ -42,7 +42,7 @@ class PlainHeads {
     }
     const bytes = held === null ? chunk : Buffer.concat([held, chunk]);
     const end = bytes.indexOf(headEnd);
-    if (end === -1 && bytes.length <= plainHeadBytesMax && isBeginning(bytes)) {
+    if (end === -1 && bytes.length <= plainHeadBytesMax && isHeadPrefix(bytes)) {
       this.#held = bytes;
       return true;
     }
@@ -53,7 +53,7 @@ class PlainHeads {
       return nextAt === bytes.length ? isTaken : this.#read(bytes.subarray(nextAt), method);
     }
     this.#method = null;
-    const plain = this.#isOwn ? plainHead(method, head) : closeBehindChallenge(plainHead(method, head));
+    const plain = this.#isOwn ? normalizeHead(method, head) : closeBehindChallenge(normalizeHead(method, head));
     return this.#push(plain === head ? bytes : Buffer.concat([Buffer.from(plain, 'latin1'), bytes.subarray(end)]));
   }
 }
@@ -63,7 +63,7 @@ const interim = /^HTTP\/1\.[01] 1(?!01)[0-9]{2}(?:[ \r]|$)/;
 const lengthLine = /^content-length:/i;
 
 /** The head of an answer with one framing, if it has several and there is one way to read them; any other as it is. */
-export function plainHead(method: string, head: string): string {
+export function normalizeHead(method: string, head: string): string {
   const [first = '', ...rest] = head.split('\r\n');
   const status = Number(statusLine.exec(first)?.[1]);
   // Behind a 101 comes no body, and a length there is a reason to open no tunnel.
@@ -85,31 +85,31 @@ export function plainHead(method: string, head: string): string {
 function closeBehindChallenge(head: string): string {
   if (!/^HTTP\/1\.[01] 40[17]/.test(head)) return head;
   const lines = readLines(head, head.indexOf('\r\n') + 2) ?? [];
-  return asksToSignIn(Number(head.slice(9, 12)), lines) ? `${head}\r\nConnection: close` : head;
+  return isConnectionAuthChallenge(Number(head.slice(9, 12)), lines) ? `${head}\r\nConnection: close` : head;
 }
 
-const heads = new WeakMap<object, PlainHeads>();
+const heads = new WeakMap<object, HeadNormalizer>();
 
-interface Sent {
+interface SentHeadersMessage {
   readonly request: { readonly method: string; readonly reset: boolean | null };
   readonly socket: object;
 }
 
 /** Undici tells of each request right before its first byte, and on which connection it sends it. */
 subscribe('undici:client:sendHeaders', (message) => {
-  const { request, socket } = message as Sent;
+  const { request, socket } = message as SentHeadersMessage;
   heads.get(socket)?.begin(request.method, request.reset === false);
 });
 
 /** Reads the heads of answers on this connection before the parser. For undici's requests `begin` is called above. */
-export function readHeadsFirst(socket: Socket): PlainHeads {
-  const own = new PlainHeads(socket);
+export function readHeadsFirst(socket: Socket): HeadNormalizer {
+  const own = new HeadNormalizer(socket);
   heads.set(socket, own);
   return own;
 }
 
 /** The same for every connection that undici makes. */
-export const connectPlain =
+export const connectNormalizing =
   (connect: buildConnector.connector): buildConnector.connector =>
   (options, done) =>
     connect(options, (...result) => {

@@ -15,9 +15,9 @@ describe('plain path', () => {
     const port = await cluster.start();
     const path = '//evil.com/%2e%2e/a//b/../c;x=1?q=%20+&&a[]=\u00e9';
     // llhttp takes no raw 8-bit bytes in a target, so this one goes without.
-    const answer = await raw(port, get(path.replace('\u00e9', '%C3%A9')));
-    expect(answer.status).toBe(200);
-    expect(answer.body).toBe('ok');
+    const response = await raw(port, get(path.replace('\u00e9', '%C3%A9')));
+    expect(response.status).toBe(200);
+    expect(response.body).toBe('ok');
     expect(cluster.worker(n1).received[0]?.url).toBe(path.replace('\u00e9', '%C3%A9'));
   });
 
@@ -97,10 +97,10 @@ describe('plain path', () => {
       response.setHeader('Content-Length', '5');
       response.end('hello');
     });
-    const answer = await raw(port, get('/'));
-    expect(answer.head.match(/set-cookie: /gi)).toHaveLength(2);
-    expect(answer.head).not.toMatch(/limpet-|x-private/i);
-    expect(answer.body).toBe('hello');
+    const response = await raw(port, get('/'));
+    expect(response.head.match(/set-cookie: /gi)).toHaveLength(2);
+    expect(response.head).not.toMatch(/limpet-|x-private/i);
+    expect(response.body).toBe('hello');
     const head = await raw(port, get('/', [], 'HEAD'));
     expect(head.head).toMatch(/content-length: 5/i);
     expect(head.body).toBe('');
@@ -132,8 +132,8 @@ describe('plain path', () => {
     const hidden = 'GET /secret HTTP/1.1\r\nHost: a\r\n\r\n';
     for (const method of ['DELETE', 'GET', 'OPTIONS', 'POST', 'QUERY']) {
       const attack = `${method} /attack HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n${hidden.length.toString(16)}\r\n${hidden}\r\n0\r\n\r\n`;
-      const answer = await raw(port, attack + get('/victim', ['X-Victim: 1']));
-      expect(answer.text.match(/HTTP\/1\.1 200/g), method).toHaveLength(2);
+      const response = await raw(port, attack + get('/victim', ['X-Victim: 1']));
+      expect(response.text.match(/HTTP\/1\.1 200/g), method).toHaveLength(2);
     }
     const urls = cluster.worker(n1).received.map((got) => got.url);
     expect(urls).toEqual(Array.from({ length: 5 }, () => ['/attack', '/victim']).flat());
@@ -156,8 +156,8 @@ describe('plain path', () => {
   test('expect: 100-continue answered here, anything else 417', async () => {
     cluster = new TestCluster({ nodes: 1 });
     const port = await cluster.start();
-    const answer = await raw(port, `${get('/', ['Content-Length: 3', 'Expect: 100-continue'], 'POST')}abc`);
-    expect(answer.text).toMatch(/^HTTP\/1\.1 100 Continue\r\n\r\nHTTP\/1\.1 200/);
+    const response = await raw(port, `${get('/', ['Content-Length: 3', 'Expect: 100-continue'], 'POST')}abc`);
+    expect(response.text).toMatch(/^HTTP\/1\.1 100 Continue\r\n\r\nHTTP\/1\.1 200/);
     expect(cluster.worker(n1).received[0]?.headers.expect).toBeUndefined();
     expect((await raw(port, `${get('/', ['Content-Length: 3', 'Expect: 200-ok'], 'POST')}abc`)).status).toBe(417);
   });
@@ -168,9 +168,9 @@ describe('plain path', () => {
       response.writeEarlyHints({ link: '</style.css>; rel=preload; as=style' });
       response.end('ok');
     });
-    const answer = await raw(port, get('/'));
-    expect(answer.text).toMatch(/^HTTP\/1\.1 103 Early Hints\r\nLink: <\/style.css>/);
-    expect(answer.text).toContain('HTTP/1.1 200');
+    const response = await raw(port, get('/'));
+    expect(response.text).toMatch(/^HTTP\/1\.1 103 Early Hints\r\nLink: <\/style.css>/);
+    expect(response.text).toContain('HTTP/1.1 200');
   });
 });
 
@@ -222,10 +222,10 @@ describe('refusals', () => {
     cluster = new TestCluster({ nodes: 1 });
     const port = await cluster.start();
     for (const [name, bytes, status] of cases) {
-      const answer = await raw(port, bytes);
-      expect(answer.status, name).toBe(status);
-      expect(answer.text.match(/HTTP\/1\.1 \d/g), name).toHaveLength(1);
-      if (status >= 400) expect(answer.head, name).toMatch(/connection: close/i);
+      const response = await raw(port, bytes);
+      expect(response.status, name).toBe(status);
+      expect(response.text.match(/HTTP\/1\.1 \d/g), name).toHaveLength(1);
+      if (status >= 400) expect(response.head, name).toMatch(/connection: close/i);
     }
     expect(cluster.worker(n1).received).toHaveLength(1);
   });
@@ -235,8 +235,8 @@ describe('refusals', () => {
     const port = await cluster.start();
     const bytes =
       'GET /h HTTP/1.1\r\nHost: a\r\nConnection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABkAAQAoAAAAAIAAAAA\r\n\r\n';
-    const answer = await raw(port, bytes);
-    expect(answer.text.match(/HTTP\/1\.1 200/g)).toHaveLength(1);
+    const response = await raw(port, bytes);
+    expect(response.text.match(/HTTP\/1\.1 200/g)).toHaveLength(1);
     expect(cluster.worker(n1).received.map((got) => got.url)).toEqual(['/h']);
     expect(cluster.worker(n1).received[0]?.headers.upgrade).toBeUndefined();
   });

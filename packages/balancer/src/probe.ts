@@ -7,9 +7,9 @@ import {
   placementBytes,
   type SessionId,
 } from '@limpet/core';
-import type { Cluster } from './cluster.ts';
+import type { ClusterState } from './cluster.ts';
 import type { BalancerContext } from './context.ts';
-import { forwardOwnRequest } from './own-request.ts';
+import { forwardInternalRequest } from './own-request.ts';
 import { newRequestId } from './request-id.ts';
 import { sendToNode } from './route-request.ts';
 
@@ -25,12 +25,12 @@ export async function probe(context: BalancerContext, node: NodeId): Promise<boo
   const session = drawSession(context.cluster, node);
   if (settings === null || session === null) return false;
   const own = { id: newRequestId(), session, method: 'GET', path: '/', declared: false };
-  const end = await forwardOwnRequest(context, { ...own, lines: [internalHeaders.probe, '1'] }, sendToNode);
+  const end = await forwardInternalRequest(context, { ...own, lines: [internalHeaders.probe, '1'] }, sendToNode);
   return end.kind === 'held' && end.head.status === 204;
 }
 
 /** An id nobody has, whose home was the node in the last view that had it. */
-function drawSession(cluster: Cluster, node: NodeId): SessionId | null {
+function drawSession(cluster: ClusterState, node: NodeId): SessionId | null {
   const view = cluster.lastRingOf(node);
   const key = cluster.settings?.macKeys[0];
   const isHome = view === null ? null : cluster.homesAt(view, node);

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type NodeId, nodeIdAt } from '@limpet/core';
 import { afterEach, describe, expect, test } from 'vitest';
-import { get, type Handler, raw, TestCluster, until } from '../testing/harness.ts';
+import { get, raw, TestCluster, until, type WorkerHandler } from '../testing/harness.ts';
 
 const n1 = nodeIdAt(1);
 const n2 = nodeIdAt(2);
@@ -21,7 +21,7 @@ afterEach(async () => {
 const entry = fileURLToPath(new URL('../dist/balancer-main.js', import.meta.url));
 
 /** The built entry as the supervisor spawns it: the bound socket as descriptor 3, detached, named in LIMPET_RUN. */
-async function startProcess(handler?: Handler): Promise<{ readonly port: number; readonly child: ChildProcess }> {
+async function startProcess(handler?: WorkerHandler): Promise<{ readonly port: number; readonly child: ChildProcess }> {
   cluster = new TestCluster({ nodes: 2 });
   await cluster.prepare(handler);
   const bound = createServer();
@@ -88,21 +88,21 @@ describe('balancer process', () => {
     worker.on('exit', () =>
       cluster.publishWithout([n1], [{ node: n1, incarnation: 1, cause: 'killed', how: 'SIGKILL', running: null }]),
     );
-    const answers = new Map<string, number>();
+    const responses = new Map<string, number>();
     const ask = async (node: NodeId): Promise<void> => {
       const cookie = `Cookie: JSESSIONID=${cluster.sessionAt(node)}`;
       for (let time = 0; time < 40; time++) {
-        const answer = await raw(port, get('/', [cookie]));
-        const key = `${answer.status} ${answer.body}`;
-        answers.set(key, (answers.get(key) ?? 0) + 1);
+        const response = await raw(port, get('/', [cookie]));
+        const key = `${response.status} ${response.body}`;
+        responses.set(key, (responses.get(key) ?? 0) + 1);
       }
     };
     const nodes = [n1, n1, n1, n2, n2, n1, n1, n2];
     const all = Promise.all(nodes.map(ask));
-    await until(() => (answers.get('200 n1') ?? 0) > 20);
+    await until(() => (responses.get('200 n1') ?? 0) > 20);
     worker.kill('SIGKILL');
     await all;
-    expect([...answers.keys()].sort()).toEqual(['200 n1', '200 n2']);
+    expect([...responses.keys()].sort()).toEqual(['200 n1', '200 n2']);
   });
 
   test('200 MB up and 200 MB down: back-pressure both ways, memory grows by at most 50 MB', async () => {

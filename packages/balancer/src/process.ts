@@ -2,14 +2,17 @@ import { release } from '@limpet/core';
 import { Balancer } from './balancer.ts';
 import { orphanGraceMs } from './limits.ts';
 import { createLog } from './log.ts';
-import type { Run } from './run.ts';
+import type { BalancerIdentity } from './run.ts';
 import { listenFd, redirectFd } from './spawn.ts';
 
 /** A client's or worker's connection that ended badly where nobody listened harms nobody else. */
 const harmless = new Set(['ECONNRESET', 'EPIPE', 'ECONNABORTED', 'ERR_STREAM_DESTROYED', 'ERR_STREAM_WRITE_AFTER_END']);
 
 /** Makes a balancer of this process; gives what ends it in good order. */
-export function startBalancer({ name, incarnation, sockets }: Run, onEnd: (code: number) => void): () => void {
+export function startBalancer(
+  { name, incarnation, sockets }: BalancerIdentity,
+  onEnd: (code: number) => void,
+): () => void {
   const log = createLog();
   process.on('uncaughtException', (error: NodeJS.ErrnoException) => {
     log.error({ err: error }, 'uncaught error');

@@ -1,8 +1,8 @@
 import type { Duplex } from 'node:stream';
 import type { ErrorCode } from '@limpet/core';
-import { farewell } from './farewell.ts';
+import { lingeringClose } from './farewell.ts';
 import { formatPage, renderPage } from './page.ts';
-import { turnOf } from './turns.ts';
+import { lastPipelined } from './turns.ts';
 
 export interface RefusalOptions {
   /** Fills the page's text. */
@@ -16,20 +16,20 @@ export interface RefusalOptions {
 export function refuseBytes(socket: Duplex, code: ErrorCode, options: RefusalOptions = {}): void {
   const { what = '', isHead = false, retryAfter } = options;
   const page = renderPage(code, { accept: '', detail: { what, method: what }, ...(retryAfter && { retryAfter }) });
-  farewell(socket, formatPage(page, isHead));
+  lingeringClose(socket, formatPage(page, isHead));
 }
 
 /** Connections that were broken off. */
 const broken = new WeakSet<Duplex>();
 
 /** What comes on this connection is not read any further: it ends with a page once everything that came whole before is answered. */
-export function breakOff(socket: Duplex, code: ErrorCode): void {
+export function abortConnection(socket: Duplex, code: ErrorCode): void {
   // Node tells again with every further piece of what it cannot read.
   if (broken.has(socket)) return;
   broken.add(socket);
   ignore(socket);
   const refuse = (isHead: boolean) => refuseBytes(socket, code, { what: 'the request cannot be read', isHead });
-  const turn = turnOf(socket);
+  const turn = lastPipelined(socket);
   if (turn === null) {
     refuse(false);
     return;
@@ -58,5 +58,5 @@ function ignore(socket: Duplex): void {
 export function ignoreRest(socket: Duplex): void {
   if (broken.has(socket)) return;
   broken.add(socket);
-  turnOf(socket)?.end(() => socket.end());
+  lastPipelined(socket)?.end(() => socket.end());
 }

@@ -1,21 +1,21 @@
 import { METHODS } from 'node:http';
 import { type ClientLimits, type ErrorCode, idempotencyKeyHeader, isSafe, parseKeyHeader } from '@limpet/core';
-import type { Trust } from './addresses.ts';
+import type { TrustedProxies } from './addresses.ts';
 import {
-  and,
   connectionTokens,
   isChunked,
-  isDisguised,
   isForwarded,
   isHopByHop,
   isInternal,
   isProtected,
   isRelayedFromProxy,
-  none,
+  isUnderscoreAlias,
+  noValues,
+  withValue,
 } from './fields.ts';
 import { describeClient, forwardedLines } from './forwarded.ts';
 import { HeaderLines } from './header-lines.ts';
-import type { NotedLimit } from './note-limit.ts';
+import type { ReportedLimit } from './note-limit.ts';
 import { isHost, parseTarget } from './target.ts';
 
 /** What a head is built from: the fields of an IncomingMessage that are read, and nothing parsed by anyone else. */
@@ -62,20 +62,20 @@ export interface RequestHead {
 }
 
 /** A request that goes no further. `options`: one about the server itself, or whose last hop is here; answered here. */
-export type Refused =
+export type RefusedRequest =
   | {
       readonly kind: 'refused';
       readonly code: ErrorCode;
       readonly what: string;
       /** The limit that it is above. */
-      readonly limit?: NotedLimit;
+      readonly limit?: ReportedLimit;
     }
   | { readonly kind: 'options' };
 
 export interface HeadOptions {
   /** The header that may carry a session id, lower case. */
   readonly headerName: string | null;
-  readonly trust: Trust;
+  readonly trust: TrustedProxies;
   readonly clientLimits: Pick<ClientLimits, 'headBytes' | 'headerLines' | 'cookieBytes' | 'targetBytes'>;
   /** This cluster's name in Via. */
   readonly pseudonym: string;
@@ -84,15 +84,15 @@ export interface HeadOptions {
 /** RTSP's are not among them, though Node's parser knows those, too. */
 export const httpMethods: ReadonlySet<string> = new Set(METHODS);
 
-const refused = (code: ErrorCode, what = ''): Refused => ({ kind: 'refused', code, what });
-const above = (limit: NotedLimit, code: ErrorCode = 'LIMPET_HEADERS_TOO_LARGE'): Refused => ({
+const refused = (code: ErrorCode, what = ''): RefusedRequest => ({ kind: 'refused', code, what });
+const above = (limit: ReportedLimit, code: ErrorCode = 'LIMPET_HEADERS_TOO_LARGE'): RefusedRequest => ({
   ...{ kind: 'refused', code, what: '' },
   limit,
 });
-const bad = (what: string): Refused => refused('LIMPET_BAD_REQUEST', what);
+const bad = (what: string): RefusedRequest => refused('LIMPET_BAD_REQUEST', what);
 
 /** The values of the lines that decide something, by name, as they came. */
-interface Seen {
+interface SeenHeaders {
   hosts: string[];
   lengths: string[];
   codings: string[];
@@ -111,7 +111,7 @@ interface Seen {
  * Builds the upstream head from scratch out of the raw lines: nothing passes through unread, and every field the parser
  * and a worker could understand differently is refused or written anew (RFC 9110 §7.6, RFC 9112 §3, §6, §11.2).
  */
-export function buildRequestHead(raw: RawHead, options: HeadOptions): RequestHead | Refused {
+export function buildRequestHead(raw: RawHead, options: HeadOptions): RequestHead | RefusedRequest {
   const { headBytes, headerLines, cookieBytes, targetBytes } = options.clientLimits;
   if (raw.rawHeaders.length > 2 * headerLines) return above('headerLines');
   if (raw.url.length > targetBytes) return above('targetBytes', 'LIMPET_TARGET_TOO_LONG');
@@ -171,20 +171,20 @@ function bytesOf({ method, url, rawHeaders }: RawHead): number {
   return bytes;
 }
 
-function readFields(rawHeaders: readonly string[], sessionHeader: string | null): Seen {
-  const seen: Seen = {
-    hosts: none,
-    lengths: none,
-    codings: none,
-    connection: none,
-    upgrade: none,
-    cookies: none,
+function readFields(rawHeaders: readonly string[], sessionHeader: string | null): SeenHeaders {
+  const seen: SeenHeaders = {
+    hosts: noValues,
+    lengths: noValues,
+    codings: noValues,
+    connection: noValues,
+    upgrade: noValues,
+    cookies: noValues,
     sessionHeader: undefined,
     accept: '',
-    keys: none,
-    via: none,
-    forwards: none,
-    claimed: { for: none, proto: none, host: none },
+    keys: noValues,
+    via: noValues,
+    forwards: noValues,
+    claimed: { for: noValues, proto: noValues, host: noValues },
   };
   for (let at = 0; at + 1 < rawHeaders.length; at += 2) {
     const name = (rawHeaders[at] ?? '').toLowerCase();
@@ -192,44 +192,44 @@ function readFields(rawHeaders: readonly string[], sessionHeader: string | null)
     if (name === sessionHeader) seen.sessionHeader ??= value;
     switch (name) {
       case 'host':
-        seen.hosts = and(seen.hosts, value);
+        seen.hosts = withValue(seen.hosts, value);
         break;
       case 'content-length':
-        seen.lengths = and(seen.lengths, value);
+        seen.lengths = withValue(seen.lengths, value);
         break;
       case 'transfer-encoding':
-        seen.codings = and(seen.codings, value);
+        seen.codings = withValue(seen.codings, value);
         break;
       case 'connection':
       case 'proxy-connection':
-        if (name === 'connection') seen.connection = and(seen.connection, value);
+        if (name === 'connection') seen.connection = withValue(seen.connection, value);
         break;
       case 'upgrade':
-        for (const token of connectionTokens(value)) seen.upgrade = and(seen.upgrade, token);
+        for (const token of connectionTokens(value)) seen.upgrade = withValue(seen.upgrade, token);
         break;
       case 'cookie':
-        seen.cookies = and(seen.cookies, value);
+        seen.cookies = withValue(seen.cookies, value);
         break;
       case 'accept':
         seen.accept = value;
         break;
       case idempotencyKeyHeader:
-        seen.keys = and(seen.keys, value);
+        seen.keys = withValue(seen.keys, value);
         break;
       case 'via':
-        seen.via = and(seen.via, value);
+        seen.via = withValue(seen.via, value);
         break;
       case 'max-forwards':
-        seen.forwards = and(seen.forwards, value);
+        seen.forwards = withValue(seen.forwards, value);
         break;
       case 'x-forwarded-for':
-        seen.claimed.for = and(seen.claimed.for, value);
+        seen.claimed.for = withValue(seen.claimed.for, value);
         break;
       case 'x-forwarded-proto':
-        seen.claimed.proto = and(seen.claimed.proto, value);
+        seen.claimed.proto = withValue(seen.claimed.proto, value);
         break;
       case 'x-forwarded-host':
-        seen.claimed.host = and(seen.claimed.host, value);
+        seen.claimed.host = withValue(seen.claimed.host, value);
         break;
     }
   }
@@ -246,7 +246,7 @@ function decideHost(version: string, hosts: readonly string[], authority: string
 }
 
 /** The one framing of the body, or why there is none that both ends would read alike. */
-function decideFraming({ httpVersion, body }: RawHead, seen: Seen): Framing | string {
+function decideFraming({ httpVersion, body }: RawHead, seen: SeenHeaders): Framing | string {
   if (seen.codings.length > 0) {
     if (httpVersion !== '1.1') return `Transfer-Encoding in HTTP/${httpVersion}`;
     if (seen.lengths.length > 0) return 'both Content-Length and Transfer-Encoding';
@@ -280,7 +280,7 @@ function decideForwards(values: readonly string[]): number | 'malformed' | null 
 function buildLines(
   raw: RawHead,
   host: string,
-  seen: Seen,
+  seen: SeenHeaders,
   named: ReadonlySet<string>,
   forwards: number | null,
   options: HeadOptions,
@@ -292,7 +292,7 @@ function buildLines(
     const spelled = raw.rawHeaders[at] ?? '';
     const name = spelled.toLowerCase();
     if (name === 'host' || name === 'content-length' || name === 'via') continue;
-    if (isHopByHop(name) || named.has(name) || isInternal(name) || isDisguised(name)) continue;
+    if (isHopByHop(name) || named.has(name) || isInternal(name) || isUnderscoreAlias(name)) continue;
     if (isForwarded(name) && !(isTrusted && isRelayedFromProxy(name))) continue;
     if (name === 'cookie') {
       if (!hasCookie) lines.push(spelled, seen.cookies.join('; '));

@@ -1,6 +1,6 @@
 import { type Death, type NodeId, nodeIdAt, planRetries } from '@limpet/core';
 import { afterEach, describe, expect, test } from 'vitest';
-import { get, type Handler, raw, startNamed, TestCluster, until } from '../testing/harness.ts';
+import { get, raw, startNamed, TestCluster, until, type WorkerHandler } from '../testing/harness.ts';
 import { retryHoldMs } from './limits.ts';
 
 const [n1, n2] = [nodeIdAt(1), nodeIdAt(2)];
@@ -17,7 +17,7 @@ function publishOnReset(cause: Death['cause']): void {
   };
 }
 
-async function startWith(handlerOf: (name: NodeId) => Handler, nodes = 2, deadlineMs = 10_000): Promise<number> {
+async function startWith(handlerOf: (name: NodeId) => WorkerHandler, nodes = 2, deadlineMs = 10_000): Promise<number> {
   cluster = new TestCluster({ nodes, welcome: { deadlineMs } });
   return startNamed(cluster, handlerOf);
 }
@@ -40,7 +40,7 @@ describe('repetitions after a death', () => {
       });
     });
     publishOnReset('killed');
-    const answers = Promise.all(Array.from({ length: count }, () => raw(port, get('/', [cookieAt(n1)]))));
+    const responses = Promise.all(Array.from({ length: count }, () => raw(port, get('/', [cookieAt(n1)]))));
     await until(() => cluster.worker(n1).received.length === count);
     cluster.worker(n1).die();
     await until(() => held.length === planRetries(count));
@@ -50,7 +50,7 @@ describe('repetitions after a death', () => {
       held.shift()?.();
       answered += 1;
     }
-    expect(new Set((await answers).map(({ body }) => body))).toEqual(new Set([n2]));
+    expect(new Set((await responses).map(({ body }) => body))).toEqual(new Set([n2]));
     expect([most, cluster.worker(n2).received.length]).toEqual([planRetries(count), count]);
   });
 
@@ -61,14 +61,14 @@ describe('repetitions after a death', () => {
       if (name === n2) held.push(() => response.end(name));
     });
     publishOnReset('killed');
-    const answers = Promise.all(Array.from({ length: count }, () => raw(port, get('/', [cookieAt(n1)]))));
+    const responses = Promise.all(Array.from({ length: count }, () => raw(port, get('/', [cookieAt(n1)]))));
     await until(() => cluster.worker(n1).received.length === count);
     cluster.worker(n1).die();
     const from = performance.now();
     await until(() => held.length === count);
     expect(performance.now() - from).toBeGreaterThan(2 * retryHoldMs - 100);
     for (const end of held) end();
-    expect((await answers).every(({ status }) => status === 200)).toBe(true);
+    expect((await responses).every(({ status }) => status === 200)).toBe(true);
   });
 });
 
@@ -87,18 +87,18 @@ describe('the time ends while a request waits', () => {
   }
 
   test('a method that asks for no change, its node dead: 503 with Retry-After', async () => {
-    const answer = await suspectsOf('GET');
-    expect(answer.status).toBe(503);
-    expect(answer.head).toMatch(/limpet-outcome: unknown/i);
-    expect(answer.head).toMatch(/retry-after: 1/i);
-    expect(JSON.parse(answer.body)).toMatchObject({ code: 'LIMPET_NOT_ANSWERED', outcome: 'unknown' });
+    const response = await suspectsOf('GET');
+    expect(response.status).toBe(503);
+    expect(response.head).toMatch(/limpet-outcome: unknown/i);
+    expect(response.head).toMatch(/retry-after: 1/i);
+    expect(JSON.parse(response.body)).toMatchObject({ code: 'LIMPET_NOT_ANSWERED', outcome: 'unknown' });
   });
 
   test('any other: 502, and nothing that invites to repeat it', async () => {
-    const answer = await suspectsOf('DELETE');
-    expect(answer.status).toBe(502);
-    expect(answer.head).toMatch(/limpet-outcome: unknown/i);
-    expect(answer.head).not.toMatch(/retry-after/i);
+    const response = await suspectsOf('DELETE');
+    expect(response.status).toBe(502);
+    expect(response.head).toMatch(/limpet-outcome: unknown/i);
+    expect(response.head).not.toMatch(/retry-after/i);
   });
 
   test('a GET that a living worker may still run, then nobody to be reached: 502', async () => {
@@ -107,8 +107,8 @@ describe('the time ends while a request waits', () => {
     await until(() => cluster.worker(n1).received.length === 1);
     cluster.worker(n1).server.close();
     for (const socket of cluster.worker(n1).sockets) socket.destroy();
-    const answer = await asked;
-    expect(answer.status).toBe(502);
-    expect(answer.head).not.toMatch(/retry-after/i);
+    const response = await asked;
+    expect(response.status).toBe(502);
+    expect(response.head).not.toMatch(/retry-after/i);
   });
 });

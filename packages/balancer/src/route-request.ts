@@ -1,15 +1,15 @@
 import type { BalancerContext } from './context.ts';
-import { type End, sendEnd } from './end.ts';
+import { type FinalResult, sendResult } from './end.ts';
 import { exchange } from './exchange.ts';
 import { Forwarder, type RequestListener } from './forwarder.ts';
 import { NodeRouter, type SendToNode } from './node-router.ts';
 import { PoolRouter } from './pools/pool-router.ts';
 import type { ServedPool } from './pools/served-pool.ts';
 import type { RequestContext } from './request-context.ts';
-import type { Upstream } from './upstreams.ts';
-import { WorkerSide } from './worker-side.ts';
+import type { NodeConnections } from './upstreams.ts';
+import { NodeTarget } from './worker-side.ts';
 
-const noPool: End = { kind: 'page', code: 'LIMPET_NO_POOL', outcome: 'not-executed' };
+const noPool: FinalResult = { kind: 'page', code: 'LIMPET_NO_POOL', outcome: 'not-executed' };
 
 /** Forwards a request to the pool that serves its host and path, else to the nodes. */
 export function routeRequest(context: BalancerContext, request: RequestContext, listener: RequestListener): void {
@@ -30,7 +30,7 @@ function forward(
   listener: RequestListener,
 ): void {
   if (pool === null && !request.settings.hasNodes) {
-    sendEnd(noPool, request);
+    sendResult(noPool, request);
     listener.requestEnded(request, noPool);
     return;
   }
@@ -41,5 +41,5 @@ function forward(
   new Forwarder(context, request, router, listener).start();
 }
 
-export const sendToNode: SendToNode<Upstream> = (upstream, note, listener, request, visit) =>
-  exchange(request, new WorkerSide(request, upstream, note, visit), listener);
+export const sendToNode: SendToNode<NodeConnections> = (upstream, note, listener, request, visit) =>
+  exchange(request, new NodeTarget(request, upstream, note, visit), listener);

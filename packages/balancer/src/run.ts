@@ -1,7 +1,7 @@
 import { assertStarter } from '@limpet/core';
 
 /** What a balancer, or the holder of its port, is told about itself in `LIMPET_RUN`. */
-export interface Run {
+export interface BalancerIdentity {
   readonly role: 'balancer' | 'holder';
   readonly name: string;
   readonly incarnation: number;
@@ -9,7 +9,7 @@ export interface Run {
 }
 
 /** Reads `LIMPET_RUN`; null when it is absent or not one of theirs. Throws LIMPET_UPGRADED. */
-export function parseRun(text: string | undefined): Run | null {
+export function parseIdentity(text: string | undefined): BalancerIdentity | null {
   const value = parseJson(text ?? '');
   if (typeof value !== 'object' || value === null) return null;
   const { role, name, incarnation, sockets } = value as { readonly [key: string]: unknown };

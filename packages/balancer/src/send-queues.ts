@@ -54,15 +54,15 @@ async function readTable(path: (typeof tables)[number]): Promise<string> {
   }
 }
 
-interface Handle {
+interface SocketHandle {
   readonly fd?: number;
   readonly writeQueueSize?: number;
   /** What TLS is spoken on. */
-  readonly _parent?: Handle;
+  readonly _parent?: SocketHandle;
 }
 
-const handleOf = (socket: Socket): Handle | null => {
-  const handle = (socket as { _handle?: Handle | null })._handle ?? null;
+const handleOf = (socket: Socket): SocketHandle | null => {
+  const handle = (socket as { _handle?: SocketHandle | null })._handle ?? null;
   return handle?._parent ?? handle;
 };
 
@@ -86,7 +86,7 @@ function inodeOf(socket: Socket): string | null {
 }
 
 /** Whether a client reads on although the kernel takes no more for it. */
-export class Taking {
+export class ReadProgress {
   readonly #socket: Socket;
   readonly #queues: SendQueues;
   #seen: { readonly bytes: number; readonly atMs: number } | null = null;

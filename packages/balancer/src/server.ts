@@ -12,24 +12,24 @@ import type { Duplex } from 'node:stream';
 import { TLSSocket } from 'node:tls';
 import { type ClientLimits, clientLimitsDefault, type ErrorCode } from '@limpet/core';
 import { bytesOf } from './addresses.ts';
-import { boundExtensions, learnJoining } from './chunk-extensions.ts';
+import { detectChunkJoining, limitChunkExtensions } from './chunk-extensions.ts';
 import type { BalancerContext } from './context.ts';
 import { connectionTokens } from './fields.ts';
-import { outlast } from './half-closed.ts';
+import { serveHalfClosed } from './half-closed.ts';
 import { handleRequest, type IncomingRequest } from './handle-request.ts';
-import { keepIdle, spareBusy } from './idle.ts';
+import { closeOnlyIdle, setKeepAliveTimeout } from './idle.ts';
 import { clientIdleMs, lookEveryMs, readAheadBytes } from './limits.ts';
-import { type NotedLimit, noteLimit } from './note-limit.ts';
+import { type ReportedLimit, warnOfLimit } from './note-limit.ts';
 import { rawHeadOf } from './raw-head.ts';
-import { breakOff, ignoreRest, refuseBytes } from './refusal.ts';
+import { abortConnection, ignoreRest, refuseBytes } from './refusal.ts';
 import { buildRequestHead } from './request-head.ts';
 import { isAuthority } from './target.ts';
 import type { Tls } from './tls.ts';
-import { afterTurns, Turn, turnOf } from './turns.ts';
+import { afterPipelined, lastPipelined, PipelinedRequest } from './turns.ts';
 import { isUpgrade, upgrade } from './upgrade.ts';
 
 /** What clients connect to. */
-export type Server = PlainServer | TlsServer;
+export type Http1Server = PlainServer | TlsServer;
 
 /**
  * The careful lane's server for HTTP/1: node:http with every limit set, over TLS if there is any, ready to listen.
@@ -39,7 +39,7 @@ export function createHttp1Server(
   context: BalancerContext,
   tls: Tls | null,
   redirectsTo: number | null = null,
-): Server {
+): Http1Server {
   const { clientLimits = clientLimitsDefault, keepAliveMs = clientIdleMs } = context.cluster.settings ?? {};
   const options: ServerOptions = {
     insecureHTTPParser: false,
@@ -49,7 +49,7 @@ export function createHttp1Server(
     noDelay: true,
     highWaterMark: readAheadBytes,
   };
-  learnJoining();
+  detectChunkJoining();
   const ignored = new WeakSet<IncomingMessage>();
   // Node asks since v22.21 and v24.9, and v26 reads the body of what it takes for an upgrade: what it has read can be given back
   // to nobody. Its types do not know the option yet.
@@ -71,15 +71,15 @@ export function createHttp1Server(
     if (socket.listeners('end').includes(onEnd)) return;
     socket.on('end', onEnd);
   });
-  followLimits(server, clientLimits);
-  keepIdle(server, keepAliveMs);
-  spareBusy(server);
+  applyLimits(server, clientLimits);
+  setKeepAliveTimeout(server, keepAliveMs);
+  closeOnlyIdle(server);
   const accept = (request: IncomingMessage, response: ServerResponse): void => {
-    const turn = new Turn(request, response);
+    const turn = new PipelinedRequest(request, response);
     // Node drops what it has read behind an upgrade that it does not take: whatever follows would be read from its middle.
     turn.down.isLast = ignored.has(request);
     turn.down.keptMs = context.cluster.settings?.keepAliveMs ?? clientIdleMs;
-    boundExtensions(turn, () => context.cluster.settings?.clientLimits ?? clientLimitsDefault);
+    limitChunkExtensions(turn, () => context.cluster.settings?.clientLimits ?? clientLimitsDefault);
     turn.begin(() => start(context, server, turn, redirectsTo));
   };
   server.on('request', accept);
@@ -87,7 +87,7 @@ export function createHttp1Server(
   server.on('checkExpectation', accept);
   server.on('connect', (request, socket) => {
     socket.on('error', () => {});
-    afterTurns(socket, () => {
+    afterPipelined(socket, () => {
       if (isAuthority(request.url ?? '')) refuseBytes(socket, 'LIMPET_METHOD', { what: 'CONNECT' });
       else refuseBytes(socket, 'LIMPET_BAD_REQUEST', { what: 'the request target' });
     });
@@ -100,14 +100,14 @@ export function createHttp1Server(
     else {
       const code = codeOfClientError(error);
       const limit = limitOf(code);
-      if (limit !== null) noteLimit(context.log, limit);
-      breakOff(socket, code);
+      if (limit !== null) warnOfLimit(context.log, limit);
+      abortConnection(socket, code);
     }
   });
   server.on('upgrade', (request, socket, early) => {
     const ignore = (): void => {};
     socket.on('error', ignore);
-    afterTurns(socket, () => {
+    afterPipelined(socket, () => {
       try {
         // Typed as any stream, for servers that are given others to read from.
         const isPlain = redirectsTo !== null || upgrade(context, request, socket as Socket, early) === 'plain';
@@ -125,11 +125,11 @@ export function createHttp1Server(
 }
 
 function onEnd(this: Socket): void {
-  if (turnOf(this)?.running.response.closed === false) outlast(this);
+  if (lastPipelined(this)?.running.response.closed === false) serveHalfClosed(this);
 }
 
 /** Node's own part of the limits. New ones hold for new connections, and times for all. */
-export function followLimits(server: Server, limits: ClientLimits): void {
+export function applyLimits(server: Http1Server, limits: ClientLimits): void {
   const { headBytes, headerLines, headTimeMs, requestTimeMs } = limits;
   // It counts less than we do, and so never refuses what we would not.
   Object.assign(server, { maxHeaderSize: headBytes });
@@ -165,15 +165,20 @@ function codeOfClientError({ code, rawPacket, bytesParsed = 0 }: ClientError): E
 }
 
 /** The limit that Node's parser has enforced. */
-function limitOf(code: ErrorCode): NotedLimit | null {
+function limitOf(code: ErrorCode): ReportedLimit | null {
   if (code === 'LIMPET_HEADERS_TOO_LARGE') return 'headBytes';
   if (code === 'LIMPET_CHUNK_EXTENSIONS') return 'chunkExtensionBytes';
   return code === 'LIMPET_REQUEST_TIMEOUT' ? 'headTimeMs' : null;
 }
 
-function start(context: BalancerContext, server: Server, turn: Turn, redirectsTo: number | null): void {
+function start(
+  context: BalancerContext,
+  server: Http1Server,
+  turn: PipelinedRequest,
+  redirectsTo: number | null,
+): void {
   const { down, response } = turn;
-  response.once('close', context.answers.begin());
+  response.once('close', context.responses.begin());
   if (!server.listening) down.isLast = true;
   handleRequest(context, arrivalOf(turn, server.listening, redirectsTo)).catch((error: unknown) => {
     context.log.error({ err: error }, 'a request failed');
@@ -183,7 +188,7 @@ function start(context: BalancerContext, server: Server, turn: Turn, redirectsTo
 
 /** A request of HTTP/1. */
 function arrivalOf(
-  { request, response, body, down }: Turn,
+  { request, response, body, down }: PipelinedRequest,
   isOpen: boolean,
   redirectsTo: number | null,
 ): IncomingRequest {
@@ -216,7 +221,7 @@ function arrivalOf(
  * Serves a request whose upgrade is not spoken as if it had not asked: Node that does not ask gives it to nobody else. The last
  * of its connection, as with Node that asks.
  */
-function serveWithoutUpgrade(server: Server, request: IncomingMessage, socket: Duplex, early: Buffer): void {
+function serveWithoutUpgrade(server: Http1Server, request: IncomingMessage, socket: Duplex, early: Buffer): void {
   let head = `${request.method} ${request.url} HTTP/${request.httpVersion}\r\n`;
   const { rawHeaders } = request;
   for (let at = 0; at + 1 < rawHeaders.length; at += 2) {

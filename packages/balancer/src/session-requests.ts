@@ -7,7 +7,7 @@ const idleMax = 1_000;
 const longFactor = 8;
 
 /** The requests of one session. */
-interface Requests {
+interface InFlightRequests {
   /** All that run. */
   running: number;
   /** Those that began since the last call of `look`, and since the call before it; the place is that call's number modulo 2. */
@@ -22,7 +22,7 @@ interface Requests {
  * their user out.
  */
 export class SessionRequests {
-  readonly #sessions = new Map<SessionId, Requests>();
+  readonly #sessions = new Map<SessionId, InFlightRequests>();
   /** How many of the sessions above have no running request. */
   #idle = 0;
   /** Looks so far. */
@@ -75,7 +75,7 @@ export class SessionRequests {
     }
   }
 
-  #begin(requests: Requests): () => void {
+  #begin(requests: InFlightRequests): () => void {
     if (requests.running === 0) this.#idle -= 1;
     requests.running += 1;
     const look = this.#looks;
@@ -90,7 +90,7 @@ export class SessionRequests {
     };
   }
 
-  #leave(requests: Requests): void {
+  #leave(requests: InFlightRequests): void {
     requests.running -= 1;
     admitWaiting(requests);
     if (requests.running > 0) return;
@@ -105,10 +105,10 @@ export class SessionRequests {
   }
 }
 
-const isFull = ({ running, recent }: Requests, max: number): boolean =>
+const isFull = ({ running, recent }: InFlightRequests, max: number): boolean =>
   recent[0] + recent[1] >= max || running >= longFactor * max;
 
-function admitWaiting({ waiting }: Requests): void {
+function admitWaiting({ waiting }: InFlightRequests): void {
   for (const look of waiting) {
     const before = waiting.size;
     look();

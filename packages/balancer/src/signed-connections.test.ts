@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { TestCluster, until } from '../testing/harness.ts';
 import { PoolRig } from '../testing/pool-rig.ts';
 import { poolOf } from '../testing/program.ts';
-import { asksToSignIn } from './signed-connections.ts';
+import { isConnectionAuthChallenge } from './signed-connections.ts';
 
 test.each([
   ['NTLM', 401, 'WWW-Authenticate', 'NTLM', true],
@@ -13,7 +13,7 @@ test.each([
   ['Basic alone', 401, 'WWW-Authenticate', 'Basic realm="ntlm"', false],
   ['another status', 200, 'WWW-Authenticate', 'Negotiate oRQw', false],
 ] as const)('sign-in by connection: %s', (_, status, name, value, isAsked) => {
-  expect(asksToSignIn(status, ['Date', 'x', name, value])).toBe(isAsked);
+  expect(isConnectionAuthChallenge(status, ['Date', 'x', name, value])).toBe(isAsked);
 });
 
 test.each([
@@ -105,9 +105,9 @@ test('sign-in by connection: its upstream takes no new users any more: the clien
     return text.slice(text.indexOf('\r\n\r\n') + 4);
   };
   const asked = async (): Promise<ReadonlySet<string>> => {
-    const answers = new Set<string>();
-    for (let at = 0; at < 12; at++) answers.add(await ask());
-    return answers;
+    const responses = new Set<string>();
+    for (let at = 0; at < 12; at++) responses.add(await ask());
+    return responses;
   };
   const former = await ask('Authorization: NTLM anna');
   expect(await asked()).toEqual(new Set([former]));

@@ -1,6 +1,6 @@
 import type { EventEmitter } from 'node:events';
 import type { Dispatcher, Pool } from 'undici';
-import type { Connections } from './dispatch.ts';
+import type { RequestDispatcher } from './dispatch.ts';
 import { HeaderLines } from './header-lines.ts';
 import { clientIdleMs, idleSlackMs } from './limits.ts';
 
@@ -10,21 +10,21 @@ import { clientIdleMs, idleSlackMs } from './limits.ts';
  */
 
 /** A node, or an address of an upstream. */
-export interface SignInPlace {
+export interface AuthTarget {
   /** Connections that serve one client only. */
-  openOwn(): OwnConnections;
+  openOwn(): DedicatedConnections;
 }
 
-export interface OwnConnections extends Connections {
+export interface DedicatedConnections extends RequestDispatcher {
   /** What runs there finishes. */
   close(): void;
 }
 
 /** As long as the client's own may be idle: with the connection its user would be signed out. */
-export const ownPoolOptions = { keepAliveTimeout: clientIdleMs + idleSlackMs } as const;
+export const dedicatedPoolOptions = { keepAliveTimeout: clientIdleMs + idleSlackMs } as const;
 
 /** A pool of undici that one client has for itself. */
-export const ownPool = (pool: Pool): OwnConnections => ({
+export const dedicatedPool = (pool: Pool): DedicatedConnections => ({
   dispatch: (request, handler) => pool.dispatch({ ...request, reset: false } as Dispatcher.DispatchOptions, handler),
   close: () => void pool.close().catch(() => {}),
 });
@@ -35,33 +35,33 @@ const namesScheme = (lines: HeaderLines, name: string): boolean =>
   lines.has(name) && lines.all(name).some((value) => scheme.test(value));
 
 /** Whether an answer with these lines asks its client to sign in its connection. */
-export function asksToSignIn(status: number, list: readonly string[]): boolean {
+export function isConnectionAuthChallenge(status: number, list: readonly string[]): boolean {
   if (status !== 401 && status !== 407) return false;
   const lines = HeaderLines.ofList(list);
   return namesScheme(lines, 'www-authenticate') || namesScheme(lines, 'proxy-authenticate');
 }
 
 /** What the last client to sign in on a connection has for itself. Behind a proxy a connection carries requests of several clients. */
-interface Owned {
+interface DedicatedState {
   /** As nodes are told: with the address that the proxy names. */
   readonly client: string;
-  readonly byPlace: Map<SignInPlace, OwnConnections>;
+  readonly byPlace: Map<AuthTarget, DedicatedConnections>;
 }
 
 /** By the connection that requests come on. */
-const owned = new WeakMap<object, Owned>();
+const owned = new WeakMap<object, DedicatedState>();
 
 function closeOwned(connection: EventEmitter): void {
   for (const connections of owned.get(connection)?.byPlace.values() ?? []) connections.close();
 }
 
 /** The connections that this client has for itself there, opened if the request signs it in; null: it shares those of all. */
-export function ownConnections(
+export function dedicatedConnections(
   connection: EventEmitter | undefined,
   client: string,
-  place: SignInPlace,
+  place: AuthTarget,
   lines: HeaderLines,
-): Connections | null {
+): RequestDispatcher | null {
   if (connection === undefined) return null;
   const last = owned.get(connection);
   const own = last?.client === client ? last : null;
@@ -77,7 +77,7 @@ export function ownConnections(
 }
 
 /** The places where the client has signed in a connection, or is about to: its next request belongs there, too. Null: none. */
-export function signedInPlaces(
+export function authenticatedTargets(
   connection: EventEmitter | undefined,
   client: string,
 ): Pick<ReadonlySet<object>, 'has'> | null {

@@ -4,7 +4,7 @@ import { afterEach, expect, test } from 'vitest';
 import { until } from '../testing/harness.ts';
 import { SendQueues } from './send-queues.ts';
 import { SlowClients } from './slow-clients.ts';
-import { Turn } from './turns.ts';
+import { PipelinedRequest } from './turns.ts';
 
 /** Real sockets, and a clock that the test holds: limits are met exactly. */
 
@@ -109,9 +109,9 @@ async function uploading(
   framing = 'Content-Length: 1000000',
 ): Promise<{ readonly request: IncomingMessage; send(bytes: number, as?: string): Promise<void> }> {
   const http = createHttpServer({ requestTimeout: 0, headersTimeout: 0 });
-  const begun = new Promise<Turn>((resolve) => {
+  const begun = new Promise<PipelinedRequest>((resolve) => {
     http.on('request', (request: IncomingMessage, response: ServerResponse) => {
-      const turn = new Turn(request, response);
+      const turn = new PipelinedRequest(request, response);
       turn.begin(() => {});
       request.on('data', (chunk: Buffer) => {
         turn.body.bytesRead += chunk.length;

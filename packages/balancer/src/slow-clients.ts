@@ -1,27 +1,27 @@
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import { type ClientLimits, Crowd, type Place } from '@limpet/core';
+import { type ClientLimits, type SetEntry, SwapRemoveSet } from '@limpet/core';
 import { bytesOf } from './addresses.ts';
-import { BodyPace } from './body-pace.ts';
-import { breakOff } from './refusal.ts';
-import { type SendQueues, Taking } from './send-queues.ts';
-import { turnOf } from './turns.ts';
+import { BodyRate } from './body-pace.ts';
+import { abortConnection } from './refusal.ts';
+import { ReadProgress, type SendQueues } from './send-queues.ts';
+import { lastPipelined } from './turns.ts';
 import type { BodySource } from './upload.ts';
 
 /** The limits that a look enforces. */
 export type SlowLimits = Pick<ClientLimits, 'firstByteMs' | 'bodyRate' | 'bodyGraceMs' | 'writeStallMs'>;
 
-interface Watched extends Place {
+interface WatchedClient extends SetEntry {
   readonly socket: Socket;
   readonly sinceMs: number;
   hasSpoken: boolean;
   /** The body that is awaited, and how it comes. */
   body: BodySource | null;
-  pace: BodyPace | null;
+  pace: BodyRate | null;
   /** When the kernel last took something of what waits for the client; null while nothing waits. */
   tookAtMs: number | null;
   taken: number;
-  readonly taking: Taking;
+  readonly taking: ReadProgress;
 }
 
 /**
@@ -29,7 +29,7 @@ interface Watched extends Place {
  * look at all connections now and then, and no timer for any of them. Heads are watched by Node's own parser.
  */
 export class SlowClients {
-  readonly #watched = new Crowd<Watched>();
+  readonly #watched = new SwapRemoveSet<WatchedClient>();
   readonly #known = new WeakSet<Socket>();
   readonly #queues: SendQueues;
   readonly #slowBody: () => void;
@@ -45,7 +45,7 @@ export class SlowClients {
   watch(socket: Socket, nowMs: number): void {
     if (this.#known.has(socket)) return;
     this.#known.add(socket);
-    const watched: Watched = {
+    const watched: WatchedClient = {
       at: 0,
       socket,
       sinceMs: nowMs,
@@ -54,7 +54,7 @@ export class SlowClients {
       pace: null,
       tookAtMs: null,
       taken: 0,
-      taking: new Taking(socket, this.#queues),
+      taking: new ReadProgress(socket, this.#queues),
     };
     this.#watched.enter(watched);
     socket.on('close', () => this.#watched.leave(watched));
@@ -72,20 +72,20 @@ export class SlowClients {
       else if (isStalled(watched, limits, nowMs)) reset(watched.socket);
       else if (isDripping(watched, limits, passedMs)) {
         this.#slowBody();
-        breakOff(watched.socket, 'LIMPET_REQUEST_TIMEOUT');
+        abortConnection(watched.socket, 'LIMPET_REQUEST_TIMEOUT');
       }
     }
   }
 }
 
 /** A new connection has sent nothing in time. Without an answer: a browser would take a 408 for that of its next request. */
-function isSilent(watched: Watched, { firstByteMs }: SlowLimits, nowMs: number): boolean {
+function isSilent(watched: WatchedClient, { firstByteMs }: SlowLimits, nowMs: number): boolean {
   if (watched.hasSpoken) return false;
   watched.hasSpoken = bytesOf(watched.socket) > 0;
   return !watched.hasSpoken && nowMs - watched.sinceMs >= firstByteMs;
 }
 
-function isStalled(watched: Watched, { writeStallMs }: SlowLimits, nowMs: number): boolean {
+function isStalled(watched: WatchedClient, { writeStallMs }: SlowLimits, nowMs: number): boolean {
   const { socket } = watched;
   if (socket.writableLength === 0) {
     watched.tookAtMs = null;
@@ -109,8 +109,8 @@ function takenOf(socket: Socket): number {
 }
 
 /** The body that is awaited comes more slowly than it may, for longer than it has credit. */
-function isDripping(watched: Watched, limits: SlowLimits, passedMs: number): boolean {
-  const turn = turnOf(watched.socket);
+function isDripping(watched: WatchedClient, limits: SlowLimits, passedMs: number): boolean {
+  const turn = lastPipelined(watched.socket);
   if (turn === null || turn.body.isWhole || turn.down.isLingering) {
     watched.body = null;
     watched.pace = null;
@@ -122,7 +122,7 @@ function isDripping(watched: Watched, limits: SlowLimits, passedMs: number): boo
   const { bytesRead } = turn.body;
   if (watched.pace === null || watched.body !== turn.body) {
     watched.body = turn.body;
-    watched.pace = new BodyPace(bytesRead, limits);
+    watched.pace = new BodyRate(bytesRead, limits);
     return false;
   }
   return watched.pace.isTooSlow(bytesRead, limits, passedMs);

@@ -1,8 +1,8 @@
 import type { ServerHttp2Session } from 'node:http2';
 import type { TLSSocket } from 'node:tls';
 import { expect, test } from 'vitest';
-import { standstillLookMs } from './limits.ts';
-import { Standstill } from './standstill.ts';
+import { stallCheckMs } from './limits.ts';
+import { Http2StallDetector } from './standstill.ts';
 
 test.each([
   [0, true],
@@ -12,9 +12,9 @@ test.each([
   (bytes, isStuck) => {
     const session = { state: { outboundQueueSize: 1 }, ping: () => true };
     const socket = { bytesWritten: 100, writableLength: 0 };
-    const standstill = new Standstill(session as unknown as ServerHttp2Session, socket as TLSSocket, 0);
-    expect(standstill.isReached(standstillLookMs)).toBe(false);
+    const stallDetector = new Http2StallDetector(session as unknown as ServerHttp2Session, socket as TLSSocket, 0);
+    expect(stallDetector.isReached(stallCheckMs)).toBe(false);
     socket.bytesWritten += bytes;
-    expect(standstill.isReached(standstillLookMs + 1)).toBe(isStuck);
+    expect(stallDetector.isReached(stallCheckMs + 1)).toBe(isStuck);
   },
 );

@@ -1,6 +1,6 @@
 import type { ServerHttp2Session } from 'node:http2';
 import type { TLSSocket } from 'node:tls';
-import { standstillLookMs } from './limits.ts';
+import { stallCheckMs } from './limits.ts';
 import { isWriting } from './send-queues.ts';
 
 /**
@@ -9,11 +9,11 @@ import { isWriting } from './send-queues.ts';
  * to hold places here would cost it nothing. What is to be sent then stays queued. So it is asked with a PING, which on every
  * other connection is on its way at once; whether it is answered does not matter. (Node 22 and later end the session themselves.)
  */
-export class Standstill {
+export class Http2StallDetector {
   readonly #session: ServerHttp2Session;
   readonly #socket: TLSSocket;
   #stirredMs: number;
-  #askAfterMs = standstillLookMs;
+  #askAfterMs = stallCheckMs;
   /** Bytes written when the PING was queued; null: none was at the last look. */
   #askedAt: number | null = null;
 
@@ -26,7 +26,7 @@ export class Standstill {
   /** A stream began or ended. */
   stir(nowMs: number): void {
     this.#stirredMs = nowMs;
-    this.#askAfterMs = standstillLookMs;
+    this.#askAfterMs = stallCheckMs;
   }
 
   /** To be looked at now and then. Asks after twice the time each time: it is noticed about as late as it came, never much later. */

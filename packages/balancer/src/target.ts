@@ -2,7 +2,7 @@ import { isIPv6 } from 'node:net';
 
 /** Request targets and hosts. Path and query are never parsed and rebuilt: they go upstream byte for byte. */
 
-export type Target =
+export type RequestTarget =
   | { readonly kind: 'origin'; readonly path: string; readonly authority: string | null }
   | { readonly kind: 'asterisk' }
   | { readonly kind: 'bad'; readonly why: string };
@@ -25,7 +25,7 @@ export function isAuthority(target: string): boolean {
 }
 
 /** What a request target means for this method (RFC 9112 §3.2). Absolute form becomes origin form with its own host. */
-export function parseTarget(method: string, target: string): Target {
+export function parseTarget(method: string, target: string): RequestTarget {
   if (target.includes('#')) return { kind: 'bad', why: 'a fragment in the target' };
   if (target.startsWith('/')) return { kind: 'origin', path: target, authority: null };
   if (target === '*') {

@@ -1,8 +1,8 @@
 import type { Server, TlsOptions } from 'node:tls';
 import type { CertificateFiles } from '@limpet/core';
 import { Certificates, stampOf, tlsVersionMin } from '@limpet/transport';
-import { certificateLookMs, handshakeMs, tlsSessionMs } from './limits.ts';
-import type { Log } from './log.ts';
+import { certificateCheckMs, handshakeMs, tlsSessionMs } from './limits.ts';
+import type { Logger } from './log.ts';
 
 /** Where a session may be resumed: at every balancer, whatever its arguments. */
 const sessionIdContext = 'limpet';
@@ -20,7 +20,7 @@ export class Tls {
   readonly #files: readonly CertificateFiles[];
   /** HTTP/2 is spoken with clients that can. */
   readonly hasHttp2: boolean;
-  readonly #log: Log;
+  readonly #log: Logger;
   #certificates: Certificates;
   #stamp: string;
   #ticketKey: Buffer | null;
@@ -28,7 +28,7 @@ export class Tls {
   #timer: NodeJS.Timeout | null = null;
 
   /** Throws LIMPET_TLS. */
-  constructor({ tls: files, http2, ticketKey }: TlsSettings, log: Log) {
+  constructor({ tls: files, http2, ticketKey }: TlsSettings, log: Logger) {
     this.#files = files;
     this.hasHttp2 = http2;
     this.#ticketKey = ticketKey;
@@ -67,7 +67,7 @@ export class Tls {
   /** Looks at the files now and then. Connections that are open keep what they began with. */
   follow(server: Server): void {
     this.#server = server;
-    this.#timer = setInterval(() => this.#look(server), certificateLookMs).unref();
+    this.#timer = setInterval(() => this.#look(server), certificateCheckMs).unref();
   }
 
   end(): void {

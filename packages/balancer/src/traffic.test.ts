@@ -1,4 +1,4 @@
-import { type NodeTally, nodeIdAt } from '@limpet/core';
+import { type NodeCounters, nodeIdAt } from '@limpet/core';
 import { afterEach, expect, test } from 'vitest';
 import { get, raw, TestCluster, until } from '../testing/harness.ts';
 
@@ -7,8 +7,8 @@ let cluster: TestCluster | null = null;
 afterEach(() => cluster?.close());
 
 /** The last totals that the balancer has told, once they hold so many requests. */
-async function totals(of: TestCluster, requests: number): Promise<readonly NodeTally[]> {
-  const last = (): readonly NodeTally[] => of.told.findLast((message) => message.kind === 'traffic')?.nodes ?? [];
+async function totals(of: TestCluster, requests: number): Promise<readonly NodeCounters[]> {
+  const last = (): readonly NodeCounters[] => of.told.findLast((message) => message.kind === 'traffic')?.nodes ?? [];
   const count = (): number =>
     last()
       .flatMap(({ codes }) => codes.map(([, fast, careful]) => fast + careful))
@@ -47,10 +47,10 @@ test('traffic: the home of a session is dead: the node that takes over has the r
   const port = await cluster.start();
   const session = cluster.sessionAt(n1);
   cluster.worker(n1).die();
-  const answer = raw(port, get('/', [`Cookie: JSESSIONID=${session}`]));
+  const response = raw(port, get('/', [`Cookie: JSESSIONID=${session}`]));
   await cluster.until('reset');
   cluster.publishWithout([n1], [{ node: n1, incarnation: 1, cause: 'killed', how: 'SIGKILL', running: null }]);
-  expect((await answer).status).toBe(200);
+  expect((await response).status).toBe(200);
   const n2 = (await totals(cluster, 1)).find(({ node }) => node === 'n2');
   expect(n2).toMatchObject({ codes: [[200, 1, 0]], retries: 1, failovers: 1, inFlight: 0 });
 });

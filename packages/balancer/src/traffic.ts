@@ -1,16 +1,16 @@
-import { type Distribution, Histogram, latencyBoundsMs, type NodeTally } from '@limpet/core';
+import { type Distribution, Histogram, latencyBoundsMs, type NodeCounters } from '@limpet/core';
 import type { Downstream } from './downstream.ts';
 import type { RequestContext } from './request-context.ts';
 
 /** Who has read a request. */
-export type Reader = 'fast' | 'careful';
+export type ParserKind = 'fast' | 'careful';
 
 /** What metrics and the access log read of a request, and of its response. */
 export type RouteSummary = Pick<RequestContext, 'id' | 'node' | 'retries' | 'failovers'>;
 export type ResponseStats = Pick<Downstream, 'status' | 'sinceMs' | 'bytes'>;
 
 /** What is under way at a node. */
-export type Load = Pick<NodeTally, 'inFlight' | 'tunnels'>;
+export type InFlightLoad = Pick<NodeCounters, 'inFlight' | 'tunnels'>;
 
 /** What nginx calls a request whose client left before there was an answer. */
 const unanswered = 499;
@@ -18,14 +18,14 @@ const unanswered = 499;
 const statusMax = 999;
 
 /** Counts one node's requests. A request adds to numbers that are there, and makes none. */
-class Counts {
+class NodeCounter {
   readonly fast = new Float64Array(statusMax + 1);
   readonly careful = new Float64Array(statusMax + 1);
   readonly #latency = new Histogram(latencyBoundsMs);
   retries = 0;
   failovers = 0;
 
-  note(reader: Reader, status: number, ms: number): void {
+  note(reader: ParserKind, status: number, ms: number): void {
     const codes = reader === 'fast' ? this.fast : this.careful;
     codes[status] = (codes[status] ?? 0) + 1;
     this.#latency.note(ms);
@@ -35,7 +35,7 @@ class Counts {
     return this.#latency.read();
   }
 
-  get codes(): NodeTally['codes'] {
+  get codes(): NodeCounters['codes'] {
     const codes: [number, number, number][] = [];
     for (let code = 100; code <= statusMax; code++) {
       const [fast = 0, careful = 0] = [this.fast[code], this.careful[code]];
@@ -47,14 +47,14 @@ class Counts {
 
 /** What this balancer has done since it began, in numbers. */
 export class Traffic {
-  readonly #byNode = new Map<string | null, Counts>();
+  readonly #byNode = new Map<string | null, NodeCounter>();
 
   /** Once for each request, when its answer is over. `beganMs`: when all of its head was here. `way` null: no node was asked. */
-  note(reader: Reader, { status, sinceMs }: ResponseStats, way: RouteSummary | null, beganMs: number): void {
+  note(reader: ParserKind, { status, sinceMs }: ResponseStats, way: RouteSummary | null, beganMs: number): void {
     const node = way?.node ?? null;
     let counts = this.#byNode.get(node);
     if (counts === undefined) {
-      counts = new Counts();
+      counts = new NodeCounter();
       this.#byNode.set(node, counts);
     }
     if (status === 0) counts.note(reader, unanswered, performance.now() - beganMs);
@@ -65,7 +65,7 @@ export class Traffic {
   }
 
   /** `loads`: what each node has now. */
-  read(loads: ReadonlyMap<string, Load>): readonly NodeTally[] {
+  read(loads: ReadonlyMap<string, InFlightLoad>): readonly NodeCounters[] {
     const nodes = new Set<string | null>([...this.#byNode.keys(), ...loads.keys()]);
     return [...nodes].map((node) => {
       const { codes, latency, retries, failovers } = this.#byNode.get(node) ?? nothing;
@@ -74,5 +74,5 @@ export class Traffic {
   }
 }
 
-const nothing = new Counts();
-const idle: Load = { inFlight: 0, tunnels: 0 };
+const nothing = new NodeCounter();
+const idle: InFlightLoad = { inFlight: 0, tunnels: 0 };

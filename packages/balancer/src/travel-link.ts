@@ -1,13 +1,13 @@
-import { type Family, familyOf, findSession, parseTravelLink, type TravelTo, travelPath } from '@limpet/core';
-import { type Cluster, Patience } from './cluster.ts';
+import { familyOf, findSession, type PinTarget, parsePinLink, pinLinkPath, type SessionFamily } from '@limpet/core';
+import { type ClusterState, WaitBudget } from './cluster.ts';
 import type { BalancerContext } from './context.ts';
 import { type Downstream, sendPage } from './downstream.ts';
 import { renderPage } from './page.ts';
-import { momentNow, visitOf } from './pools/visit-of.ts';
+import { affinityRequestOf, choiceInputsNow } from './pools/visit-of.ts';
 import type { RequestHead } from './request-head.ts';
 
 /** Whether the request asks at a link that takes somebody elsewhere, or at what looks like one. */
-export const asksTravel = (path: string): boolean => path.startsWith(travelPath);
+export const isPinLinkRequest = (path: string): boolean => path.startsWith(pinLinkPath);
 
 /**
  * Takes whoever follows a signed link, with his session, to the place it names (P22), and answers when he is there. Without a
@@ -24,10 +24,10 @@ export async function followLink(
   const refuse = (code: 'LIMPET_LINK_ENDED' | 'LIMPET_LINK_TOO_EARLY' | 'LIMPET_LINK_CLOSED') =>
     sendPage(down, renderPage(code, { accept }), head.method === 'HEAD');
   const [path = ''] = head.path.split('?');
-  const link = settings === null ? null : parseTravelLink(path, settings.macKeys, Date.now());
+  const link = settings === null ? null : parsePinLink(path, settings.macKeys, Date.now());
   if (settings === null || link === null) return refuse('LIMPET_LINK_ENDED');
   const { to } = link;
-  const visit = visitOf(head);
+  const visit = affinityRequestOf(head);
   if (to.kind === 'upstream') {
     const way = pools.guide(to.name, head.host, visit);
     return way === null ? refuse('LIMPET_LINK_CLOSED') : sendOn(down, way.cookies, way.path);
@@ -37,24 +37,24 @@ export async function followLink(
   const session = findSession(head.sessionHeader, head.cookie, settings);
   if (session === null) {
     if (to.kind === 'node') return refuse('LIMPET_LINK_TOO_EARLY');
-    const pin = to.kind === 'version' ? settings.versions.pin(visit, to.name, momentNow()) : null;
+    const pin = to.kind === 'version' ? settings.versions.pin(visit, to.name, choiceInputsNow()) : null;
     return sendOn(down, [...released, ...(pin === null ? [] : [pin])]);
   }
   const family = familyOf(session);
   put(family, to);
-  const patience = new Patience(cluster, settings.deadlineMs);
-  if (await patience.until(() => hasArrived(family, to, cluster))) return sendOn(down, released);
+  const waitBudget = new WaitBudget(cluster, settings.deadlineMs);
+  if (await waitBudget.until(() => hasArrived(family, to, cluster))) return sendOn(down, released);
   const page = renderPage('LIMPET_NO_NODE', { accept, outcome: 'unknown', retryAfter: 1 });
   sendPage(down, page, head.method === 'HEAD');
 }
 
-function isThere(to: TravelTo, { view, settings }: Cluster): boolean {
+function isThere(to: PinTarget, { view, settings }: ClusterState): boolean {
   if (to.kind === 'version') return settings?.versions.armOf(to.name) != null;
   return to.kind === 'home' || (to.kind === 'node' && view?.members[to.name] !== undefined);
 }
 
 /** In the view by which requests are routed: his state is there before he is. */
-function hasArrived(family: Family, to: TravelTo, { view, settings }: Cluster): boolean {
+function hasArrived(family: SessionFamily, to: PinTarget, { view, settings }: ClusterState): boolean {
   const exception = view?.homing?.exceptions.find((one) => one.family === family);
   if (to.kind === 'home') return exception === undefined;
   if (to.kind === 'node') return exception?.node === to.name;

@@ -8,13 +8,13 @@ import type { BodySource } from './upload.ts';
  * One request of a connection and its answer. Node's parser reads on while an answer is made: pipelined requests,
  * upgrades and garbage come out of order, and even after a `Connection: close` of ours. Here they wait for each other.
  */
-export class Turn {
+export class PipelinedRequest {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
   readonly body: BodySource;
   readonly down: ClientDownstream;
   /** The one it waits for; null once it runs, else a kept connection would keep every request it ever had. */
-  #before: Turn | null;
+  #before: PipelinedRequest | null;
   /** How many requests of the connection have not begun. */
   readonly #waiting: { count: number };
   #isStarted = false;
@@ -72,8 +72,8 @@ export class Turn {
   }
 
   /** The one that is being answered, or was last. */
-  get running(): Turn {
-    let turn: Turn = this;
+  get running(): PipelinedRequest {
+    let turn: PipelinedRequest = this;
     while (!turn.#isStarted && turn.#before !== null) turn = turn.#before;
     return turn;
   }
@@ -88,14 +88,14 @@ export class Turn {
   }
 }
 
-const newest = new WeakMap<Duplex, Turn>();
+const newest = new WeakMap<Duplex, PipelinedRequest>();
 
 /** The newest request of the connection, if it had any. */
-export const turnOf = (socket: Duplex): Turn | null => newest.get(socket) ?? null;
+export const lastPipelined = (socket: Duplex): PipelinedRequest | null => newest.get(socket) ?? null;
 
 /** Calls back when every request before an upgrade or CONNECT is answered. Node's server looks at its socket no more. */
-export function afterTurns(socket: Duplex, next: () => void): void {
-  const turn = turnOf(socket);
+export function afterPipelined(socket: Duplex, next: () => void): void {
+  const turn = lastPipelined(socket);
   if (turn === null) {
     next();
     return;

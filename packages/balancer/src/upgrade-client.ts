@@ -1,7 +1,7 @@
 import { type IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { ClientDownstream } from './downstream.ts';
-import { farewell } from './farewell.ts';
+import { lingeringClose } from './farewell.ts';
 
 /** A client that asks for a WebSocket: its connection, on which Node's server has given up, and the ways to answer it. */
 export class UpgradeClient {
@@ -28,7 +28,7 @@ export class UpgradeClient {
     socket.on('drain', this.#onDrain);
     this.#response.once('finish', () => {
       this.open();
-      farewell(socket);
+      lingeringClose(socket);
     });
   }
 

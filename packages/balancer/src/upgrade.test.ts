@@ -36,7 +36,7 @@ interface Upgraded {
 }
 
 /** Workers that upgrade and echo every byte; what they were asked is in the returned list. */
-async function start(nodes: number, answer?: (got: Upgraded) => boolean): Promise<[number, Upgraded[]]> {
+async function start(nodes: number, respond?: (got: Upgraded) => boolean): Promise<[number, Upgraded[]]> {
   cluster = new TestCluster({ nodes });
   const port = await cluster.start();
   const list: Upgraded[] = [];
@@ -52,7 +52,7 @@ async function start(nodes: number, answer?: (got: Upgraded) => boolean): Promis
         socket,
       };
       list.push(got);
-      if (answer?.(got)) return;
+      if (respond?.(got)) return;
       socket.write(
         `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\nSec-WebSocket-Protocol: chat\r\nlimpet-request: ${request.headers['limpet-request']}\r\nlimpet-view: 1.1\r\n\r\n`,
       );
@@ -132,11 +132,11 @@ describe('websocket', () => {
       );
       return true;
     });
-    const answer = await raw(port, handshake());
-    expect(answer.status).toBe(401);
-    expect(answer.head).toMatch(/x-why: no/i);
-    expect(answer.head).not.toMatch(/limpet-/i);
-    expect(answer.body).toBe('4\r\nnope\r\n0\r\n\r\n');
+    const response = await raw(port, handshake());
+    expect(response.status).toBe(401);
+    expect(response.head).toMatch(/x-why: no/i);
+    expect(response.head).not.toMatch(/limpet-/i);
+    expect(response.body).toBe('4\r\nnope\r\n0\r\n\r\n');
   });
 
   test('101 that echoes another request: 502, no tunnel', async () => {
@@ -195,9 +195,9 @@ describe('websocket', () => {
     cluster = new TestCluster({ nodes: 1, welcome: { deadlineMs: 100 } });
     const port = await cluster.start();
     cluster.worker(n1).die();
-    const answer = await raw(port, handshake());
-    expect(answer.status).toBe(503);
-    expect(answer.head).toMatch(/limpet-outcome: not-executed/i);
+    const response = await raw(port, handshake());
+    expect(response.status).toBe(503);
+    expect(response.head).toMatch(/limpet-outcome: not-executed/i);
   });
 
   test('what is no websocket: refused with 400', async () => {

@@ -1,38 +1,43 @@
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
-import { Patience, type Settings } from './cluster.ts';
+import { type BalancerSettings, WaitBudget } from './cluster.ts';
 import type { BalancerContext } from './context.ts';
 import { sendPage } from './downstream.ts';
 import { handshake } from './handshake.ts';
-import { asksHealth } from './health.ts';
-import { noteLimit } from './note-limit.ts';
+import { isHealthRequest } from './health.ts';
+import { warnOfLimit } from './note-limit.ts';
 import { type Page, renderPage } from './page.ts';
 import { rawHeadOf } from './raw-head.ts';
 import { RequestContext } from './request-context.ts';
 import { buildRequestHead, type RequestHead } from './request-head.ts';
 import { untilRouted } from './route-request.ts';
 import type { ResponseStats, RouteSummary } from './traffic.ts';
-import { asksTravel } from './travel-link.ts';
+import { isPinLinkRequest } from './travel-link.ts';
 import { UpgradeClient } from './upgrade-client.ts';
 import { emptyBody } from './upload.ts';
 
 const keyPattern = /^[+/0-9A-Za-z]{22}==$/;
 
 /** What becomes of an upgrade request. `plain`: serve it as an ordinary request, without the upgrade. */
-export type Upgraded = 'plain' | 'taken';
+export type UpgradeResult = 'plain' | 'taken';
 
-type Decision =
+type UpgradeDecision =
   | { readonly kind: 'plain' }
   | { readonly kind: 'page'; readonly page: Page }
-  | { readonly kind: 'forward'; readonly head: RequestHead; readonly settings: Settings };
+  | { readonly kind: 'forward'; readonly head: RequestHead; readonly settings: BalancerSettings };
 
 /** Answers an upgrade request: a WebSocket goes to the worker of its session, h2c is not spoken, the rest is refused. */
-export function upgrade(context: BalancerContext, request: IncomingMessage, socket: Socket, early: Buffer): Upgraded {
+export function upgrade(
+  context: BalancerContext,
+  request: IncomingMessage,
+  socket: Socket,
+  early: Buffer,
+): UpgradeResult {
   const decision = decideUpgrade(context, request);
   if (decision.kind === 'plain') return 'plain';
   // It has left while it waited for its turn, and will say so to nobody again.
   if (socket.destroyed) return 'taken';
-  const client = new UpgradeClient(request, socket, early, context.answers.begin());
+  const client = new UpgradeClient(request, socket, early, context.responses.begin());
   if (decision.kind === 'page') {
     sendPage(client.down, decision.page, request.method === 'HEAD');
     noteUpgrade(context, request, client.down, null, client.down.sinceMs);
@@ -44,7 +49,7 @@ export function upgrade(context: BalancerContext, request: IncomingMessage, sock
 export const isUpgrade = (context: BalancerContext, request: IncomingMessage): boolean =>
   decideUpgrade(context, request).kind !== 'plain';
 
-function decideUpgrade({ cluster, tunnels, log }: BalancerContext, request: IncomingMessage): Decision {
+function decideUpgrade({ cluster, tunnels, log }: BalancerContext, request: IncomingMessage): UpgradeDecision {
   const { settings } = cluster;
   const accepts = request.headers.accept ?? '';
   const busy = { accept: accepts, outcome: 'not-executed', retryAfter: 1 } as const;
@@ -52,12 +57,12 @@ function decideUpgrade({ cluster, tunnels, log }: BalancerContext, request: Inco
   const head = buildRequestHead(rawHeadOf(request), settings);
   if (head.kind === 'options') return { kind: 'plain' };
   if (head.kind === 'refused') {
-    if (head.limit !== undefined) noteLimit(log, head.limit);
+    if (head.limit !== undefined) warnOfLimit(log, head.limit);
     const detail = { what: head.what, method: head.what };
     return { kind: 'page', page: renderPage(head.code, { accept: accepts, detail }) };
   }
   // Answered by this process, with or without the upgrade.
-  if (asksHealth(head.path, settings.healthPath) || asksTravel(head.path)) return { kind: 'plain' };
+  if (isHealthRequest(head.path, settings.healthPath) || isPinLinkRequest(head.path)) return { kind: 'plain' };
   // HTTP/1.0 has no upgrades: what looks like one is ignored (RFC 9110 §7.8).
   if (request.httpVersion === '1.0' || head.upgrade.includes('h2c')) return { kind: 'plain' };
   const why = explainRefusal(head);
@@ -75,11 +80,17 @@ async function forwardUpgrade(
   context: BalancerContext,
   head: RequestHead,
   client: UpgradeClient,
-  settings: Settings,
+  settings: BalancerSettings,
 ): Promise<void> {
   const beganMs = performance.now();
   const { deadlineMs } = settings;
-  const request = new RequestContext(settings, head, emptyBody, client.down, new Patience(context.cluster, deadlineMs));
+  const request = new RequestContext(
+    settings,
+    head,
+    emptyBody,
+    client.down,
+    new WaitBudget(context.cluster, deadlineMs),
+  );
   const leave = context.tunnels.take();
   const disconnect = await context.budget.acquire(deadlineMs);
   if (disconnect === null) {

@@ -1,5 +1,5 @@
 import { Readable } from 'node:stream';
-import type { BodyRoom } from './body-room.ts';
+import type { BodyBufferLimit } from './body-room.ts';
 import { replayBytesMax } from './limits.ts';
 import type { Framing } from './request-head.ts';
 
@@ -20,7 +20,7 @@ const count = (source: BodySource, { length }: Buffer): void => {
 };
 
 /** A request's body as far as it has been read. */
-export type Body =
+export type RequestBody =
   | { readonly kind: 'whole'; readonly bytes: Buffer }
   /** Too long to be sent twice, or still coming: `prefix` is at hand, the rest is with the client. */
   | {
@@ -38,13 +38,13 @@ export type Body =
  * What came of reading a body: `too-large` for the operator's limit, `broken` when the client's request ended before it,
  * `crowded-out` when those of others needed its room.
  */
-export type Reading =
-  | Body
+export type BodyReadResult =
+  | RequestBody
   | { readonly kind: 'too-large' }
   | { readonly kind: 'broken' }
   | { readonly kind: 'crowded-out' };
 
-export const emptyBody: Body = { kind: 'whole', bytes: Buffer.alloc(0) };
+export const emptyBody: RequestBody = { kind: 'whole', bytes: Buffer.alloc(0) };
 
 /**
  * Reads a body up to what can be replayed (64 KiB). The stream of a longer one is paused there. That of one that has not arrived whole within
@@ -54,9 +54,9 @@ export function readBody(
   source: BodySource,
   framing: Framing,
   limit: number,
-  room: BodyRoom,
+  room: BodyBufferLimit,
   liveMs = Number.POSITIVE_INFINITY,
-): Promise<Reading> {
+): Promise<BodyReadResult> {
   const { stream } = source;
   const bytesMax = limit === 0 ? Number.POSITIVE_INFINITY : limit;
   if (framing.kind === 'none') {
@@ -69,7 +69,7 @@ export function readBody(
     let bytes = 0;
     let isLive = false;
     const timer = Number.isFinite(liveMs) ? setTimeout(() => takeLive(), liveMs) : undefined;
-    const finish = (reading: Reading) => {
+    const finish = (reading: BodyReadResult) => {
       clearTimeout(timer);
       share.leave();
       stream.off('data', onData).off('end', onEnd).off('close', onClose).off('error', onClose);
@@ -113,7 +113,7 @@ export function readBody(
  * while all that has been read is kept: 64 KiB.
  */
 export class Upload extends Readable {
-  readonly #body: Extract<Body, { kind: 'long' }>;
+  readonly #body: Extract<RequestBody, { kind: 'long' }>;
   readonly #source: BodySource;
   /** At hand, and still to be sent. */
   readonly #pieces: Buffer[];
@@ -130,7 +130,7 @@ export class Upload extends Readable {
   readonly #onUnkept: () => void;
 
   /** `onUnkept`: called when more has been read than is kept, so that the body cannot be sent again. */
-  constructor(body: Extract<Body, { kind: 'long' }>, onProgress: () => void, onUnkept: () => void) {
+  constructor(body: Extract<RequestBody, { kind: 'long' }>, onProgress: () => void, onUnkept: () => void) {
     super();
     this.#body = body;
     this.#source = body.source;

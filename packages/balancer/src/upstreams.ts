@@ -1,34 +1,34 @@
-import { Crowd, formatAddress, type Lane, type Member, type View } from '@limpet/core';
+import { formatAddress, type Lane, type Member, SwapRemoveSet, type View } from '@limpet/core';
 import { socketPath } from '@limpet/transport';
 import { buildConnector, Pool } from 'undici';
-import { connectWithin } from './connect-within.ts';
+import { connectWithinBudget } from './connect-within.ts';
 import { ConnectionBudget } from './connection-budget.ts';
-import type { Connections } from './dispatch.ts';
+import type { RequestDispatcher } from './dispatch.ts';
 import type { PendingAttempt } from './far-side.ts';
 import { ConnectionPool } from './fast-lane/connection-pool.ts';
 import {
-  answerHeadBytesMax,
-  answerTimeoutMs,
   connectTimeoutMs,
   queueMax,
   removedMs,
+  responseHeadBytesMax,
+  responseTimeoutMs,
   upstreamIdleMs,
 } from './limits.ts';
-import { connectPlain } from './plain-heads.ts';
-import { type OwnConnections, ownPool, ownPoolOptions } from './signed-connections.ts';
-import type { Load } from './traffic.ts';
-import type { Body } from './upload.ts';
+import { connectNormalizing } from './plain-heads.ts';
+import { type DedicatedConnections, dedicatedPool, dedicatedPoolOptions } from './signed-connections.ts';
+import type { InFlightLoad } from './traffic.ts';
+import type { RequestBody } from './upload.ts';
 
 /** The connections to one incarnation of a node. Never shared with the next incarnation of the same name (P7). */
-export class Upstream {
+export class NodeConnections {
   readonly member: Member;
   readonly address: string;
   readonly path: string;
   readonly #lane: () => Lane;
   readonly #budget: ConnectionBudget;
-  #pools: Pools;
+  #pools: DispatcherPair;
   /** Those before the member began to leave: they finish what runs. */
-  #former: Pools | null = null;
+  #former: DispatcherPair | null = null;
   /** Requests and tunnels that this balancer has there. */
   inFlight = 0;
   /** The tunnels among them. Each has a connection of its own, outside the pool. */
@@ -39,7 +39,7 @@ export class Upstream {
   resetToldAt = Number.NEGATIVE_INFINITY;
 
   /** Those that wait for a response from it. */
-  readonly attempts = new Crowd<PendingAttempt>();
+  readonly attempts = new SwapRemoveSet<PendingAttempt>();
 
   constructor(member: Member, folder: string, lane: () => Lane, budget: ConnectionBudget) {
     this.member = member;
@@ -54,13 +54,13 @@ export class Upstream {
    * By which a request with this body goes. Both lanes of clients share them, so that the bound of connections is one; where the
    * careful one is asked for, answers are read by undici, too.
    */
-  connectionsFor(body: Body): Connections | ConnectionPool {
+  connectionsFor(body: RequestBody): RequestDispatcher | ConnectionPool {
     return body.kind === 'long' || this.#lane() === 'careful' ? this.#pools.careful : this.#pools.fast;
   }
 
   /** Undici's alone: a short and a long body must go over the same connection. */
-  openOwn(): OwnConnections {
-    return ownPool(createPool(this.path, this.#budget, ownPoolOptions));
+  openOwn(): DedicatedConnections {
+    return dedicatedPool(createPool(this.path, this.#budget, dedicatedPoolOptions));
   }
 
   /**
@@ -88,7 +88,7 @@ export class Upstream {
     return Promise.allSettled(this.#all.map(({ careful }) => careful.destroy()));
   }
 
-  get #all(): readonly Pools[] {
+  get #all(): readonly DispatcherPair[] {
     return this.#former === null ? [this.#pools] : [this.#pools, this.#former];
   }
 
@@ -117,12 +117,12 @@ export class Upstream {
 }
 
 /** The connections that undici reads, and those that are read here. */
-interface Pools {
+interface DispatcherPair {
   readonly careful: Pool;
   readonly fast: ConnectionPool;
 }
 
-const createPools = (path: string, budget: ConnectionBudget): Pools => ({
+const createPools = (path: string, budget: ConnectionBudget): DispatcherPair => ({
   careful: createPool(path, budget),
   fast: new ConnectionPool(
     { address: { path }, connectMs: connectTimeoutMs, idleMs: upstreamIdleMs, isExternal: false },
@@ -130,7 +130,7 @@ const createPools = (path: string, budget: ConnectionBudget): Pools => ({
   ),
 });
 
-function closePools({ careful, fast }: Pools): void {
+function closePools({ careful, fast }: DispatcherPair): void {
   careful.close().catch(() => {});
   fast.close();
 }
@@ -139,21 +139,23 @@ const createPool = (path: string, budget: ConnectionBudget, more: Pool.Options =
   new Pool('http://worker', {
     pipelining: 1,
     strictContentLength: true,
-    connect: connectPlain(connectWithin(budget, buildConnector({ socketPath: path, timeout: connectTimeoutMs }))),
-    headersTimeout: answerTimeoutMs,
+    connect: connectNormalizing(
+      connectWithinBudget(budget, buildConnector({ socketPath: path, timeout: connectTimeoutMs })),
+    ),
+    headersTimeout: responseTimeoutMs,
     // An event stream may be silent for hours.
     bodyTimeout: 0,
     keepAliveTimeout: upstreamIdleMs,
-    maxHeaderSize: answerHeadBytesMax,
+    maxHeaderSize: responseHeadBytesMax,
     ...more,
   });
 
 /** Every upstream that a view lists, and those just removed until their last exchanges are over. */
-export class Upstreams {
+export class NodeConnectionTable {
   readonly #folder: string;
-  readonly #byAddress = new Map<string, Upstream>();
+  readonly #byAddress = new Map<string, NodeConnections>();
   /** The same by the objects of the present view, which spares each request the formatting of an address. */
-  readonly #byMember = new Map<Member, Upstream>();
+  readonly #byMember = new Map<Member, NodeConnections>();
   readonly #lane: () => Lane;
   readonly #budget: ConnectionBudget;
   readonly #nodeMax: () => number;
@@ -172,13 +174,18 @@ export class Upstreams {
   }
 
   /** The upstream of this member, made at first use. */
-  get(member: Member): Upstream {
+  get(member: Member): NodeConnections {
     const known = this.#byMember.get(member);
     if (known !== undefined) return known;
     const address = formatAddress(member);
     let upstream = this.#byAddress.get(address);
     if (upstream === undefined) {
-      upstream = new Upstream(member, this.#folder, this.#lane, new ConnectionBudget(this.#nodeMax, this.#budget));
+      upstream = new NodeConnections(
+        member,
+        this.#folder,
+        this.#lane,
+        new ConnectionBudget(this.#nodeMax, this.#budget),
+      );
       this.#byAddress.set(address, upstream);
     }
     this.#byMember.set(member, upstream);
@@ -206,8 +213,8 @@ export class Upstreams {
   }
 
   /** What this balancer has at each node now. */
-  get loads(): ReadonlyMap<string, Load> {
-    const loads = new Map<string, Load>();
+  get loads(): ReadonlyMap<string, InFlightLoad> {
+    const loads = new Map<string, InFlightLoad>();
     for (const { member, inFlight, tunnels } of this.#byAddress.values())
       loads.set(member.id, { inFlight: inFlight - tunnels, tunnels });
     return loads;

@@ -1,4 +1,4 @@
-import { type Family, familyOf, type SessionId, type UserLoad } from '@limpet/core';
+import { familyOf, type SessionFamily, type SessionId, type UserLoad } from '@limpet/core';
 import { every } from '@limpet/transport';
 
 const lookMs = 50;
@@ -13,7 +13,7 @@ const toldMax = 100;
  * and a request that takes a hundred times as long is seen a hundred times as often (Little 1961).
  */
 export class UserLoads {
-  readonly #seen = new Map<Family, number>();
+  readonly #seen = new Map<SessionFamily, number>();
   /** The looks that `#seen` is made of, faded as it is. */
   #looks = 0;
   #stopLooks: (() => void) | null = null;

@@ -3,18 +3,18 @@ import {
   type Member,
   openTo,
   planBackoff,
+  type RetryWait,
   unreachable,
   type View,
   type ViewNumber,
-  type Wait,
 } from '@limpet/core';
-import type { Cluster, Patience } from './cluster.ts';
+import type { ClusterState, WaitBudget } from './cluster.ts';
 import { momentsMs, refreshMs } from './limits.ts';
 
 /** What a request waits for between two attempts, when nothing ran at the first: what can change the result of another. */
-export class Waits {
-  readonly #cluster: Cluster;
-  readonly #patience: Patience;
+export class RetryDelay {
+  readonly #cluster: ClusterState;
+  readonly #waitBudget: WaitBudget;
   readonly #isHeld: () => boolean;
   /** 421s. */
   reroutes = 0;
@@ -24,9 +24,9 @@ export class Waits {
   #unsentView: View | null = null;
 
   /** `isHeld`: only one member has what the request's user has stored. */
-  constructor(cluster: Cluster, patience: Patience, isHeld: () => boolean) {
+  constructor(cluster: ClusterState, waitBudget: WaitBudget, isHeld: () => boolean) {
     this.#cluster = cluster;
-    this.#patience = patience;
+    this.#waitBudget = waitBudget;
     this.#isHeld = isHeld;
   }
 
@@ -41,9 +41,9 @@ export class Waits {
   }
 
   /** False: nothing has changed, and the time is over. `named`: the view that the worker told of. */
-  async until(wait: Wait, member: Member, named: ViewNumber | null): Promise<boolean> {
+  async until(wait: RetryWait, member: Member, named: ViewNumber | null): Promise<boolean> {
     if (wait === 'none') return true;
-    if (this.#patience.leftMs === 0) return false;
+    if (this.#waitBudget.leftMs === 0) return false;
     switch (wait) {
       case 'refresh':
         await this.#refresh(named);
@@ -52,12 +52,12 @@ export class Waits {
         await this.#dropped(member);
         break;
       case 'view':
-        if (!(await this.#patience.until(() => this.#cluster.view !== this.#unsentView))) return false;
+        if (!(await this.#waitBudget.until(() => this.#cluster.view !== this.#unsentView))) return false;
         break;
       default:
         unreachable(wait);
     }
-    await this.#patience.pause(planBackoff(this.reroutes + this.#unsentBefore + this.unsent, Math.random()));
+    await this.#waitBudget.pause(planBackoff(this.reroutes + this.#unsentBefore + this.unsent, Math.random()));
     return true;
   }
 
@@ -67,8 +67,8 @@ export class Waits {
     if (ours === null) return;
     const isNamed = (): boolean =>
       named !== null && this.#cluster.view !== null && compareViews(this.#cluster.view, named) >= 0;
-    if (named !== null && compareViews(named, ours) > 0) await this.#patience.until(isNamed);
-    else await this.#patience.until(() => this.#cluster.view !== ours, refreshMs);
+    if (named !== null && compareViews(named, ours) > 0) await this.#waitBudget.until(isNamed);
+    else await this.#waitBudget.until(() => this.#cluster.view !== ours, refreshMs);
   }
 
   /** After a connection that could not be made: a view without the member, or a moment. */
@@ -77,6 +77,6 @@ export class Waits {
     const others = table === null ? 0 : openTo(table, null).length - 1;
     // A request that is held nowhere goes to another member at once; once every one was tried, only waiting helps.
     if (!this.#isHeld() && this.unsent <= others) return;
-    await this.#patience.until(() => !this.#cluster.isListed(member), momentsMs[this.unsent - 1]);
+    await this.#waitBudget.until(() => !this.#cluster.isListed(member), momentsMs[this.unsent - 1]);
   }
 }

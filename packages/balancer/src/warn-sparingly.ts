@@ -1,30 +1,30 @@
-import { breakLogMs } from './limits.ts';
-import type { Log } from './log.ts';
+import { affinityMissLogMs } from './limits.ts';
+import type { Logger } from './log.ts';
 
 /** How often one kind is told. Three of them are enough to see what they have in common. */
-const usual = { most: 3, everyMs: breakLogMs };
+const usual = { most: 3, everyMs: affinityMissLogMs };
 
-interface Kind {
+interface WarningWindow {
   sinceMs: number;
   told: number;
   untold: number;
 }
 
 /** What each log has been told of. */
-const kindsOf = new WeakMap<object, Map<string, Kind>>();
+const kindsOf = new WeakMap<object, Map<string, WarningWindow>>();
 
 /**
  * Logs a warning that many requests may cause: at most three times in 10 s by default. The next one says how many were left out. `key`: the
  * kind of warning that is counted; the number of kinds must be bounded.
  */
-export function warnSparingly(
-  log: Pick<Log, 'warn'>,
+export function warnRateLimited(
+  log: Pick<Logger, 'warn'>,
   key: string,
   fields: object,
   text: string,
   { most, everyMs } = usual,
 ): void {
-  const kinds = kindsOf.get(log) ?? new Map<string, Kind>();
+  const kinds = kindsOf.get(log) ?? new Map<string, WarningWindow>();
   kindsOf.set(log, kinds);
   const nowMs = performance.now();
   const kind = kinds.get(key) ?? { sinceMs: nowMs, told: 0, untold: 0 };

@@ -1,47 +1,52 @@
 import {
-  formatKeyed,
+  formatIdempotencyDigests,
   formatViewNumber,
   internalHeaders,
   isForSharedCaches,
-  type Prior,
+  type PriorResponse,
   type RequestId,
   type View,
 } from '@limpet/core';
-import type { AnswerHead } from './answer-head.ts';
-import type { FarSide, UpgradeTarget } from './far-side.ts';
-import type { NodeVisit } from './pools/node-affinity.ts';
+import type { ResponseHead } from './answer-head.ts';
+import type { UpgradeTarget, UpstreamTarget } from './far-side.ts';
+import type { NodeAffinityRequest } from './pools/node-affinity.ts';
 import type { RequestContext } from './request-context.ts';
-import type { Upstream } from './upstreams.ts';
+import type { NodeConnections } from './upstreams.ts';
 
 /** What an attempt tells the worker about itself. */
-export interface AttemptNote {
+export interface AttemptInfo {
   readonly view: View;
   readonly attempt: number;
-  readonly prior: Prior | null;
+  readonly prior: PriorResponse | null;
   readonly deadlineMs: number;
 }
 
 /** A node, which is told what it needs to know of the request, and names it in its answer. */
-export class WorkerSide implements FarSide {
+export class NodeTarget implements UpstreamTarget {
   readonly #request: RequestContext;
-  readonly #upstream: Upstream;
-  readonly #note: AttemptNote;
-  readonly #visit: NodeVisit | null;
+  readonly #upstream: NodeConnections;
+  readonly #note: AttemptInfo;
+  readonly #visit: NodeAffinityRequest | null;
   readonly admits = true;
 
   /** `visit`: null for a request that is no user's. */
-  constructor(request: RequestContext, upstream: Upstream, note: AttemptNote, visit: NodeVisit | null) {
+  constructor(
+    request: RequestContext,
+    upstream: NodeConnections,
+    note: AttemptInfo,
+    visit: NodeAffinityRequest | null,
+  ) {
     this.#request = request;
     this.#upstream = upstream;
     this.#note = note;
     this.#visit = visit;
   }
 
-  get connections(): FarSide['connections'] {
+  get connections(): UpstreamTarget['connections'] {
     return this.#upstream.connectionsFor(this.#request.body);
   }
 
-  get place(): Upstream {
+  get place(): NodeConnections {
     return this.#upstream;
   }
 
@@ -53,7 +58,7 @@ export class WorkerSide implements FarSide {
     return internalLines(this.#request, this.#note);
   }
 
-  read(head: AnswerHead): AnswerHead {
+  read(head: ResponseHead): ResponseHead {
     this.#visit?.read(head, this.#upstream.member);
     const setCookie = this.#visit?.isOfOtherVersion ? null : (this.#request.greeting?.setCookie ?? null);
     if (setCookie === null || !head.isFinal) return head;
@@ -62,11 +67,11 @@ export class WorkerSide implements FarSide {
     return head;
   }
 
-  explain(head: AnswerHead): string | null {
+  explain(head: ResponseHead): string | null {
     return explainForeign(head, this.#request.id);
   }
 
-  get attempts(): FarSide['attempts'] {
+  get attempts(): UpstreamTarget['attempts'] {
     return this.#upstream.attempts;
   }
 
@@ -81,9 +86,9 @@ export class WorkerSide implements FarSide {
 const line = (name: string, value: string | number): string => `${name}: ${value}\r\n`;
 
 /** Nearly all attempts are first ones in the same view, so their lines are formatted once. */
-let formatted: (AttemptNote & { readonly text: string }) | null = null;
+let formatted: (AttemptInfo & { readonly text: string }) | null = null;
 
-function noteLines(note: AttemptNote): string {
+function noteLines(note: AttemptInfo): string {
   const { view, attempt, deadlineMs } = note;
   if (formatted?.view === view && formatted.attempt === attempt && formatted.deadlineMs === deadlineMs)
     return formatted.text;
@@ -99,18 +104,18 @@ function noteLines(note: AttemptNote): string {
 /** The balancer has made or verified each of these values, so none can end a line. */
 function internalLines(
   { id, head, session, hasOtherSessions, keyed, body }: RequestContext,
-  note: AttemptNote,
+  note: AttemptInfo,
 ): string {
   let lines = line(internalHeaders.request, id) + noteLines(note) + line(internalHeaders.client, head.client);
   if (note.prior !== null) lines += line(internalHeaders.prior, note.prior);
   if (session !== null) lines += line(internalHeaders.session, session);
   if (hasOtherSessions) lines += line(internalHeaders.others, 1);
-  if (keyed !== null) lines += line(internalHeaders.key, formatKeyed(keyed));
+  if (keyed !== null) lines += line(internalHeaders.key, formatIdempotencyDigests(keyed));
   if (body.kind === 'long') lines += line(internalHeaders.admit, 1);
   return lines;
 }
 
-function explainForeign({ fault, echo }: AnswerHead, id: RequestId): string | null {
+function explainForeign({ fault, echo }: ResponseHead, id: RequestId): string | null {
   if (fault !== null) return fault;
   if (echo === id) return null;
   return echo === undefined ? 'no request id' : 'another request id';

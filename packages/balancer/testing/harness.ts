@@ -20,14 +20,14 @@ import {
 } from '@limpet/core';
 import { type Link, listen, Verifier } from '@limpet/transport';
 import { Balancer, type BalancerOptions } from '../src/balancer.ts';
-import type { Log } from '../src/log.ts';
+import type { Logger } from '../src/log.ts';
 
 /** The other two sides of a balancer, real on their sockets: a supervisor that says what a test tells it to, and workers. */
 
-export type Handler = (request: IncomingMessage, response: ServerResponse) => void;
+export type WorkerHandler = (request: IncomingMessage, response: ServerResponse) => void;
 
 /** What a worker's preload would see of a request. */
-export interface Received {
+export interface ReceivedRequest {
   readonly method: string;
   readonly url: string;
   readonly rawHeaders: readonly string[];
@@ -35,11 +35,11 @@ export interface Received {
 }
 
 export class TestWorker {
-  readonly received: Received[] = [];
+  readonly received: ReceivedRequest[] = [];
   readonly server: Server;
   readonly sockets = new Set<Socket>();
 
-  constructor(handler: Handler) {
+  constructor(handler: WorkerHandler) {
     this.server = createServer({ maxHeaderSize: 65_536 });
     this.server.keepAliveTimeout = 0;
     this.server.on('connection', (socket) => {
@@ -71,15 +71,15 @@ export function echo(request: IncomingMessage, response: ServerResponse): void {
   response.setHeader('limpet-view', request.headers['limpet-view'] ?? '');
 }
 
-const ok: Handler = (request, response) => {
+const ok: WorkerHandler = (request, response) => {
   request.resume();
   request.on('end', () => response.end('ok'));
 };
 
-export interface ClusterOptions {
+export interface TestClusterOptions {
   readonly nodes?: number;
   /** Where the balancer logs. */
-  readonly log?: Log;
+  readonly log?: Logger;
   readonly welcome?: Partial<Welcome>;
   readonly bounds?: BalancerOptions['bounds'];
 }
@@ -97,13 +97,13 @@ export class TestCluster {
   balancer: Balancer | null = null;
   readonly ended: number[] = [];
 
-  readonly #log: Log;
+  readonly #log: Logger;
   readonly #bounds: NonNullable<BalancerOptions['bounds']>;
 
   /** Of a supervisor with other keys than the one that welcomed the balancer; null: the same. */
   proofKey: Uint8Array | null = null;
 
-  constructor(options: ClusterOptions = {}) {
+  constructor(options: TestClusterOptions = {}) {
     this.#log = options.log ?? {
       debug: () => {},
       warn: () => {},
@@ -133,7 +133,7 @@ export class TestCluster {
   }
 
   /** Listens as the supervisor would, starts the workers; `handler` is every worker's app. Null: a test brings its own. */
-  async prepare(handler: Handler | null = ok): Promise<void> {
+  async prepare(handler: WorkerHandler | null = ok): Promise<void> {
     if (handler !== null) for (const id of this.view.ring) await this.addWorker(id, handler);
     await this.#listen();
   }
@@ -167,7 +167,7 @@ export class TestCluster {
     });
   }
 
-  async addWorker(id: NodeId, handler: Handler, incarnation = 1): Promise<TestWorker> {
+  async addWorker(id: NodeId, handler: WorkerHandler, incarnation = 1): Promise<TestWorker> {
     const worker = new TestWorker(handler);
     await worker.listen(this.socketOf(id, incarnation));
     this.workers.set(id, worker);
@@ -180,7 +180,7 @@ export class TestCluster {
   }
 
   /** Workers and one balancer in this process, listening on a free port. */
-  async start(handler: Handler | null = ok): Promise<number> {
+  async start(handler: WorkerHandler | null = ok): Promise<number> {
     await this.prepare(handler);
     this.balancer = new Balancer({
       name: 'b1',
@@ -253,7 +253,7 @@ export async function until(isMet: () => boolean): Promise<void> {
 }
 
 /** A raw answer as it came. */
-export interface RawAnswer {
+export interface RawResponse {
   readonly status: number;
   readonly head: string;
   readonly body: string;
@@ -261,7 +261,7 @@ export interface RawAnswer {
 }
 
 /** Sends bytes and reads until the server closes. */
-export function raw(port: number, ...parts: readonly (string | Buffer)[]): Promise<RawAnswer> {
+export function raw(port: number, ...parts: readonly (string | Buffer)[]): Promise<RawResponse> {
   return new Promise((resolve, reject) => {
     const socket = connect(port, '127.0.0.1');
     const chunks: Buffer[] = [];
@@ -282,7 +282,7 @@ export const get = (path: string, lines: readonly string[] = [], method = 'GET')
   [`${method} ${path} HTTP/1.1`, 'Host: a.example', 'Connection: close', ...lines, '', ''].join('\r\n');
 
 /** Starts the cluster with a handler that is told on which node it runs. */
-export function startNamed(cluster: TestCluster, handlerOf: (name: NodeId) => Handler): Promise<number> {
+export function startNamed(cluster: TestCluster, handlerOf: (name: NodeId) => WorkerHandler): Promise<number> {
   return cluster.start((request, response) => {
     for (const [name, worker] of cluster.workers) {
       if (worker.sockets.has(request.socket)) {

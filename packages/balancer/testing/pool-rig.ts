@@ -1,26 +1,26 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { ServerOptions } from 'node:https';
 import type { PoolPlan } from '@limpet/core';
-import { type ClusterOptions, TestCluster } from './harness.ts';
-import { Program } from './program.ts';
+import { TestCluster, type TestClusterOptions } from './harness.ts';
+import { TestUpstream } from './program.ts';
 
 /** Programs and balancers in front of them, all ended together. */
 export class PoolRig {
   readonly #clusters: TestCluster[] = [];
-  readonly #programs: Program[] = [];
+  readonly #programs: TestUpstream[] = [];
 
   async run(
     name: string,
     handler: ((request: IncomingMessage, response: ServerResponse) => void) | null = null,
     tls: ServerOptions | null = null,
-  ): Promise<Program> {
-    const program = await new Program(name, handler, tls).listen();
+  ): Promise<TestUpstream> {
+    const program = await new TestUpstream(name, handler, tls).listen();
     this.#programs.push(program);
     return program;
   }
 
   /** A balancer in front of these pools, and its port. */
-  async serve(pools: readonly PoolPlan[], options: ClusterOptions = {}): Promise<[number, TestCluster]> {
+  async serve(pools: readonly PoolPlan[], options: TestClusterOptions = {}): Promise<[number, TestCluster]> {
     const cluster = new TestCluster({ nodes: 0, ...options, welcome: { pools, hasNodes: false, ...options.welcome } });
     this.#clusters.push(cluster);
     return [await cluster.start(), cluster];

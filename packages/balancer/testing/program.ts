@@ -2,12 +2,12 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { createServer as createTlsServer, type ServerOptions } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
 import type { PoolPlan, UpstreamPlan } from '@limpet/core';
-import type { Received } from './harness.ts';
+import type { ReceivedRequest } from './harness.ts';
 
 /** A program that knows nothing of Limpet, on a port of its own. */
-export class Program {
+export class TestUpstream {
   readonly name: string;
-  readonly received: (Received & { readonly body: string })[] = [];
+  readonly received: (ReceivedRequest & { readonly body: string })[] = [];
   readonly server: Server;
   readonly sockets = new Set<Socket>();
   port = 0;
@@ -61,7 +61,7 @@ export class Program {
 }
 
 /** A pool of these programs for every host and path, by load alone. */
-export const poolOf = (programs: readonly Program[], fields: Partial<PoolPlan> = {}): PoolPlan => ({
+export const poolOf = (programs: readonly TestUpstream[], fields: Partial<PoolPlan> = {}): PoolPlan => ({
   name: 'default',
   hosts: [],
   paths: [],

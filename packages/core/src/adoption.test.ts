@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { Adoption, type AdoptionEffect, greetMs, type LeftProcess, proofMs } from './adoption.ts';
+import { Adoption, type AdoptionEffect, greetMs, type OrphanProcess, proofMs } from './adoption.ts';
 import { nodeIdAt } from './ids.ts';
 import type { View } from './view.ts';
 
@@ -14,21 +14,21 @@ const viewOf = (number: number, more: Partial<View> = {}): View => {
 };
 const newest = viewOf(5);
 
-const worker = (index: number, incarnation = 1): LeftProcess => ({ role: 'worker', name: `n${index}`, incarnation });
-const balancer = (index: number): LeftProcess => ({ role: 'balancer', name: `b${index}`, incarnation: 1 });
+const worker = (index: number, incarnation = 1): OrphanProcess => ({ role: 'worker', name: `n${index}`, incarnation });
+const balancer = (index: number): OrphanProcess => ({ role: 'balancer', name: `b${index}`, incarnation: 1 });
 const all = [worker(1), worker(2), worker(3), balancer(1)];
 
-const begin = (processes: readonly LeftProcess[] = all, view: View | null = newest, nowMs = 0) =>
+const begin = (processes: readonly OrphanProcess[] = all, view: View | null = newest, nowMs = 0) =>
   new Adoption({ term: 4, newest: view, processes }, nowMs);
 
-const greet = (left: LeftProcess, view: View | null = newest) =>
+const greet = (left: OrphanProcess, view: View | null = newest) =>
   ({
     kind: 'greeted',
     name: left.name,
     incarnation: left.incarnation,
     view,
   }) as const;
-const died = ({ name, incarnation }: LeftProcess) => ({ kind: 'died', name, incarnation }) as const;
+const died = ({ name, incarnation }: OrphanProcess) => ({ kind: 'died', name, incarnation }) as const;
 
 /** `begin 4 after 3.5 without n2`, `kill n3.1`, `learned 3.6`. */
 const said = (effects: readonly AdoptionEffect[]) =>
@@ -40,7 +40,7 @@ const said = (effects: readonly AdoptionEffect[]) =>
   });
 
 /** Lets those greet, then the time pass. */
-function after(adoption: Adoption, greeting: readonly LeftProcess[]) {
+function after(adoption: Adoption, greeting: readonly OrphanProcess[]) {
   for (const left of greeting) expect(adoption.step(greet(left, newest), 10)).toEqual([]);
   expect(adoption.step({ kind: 'tick' }, greetMs - 1)).toEqual([]);
   return said(adoption.step({ kind: 'tick' }, greetMs));

@@ -7,26 +7,26 @@ export const greetMs = 1_000;
 export const proofMs = 1_000;
 
 /** A process that the supervisor before has left behind, and that /proc shows alive. */
-export interface LeftProcess {
+export interface OrphanProcess {
   readonly role: 'worker' | 'balancer' | 'holder';
   readonly name: string;
   readonly incarnation: number;
 }
 
-type Who = Pick<LeftProcess, 'name' | 'incarnation'>;
+type ProcessRef = Pick<OrphanProcess, 'name' | 'incarnation'>;
 
 export type AdoptionEvent =
   /** It has come back and proven that it knows the cluster's key. */
-  | ({ readonly kind: 'greeted'; readonly view: View | null } & Who)
+  | ({ readonly kind: 'greeted'; readonly view: View | null } & ProcessRef)
   /** Proven dead (P7). */
-  | ({ readonly kind: 'died' } & Who)
+  | ({ readonly kind: 'died' } & ProcessRef)
   | { readonly kind: 'tick' };
 
 export type AdoptionEffect =
   /** A view that is not on disk, though a process has it: it goes to disk, and to those that lack it. */
   | { readonly kind: 'learned'; readonly view: View }
   /** Silent, and not a member: SIGKILL, and wait for the proof. */
-  | ({ readonly kind: 'kill' } & Who)
+  | ({ readonly kind: 'kill' } & ProcessRef)
   /** Over. `dead`: members of `adopt` that live no more; the first view of `term` is published without them. */
   | { readonly kind: 'begin'; readonly term: number; readonly adopt: View | null; readonly dead: readonly Member[] };
 
@@ -36,7 +36,7 @@ export interface AdoptionOptions {
   /** The newest view on disk, null when there is none that can be read. */
   readonly newest: View | null;
   /** All that live. Members of a view that are not among them are dead at once. */
-  readonly processes: readonly LeftProcess[];
+  readonly processes: readonly OrphanProcess[];
 }
 
 /**
@@ -48,7 +48,7 @@ export interface AdoptionOptions {
 export class Adoption {
   readonly #term: number;
   readonly #startedAt: number;
-  readonly #alive = new Map<string, LeftProcess>();
+  readonly #alive = new Map<string, OrphanProcess>();
   readonly #greeted = new Set<string>();
   readonly #killed = new Set<string>();
   #newest: View | null;
@@ -112,7 +112,7 @@ export class Adoption {
     return [...effects, { kind: 'begin', term, adopt: this.#newest, dead: this.#deadMembers() }];
   }
 
-  #safeToKill(silent: readonly LeftProcess[]): readonly LeftProcess[] {
+  #safeToKill(silent: readonly OrphanProcess[]): readonly OrphanProcess[] {
     // Whoever holds the port is killed only while another one does.
     const hasBalancer = [...this.#alive.values()].some(
       (left) => left.role === 'balancer' && this.#greeted.has(nameOf(left)),
@@ -123,7 +123,7 @@ export class Adoption {
     });
   }
 
-  #isMember({ role, name, incarnation }: LeftProcess): boolean {
+  #isMember({ role, name, incarnation }: OrphanProcess): boolean {
     return role === 'worker' && this.#newest?.members[name]?.incarnation === incarnation;
   }
 
@@ -133,5 +133,5 @@ export class Adoption {
   }
 }
 
-const nameOf = ({ name, incarnation }: Who): string => `${name}.${incarnation}`;
+const nameOf = ({ name, incarnation }: ProcessRef): string => `${name}.${incarnation}`;
 const isNewer = (view: ViewNumber, than: ViewNumber | null): boolean => than === null || compareViews(view, than) > 0;

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { assign, homeOf, homesAt, nextHomeOf } from './assignment.ts';
-import { lots, plainHoming } from './homing.ts';
+import { defaultPlacementRules, shiftBuckets } from './homing.ts';
 import { type NodeId, nodeIdAt } from './ids.ts';
 import { createHomeTest, createRank } from './rank.ts';
 import { formatSessionId } from './session-id.ts';
@@ -50,7 +50,7 @@ describe('assignment', () => {
     const members = Object.fromEntries(arms.map((member) => [member.id, member]));
     const weights = { n2: 3 };
     // From the version of most to that of n1, which takes a quarter of its sessions.
-    const homing = { ...plainHoming, main: 1, weights, shift: { from: 1, to: 0, below: lots / 4 } };
+    const homing = { ...defaultPlacementRules, main: 1, weights, shift: { from: 1, to: 0, below: shiftBuckets / 4 } };
     for (const each of [plain, { ...plain, members, homing }]) {
       for (const node of each.ring) {
         const isHome = homesAt(createHomeTest(key), each, node);

@@ -1,8 +1,8 @@
-import type { Family } from './homing.ts';
+import type { SessionFamily } from './homing.ts';
 import type { NodeId, SessionId } from './ids.ts';
-import { groupsOf, isOpenIn, layoutOf, rankIn, shiftedArm } from './layout.ts';
+import { groupsOf, isOpenIn, placementRingOf, rankIn, shiftedArm } from './layout.ts';
 import type { HomeTest, Rank } from './rank.ts';
-import { lotIn } from './session-id.ts';
+import { shiftBucketIn } from './session-id.ts';
 import type { View } from './view.ts';
 
 /** Who holds a session in a view. */
@@ -15,24 +15,24 @@ export interface Assignment {
 
 /** Arithmetic only: every process with the view and the key computes the same answer. */
 export function assign(rank: Rank, view: View, id: SessionId): Assignment {
-  const [primary = null, ...buddies] = rankIn(layoutOf(view), rank, id, view.copies);
+  const [primary = null, ...buddies] = rankIn(placementRingOf(view), rank, id, view.copies);
   return { primary, buddies };
 }
 
 /** The primary alone: what a balancer asks for on every request. */
 export const homeOf = (rank: Rank, view: View, id: SessionId): NodeId | null =>
-  rankIn(layoutOf(view), rank, id, 1)[0] ?? null;
+  rankIn(placementRingOf(view), rank, id, 1)[0] ?? null;
 
 /** The same for all sessions of a user: nothing but what their ids have in common decides. */
-export const homeOfFamily = (rank: Rank, view: View, family: Family): NodeId | null =>
+export const homeOfFamily = (rank: Rank, view: View, family: SessionFamily): NodeId | null =>
   homeOf(rank, view, family as string as SessionId);
 
 /** Whether new sessions can have their home at the node. */
-export const takesNew = (view: View, node: NodeId): boolean => isOpenIn(layoutOf(view), node);
+export const acceptsNewSessions = (view: View, node: NodeId): boolean => isOpenIn(placementRingOf(view), node);
 
 /** Tells which placements have their home at the node, for ids of its own arm; null when it takes no new sessions. */
 export function homesAt(isBest: HomeTest, view: View, node: NodeId): ((placement: Uint8Array) => boolean) | null {
-  const layout = layoutOf(view);
+  const layout = placementRingOf(view);
   if (!isOpenIn(layout, node)) return null;
   const arm = layout.arms.get(node) ?? 0;
   const { shift, weights } = layout.homing;
@@ -40,5 +40,5 @@ export function homesAt(isBest: HomeTest, view: View, node: NodeId): ((placement
   const staying = testIn(arm);
   const shifted = shift?.from === arm ? testIn(shift.to) : staying;
   return (placement) =>
-    shiftedArm(layout, arm, () => lotIn(placement)) === arm ? staying(placement) : shifted(placement);
+    shiftedArm(layout, arm, () => shiftBucketIn(placement)) === arm ? staying(placement) : shifted(placement);
 }

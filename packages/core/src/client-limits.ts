@@ -42,7 +42,7 @@ export interface ClientLimits {
 }
 
 /** The largest head that `headBytes` can allow. Processes read a little more, for what the balancer adds. */
-export const headBytesMost = 1024 * 1024;
+export const headBytesCeiling = 1024 * 1024;
 
 /** What holds where nobody has said anything else. */
 export const clientLimitsDefault: ClientLimits = {

@@ -1,12 +1,12 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { Crowd } from './crowd.ts';
+import { SwapRemoveSet } from './crowd.ts';
 
 test('whoever comes and goes in whatever order: those are here who have entered and not left', () => {
   fc.assert(
     fc.property(fc.array(fc.nat({ max: 9 })), (moves) => {
       const all = Array.from({ length: 10 }, (_, name) => ({ name, at: 0 }));
-      const crowd = new Crowd<(typeof all)[number]>();
+      const crowd = new SwapRemoveSet<(typeof all)[number]>();
       const here = new Set<number>();
       for (const name of moves) {
         const one = all[name] as (typeof all)[number];
@@ -24,7 +24,7 @@ test('whoever comes and goes in whatever order: those are here who have entered 
 });
 
 test('emptied: gives all who were here, and they may leave all the same', () => {
-  const crowd = new Crowd<{ at: number }>();
+  const crowd = new SwapRemoveSet<{ at: number }>();
   const [one, other] = [{ at: 0 }, { at: 0 }];
   crowd.enter(one);
   crowd.enter(other);

@@ -1,5 +1,5 @@
 /** One of a crowd. `at` is the crowd's. */
-export interface Place {
+export interface SetEntry {
   at: number;
 }
 
@@ -7,7 +7,7 @@ export interface Place {
  * Those who are here now, in no order. Each knows its place, so that nobody is looked up: a Map or Set that thousands a second come and go by
  * is made anew all the time, and what it held before stays in memory until a full collection.
  */
-export class Crowd<One extends Place> implements Iterable<One> {
+export class SwapRemoveSet<One extends SetEntry> implements Iterable<One> {
   #all: One[] = [];
 
   get size(): number {

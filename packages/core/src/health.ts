@@ -15,7 +15,7 @@ export const custodyMs = 30_000;
 export const lagMsMax = 200;
 
 /** Why a member is silent: its process is stopped, or its event loop is blocked. */
-export type Clock = 'process' | 'loop';
+export type SilenceCause = 'process' | 'loop';
 
 /** What the supervisor saw. `ready`, `died` and `left` are the membership machine's own events. */
 export type HealthEvent =
@@ -39,7 +39,7 @@ export type HealthEvent =
   | { readonly kind: 'tick'; readonly lagMs: number };
 
 /** Why a member that has been silent long enough is not killed. */
-export type Guard =
+export type KillGuard =
   /** A debugger is open: the loop may stand at a breakpoint. */
   | 'inspector'
   /** Several are stopped at once, or were a moment ago, or this process itself was late: the machine is slow. */
@@ -51,37 +51,37 @@ export type Guard =
   /** Its sessions have no buddy, and would end with it. */
   | 'custody';
 
-interface About {
+interface SilenceInfo {
   readonly node: NodeId;
   readonly incarnation: number;
-  readonly clock: Clock;
+  readonly clock: SilenceCause;
   /** How long that clock has stood, in milliseconds. */
   readonly silentMs: number;
 }
 
 export type HealthEffect =
-  | ({ readonly kind: 'suspect' } & About)
+  | ({ readonly kind: 'suspect' } & SilenceInfo)
   | { readonly kind: 'cleared'; readonly node: NodeId; readonly incarnation: number }
   /** SIGKILL. Only the proof of the death changes the view (P7). */
-  | ({ readonly kind: 'kill' } & About)
+  | ({ readonly kind: 'kill' } & SilenceInfo)
   /** It would be killed but for the guard. Said once for each guard. */
-  | ({ readonly kind: 'spared'; readonly guard: Guard } & About);
+  | ({ readonly kind: 'spared'; readonly guard: KillGuard } & SilenceInfo);
 
 /** What is to be done about one member now. */
-type Verdict =
+type HealthDecision =
   | { readonly kind: 'wait' }
-  | { readonly kind: 'kill'; readonly clock: Clock; readonly silentMs: number }
-  | { readonly kind: 'spare'; readonly clock: Clock; readonly silentMs: number; readonly guard: Guard };
+  | { readonly kind: 'kill'; readonly clock: SilenceCause; readonly silentMs: number }
+  | { readonly kind: 'spare'; readonly clock: SilenceCause; readonly silentMs: number; readonly guard: KillGuard };
 
-interface Watched {
+interface WatchedMember {
   readonly node: NodeId;
   readonly incarnation: number;
   /** When its process was last heard, or the count of its silence began anew. */
   heardAtMs: number;
   isStopped: boolean;
   inspected: boolean;
-  suspicion: Clock | null;
-  sparedBy: Guard | null;
+  suspicion: SilenceCause | null;
+  sparedBy: KillGuard | null;
 }
 
 /**
@@ -93,11 +93,11 @@ interface Watched {
 export class HealthMachine {
   readonly #hangKillMs: number;
   readonly #isHolding: boolean;
-  readonly #watched = new Map<NodeId, Watched>();
+  readonly #watched = new Map<NodeId, WatchedMember>();
   #view: View | null = null;
   /** Since when nothing has spoken for a slow machine. */
   #calmSinceMs = Number.NEGATIVE_INFINITY;
-  #killing: Watched | null = null;
+  #killing: WatchedMember | null = null;
 
   /** `hangKillMs`: a loop silent for so long is hung; 0: never. `isHolding`: false where sessions are in a repository or in cookies. */
   constructor({ hangKillMs, isHolding = true }: { readonly hangKillMs: number; readonly isHolding?: boolean }) {
@@ -106,7 +106,7 @@ export class HealthMachine {
   }
 
   /** The suspects of this moment. */
-  suspects(nowMs: number): readonly (About & { readonly inspected: boolean })[] {
+  suspects(nowMs: number): readonly (SilenceInfo & { readonly inspected: boolean })[] {
     return [...this.#watched.values()].flatMap((member) => {
       const clock = member.suspicion;
       return clock === null ? [] : [{ ...aboutOf(member, clock, nowMs), inspected: member.inspected }];
@@ -114,7 +114,7 @@ export class HealthMachine {
   }
 
   /** Members that have missed several heartbeats: the caller looks at their processes and reports `observed`. */
-  silent(nowMs: number): readonly Pick<About, 'node' | 'incarnation'>[] {
+  silent(nowMs: number): readonly Pick<SilenceInfo, 'node' | 'incarnation'>[] {
     return [...this.#watched.values()].filter(({ heardAtMs }) => nowMs - heardAtMs >= suspectMs / 2);
   }
 
@@ -144,7 +144,7 @@ export class HealthMachine {
     }
   }
 
-  #find(node: NodeId, incarnation: number): Watched | null {
+  #find(node: NodeId, incarnation: number): WatchedMember | null {
     const member = this.#watched.get(node);
     return member?.incarnation === incarnation ? member : null;
   }
@@ -209,12 +209,12 @@ export class HealthMachine {
     return [...suspected, ...longestFirst.flatMap((member) => this.#act(member, nowMs))];
   }
 
-  #act(member: Watched, nowMs: number): readonly HealthEffect[] {
+  #act(member: WatchedMember, nowMs: number): readonly HealthEffect[] {
     if (this.#killing === member) return [];
     const verdict = this.#decide(member, nowMs);
     if (verdict.kind === 'wait') return [];
     const { clock, silentMs } = verdict;
-    const about: About = { node: member.node, incarnation: member.incarnation, clock, silentMs };
+    const about: SilenceInfo = { node: member.node, incarnation: member.incarnation, clock, silentMs };
     if (verdict.kind === 'kill') {
       this.#killing = member;
       return [{ kind: 'kill', ...about }];
@@ -224,7 +224,7 @@ export class HealthMachine {
     return [{ kind: 'spared', guard: verdict.guard, ...about }];
   }
 
-  #decide(member: Watched, nowMs: number): Verdict {
+  #decide(member: WatchedMember, nowMs: number): HealthDecision {
     const clock = clockOf(member);
     const { silentMs } = aboutOf(member, clock, nowMs);
     if (clock === 'loop' && (this.#hangKillMs === 0 || silentMs < this.#hangKillMs)) return { kind: 'wait' };
@@ -233,7 +233,7 @@ export class HealthMachine {
     return guard === null ? { kind: 'kill', clock, silentMs } : { kind: 'spare', clock, silentMs, guard };
   }
 
-  #guardOf(member: Watched, clock: Clock, silentMs: number, nowMs: number): Guard | null {
+  #guardOf(member: WatchedMember, clock: SilenceCause, silentMs: number, nowMs: number): KillGuard | null {
     if (clock === 'loop' && member.inspected) return 'inspector';
     // Also for a while after: a machine that wakes does not wake everyone at once.
     if (nowMs - this.#calmSinceMs < confirmMs) return 'machine';
@@ -244,14 +244,14 @@ export class HealthMachine {
   }
 }
 
-const clockOf = ({ isStopped }: Watched): Clock => (isStopped ? 'process' : 'loop');
+const clockOf = ({ isStopped }: WatchedMember): SilenceCause => (isStopped ? 'process' : 'loop');
 
-function aboutOf({ node, incarnation, heardAtMs }: Watched, clock: Clock, nowMs: number): About {
+function aboutOf({ node, incarnation, heardAtMs }: WatchedMember, clock: SilenceCause, nowMs: number): SilenceInfo {
   return { node, incarnation, clock, silentMs: nowMs - heardAtMs };
 }
 
 /** Notes the suspicion; the effect, when it is another than before. */
-function suspectBy(member: Watched, clock: Clock | null, nowMs: number): readonly HealthEffect[] {
+function suspectBy(member: WatchedMember, clock: SilenceCause | null, nowMs: number): readonly HealthEffect[] {
   if (clock === member.suspicion) return [];
   member.suspicion = clock;
   if (clock !== null) return [{ kind: 'suspect', ...aboutOf(member, clock, nowMs) }];

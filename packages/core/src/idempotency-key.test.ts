@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { formatKeyed, keyLengthMax, parseKeyed, parseKeyHeader } from './idempotency-key.ts';
+import { formatIdempotencyDigests, keyLengthMax, parseIdempotencyDigests, parseKeyHeader } from './idempotency-key.ts';
 
 const spell = (...values: string[]): string => {
   const read = parseKeyHeader(values);
@@ -36,9 +36,9 @@ describe('Idempotency-Key', () => {
 
   test('key on its way to the worker: read as it was written, anything else is none', () => {
     const text = `${'a'.repeat(22)}.${'_'.repeat(22)}`;
-    const keyed = parseKeyed(text);
-    expect(keyed && formatKeyed(keyed)).toBe(text);
+    const keyed = parseIdempotencyDigests(text);
+    expect(keyed && formatIdempotencyDigests(keyed)).toBe(text);
     for (const wrong of ['', 'a.b', `${text}.c`, text.replace('.', ''), `${text}=`])
-      expect(parseKeyed(wrong)).toBeNull();
+      expect(parseIdempotencyDigests(wrong)).toBeNull();
   });
 });

@@ -46,7 +46,7 @@ function unquote(text: string): string | null {
 }
 
 /** A request under a key, as the balancer tells the worker. Both are digests: what a client wrote is kept nowhere. */
-export interface Keyed {
+export interface IdempotencyDigests {
   /** Names the key within its session. */
   readonly key: KeyName;
   /** Names method, target and body: another print under the same key is another request. */
@@ -55,10 +55,10 @@ export interface Keyed {
 
 const printPattern = /^[A-Za-z0-9_-]{22}$/;
 
-export const formatKeyed = ({ key, print }: Keyed): string => `${key}.${print}`;
+export const formatIdempotencyDigests = ({ key, print }: IdempotencyDigests): string => `${key}.${print}`;
 
-/** What `formatKeyed` has written, or null. */
-export function parseKeyed(text: string): Keyed | null {
+/** What `formatIdempotencyDigests` has written, or null. */
+export function parseIdempotencyDigests(text: string): IdempotencyDigests | null {
   const [name = '', print = '', ...more] = text.split('.');
   const key = parseKeyName(name);
   return key !== null && more.length === 0 && printPattern.test(print) ? { key, print } : null;

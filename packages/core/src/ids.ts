@@ -23,7 +23,7 @@ export const parseNodeId = (text: string): NodeId | null => (nodeIdPattern.test(
 export const nodeIdAt = (index: number): NodeId => `n${index}` as NodeId;
 
 /** The node's place, counted from 1. */
-export const placeOf = (node: string): number => Number(node.slice(1));
+export const nodeIndexOf = (node: string): number => Number(node.slice(1));
 
 /** The request id spelled by `text`, or null. */
 export const parseRequestId = (text: string): RequestId | null =>

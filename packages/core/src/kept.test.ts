@@ -1,7 +1,14 @@
 import { describe, expect, test } from 'vitest';
 import { type KeyName, nodeIdAt, parseKeyName, type RequestId } from './ids.ts';
-import { findKept, findRival, type KeptAnswers, keep, keptBytesMax, keptKeysMax } from './kept.ts';
-import type { Commit, KeptAnswer } from './messages.ts';
+import {
+  findKeyConflict,
+  findStoredResponse,
+  keptBytesMax,
+  keptKeysMax,
+  type StoredResponses,
+  storeResponses,
+} from './kept.ts';
+import type { Commit, StoredResponse } from './messages.ts';
 import { type PrimaryEffect, PrimaryMachine } from './primary.ts';
 import { createRank } from './rank.ts';
 import { applyCommit, emptyRecord, noMark, snapshot, type WorkingRecord, workingRecord } from './record.ts';
@@ -10,7 +17,7 @@ import { sipKey } from './siphash.ts';
 
 const name = (n: number): KeyName => parseKeyName(String(n).padStart(22, '0')) as KeyName;
 const requestOf = (n: number): RequestId => String(n).padStart(32, '0') as RequestId;
-const entry = (n: number, change: Partial<KeptAnswer> = {}): KeptAnswer => ({
+const entry = (n: number, change: Partial<StoredResponse> = {}): StoredResponse => ({
   key: name(n),
   print: 'p',
   request: requestOf(n),
@@ -36,55 +43,55 @@ const commitOf = (change: Partial<Commit>): Commit => ({
 
 describe('kept answers', () => {
   test('a key: found while it lives, not afterwards', () => {
-    const table: KeptAnswers = new Map();
-    keep(table, [entry(1)], 0);
-    expect(findKept(table, name(1), 999)).toEqual(entry(1));
-    expect(findKept(table, name(1), 1_000)).toBeNull();
-    expect(findKept(table, name(2), 0)).toBeNull();
-    keep(table, [entry(2, { until: 5_000 })], 1_000);
+    const table: StoredResponses = new Map();
+    storeResponses(table, [entry(1)], 0);
+    expect(findStoredResponse(table, name(1), 999)).toEqual(entry(1));
+    expect(findStoredResponse(table, name(1), 1_000)).toBeNull();
+    expect(findStoredResponse(table, name(2), 0)).toBeNull();
+    storeResponses(table, [entry(2, { until: 5_000 })], 1_000);
     expect([...table.keys()]).toEqual([name(2)]);
   });
 
   test('a later commit of the same request: its answer replaces none, and none does not replace its answer', () => {
-    const table: KeptAnswers = new Map();
-    keep(table, [entry(1, { answer: null })], 0);
-    keep(table, [entry(1)], 0);
-    keep(table, [entry(1, { answer: null })], 0);
-    expect(findKept(table, name(1), 0)?.answer).toEqual(new Uint8Array([1]));
+    const table: StoredResponses = new Map();
+    storeResponses(table, [entry(1, { answer: null })], 0);
+    storeResponses(table, [entry(1)], 0);
+    storeResponses(table, [entry(1, { answer: null })], 0);
+    expect(findStoredResponse(table, name(1), 0)?.answer).toEqual(new Uint8Array([1]));
   });
 
   test('carried by another commit: known as such until it commits itself, never the other way round', () => {
-    const table: KeptAnswers = new Map();
+    const table: StoredResponses = new Map();
     const carried = entry(1, { state: 'carried', answer: null });
-    keep(table, [carried], 0);
-    expect(findKept(table, name(1), 0)).toEqual(carried);
-    keep(table, [entry(1)], 0);
-    keep(table, [carried], 0);
-    expect(findKept(table, name(1), 0)).toEqual(entry(1));
+    storeResponses(table, [carried], 0);
+    expect(findStoredResponse(table, name(1), 0)).toEqual(carried);
+    storeResponses(table, [entry(1)], 0);
+    storeResponses(table, [carried], 0);
+    expect(findStoredResponse(table, name(1), 0)).toEqual(entry(1));
   });
 
   test('too many bytes: the oldest answers go, their keys stay', () => {
-    const table: KeptAnswers = new Map();
+    const table: StoredResponses = new Map();
     const quarter = new Uint8Array(keptBytesMax / 4);
-    for (let n = 1; n <= 6; n += 1) keep(table, [entry(n, { answer: quarter })], 0);
+    for (let n = 1; n <= 6; n += 1) storeResponses(table, [entry(n, { answer: quarter })], 0);
     expect([...table.values()].map(({ answer }) => answer !== null)).toEqual([false, false, true, true, true, true]);
   });
 
   test('too many keys: the oldest is forgotten', () => {
-    const table: KeptAnswers = new Map();
-    for (let n = 0; n <= keptKeysMax; n += 1) keep(table, [entry(n)], 0);
+    const table: StoredResponses = new Map();
+    for (let n = 0; n <= keptKeysMax; n += 1) storeResponses(table, [entry(n)], 0);
     expect(table.size).toBe(keptKeysMax);
-    expect(findKept(table, name(0), 0)).toBeNull();
-    expect(findKept(table, name(1), 0)).not.toBeNull();
+    expect(findStoredResponse(table, name(0), 0)).toBeNull();
+    expect(findStoredResponse(table, name(1), 0)).not.toBeNull();
   });
 
   test('a rival: another request that has committed under the key; never the request itself', () => {
-    const table: KeptAnswers = new Map();
-    keep(table, [entry(1)], 0);
+    const table: StoredResponses = new Map();
+    storeResponses(table, [entry(1)], 0);
     const second = commitOf({ request: requestOf(2), kept: [entry(1, { request: requestOf(2) })] });
-    expect(findRival(table, second)).toEqual(entry(1));
-    expect(findRival(table, { ...second, at: 1_000 })).toBeNull();
-    expect(findRival(table, commitOf({ kept: [entry(1)] }))).toBeNull();
+    expect(findKeyConflict(table, second)).toEqual(entry(1));
+    expect(findKeyConflict(table, { ...second, at: 1_000 })).toBeNull();
+    expect(findKeyConflict(table, commitOf({ kept: [entry(1)] }))).toBeNull();
   });
 });
 
@@ -99,7 +106,7 @@ const nextId = formatSessionId(
 const markOf = (version: number) => ({ ...noMark, version });
 
 describe('kept answers in a record', () => {
-  const recordWith = (...entries: KeptAnswer[]): WorkingRecord => {
+  const recordWith = (...entries: StoredResponse[]): WorkingRecord => {
     const record = emptyRecord(id);
     applyCommit(record, markOf(1), commitOf({ create: { createdAt: 0, expiresAt: 9_000 }, kept: entries }), 0);
     return record;

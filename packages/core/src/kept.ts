@@ -1,6 +1,6 @@
-import type { Keyed } from './idempotency-key.ts';
+import type { IdempotencyDigests } from './idempotency-key.ts';
 import type { KeyName, RequestId } from './ids.ts';
-import type { Commit, KeptAnswer } from './messages.ts';
+import type { Commit, StoredResponse } from './messages.ts';
 
 /** How long the answer under a key is kept when nobody says otherwise, in milliseconds. It ends with the session at the latest. */
 export const keyLifeMsDefault = 24 * 3_600_000;
@@ -13,21 +13,21 @@ export const keptBytesMax = 256 * 1024;
  * The answers of a session's requests with an Idempotency-Key, oldest first (P2). Changed by commits only, so that
  * reading the session log again gives the same table.
  */
-export type KeptAnswers = Map<KeyName, KeptAnswer>;
+export type StoredResponses = Map<KeyName, StoredResponse>;
 
 /** A running request whose unfinished changes another's commit publishes (P16). */
-export interface Carried {
+export interface CarriedRequest {
   readonly request: RequestId;
-  readonly keyed: Keyed | null;
+  readonly keyed: IdempotencyDigests | null;
 }
 
 /** What a commit says about the keys of its own request and of those it carries. `until`: milliseconds since the epoch. */
-export function keptBy(
-  own: Carried & { readonly answer: Uint8Array | null },
-  carries: readonly Carried[],
+export function storedResponsesOf(
+  own: CarriedRequest & { readonly answer: Uint8Array | null },
+  carries: readonly CarriedRequest[],
   until: number,
-): readonly KeptAnswer[] {
-  const kept: KeptAnswer[] = [];
+): readonly StoredResponse[] {
+  const kept: StoredResponse[] = [];
   if (own.keyed !== null)
     kept.push({ ...own.keyed, request: own.request, state: 'committed', answer: own.answer, until });
   for (const { request, keyed } of carries) {
@@ -37,7 +37,7 @@ export function keptBy(
 }
 
 /** Takes up the entries of a commit made at `at`, and lets go what is over or too much. */
-export function keep(table: KeptAnswers, entries: readonly KeptAnswer[], at: number): void {
+export function storeResponses(table: StoredResponses, entries: readonly StoredResponse[], at: number): void {
   if (entries.length === 0) return;
   for (const entry of entries) {
     const known = table.get(entry.key);
@@ -66,15 +66,18 @@ export function keep(table: KeptAnswers, entries: readonly KeptAnswer[], at: num
 }
 
 /** What the table knows of a key at `nowMs`; null for one whose life is over. */
-export function findKept(table: KeptAnswers, key: KeyName, nowMs: number): KeptAnswer | null {
+export function findStoredResponse(table: StoredResponses, key: KeyName, nowMs: number): StoredResponse | null {
   const entry = table.get(key);
   return entry !== undefined && entry.until > nowMs ? entry : null;
 }
 
 /** The entry of another request that has committed under a key of this commit: this one must not take effect as well. */
-export function findRival(table: KeptAnswers, commit: Pick<Commit, 'kept' | 'request' | 'at'>): KeptAnswer | null {
+export function findKeyConflict(
+  table: StoredResponses,
+  commit: Pick<Commit, 'kept' | 'request' | 'at'>,
+): StoredResponse | null {
   for (const { key, request } of commit.kept) {
-    const known = findKept(table, key, commit.at);
+    const known = findStoredResponse(table, key, commit.at);
     if (request === commit.request && known !== null && known.request !== request) return known;
   }
   return null;

@@ -1,9 +1,16 @@
 import { describe, expect, test } from 'vitest';
-import { changedFamilies, type Exception, familyOf, type Homing, lots, plainHoming } from './homing.ts';
+import {
+  changedFamilies,
+  defaultPlacementRules,
+  familyOf,
+  type PlacementOverride,
+  type PlacementRules,
+  shiftBuckets,
+} from './homing.ts';
 import { type NodeId, nodeIdAt } from './ids.ts';
 import { isOpenIn, layoutsOf, rankIn } from './layout.ts';
 import { createRank } from './rank.ts';
-import { armOf, formatSessionId, lotOf } from './session-id.ts';
+import { armOf, formatSessionId, shiftBucketOf } from './session-id.ts';
 import { sipKey } from './siphash.ts';
 import type { View } from './view.ts';
 
@@ -17,15 +24,15 @@ const idsOf = (arm: number) =>
 
 /** n1 to n3 run the arm 0, n4 and n5 the arm 1. */
 const armOfNode = { n1: 0, n2: 0, n3: 0, n4: 1, n5: 1 } as Readonly<Record<string, number>>;
-function layoutOf(homing: Partial<Homing>, ring = nodes(1, 2, 3, 4, 5)) {
+function layoutOf(homing: Partial<PlacementRules>, ring = nodes(1, 2, 3, 4, 5)) {
   const members = Object.fromEntries(ring.map((id) => [id, { id, incarnation: 1, arm: armOfNode[id] ?? 0 }]));
   const view: View = {
     ...{ term: 1, number: 1, ring, next: null, leaving: [], members, copies: 2, keyId: 1, hashVersion: 1 },
-    homing: { ...plainHoming, ...homing },
+    homing: { ...defaultPlacementRules, ...homing },
   };
   return layoutsOf(view)[0];
 }
-const exception = (id: ReturnType<typeof formatSessionId>, arm: number, node: NodeId | null): Exception => ({
+const exception = (id: ReturnType<typeof formatSessionId>, arm: number, node: NodeId | null): PlacementOverride => ({
   ...{ family: familyOf(id), arm, node, since: 0 },
 });
 
@@ -48,15 +55,15 @@ describe('layout', () => {
       return idsOf(0).map((id) => armOfNode[rankIn(layout, rank, id, 1)[0] ?? '']);
     };
     expect(homes(0)).toEqual(Array(200).fill(0));
-    expect(homes(lots / 2)).toEqual(idsOf(0).map((id) => (lotOf(id) < lots / 2 ? 1 : 0)));
-    expect(homes(lots)).toEqual(Array(200).fill(1));
+    expect(homes(shiftBuckets / 2)).toEqual(idsOf(0).map((id) => (shiftBucketOf(id) < shiftBuckets / 2 ? 1 : 0)));
+    expect(homes(shiftBuckets)).toEqual(Array(200).fill(1));
   });
 
   test('an exception goes before hash and shift; with its node gone the user stays in the version', () => {
     const [id = null] = idsOf(0);
     if (id === null) throw new Error('no id');
     const exceptions = [exception(id, 1, nodeIdAt(5))];
-    const shift = { from: 1, to: 0, below: lots };
+    const shift = { from: 1, to: 0, below: shiftBuckets };
     expect(rankIn(layoutOf({ exceptions, shift }), rank, id, 2)).toEqual(['n5', 'n4']);
     expect(rankIn(layoutOf({ exceptions }, nodes(1, 2, 3, 4)), rank, id, 1)).toEqual(['n4']);
     expect(rankIn(layoutOf({ exceptions: [exception(id, 1, null)] }), rank, id, 2)).toEqual(rank(id, nodes(4, 5)));
@@ -78,16 +85,19 @@ describe('layout', () => {
       return [nodeIdAt(1), nodeIdAt(4)].map((node) => isOpenIn(layout, node));
     };
     expect(isOpen(0)).toEqual([true, true]);
-    expect(isOpen(lots / 2)).toEqual([true, true]);
-    expect(isOpen(lots)).toEqual([false, true]);
+    expect(isOpen(shiftBuckets / 2)).toEqual([true, true]);
+    expect(isOpen(shiftBuckets)).toEqual([false, true]);
   });
 });
 
 test('homing: which users live elsewhere when only exceptions differ', () => {
   const [a, b, c] = idsOf(0);
   if (a === undefined || b === undefined || c === undefined) throw new Error('no ids');
-  const before = { ...plainHoming, exceptions: [exception(a, 1, null), exception(b, 1, null)] };
-  const after = { ...plainHoming, exceptions: [{ ...exception(b, 1, null), since: 5 }, exception(c, 0, nodeIdAt(2))] };
+  const before = { ...defaultPlacementRules, exceptions: [exception(a, 1, null), exception(b, 1, null)] };
+  const after = {
+    ...defaultPlacementRules,
+    exceptions: [{ ...exception(b, 1, null), since: 5 }, exception(c, 0, nodeIdAt(2))],
+  };
   expect(changedFamilies(before, after)).toEqual(new Set([familyOf(a), familyOf(c)]));
   expect(changedFamilies(before, { ...after, weights: { n1: 2 } })).toBeNull();
 });

@@ -1,16 +1,23 @@
-import { type Exception, type Family, familyOf, type Homing, lots, plainHoming } from './homing.ts';
+import {
+  defaultPlacementRules,
+  familyOf,
+  type PlacementOverride,
+  type PlacementRules,
+  type SessionFamily,
+  shiftBuckets,
+} from './homing.ts';
 import type { NodeId, SessionId } from './ids.ts';
 import type { Rank } from './rank.ts';
-import { armOf, lotOf } from './session-id.ts';
+import { armOf, shiftBucketOf } from './session-id.ts';
 import type { View } from './view.ts';
 
 /** A ring with all that decides who is at home where in it. */
-export interface Layout {
+export interface PlacementRing {
   readonly ring: readonly NodeId[];
-  readonly homing: Homing;
+  readonly homing: PlacementRules;
   /** The arm of each member of the ring. */
   readonly arms: ReadonlyMap<NodeId, number>;
-  readonly exceptions: ReadonlyMap<Family, Exception>;
+  readonly exceptions: ReadonlyMap<SessionFamily, PlacementOverride>;
   /** By arm: the ring in groups, the one that ranks before the others first. Filled as arms are asked for. */
   readonly groups: Map<number, readonly (readonly NodeId[])[]>;
   /** One arm and no exceptions: the hash alone decides. */
@@ -18,9 +25,9 @@ export interface Layout {
 }
 
 /** Computed once for each view: a view is frozen. */
-const layouts = new WeakMap<View, Layout>();
+const layouts = new WeakMap<View, PlacementRing>();
 
-export function layoutOf(view: View): Layout {
+export function placementRingOf(view: View): PlacementRing {
   const known = layouts.get(view);
   if (known !== undefined) return known;
   const made = layOut(view);
@@ -28,8 +35,8 @@ export function layoutOf(view: View): Layout {
   return made;
 }
 
-function layOut(view: View): Layout {
-  const { homing = plainHoming } = view;
+function layOut(view: View): PlacementRing {
+  const { homing = defaultPlacementRules } = view;
   // Ranking caches its work for each array, and does not have to check a frozen one for changes.
   const ring = Object.freeze([...view.ring]);
   const arms = new Map(ring.map((node) => [node, view.members[node]?.arm ?? 0]));
@@ -39,7 +46,7 @@ function layOut(view: View): Layout {
 }
 
 /** P23: the arm itself, then the main one, then whoever is left. */
-export function groupsOf(layout: Layout, arm: number): readonly (readonly NodeId[])[] {
+export function groupsOf(layout: PlacementRing, arm: number): readonly (readonly NodeId[])[] {
   const known = layout.groups.get(arm);
   if (known !== undefined) return known;
   const { ring, arms, homing } = layout;
@@ -53,15 +60,15 @@ export function groupsOf(layout: Layout, arm: number): readonly (readonly NodeId
 }
 
 /** Where a shift has brought the sessions of an arm that have this lot. */
-export const shiftedArm = ({ homing: { shift } }: Layout, arm: number, lot: () => number): number =>
+export const shiftedArm = ({ homing: { shift } }: PlacementRing, arm: number, lot: () => number): number =>
   shift !== null && shift.from === arm && lot() < shift.below ? shift.to : arm;
 
 /** The best `top` members for a session, its primary first. */
-export function rankIn(layout: Layout, rank: Rank, id: SessionId, top: number): readonly NodeId[] {
+export function rankIn(layout: PlacementRing, rank: Rank, id: SessionId, top: number): readonly NodeId[] {
   const { ring, homing, arms, exceptions, isPlain } = layout;
   if (isPlain) return rank(id, ring, homing.weights, top);
   const exception = exceptions.get(familyOf(id));
-  const arm = exception?.arm ?? shiftedArm(layout, armOf(id), () => lotOf(id));
+  const arm = exception?.arm ?? shiftedArm(layout, armOf(id), () => shiftBucketOf(id));
   const place = exception?.node ?? null;
   // One that has come back with another version of the app is not where they were put.
   const found: NodeId[] = place !== null && arms.get(place) === arm ? [place] : [];
@@ -75,10 +82,10 @@ export function rankIn(layout: Layout, rank: Rank, id: SessionId, top: number): 
 }
 
 /** An arm of which more than that is shifted takes no new sessions: drawing a placement that stays would take too long. */
-const openBelow = (lots / 16) * 15;
+const openBelow = (shiftBuckets / 16) * 15;
 
 /** Whether new sessions of the node's own arm can have their home at it: not where they live in another one. */
-export function isOpenIn(layout: Layout, node: NodeId): boolean {
+export function isOpenIn(layout: PlacementRing, node: NodeId): boolean {
   const { shift } = layout.homing;
   const arm = layout.arms.get(node);
   if (arm === undefined) return false;

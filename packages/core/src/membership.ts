@@ -1,8 +1,8 @@
-import { type Homing, isSameHoming, plainHoming } from './homing.ts';
+import { defaultPlacementRules, isSamePlacementRules, type PlacementRules } from './homing.ts';
 import type { NodeId } from './ids.ts';
 import { draining, joining, sorted, withoutMember } from './membership/content.ts';
 import type { MembershipEffect, MembershipEvent, MembershipOptions } from './membership/events.ts';
-import { decideMove, type Move } from './membership/moves.ts';
+import { decideRingChange, type RingChange } from './membership/moves.ts';
 import type { Death } from './messages.ts';
 import { assert, unreachable } from './unreachable.ts';
 import { compareViews, formatAddress, hasMember, type Member, type View } from './view.ts';
@@ -13,7 +13,7 @@ export { rejoinWaitMs } from './membership/moves.ts';
 /** How long the first view waits for the other nodes once one is ready, in milliseconds. */
 export const firstViewWaitMs = 5_000;
 
-type Candidate = Omit<Member, 'id'>;
+type JoinCandidate = Omit<Member, 'id'>;
 
 /**
  * Decides who is a member (P7, P9, P11). The only source of views; holds no socket, clock or disk.
@@ -31,7 +31,7 @@ export class Membership {
   /** Ring members that should leave it, in the order in which they will, each with the time since when. */
   readonly #leavers = new Map<NodeId, number>();
   /** Ready and outside the ring: joined one at a time, in order of arrival. */
-  readonly #candidates = new Map<NodeId, Candidate>();
+  readonly #candidates = new Map<NodeId, JoinCandidate>();
   readonly #givenUp = new Set<NodeId>();
   /** Nodes that have been in a ring. */
   readonly #known = new Set<NodeId>();
@@ -44,9 +44,9 @@ export class Membership {
   #settled = false;
   #whole = false;
   #firstReadyAt: number | null = null;
-  #lastMove: Move['kind'] | null = null;
+  #lastMove: RingChange['kind'] | null = null;
   /** How sessions should live, and since when; null: as they do, or are about to. */
-  #homing: { readonly wish: Homing; readonly sinceMs: number } | null = null;
+  #homing: { readonly desired: PlacementRules; readonly sinceMs: number } | null = null;
 
   constructor(options: MembershipOptions) {
     assert(options.wanted.length > 0, 'a cluster wants at least one node');
@@ -89,13 +89,13 @@ export class Membership {
         return this.#drain(event.node, nowMs);
       case 'undrain':
         this.#out.delete(event.node);
-        return this.#wish(nowMs);
+        return this.#desired(nowMs);
       case 'want':
         assert(event.nodes.length > 0, 'a cluster wants at least one node');
         this.#wanted = event.nodes;
-        return this.#wish(nowMs);
+        return this.#desired(nowMs);
       case 'home':
-        this.#wishHoming(event.homing, nowMs);
+        this.#requestPlacementRules(event.homing, nowMs);
         return this.#move(nowMs);
       case 'tick':
         return this.#move(nowMs);
@@ -137,14 +137,14 @@ export class Membership {
     if (serving.includes(node) && others.length === 0) {
       // Also one that a former supervisor was about to let go: it is wanted after all.
       const isKnown = this.#out.delete(node);
-      return [{ kind: 'refused', node, why: 'last' }, ...(isKnown ? this.#wish(nowMs) : [])];
+      return [{ kind: 'refused', node, why: 'last' }, ...(isKnown ? this.#desired(nowMs) : [])];
     }
     this.#out.add(node);
-    return this.#wish(nowMs);
+    return this.#desired(nowMs);
   }
 
   /** The operator wants something else. */
-  #wish(nowMs: number): readonly MembershipEffect[] {
+  #desired(nowMs: number): readonly MembershipEffect[] {
     return [...this.#replan(nowMs), ...this.#move(nowMs), ...this.#settle()];
   }
 
@@ -191,8 +191,9 @@ export class Membership {
       return this.#candidates.size > 0 && this.#mayStart(nowMs) ? [this.#publishFirst(view)] : [];
     }
     this.#queueLeavers(view, nowMs);
-    if (this.#homing !== null && isSameHoming(this.#homing.wish, view.homing ?? plainHoming)) this.#homing = null;
-    const move = decideMove({
+    if (this.#homing !== null && isSamePlacementRules(this.#homing.desired, view.homing ?? defaultPlacementRules))
+      this.#homing = null;
+    const move = decideRingChange({
       joiners: [...this.#candidates.keys()].map((node) => ({ node, returning: this.#known.has(node) })),
       leaver: view.ring.length > 1 ? this.#firstLeaver() : null,
       rehomeSinceMs: this.#homing?.sinceMs ?? null,
@@ -207,18 +208,18 @@ export class Membership {
     return [this.#publish(this.#contentOf(move, view))];
   }
 
-  #contentOf(move: Exclude<Move, { kind: 'wait' }>, view: View): View {
+  #contentOf(move: Exclude<RingChange, { kind: 'wait' }>, view: View): View {
     if (move.kind === 'drain') return draining(view, move.node);
     return move.kind === 'join'
       ? this.#joining(view, move.node)
-      : { ...view, homing: this.#homing?.wish ?? plainHoming };
+      : { ...view, homing: this.#homing?.desired ?? defaultPlacementRules };
   }
 
   /** A wish that changes before its turn has come has waited since the first one. */
-  #wishHoming(wish: Homing, nowMs: number): void {
-    const { homing = plainHoming } = this.#view ?? {};
-    const waiting = this.#homing !== null && !isSameHoming(this.#homing.wish, homing) ? this.#homing : null;
-    this.#homing = { wish, sinceMs: waiting?.sinceMs ?? nowMs };
+  #requestPlacementRules(desired: PlacementRules, nowMs: number): void {
+    const { homing = defaultPlacementRules } = this.#view ?? {};
+    const waiting = this.#homing !== null && !isSamePlacementRules(this.#homing.desired, homing) ? this.#homing : null;
+    this.#homing = { desired, sinceMs: waiting?.sinceMs ?? nowMs };
   }
 
   #firstLeaver(): { readonly node: NodeId; readonly sinceMs: number } | null {
@@ -254,7 +255,7 @@ export class Membership {
     this.#candidates.clear();
     const { copies, keyId } = this.#options;
     const number = empty?.number ?? 0;
-    const homing = this.#homing?.wish ?? empty?.homing;
+    const homing = this.#homing?.desired ?? empty?.homing;
     const rules = { copies, keyId, hashVersion: 1, ...(homing !== undefined && { homing }) } as const;
     return this.#publish({ term: 0, number, ring, leaving, members, ...rules });
   }
@@ -330,7 +331,7 @@ export class Membership {
   }
 }
 
-const candidateOf = ({ incarnation, arm }: Candidate): Candidate => ({
+const candidateOf = ({ incarnation, arm }: JoinCandidate): JoinCandidate => ({
   incarnation,
   ...(arm !== undefined && { arm }),
 });

@@ -1,10 +1,10 @@
-import type { Family } from './homing.ts';
+import type { SessionFamily } from './homing.ts';
 import type { KeyName, NodeId, RequestId, SessionId } from './ids.ts';
 import type { Pin } from './pools/pin-table.ts';
 import type { UpstreamReport, UpstreamState } from './pools/pool.ts';
 import type { HeavySession, HeldSession } from './session-limits.ts';
-import type { LogStats, NodeTally, ProcessUse, UserLoad, WorkTally } from './tallies.ts';
-import type { TravelTo } from './travel-link.ts';
+import type { LogStats, NodeCounters, ProcessUsage, UserLoad, WorkerCounters } from './tallies.ts';
+import type { PinTarget } from './travel-link.ts';
 import type { Member, View, ViewNumber } from './view.ts';
 import type { Welcome } from './welcome.ts';
 
@@ -12,7 +12,7 @@ import type { Welcome } from './welcome.ts';
 export type Encoded = Uint8Array;
 
 /** Identifies one committed version. A version made by one incarnation in one view is unique, so equal marks mean equal records. */
-export interface Mark {
+export interface VersionStamp {
   readonly version: number;
   /** The view in which the primary committed it. */
   readonly view: ViewNumber;
@@ -20,7 +20,7 @@ export interface Mark {
 }
 
 /** What a session's request log remembers of one request (P1, P2, P20). */
-export interface LogEntry {
+export interface RequestLogEntry {
   readonly request: RequestId;
   /** `committed`: its effect is in this record. `carried`: another request's commit published its unfinished changes (P16): never run again, never answered. */
   readonly state: 'committed' | 'carried';
@@ -34,7 +34,7 @@ export interface LogEntry {
 }
 
 /** The answer of a request with an Idempotency-Key, kept for the key's life (P2). */
-export interface KeptAnswer {
+export interface StoredResponse {
   readonly key: KeyName;
   /** Of the request's method, target and body: the same key with another print is another request. */
   readonly print: string;
@@ -50,7 +50,7 @@ export interface KeptAnswer {
 /** A whole session. */
 export interface SessionRecord {
   readonly id: SessionId;
-  readonly mark: Mark;
+  readonly mark: VersionStamp;
   readonly attributes: ReadonlyMap<string, Encoded>;
   /** True for a tombstone: the session was destroyed and must not return (P13). */
   readonly deleted: boolean;
@@ -60,8 +60,8 @@ export interface SessionRecord {
   readonly expiresAt: number;
   /** Last use known here, milliseconds since the epoch: what the idle limit counts from (P14). */
   readonly touchedAt: number;
-  readonly log: readonly LogEntry[];
-  readonly kept: readonly KeptAnswer[];
+  readonly log: readonly RequestLogEntry[];
+  readonly kept: readonly StoredResponse[];
 }
 
 /** Attributes set and removed by one commit. */
@@ -81,7 +81,7 @@ export interface Commit {
   readonly carries: readonly RequestId[];
   readonly answer: Uint8Array | null;
   /** What is known under the request's key, if it has one, and under those of the requests it carries; with `bury` also those of the old id, which go on under the new one. */
-  readonly kept: readonly KeptAnswer[];
+  readonly kept: readonly StoredResponse[];
   /** Set when this commit is the first of a session. */
   readonly create: { readonly createdAt: number; readonly expiresAt: number } | null;
   /** `regenerate` and `renew`: the old id, buried in the same write (P15). Its placement bytes are the same. */
@@ -108,7 +108,7 @@ export interface Death {
 export type ControlRole = 'app' | 'balancer' | 'holder' | 'command';
 
 /** How a balancer starts a process that inherits the listening socket, for a supervisor that does not have it (P18). */
-export interface Program {
+export interface SpawnSpec {
   readonly file: string;
   readonly argv: readonly string[];
   readonly cwd: string;
@@ -135,7 +135,7 @@ export type FromSupervisor =
   /** To a balancer: seal and open TLS session tickets with this from now on. */
   | { readonly kind: 'ticket-key'; readonly key: Uint8Array }
   /** To a balancer or a holder: start this program with the listening sockets as its descriptors 3 and up. */
-  | { readonly kind: 'spawn'; readonly sequence: number; readonly program: Program }
+  | { readonly kind: 'spawn'; readonly sequence: number; readonly program: SpawnSpec }
   /** To a balancer: send a probe for a placement whose primary was `node`, report when it is served. */
   | { readonly kind: 'probe'; readonly node: NodeId; readonly sequence: number }
   /** To a worker, before a full stop: write last uses to the session log and pending changes to the repository; answered by `flushed`. */
@@ -211,15 +211,15 @@ export type ToSupervisor =
       /** Sessions that users asked for, with an id once given out, and that no member held any more. */
       readonly unheld: number;
       /** What the whole process takes. */
-      readonly use?: ProcessUse;
+      readonly use?: ProcessUsage;
       /** What it has counted since it began. */
-      readonly work?: WorkTally;
+      readonly work?: WorkerCounters;
     }
   /** Of a balancer, every second: what it takes, and what it has counted since it began. */
   | {
       readonly kind: 'traffic';
-      readonly use: ProcessUse;
-      readonly nodes: readonly NodeTally[];
+      readonly use: ProcessUsage;
+      readonly nodes: readonly NodeCounters[];
       /** The busiest users, where that is asked for. */
       readonly users: readonly UserLoad[];
     }
@@ -238,6 +238,6 @@ export type ToSupervisor =
   | { readonly kind: 'reset'; readonly node: NodeId; readonly incarnation: number }
   | { readonly kind: 'probed'; readonly sequence: number; readonly ok: boolean }
   /** Of a balancer: a user has followed a link that takes his sessions there (P22). */
-  | { readonly kind: 'put'; readonly family: Family; readonly to: TravelTo }
+  | { readonly kind: 'put'; readonly family: SessionFamily; readonly to: PinTarget }
   | { readonly kind: 'failed'; readonly code: string; readonly message: string }
   | { readonly kind: 'ask'; readonly sequence: number; readonly question: string; readonly body: unknown };

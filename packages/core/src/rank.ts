@@ -1,5 +1,5 @@
 import type { NodeId, SessionId } from './ids.ts';
-import { RecentHomes } from './recent-homes.ts';
+import { RankCache } from './recent-homes.ts';
 import { placementBytes, readPlacement } from './session-id.ts';
 import { type Sip64, type SipKey, sipHash, sipKey } from './siphash.ts';
 
@@ -25,7 +25,7 @@ export type PlacementRank = (
 export type HomeTest = (node: NodeId, set: readonly NodeId[], weights?: Weights) => (placement: Uint8Array) => boolean;
 
 /** A set of members as ranking reads it: everything that does not depend on the placement, in flat arrays. */
-interface Field {
+interface RankedMembers {
   readonly given: Weights;
   readonly ids: readonly NodeId[];
   /** Two halves per member, high then low. */
@@ -33,7 +33,7 @@ interface Field {
   /** Null when all are equal: then the draws alone give the same order, without a logarithm per member. */
   readonly weights: Float64Array | null;
   /** Null for an array that may still change, and for few members: they are ranked as quickly as looked up. */
-  readonly recent: RecentHomes | null;
+  readonly recent: RankCache | null;
 }
 
 /** Members from which on it is quicker to remember. */
@@ -54,9 +54,9 @@ function seedOf(id: NodeId): Sip64 {
 }
 
 /** One field per `set` array. A view is frozen, so every ranking in it finds its own field again; it goes with the view. */
-const fields = new WeakMap<readonly NodeId[], Field>();
+const fields = new WeakMap<readonly NodeId[], RankedMembers>();
 
-function fieldOf(set: readonly NodeId[], given: Weights): Field {
+function fieldOf(set: readonly NodeId[], given: Weights): RankedMembers {
   const known = fields.get(set);
   const isFrozen = Object.isFrozen(set);
   // Else the ids are compared, too: a caller that changed its array in place must not be answered from the array it was.
@@ -70,8 +70,8 @@ function fieldOf(set: readonly NodeId[], given: Weights): Field {
     weights[at] = given[id] ?? 1;
   });
   const equal = weights.every((weight) => weight === weights[0]);
-  const recent = isFrozen && set.length >= recentFrom ? new RecentHomes() : null;
-  const field: Field = { given, ids: [...set], seeds, weights: equal ? null : weights, recent };
+  const recent = isFrozen && set.length >= recentFrom ? new RankCache() : null;
+  const field: RankedMembers = { given, ids: [...set], seeds, weights: equal ? null : weights, recent };
   fields.set(set, field);
   return field;
 }
@@ -109,13 +109,13 @@ function draw(hash: Sip64, seeds: Int32Array, at: number): number {
  * and Schomaker, "Weighted distributed hash tables" (2005). With equal weights u itself has the same order, because
  * the logarithm of two draws 2⁻⁵² apart never comes out the wrong way round.
  */
-function score(hash: Sip64, field: Field, at: number): number {
+function score(hash: Sip64, field: RankedMembers, at: number): number {
   const u = draw(hash, field.seeds, at);
   return field.weights === null ? u : -(field.weights[at] ?? 0) / Math.log(u);
 }
 
 /** Whether `a` ranks before `b` with the same score: the draw decides, then the id. A total order on every machine. */
-function wins(hash: Sip64, field: Field, a: number, b: number): boolean {
+function wins(hash: Sip64, field: RankedMembers, a: number, b: number): boolean {
   const difference = draw(hash, field.seeds, a) - draw(hash, field.seeds, b);
   return difference !== 0 ? difference > 0 : (field.ids[a] ?? '') < (field.ids[b] ?? '');
 }
@@ -166,7 +166,7 @@ function rankHash(
   return ranked;
 }
 
-function rankAll(hash: Sip64, field: Field): readonly NodeId[] {
+function rankAll(hash: Sip64, field: RankedMembers): readonly NodeId[] {
   const scored = field.ids.map((id, at) => ({ id, at, score: score(hash, field, at) }));
   scored.sort((a, b) => b.score - a.score || (wins(hash, field, a.at, b.at) ? -1 : 1));
   return scored.map(({ id }) => id);

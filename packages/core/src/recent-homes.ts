@@ -7,7 +7,7 @@ const slots = 32_768;
  * The best member for placements that were asked for lately, by their hash: most requests come from users who have just
  * sent one. Each hash has one slot, and whoever comes last has it: nothing to sweep, and never more than 256 KB.
  */
-export class RecentHomes {
+export class RankCache {
   /** Two words a slot: the high half of the hash; the low one, with the member's place from 1 in the bits that chose the slot. */
   readonly #words = new Int32Array(2 * slots);
 

@@ -1,6 +1,14 @@
 import { expect, test } from 'vitest';
 import type { RequestId, SessionId } from './ids.ts';
-import { applyCommit, dropAnswer, emptyRecord, noMark, snapshot, type WorkingRecord, workingRecord } from './record.ts';
+import {
+  applyCommit,
+  dropResponse,
+  emptyRecord,
+  noMark,
+  snapshot,
+  type WorkingRecord,
+  workingRecord,
+} from './record.ts';
 
 const id = 'a'.repeat(40) as SessionId;
 const limits = { logEntriesMax: 3, logAnswerBytesMax: 20 };
@@ -38,7 +46,7 @@ test('request log: requests too old for a retry: they go, also after the log was
 
 test('request log: responses over the limit, or delivered: their bytes go and their ids stay', () => {
   const record = recordAfter('abc');
-  dropAnswer(record, 'c' as RequestId);
+  dropResponse(record, 'c' as RequestId);
   expect([...record.log.values()].map(({ answer }) => answer?.length)).toEqual([undefined, 10, undefined]);
   expect(record.answerBytes).toBe(10);
 });

@@ -1,17 +1,17 @@
 import { bytesAdded, bytesOfAll } from './attribute-bytes.ts';
-import { type Bounds, bounds } from './bounds.ts';
+import { bounds, type RequestLogBounds } from './bounds.ts';
 import type { RequestId, SessionId } from './ids.ts';
-import { type KeptAnswers, keep } from './kept.ts';
-import type { Commit, Encoded, LogEntry, Mark, SessionRecord } from './messages.ts';
-import { lifeAttribute, readLife } from './own-life.ts';
+import { type StoredResponses, storeResponses } from './kept.ts';
+import type { Commit, Encoded, RequestLogEntry, SessionRecord, VersionStamp } from './messages.ts';
+import { idleTimeoutAttribute, readIdleTimeout } from './own-life.ts';
 import { compareViews } from './view.ts';
 
-type LogBounds = Pick<Bounds, 'logEntriesMax' | 'logAnswerBytesMax'>;
+type LogBounds = Pick<RequestLogBounds, 'logEntriesMax' | 'logAnswerBytesMax'>;
 
 /** A session in use: what SessionRecord has, changed in place by the functions of this file only. */
 export class WorkingRecord {
   readonly id: SessionId;
-  mark: Mark = noMark;
+  mark: VersionStamp = noMark;
   /** Of all attributes (attribute-bytes.ts). */
   bytes = 0;
   deleted = false;
@@ -26,8 +26,8 @@ export class WorkingRecord {
   live: unknown = null;
   readonly attributes = new Map<string, Encoded>();
   /** The requests that have committed, oldest first. */
-  readonly log = new Map<RequestId, LogEntry>();
-  readonly kept: KeptAnswers = new Map();
+  readonly log = new Map<RequestId, RequestLogEntry>();
+  readonly kept: StoredResponses = new Map();
 
   constructor(id: SessionId) {
     this.id = id;
@@ -35,9 +35,9 @@ export class WorkingRecord {
 }
 
 /** The mark before the first version. */
-export const noMark: Mark = { version: 0, view: { term: 0, number: 0 }, by: '' };
+export const noMark: VersionStamp = { version: 0, view: { term: 0, number: 0 }, by: '' };
 
-export const sameMark = (a: Mark, b: Mark): boolean =>
+export const sameMark = (a: VersionStamp, b: VersionStamp): boolean =>
   a.version === b.version && a.by === b.by && compareViews(a.view, b.view) === 0;
 
 /** A session before its first commit. */
@@ -54,7 +54,7 @@ export function workingRecord(given: SessionRecord): WorkingRecord {
   record.touchedAt = given.touchedAt;
   record.bytes = bytesOfAll(attributes);
   for (const [name, value] of attributes) record.attributes.set(name, value);
-  record.lifeMs = readLife(attributes.get(lifeAttribute));
+  record.lifeMs = readIdleTimeout(attributes.get(idleTimeoutAttribute));
   for (const entry of log) record.log.set(entry.request, entry);
   for (const entry of kept) record.kept.set(entry.key, entry);
   record.answerBytes = log.reduce((sum, { answer }) => sum + bytesOf(answer), 0);
@@ -90,7 +90,7 @@ export const snapshotWithoutLog = (record: WorkingRecord): SessionRecord => snap
  */
 export function applyCommit(
   record: WorkingRecord,
-  mark: Mark,
+  mark: VersionStamp,
   commit: Commit,
   keptFrom: number,
   limits: LogBounds = bounds,
@@ -103,9 +103,10 @@ export function applyCommit(
   record.bytes += bytesAdded(record.attributes, commit.change);
   for (const name of commit.change.remove) record.attributes.delete(name);
   for (const [name, value] of commit.change.set) record.attributes.set(name, value);
-  if (commit.change.set.has(lifeAttribute)) record.lifeMs = readLife(commit.change.set.get(lifeAttribute));
+  if (commit.change.set.has(idleTimeoutAttribute))
+    record.lifeMs = readIdleTimeout(commit.change.set.get(idleTimeoutAttribute));
   if (commit.destroy) {
-    bury(record);
+    markDeleted(record);
     // Whoever signs out wants nothing of what was shown before to be shown again.
     record.kept.clear();
   }
@@ -122,7 +123,7 @@ export function touch(record: WorkingRecord, at: number): void {
  * A tombstone keeps its log, its kept answers and its end of life, nothing else (P13). It is kept until every older record of the session is past
  * its idle limit: where the session had one of its own, it counts from its end.
  */
-export function bury(record: WorkingRecord): void {
+export function markDeleted(record: WorkingRecord): void {
   if (!record.deleted && record.lifeMs !== null) record.touchedAt += record.lifeMs;
   record.lifeMs = null;
   record.deleted = true;
@@ -130,17 +131,17 @@ export function bury(record: WorkingRecord): void {
   record.bytes = 0;
 }
 
-/** The tombstone that `commit.bury` makes of the old id: its log entry is kept under both ids (P15). */
-export function buryUnder(
+/** The tombstone that `commit.markDeleted` makes of the old id: its log entry is kept under both ids (P15). */
+export function markReplaced(
   record: WorkingRecord,
-  mark: Mark,
+  mark: VersionStamp,
   commit: Commit,
   keptFrom: number,
   limits: LogBounds = bounds,
 ): void {
   record.mark = mark;
   if (record.expiresAt === 0 && commit.create !== null) record.expiresAt = commit.create.expiresAt;
-  bury(record);
+  markDeleted(record);
   touch(record, commit.at);
   remember(record, mark.version, commit, keptFrom, limits);
 }
@@ -155,12 +156,12 @@ function remember(record: WorkingRecord, version: number, commit: Commit, keptFr
     if (record.log.has(carried)) continue;
     record.log.set(carried, { request: carried, state: 'carried', version, commits: 0, answer: null, at });
   }
-  keep(record.kept, commit.kept, at);
+  storeResponses(record.kept, commit.kept, at);
   forgetRequests(record, keptFrom, limits);
   if (record.answerBytes <= limits.logAnswerBytesMax) return;
   for (const id of record.log.keys()) {
     if (record.answerBytes <= limits.logAnswerBytesMax) return;
-    dropAnswer(record, id);
+    dropResponse(record, id);
   }
 }
 
@@ -179,10 +180,10 @@ function forget(record: WorkingRecord, request: RequestId): void {
   record.log.delete(request);
 }
 
-const bytesOf = (answer: Uint8Array | null): number => answer?.length ?? 0;
+const bytesOf = (response: Uint8Array | null): number => response?.length ?? 0;
 
 /** The answer has left: its bytes need not be kept, the id stays (P2). */
-export function dropAnswer(record: WorkingRecord, request: RequestId): void {
+export function dropResponse(record: WorkingRecord, request: RequestId): void {
   const entry = record.log.get(request);
   if (entry === undefined || entry.answer === null) return;
   record.answerBytes -= entry.answer.length;

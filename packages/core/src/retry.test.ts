@@ -1,28 +1,28 @@
 import { describe, expect, test } from 'vitest';
 import { type KeyName, nodeIdAt, parseRequestId, type RequestId } from './ids.ts';
-import type { Death, LogEntry } from './messages.ts';
+import type { Death, RequestLogEntry } from './messages.ts';
 import {
   type AttemptEnd,
-  type Attempted,
   attemptsMax,
-  decideNext,
   decideOutcome,
   decideRepeated,
   decideRetried,
+  decideRetry,
   decideSuspicion,
   isHarmless,
   isIdempotent,
   isSafe,
-  type Next,
-  type Prior,
+  type PriorResponse,
   planBackoff,
   planRetries,
+  type RetryDecision,
+  type RetryInput,
   reroutesMax,
   type Suspicion,
   unsentMax,
 } from './retry.ts';
 
-const base: Attempted = {
+const base: RetryInput = {
   method: 'GET',
   declared: false,
   hasSession: false,
@@ -45,19 +45,19 @@ const died = (back: 'nothing' | 'head' | 'part', suspicion: Suspicion = 'none'):
 });
 
 /** `again`, its prior and marks; or the outcome, its status and marks. */
-const spell = (next: Next): string => {
+const spell = (next: RetryDecision): string => {
   switch (next.kind) {
     case 'cut':
       return 'cut';
     case 'again':
       return `again ${next.prior}${next.wait === 'none' ? '' : ` ${next.wait}`}${next.serial ? ' serial' : ''}`;
-    case 'answer':
+    case 'respond':
       return `${next.outcome} ${next.status}${next.culprit ? ' culprit' : ''}`;
   }
 };
 
 describe('what follows an attempt', () => {
-  const rows: readonly [what: string, attempted: Partial<Attempted>, next: string][] = [
+  const rows: readonly [what: string, attempted: Partial<RetryInput>, next: string][] = [
     ['nothing sent: any method', { method: 'POST' }, 'again null moment'],
     ['nothing sent, twice in this view', { method: 'POST', unsent: unsentMax - 1 }, 'again null moment'],
     ['nothing sent, thrice in this view', { method: 'POST', unsent: unsentMax }, 'again null view'],
@@ -225,7 +225,7 @@ describe('what follows an attempt', () => {
     ['malformed', { end: { kind: 'malformed' } }, 'unknown 502'],
   ];
   for (const [what, attempted, next] of rows) {
-    test(`retry: ${what}: ${next}`, () => expect(spell(decideNext({ ...base, ...attempted }))).toBe(next));
+    test(`retry: ${what}: ${next}`, () => expect(spell(decideRetry({ ...base, ...attempted }))).toBe(next));
   }
 
   test('retry: no row: lets an unsafe method without a session run twice', () => {
@@ -239,7 +239,7 @@ describe('what follows an attempt', () => {
       { kind: 'malformed' },
     ];
     for (const method of ['POST', 'PATCH', 'LOCK']) {
-      for (const end of ends) expect(decideNext({ ...base, method, end, deaths: 1 }).kind).toBe('answer');
+      for (const end of ends) expect(decideRetry({ ...base, method, end, deaths: 1 }).kind).toBe('respond');
     }
   });
 
@@ -279,7 +279,7 @@ describe('what follows an attempt', () => {
       died('nothing', 'among'),
       { kind: 'reset', back: 'nothing' },
     ];
-    const next = (end: AttemptEnd) => decideNext({ ...base, end, deaths: 1, reroutes: 1 });
+    const next = (end: AttemptEnd) => decideRetry({ ...base, end, deaths: 1, reroutes: 1 });
     expect(ends.map(next).map((one) => one.kind === 'again' && one.wait)).toEqual(['none', 'none', 'none', 'none']);
     expect(next({ kind: 'unsent' })).toMatchObject({ wait: 'moment' });
     expect(next({ kind: 'refused' })).toMatchObject({ wait: 'refresh' });
@@ -328,7 +328,7 @@ describe('suspicion', () => {
 });
 
 describe('at the worker', () => {
-  const entry = (state: LogEntry['state'], answer: Uint8Array | null): LogEntry => ({
+  const entry = (state: RequestLogEntry['state'], answer: Uint8Array | null): RequestLogEntry => ({
     request: id('a'),
     state,
     version: 1,
@@ -336,8 +336,8 @@ describe('at the worker', () => {
     answer,
     at: 0,
   });
-  const rows: readonly [string, LogEntry | null, string, Prior, string, boolean?][] = [
-    ['answer known', entry('committed', new Uint8Array(1)), 'POST', 'nothing', 'answer'],
+  const rows: readonly [string, RequestLogEntry | null, string, PriorResponse, string, boolean?][] = [
+    ['answer known', entry('committed', new Uint8Array(1)), 'POST', 'nothing', 'respond'],
     ['committed, answer gone', entry('committed', null), 'GET', 'head', 'executed'],
     ['carried', entry('carried', null), 'GET', 'nothing', 'unknown'],
     ['not known, GET', null, 'GET', 'nothing', 'run'],
@@ -362,7 +362,7 @@ describe('at the worker', () => {
       until: 1,
       state: 'committed' as const,
     };
-    expect(decideRepeated(kept, 'p')).toBe('answer');
+    expect(decideRepeated(kept, 'p')).toBe('respond');
     expect(decideRepeated({ ...kept, answer: null }, 'p')).toBe('executed');
     expect(decideRepeated({ ...kept, answer: null, state: 'carried' }, 'p')).toBe('unknown');
     expect(decideRepeated(kept, 'q')).toBe('reused');

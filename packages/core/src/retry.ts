@@ -1,11 +1,11 @@
 import type { Outcome } from './headers.ts';
 import type { RequestId } from './ids.ts';
-import type { Death, KeptAnswer, LogEntry } from './messages.ts';
+import type { Death, RequestLogEntry, StoredResponse } from './messages.ts';
 import { unreachable } from './unreachable.ts';
 
 /**
  * P20 and P21: what follows an attempt, as values. The one place where retries are decided: the balancer asks
- * `decideNext`, the worker that is given a request again asks `decideRetried`.
+ * `decideRetry`, the worker that is given a request again asks `decideRetried`.
  */
 
 /** Methods without effect on the server (RFC 9110 §9.2.1 and the method registry). */
@@ -20,7 +20,7 @@ export const isSafe = (method: string): boolean => safeMethods.has(method);
 export const isIdempotent = (method: string): boolean => safeMethods.has(method) || repeatableMethods.has(method);
 
 /** What an earlier attempt brought back. A head proves that its handler ran. */
-export type Prior = 'nothing' | 'head';
+export type PriorResponse = 'nothing' | 'head';
 
 /** Re-routes after 421, each after a refresh (P19). */
 export const reroutesMax = 3;
@@ -56,7 +56,7 @@ export type AttemptEnd =
   | { readonly kind: 'malformed' };
 
 /** A request after an attempt that brought no answer to relay. */
-export interface Attempted {
+export interface RetryInput {
   readonly method: string;
   /** The client, by an Idempotency-Key, or the operator, by a route, has said that it may run again after a death. */
   readonly declared: boolean;
@@ -80,7 +80,7 @@ export interface Attempted {
   /** Those of them that it certainly did not end. The rest may be either. */
   readonly cleared: number;
   /** What earlier attempts left behind; null when certainly nothing has run before this one. */
-  readonly prior: Prior | null;
+  readonly prior: PriorResponse | null;
   /** An earlier attempt may still run: its connection broke and its worker lives. */
   readonly mayRun: boolean;
 }
@@ -89,21 +89,21 @@ export interface Attempted {
  * What another attempt waits for. `none`: a death is known, or the connection alone broke. `refresh`: the view that a 421
  * told of. `moment`: that the view drops the member, for a while. `view`: a newer view, however long it takes.
  */
-export type Wait = 'none' | 'refresh' | 'moment' | 'view';
+export type RetryWait = 'none' | 'refresh' | 'moment' | 'view';
 
 /** What to do next. */
-export type Next =
+export type RetryDecision =
   /** Part of an answer is out: end it so that the client sees that it is incomplete. */
   | { readonly kind: 'cut' }
   | {
       readonly kind: 'again';
-      readonly prior: Prior | null;
-      readonly wait: Wait;
+      readonly prior: PriorResponse | null;
+      readonly wait: RetryWait;
       /** A suspect: one at a time, and only while the cluster is settled and whole (P21). */
       readonly serial: boolean;
     }
   | {
-      readonly kind: 'answer';
+      readonly kind: 'respond';
       readonly outcome: Outcome;
       readonly status: 502 | 503 | 504;
       /** Certain to have ended a worker: its route is watched and its answer held back until the cluster is whole. */
@@ -111,17 +111,17 @@ export type Next =
     };
 
 /** P20 and P21, row by row. */
-export function decideNext(attempted: Attempted): Next {
+export function decideRetry(attempted: RetryInput): RetryDecision {
   const { end, prior } = attempted;
   if (attempted.out) return { kind: 'cut' };
   switch (end.kind) {
     case 'unsent':
-      if (!attempted.replayable) return answer(prior, { isHarmless: isHarmless(attempted) });
+      if (!attempted.replayable) return respond(prior, { isHarmless: isHarmless(attempted) });
       return again(prior, attempted.unsent < unsentMax ? 'moment' : 'view');
     case 'refused':
       return attempted.replayable && attempted.reroutes <= reroutesMax
         ? again(prior, 'refresh')
-        : answer(prior, { isHarmless: isHarmless(attempted) });
+        : respond(prior, { isHarmless: isHarmless(attempted) });
     case 'died':
       return decideAfterDeath(attempted, end);
     case 'reset': {
@@ -129,52 +129,57 @@ export function decideNext(attempted: Attempted): Next {
       // twice is sent again, once: what was declared may run again after a death, never beside itself.
       const seen = stronger(prior, end.back === 'nothing' ? 'nothing' : 'head');
       const mayRun = attempted.replayable && isIdempotent(attempted.method) && prior === null;
-      return mayRun ? again(seen, 'none') : answer(seen);
+      return mayRun ? again(seen, 'none') : respond(seen);
     }
     case 'late':
-      return { kind: 'answer', outcome: 'unknown', status: 504, culprit: false };
+      return { kind: 'respond', outcome: 'unknown', status: 504, culprit: false };
     case 'malformed':
-      return answer(stronger(prior, 'nothing'));
+      return respond(stronger(prior, 'nothing'));
     default:
       return unreachable(end);
   }
 }
 
-function decideAfterDeath(attempted: Attempted, end: AttemptEnd & { readonly kind: 'died' }): Next {
+function decideAfterDeath(attempted: RetryInput, end: AttemptEnd & { readonly kind: 'died' }): RetryDecision {
   const seen = stronger(attempted.prior, end.back === 'nothing' ? 'nothing' : 'head');
-  const isSuspect = isAccusing(end.suspicion);
+  const isSuspect = implicatesRequest(end.suspicion);
   if (isSuspect && (end.suspicion === 'alone' || attempted.suspected >= deathsMax)) {
-    return answer(seen, { isCulprit: true });
+    return respond(seen, { isCulprit: true });
   }
-  if (!mayRepeat(attempted)) return answer(seen);
+  if (!mayRepeat(attempted)) return respond(seen);
   if (mostOfAKind(attempted) < deathsMax) return again(seen, 'none', attempted.suspected > 0);
   // Several workers may be killed at once, so the last attempt waits until all are back. There has to be a last one: the kernel
   // sends SIGKILL, too, when a request uses up the memory.
-  return attempted.cleared === attempted.deaths ? again(seen, 'none', true) : answer(seen);
+  return attempted.cleared === attempted.deaths ? again(seen, 'none', true) : respond(seen);
 }
 
 /** A death of which nothing is known counts as both kinds. */
-const mostOfAKind = ({ deaths, suspected, cleared }: Attempted): number =>
+const mostOfAKind = ({ deaths, suspected, cleared }: RetryInput): number =>
   Math.max(deaths - cleared, deaths - suspected);
 
-const mayRepeat = (attempted: Attempted): boolean =>
+const mayRepeat = (attempted: RetryInput): boolean =>
   attempted.replayable && attempted.attempts < attemptsMax && (attempted.hasSession || mayRunAgain(attempted));
 
-const mayRunAgain = ({ method, declared }: Pick<Attempted, 'method' | 'declared'>): boolean =>
+const mayRunAgain = ({ method, declared }: Pick<RetryInput, 'method' | 'declared'>): boolean =>
   declared || isIdempotent(method);
 
-const again = (prior: Prior | null, wait: Wait, serial = false): Next => ({ kind: 'again', prior, wait, serial });
+const again = (prior: PriorResponse | null, wait: RetryWait, serial = false): RetryDecision => ({
+  kind: 'again',
+  prior,
+  wait,
+  serial,
+});
 
-const answer = (prior: Prior | null, { isCulprit = false, isHarmless = false } = {}): Next => ({
-  kind: 'answer',
+const respond = (prior: PriorResponse | null, { isCulprit = false, isHarmless = false } = {}): RetryDecision => ({
+  kind: 'respond',
   ...decideOutcome(prior, isHarmless),
   culprit: isCulprit,
 });
 
-const stronger = (a: Prior | null, b: Prior): Prior => (a === 'head' ? 'head' : b);
+const stronger = (a: PriorResponse | null, b: PriorResponse): PriorResponse => (a === 'head' ? 'head' : b);
 
 /** Whether a request changes nothing, and nothing of it runs any more: its time ended while it merely waited. */
-export const isHarmless = ({ method, mayRun }: Pick<Attempted, 'method' | 'mayRun'>): boolean =>
+export const isHarmless = ({ method, mayRun }: Pick<RetryInput, 'method' | 'mayRun'>): boolean =>
   isSafe(method) && !mayRun;
 
 /**
@@ -182,7 +187,7 @@ export const isHarmless = ({ method, mayRun }: Pick<Attempted, 'method' | 'mayRu
  * 503: it may come back, for nothing ran or it is harmless to run it again.
  */
 export function decideOutcome(
-  prior: Prior | null,
+  prior: PriorResponse | null,
   harmless: boolean,
 ): { readonly outcome: Outcome; readonly status: 502 | 503 } {
   if (prior === null) return { outcome: 'not-executed', status: 503 };
@@ -207,7 +212,7 @@ export const planBackoff = (failures: number, draw: number): number =>
 export type Suspicion = 'none' | 'unsure' | 'among' | 'alone';
 
 /** Whether a death of this kind counts against the request. */
-export const isAccusing = (suspicion: Suspicion): boolean => suspicion === 'among' || suspicion === 'alone';
+export const implicatesRequest = (suspicion: Suspicion): boolean => suspicion === 'among' || suspicion === 'alone';
 
 /** P21: the suspicion against a request that was in flight to a worker when it died. */
 export function decideSuspicion(death: Death | null, request: RequestId, inFlight: number): Suspicion {
@@ -219,16 +224,16 @@ export function decideSuspicion(death: Death | null, request: RequestId, inFligh
 }
 
 /** What a worker does with a request that an earlier attempt may have run: its stored answer, a verdict, or the handler. */
-export type Retried = 'answer' | 'executed' | 'run' | 'unknown';
+export type RetriedAction = 'respond' | 'executed' | 'run' | 'unknown';
 
 /** P1 and P20 at the worker, asked before the handler runs: `entry` is what the session's log knows of the request id. */
 export function decideRetried(
-  entry: LogEntry | null,
-  request: Pick<Attempted, 'method' | 'declared'>,
-  prior: Prior,
-): Retried {
+  entry: RequestLogEntry | null,
+  request: Pick<RetryInput, 'method' | 'declared'>,
+  prior: PriorResponse,
+): RetriedAction {
   if (entry !== null) {
-    if (entry.answer !== null) return 'answer';
+    if (entry.answer !== null) return 'respond';
     // A carried request's changes were published half-way by another's commit: running it again would double them (P16).
     return entry.state === 'carried' ? 'unknown' : 'executed';
   }
@@ -237,11 +242,11 @@ export function decideRetried(
 }
 
 /** What a worker does with a request whose Idempotency-Key its session knows. `reused`: the key was another request's. */
-export type Repeated = 'answer' | 'executed' | 'unknown' | 'reused';
+export type RepeatedKeyAction = 'respond' | 'executed' | 'unknown' | 'reused';
 
 /** P2 at the worker: `print` is that of the request that has come. */
-export function decideRepeated(kept: KeptAnswer, print: string): Repeated {
+export function decideRepeated(kept: StoredResponse, print: string): RepeatedKeyAction {
   if (kept.print !== print) return 'reused';
-  if (kept.answer !== null) return 'answer';
+  if (kept.answer !== null) return 'respond';
   return kept.state === 'carried' ? 'unknown' : 'executed';
 }

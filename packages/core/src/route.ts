@@ -1,4 +1,4 @@
-import { homeOf, takesNew } from './assignment.ts';
+import { acceptsNewSessions, homeOf } from './assignment.ts';
 import { readCookie } from './cookie.ts';
 import type { NodeId, SessionId } from './ids.ts';
 import { evenWeights, type Rank, type Weights } from './rank.ts';
@@ -22,7 +22,7 @@ export interface RoutingTable {
 
 /** The routing table of a view. `isSuspect`: takes no new sessions while its arm has a member that is not (P8). */
 export function planRoutes(view: View, rank: Rank, isSuspect: (member: Member) => boolean = () => false): RoutingTable {
-  const homes = view.ring.filter((node) => takesNew(view, node));
+  const homes = view.ring.filter((node) => acceptsNewSessions(view, node));
   const open = new Map<number, readonly NodeId[]>();
   for (const node of homes) {
     const arm = view.members[node]?.arm ?? 0;
@@ -45,7 +45,7 @@ export function openTo({ open, view }: RoutingTable, arm: number | null): readon
 }
 
 /** A request without a session. */
-export interface Newcomer {
+export interface SessionlessRequest {
   /** The version it is to see; null: the main one. */
   readonly arm: number | null;
   /** A member just seen to fail: not drawn while there is another. */
@@ -61,7 +61,7 @@ export function decideRoute(
   id: SessionId | null,
   inFlight: (member: Member) => number,
   draws: readonly [number, number],
-  { arm, avoid }: Newcomer = { arm: null, avoid: null },
+  { arm, avoid }: SessionlessRequest = { arm: null, avoid: null },
 ): Route {
   const { view, rank } = table;
   if (id !== null) return memberOf(table, homeOf(rank, view, id), 'session');

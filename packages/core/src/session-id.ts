@@ -102,9 +102,9 @@ export function armOf(id: SessionId): number {
 }
 
 /** 0 to 65,535: which sessions of an arm are shifted first. Of the placement as it is, which its rank tells nothing about. */
-export const lotIn = (placement: Uint8Array): number => ((placement[0] ?? 0) << 8) | (placement[1] ?? 0);
+export const shiftBucketIn = (placement: Uint8Array): number => ((placement[0] ?? 0) << 8) | (placement[1] ?? 0);
 
-export function lotOf(id: SessionId): number {
+export function shiftBucketOf(id: SessionId): number {
   decode(id, 4, scratch);
   return ((scratch[placementAt] ?? 0) << 8) | (scratch[placementAt + 1] ?? 0);
 }

@@ -5,7 +5,7 @@ export interface RepositoryHost {
 }
 
 /** What the URL of a repository says, secrets included. */
-export interface RepositoryPlace {
+export interface RepositoryAddress {
   readonly kind: 'redis' | 'memcached';
   readonly isTls: boolean;
   readonly username: string | null;
@@ -20,7 +20,7 @@ export interface RepositoryPlace {
   readonly sentinelLogin?: { readonly username: string; readonly password: string };
 }
 
-const schemes: { readonly [scheme: string]: Pick<RepositoryPlace, 'kind' | 'isTls'> & { readonly port: number } } = {
+const schemes: { readonly [scheme: string]: Pick<RepositoryAddress, 'kind' | 'isTls'> & { readonly port: number } } = {
   redis: { kind: 'redis', isTls: false, port: 6379 },
   rediss: { kind: 'redis', isTls: true, port: 6379 },
   memcached: { kind: 'memcached', isTls: false, port: 11_211 },
@@ -42,9 +42,9 @@ export interface ClientModule {
  */
 export class Repository {
   readonly #url: string;
-  readonly #place: RepositoryPlace | ClientModule;
+  readonly #place: RepositoryAddress | ClientModule;
 
-  private constructor(url: string, place: RepositoryPlace | ClientModule) {
+  private constructor(url: string, place: RepositoryAddress | ClientModule) {
     this.#url = url;
     this.#place = place;
   }
@@ -56,7 +56,7 @@ export class Repository {
     return typeof place === 'string' ? place : new Repository(url, place);
   }
 
-  get place(): RepositoryPlace | ClientModule {
+  get place(): RepositoryAddress | ClientModule {
     return this.#place;
   }
 
@@ -104,7 +104,7 @@ export function parseStore(text: string): Store | { readonly why: string } {
   return typeof repository === 'string' ? { why: repository } : repository;
 }
 
-function parsePlace(url: string): RepositoryPlace | string {
+function parsePlace(url: string): RepositoryAddress | string {
   const [, name = '', rest = ''] = /^([a-z]{1,20}):\/\/(.*)$/.exec(url) ?? [];
   const scheme = Object.hasOwn(schemes, name) ? schemes[name] : undefined;
   if (scheme === undefined) {
@@ -137,7 +137,7 @@ function parsePlace(url: string): RepositoryPlace | string {
   };
 }
 
-function parseQuery(query: string): Pick<RepositoryPlace, 'isCluster' | 'sentinel' | 'sentinelLogin'> | string {
+function parseQuery(query: string): Pick<RepositoryAddress, 'isCluster' | 'sentinel' | 'sentinelLogin'> | string {
   if (query === '') return { isCluster: false, sentinel: null };
   if (/^cluster(?:=true)?$/.test(query)) return { isCluster: true, sentinel: null };
   // Not URLSearchParams, which reads a + in a password as a space.

@@ -24,28 +24,28 @@ const answersKept = 512;
 const doubtfulWeight = 0.5;
 
 /** What is known of a request before it is sent. `watched`: one at a time, only while the cluster is settled and whole. */
-export type Standing =
+export type SuspectStatus =
   | { readonly kind: 'free' }
   | { readonly kind: 'watched' }
   | { readonly kind: 'refused'; readonly why: 'route' | 'session'; readonly forMs: number };
 
 /** A worker that died of its own under a request. */
-export interface Accusation {
+export interface CrashEvidence {
   /** Address of the worker. One death counts once, however many requests it ended. */
   readonly ended: string;
   /** No other request ran there, or no other suspect. */
   readonly isCertain: boolean;
 }
 
-interface Death {
+interface CrashRecord {
   readonly atMs: number;
   readonly isCertain: boolean;
   readonly weight: number;
 }
 
-interface Deaths {
+interface CrashHistory {
   /** By the address of the worker, oldest first. */
-  readonly deaths: Map<string, Death>;
+  readonly deaths: Map<string, CrashRecord>;
   refusedUntil: number;
   /** Requests that a worker has answered since the last death. */
   served: number;
@@ -56,10 +56,10 @@ interface Deaths {
  * answer to such a request acquits it: only what ends workers is never answered. Bounded; the time is passed in. Each balancer has its
  * own: a request comes back to any of them, so a route may be tried once more by each.
  */
-export class Suspects {
-  readonly #routes = new Map<string, Deaths>();
+export class CrashSuspects {
+  readonly #routes = new Map<string, CrashHistory>();
   /** By session and route. */
-  readonly #visits = new Map<string, Deaths>();
+  readonly #visits = new Map<string, CrashHistory>();
   readonly #answered: string[] = [];
   #answers = 0;
 
@@ -83,11 +83,11 @@ export class Suspects {
   note(
     route: string,
     session: SessionId | null,
-    { ended, isCertain }: Accusation,
+    { ended, isCertain }: CrashEvidence,
     nowMs: number,
   ): 'session' | 'route' | null {
     const isDoubtful = !isCertain && this.isAnswered(route);
-    const death: Death = { atMs: nowMs, isCertain, weight: isDoubtful ? doubtfulWeight : 1 };
+    const death: CrashRecord = { atMs: nowMs, isCertain, weight: isDoubtful ? doubtfulWeight : 1 };
     // Others are answered there: it is this session's affair, if anybody's.
     const isRouteRefused = !isDoubtful && count(this.#routes, route, ended, death, routeDeathsMax);
     const isRefused = session !== null && count(this.#visits, visit(session, route), ended, death, sessionDeathsMax);
@@ -103,7 +103,7 @@ export class Suspects {
   }
 
   /** What is known of a request with this route and session. */
-  standing(route: string, session: SessionId | null, nowMs: number): Standing {
+  standing(route: string, session: SessionId | null, nowMs: number): SuspectStatus {
     if (this.isEmpty) return { kind: 'free' };
     const own = session === null ? null : read(this.#visits, visit(session, route), nowMs);
     const ofAll = read(this.#routes, route, nowMs);
@@ -134,15 +134,21 @@ export class Suspects {
 
 const visit = (session: SessionId, route: string): string => `${session} ${route}`;
 
-const weigh = (record: Deaths | null): number => {
+const weigh = (record: CrashHistory | null): number => {
   let sum = 0;
   for (const { weight } of record?.deaths.values() ?? []) sum += weight;
   return sum;
 };
 
 /** True when it is refused from now on. */
-function count(table: Map<string, Deaths>, key: string, ended: string, death: Death, deathsMax: number): boolean {
-  const record = table.get(key) ?? { deaths: new Map<string, Death>(), refusedUntil: 0, served: 0 };
+function count(
+  table: Map<string, CrashHistory>,
+  key: string,
+  ended: string,
+  death: CrashRecord,
+  deathsMax: number,
+): boolean {
+  const record = table.get(key) ?? { deaths: new Map<string, CrashRecord>(), refusedUntil: 0, served: 0 };
   forget(record, death.atMs);
   record.served = 0;
   record.deaths.set(ended, death);
@@ -159,7 +165,7 @@ function count(table: Map<string, Deaths>, key: string, ended: string, death: De
 }
 
 /** An answer speaks against all that was only suspected, and many against the rest. */
-function acquit(table: Map<string, Deaths>, key: string): void {
+function acquit(table: Map<string, CrashHistory>, key: string): void {
   const record = table.get(key);
   if (record === undefined) return;
   record.served += 1;
@@ -169,7 +175,7 @@ function acquit(table: Map<string, Deaths>, key: string): void {
 }
 
 /** What counts still; null: nothing. */
-function read(table: Map<string, Deaths>, key: string, nowMs: number): Deaths | null {
+function read(table: Map<string, CrashHistory>, key: string, nowMs: number): CrashHistory | null {
   const record = table.get(key);
   if (record === undefined) return null;
   forget(record, nowMs);
@@ -178,7 +184,7 @@ function read(table: Map<string, Deaths>, key: string, nowMs: number): Deaths | 
   return null;
 }
 
-function forget(record: Deaths, nowMs: number): void {
+function forget(record: CrashHistory, nowMs: number): void {
   for (const [address, { atMs }] of record.deaths) {
     if (nowMs - atMs >= suspicionMs) record.deaths.delete(address);
   }

@@ -1,4 +1,4 @@
-import type { Family } from './homing.ts';
+import type { SessionFamily } from './homing.ts';
 
 /** What processes count of themselves and tell the supervisor: running totals, so that a message that is lost loses nothing. */
 
@@ -54,7 +54,7 @@ export const replicationBoundsMs: readonly number[] = [0.1, 0.25, 0.5, 1, 2.5, 5
 export const sessionBoundsBytes: readonly number[] = [256, 1_024, 4_096, 16_384, 65_536, 262_144, 1_048_576];
 
 /** What a process takes of its machine. */
-export interface ProcessUse {
+export interface ProcessUsage {
   /** Since it began. */
   readonly cpuMs: number;
   readonly memoryBytes: number;
@@ -64,13 +64,13 @@ export interface ProcessUse {
 
 /** What one user's requests ask of his node. */
 export interface UserLoad {
-  readonly family: Family;
+  readonly family: SessionFamily;
   /** How many are under way on average. */
   readonly load: number;
 }
 
 /** What a balancer has counted of the requests that one node has answered. */
-export interface NodeTally {
+export interface NodeCounters {
   /** Null: no node was asked, the balancer has answered itself. */
   readonly node: string | null;
   /** Requests that are not over. */
@@ -87,7 +87,7 @@ export interface NodeTally {
 }
 
 /** What nodes have met at a repository of sessions. */
-export interface RepositoryTally {
+export interface RepositoryCounters {
   /** Requests that were refused, or whose outcome is unknown, because it did not answer or rejected a command. */
   readonly refused: number;
   /** Sessions of which it had lost changes, written again from memory. */
@@ -98,9 +98,9 @@ export interface RepositoryTally {
   readonly lastError?: { readonly text: string; readonly at: number };
 }
 
-export const emptyRepositoryTally: RepositoryTally = { refused: 0, restored: 0, lost: 0 };
+export const emptyRepositoryCounters: RepositoryCounters = { refused: 0, restored: 0, lost: 0 };
 
-export function addRepositoryTallies(one: RepositoryTally, other: RepositoryTally): RepositoryTally {
+export function addRepositoryCounters(one: RepositoryCounters, other: RepositoryCounters): RepositoryCounters {
   const { lastError } = (one.lastError?.at ?? 0) > (other.lastError?.at ?? 0) ? one : other;
   return {
     refused: one.refused + other.refused,
@@ -125,7 +125,7 @@ export interface LogStats {
 }
 
 /** What a worker has counted. */
-export interface WorkTally {
+export interface WorkerCounters {
   /** Sessions that requests have asked for here and that were read from another worker's log. */
   readonly claims: number;
   /** Sessions that were not begun because the node has as many, or such large ones, as it may. */
@@ -134,5 +134,5 @@ export interface WorkTally {
   /** Of sessions, each time that one is changed. */
   readonly sessionBytes: Distribution;
   /** Absent where sessions are in no repository. */
-  readonly repository?: RepositoryTally;
+  readonly repository?: RepositoryCounters;
 }

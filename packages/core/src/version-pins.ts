@@ -1,6 +1,6 @@
 import { InsertedCookie } from './pools/inserted-cookie.ts';
 import { defaultPool } from './pools/pool.ts';
-import type { Moment, Visit } from './pools/visit.ts';
+import type { AffinityRequest, ChoiceInputs } from './pools/visit.ts';
 import type { SipKey } from './siphash.ts';
 import { chooseVersion } from './versions.ts';
 import type { VersionPlan } from './welcome.ts';
@@ -9,7 +9,7 @@ import type { VersionPlan } from './welcome.ts';
 const cookie = 'limpet-version';
 
 /** What a user without a session is to see. */
-export interface Greeting {
+export interface VersionAssignment {
   readonly arm: number;
   /** Drawn at random, because the request names no version: a node that already knows the user goes before it. */
   readonly isDrawn?: true;
@@ -38,7 +38,7 @@ export class VersionPins {
   }
 
   /** `draw`: in [0, 1). */
-  greet(visit: Visit, moment: Moment, draw: number): Greeting {
+  greet(visit: AffinityRequest, moment: ChoiceInputs, draw: number): VersionAssignment {
     const { main, arms } = this.#plan;
     const isKnown = (name: string): boolean => Object.hasOwn(arms, name);
     const pinned = this.#cookie
@@ -57,7 +57,7 @@ export class VersionPins {
   }
 
   /** The Set-Cookie by which a user without a session sees this version from now on. Null: he does, or there is none of this name. */
-  pin(visit: Visit, version: string, moment: Moment): string | null {
+  pin(visit: AffinityRequest, version: string, moment: ChoiceInputs): string | null {
     return this.#cookie.renew(visit, { name: version, address: 0 }, moment);
   }
 }

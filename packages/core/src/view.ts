@@ -1,4 +1,4 @@
-import type { Homing } from './homing.ts';
+import type { PlacementRules } from './homing.ts';
 import type { NodeId } from './ids.ts';
 
 /** Orders views: by term (one per life of a supervisor), then by number. */
@@ -24,7 +24,7 @@ export interface View extends ViewNumber {
   /** Members that may be primary. */
   readonly ring: readonly NodeId[];
   /** What decides, beside the hash, where sessions live; nothing when absent. */
-  readonly homing?: Homing;
+  readonly homing?: PlacementRules;
   /** Members that finish what they run and take nothing new. */
   readonly leaving: readonly NodeId[];
   /** Every member of `ring` and `leaving`. */

@@ -76,7 +76,7 @@ export interface Welcome {
   /** Balancer: where and how it writes down requests; it does not when absent or null. */
   readonly accessLog?: AccessLogSettings | null;
   /** Worker: a failure drill's operations stand in front of the app under this name, which nobody can guess; absent: they do not. */
-  readonly drillDoor?: string;
+  readonly drillEndpoint?: string;
 }
 
 export interface VersionPlan extends VersionRules {

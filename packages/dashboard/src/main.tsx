@@ -2,8 +2,8 @@ import { render } from 'preact';
 import './look/style.css';
 import './look/map.css';
 import './look/panels.css';
-import { isNews } from './live/news.ts';
-import { follow, type Live } from './live/stream.ts';
+import { needsRedraw } from './live/news.ts';
+import { follow, type LiveState } from './live/stream.ts';
 import { takeTokenFromAddress } from './live/token.ts';
 import { Page } from './page.tsx';
 
@@ -11,10 +11,10 @@ const root = document.querySelector('#page');
 if (root === null) throw new Error('the page has no element #page');
 
 takeTokenFromAddress();
-let latest: Live | null = null;
-let shown: Live | null = null;
+let latest: LiveState | null = null;
+let shown: LiveState | null = null;
 const show = (): void => {
-  if (latest === null || document.hidden || !isNews(shown, latest)) return;
+  if (latest === null || document.hidden || !needsRedraw(shown, latest)) return;
   shown = latest;
   render(<Page live={latest} />, root);
 };

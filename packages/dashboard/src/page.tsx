@@ -1,28 +1,28 @@
 import type { Snapshot } from '@limpet/supervisor';
 import { useState } from 'preact/hooks';
 import { Charts } from './charts/charts.tsx';
-import { tell } from './live/ask.ts';
+import { apiPost } from './live/ask.ts';
 import { useFollowed } from './live/follow-session.ts';
-import type { Live } from './live/stream.ts';
+import type { LiveState } from './live/stream.ts';
 import { token } from './live/token.ts';
 import { type Theme, useTheme } from './look/theme.ts';
-import { wantsStillness } from './look/use.ts';
-import { type Asked, AskedDialog } from './operate/asked.tsx';
-import type { Deed } from './operate/consequences.ts';
+import { prefersReducedMotion } from './look/use.ts';
+import { ActionDialog, type PendingAction } from './operate/asked.tsx';
+import type { NodeAction } from './operate/consequences.ts';
 import { HeadroomPanel } from './panels/headroom.tsx';
 import { LostLink, NoCluster, NoNode } from './panels/lost.tsx';
 import { MapPanel } from './panels/map-panel.tsx';
 import { Masthead } from './panels/masthead.tsx';
 import { NodeTable } from './panels/node-table.tsx';
 import { SessionsPanel } from './panels/sessions.tsx';
-import { Story } from './panels/story.tsx';
+import { FailoverPanel } from './panels/story.tsx';
 import { Timeline } from './panels/timeline.tsx';
 import { UpstreamTable } from './panels/upstream-table.tsx';
 
 /** What was asked for further down is seen there, and why it was refused above it. */
-const showMap = (): void => window.scrollTo({ top: 0, behavior: wantsStillness() ? 'instant' : 'smooth' });
+const showMap = (): void => window.scrollTo({ top: 0, behavior: prefersReducedMotion() ? 'instant' : 'smooth' });
 
-export function Page({ live }: { live: Live }) {
+export function Page({ live }: { live: LiveState }) {
   const [theme, turnTheme] = useTheme();
   const { snapshot, link } = live;
   return (
@@ -43,8 +43,8 @@ export function Page({ live }: { live: Live }) {
   );
 }
 
-function Cluster({ live, snapshot, theme }: { live: Live; snapshot: Snapshot; theme: Theme }) {
-  const [asked, setAsked] = useState<Asked | null>(null);
+function Cluster({ live, snapshot, theme }: { live: LiveState; snapshot: Snapshot; theme: Theme }) {
+  const [asked, setAsked] = useState<PendingAction | null>(null);
   const [refusal, setRefusal] = useState<string | null>(null);
   const [name, setName] = useState<string | null>(null);
   const { status } = snapshot;
@@ -53,13 +53,13 @@ function Cluster({ live, snapshot, theme }: { live: Live; snapshot: Snapshot; th
     setName(wanted);
     if (wanted !== null) showMap();
   };
-  const operate = (deed: Deed, node: string): void => {
+  const operate = (action: NodeAction, node: string): void => {
     setRefusal(null);
     const known = token();
     // It harms nobody, and a paused node has three seconds to live.
-    if (deed === 'resume' && known !== null) {
-      void tell(`/api/nodes/${node}/resume`, {}, known).then((answer) => sent(answer.ok ? null : answer.why));
-    } else setAsked({ deed, node });
+    if (action === 'resume' && known !== null) {
+      void apiPost(`/api/nodes/${node}/resume`, {}, known).then((answer) => sent(answer.ok ? null : answer.why));
+    } else setAsked({ action, node });
   };
   const sent = (why: string | null = null): void => {
     setRefusal(why);
@@ -81,21 +81,21 @@ function Cluster({ live, snapshot, theme }: { live: Live; snapshot: Snapshot; th
           operate={operate}
         />
         <div class="aside">
-          <Story status={status} kill={(node) => operate('kill', node)} />
+          <FailoverPanel status={status} kill={(node) => operate('kill', node)} />
           <Timeline happenings={live.happenings} />
         </div>
       </div>
       <div class="charts">
         <Charts points={live.points} happenings={live.happenings} theme={theme} />
       </div>
-      <NodeTable snapshot={snapshot} operate={operate} scale={() => setAsked({ deed: 'scale' })} />
+      <NodeTable snapshot={snapshot} operate={operate} scale={() => setAsked({ action: 'scale' })} />
       <div class="last">
         <HeadroomPanel headroom={snapshot.headroom} />
         <SessionsPanel followed={followed} followSession={followSession} />
       </div>
       {asked !== null && (
         // A dialog of its own each time: the browser tells of the end of one when the next may be asked for already.
-        <AskedDialog
+        <ActionDialog
           key={asked}
           asked={asked}
           snapshot={snapshot}

@@ -1,20 +1,20 @@
 import { type Request, type Response, Router } from 'express';
 import { transfer } from './deeds.ts';
-import { factsOf, noteMove, type Source, summaryOf } from './facts.ts';
+import { type DataSource, noteMove, responseMetaOf, summaryOf } from './facts.ts';
 import { readAccount, readPreferences } from './input.ts';
 import type { Ledger } from './ledger.ts';
 import { nodeName } from './place.ts';
 import { defaultPreferences, endSession, sessionOf, startSession } from './state.ts';
 import type { Summary } from './summary.ts';
-import { emptyPurse } from './transfer.ts';
+import { emptyTransferHistory } from './transfer.ts';
 
-/** The same as the pages, as JSON. Every answer of somebody signed in has the facts of `factsOf` beside its data. */
+/** The same as the pages, as JSON. Every answer of somebody signed in has the facts of `responseMetaOf` beside its data. */
 export function apiRoutes(ledger: Ledger): Router {
   const routes = Router();
   routes.use(noteMove);
 
-  const send = (req: Request, res: Response, source: Source, data: object): void => {
-    res.json({ account: sessionOf(req).account, ...factsOf(req, res, source), ...data });
+  const send = (req: Request, res: Response, source: DataSource, data: object): void => {
+    res.json({ account: sessionOf(req).account, ...responseMetaOf(req, res, source), ...data });
   };
 
   /** The account of this session; answers 401 and gives null when there is none. */
@@ -34,7 +34,7 @@ export function apiRoutes(ledger: Ledger): Router {
     };
 
   const balanceCents = (summary: Summary, req: Request): number =>
-    summary.balanceCents - (sessionOf(req).purse ?? emptyPurse).sentCents;
+    summary.balanceCents - (sessionOf(req).purse ?? emptyTransferHistory).sentCents;
 
   routes.get('/me', (req, res) => {
     if (accountOf(req, res) !== null) send(req, res, 'session', {});
@@ -71,7 +71,7 @@ export function apiRoutes(ledger: Ledger): Router {
   routes.get(
     '/transactions',
     withSummary((summary, req) => ({
-      transfers: (sessionOf(req).purse ?? emptyPurse).transfers.map(({ key: _, ...shown }) => shown),
+      transfers: (sessionOf(req).purse ?? emptyTransferHistory).transfers.map(({ key: _, ...shown }) => shown),
       transactions: summary.recent,
     })),
   );

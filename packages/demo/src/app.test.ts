@@ -46,8 +46,8 @@ function browser() {
     return { status: response.status, headers: response.headers, text: await response.text() };
   };
   const json = async (method: string, path: string, body?: object, headers?: Record<string, string>) => {
-    const answer = await ask(method, path, body, headers);
-    return { status: answer.status, data: JSON.parse(answer.text) as Record<string, unknown> };
+    const response = await ask(method, path, body, headers);
+    return { status: response.status, data: JSON.parse(response.text) as Record<string, unknown> };
   };
   return { jar, ask, json };
 }
@@ -72,16 +72,16 @@ test('demo: sign in, look, transfer, repeat, sign out: cold once, warm after, mo
   expect(warm.data.ms).toBeLessThan(ledgerDelayMs);
 
   const { balanceCents } = (await json('GET', '/api/balance')).data;
-  const wish = { payee: 'Harbour Bakery', amount: '12.50' };
-  const first = await json('POST', '/api/transfer', wish, { 'idempotency-key': 'key-1' });
+  const request = { payee: 'Harbour Bakery', amount: '12.50' };
+  const first = await json('POST', '/api/transfer', request, { 'idempotency-key': 'key-1' });
   expect(first.data).toMatchObject({ repeated: false, balanceCents: Number(balanceCents) - 1_250 });
-  const again = await json('POST', '/api/transfer', wish, { 'idempotency-key': 'key-1' });
+  const again = await json('POST', '/api/transfer', request, { 'idempotency-key': 'key-1' });
   expect(again.data).toMatchObject({
     repeated: true,
     transfer: first.data.transfer,
     balanceCents: Number(balanceCents) - 1_250,
   });
-  expect((await json('POST', '/api/transfer', wish)).status).toBe(400);
+  expect((await json('POST', '/api/transfer', request)).status).toBe(400);
   expect((await json('GET', '/api/transactions')).data).toMatchObject({ transfers: [{ cents: 1_250 }] });
 
   expect(await ask('POST', '/sign-out')).toMatchObject({ status: 303 });

@@ -4,7 +4,7 @@ import { nodeName } from './place.ts';
 import { sessionOf } from './state.ts';
 
 /** What every answer of the counter says. */
-interface CounterAnswer {
+interface CounterResponse {
   /** Drawn when the session was first counted up: another marker is another session. Null when it never was. */
   readonly marker: string | null;
   readonly counter: number;
@@ -16,7 +16,7 @@ export function counterRoutes(): Router {
   const routes = Router();
   routes.get('/counter', (req, res) => {
     const { marker = null, counter = 0 } = sessionOf(req);
-    res.json({ marker, counter, node: nodeName } satisfies CounterAnswer);
+    res.json({ marker, counter, node: nodeName } satisfies CounterResponse);
   });
   routes.post('/counter', (req, res) => {
     const session = sessionOf(req);
@@ -24,7 +24,7 @@ export function counterRoutes(): Router {
     if (session.marker === undefined) session.marker = marker;
     const counter = (session.counter ?? 0) + 1;
     session.counter = counter;
-    res.json({ marker, counter, node: nodeName } satisfies CounterAnswer);
+    res.json({ marker, counter, node: nodeName } satisfies CounterResponse);
   });
   return routes;
 }

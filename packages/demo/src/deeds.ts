@@ -4,7 +4,7 @@ import { summaryOf } from './facts.ts';
 import { readTransfer } from './input.ts';
 import type { Ledger } from './ledger.ts';
 import { sessionOf } from './state.ts';
-import { decideTransfer, emptyPurse, type TransferDecision } from './transfer.ts';
+import { decideTransfer, emptyTransferHistory, type TransferDecision } from './transfer.ts';
 
 /** Carries out the transfer in the body for the page and for the JSON alike. */
 export async function transfer(
@@ -17,7 +17,7 @@ export async function transfer(
   const session = sessionOf(req);
   const { summary } = await summaryOf(session, account, ledger);
   // From here to the assignment nothing is awaited: two transfers of one session cannot both spend the same money.
-  const decision = decideTransfer(session.purse ?? emptyPurse, summary.balanceCents, read.wish, {
+  const decision = decideTransfer(session.purse ?? emptyTransferHistory, summary.balanceCents, read.request, {
     id: randomUUID(),
     at: Date.now(),
   });

@@ -1,17 +1,17 @@
 import type { NextFunction, Request, Response } from 'express';
 import type { Ledger } from './ledger.ts';
 import { decideMove, formatMove, isOver } from './move.ts';
-import { diedAt, nodeName, type Place, placeOf } from './place.ts';
-import { type Attributes, sessionOf } from './state.ts';
+import { diedAt, locationOf, nodeName, type ShownLocation } from './place.ts';
+import { type DemoAttributes, sessionOf } from './state.ts';
 import type { Summary } from './summary.ts';
 
-export type Source = 'session' | 'ledger';
+export type DataSource = 'session' | 'ledger';
 
 /** What every page and every JSON answer says about itself. */
-export interface Facts extends Place {
+export interface ResponseMeta extends ShownLocation {
   /** Measured from the first middleware to here. */
   readonly ms: number;
-  readonly source: Source;
+  readonly source: DataSource;
   readonly warm: boolean;
   /** `warm: 2 ms, from the session`. */
   readonly told: string;
@@ -19,7 +19,7 @@ export interface Facts extends Place {
   readonly moved: string | null;
 }
 
-/** Starts the clock that `factsOf` reads. */
+/** Starts the clock that `responseMetaOf` reads. */
 export function startClock(_req: Request, res: Response, next: NextFunction): void {
   res.locals.startedAt = performance.now();
   next();
@@ -28,14 +28,14 @@ export function startClock(_req: Request, res: Response, next: NextFunction): vo
 const formatMs = (ms: number): string => (ms < 1 ? ms.toFixed(1) : String(Math.round(ms)));
 
 /** The facts of an answer whose data came from `source`. */
-export function factsOf(req: Request, res: Response, source: Source): Facts {
+export function responseMetaOf(req: Request, res: Response, source: DataSource): ResponseMeta {
   const startedAt: unknown = res.locals.startedAt;
   const ms = typeof startedAt === 'number' ? performance.now() - startedAt : 0;
   const { moved } = sessionOf(req);
   const now = Date.now();
   const warm = source === 'session';
   return {
-    ...placeOf(req),
+    ...locationOf(req),
     ms: Math.round(ms * 10) / 10,
     source,
     warm,
@@ -59,10 +59,10 @@ export function noteMove(req: Request, _res: Response, next: NextFunction): void
 
 /** The sums: from the session when they are there, else from the ledger, and then in the session. */
 export async function summaryOf(
-  session: Attributes,
+  session: DemoAttributes,
   account: string,
   ledger: Ledger,
-): Promise<{ readonly summary: Summary; readonly source: Source }> {
+): Promise<{ readonly summary: Summary; readonly source: DataSource }> {
   const kept = session.summary;
   if (kept) return { summary: kept, source: 'session' };
   const summary = await ledger.summary(account);

@@ -2,7 +2,7 @@ import type { Request } from 'express';
 import { parseCents } from './money.ts';
 import { accountMax, payeeMax } from './pages.ts';
 import { defaultPreferences, type Preferences } from './state.ts';
-import type { TransferWish } from './transfer.ts';
+import type { TransferRequest } from './transfer.ts';
 
 /** A field of a form or a JSON body as text; `''` when it is missing or not text. */
 function field(req: Request, name: string): string {
@@ -23,7 +23,7 @@ const keyPattern = /^[\x21-\x7e]{1,128}$/;
 export function readTransfer(
   req: Request,
 ):
-  | { readonly kind: 'wish'; readonly wish: TransferWish }
+  | { readonly kind: 'request'; readonly request: TransferRequest }
   | { readonly kind: 'refused'; readonly status: 400; readonly why: string } {
   const key = req.get('idempotency-key') ?? field(req, 'key');
   const payee = field(req, 'payee');
@@ -32,7 +32,7 @@ export function readTransfer(
   if (!keyPattern.test(key)) return refused('an Idempotency-Key of 1 to 128 visible characters is needed');
   if (payee.length === 0 || payee.length > payeeMax) return refused(`a payee of 1 to ${payeeMax} characters is needed`);
   if (cents === null) return refused('an amount like 12.50 is needed, at most 1,000,000');
-  return { kind: 'wish', wish: { key, payee, cents } };
+  return { kind: 'request', request: { key, payee, cents } };
 }
 
 /** The preferences in the body; what is missing or unknown there stays as in `present`. */

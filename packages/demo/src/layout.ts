@@ -1,4 +1,4 @@
-import type { Facts } from './facts.ts';
+import type { ResponseMeta } from './facts.ts';
 import { type Html, html } from './html.ts';
 import { appVersion, nodeName } from './place.ts';
 import type { Preferences } from './state.ts';
@@ -43,7 +43,7 @@ export const openPage = (title: string, content: Html): string =>
 const formatBytes = (bytes: number): string => (bytes < 1024 ? `${bytes} B` : `${(bytes / 1024).toFixed(1)} KB`);
 
 /** Where this answer comes from; `live.js` keeps the first three up to date while the page stays open. */
-const chips = (facts: Facts): Html => html`<p class="chips" id="chips">
+const chips = (facts: ResponseMeta): Html => html`<p class="chips" id="chips">
 <span class="chip" data-fact="node">answered by <b>${facts.node ?? 'this process'}</b></span>
 <span class="chip" data-fact="copy"${facts.buddy === null ? html` hidden` : null}>copy on <b>${facts.buddy}</b></span>
 <span class="chip" data-fact="session"${facts.version === null ? html` hidden` : null}>session version <b>${facts.version}</b>${
@@ -58,7 +58,7 @@ export const page = (
   path: string,
   account: string,
   preferences: Preferences,
-  facts: Facts,
+  facts: ResponseMeta,
   content: Html,
 ): string =>
   frame(

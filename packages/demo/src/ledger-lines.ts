@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 
 /** One line of the ledger. */
-export interface Entry {
+export interface LedgerEntry {
   /** `2026-03-14`. */
   readonly day: string;
   readonly payee: string;
@@ -44,9 +44,9 @@ const dayOf = (month: number, day: number): string =>
   `${2024 + Math.floor((month + 6) / 12)}-${String(((month + 6) % 12) + 1).padStart(2, '0')}-${String(day).padStart(2, '0')}`;
 
 /** A few thousand transactions over two years, oldest first; a pure function of the seed. */
-export function generateLedger(seed: number): readonly Entry[] {
+export function generateLedger(seed: number): readonly LedgerEntry[] {
   const next = numbersFrom(seed);
-  const entries: Entry[] = [
+  const entries: LedgerEntry[] = [
     { day: '2024-07-01', payee: 'Opening balance', category: 'income', cents: 150_000 + Math.floor(next() * 350_000) },
   ];
   for (let month = 0; month < months; month += 1) {
@@ -63,11 +63,11 @@ export function generateLedger(seed: number): readonly Entry[] {
 }
 
 /** The file's text: one entry a line. */
-export const formatLedger = (entries: readonly Entry[]): string =>
+export const formatLedger = (entries: readonly LedgerEntry[]): string =>
   entries.map((entry) => `${entry.day};${entry.payee};${entry.category};${entry.cents}\n`).join('');
 
 /** The entries of a file; lines that are not one are left out. */
-export function parseLedger(text: string): readonly Entry[] {
+export function parseLedger(text: string): readonly LedgerEntry[] {
   return text.split('\n').flatMap((line) => {
     const [day, payee, category, cents] = line.split(';');
     return day && payee && category && cents ? [{ day, payee, category, cents: Number(cents) }] : [];

@@ -2,7 +2,7 @@
 import { loadHelp, readOptions } from './load/options.ts';
 import { formatJson, formatReport } from './load/report.ts';
 import { runLoad } from './load/run.ts';
-import { isWhole } from './load/tally.ts';
+import { isIntact } from './load/tally.ts';
 import { findTarget, refuseTarget } from './load/target.ts';
 
 async function main(): Promise<number> {
@@ -24,7 +24,7 @@ async function main(): Promise<number> {
   }
   const result = await runLoad(options, url, stopOnInterrupt);
   console.log(options.json ? formatJson(result) : formatReport(result));
-  return isWhole(result.tally) ? 0 : 1;
+  return isIntact(result.tally) ? 0 : 1;
 }
 
 /** Ctrl-C ends the load early, with its table; a second one ends at once. Under npm each arrives twice within a millisecond. */

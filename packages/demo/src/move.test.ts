@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { decideMove, formatMove, isOver, type Moved, moveShownMs } from './move.ts';
+import { decideMove, formatMove, isOver, moveShownMs, type NodeChange } from './move.ts';
 
 const now = 1_000_000;
 const seen = { node: 'n2', at: now - 60_000 };
-const told = (moved: Moved | null): string | null => moved && formatMove(moved, now);
+const told = (moved: NodeChange | null): string | null => moved && formatMove(moved, now);
 
 test('move: the same node, nothing died: nothing to tell', () => {
   expect(decideMove(seen, null, 'n2', now, null)).toBeNull();

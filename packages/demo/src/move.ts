@@ -1,12 +1,12 @@
 /** The node that answered last, kept in the session. Written when it changes only: looking at a page writes nothing. */
-export interface Seen {
+export interface LastNode {
   readonly node: string;
   /** Milliseconds since the epoch. */
   readonly at: number;
 }
 
 /** How the session came to the node it is on, shown for a while. */
-export interface Moved {
+export interface NodeChange {
   readonly from: string;
   readonly to: string;
   readonly at: number;
@@ -19,12 +19,12 @@ export const moveShownMs = 60_000;
 
 /** The move between the last answer and this one, or null. `diedAt`: when the node that answered last died, if it did. */
 export function decideMove(
-  seen: Seen,
-  earlier: Moved | null,
+  seen: LastNode,
+  earlier: NodeChange | null,
   node: string,
   now: number,
   diedAt: number | null,
-): Moved | null {
+): NodeChange | null {
   const died = diedAt !== null && diedAt > seen.at ? diedAt : null;
   if (seen.node === node) return died === null ? null : { from: node, to: node, at: now, diedAt: died };
   // The session went home to the restarted node: the death is still the news, not the way back.
@@ -33,10 +33,10 @@ export function decideMove(
   return { from: seen.node, to: node, at: now, diedAt: died };
 }
 
-export const isOver = (moved: Moved, now: number): boolean => now - moved.at > moveShownMs;
+export const isOver = (moved: NodeChange, now: number): boolean => now - moved.at > moveShownMs;
 
 /** `n2 died 3 s ago, you are on n4 now`. */
-export function formatMove(moved: Moved, now: number): string {
+export function formatMove(moved: NodeChange, now: number): string {
   if (moved.diedAt === null) return `you moved from ${moved.from} to ${moved.to}`;
   const died = `${moved.from} died ${formatAgo(now - moved.diedAt)} ago`;
   return moved.from === moved.to

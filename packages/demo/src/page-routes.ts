@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { type Request, type Response, Router } from 'express';
 import { transfer } from './deeds.ts';
-import { factsOf, noteMove, summaryOf } from './facts.ts';
+import { noteMove, responseMetaOf, summaryOf } from './facts.ts';
 import type { Html } from './html.ts';
 import { readAccount, readPreferences } from './input.ts';
 import { openPage, page } from './layout.ts';
@@ -10,9 +10,9 @@ import { balancePage, overviewPage, preferencesPage, signInPage, transactionsPag
 import { nodeName } from './place.ts';
 import { defaultPreferences, endSession, type Preferences, sessionOf, startSession } from './state.ts';
 import type { Summary } from './summary.ts';
-import { emptyPurse, type Purse } from './transfer.ts';
+import { emptyTransferHistory, type TransferHistory } from './transfer.ts';
 
-type Render = (summary: Summary, purse: Purse, preferences: Preferences) => Html;
+type Render = (summary: Summary, purse: TransferHistory, preferences: Preferences) => Html;
 
 /** The pages for people. */
 export function pageRoutes(ledger: Ledger): Router {
@@ -26,8 +26,8 @@ export function pageRoutes(ledger: Ledger): Router {
     if (account === undefined) return res.redirect(303, '/');
     const { summary, source } = await summaryOf(session, account, ledger);
     const preferences = session.preferences ?? defaultPreferences;
-    const content = render(summary, session.purse ?? emptyPurse, preferences);
-    res.send(page(title, path, account, preferences, factsOf(req, res, source), content));
+    const content = render(summary, session.purse ?? emptyTransferHistory, preferences);
+    res.send(page(title, path, account, preferences, responseMetaOf(req, res, source), content));
   }
 
   routes.get('/', (req, res) => {
@@ -73,7 +73,7 @@ export function pageRoutes(ledger: Ledger): Router {
   routes.get('/preferences', (req, res) => {
     const { account, preferences = defaultPreferences } = sessionOf(req);
     if (account === undefined) return res.redirect(303, '/');
-    const facts = factsOf(req, res, 'session');
+    const facts = responseMetaOf(req, res, 'session');
     res.send(page('Preferences', '/preferences', account, preferences, facts, preferencesPage(preferences)));
   });
   routes.post('/preferences', (req, res) => {

@@ -4,7 +4,7 @@ import { ledgerLines } from './ledger-lines.ts';
 import { formatCents } from './money.ts';
 import type { Preferences } from './state.ts';
 import type { Summary } from './summary.ts';
-import type { Purse, Transfer } from './transfer.ts';
+import type { Transfer, TransferHistory } from './transfer.ts';
 
 /** Names of accounts are at most this long. */
 export const accountMax = 40;
@@ -27,11 +27,11 @@ ${problem === null ? null : html`<p class="problem" role="alert">${problem}</p>`
 const amount = (cents: number, preferences: Preferences): Html =>
   html`<td class="amount${cents < 0 ? '' : ' in'}">${formatCents(cents, preferences.amounts)}</td>`;
 
-const balanceNow = (summary: Summary, purse: Purse, preferences: Preferences): Html =>
+const balanceNow = (summary: Summary, purse: TransferHistory, preferences: Preferences): Html =>
   html`<p class="big" id="balance">${formatCents(summary.balanceCents - purse.sentCents, preferences.amounts)}</p>`;
 
 /** The sums over the whole ledger. */
-export const overviewPage = (summary: Summary, purse: Purse, preferences: Preferences): Html => html`
+export const overviewPage = (summary: Summary, purse: TransferHistory, preferences: Preferences): Html => html`
 ${balanceNow(summary, purse, preferences)}
 <p>${summary.entries.toLocaleString('en')} transactions in ${summary.categories.length} categories.</p>
 <div class="card scroll"><table>
@@ -44,7 +44,7 @@ ${balanceNow(summary, purse, preferences)}
 ${note}`;
 
 /** The balance alone. */
-export const balancePage = (summary: Summary, purse: Purse, preferences: Preferences): Html => html`
+export const balancePage = (summary: Summary, purse: TransferHistory, preferences: Preferences): Html => html`
 ${balanceNow(summary, purse, preferences)}
 <div class="card"><dl>
 <dt>Ledger</dt><dd>${formatCents(summary.balanceCents, preferences.amounts)}</dd>
@@ -53,7 +53,7 @@ ${balanceNow(summary, purse, preferences)}
 <p><a class="button" href="/transfer">Make a transfer</a></p>`;
 
 /** The latest transactions, the transfers of this session first. */
-export function transactionsPage(summary: Summary, purse: Purse, preferences: Preferences): Html {
+export function transactionsPage(summary: Summary, purse: TransferHistory, preferences: Preferences): Html {
   const rows = [
     ...purse.transfers.map((transfer) => ({
       day: new Date(transfer.at).toISOString().slice(0, 10),
@@ -84,7 +84,7 @@ export interface TransferForm {
 export const transferPage = (
   form: TransferForm,
   summary: Summary,
-  purse: Purse,
+  purse: TransferHistory,
   preferences: Preferences,
 ): Html => html`${balanceNow(summary, purse, preferences)}
 ${

@@ -1,7 +1,7 @@
 import type { Request } from 'express';
 
 /** Where a session lives, as Limpet's runtime tells it. */
-export interface Place {
+export interface ShownLocation {
   readonly node: string | null;
   /** The node that takes over, null when there is none. */
   readonly buddy: string | null;
@@ -11,13 +11,13 @@ export interface Place {
 }
 
 /** What the demo asks of the runtime that Limpet puts into a worker; each part may be missing (`node app.js` alone). */
-interface RuntimeFace {
-  readonly placement?: (req: Request) => Place | null;
+interface RuntimeApi {
+  readonly placement?: (req: Request) => ShownLocation | null;
   readonly diedAgoMs?: (node: string) => number | null;
 }
 
-const runtime = (): RuntimeFace =>
-  (globalThis as { [key: symbol]: RuntimeFace | undefined })[Symbol.for('limpet.runtime')] ?? {};
+const runtime = (): RuntimeApi =>
+  (globalThis as { [key: symbol]: RuntimeApi | undefined })[Symbol.for('limpet.runtime')] ?? {};
 
 /** This node's name, null outside a cluster. */
 export const nodeName: string | null = process.env.LIMPET_NODE ?? null;
@@ -26,7 +26,7 @@ export const nodeName: string | null = process.env.LIMPET_NODE ?? null;
 export const appVersion: string = process.env.LIMPET_APP_VERSION ?? 'v1';
 
 /** Where the session of `req` lives; parts that are not known are null. */
-export function placeOf(req: Request): Place {
+export function locationOf(req: Request): ShownLocation {
   const place = runtime().placement?.(req) ?? null;
   return {
     node: nodeName,

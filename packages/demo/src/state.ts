@@ -1,8 +1,8 @@
 import type { Request } from 'express';
 import type { AmountStyle } from './money.ts';
-import type { Moved, Seen } from './move.ts';
+import type { LastNode, NodeChange } from './move.ts';
 import type { Summary } from './summary.ts';
-import type { Purse } from './transfer.ts';
+import type { TransferHistory } from './transfer.ts';
 
 export interface Preferences {
   readonly theme: 'auto' | 'light' | 'dark';
@@ -13,36 +13,36 @@ export interface Preferences {
 export const defaultPreferences: Preferences = { theme: 'auto', amounts: 'point', rows: 20 };
 
 /** Everything the demo keeps in a session. Each attribute is replaced whole, never changed in place. */
-export interface Attributes {
+export interface DemoAttributes {
   account?: string;
   summary?: Summary;
-  purse?: Purse;
+  purse?: TransferHistory;
   preferences?: Preferences;
-  seen?: Seen;
-  moved?: Moved;
+  seen?: LastNode;
+  moved?: NodeChange;
   /** Of `npm run load`: who this session is, and how often it was counted up. */
   marker?: string;
   counter?: number;
 }
 
-type Done = (error?: unknown) => void;
-interface Controls {
-  regenerate(done: Done): unknown;
-  destroy(done: Done): unknown;
+type ControlCallback = (error?: unknown) => void;
+interface SessionControls {
+  regenerate(done: ControlCallback): unknown;
+  destroy(done: ControlCallback): unknown;
 }
 
 /** The session that `session()` put on the request. */
-export const sessionOf = (req: Request): Attributes => (req as unknown as { session: Attributes }).session;
+export const sessionOf = (req: Request): DemoAttributes => (req as unknown as { session: DemoAttributes }).session;
 
-const controlsOf = (req: Request): Controls => (req as unknown as { session: Controls }).session;
+const controlsOf = (req: Request): SessionControls => (req as unknown as { session: SessionControls }).session;
 
-const whenDone = (start: (done: Done) => unknown): Promise<void> =>
+const whenDone = (start: (done: ControlCallback) => unknown): Promise<void> =>
   new Promise((resolve, reject) => {
     start((error) => (error ? reject(error) : resolve()));
   });
 
 /** A new id and an empty session: an id known before signing in must not be the one signed in (session fixation). */
-export async function startSession(req: Request): Promise<Attributes> {
+export async function startSession(req: Request): Promise<DemoAttributes> {
   await whenDone((done) => controlsOf(req).regenerate(done));
   return sessionOf(req);
 }

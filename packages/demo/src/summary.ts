@@ -1,4 +1,4 @@
-import type { Entry } from './ledger-lines.ts';
+import type { LedgerEntry } from './ledger-lines.ts';
 
 interface CategorySum {
   readonly category: string;
@@ -13,14 +13,14 @@ export interface Summary {
   /** Largest first. */
   readonly categories: readonly CategorySum[];
   /** Newest first, at most `recentMax`. */
-  readonly recent: readonly Entry[];
+  readonly recent: readonly LedgerEntry[];
 }
 
 /** Bounds what a session keeps of the ledger: 40 entries are about 3 KB. */
 const recentMax = 40;
 
 /** Adds the ledger up. */
-export function summarise(entries: readonly Entry[]): Summary {
+export function summarise(entries: readonly LedgerEntry[]): Summary {
   const sums = new Map<string, CategorySum>();
   for (const { category, cents } of entries) {
     const sum = sums.get(category);

@@ -1,11 +1,11 @@
 #!/usr/bin/env node
-import { Bank } from './tour/bank.ts';
+import { TourCluster } from './tour/bank.ts';
 import { drainUnderLoad, killUnderLoad, meet, restartAll, transferWhileDying } from './tour/chapters.ts';
 import { Customer } from './tour/customer.ts';
-import { Stage, time } from './tour/stage.ts';
+import { TourOutput, time } from './tour/stage.ts';
 
 /** `npm run tour`: a cluster, a customer, and what happens when nodes end, told while it happens. */
-async function main(stage: Stage, bank: Bank): Promise<void> {
+async function main(stage: TourOutput, bank: TourCluster): Promise<void> {
   const from = performance.now();
   stage.line('Limpet keeps sessions in the memory of the processes that run your app, each in two of them.');
   stage.line('This tour ends those processes. All of it happens now, on this machine; every figure is measured.');
@@ -25,8 +25,8 @@ async function main(stage: Stage, bank: Bank): Promise<void> {
     stage.line(`That took ${time(performance.now() - from)}. Now by hand: npm start, sign in, and npm run kill -- n2`);
 }
 
-const stage = new Stage();
-const bank = new Bank();
+const stage = new TourOutput();
+const bank = new TourCluster();
 // Under npm each Ctrl-C arrives twice: the second finds the end under way.
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
   process.on(signal, () => void bank.close().finally(() => process.exit(130)));

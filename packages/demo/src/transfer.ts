@@ -10,45 +10,45 @@ export interface Transfer {
 }
 
 /** What has been transferred since signing in. */
-export interface Purse {
+export interface TransferHistory {
   readonly sentCents: number;
   /** Newest first, at most `transfersMax`; a key is remembered as long as its transfer. */
   readonly transfers: readonly Transfer[];
 }
 
-export const emptyPurse: Purse = { sentCents: 0, transfers: [] };
+export const emptyTransferHistory: TransferHistory = { sentCents: 0, transfers: [] };
 export const transfersMax = 50;
 
-export interface TransferWish {
+export interface TransferRequest {
   readonly key: string;
   readonly payee: string;
   readonly cents: number;
 }
 
 export type TransferDecision =
-  | { readonly kind: 'made'; readonly purse: Purse; readonly transfer: Transfer }
+  | { readonly kind: 'made'; readonly purse: TransferHistory; readonly transfer: Transfer }
   | { readonly kind: 'repeated'; readonly transfer: Transfer }
   | { readonly kind: 'refused'; readonly status: 409 | 422; readonly why: string };
 
 /** What becomes of a transfer; `id` names it if it is made. Synchronous, so that no other request comes in between. */
 export function decideTransfer(
-  purse: Purse,
+  purse: TransferHistory,
   openingCents: number,
-  wish: TransferWish,
+  request: TransferRequest,
   made: { readonly id: string; readonly at: number },
 ): TransferDecision {
-  const earlier = purse.transfers.find((transfer) => transfer.key === wish.key);
-  if (earlier && (earlier.payee !== wish.payee || earlier.cents !== wish.cents))
+  const earlier = purse.transfers.find((transfer) => transfer.key === request.key);
+  if (earlier && (earlier.payee !== request.payee || earlier.cents !== request.cents))
     return { kind: 'refused', status: 422, why: 'this Idempotency-Key was used for another transfer' };
   if (earlier) return { kind: 'repeated', transfer: earlier };
-  if (wish.cents > openingCents - purse.sentCents)
+  if (request.cents > openingCents - purse.sentCents)
     return { kind: 'refused', status: 409, why: 'the balance is smaller than that' };
-  const transfer: Transfer = { ...wish, ...made };
+  const transfer: Transfer = { ...request, ...made };
   return {
     kind: 'made',
     transfer,
     purse: {
-      sentCents: purse.sentCents + wish.cents,
+      sentCents: purse.sentCents + request.cents,
       transfers: [transfer, ...purse.transfers].slice(0, transfersMax),
     },
   };

@@ -2,10 +2,10 @@ import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { LimpetError } from '@limpet/core';
-import { ownFiles } from './own-files.ts';
+import { packageFiles } from './own-files.ts';
 
 /** One installed copy of the package. */
-export interface Copy {
+export interface Installation {
   readonly folder: string;
   readonly version: string;
   /** Copies with the same number understand each other's worker and supervisor; null: none stated. */
@@ -14,7 +14,7 @@ export interface Copy {
   readonly preload: string | null;
 }
 
-export interface ChosenCopy {
+export interface ChosenInstallation {
   /** The file of the app's own copy that makes a worker of a process; null: the command's own. */
   readonly preload: string | null;
   /** One line for the operator when the versions differ. */
@@ -22,13 +22,13 @@ export interface ChosenCopy {
 }
 
 /** The copy this command belongs to. */
-export const ownCopy = (): Copy => readCopy(ownFiles.manifest);
+export const ownInstallation = (): Installation => readCopy(packageFiles.manifest);
 
 /**
  * The copy whose code runs inside the workers: the one the app itself would import, so that its `session()` and the
  * worker's runtime are the same code. Throws LIMPET_OTHER_COPY when that one does not understand this command.
  */
-export function chooseCopy(appFile: string, own: Copy): ChosenCopy {
+export function chooseInstallation(appFile: string, own: Installation): ChosenInstallation {
   const found = findCopy(appFile);
   if (found === null || found.preload === own.preload) return { preload: null, note: null };
   if (found.contract !== own.contract || found.preload === null) {
@@ -46,7 +46,7 @@ export function chooseCopy(appFile: string, own: Copy): ChosenCopy {
   return { preload: found.preload, note };
 }
 
-function findCopy(appFile: string): Copy | null {
+function findCopy(appFile: string): Installation | null {
   // Node resolves imports from the real file: a linked app file finds what lies next to its target.
   const require = createRequire(realpathSync(appFile));
   try {
@@ -59,7 +59,7 @@ function findCopy(appFile: string): Copy | null {
   }
 }
 
-function readCopy(path: string): Copy {
+function readCopy(path: string): Installation {
   const folder = dirname(realpathSync(path));
   const found = JSON.parse(readFileSync(path, 'utf8'));
   const preload = found.exports?.['./preload']?.default;

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { chooseCopy, ownCopy } from './app-copy.ts';
+import { chooseInstallation, ownInstallation } from './app-copy.ts';
 import { resolveAppFile } from './app-file.ts';
 
 let folder = '';
@@ -62,8 +62,11 @@ test('app file: TypeScript: natively where node does it, else by the tsx of the 
 });
 
 test('copy: the app has none, or the same: the own one is used', () => {
-  expect(chooseCopy(write('app.mjs'), ownCopy())).toEqual({ preload: null, note: null });
-  expect(chooseCopy(new URL(import.meta.url).pathname, ownCopy())).toEqual({ preload: null, note: null });
+  expect(chooseInstallation(write('app.mjs'), ownInstallation())).toEqual({ preload: null, note: null });
+  expect(chooseInstallation(new URL(import.meta.url).pathname, ownInstallation())).toEqual({
+    preload: null,
+    note: null,
+  });
 });
 
 test('copy: the app has its own: it is used, another version is said', () => {
@@ -79,12 +82,12 @@ test('copy: the app has its own: it is used, another version is said', () => {
         exports: { './preload': { default: './dist/preload.js' }, './package.json': './package.json' },
       }),
     );
-  const own = ownCopy();
+  const own = ownInstallation();
   manifest(own.version, own.contract);
-  expect(chooseCopy(app, own)).toMatchObject({ preload, note: null });
+  expect(chooseInstallation(app, own)).toMatchObject({ preload, note: null });
   manifest('0.0.9', own.contract);
-  expect(chooseCopy(app, own).note).toContain(`the app's own limpet 0.0.9`);
+  expect(chooseInstallation(app, own).note).toContain(`the app's own limpet 0.0.9`);
   manifest('0.0.9', 99);
-  expect(() => chooseCopy(app, own)).toThrow(join(folder, 'node_modules/limpet'));
-  expect(() => chooseCopy(app, own)).toThrow(own.folder);
+  expect(() => chooseInstallation(app, own)).toThrow(join(folder, 'node_modules/limpet'));
+  expect(() => chooseInstallation(app, own)).toThrow(own.folder);
 });

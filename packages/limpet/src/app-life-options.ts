@@ -2,7 +2,7 @@ import type { Option } from './option.ts';
 import { duration, paths, sizeOrAny, toggle, whole } from './option-readers.ts';
 
 /** How the processes of the app begin, are looked after and end. Sizes are bytes, times milliseconds. */
-export interface AppLifeSettings {
+export interface LifecycleSettings {
   readonly watch: boolean;
   readonly watchIgnore: readonly string[];
   readonly maxMemory: number;
@@ -17,7 +17,7 @@ const second = 1000;
 const mib = 1024 ** 2;
 
 /** The part of the options table that people coming from pm2 look for first. */
-export const appLifeOptions: { readonly [K in keyof AppLifeSettings]: Option<AppLifeSettings[K]> } = {
+export const lifecycleOptions: { readonly [K in keyof LifecycleSettings]: Option<LifecycleSettings[K]> } = {
   watch: {
     reader: toggle,
     byDefault: 'false',

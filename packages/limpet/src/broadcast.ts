@@ -16,7 +16,7 @@ const reportEveryMs = 10_000;
 
 const topic = 'broadcast';
 
-interface Parcel {
+interface BroadcastMessage {
   readonly channel: string;
   readonly bytes: Encoded;
 }
@@ -32,15 +32,15 @@ class Broadcast {
 
   constructor() {
     // Also where the app only publishes: this opens the links.
-    this.#peers?.receive(topic, (parcel) => this.#deliver(parcel as Parcel));
+    this.#peers?.receive(topic, (envelope) => this.#deliver(envelope as BroadcastMessage));
   }
 
   publish(channel: string, message: unknown): void {
     const bytes = encodeMessage(channel, message);
-    const parcel: Parcel = { channel, bytes };
-    this.#peers?.send(topic, parcel);
+    const envelope: BroadcastMessage = { channel, bytes };
+    this.#peers?.send(topic, envelope);
     // Not a microtask: listeners that publish again would keep the process from everything else.
-    if (this.#channels.has(channel)) setImmediate(() => this.#deliver(parcel));
+    if (this.#channels.has(channel)) setImmediate(() => this.#deliver(envelope));
   }
 
   subscribe(channel: string, run: (message: unknown) => unknown): () => void {
@@ -53,7 +53,7 @@ class Broadcast {
     };
   }
 
-  #deliver({ channel, bytes }: Parcel): void {
+  #deliver({ channel, bytes }: BroadcastMessage): void {
     const subscriptions = this.#channels.get(channel);
     if (subscriptions === undefined) return;
     const message = decode(bytes);

@@ -1,8 +1,8 @@
 import { didYouMean, type ErrorCode, LimpetError } from '@limpet/core';
-import { ownCopy } from './app-copy.ts';
+import { ownInstallation } from './app-copy.ts';
 import { type FlagKind, parseArguments } from './arguments.ts';
 import { assertPlatform } from './assert-platform.ts';
-import type { Call, Command, ExitCode } from './command.ts';
+import type { Command, ExitCode, Invocation } from './command.ts';
 import { canary } from './commands/canary.ts';
 import { check } from './commands/check.ts';
 import { compare } from './commands/compare.ts';
@@ -30,7 +30,7 @@ import { weight } from './commands/weight.ts';
 import { why } from './commands/why.ts';
 import { formatCommandHelp, formatHelp } from './help.ts';
 import { flagOf, options } from './options.ts';
-import type { Reader } from './reader.ts';
+import type { OptionReader } from './reader.ts';
 import { formatError, openScreen, printableLines, type Screen } from './screen.ts';
 
 export const commands: readonly Command[] = [
@@ -85,12 +85,14 @@ export async function main(argv: readonly string[]): Promise<ExitCode> {
 async function runCommand(argv: readonly string[], screen: Screen): Promise<ExitCode> {
   const [name = 'help', ...others] = argv;
   if (name === '--version' || name === '-v') {
-    screen.out(ownCopy().version);
+    screen.out(ownInstallation().version);
     return 0;
   }
   if (name === 'help' || name === '--help' || name === '-h') {
     const [about] = others;
-    screen.page(about === undefined ? formatHelp(commands, ownCopy().version) : formatCommandHelp(findCommand(about)));
+    screen.page(
+      about === undefined ? formatHelp(commands, ownInstallation().version) : formatCommandHelp(findCommand(about)),
+    );
     return 0;
   }
   const call = readCommandLine(argv);
@@ -104,7 +106,7 @@ async function runCommand(argv: readonly string[], screen: Screen): Promise<Exit
 
 /** What `argv` asks for, and all that is wrong with it but the values of options. Throws LIMPET_USAGE for an unknown command. */
 export function readCommandLine([name = 'help', ...others]: readonly string[]): Pick<
-  Call,
+  Invocation,
   'words' | 'flags' | 'rest' | 'problems'
 > & { readonly command: Command } {
   const command = findCommand(name);
@@ -136,7 +138,7 @@ function knownFlags(command: Command): ReadonlyMap<string, FlagKind> {
   ]);
 }
 
-const kindOf = ({ isSwitch, isVerbatim, repeatable }: Reader<unknown>): FlagKind =>
+const kindOf = ({ isSwitch, isVerbatim, repeatable }: OptionReader<unknown>): FlagKind =>
   isSwitch ? 'toggle' : isVerbatim ? 'verbatim' : repeatable ? 'values' : 'value';
 
 function report(error: unknown, asJson: boolean, screen: Screen): ExitCode {

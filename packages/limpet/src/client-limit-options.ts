@@ -1,4 +1,4 @@
-import { type ClientLimits, headBytesMost } from '@limpet/core';
+import { type ClientLimits, headBytesCeiling } from '@limpet/core';
 import type { Option } from './option.ts';
 import { duration, durationOrNever, networks, size, sizeOrAny, whole } from './option-readers.ts';
 
@@ -31,7 +31,7 @@ const hour = 3_600_000;
 /** The part of the options table that is about clients. Defaults are those of core/client-limits.ts; a test keeps them equal. */
 export const clientLimitOptions: { readonly [K in keyof ClientLimitSettings]: Option<ClientLimitSettings[K]> } = {
   headBytes: {
-    reader: size(kib, headBytesMost),
+    reader: size(kib, headBytesCeiling),
     byDefault: '64k',
     means: 'Head of a request, all its lines. Larger: 431.',
     effect: 'Larger: more cookies fit, more memory for each connection.',
@@ -44,13 +44,13 @@ export const clientLimitOptions: { readonly [K in keyof ClientLimitSettings]: Op
     effect: 'More: more work before a request is refused.',
   },
   cookieBytes: {
-    reader: size(256, headBytesMost),
+    reader: size(256, headBytesCeiling),
     byDefault: '48k',
     means: 'Cookies of a request together. Larger: 431.',
     effect: 'Larger: clients that were given too many cookies are served for longer.',
   },
   targetBytes: {
-    reader: size(64, headBytesMost),
+    reader: size(64, headBytesCeiling),
     byDefault: '8k',
     means: 'Target of a request: path and query. Longer: 414.',
     effect: 'It counts for the head, too.',
@@ -141,7 +141,7 @@ export const clientLimitOptions: { readonly [K in keyof ClientLimitSettings]: Op
     effect: 'Longer: slower reports and exports are answered; a request that hangs is held for longer.',
   },
   answerHeadBytes: {
-    reader: size(kib, headBytesMost),
+    reader: size(kib, headBytesCeiling),
     byDefault: '256k',
     means: 'Header lines of an answer together. Larger: 502.',
     effect: 'Larger: more cookies can be set at once; many browsers and proxies refuse more than 256k.',

@@ -3,9 +3,9 @@ import type { ClusterEvent } from '@limpet/supervisor';
 import { formatAdoption, formatDifferences, formatReload } from './format-adoption.ts';
 import { type BannerFacts, formatBanner, formatReady } from './format-banner.ts';
 import { formatDeath, formatReason, ms } from './format-death.ts';
-import { formatKept } from './format-kept.ts';
+import { formatPersistence } from './format-kept.ts';
 import type { LineWriter } from './line-writer.ts';
-import { formatOwnLine, readOwnLine } from './own-line.ts';
+import { formatBalancerLogLine, parseBalancerLogLine } from './own-line.ts';
 import { formatError, type Screen } from './screen.ts';
 import { StartProgress } from './start-progress.ts';
 
@@ -56,8 +56,8 @@ export function openPrettyLog(
 
 /** A line that a process has written, with its name in front, ready to be printed. */
 export function formatOutput(node: string, line: string, screen: Pick<Screen, 'paint'>): string {
-  const own = readOwnLine({ node, line });
-  return `${nameOf(node, screen)} ${printable(own === null ? line : formatOwnLine(own))}`;
+  const own = parseBalancerLogLine({ node, line });
+  return `${nameOf(node, screen)} ${printable(own === null ? line : formatBalancerLogLine(own))}`;
 }
 
 function nameOf(node: string, screen: Pick<Screen, 'paint'>): string {
@@ -104,9 +104,9 @@ function formatEvent(
       return [screen.paint(event.change === 'up' || event.change === 'readmitted' ? 'green' : 'yellow', event.message)];
     case 'sessions-loaded':
     case 'sessions-saved':
-      return [printable(formatKept(event) ?? '')];
+      return [printable(formatPersistence(event) ?? '')];
     case 'sessions-set-aside':
-      return [screen.paint('red', formatKept(event) ?? '')];
+      return [screen.paint('red', formatPersistence(event) ?? '')];
     case 'warning':
       return [screen.paint('yellow', `warning: ${event.message}`)];
     case 'stopping':

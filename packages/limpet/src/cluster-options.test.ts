@@ -8,7 +8,7 @@ function nodeStickiness(flags: Readonly<Record<string, string>>) {
   const { settings, origins } = resolveOptions({ flags: given, environment: {}, file: null, folder: '/a' });
   const entry = new URL('file:///a/balancer.js');
   const isStickinessGiven = origins.stickiness !== 'default';
-  const start = { app: null, balancerEntry: entry, dashboard: entry, drillDoor: null, isStickinessGiven };
+  const start = { app: null, balancerEntry: entry, dashboard: entry, drillEndpoint: null, isStickinessGiven };
   return planCluster(settings, start).nodeStickiness;
 }
 

@@ -12,7 +12,7 @@ export interface ResolvedStart {
   /** Folder of the page on the admin port. */
   readonly dashboard: URL;
   /** Where a drill's operations stand before the app; null: nowhere. */
-  readonly drillDoor: string | null;
+  readonly drillEndpoint: string | null;
   /** The operator has said how users are held. Else an app's nodes hold them by what its answers show. */
   readonly isStickinessGiven: boolean;
 }
@@ -32,7 +32,7 @@ export const tlsPairs = ({ tlsCert, tlsKey }: Pick<Settings, 'tlsCert' | 'tlsKey
 
 /** The supervisor's options out of ours. */
 export function planCluster(settings: Settings, resolved: ResolvedStart): ClusterOptions {
-  const { app, balancerEntry, dashboard, drillDoor, isStickinessGiven } = resolved;
+  const { app, balancerEntry, dashboard, drillEndpoint, isStickinessGiven } = resolved;
   return {
     app: app && {
       ...app,
@@ -86,7 +86,7 @@ export function planCluster(settings: Settings, resolved: ResolvedStart): Cluste
     orphanMs: settings.orphanTimeout,
     logLevel: settings.logLevel,
     accessLog: settings.accessLog === 'off' ? null : { format: settings.accessLog, sample: settings.accessLogSample },
-    drillDoor,
+    drillEndpoint,
     besides: { watch: settings.watch, watchIgnore: settings.watchIgnore, maxMemory: settings.maxMemory },
   };
 }

@@ -6,10 +6,10 @@ import type { Repository } from '@limpet/core';
 import type { Cluster, ClusterEvent } from '@limpet/supervisor';
 import { resolveAppFile } from './app-file.ts';
 import { assertPlatform } from './assert-platform.ts';
-import { Attendance } from './attend/attend.ts';
+import { AutoRestart } from './attend/attend.ts';
 import { readEnvFiles } from './env-file.ts';
 import type { Settings } from './options.ts';
-import { openPlanner, type Wanted, withoutKnown } from './plan-start.ts';
+import { openPlanner, type StartRequest, withoutKnown } from './plan-start.ts';
 import { findAppProblems, planPools } from './pools/plan-pools.ts';
 import { refuseProblems, resolveOptions } from './resolve-options.ts';
 
@@ -59,16 +59,20 @@ export async function startCluster(options: StartOptions): Promise<RunningCluste
   assertPlatform(process.platform);
   const { app, args = [], env = {}, signal, onEvent = () => {}, ...values } = options;
   const wanted = await readWanted(app, env, values);
-  const planner = await openPlanner(wanted, { args, folder: process.cwd(), drillDoor: null });
+  const planner = await openPlanner(wanted, { args, folder: process.cwd(), drillEndpoint: null });
   const warn = (message: string): void => onEvent({ kind: 'warning', message });
   if (planner.note !== null) warn(planner.note);
   const { startCluster: start } = await import('@limpet/supervisor');
   const cluster = await start(planner.plan(wanted), onEvent, signal);
-  if (wanted.app !== null) new Attendance(cluster, wanted.app.file, warn).follow(wanted.settings);
+  if (wanted.app !== null) new AutoRestart(cluster, wanted.app.file, warn).follow(wanted.settings);
   return cluster;
 }
 
-async function readWanted(app: string | undefined, env: Wanted['env'], values: ConfigurationValues): Promise<Wanted> {
+async function readWanted(
+  app: string | undefined,
+  env: StartRequest['env'],
+  values: ConfigurationValues,
+): Promise<StartRequest> {
   const folder = process.cwd();
   const file = { path: 'the options of startCluster', folder, values };
   const { settings, origins, problems } = resolveOptions({ flags: new Map(), environment: {}, file, folder });

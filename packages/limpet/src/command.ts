@@ -13,7 +13,7 @@ export interface CommandFlag {
 }
 
 /** What a command was called with. */
-export interface Call {
+export interface Invocation {
   readonly words: readonly string[];
   readonly flags: ReadonlyMap<string, readonly string[]>;
   readonly rest: readonly string[];
@@ -37,7 +37,7 @@ export interface Command {
   readonly options: readonly OptionName[];
   readonly flags: readonly CommandFlag[];
   readonly examples: readonly (readonly [string, string])[];
-  run(call: Call): Promise<ExitCode>;
+  run(call: Invocation): Promise<ExitCode>;
 }
 
 export const jsonFlag: CommandFlag = {
@@ -48,13 +48,13 @@ export const jsonFlag: CommandFlag = {
 };
 
 /** A command that takes longer than this says what it waits for. */
-const patienceMs = 1_000;
+const timeoutMs = 1_000;
 
 /** Gives what comes of `work`; people at a terminal are told what it waits for when that takes longer than a second. */
-export async function waitFor<T>({ screen }: Call, what: string, work: Promise<T>): Promise<T> {
+export async function waitFor<T>({ screen }: Invocation, what: string, work: Promise<T>): Promise<T> {
   const timer = setTimeout(() => {
     if (screen.isTerminal) screen.err('', screen.paint('dim', `waiting for ${what} …`));
-  }, patienceMs);
+  }, timeoutMs);
   try {
     return await work;
   } finally {
@@ -66,6 +66,6 @@ export async function waitFor<T>({ screen }: Call, what: string, work: Promise<T
 export const clientOptions: readonly OptionName[] = ['runDir', 'config'];
 
 /** The run directory, the one thing a command needs to find its cluster. */
-export async function findRunDir(call: Call): Promise<Settings['runDir']> {
+export async function findRunDir(call: Invocation): Promise<Settings['runDir']> {
   return (await loadSettings(call, clientOptions)).settings.runDir;
 }

@@ -3,7 +3,7 @@ import { dirname, extname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { LimpetError } from '@limpet/core';
 import { parseJson } from './json-text.ts';
-import { findLine, type KeyPlace } from './key-names.ts';
+import { findLine, type KeyPosition } from './key-names.ts';
 import { readText } from './text-file.ts';
 
 export interface ConfigFile {
@@ -17,7 +17,7 @@ export interface ConfigFile {
 
 type LineOf = (keys: readonly string[]) => number | null;
 
-interface Loaded {
+interface ParsedConfig {
   readonly values: unknown;
   readonly lineOf?: LineOf;
 }
@@ -57,7 +57,7 @@ function findUsual(folder: string): readonly string[] {
     .filter((path) => existsSync(path));
 }
 
-async function load(path: string): Promise<Loaded> {
+async function load(path: string): Promise<ParsedConfig> {
   if (!existsSync(path)) throw refuse(path, 'there is no such file');
   const kind = extname(path).toLowerCase();
   try {
@@ -78,7 +78,7 @@ async function load(path: string): Promise<Loaded> {
   throw refuse(path, 'its name must end in .yaml, .json or .mjs');
 }
 
-async function parseYaml(text: string): Promise<Loaded> {
+async function parseYaml(text: string): Promise<ParsedConfig> {
   // Loaded only for those who have such a file.
   const { isAlias, isMap, isScalar, isSeq, LineCounter, parseDocument } = await import('yaml');
   const lines = new LineCounter();
@@ -88,7 +88,7 @@ async function parseYaml(text: string): Promise<Loaded> {
   // Behind the first line stands the place once more, drawn.
   if (problems.length > 0) throw new Error(problems.map(({ message }) => message.split(/:?\n/, 1)[0]).join('; '));
   // Looked up only when a line is wanted: aliases in aliases would make a huge table.
-  const placesIn = (node: unknown): readonly KeyPlace[] => {
+  const placesIn = (node: unknown): readonly KeyPosition[] => {
     if (isAlias(node)) return placesIn(node.resolve(document));
     if (!isMap(node)) return [];
     const pairs = node.items.flatMap(({ key, value }) => (isScalar(key) ? [{ key, value }] : []));

@@ -1,8 +1,8 @@
 import type { ClusterEvent } from '@limpet/supervisor';
 import { expect, test } from 'vitest';
 import type { ClusterLog } from './cluster-log.ts';
-import { restrain } from './event-level.ts';
-import { formatOwnLine, readOwnLine } from './own-line.ts';
+import { filterByLevel } from './event-level.ts';
+import { formatBalancerLogLine, parseBalancerLogLine } from './own-line.ts';
 
 const events: readonly ClusterEvent[] = [
   { kind: 'stopping' },
@@ -28,7 +28,7 @@ test.each([
   ['error', ['node-failed', 'output']],
 ] as const)('log level %s: this and what is worse, and every line of the app', (level, expected) => {
   const { log, said } = record();
-  const restrained = restrain(log, level);
+  const restrained = filterByLevel(log, level);
   for (const event of events) restrained.event(event);
   restrained.note('a note');
   expect(said).toEqual(expected);
@@ -36,7 +36,7 @@ test.each([
 
 test('log level: a reload changes it', () => {
   const { log, said } = record();
-  const restrained = restrain(log, 'error');
+  const restrained = filterByLevel(log, 'error');
   const change = { option: 'logLevel', running: 'error', given: 'info', takes: 'now' } as const;
   restrained.event({ kind: 'reloaded', differences: [change] });
   restrained.event({ kind: 'stopping' });
@@ -46,9 +46,9 @@ test('log level: a reload changes it', () => {
 test("a balancer's own line: for people its words, what else it prints as it is, and an app's JSON is the app's", () => {
   const line =
     '{"level":"warn","time":"2026-12-17T20:00:00.000Z","request":"ab","node":"n2","err":{"message":"gone"},"msg":"refused"}';
-  const own = readOwnLine({ node: 'b1', line });
+  const own = parseBalancerLogLine({ node: 'b1', line });
   expect(own?.level).toBe('warn');
-  expect(own && formatOwnLine(own)).toBe('refused (request ab, node n2, err gone)');
-  expect(readOwnLine({ node: 'b1', line: '{ half' })).toBeNull();
-  expect(readOwnLine({ node: 'n1', line })).toBeNull();
+  expect(own && formatBalancerLogLine(own)).toBe('refused (request ab, node n2, err gone)');
+  expect(parseBalancerLogLine({ node: 'b1', line: '{ half' })).toBeNull();
+  expect(parseBalancerLogLine({ node: 'n1', line })).toBeNull();
 });

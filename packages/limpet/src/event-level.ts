@@ -25,7 +25,7 @@ export function levelOf(event: ClusterEvent): LogLevel {
 const order: readonly LogLevel[] = ['debug', 'info', 'warn', 'error'];
 
 /** The log without what is less than this, or than a reload says later. What the app prints is for the app to choose. */
-export function restrain(log: ClusterLog, level: LogLevel): ClusterLog {
+export function filterByLevel(log: ClusterLog, level: LogLevel): ClusterLog {
   let least = order.indexOf(level);
   const isSaid = (what: LogLevel): boolean => order.indexOf(what) >= least;
   return {

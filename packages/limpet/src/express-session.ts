@@ -32,12 +32,12 @@ export function limpet(options?: SchemaOptions): LimpetOptions {
 }
 
 /** A request as express-session has it; in `load` there is nothing else to it. */
-interface WithSession {
+interface ExpressSessionRequest {
   sessionID: string;
   session?: Session & SessionData;
 }
 
-type Generate = (req: WithSession) => void;
+type Generate = (req: ExpressSessionRequest) => void;
 
 /** The store with the methods that express-session's own base class would bring, so that its package is not needed here. */
 class LimpetStore extends SessionStore {
@@ -62,12 +62,12 @@ class LimpetStore extends SessionStore {
     };
   }
 
-  regenerate(req: WithSession, callback: (error?: unknown) => void): void {
+  regenerate(req: ExpressSessionRequest, callback: (error?: unknown) => void): void {
     this.#generate(req);
     callback();
   }
 
-  createSession(req: WithSession, { cookie, ...attributes }: StoredSession): Session & SessionData {
+  createSession(req: ExpressSessionRequest, { cookie, ...attributes }: StoredSession): Session & SessionData {
     this.#restored = req;
     try {
       this.#generate(req);
@@ -89,7 +89,10 @@ class LimpetStore extends SessionStore {
     this.get(sid, (error, stored) => {
       if (error || !stored) callback(error);
       else
-        callback(null, this.createSession({ sessionID: sid, sessionStore: this, headers: {} } as WithSession, stored));
+        callback(
+          null,
+          this.createSession({ sessionID: sid, sessionStore: this, headers: {} } as ExpressSessionRequest, stored),
+        );
     });
   }
 }

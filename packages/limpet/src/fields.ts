@@ -2,7 +2,7 @@ import { didYouMean } from '@limpet/core';
 import { nameValues } from './key-names.ts';
 import type { Option } from './option.ts';
 import { formatDuration, formatSize } from './quantities.ts';
-import type { Inside, Part, Problem, Reader, Schema } from './reader.ts';
+import type { NestedResult, NestedValue, OptionReader, Problem, Schema } from './reader.ts';
 
 /** One key of an object inside a value: described like an option. */
 export interface Field<T> extends Option<T> {
@@ -18,7 +18,7 @@ export interface Fallback {
   readonly values: Readonly<Record<string, unknown>>;
 }
 
-export interface Reading<T> extends Inside {
+export interface FieldsResult<T> extends NestedResult {
   /** Undefined when there are problems. */
   readonly value: T | undefined;
 }
@@ -29,7 +29,7 @@ export function readFields<T extends object>(
   written: Readonly<Record<string, unknown>>,
   folder: string,
   fallbacks: readonly Fallback[] = [],
-): Reading<T> {
+): FieldsResult<T> {
   const names = Object.keys(fields) as (keyof T & string)[];
   const own = nameValues(written, names);
   const problems: Problem[] = [
@@ -39,7 +39,7 @@ export function readFields<T extends object>(
     })),
     ...own.repeated.map(({ key, first }) => ({ path: [key], says: ` is the same key as ${first}: keep one of them` })),
   ];
-  const parts: Part[] = [];
+  const parts: NestedValue[] = [];
   const values: Partial<Record<keyof T, unknown>> = {};
   for (const name of names) {
     const { reader, byDefault, isRequired } = fields[name];
@@ -68,12 +68,12 @@ function choose(name: string, own: unknown, fallbacks: readonly Fallback[], byDe
 
 /** The single values of one that has been read; `origin` is that of the whole. */
 export function partsOf(
-  reader: Reader<unknown>,
+  reader: OptionReader<unknown>,
   written: unknown,
   folder: string,
   value: unknown,
   origin: string | null,
-): readonly Part[] {
+): readonly NestedValue[] {
   const inside = reader.inspect?.(written, folder).parts ?? [];
   return inside.length === 0
     ? [{ path: [], text: spell(reader, value), origin }]
@@ -81,7 +81,7 @@ export function partsOf(
 }
 
 /** A value as one would write it; `-` where there is none. */
-function spell({ placeholder }: Reader<unknown>, value: unknown): string {
+function spell({ placeholder }: OptionReader<unknown>, value: unknown): string {
   if (value === null) return '-';
   if (Array.isArray(value)) return value.join(' ') || '-';
   if (typeof value !== 'number' || value === 0) return String(value);
@@ -94,7 +94,7 @@ export const under = <P extends { readonly path: readonly string[] }>(name: stri
   all.map((one) => ({ ...one, path: [name, ...one.path] }));
 
 /** What is wrong with a value that its reader has refused. */
-export function findProblems(reader: Reader<unknown>, written: unknown, folder: string): readonly Problem[] {
+export function findProblems(reader: OptionReader<unknown>, written: unknown, folder: string): readonly Problem[] {
   const inside = reader.inspect?.(written, folder).problems ?? [];
   if (inside.length > 0) return inside;
   const explained = reader.explain?.(written) ?? [];
@@ -130,11 +130,11 @@ interface ShapeTable<T extends object, P> {
 export interface Shape<P> {
   readonly fields: Readonly<Record<string, Field<unknown>>>;
   readonly schema: Schema;
-  read(written: unknown, folder: string): Reading<P>;
+  read(written: unknown, folder: string): FieldsResult<P>;
 }
 
 export function shape<T extends object, P>({ fields, main, allowed, judge, plan }: ShapeTable<T, P>): Shape<P> {
-  const refuse = (says: string): Reading<P> => ({ value: undefined, parts: [], problems: [{ path: [], says }] });
+  const refuse = (says: string): FieldsResult<P> => ({ value: undefined, parts: [], problems: [{ path: [], says }] });
   return {
     fields,
     schema: schemaOf(fields),

@@ -3,13 +3,13 @@ import { LimpetError } from '@limpet/core';
 import { tlsPairs } from './cluster-options.ts';
 import { readEnvFiles } from './env-file.ts';
 import { planPools } from './pools/plan-pools.ts';
-import type { Resolved } from './resolve-options.ts';
+import type { ResolvedOptions } from './resolve-options.ts';
 
 /** Options that name files. */
 const fileOptions = ['secretFile', 'tlsCert', 'tlsKey', 'upstreamCa', 'envFile'] as const;
 
 /** Why a start would refuse the files and packages that the settings name: all reasons, each with the place of its option. Starts nothing. */
-export async function findStartProblems({ settings, placeOf }: Resolved): Promise<readonly string[]> {
+export async function findStartProblems({ settings, placeOf }: ResolvedOptions): Promise<readonly string[]> {
   const { findFileErrors } = await import('@limpet/supervisor');
   const { runDir, secretFile, envFile, store } = settings;
   const errors = [

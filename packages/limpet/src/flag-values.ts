@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { LimpetError } from '@limpet/core';
-import type { Call, CommandFlag } from './command.ts';
+import type { CommandFlag, Invocation } from './command.ts';
 import { flagOf, type OptionName } from './options.ts';
-import type { Reader } from './reader.ts';
+import type { OptionReader } from './reader.ts';
 
 /** A flag of one command that is a whole number. */
 export interface NumberFlag {
@@ -18,7 +18,7 @@ export const describeNumbers = (numbers: Readonly<Record<string, NumberFlag>>): 
   Object.entries(numbers).map(([flag, { means }]) => ({ flag, kind: 'value', placeholder: '<number>', means }));
 
 /** The number that was given, or the default; what is wrong with it is added to `problems`. */
-export function readNumber(call: Call, flag: string, numberFlag: NumberFlag, problems: string[]): number {
+export function readNumber(call: Invocation, flag: string, numberFlag: NumberFlag, problems: string[]): number {
   const { byDefault, least, most } = numberFlag;
   const written = call.flags.get(flag)?.[0];
   const value = written === undefined ? (byDefault ?? least) : Number(written);
@@ -29,7 +29,7 @@ export function readNumber(call: Call, flag: string, numberFlag: NumberFlag, pro
 }
 
 /** What the flag says, read as an option of the cluster would be; `byDefault` without it. Throws LIMPET_USAGE. */
-export function readFlag<T>(call: Call, flag: string, reader: Reader<T>, byDefault: T): T {
+export function readFlag<T>(call: Invocation, flag: string, reader: OptionReader<T>, byDefault: T): T {
   const written = call.flags.get(flag)?.[0];
   const value = written === undefined ? byDefault : reader.read(written, call.folder);
   if (value !== undefined) return value;
@@ -37,21 +37,21 @@ export function readFlag<T>(call: Call, flag: string, reader: Reader<T>, byDefau
 }
 
 /** Paths of the app that a command is to ask for. */
-export function readPaths(call: Call, problems: string[]): readonly string[] {
+export function readPaths(call: Invocation, problems: string[]): readonly string[] {
   const paths = call.flags.get('--path') ?? [];
   for (const path of paths) if (!path.startsWith('/')) problems.push(`--path is ${path}: a path begins with /`);
   return paths;
 }
 
 /** The flags of `limpet start` that were given, for a cluster that the command starts itself. */
-export const passOn = (call: Call, names: readonly OptionName[]): readonly string[] =>
+export const passOn = (call: Invocation, names: readonly OptionName[]): readonly string[] =>
   names.flatMap((name) => {
     const given = call.flags.get(flagOf(name));
     return given === undefined ? [] : [flagOf(name), given.join(',')];
   });
 
 /** The file of `--report`, null without one. Said before the minutes that the report takes: where it could not be written. */
-export function readReportFile(call: Call, problems: string[]): string | null {
+export function readReportFile(call: Invocation, problems: string[]): string | null {
   const written = call.flags.get('--report')?.[0];
   if (written === undefined) return null;
   const file = resolve(call.folder, written);

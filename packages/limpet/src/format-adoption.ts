@@ -3,23 +3,23 @@ import { count } from './format-banner.ts';
 import { flagOf, options } from './options.ts';
 import { formatDuration, formatSize } from './quantities.ts';
 
-type Adopted = ClusterEvent & { readonly kind: 'adopted' };
-type Difference = Adopted['differences'][number];
+type AdoptedEvent = ClusterEvent & { readonly kind: 'adopted' };
+type ShownDifference = AdoptedEvent['differences'][number];
 
 /** `took over 3 nodes and 1 balancer whose supervisor was gone`. */
-export function formatAdoption({ nodes, balancers }: Adopted): string {
+export function formatAdoption({ nodes, balancers }: AdoptedEvent): string {
   const workers = nodes.length === 0 ? '' : `${count(nodes.length, 'node')} and `;
   return `took over ${workers}${count(balancers.length, 'balancer')} whose supervisor was gone`;
 }
 
-const remedies: { readonly [takes in Difference['takes']]: string } = {
+const remedies: { readonly [takes in ShownDifference['takes']]: string } = {
   now: 'in force now',
   restart: 'in force for each node at its next start: limpet restart --rolling',
   scale: 'as before until: limpet scale',
   stop: 'as before until: limpet stop, limpet start',
 };
 
-const reloads: { readonly [takes in Difference['takes']]: string } = {
+const reloads: { readonly [takes in ShownDifference['takes']]: string } = {
   now: 'in force now',
   restart: 'the nodes are started anew, one after the other',
   scale: 'nodes join or leave now',
@@ -27,17 +27,17 @@ const reloads: { readonly [takes in Difference['takes']]: string } = {
 };
 
 /** What this start asked for and the running cluster does not have: one line each, and what to do. */
-export const formatDifferences = (differences: readonly Difference[]): readonly string[] =>
+export const formatDifferences = (differences: readonly ShownDifference[]): readonly string[] =>
   differences.map((difference) => `${formatChange(difference)}; ${remedies[difference.takes]}`);
 
 /** What came of reading the configuration again. */
-export function formatReload(differences: readonly Difference[]): readonly string[] {
+export function formatReload(differences: readonly ShownDifference[]): readonly string[] {
   if (differences.length === 0) return ['configuration read again: nothing has changed'];
   const lines = differences.map((difference) => `  ${formatChange(difference)}; ${reloads[difference.takes]}`);
   return ['configuration read again', ...lines];
 }
 
-function formatChange({ option, running, given }: Difference): string {
+function formatChange({ option, running, given }: ShownDifference): string {
   const name = option in options ? flagOf(option) : option;
   return `${name}: was ${spell(option, running)}, now ${spell(option, given)}`;
 }

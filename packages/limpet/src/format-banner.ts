@@ -57,7 +57,7 @@ export const formatReady = (ms: number): string => `ready in ${(ms / 1000).toFix
 /** `1 node`, `4 nodes`. */
 export const count = (n: number, one: string): string => `${n} ${one}${n === 1 ? '' : 's'}`;
 
-interface Surroundings {
+interface HintContext {
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** Scripts of the package.json whose npm script this process is, else none. */
   readonly scripts: readonly string[];
@@ -67,7 +67,7 @@ interface Surroundings {
 }
 
 /** Commands to try next, in the words that work where the start was typed: `npm run kill -- n2` or `npx limpet kill n2`. */
-export function planTries({ environment, scripts, runDir, nodes }: Surroundings): readonly string[] {
+export function suggestCommands({ environment, scripts, runDir, nodes }: HintContext): readonly string[] {
   const victim = nodes > 1 ? 'n2' : 'n1';
   const isScript = environment.npm_lifecycle_event === 'start';
   const line = (command: string, words: readonly string[]): string => {

@@ -9,7 +9,7 @@ const sessions = (n: number): string =>
   count(n, 'session').replace(/\d+/, (digits) => Number(digits).toLocaleString('en'));
 
 /** What became of the sessions over a full stop; null for any other event. */
-export function formatKept(event: ClusterEvent): string | null {
+export function formatPersistence(event: ClusterEvent): string | null {
   if (event.kind === 'sessions-loaded') return formatLoaded(event);
   if (event.kind === 'sessions-set-aside') return formatSetAside(event);
   return event.kind === 'sessions-saved' ? formatSaved(event) : null;
@@ -37,12 +37,12 @@ function formatSetAside({ file, now, why, sessions: held }: EventOf<'sessions-se
 function formatSaved(event: EventOf<'sessions-saved'>): string {
   const saved = `${sessions(event.sessions)} saved in ${ms(event.ms)}`;
   if (event.unsaved === 0) return event.why === null ? saved : `${saved}; ${event.why}`;
-  const lost = `${sessions(event.unsaved)} not saved: ${event.why}${formatKeptIn(event.keptIn)}`;
+  const lost = `${sessions(event.unsaved)} not saved: ${event.why}${formatSavedIn(event.keptIn)}`;
   return event.sessions === 0 ? lost : `${saved}; ${lost}`;
 }
 
 /** Where unsaved sessions still are, as the end of a sentence. */
-export const formatKeptIn = (folder: string | undefined): string =>
+export const formatSavedIn = (folder: string | undefined): string =>
   folder === undefined
     ? ''
     : `; the session log stays in ${folder}: the next \`limpet start\` loads it and \`limpet stop\` saves it, unless a reboot has deleted it`;

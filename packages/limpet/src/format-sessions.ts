@@ -1,13 +1,13 @@
-import type { HeaviestAnswer, NodeStatus, Status } from '@limpet/supervisor';
+import type { HeaviestResult, NodeStatus, Status } from '@limpet/supervisor';
 import { formatTable } from './format-table.ts';
 
 export const formatBytes = (bytes: number): string => bytes.toLocaleString('en');
 export const formatShare = (share: number): string => `${Math.round(100 * share)} %`;
 
-type ShownNode = Pick<NodeStatus, 'id' | 'sessions' | 'bytes' | 'memoryBytes' | 'sessionShare'>;
+type NodeSessionsRow = Pick<NodeStatus, 'id' | 'sessions' | 'bytes' | 'memoryBytes' | 'sessionShare'>;
 
 /** Lines of `limpet sessions`. */
-export function formatSessions(nodes: readonly ShownNode[]): readonly string[] {
+export function formatSessions(nodes: readonly NodeSessionsRow[]): readonly string[] {
   if (nodes.length === 0) return ['this cluster runs no app: its upstreams keep their sessions themselves'];
   const rows = nodes.map(({ id, sessions, bytes, memoryBytes, sessionShare }) => [
     id,
@@ -21,7 +21,7 @@ export function formatSessions(nodes: readonly ShownNode[]): readonly string[] {
 }
 
 /** Lines of `limpet sessions --top`. */
-export function formatHeaviest({ sessions, silent }: HeaviestAnswer): readonly string[] {
+export function formatHeaviest({ sessions, silent }: HeaviestResult): readonly string[] {
   const rows = sessions.map(({ hash, id, node, bytes, attributes, attributeCount }) => {
     const more = attributeCount - attributes.length;
     const named = attributes.map(([name, size]) => `${name} ${formatBytes(size)}`);

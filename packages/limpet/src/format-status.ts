@@ -1,4 +1,4 @@
-import type { LeftStatus, NodeStatus, Status } from '@limpet/supervisor';
+import type { NodeStatus, Status, UnsupervisedStatus } from '@limpet/supervisor';
 import { count } from './format-banner.ts';
 import { formatSessionLog, formatShare } from './format-sessions.ts';
 import { formatTable } from './format-table.ts';
@@ -93,7 +93,7 @@ export function formatStatus(status: ShownStatus): readonly string[] {
 }
 
 /** Lines of `limpet status` for a cluster whose supervisor is gone. */
-export function formatLeft({ url, view, balancers, nodes }: LeftStatus): readonly string[] {
+export function formatUnsupervised({ url, view, balancers, nodes }: UnsupervisedStatus): readonly string[] {
   const cells = nodes.map(({ id, pid, incarnation, health }) => [id, String(pid ?? '-'), `#${incarnation}`, health]);
   return [
     `app ${url ?? '-'}`,

@@ -1,7 +1,7 @@
 import type { DeathReport } from '@limpet/supervisor';
 import { expect, test } from 'vitest';
 import { formatOutput, openPrettyLog } from './cluster-log.ts';
-import { formatBanner, formatReady, planTries } from './format-banner.ts';
+import { formatBanner, formatReady, suggestCommands } from './format-banner.ts';
 import { formatDeath, formatKill, formatReason, ms } from './format-death.ts';
 import { formatStatus } from './format-status.ts';
 
@@ -77,15 +77,15 @@ test('banner: some nodes are still to join: how many, and never a cluster of one
 
 test('banner: tries: in the words that work where the start was typed', () => {
   const npm = { npm_lifecycle_event: 'start' };
-  expect(planTries({ environment: npm, scripts: ['kill', 'load', 'status'], runDir: null, nodes: 4 })).toEqual(
+  expect(suggestCommands({ environment: npm, scripts: ['kill', 'load', 'status'], runDir: null, nodes: 4 })).toEqual(
     facts.tries,
   );
-  expect(planTries({ environment: npm, scripts: [], runDir: null, nodes: 4 })[0]).toBe('npx limpet kill n2');
-  expect(planTries({ environment: npm, scripts: ['kill'], runDir: '/srv/a b', nodes: 1 })).toEqual([
+  expect(suggestCommands({ environment: npm, scripts: [], runDir: null, nodes: 4 })[0]).toBe('npx limpet kill n2');
+  expect(suggestCommands({ environment: npm, scripts: ['kill'], runDir: '/srv/a b', nodes: 1 })).toEqual([
     'npm run kill -- n1 --run-dir "/srv/a b"',
     'npx limpet status --run-dir "/srv/a b"',
   ]);
-  expect(planTries({ environment: {}, scripts: ['kill'], runDir: null, nodes: 4 })).toEqual([
+  expect(suggestCommands({ environment: {}, scripts: ['kill'], runDir: null, nodes: 4 })).toEqual([
     'npx limpet kill n2',
     'npx limpet status',
   ]);

@@ -4,9 +4,9 @@ import { type ClusterLog, readyLines, type StartFacts } from './cluster-log.ts';
 import { levelOf } from './event-level.ts';
 import { formatAdoption, formatDifferences, formatReload } from './format-adoption.ts';
 import { formatDeath, formatReason } from './format-death.ts';
-import { formatKept } from './format-kept.ts';
+import { formatPersistence } from './format-kept.ts';
 import type { LineWriter } from './line-writer.ts';
-import { readOwnLine } from './own-line.ts';
+import { parseBalancerLogLine } from './own-line.ts';
 
 /** One JSON object per line on standard output. */
 export function openJsonLog(writer: LineWriter, facts: StartFacts): ClusterLog {
@@ -17,7 +17,7 @@ export function openJsonLog(writer: LineWriter, facts: StartFacts): ClusterLog {
       const { kind, ...fields } = event;
       const level = levelOf(event);
       if (event.kind === 'output') {
-        const own = readOwnLine(event);
+        const own = parseBalancerLogLine(event);
         return own === null
           ? log.info({ node: event.node }, event.line)
           : log[own.level]({ node: event.node, ...own.fields }, own.text);
@@ -37,7 +37,7 @@ export function openJsonLog(writer: LineWriter, facts: StartFacts): ClusterLog {
         const [head] = readyLines(facts, event);
         return log.info({ event: kind, ...known, ...fields }, `${head} · ready`);
       }
-      const text = 'message' in event ? event.message : (formatKept(event) ?? kind);
+      const text = 'message' in event ? event.message : (formatPersistence(event) ?? kind);
       const reason = 'reason' in event ? { reason: formatReason(event.reason) } : {};
       log[level]({ event: kind, ...fields, ...reason }, text);
     },

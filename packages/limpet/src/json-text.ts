@@ -1,9 +1,9 @@
-import type { KeyPlace } from './key-names.ts';
+import type { KeyPosition } from './key-names.ts';
 
 export interface ParsedJson {
   readonly value: unknown;
   /** Where the keys of the outermost object stand. */
-  readonly keys: readonly KeyPlace[];
+  readonly keys: readonly KeyPosition[];
 }
 
 const blanksAndComments = /(?:\s|\/\/[^\n]*|\/\*[\s\S]*?\*\/)*/y;
@@ -49,7 +49,7 @@ class JsonReader {
 
   #object(): ParsedJson {
     const entries = new Map<string, unknown>();
-    const keys: KeyPlace[] = [];
+    const keys: KeyPosition[] = [];
     this.#items('{', '}', () => {
       const written = this.#peek();
       const name = written.startsWith('"') ? this.#scalar(written) : undefined;

@@ -1,8 +1,8 @@
 /** A key of a file, with those inside of its value. */
-export interface KeyPlace {
+export interface KeyPosition {
   readonly name: string;
   readonly line: number;
-  readonly inside: readonly KeyPlace[];
+  readonly inside: readonly KeyPosition[];
 }
 
 /** The same for `adminPort`, `admin-port`, `admin_port`, `ADMIN_PORT` and, as a variable has it, `LIMPET_ADMIN_PORT`. */
@@ -43,7 +43,7 @@ export function nameValues<T extends string>(
 }
 
 /** The line of the last of these keys that is there, each inside the one before; null: the first one is not. */
-export function findLine(places: readonly KeyPlace[], keys: readonly string[]): number | null {
+export function findLine(places: readonly KeyPosition[], keys: readonly string[]): number | null {
   let inside = places;
   let line: number | null = null;
   for (const key of keys) {

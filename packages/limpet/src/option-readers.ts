@@ -9,9 +9,9 @@ import {
   replayableMax,
   type Store,
 } from '@limpet/core';
-import { processorsHere } from '@limpet/transport';
+import { availableProcessors } from '@limpet/transport';
 import { durationPattern, formatDuration, formatSize, parseDuration, parseSize, sizePattern } from './quantities.ts';
-import type { Reader, Schema } from './reader.ts';
+import type { OptionReader, Schema } from './reader.ts';
 
 const single = { unit: null, repeatable: false } as const;
 
@@ -24,7 +24,7 @@ function readWhole(written: unknown, min: number, max: number): number | undefin
   return typeof number === 'number' && Number.isInteger(number) && number >= min && number <= max ? number : undefined;
 }
 
-export const whole = (min: number, max: number): Reader<number> => ({
+export const whole = (min: number, max: number): OptionReader<number> => ({
   ...single,
   placeholder: '<n>',
   allowed: `a whole number from ${min} to ${max}`,
@@ -32,14 +32,14 @@ export const whole = (min: number, max: number): Reader<number> => ({
   read: (written) => readWhole(written, min, max),
 });
 
-export const wholeOrAuto = (min: number, max: number): Reader<number> => ({
+export const wholeOrAuto = (min: number, max: number): OptionReader<number> => ({
   ...single,
   placeholder: '<n|auto>',
   allowed: `a whole number from ${min} to ${max}, or auto (one for each processor, two at least)`,
   schema: { anyOf: [{ type: 'integer', minimum: min, maximum: max }, { const: 'auto' }] },
   read: (written) =>
     textOf(written).toLowerCase() === 'auto'
-      ? Math.min(max, Math.max(2, processorsHere()))
+      ? Math.min(max, Math.max(2, availableProcessors()))
       : readWhole(written, min, max),
 });
 
@@ -48,7 +48,7 @@ const readPercent = (written: unknown): number | undefined =>
   typeof written === 'string' && percentPattern.test(written) ? Number.parseFloat(written) / 100 : undefined;
 
 /** From 0 to 1, or in percent. */
-export const share: Reader<number> = {
+export const share: OptionReader<number> = {
   ...single,
   placeholder: '<share>',
   allowed: 'a number from 0 to 1, such as 0.01 or 1%',
@@ -63,7 +63,7 @@ export const share: Reader<number> = {
 };
 
 /** A time in milliseconds. */
-export const duration = (minMs: number, maxMs: number): Reader<number> => ({
+export const duration = (minMs: number, maxMs: number): OptionReader<number> => ({
   ...single,
   placeholder: '<time>',
   unit: 'ms, s, m, h or d; a bare number is ms',
@@ -76,7 +76,7 @@ export const duration = (minMs: number, maxMs: number): Reader<number> => ({
 });
 
 /** A duration, or 0 (or `off`) for never, or for what `zero` says. */
-export function durationOrNever(minMs: number, maxMs: number, zero = 'never'): Reader<number> {
+export function durationOrNever(minMs: number, maxMs: number, zero = 'never'): OptionReader<number> {
   const some = duration(minMs, maxMs);
   const never = duration(0, 0);
   return {
@@ -88,7 +88,7 @@ export function durationOrNever(minMs: number, maxMs: number, zero = 'never'): R
 }
 
 /** A size in bytes. */
-export const size = (minBytes: number, maxBytes: number): Reader<number> => ({
+export const size = (minBytes: number, maxBytes: number): OptionReader<number> => ({
   ...single,
   placeholder: '<size>',
   unit: 'k, m or g, in steps of 1024; a bare number is bytes',
@@ -101,7 +101,7 @@ export const size = (minBytes: number, maxBytes: number): Reader<number> => ({
 });
 
 /** A size, or 0 (or `off`) for any. */
-export function sizeOrAny(minBytes: number, maxBytes: number): Reader<number> {
+export function sizeOrAny(minBytes: number, maxBytes: number): OptionReader<number> {
   const some = size(minBytes, maxBytes);
   const any = size(0, 0);
   return {
@@ -126,7 +126,7 @@ export function readSwitch(written: unknown): boolean | undefined {
 const switchValues: readonly unknown[] = [true, false, 'yes', 'no', 'on', 'off'];
 
 /** Off unless it is asked for. */
-export const toggle: Reader<boolean> = {
+export const toggle: OptionReader<boolean> = {
   ...single,
   placeholder: '',
   isSwitch: true,
@@ -136,7 +136,7 @@ export const toggle: Reader<boolean> = {
 };
 
 /** One of these words. Where `on` and `off` are among them, every other word for a switch means them. */
-export function choice<T extends string>(...of: readonly T[]): Reader<T> {
+export function choice<T extends string>(...of: readonly T[]): OptionReader<T> {
   const meaning = (written: unknown): string => {
     const isOn = readSwitch(written);
     return isOn === undefined ? textOf(written).toLowerCase() : isOn ? 'on' : 'off';
@@ -152,7 +152,7 @@ export function choice<T extends string>(...of: readonly T[]): Reader<T> {
 }
 
 /** The problems do not repeat what was written: there may be a password in it. */
-export const store: Reader<Store> = {
+export const store: OptionReader<Store> = {
   ...single,
   placeholder: '<buddy|memory|sealed|redis://|memcached://>',
   allowed: 'buddy, memory, sealed or the URL of a repository',
@@ -168,7 +168,7 @@ export const store: Reader<Store> = {
   },
 };
 
-export const text = (placeholder: string, allowed: string, pattern: RegExp): Reader<string> => ({
+export const text = (placeholder: string, allowed: string, pattern: RegExp): OptionReader<string> => ({
   ...single,
   placeholder,
   allowed,
@@ -176,7 +176,7 @@ export const text = (placeholder: string, allowed: string, pattern: RegExp): Rea
   read: (written) => (typeof written === 'string' && pattern.test(written) ? written : undefined),
 });
 
-export const path = (placeholder: string): Reader<string> => ({
+export const path = (placeholder: string): OptionReader<string> => ({
   ...single,
   placeholder,
   allowed: 'a path',
@@ -199,7 +199,7 @@ export function list<T>(
   placeholder: string,
   allowed: string,
   readOne: (one: string, folder: string) => T | undefined,
-): Reader<readonly T[]> {
+): OptionReader<readonly T[]> {
   return {
     unit: null,
     placeholder,
@@ -221,24 +221,24 @@ export function list<T>(
   };
 }
 
-export const paths: Reader<readonly string[]> = list('<file>', 'one or more paths', (one, folder) =>
+export const paths: OptionReader<readonly string[]> = list('<file>', 'one or more paths', (one, folder) =>
   one.includes('\0') ? undefined : resolve(folder, one),
 );
 
-export const networks: Reader<readonly string[]> = list(
+export const networks: OptionReader<readonly string[]> = list(
   '<network>',
   `addresses, networks or ${Object.keys(namedNetworks).join(', ')}, such as 10.0.0.0/8 or ::1, with commas between them`,
   (one) => (Object.hasOwn(namedNetworks, one) || isNetwork(one) ? one : undefined),
 );
 
-const allRoutes: Reader<readonly string[]> = list(
+const allRoutes: OptionReader<readonly string[]> = list(
   '<route>',
   `at most ${replayableMax} routes such as "POST /cart/*": a method, one blank and a path, with commas between them`,
   (one) => (typeof parseReplayable(one) === 'string' ? undefined : one),
 );
 
 /** Routes in the spelling of core/replayable.ts. */
-export const routes: Reader<readonly string[]> = {
+export const routes: OptionReader<readonly string[]> = {
   ...allRoutes,
   read(written, folder) {
     const values = allRoutes.read(written, folder);
@@ -266,7 +266,7 @@ export function isNetwork(text: string): boolean {
 }
 
 /** Words as a shell would split them: blanks separate, quotes keep together. A JSON array is taken as it is. */
-export const words: Reader<readonly string[]> = {
+export const words: OptionReader<readonly string[]> = {
   ...single,
   isVerbatim: true,
   placeholder: '"<args>"',

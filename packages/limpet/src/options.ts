@@ -1,5 +1,5 @@
 import type { Store, StoreTrouble } from '@limpet/core';
-import { type AppLifeSettings, appLifeOptions } from './app-life-options.ts';
+import { type LifecycleSettings, lifecycleOptions } from './app-life-options.ts';
 import { type ClientLimitSettings, clientLimitOptions } from './client-limit-options.ts';
 import { type LogSettings, logOptions } from './log-options.ts';
 import type { Option } from './option.ts';
@@ -19,14 +19,14 @@ import {
   words,
 } from './option-readers.ts';
 import { type PoolSettings, poolOptions } from './pools/pool-options.ts';
-import { pools, type WrittenPool } from './pools/pools-reader.ts';
+import { type PoolConfig, pools } from './pools/pools-reader.ts';
 import { type PresetName, presets } from './presets.ts';
 import { type SessionLimitSettings, sessionLimitOptions } from './session-limit-options.ts';
 import { type SessionLogSettings, sessionLogOptions } from './session-log-options.ts';
 
 /** Every option with its resolved type. Times are milliseconds, paths absolute. */
 export interface Settings
-  extends AppLifeSettings,
+  extends LifecycleSettings,
     ClientLimitSettings,
     SessionLimitSettings,
     SessionLogSettings,
@@ -69,7 +69,7 @@ export interface Settings
   readonly orphanTimeout: number;
   readonly nodeArgs: readonly string[];
   readonly envFile: readonly string[];
-  readonly pools: readonly WrittenPool[];
+  readonly pools: readonly PoolConfig[];
   readonly preset: readonly PresetName[];
   readonly config: string | null;
   readonly runDir: string;
@@ -304,7 +304,7 @@ export const options: { readonly [K in OptionName]: Option<Settings[K]> } = {
     means: 'Time in which a node that is drained ends: its requests finish, its WebSockets are closed evenly over it.',
     effect: 'Longer: fewer clients connect anew at once, longer requests are not cut; a rolling restart takes longer.',
   },
-  ...appLifeOptions,
+  ...lifecycleOptions,
   hangKill: {
     reader: durationOrNever(2 * second, 3600 * second),
     byDefault: '30s',

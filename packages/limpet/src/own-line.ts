@@ -1,7 +1,7 @@
 import type { LogLevel } from '@limpet/core';
 
 /** A line in which a balancer speaks of itself. */
-export interface OwnLine {
+export interface BalancerLogLine {
   readonly level: LogLevel;
   readonly text: string;
   readonly fields: { readonly [name: string]: unknown };
@@ -10,7 +10,13 @@ export interface OwnLine {
 const levels: ReadonlySet<unknown> = new Set<LogLevel>(['debug', 'info', 'warn', 'error']);
 
 /** Null: it is something else, such as Node's last words, or a line of the app. */
-export function readOwnLine({ node, line }: { readonly node: string; readonly line: string }): OwnLine | null {
+export function parseBalancerLogLine({
+  node,
+  line,
+}: {
+  readonly node: string;
+  readonly line: string;
+}): BalancerLogLine | null {
   if (!node.startsWith('b') || !line.startsWith('{')) return null;
   try {
     const { level, time: _, msg, ...fields } = JSON.parse(line);
@@ -21,7 +27,7 @@ export function readOwnLine({ node, line }: { readonly node: string; readonly li
 }
 
 /** `refused an answer (request 3f…, node n2)`. */
-export function formatOwnLine({ text, fields }: OwnLine): string {
+export function formatBalancerLogLine({ text, fields }: BalancerLogLine): string {
   const details = Object.entries(fields).map(([name, value]) => `${name} ${wordsOf(value)}`);
   return details.length === 0 ? text : `${text} (${details.join(', ')})`;
 }

@@ -1,8 +1,8 @@
-import { LimpetError, parseNodeId, type TravelTo } from '@limpet/core';
-import type { Call } from './command.ts';
+import { LimpetError, type PinTarget, parseNodeId } from '@limpet/core';
+import type { Invocation } from './command.ts';
 
 /** Where `--to` leads: `n5` is a node, `shop/b` an upstream or a version of a pool, `home` where one would be without it, all else a version. */
-export function readPlace(call: Call): TravelTo {
+export function readDestination(call: Invocation): PinTarget {
   const written = call.flags.get('--to')?.[0];
   if (written === undefined) {
     throw new LimpetError('LIMPET_USAGE', { problem: '--to is missing: a node (n5), a version (v2), or home' });

@@ -1,48 +1,48 @@
 import { pathToFileURL } from 'node:url';
 import type { ClusterOptions } from '@limpet/supervisor';
-import { chooseCopy, ownCopy } from './app-copy.ts';
+import { chooseInstallation, ownInstallation } from './app-copy.ts';
 import type { AppFile } from './app-file.ts';
 import { planCluster } from './cluster-options.ts';
 import type { Settings } from './options.ts';
-import { ownFiles } from './own-files.ts';
-import type { Resolved } from './resolve-options.ts';
+import { packageFiles } from './own-files.ts';
+import type { ResolvedOptions } from './resolve-options.ts';
 
 /** What a start asks for, by command line, environment, files, or a program. */
-export interface Wanted {
+export interface StartRequest {
   readonly settings: Settings;
   /** Where each setting comes from. */
-  readonly origins: Resolved['origins'];
+  readonly origins: ResolvedOptions['origins'];
   /** Null: none, there are only pools. */
   readonly app: AppFile | null;
   /** Variables for the app, besides those of this process. */
   readonly env: Readonly<Record<string, string>>;
 }
 
-interface Start {
+interface StartContext {
   /** The app's arguments. */
   readonly args: readonly string[];
   /** The app's working directory. */
   readonly folder: string;
-  readonly drillDoor: string | null;
+  readonly drillEndpoint: string | null;
 }
 
 export interface StartPlanner {
   /** One line for the operator when the workers run another version than this one. */
   readonly note: string | null;
-  plan(wanted: Wanted): ClusterOptions;
+  plan(wanted: StartRequest): ClusterOptions;
 }
 
 /**
  * Finds whose code the workers run, and gives what makes the supervisor's options of a start and of each later reload. Rejects
  * with a LimpetError when the store's client is missing or the app has a copy that does not fit.
  */
-export async function openPlanner({ settings, app }: Wanted, start: Start): Promise<StartPlanner> {
+export async function openPlanner({ settings, app }: StartRequest, start: StartContext): Promise<StartPlanner> {
   const { store } = settings;
   if (typeof store === 'object') {
     const { loadStores } = await import('@limpet/session');
     (await loadStores()).assertStore(store);
   }
-  const copy = app === null ? { preload: null, note: null } : chooseCopy(app.file, ownCopy());
+  const copy = app === null ? { preload: null, note: null } : chooseInstallation(app.file, ownInstallation());
   // Loaded only here: wrong usage and help are answered without them.
   const { balancerEntry } = await import('@limpet/balancer');
   const { preloadEntry } = await import('@limpet/worker');
@@ -53,8 +53,8 @@ export async function openPlanner({ settings, app }: Wanted, start: Start): Prom
       planCluster(wanted.settings, {
         app: wanted.app && { ...wanted.app, args: start.args, env: wanted.env, cwd: start.folder, preload },
         balancerEntry,
-        dashboard: pathToFileURL(ownFiles.dashboard),
-        drillDoor: start.drillDoor,
+        dashboard: pathToFileURL(packageFiles.dashboard),
+        drillEndpoint: start.drillEndpoint,
         isStickinessGiven: wanted.origins.stickiness !== 'default',
       }),
   };

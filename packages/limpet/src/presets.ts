@@ -1,7 +1,7 @@
 import { didYouMean } from '@limpet/core';
 import { list, textOf } from './option-readers.ts';
 import { poolPresets } from './pools/presets.ts';
-import type { Reader } from './reader.ts';
+import type { OptionReader } from './reader.ts';
 
 /** Options that fit together, by name, written as on a command line. A test holds that each is one, and is allowed. */
 const table = {
@@ -22,7 +22,7 @@ const read = list(`<${presetNames.join('|')}>`, presetNames.join(', '), (one) =>
   presetNames.find((name) => name === one),
 );
 
-export const presets: Reader<readonly PresetName[]> = {
+export const presets: OptionReader<readonly PresetName[]> = {
   ...read,
   schema: { anyOf: [{ enum: presetNames }, { type: 'array', items: { enum: presetNames } }] },
   explain: (written) =>

@@ -2,7 +2,7 @@
 export type Schema = Readonly<Record<string, unknown>>;
 
 /** Turns what was written (text from flags and environment, any JSON value from a file) into a value, or undefined when it is not allowed. */
-export interface Reader<T> {
+export interface OptionReader<T> {
   /** Stands for the value in help: `<n>`. */
   readonly placeholder: string;
   readonly unit: string | null;
@@ -21,12 +21,12 @@ export interface Reader<T> {
   /** What is wrong with each part of a value that was not allowed, where that says more than `allowed`. */
   explain?(written: unknown): readonly string[];
   /** The single values of one that has a structure, and what is wrong with each. */
-  inspect?(written: unknown, folder: string): Inside;
+  inspect?(written: unknown, folder: string): NestedResult;
 }
 
-export interface Inside {
+export interface NestedResult {
   readonly problems: readonly Problem[];
-  readonly parts: readonly Part[];
+  readonly parts: readonly NestedValue[];
 }
 
 /** What is wrong with a value, or with something inside it. */
@@ -38,7 +38,7 @@ export interface Problem {
 }
 
 /** A single value inside another one. */
-export interface Part {
+export interface NestedValue {
   readonly path: readonly string[];
   /** As people write it. */
   readonly text: string;

@@ -6,9 +6,9 @@ import { nameValues } from './key-names.ts';
 import { configKeys, environmentOf, flagOf, type OptionName, optionNames, options, type Settings } from './options.ts';
 import { type PresetName, presetValues } from './presets.ts';
 import { formatDuration } from './quantities.ts';
-import type { Part, Reader } from './reader.ts';
+import type { NestedValue, OptionReader } from './reader.ts';
 
-export interface Sources {
+export interface OptionSources {
   readonly flags: ReadonlyMap<string, readonly string[]>;
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly file: ConfigFile | null;
@@ -16,13 +16,13 @@ export interface Sources {
   readonly folder: string;
 }
 
-export type Origin = 'flag' | 'environment' | 'file' | `preset ${PresetName}` | 'default';
+export type OptionOrigin = 'flag' | 'environment' | 'file' | `preset ${PresetName}` | 'default';
 
-export interface Resolved {
+export interface ResolvedOptions {
   readonly settings: Settings;
-  readonly origins: { readonly [K in OptionName]: Origin };
+  readonly origins: { readonly [K in OptionName]: OptionOrigin };
   /** Every single value, those inside of others too, with where it comes from. */
-  readonly parts: readonly Part[];
+  readonly parts: readonly NestedValue[];
   readonly problems: readonly string[];
   /** Where the option was given, as people find it again; null: nowhere. */
   placeOf(name: OptionName): string | null;
@@ -31,22 +31,22 @@ export interface Resolved {
 /** Set by the cluster in its workers: an app that runs `limpet` itself must not have them taken for options. */
 const environmentOfWorkers = new Set(['LIMPET_NODE', 'LIMPET_RUN', 'LIMPET_APP_VERSION']);
 
-interface Written {
+interface RawOption {
   readonly value: unknown;
-  readonly origin: Origin;
+  readonly origin: OptionOrigin;
   /** `--port`, `LIMPET_PORT`, `"port" in /a/limpet.config.json`: how people find the place again. `path`: of keys inside the value. */
   place(path: readonly string[]): string;
   readonly folder: string;
 }
 
 /** Flag before environment before file before preset before default. `wanted`: the options that matter to the command; the others keep their defaults. */
-export function resolveOptions(given: Sources, wanted: readonly OptionName[] = optionNames): Resolved {
+export function resolveOptions(given: OptionSources, wanted: readonly OptionName[] = optionNames): ResolvedOptions {
   const { file, problems: wrongKeys } = nameKeys(given.file, wanted);
   const sources = { ...given, file };
   const problems: string[] = [...wrongKeys, ...misspeltVariables(sources.environment, wanted)];
   const settings: Record<string, unknown> = {};
-  const origins: Record<string, Origin> = {};
-  const parts: Part[] = [];
+  const origins: Record<string, OptionOrigin> = {};
+  const parts: NestedValue[] = [];
   const chosen = wanted.includes('preset') ? choosePresets(sources) : [];
   for (const name of optionNames) {
     const written = wanted.includes(name) ? (find(name, sources) ?? findPreset(name, chosen, sources.folder)) : null;
@@ -65,7 +65,7 @@ export function resolveOptions(given: Sources, wanted: readonly OptionName[] = o
   if (problems.length === 0) problems.push(...findConflicts(whole));
   return {
     settings: whole,
-    origins: origins as Resolved['origins'],
+    origins: origins as ResolvedOptions['origins'],
     parts: parts.map(asFitted(whole)),
     problems,
     placeOf: (name) => find(name, sources)?.place([]) ?? null,
@@ -73,7 +73,7 @@ export function resolveOptions(given: Sources, wanted: readonly OptionName[] = o
 }
 
 /** Only `idle: 2d` asks for sessions that live for so long, and only `absolute: 10m` for none that is idle for longer. */
-function fitLives(settings: Settings, origins: Readonly<Record<string, Origin>>): Settings {
+function fitLives(settings: Settings, origins: Readonly<Record<string, OptionOrigin>>): Settings {
   const { idle, absolute } = settings;
   if (idle <= absolute) return settings;
   if (origins.absolute === 'default') return { ...settings, absolute: idle };
@@ -82,16 +82,16 @@ function fitLives(settings: Settings, origins: Readonly<Record<string, Origin>>)
 
 const asFitted =
   ({ idle, absolute }: Settings) =>
-  (part: Part): Part => {
+  (part: NestedValue): NestedValue => {
     const life = part.origin === 'default' ? { idle, absolute }[part.path.join('.')] : undefined;
     return life === undefined ? part : { ...part, text: formatDuration(life) };
   };
 
 /** Reads the configuration file the sources name and resolves; all problems become one LIMPET_OPTIONS. */
 export async function loadSettings(
-  given: Omit<Sources, 'file'> & { readonly problems: readonly string[] },
+  given: Omit<OptionSources, 'file'> & { readonly problems: readonly string[] },
   wanted: readonly OptionName[] = optionNames,
-): Promise<Resolved & { readonly file: ConfigFile | null }> {
+): Promise<ResolvedOptions & { readonly file: ConfigFile | null }> {
   const problems = [...given.problems];
   const named = resolveOptions({ ...given, file: null }, ['config']).settings.config;
   let file: ConfigFile | null = null;
@@ -116,11 +116,11 @@ export function refuseProblems(problems: readonly string[]): void {
   throw new LimpetError('LIMPET_OPTIONS', { count: problems.length, problems: lines });
 }
 
-function problemsOf({ value, place, folder }: Written, reader: Reader<unknown>): readonly string[] {
+function problemsOf({ value, place, folder }: RawOption, reader: OptionReader<unknown>): readonly string[] {
   return findProblems(reader, value, folder).map(({ path, says }) => `${place(path)}${says}`);
 }
 
-function find(name: OptionName, sources: Sources): Written | null {
+function find(name: OptionName, sources: OptionSources): RawOption | null {
   const flag = flagOf(name);
   const given = sources.flags.get(flag);
   if (given !== undefined) {
@@ -146,13 +146,13 @@ function find(name: OptionName, sources: Sources): Written | null {
 }
 
 /** What the presets are is an option itself, which no preset can give. A wrong one is reported with the others. */
-const choosePresets = (sources: Sources): readonly PresetName[] => {
+const choosePresets = (sources: OptionSources): readonly PresetName[] => {
   const written = find('preset', sources);
   return (written && options.preset.reader.read(written.value, written.folder)) ?? [];
 };
 
 /** The last preset that says something counts, like the last flag. */
-function findPreset(name: OptionName, chosen: readonly PresetName[], folder: string): Written | null {
+function findPreset(name: OptionName, chosen: readonly PresetName[], folder: string): RawOption | null {
   const preset = chosen.findLast((one) => Object.hasOwn(presetValues[one], name));
   if (preset === undefined) return null;
   return { value: presetValues[preset][name], origin: `preset ${preset}`, place: () => `preset ${preset}`, folder };
@@ -188,7 +188,10 @@ function placeInFile({ path, lineOf }: ConfigFile, keys: readonly string[]): str
 }
 
 /** Only what is one letter away from an option: the app and other tools may have LIMPET_ variables of their own. */
-function misspeltVariables(environment: Sources['environment'], wanted: readonly OptionName[]): readonly string[] {
+function misspeltVariables(
+  environment: OptionSources['environment'],
+  wanted: readonly OptionName[],
+): readonly string[] {
   const known = wanted.map(environmentOf);
   return Object.keys(environment)
     .filter((name) => name.startsWith('LIMPET_') && !known.includes(name) && !environmentOfWorkers.has(name))

@@ -20,14 +20,14 @@ export interface ClusterCalls {
 
 /** Starts a cluster and stays with it until it has ended; signals are turned into what they ask for. */
 export async function runCluster(calls: ClusterCalls, log: ClusterLog): Promise<ExitCode> {
-  const run = new ClusterLife(calls, log);
+  const run = new ClusterRunner(calls, log);
   const rules = new SignalRules(hasTerminal());
   for (const signal of signals) {
     process.on(signal, () => {
-      const wish = rules.step(signal, performance.now());
-      if (wish.kind === 'drain') run.drain();
-      else if (wish.kind === 'end') run.endAtOnce();
-      else if (wish.kind === 'reload') void run.reload();
+      const action = rules.step(signal, performance.now());
+      if (action.kind === 'drain') run.drain();
+      else if (action.kind === 'end') run.endAtOnce();
+      else if (action.kind === 'reload') void run.reload();
     });
   }
   // As nginx is told after a rotation. Without a listener Node opens its debugger.
@@ -43,7 +43,7 @@ export async function runCluster(calls: ClusterCalls, log: ClusterLog): Promise<
   }
 }
 
-class ClusterLife {
+class ClusterRunner {
   readonly #calls: ClusterCalls;
   readonly #log: ClusterLog;
   readonly #ended: Promise<void>;

@@ -1,7 +1,7 @@
 import { closeSync, openSync } from 'node:fs';
 
 /** What a signal asks for. */
-export type Wish =
+export type SignalAction =
   /** Finish what runs, then exit 0. */
   | { readonly kind: 'drain'; readonly signal: string }
   /** End everything at once, exit 130. */
@@ -22,7 +22,7 @@ export class SignalRules {
     this.#hasTerminal = hasTerminal;
   }
 
-  step(signal: 'SIGINT' | 'SIGTERM' | 'SIGHUP', nowMs: number): Wish {
+  step(signal: 'SIGINT' | 'SIGTERM' | 'SIGHUP', nowMs: number): SignalAction {
     if (signal === 'SIGHUP' && !this.#hasTerminal) return { kind: 'reload' };
     if (this.#drainingSince === null) {
       this.#drainingSince = nowMs;

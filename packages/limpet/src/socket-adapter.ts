@@ -10,16 +10,16 @@ import {
 import { asSent } from './as-sent.ts';
 import { type Disconnected, type EmittedEvent, SocketRecovery, type Stamp } from './socket-recovery.ts';
 
-type Parcel =
+type AdapterMessage =
   | { readonly kind: 'message'; readonly message: ClusterMessage; readonly stamp?: Stamp | undefined }
   | { readonly kind: 'response'; readonly response: ClusterResponse };
 
-type RecoveryParcel =
+type RecoveryMessage =
   | { readonly kind: 'disconnected'; readonly disconnected: Disconnected }
   | { readonly kind: 'restored'; readonly pid: string };
 
 /** A namespace of socket.io. */
-export interface Named {
+export interface NamespaceLike {
   readonly name: string;
 }
 
@@ -30,7 +30,7 @@ interface Packet {
 }
 
 /** What the adapters of all namespaces share. */
-interface Shared {
+interface AdapterContext {
   readonly peers: Peers | null;
   /** Null unless the server has `connectionStateRecovery`. */
   recovery: SocketRecovery | null;
@@ -43,28 +43,28 @@ const eventPacket = 2;
 const noNamespace = '\0limpet: no such namespace';
 
 /** The adapter class for one socket.io server. */
-export function adapterOver(peers: Peers | null): new (namespace: Named) => ClusterAdapter {
-  const shared: Shared = { peers, recovery: null };
+export function adapterOver(peers: Peers | null): new (namespace: NamespaceLike) => ClusterAdapter {
+  const shared: AdapterContext = { peers, recovery: null };
   const adapters = new Map<string, PeerAdapter>();
   peers?.receive(topic, (received) => {
-    const parcel = received as Parcel;
-    if (parcel.kind === 'response') return adapters.get(parcel.response.nsp)?.take(parcel, '');
-    const { message, stamp } = parcel;
+    const envelope = received as AdapterMessage;
+    if (envelope.kind === 'response') return adapters.get(envelope.response.nsp)?.take(envelope, '');
+    const { message, stamp } = envelope;
     // Also without the namespace: a client that reconnects here creates it.
     const event = stamp && eventOf(message);
     const offset = event && shared.recovery?.record(stamp, event);
     const adapter = adapters.get(message.nsp);
-    if (adapter !== undefined) return adapter.take(parcel, offset ?? '');
+    if (adapter !== undefined) return adapter.take(envelope, offset ?? '');
     const response = emptyResponseTo(message);
-    if (response !== null) peers.send(topic, { kind: 'response', response } satisfies Parcel);
+    if (response !== null) peers.send(topic, { kind: 'response', response } satisfies AdapterMessage);
   });
   peers?.receive(recoveryTopic, (received) => {
-    const parcel = received as RecoveryParcel;
-    if (parcel.kind === 'restored') shared.recovery?.forget(parcel.pid);
-    else shared.recovery?.keep(parcel.disconnected);
+    const envelope = received as RecoveryMessage;
+    if (envelope.kind === 'restored') shared.recovery?.forget(envelope.pid);
+    else shared.recovery?.keep(envelope.disconnected);
   });
   return class extends PeerAdapter {
-    constructor(namespace: Named) {
+    constructor(namespace: NamespaceLike) {
       super(namespace, shared);
       adapters.set(namespace.name, this);
     }
@@ -104,7 +104,7 @@ class PeerAdapter extends ClusterAdapter {
   readonly #peers: Peers | null;
   readonly #recovery: SocketRecovery | null;
 
-  constructor(namespace: Named, shared: Shared) {
+  constructor(namespace: NamespaceLike, shared: AdapterContext) {
     super(namespace);
     const options = this.nsp.server.opts?.connectionStateRecovery;
     if (options) shared.recovery ??= new SocketRecovery(options.maxDisconnectionDuration);
@@ -112,9 +112,9 @@ class PeerAdapter extends ClusterAdapter {
     this.#recovery = shared.recovery;
   }
 
-  take(parcel: Parcel, offset: string): void {
-    if (parcel.kind === 'message') this.onMessage(parcel.message, offset);
-    else this.onResponse(parcel.response);
+  take(envelope: AdapterMessage, offset: string): void {
+    if (envelope.kind === 'message') this.onMessage(envelope.message, offset);
+    else this.onResponse(envelope.response);
   }
 
   /** The nodes that a response can be expected from, and this one. */
@@ -160,7 +160,7 @@ class PeerAdapter extends ClusterAdapter {
     const disconnected = this.#recovery.describe(this.nsp.name, socket);
     this.#recovery.keep(disconnected);
     try {
-      this.#peers?.send(recoveryTopic, asSent({ kind: 'disconnected', disconnected } satisfies RecoveryParcel));
+      this.#peers?.send(recoveryTopic, asSent({ kind: 'disconnected', disconnected } satisfies RecoveryMessage));
     } catch {
       // V8 cannot copy `socket.data`, so only this node can restore the socket.
     }
@@ -168,7 +168,7 @@ class PeerAdapter extends ClusterAdapter {
 
   override restoreSession(pid: string, offset: string): Promise<Session> {
     const session = this.#recovery?.restore(this.nsp.name, pid, offset) ?? null;
-    if (session !== null) this.#peers?.send(recoveryTopic, { kind: 'restored', pid } satisfies RecoveryParcel);
+    if (session !== null) this.#peers?.send(recoveryTopic, { kind: 'restored', pid } satisfies RecoveryMessage);
     // socket.io expects null for "not recovered", though its types leave that out.
     return Promise.resolve(session as Session);
   }
@@ -178,13 +178,13 @@ class PeerAdapter extends ClusterAdapter {
     const message = asSent(original) as ClusterMessage;
     const event = eventOf(message);
     const stamp = event === null ? undefined : this.#recovery?.stamp(false);
-    this.#peers?.send(topic, { kind: 'message', message, stamp } satisfies Parcel);
+    this.#peers?.send(topic, { kind: 'message', message, stamp } satisfies AdapterMessage);
     return Promise.resolve((event && stamp && this.#recovery?.record(stamp, event)) ?? '');
   }
 
   /** Sent to all nodes: only the sender of the request knows its id. */
   protected override doPublishResponse(_requester: string, response: ClusterResponse): Promise<void> {
-    this.#peers?.send(topic, asSent({ kind: 'response', response } satisfies Parcel));
+    this.#peers?.send(topic, asSent({ kind: 'response', response } satisfies AdapterMessage));
     return Promise.resolve();
   }
 }

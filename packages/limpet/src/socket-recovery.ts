@@ -31,7 +31,7 @@ export interface Disconnected {
   readonly node: { readonly id: string; readonly startedAt: number; readonly positions: Positions };
 }
 
-interface Entry extends EmittedEvent {
+interface BufferedEvent extends EmittedEvent {
   readonly stamp: Stamp;
   readonly data: Buffer;
 }
@@ -72,7 +72,7 @@ export class SocketRecovery {
   readonly #id = newId();
   readonly #startedAt: number;
   /** A queue that begins at `#first`. */
-  #entries: (Entry | undefined)[] = [];
+  #entries: (BufferedEvent | undefined)[] = [];
   #first = 0;
   #bytes = 0;
   readonly #streams = new Map<string, Stream>();
@@ -150,7 +150,7 @@ export class SocketRecovery {
     return { ...kept.socket, missedPackets };
   }
 
-  #isFor({ namespace, rooms, except, isLocal }: Entry, kept: Disconnected): boolean {
+  #isFor({ namespace, rooms, except, isLocal }: BufferedEvent, kept: Disconnected): boolean {
     if (namespace !== kept.namespace || (isLocal && kept.node.id !== this.#id)) return false;
     const isMember = (room: string): boolean => kept.socket.rooms.includes(room);
     return (rooms.length === 0 || rooms.some(isMember)) && !except.some(isMember);

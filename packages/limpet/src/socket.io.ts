@@ -5,13 +5,13 @@
  */
 import { peersNow } from '@limpet/session';
 import type { ClusterAdapter } from 'socket.io-adapter';
-import { adapterOver, type Named } from './socket-adapter.ts';
+import { adapterOver, type NamespaceLike } from './socket-adapter.ts';
 
 /**
  * What `io.emit`, rooms, `fetchSockets`, `serverSideEmit` and the like do reaches the sockets of every node. At most once: a
  * node that dies, begins or reads too slowly misses what is sent meanwhile. Alone, without a cluster, it is socket.io's own
  * adapter in memory.
  */
-export function limpetAdapter(): new (namespace: Named) => ClusterAdapter {
+export function limpetAdapter(): new (namespace: NamespaceLike) => ClusterAdapter {
   return adapterOver(peersNow());
 }

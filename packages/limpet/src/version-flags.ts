@@ -1,7 +1,7 @@
 import { LimpetError } from '@limpet/core';
 import type { Status } from '@limpet/supervisor';
 import { type AppFile, resolveAppFile } from './app-file.ts';
-import type { Call, CommandFlag } from './command.ts';
+import type { CommandFlag, Invocation } from './command.ts';
 import { readFlag } from './flag-values.ts';
 import { whole } from './option-readers.ts';
 
@@ -24,7 +24,7 @@ export const versionFlags: readonly CommandFlag[] = [
 const percent = whole(0, 100);
 
 /** What the supervisor needs to start the version that the command names. */
-export function readVersion(call: Call, written: string | undefined, errorsMax: number | null) {
+export function readVersion(call: Invocation, written: string | undefined, errorsMax: number | null) {
   if (written === undefined)
     throw new LimpetError('LIMPET_USAGE', { problem: 'the file of the new version is missing' });
   const program: AppFile = resolveAppFile(written, call.folder);
@@ -32,7 +32,7 @@ export function readVersion(call: Call, written: string | undefined, errorsMax: 
   return { version, program, errorsMax: readFlag<number | null>(call, '--errors', percent, errorsMax) };
 }
 
-export const readPercent = (call: Call, flag: string, byDefault: number): number =>
+export const readPercent = (call: Invocation, flag: string, byDefault: number): number =>
   readFlag(call, flag, percent, byDefault);
 
 /** Why the version was taken back; null: it was not. */

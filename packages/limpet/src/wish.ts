@@ -1,6 +1,6 @@
 import { LimpetError, parseNodeId } from '@limpet/core';
-import type { Question, Status } from '@limpet/supervisor';
-import { type Call, findRunDir } from './command.ts';
+import type { Query, Status } from '@limpet/supervisor';
+import { findRunDir, type Invocation } from './command.ts';
 import { ms } from './format-death.ts';
 
 /** How often the cluster is asked how far it is. */
@@ -9,9 +9,9 @@ const lookMs = 200;
 const tellMs = 1_000;
 
 /** One wish of an operator, followed until it has come true. */
-export interface Wish {
+export interface LongRunningCommand {
   /** Absent: the cluster has taken it already. */
-  readonly question?: Question;
+  readonly question?: Query;
   readonly body?: unknown;
   /** Whether it has come true. */
   isDone(status: Status): boolean;
@@ -24,25 +24,28 @@ export interface Wish {
 }
 
 /** Has the cluster take the wish, prints how far it is, and returns when it has come true. */
-export async function follow(call: Call, wish: Wish): Promise<0 | 1> {
+export async function runToCompletion(call: Invocation, operation: LongRunningCommand): Promise<0 | 1> {
   const runDir = await findRunDir(call);
   const { askCluster } = await import('@limpet/supervisor');
   const begin = performance.now();
   const asJson = call.flags.has('--json');
-  if (wish.question !== undefined) await askCluster(runDir, wish.question, wish.body);
+  if (operation.question !== undefined) await askCluster(runDir, operation.question, operation.body);
   let told = '';
   let toldAt = Number.NEGATIVE_INFINITY;
   for (;;) {
     const status = (await askCluster(runDir, 'status', null)) as Status;
-    const why = wish.failure?.(status) ?? null;
+    const why = operation.failure?.(status) ?? null;
     if (why !== null) throw new LimpetError('LIMPET_BAD_COMMAND', { why });
     const takenMs = Math.round(performance.now() - begin);
-    if (wish.isDone(status)) {
+    if (operation.isDone(status)) {
       if (asJson) call.screen.out(JSON.stringify({ done: true, ms: takenMs, status }));
-      else call.screen.out(`${typeof wish.done === 'string' ? wish.done : wish.done(status)} (${ms(takenMs)})`);
+      else
+        call.screen.out(
+          `${typeof operation.done === 'string' ? operation.done : operation.done(status)} (${ms(takenMs)})`,
+        );
       return 0;
     }
-    const line = wish.describe(status);
+    const line = operation.describe(status);
     if (!asJson && line !== told && performance.now() - toldAt >= tellMs) {
       call.screen.out(line);
       told = line;
@@ -53,7 +56,7 @@ export async function follow(call: Call, wish: Wish): Promise<0 | 1> {
 }
 
 /** The node that the command's first word names. */
-export function readNode(call: Call): string {
+export function readNode(call: Invocation): string {
   const [word] = call.words;
   const node = word === undefined ? null : parseNodeId(word);
   if (word !== undefined && node === null) {

@@ -25,7 +25,7 @@ export function assertCopyable(attribute: string, value: unknown): number {
 /** The bytes of one attribute's value. Throws LIMPET_NOT_COPYABLE with the path of what cannot be copied. */
 export function encode(attribute: string, value: unknown): Encoded {
   assertCopyable(attribute, value);
-  return settle(encodeChecked(attribute, value));
+  return canonicalize(encodeChecked(attribute, value));
 }
 
 const toBytes = (value: unknown): Encoded => encodePrimitive(value) ?? serialize(value);
@@ -42,11 +42,11 @@ const doubleTag = 0x4e;
  * was held as a double (0.5 + 0.5) as an integer, and writes those differently: without this the first reader of such a
  * value would find it changed and write it.
  */
-export const settle = (bytes: Encoded): Encoded =>
+export const canonicalize = (bytes: Encoded): Encoded =>
   bytes.indexOf(denseArrayTag) === -1 && bytes.indexOf(doubleTag) === -1 ? bytes : toBytes(decode(bytes));
 
 /**
- * The bytes without the walk in front and before `settle`, for comparing a value that was checked when it was stored.
+ * The bytes without the walk in front and before `canonicalize`, for comparing a value that was checked when it was stored.
  * Still refuses what the serialiser itself refuses.
  */
 export function encodeChecked(attribute: string, value: unknown): Encoded {
@@ -60,7 +60,7 @@ export function encodeChecked(attribute: string, value: unknown): Encoded {
 }
 
 /** Gives every view its own memory: Node's would share it with the encoded bytes, and writing to it would change those. */
-class OwningDeserializer extends DefaultDeserializer {
+class AttributeDeserializer extends DefaultDeserializer {
   _readHostObject(): ArrayBufferView {
     const read: (this: DefaultDeserializer) => ArrayBufferView = Reflect.get(
       DefaultDeserializer.prototype,
@@ -82,7 +82,7 @@ function ownCopy(view: ArrayBufferView): ArrayBufferView {
 export function decode(bytes: Encoded): unknown {
   const primitive = decodePrimitive(bytes);
   if (primitive !== notPrimitive) return primitive;
-  const reader = new OwningDeserializer(bytes);
+  const reader = new AttributeDeserializer(bytes);
   reader.readHeader();
   return reader.readValue();
 }

@@ -1,15 +1,15 @@
 import type { IncomingMessage } from 'node:http';
-import type { Encoded, Keyed, RequestId, SessionId } from '@limpet/core';
-import type { Engine, Held, Refusal, Verdict } from './engine.ts';
+import type { Encoded, IdempotencyDigests, RequestId, SessionId } from '@limpet/core';
+import type { Engine, SessionHandle, SessionRefusal, Verdict } from './engine.ts';
 import type { SizeLimits } from './size-limits.ts';
 
 /** The session layer's part in one request: asked to commit at every commit point. */
 export interface Participant {
   /**
    * Commits what the request has touched and differs (P16), and resolves when all of it, read or written, may be shown.
-   * `answer`: the whole response when it is complete and small enough for the log, else null.
+   * `response`: the whole response when it is complete and small enough for the log, else null.
    */
-  reach(answer: Uint8Array | null): Verdict | Promise<Verdict>;
+  reach(response: Uint8Array | null): Verdict | Promise<Verdict>;
   /** The last byte was accepted by the connection. */
   delivered(): void;
   /**
@@ -18,13 +18,13 @@ export interface Participant {
    */
   end(over: () => void): void;
   /** The session as the request sees it now, null while there is none. */
-  held(): Held | null;
+  held(): SessionHandle | null;
   /** Name of the session cookie, also where the app's own session layer writes it. */
   readonly cookieName?: string;
 }
 
 /** Where a session lives, for an app that shows it to its users. */
-export interface Place {
+export interface SessionLocation {
   /** The node that answers for it. */
   readonly node: string | null;
   /** The node that takes over after a crash, null when there is none. */
@@ -35,12 +35,12 @@ export interface Place {
 }
 
 /** One request in a worker, made by admission in front of the app and found again by `session()`. */
-export interface RequestContext {
+export interface WorkerRequestContext {
   readonly request: RequestId;
   /** The id the balancer verified, null when the request carries none. */
   readonly session: SessionId | null;
   /** Its Idempotency-Key, null without one. */
-  readonly keyed: Keyed | null;
+  readonly keyed: IdempotencyDigests | null;
   /**
    * Milliseconds that Limpet may still let it wait, for a view, its session and its commits together, until its head is
    * out. Whoever has let it wait takes that off.
@@ -51,7 +51,7 @@ export interface RequestContext {
   /** Its response is over, or its connection: no session is given to it any more, the engine counts it as closed. */
   isOver: boolean;
   /** Answers without the app, unless its answer has ended: what it still writes goes nowhere. */
-  readonly refuse?: (refusal: Refusal | Promise<Refusal>) => void;
+  readonly refuse?: (refusal: SessionRefusal | Promise<SessionRefusal>) => void;
 }
 
 /** What another node's app has sent. */
@@ -89,12 +89,12 @@ export interface Runtime {
   /** The app has asked for Limpet's sessions. Absent in a runtime that does not want to know. */
   readonly noteSessions?: () => void;
   /** Null for a request that did not come through admission. */
-  contextOf(req: IncomingMessage): RequestContext | null;
+  contextOf(req: IncomingMessage): WorkerRequestContext | null;
   readonly peers: Peers;
   /** The sessions that this node answers for. */
   ids(): Iterable<SessionId>;
   /** Where the session of this request lives, null without one. */
-  placement(req: IncomingMessage): Place | null;
+  placement(req: IncomingMessage): SessionLocation | null;
   /** Milliseconds since the node last died, null when no death of it is known here. */
   diedAgoMs(node: string): number | null;
 }

@@ -1,6 +1,6 @@
 import type { ServerResponse } from 'node:http';
 import { describe, expect, test } from 'vitest';
-import { count, type Handler, serve } from './http-harness.test-suite.ts';
+import { type AppHandler, count, serve } from './http-harness.test-suite.ts';
 
 describe('middleware: cookie', () => {
   test('cookie: a new session: HttpOnly, SameSite=Lax, Path=/, not Secure without TLS, given once', async () => {
@@ -46,16 +46,16 @@ describe('middleware: cookie', () => {
     const client = await serve((req, res) =>
       res.end(`${req.session['n']} ${Object.keys(req.session).length} ${req.sessionID.length}`),
     );
-    const answer = await client.get();
-    expect([answer.text, answer.cookies]).toEqual(['undefined 0 40', []]);
+    const response = await client.get();
+    expect([response.text, response.cookies]).toEqual(['undefined 0 40', []]);
   });
 
   test.each(['JSESSIONID=forged', `JSESSIONID=${'A'.repeat(40)}`, 'JSESSIONID=; JSESSIONID=%', 'JSESSIONID="x"'])(
     'cookie: %s: treated as none',
     async (cookie) => {
       const client = await serve(count);
-      const answer = await client.get('/', { cookie });
-      expect([answer.text, answer.cookies.length]).toEqual(['1', 1]);
+      const response = await client.get('/', { cookie });
+      expect([response.text, response.cookies.length]).toEqual(['1', 1]);
     },
   );
 
@@ -179,7 +179,7 @@ describe('middleware: cookie', () => {
   });
 
   test("unset: req.session = null: 'destroy' ends the session, 'keep' leaves it", async () => {
-    const drop: Handler = (req, res) => {
+    const drop: AppHandler = (req, res) => {
       if (req.url === '/') return count(req, res);
       if (req.url === '/late') res.write('x');
       Object.assign(req, { session: null });
@@ -193,8 +193,8 @@ describe('middleware: cookie', () => {
       const ending = await serve(drop, { unset: 'destroy' });
       await ending.get();
       const { cookie } = ending;
-      const answer = await ending.get(path);
-      expect(answer.cookies.map((line) => line.split(';')[0])).toEqual(path === '/drop' ? ['JSESSIONID='] : []);
+      const response = await ending.get(path);
+      expect(response.cookies.map((line) => line.split(';')[0])).toEqual(path === '/drop' ? ['JSESSIONID='] : []);
       expect((await ending.get('/', { cookie })).text).toBe('1');
     }
   });
@@ -242,8 +242,8 @@ describe('middleware: cookie', () => {
       writeHead(res);
       res.end();
     });
-    const answer = await client.get();
-    expect([answer.status, ...answer.cookies.slice(0, -1)]).toEqual([200, ...expected]);
-    expect(answer.cookies.at(-1)).toMatch(/^JSESSIONID=/);
+    const response = await client.get();
+    expect([response.status, ...response.cookies.slice(0, -1)]).toEqual([200, ...expected]);
+    expect(response.cookies.at(-1)).toMatch(/^JSESSIONID=/);
   });
 });

@@ -7,7 +7,7 @@ export const depthMax = 200;
 const denseLengthMax = 4_096;
 
 /** Why a value cannot be copied: where in it, and what is there. */
-export interface Refusal {
+export interface CopyProblem {
   readonly path: string;
   readonly what: string;
 }
@@ -41,9 +41,9 @@ const leafPrototypes: ReadonlySet<object> = new Set<object>(
 /** The same types from another realm (test runners give each test file its own `Date`), by name. */
 const leafNames: ReadonlySet<string> = new Set([...leafPrototypes].map((prototype) => prototype.constructor.name));
 
-type Shape = 'leaf' | 'object' | 'array' | 'map' | 'set' | 'foreign';
+type ValueKind = 'leaf' | 'object' | 'array' | 'map' | 'set' | 'foreign';
 
-function shapeOf(value: object): Shape {
+function shapeOf(value: object): ValueKind {
   const prototype: object | null = Object.getPrototypeOf(value);
   if (prototype === Object.prototype || prototype === null) return 'object';
   if (prototype === Array.prototype) return 'array';
@@ -53,7 +53,7 @@ function shapeOf(value: object): Shape {
   return shapeFromAnotherRealm(value, prototype);
 }
 
-function shapeFromAnotherRealm(value: object, prototype: object): Shape {
+function shapeFromAnotherRealm(value: object, prototype: object): ValueKind {
   const parent: object | null = Object.getPrototypeOf(prototype);
   // Only the built-in Object.prototype of some realm has no parent and this own method.
   if (parent === null) return Object.hasOwn(prototype, 'isPrototypeOf') ? 'object' : 'foreign';
@@ -98,7 +98,7 @@ function primitiveBytes(value: unknown): number {
   return isLong ? Number.POSITIVE_INFINITY : smallBytes;
 }
 
-class Walk {
+class ValueWalker {
   readonly #seen = new Set<object>();
   readonly #thorough: boolean;
   /** At most how many bytes what it has come by takes when it is encoded. */
@@ -109,7 +109,7 @@ class Walk {
   }
 
   /** The refusal with the rest of the path, outermost step first, or null. */
-  visit(value: unknown, depth: number): Refusal | null {
+  visit(value: unknown, depth: number): CopyProblem | null {
     if (typeof value === 'function')
       return { path: '', what: value.name ? `a function (${value.name})` : 'a function' };
     if (typeof value === 'symbol') return { path: '', what: 'a symbol' };
@@ -139,7 +139,7 @@ class Walk {
     }
   }
 
-  #object(value: Record<string, unknown>, depth: number): Refusal | null {
+  #object(value: Record<string, unknown>, depth: number): CopyProblem | null {
     const symbols = Object.getOwnPropertySymbols(value);
     if (symbols.length > 0) return { path: `[${String(symbols[0])}]`, what: 'a property named by a symbol' };
     for (const key of Object.keys(value)) {
@@ -150,7 +150,7 @@ class Walk {
     return null;
   }
 
-  #array(value: unknown[], depth: number): Refusal | null {
+  #array(value: unknown[], depth: number): CopyProblem | null {
     if (this.#thorough || value.length > denseLengthMax) {
       for (const key of Object.keys(value)) {
         const found = this.visit((value as unknown as Record<string, unknown>)[key], depth + 1);
@@ -165,7 +165,7 @@ class Walk {
     return null;
   }
 
-  #map(value: Map<unknown, unknown>, depth: number): Refusal | null {
+  #map(value: Map<unknown, unknown>, depth: number): CopyProblem | null {
     for (const [key, entry] of value) {
       const found = this.visit(key, depth + 1) ?? this.visit(entry, depth + 1);
       if (found !== null) return { path: entryStep(key) + found.path, what: found.what };
@@ -173,7 +173,7 @@ class Walk {
     return null;
   }
 
-  #set(value: Set<unknown>, depth: number): Refusal | null {
+  #set(value: Set<unknown>, depth: number): CopyProblem | null {
     for (const entry of value) {
       const found = this.visit(entry, depth + 1);
       if (found !== null) return { path: `.values()${found.path}`, what: found.what };
@@ -186,10 +186,10 @@ class Walk {
  * The first thing in `value` that would not come back as it is, or at most how many bytes it takes when it is encoded.
  * `thorough` also looks where only the serialiser's own refusal leads: proxies, and named properties of arrays.
  */
-export function inspectValue(attribute: string, value: unknown, thorough = false): Refusal | number {
+export function inspectValue(attribute: string, value: unknown, thorough = false): CopyProblem | number {
   const isPlain = typeof value !== 'object' && typeof value !== 'function' && typeof value !== 'symbol';
   if (isPlain) return primitiveBytes(value);
-  const walk = new Walk(thorough);
+  const walk = new ValueWalker(thorough);
   const found = walk.visit(value, 1);
   return found === null ? walk.bytesMax : { path: attribute + found.path, what: found.what };
 }

@@ -2,20 +2,20 @@ import { types } from 'node:util';
 import { LimpetError } from '@limpet/core';
 import { assertCopyable } from './codec.ts';
 import { type AttributeOwner, createAttributesFacade } from './facade.ts';
-import type { Part } from './part.ts';
-import { Replica } from './replica.ts';
+import type { SessionScope } from './part.ts';
+import { DeepCopy } from './replica.ts';
 import { assertAttributeFits } from './size-limits.ts';
 import type { SessionData } from './types.ts';
 
-type Own =
+type DraftValue =
   | { readonly kind: 'written'; readonly value: unknown }
   | { readonly kind: 'removed' }
-  | { readonly kind: 'copied'; readonly replica: Replica };
+  | { readonly kind: 'copied'; readonly replica: DeepCopy };
 
 /** Runs `change` on copies of the attributes and makes them the session's when it has returned; else nothing has happened. */
 export function updateSession<Result>(
   session: AttributeOwner,
-  part: Part,
+  part: SessionScope,
   change: (session: Partial<SessionData>) => Result,
 ): Result {
   const draft = new Draft(session);
@@ -35,40 +35,40 @@ export function updateSession<Result>(
 /** What `change` sees: copies of what it looks at, which count only once `adopt` is called. */
 class Draft implements AttributeOwner {
   readonly #session: AttributeOwner;
-  readonly #own = new Map<string, Own>();
+  readonly #own = new Map<string, DraftValue>();
   #isOver = false;
 
   constructor(session: AttributeOwner) {
     this.#session = session;
   }
 
-  read(part: Part, name: string): unknown {
+  read(part: SessionScope, name: string): unknown {
     const own = this.#own.get(name);
     if (own !== undefined) return shownBy(own);
     const value = this.#session.read(part, name);
     if (typeof value !== 'object' || value === null) return value;
-    const replica = new Replica(name, value);
+    const replica = new DeepCopy(name, value);
     this.#own.set(name, { kind: 'copied', replica });
     return replica.value;
   }
 
-  has(part: Part, name: string): boolean {
+  has(part: SessionScope, name: string): boolean {
     const own = this.#own.get(name);
     return own === undefined ? this.#session.has(part, name) : own.kind !== 'removed';
   }
 
-  list(part: Part): string[] {
+  list(part: SessionScope): string[] {
     const names = new Set([...this.#session.list(part), ...this.#own.keys()]);
     return [...names].filter((name) => this.has(part, name));
   }
 
-  write(_part: Part, name: string, value: unknown): void {
+  write(_part: SessionScope, name: string, value: unknown): void {
     // Of an asynchronous function that went on: it has been told that nothing of it counts.
     if (this.#isOver) throw new LimpetError('LIMPET_UPDATE_ASYNC');
     this.#own.set(name, { kind: 'written', value });
   }
 
-  remove(_part: Part, name: string): void {
+  remove(_part: SessionScope, name: string): void {
     this.#own.set(name, { kind: 'removed' });
   }
 
@@ -78,7 +78,7 @@ class Draft implements AttributeOwner {
   }
 
   /** All of it becomes the session's, or, when one part is refused, nothing. */
-  adopt(part: Part): void {
+  adopt(part: SessionScope): void {
     for (const [name, own] of this.#own) {
       if (own.kind === 'removed') continue;
       const value = shownBy(own);
@@ -110,7 +110,7 @@ class Draft implements AttributeOwner {
 /** Bytes of a value whose size has been looked at. */
 const alreadyFits = 0;
 
-function shownBy(own: Own): unknown {
+function shownBy(own: DraftValue): unknown {
   if (own.kind === 'removed') return undefined;
   return own.kind === 'written' ? own.value : own.replica.value;
 }

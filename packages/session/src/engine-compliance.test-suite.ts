@@ -1,15 +1,15 @@
 import {
   type Encoded,
-  type Keyed,
-  lifeAttribute,
-  parseKeyed,
+  type IdempotencyDigests,
+  idleTimeoutAttribute,
+  parseIdempotencyDigests,
   parseRequestId,
   type RequestId,
   type SessionId,
 } from '@limpet/core';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { decode, encode } from './codec.ts';
-import type { CommitInput, Engine, Held, Verdict } from './engine.ts';
+import type { CommitInput, Engine, SessionHandle, Verdict } from './engine.ts';
 
 /** An engine under test and how to end it. */
 export interface EngineUnderTest {
@@ -32,8 +32,8 @@ export function nextRequest(): RequestId {
 }
 
 /** An Idempotency-Key and the request it came with, as digests. */
-function keyedOf(key: string, print = 'p'): Keyed {
-  const keyed = parseKeyed(`${key.padEnd(22, '-')}.${print.padEnd(22, '-')}`);
+function keyedOf(key: string, print = 'p'): IdempotencyDigests {
+  const keyed = parseIdempotencyDigests(`${key.padEnd(22, '-')}.${print.padEnd(22, '-')}`);
   if (keyed === null) throw new Error('broken invariant: a key');
   return keyed;
 }
@@ -47,7 +47,7 @@ const changeOf = (values: Readonly<Record<string, unknown>>, remove: readonly st
   bury: null,
 });
 const nothing = changeOf({});
-const valuesOf = (held: Held | null): unknown =>
+const valuesOf = (held: SessionHandle | null): unknown =>
   held === null ? null : Object.fromEntries([...held.attributes].map(([name, bytes]) => [name, decode(bytes)]));
 const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text));
 
@@ -78,7 +78,7 @@ export function describeEngine(
       return held.id;
     }
 
-    async function opened(id: SessionId, request: RequestId): Promise<Held> {
+    async function opened(id: SessionId, request: RequestId): Promise<SessionHandle> {
       const held = await engine.open(id, request);
       if (held === null) throw new Error('the session is not there');
       return held;
@@ -336,7 +336,7 @@ export function describeEngine(
     ])('expiry: a life of its own, %s than the idle limit: there until then, gone afterwards', async (_, share) => {
       const [id, first, second] = [await begin(), nextRequest(), nextRequest()];
       const lifeMs = at.idleMs * share;
-      await engine.commit(await opened(id, first), first, changeOf({ [lifeAttribute]: String(lifeMs) }));
+      await engine.commit(await opened(id, first), first, changeOf({ [idleTimeoutAttribute]: String(lifeMs) }));
       engine.close(id, first);
       await at.advance(lifeMs * 0.8);
       engine.touch(await opened(id, second));

@@ -1,24 +1,24 @@
 import type {
-  Carried,
+  CarriedRequest,
   Change,
   Encoded,
-  KeptAnswer,
-  Keyed,
+  IdempotencyDigests,
   KeyName,
-  LogEntry,
-  Mark,
   RequestId,
+  RequestLogEntry,
   SessionId,
+  StoredResponse,
   StoreRejection,
+  VersionStamp,
 } from '@limpet/core';
 
 /**
  * A session as its primary holds it: encoded attributes as last committed. One object per session and process, shared
  * by all requests of that session; `live` belongs to the session layer and holds the decoded values they share (P16).
  */
-export interface Held {
+export interface SessionHandle {
   readonly id: SessionId;
-  readonly mark: Mark;
+  readonly mark: VersionStamp;
   readonly attributes: ReadonlyMap<string, Encoded>;
   /** Of all attributes, names included. */
   readonly bytes: number;
@@ -57,25 +57,25 @@ export const unwritable: Verdict = { kind: 'unwritable' };
 export const unknown: Verdict = { kind: 'unknown', why: 'handed-over' };
 
 /** What a client gets instead of an answer of the app. `refused`: nothing more is known than the status of the error. */
-export type Refusal =
+export type SessionRefusal =
   | Exclude<Verdict, { readonly kind: 'safe' }>
   | { readonly kind: 'refused'; readonly status: number };
 
 export interface CommitInput {
   readonly change: Change;
   readonly destroy: boolean;
-  readonly carries: readonly Carried[];
+  readonly carries: readonly CarriedRequest[];
   readonly answer: Uint8Array | null;
   /** The request's Idempotency-Key: the answer is kept under it, and a second request with it commits nothing. */
-  readonly keyed: Keyed | null;
+  readonly keyed: IdempotencyDigests | null;
   /** The id buried by the same write: `regenerate`, `renew`. */
   readonly bury: SessionId | null;
 }
 
 /** What a session remembers of a request that has come again: under its id, and under its Idempotency-Key. */
-export interface Recalled {
-  readonly entry: LogEntry | null;
-  readonly kept: KeptAnswer | null;
+export interface RecordedRequest {
+  readonly entry: RequestLogEntry | null;
+  readonly kept: StoredResponse | null;
 }
 
 /** Puts sessions into the hands of their clients. */
@@ -84,7 +84,7 @@ export interface Sealer {
    * What the cookie of this request's answer holds: the whole session as it is now, and nothing that the request changes later. Null:
    * the client has it already, unless it is wanted all the same. Throws LIMPET_SEAL_TOO_LARGE.
    */
-  seal(held: Held, request: RequestId, isWanted: boolean): string | null;
+  seal(held: SessionHandle, request: RequestId, isWanted: boolean): string | null;
 }
 
 /**
@@ -99,8 +99,8 @@ export interface Engine {
    * memory here. Absent where nobody else can, or where every `open` asks anyway.
    */
   doubt?(id: SessionId): void;
-  /** A new id whose home is this node; with `kin`, one that keeps its placement (P15). */
-  mint(kin: SessionId | null): SessionId;
+  /** A new id whose home is this node; with `sibling`, one that keeps its placement (P15). */
+  mint(sibling: SessionId | null): SessionId;
   /** The id spelled by `text` when its MAC is right, else null. */
   parse(text: string): SessionId | null;
   /**
@@ -108,9 +108,9 @@ export interface Engine {
    * a repository or is moving here, for which `waitMs` are waited at most. Rejects with LIMPET_DEADLINE, and with LIMPET_MOVED when another
    * node serves it; never throws. `request` counts as running here until `close`.
    */
-  open(id: SessionId, request: RequestId, waitMs?: number): Held | null | Promise<Held | null>;
+  open(id: SessionId, request: RequestId, waitMs?: number): SessionHandle | null | Promise<SessionHandle | null>;
   /** A new session, not committed yet: nobody else sees it before its first commit. */
-  create(id: SessionId, request: RequestId): Held;
+  create(id: SessionId, request: RequestId): SessionHandle;
   /**
    * Makes one version out of `input` in this very step; the verdict comes when it is safe. An empty change still logs the
    * request. A running request may commit several times; `duplicate` is for a request the log knew before it was opened,
@@ -118,20 +118,20 @@ export interface Engine {
    * `held.attributes` holds the change, by the same byte arrays, when this returns, unless it returned any other
    * verdict than `safe`.
    */
-  commit(held: Held, request: RequestId, input: CommitInput): Verdict | Promise<Verdict>;
+  commit(held: SessionHandle, request: RequestId, input: CommitInput): Verdict | Promise<Verdict>;
   /** Resolves once everything committed so far on `held` is safe: what gates a read. */
-  safe(held: Held, request: RequestId): Verdict | Promise<Verdict>;
+  safe(held: SessionHandle, request: RequestId): Verdict | Promise<Verdict>;
   /** What the session's log remembers of the request, asked before a retried handler runs. */
-  logged(held: Held, request: RequestId): LogEntry | null;
+  logged(held: SessionHandle, request: RequestId): RequestLogEntry | null;
   /**
    * The same, and what is kept under the key, for an id that may have ended: `open` finds no buried or destroyed session, and
    * yet a retry of the request that ended it has its answer there (P15).
    */
-  recall(id: SessionId, request: RequestId, key: KeyName | null): Recalled | Promise<Recalled>;
+  recall(id: SessionId, request: RequestId, key: KeyName | null): RecordedRequest | Promise<RecordedRequest>;
   /** The kernel has accepted the last byte of the answer: it need not be kept (P2). */
-  delivered(held: Held, request: RequestId): void;
+  delivered(held: SessionHandle, request: RequestId): void;
   /** Extends the idle limit. */
-  touch(held: Held): void;
+  touch(held: SessionHandle): void;
   /** The request no longer runs here. */
   close(id: SessionId, request: RequestId): void;
 }

@@ -1,14 +1,14 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { type RequestId, readCookie, type SessionId, unsigned } from '@limpet/core';
-import type { RequestContext } from './context.ts';
+import type { WorkerRequestContext } from './context.ts';
 import type { Engine } from './engine.ts';
 import { type IdHeader, idHeaderFor } from './id-header.ts';
 import type { SessionOptions } from './options.ts';
 import type { SizeLimits } from './size-limits.ts';
-import { cookieNameDefault, currentRuntime, drawRequestId, standaloneEngine } from './standalone.ts';
+import { cookieNameDefault, currentRuntime, randomRequestId, standaloneEngine } from './standalone.ts';
 
 /** One request and where its session comes from. */
-export interface Exchange {
+export interface SessionExchange {
   readonly req: IncomingMessage;
   readonly res: ServerResponse;
   readonly engine: Engine;
@@ -16,7 +16,7 @@ export interface Exchange {
   /** The id that the client sent, genuine but perhaps of no session. */
   readonly presented: SessionId | null;
   /** Null when no gate holds the response: commits happen here then. */
-  readonly context: RequestContext | null;
+  readonly context: WorkerRequestContext | null;
   readonly cookieName: string;
   readonly idHeader: IdHeader | null;
   readonly options: SessionOptions;
@@ -24,7 +24,7 @@ export interface Exchange {
   readonly sizeLimits: SizeLimits | undefined;
 }
 
-export function exchangeOf(req: IncomingMessage, res: ServerResponse, options: SessionOptions): Exchange {
+export function exchangeOf(req: IncomingMessage, res: ServerResponse, options: SessionOptions): SessionExchange {
   const runtime = currentRuntime();
   const context = runtime?.contextOf(req) ?? null;
   const cookieName = options.name ?? runtime?.cookieName ?? cookieNameDefault;
@@ -44,7 +44,7 @@ export function exchangeOf(req: IncomingMessage, res: ServerResponse, options: S
   }
   const engine = standaloneEngine();
   const presented = findId(req, engine, cookieName, idHeader?.name ?? null);
-  const request = drawRequestId();
+  const request = randomRequestId();
   return { req, res, engine, request, presented, context: null, cookieName, idHeader, options, secure, sizeLimits };
 }
 
@@ -72,7 +72,7 @@ export function findId(
 
 /** Where it has to be asked for elsewhere, nothing is known. */
 function isLiving(engine: Engine, text: string): boolean {
-  const [id, request] = [engine.parse(text), drawRequestId()];
+  const [id, request] = [engine.parse(text), randomRequestId()];
   if (id === null) return false;
   const held = engine.open(id, request);
   if (held instanceof Promise) held.catch(() => {}).finally(() => engine.close(id, request));

@@ -1,14 +1,14 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { LimpetError } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
-import { count, type Handler, serve } from './http-harness.test-suite.ts';
+import { type AppHandler, count, serve } from './http-harness.test-suite.ts';
 import { session } from './middleware.ts';
 import { Harness } from './request-harness.test-suite.ts';
 
 /** What apps know from express-session and nothing else here shows (test/conformance/express-session.md). */
 
 describe('as in express-session: responses', () => {
-  const endings: readonly (readonly [string, Handler, string])[] = [
+  const endings: readonly (readonly [string, AppHandler, string])[] = [
     [
       'end is called twice',
       (_, res) => {
@@ -37,11 +37,11 @@ describe('as in express-session: responses', () => {
       'ab',
     ],
   ];
-  test.each(endings)('response: %s: as without a session, and the session is saved', async (_, answer, text) => {
+  test.each(endings)('response: %s: as without a session, and the session is saved', async (_, respond, text) => {
     const client = await serve((req, res) => {
       if (req.url === '/n') return res.end(String(req.session['n']));
       req.session['n'] = 1;
-      return answer(req, res);
+      return respond(req, res);
     });
     expect(await client.get()).toMatchObject({ status: 200, text });
     expect((await client.get('/n')).text).toBe('1');
@@ -103,8 +103,8 @@ describe('as in express-session: the session', () => {
     await client.get();
     const { cookie } = client;
     await client.get('/end');
-    const answer = await client.get('/', { cookie });
-    expect([answer.text, answer.cookies.length]).toEqual(['1', 1]);
+    const response = await client.get('/', { cookie });
+    expect([response.text, response.cookies.length]).toEqual(['1', 1]);
     expect(client.cookie).not.toBe(cookie);
   });
 
@@ -167,7 +167,7 @@ describe('as in express-session: the session', () => {
 });
 
 describe('as in express-session: the cookie', () => {
-  const show: Handler = (req, res) => {
+  const show: AppHandler = (req, res) => {
     const { cookie } = req.session;
     const { path, httpOnly, expires, maxAge, originalMaxAge } = cookie;
     res.end(JSON.stringify({ path, httpOnly, expires, maxAge, originalMaxAge }));

@@ -45,9 +45,9 @@ describe('facade: looks like an object', () => {
   });
 
   test('facade: an object that inherits from the session: gets properties of its own', () => {
-    const heir = Object.create(session) as Record<string, unknown>;
-    heir['own'] = 1;
-    expect([heir['own'], session['own'], heir['a']]).toEqual([1, undefined, 1]);
+    const successor = Object.create(session) as Record<string, unknown>;
+    successor['own'] = 1;
+    expect([successor['own'], session['own'], successor['a']]).toEqual([1, undefined, 1]);
   });
 });
 

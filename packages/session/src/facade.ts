@@ -1,25 +1,25 @@
 import { inspect } from 'node:util';
-import { LimpetError, lifeAttribute, type SessionId } from '@limpet/core';
+import { idleTimeoutAttribute, LimpetError, type SessionId } from '@limpet/core';
 import { assertCopyable } from './codec.ts';
 import { assignError, orRefuse } from './own-errors.ts';
-import type { Part } from './part.ts';
+import type { SessionScope } from './part.ts';
 import { schemaAttribute } from './schema.ts';
 import type { SessionCookie } from './session-cookie.ts';
 import type { Session, SessionCallback, SessionData } from './types.ts';
 
 /** Where the attributes that a facade shows are. */
 export interface AttributeOwner {
-  read(part: Part, name: string): unknown;
-  has(part: Part, name: string): boolean;
-  list(part: Part): string[];
+  read(part: SessionScope, name: string): unknown;
+  has(part: SessionScope, name: string): boolean;
+  list(part: SessionScope): string[];
   /** `bytesMax`: at most so many bytes does the value take. */
-  write(part: Part, name: string, value: unknown, mostBytes: number): void;
-  remove(part: Part, name: string): void;
+  write(part: SessionScope, name: string, value: unknown, mostBytes: number): void;
+  remove(part: SessionScope, name: string): void;
 }
 
 /** What stands behind `req.session`: one request's part in the session (request-session.ts). */
 export interface FacadeOwner extends AttributeOwner {
-  idOf(part: Part): SessionId;
+  idOf(part: SessionScope): SessionId;
   readonly cookie: SessionCookie;
   regenerate(): Promise<void>;
   renew(): Promise<void>;
@@ -33,7 +33,9 @@ export interface FacadeOwner extends AttributeOwner {
 
 /** Names that are not attributes, and why. */
 const reservedNames: ReadonlyMap<string, string> = new Map([
-  ...['id', 'cookie', schemaAttribute, lifeAttribute].map((name) => [name, 'belongs to the session itself'] as const),
+  ...['id', 'cookie', schemaAttribute, idleTimeoutAttribute].map(
+    (name) => [name, 'belongs to the session itself'] as const,
+  ),
   ...['regenerate', 'renew', 'destroy', 'save', 'reload', 'touch', 'update', 'rollback'].map(
     (name) => [name, 'is a method of the session'] as const,
   ),
@@ -58,9 +60,9 @@ const emptyTarget: object = Object.create(facadePrototype);
  * Calls back, or gives a promise that nobody has to catch: an app may ignore how its `destroy()` went. What is refused at once is thrown, unless
  * there is a callback to hear of it.
  */
-function answer(
+function respond(
   facade: Session,
-  refuse: Part['refuse'],
+  refuse: SessionScope['refuse'],
   work: () => Promise<void>,
   callback: SessionCallback | undefined,
 ): unknown {
@@ -79,9 +81,9 @@ function answer(
   return facade;
 }
 
-function createMethods(owner: FacadeOwner, { refuse }: Part, facade: Session): ReadonlyMap<string, unknown> {
+function createMethods(owner: FacadeOwner, { refuse }: SessionScope, facade: Session): ReadonlyMap<string, unknown> {
   const answering = (work: () => Promise<void>) => (callback?: SessionCallback) =>
-    answer(facade, refuse, work, callback);
+    respond(facade, refuse, work, callback);
   return new Map<string, unknown>([
     ['regenerate', answering(() => owner.regenerate())],
     ['renew', answering(() => owner.renew())],
@@ -101,21 +103,21 @@ function createMethods(owner: FacadeOwner, { refuse }: Part, facade: Session): R
 }
 
 /** `req.session`: notes every attribute that is read, written, deleted or listed, for this request alone (P16). */
-export function createFacade(owner: FacadeOwner, part: Part): Session {
+export function createFacade(owner: FacadeOwner, part: SessionScope): Session {
   return new SessionHandler(owner, part).facade as Session;
 }
 
 /** The attributes alone, without the methods of a session. */
-export function createAttributesFacade(owner: AttributeOwner, part: Part): Partial<SessionData> {
+export function createAttributesFacade(owner: AttributeOwner, part: SessionScope): Partial<SessionData> {
   return new AttributesHandler(owner, part).facade;
 }
 
 class AttributesHandler implements ProxyHandler<object> {
   readonly #owner: AttributeOwner;
-  readonly #part: Part;
+  readonly #part: SessionScope;
   readonly facade: object = new Proxy(emptyTarget, this);
 
-  constructor(owner: AttributeOwner, part: Part) {
+  constructor(owner: AttributeOwner, part: SessionScope) {
     this.#owner = owner;
     this.#part = part;
   }
@@ -196,10 +198,10 @@ class AttributesHandler implements ProxyHandler<object> {
 
 class SessionHandler extends AttributesHandler {
   readonly #session: FacadeOwner;
-  readonly #shown: Part;
+  readonly #shown: SessionScope;
   #methods: ReadonlyMap<string, unknown> | null = null;
 
-  constructor(session: FacadeOwner, shown: Part) {
+  constructor(session: FacadeOwner, shown: SessionScope) {
     super(session, shown);
     this.#session = session;
     this.#shown = shown;

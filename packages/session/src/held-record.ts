@@ -1,8 +1,8 @@
-import type { Mark, SessionId, WorkingRecord } from '@limpet/core';
-import type { Held } from './engine.ts';
+import type { SessionId, VersionStamp, WorkingRecord } from '@limpet/core';
+import type { SessionHandle } from './engine.ts';
 
 /** A working record as the session layer sees it. One object per session, shared by all requests on it. */
-export class HeldRecord implements Held {
+export class RecordHandle implements SessionHandle {
   record: WorkingRecord;
   live: unknown = null;
 
@@ -13,7 +13,7 @@ export class HeldRecord implements Held {
   get id(): SessionId {
     return this.record.id;
   }
-  get mark(): Mark {
+  get mark(): VersionStamp {
     return this.record.mark;
   }
   get attributes(): WorkingRecord['attributes'] {

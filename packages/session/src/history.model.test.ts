@@ -2,12 +2,12 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Encoded, SessionId } from '@limpet/core';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { Held } from './engine.ts';
+import type { SessionHandle } from './engine.ts';
 import { nextRequest } from './engine-compliance.test-suite.ts';
-import { Harness, type Loose } from './request-harness.test-suite.ts';
+import { Harness, type UntypedSession } from './request-harness.test-suite.ts';
 
 /** One user's requests, one after the other, against plain objects that are cloned where a session would be copied. */
-type Deed =
+type Action =
   | { readonly kind: 'set' | 'change' | 'update' | 'fail'; readonly name: string; readonly value: unknown }
   | { readonly kind: 'delete'; readonly name: string }
   | { readonly kind: 'save' | 'rollback' | 'reload' | 'end' | 'failover' };
@@ -22,7 +22,7 @@ const value = fc.anything({
   withTypedArray: true,
   withSparseArray: true,
 });
-const deed: fc.Arbitrary<Deed> = fc.oneof(
+const action: fc.Arbitrary<Action> = fc.oneof(
   fc.record({ kind: fc.constantFrom('set', 'change', 'update', 'fail'), name, value }),
   fc.record({ kind: fc.constant('delete'), name }),
   fc.record({ kind: fc.constantFrom('save', 'rollback', 'reload', 'end', 'failover') }),
@@ -42,7 +42,9 @@ function change(session: Record<string, unknown>, name: string, value: unknown):
 /** The session as another node goes on with it: the bytes that were committed, and nothing else. */
 function failover(harness: Harness, id: SessionId): [Harness, SessionId] {
   const request = nextRequest();
-  const bytes = structuredClone((harness.engine.open(id, request) as Held | null)?.attributes as Map<string, Encoded>);
+  const bytes = structuredClone(
+    (harness.engine.open(id, request) as SessionHandle | null)?.attributes as Map<string, Encoded>,
+  );
   const next = new Harness();
   const held = next.engine.create(next.engine.mint(null), request);
   const whole = {
@@ -60,7 +62,7 @@ function failover(harness: Harness, id: SessionId): [Harness, SessionId] {
 
 test('history: any sequence of writes, failed updates, reloads, requests and failovers: what was written is what is read', () => {
   fc.assert(
-    fc.property(fc.array(deed, { maxLength: 14 }), (deeds) => {
+    fc.property(fc.array(action, { maxLength: 14 }), (actions) => {
       let harness = new Harness();
       let id = harness.make({ always: 1 });
       let running = harness.begin(id);
@@ -70,8 +72,8 @@ test('history: any sequence of writes, failed updates, reloads, requests and fai
         expect(running.finish()).toBe('safe');
         saved = structuredClone(now);
       };
-      for (const one of deeds) {
-        const session: Loose = running.session;
+      for (const one of actions) {
+        const session: UntypedSession = running.session;
         switch (one.kind) {
           case 'set':
             session[one.name] = structuredClone(one.value);

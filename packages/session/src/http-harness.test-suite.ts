@@ -5,10 +5,10 @@ import { LimpetError } from '@limpet/core';
 import { afterEach } from 'vitest';
 import { session } from './middleware.ts';
 import type { SessionOptions } from './options.ts';
-import type { Loose } from './request-harness.test-suite.ts';
+import type { UntypedSession } from './request-harness.test-suite.ts';
 
 /** What stands behind `session()` in a test. */
-export type Handler = (req: IncomingMessage & { session: Loose }, res: ServerResponse) => unknown;
+export type AppHandler = (req: IncomingMessage & { session: UntypedSession }, res: ServerResponse) => unknown;
 const servers: Server[] = [];
 afterEach(() => {
   for (const server of servers.splice(0)) {
@@ -18,22 +18,22 @@ afterEach(() => {
 });
 
 /** A server for one test, and a browser in front of it. */
-export async function listen(server: Server): Promise<Client> {
+export async function listen(server: Server): Promise<HarnessClient> {
   servers.push(server);
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
-  return new Client(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
+  return new HarnessClient(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
 }
 
 /** The same with `session()` in front of `handler`; what fails is answered with its code. */
-export const serve = (handler: Handler, options?: SessionOptions): Promise<Client> => {
+export const serve = (handler: AppHandler, options?: SessionOptions): Promise<HarnessClient> => {
   const withSession = session(options);
   return listen(
     createServer((req, res) => {
       withSession(req, res, (error) => {
         try {
           if (error) throw error;
-          handler(req as Parameters<Handler>[0], res);
+          handler(req as Parameters<AppHandler>[0], res);
         } catch (failure) {
           res.statusCode = 500;
           res.end(failure instanceof LimpetError ? failure.code : String(failure));
@@ -43,7 +43,7 @@ export const serve = (handler: Handler, options?: SessionOptions): Promise<Clien
   );
 };
 
-export interface Answer {
+export interface HarnessResponse {
   readonly status: number;
   readonly text: string;
   readonly cookies: readonly string[];
@@ -51,7 +51,7 @@ export interface Answer {
 }
 
 /** A browser with one cookie. */
-export class Client {
+export class HarnessClient {
   readonly base: string;
   cookie = '';
 
@@ -59,7 +59,11 @@ export class Client {
     this.base = base;
   }
 
-  async get(path = '/', headers: Record<string, string> = {}, signal: AbortSignal | null = null): Promise<Answer> {
+  async get(
+    path = '/',
+    headers: Record<string, string> = {},
+    signal: AbortSignal | null = null,
+  ): Promise<HarnessResponse> {
     const sent = this.cookie === '' ? headers : { cookie: this.cookie, ...headers };
     const response = await fetch(this.base + path, { headers: sent, redirect: 'manual', signal });
     const cookies = response.headers.getSetCookie();
@@ -72,7 +76,7 @@ export class Client {
 }
 
 /** Counts the requests of a session. */
-export const count: Handler = (req, res) => {
+export const count: AppHandler = (req, res) => {
   req.session['n'] = ((req.session['n'] as number | undefined) ?? 0) + 1;
   res.end(String(req.session['n']));
 };

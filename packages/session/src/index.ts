@@ -16,16 +16,16 @@ export { SessionStore, type StoreCallback } from './session-store.ts';
 export { matcherOf, sessions } from './sessions.ts';
 export {
   cookieName,
-  drawRequestId,
   peersNow,
+  randomRequestId,
 } from './standalone.ts';
 export type { StoredSession } from './store-request.ts';
 export type { Session, SessionCallback, SessionData, SessionMethods } from './types.ts';
-export { UnheldIds } from './unheld-ids.ts';
+export { MissingSessionCounter } from './unheld-ids.ts';
 export { unloadedBy, warnFailed } from './verdict.ts';
 export { contract, loadedFrom, version } from './version.ts';
 export { withSession } from './with-session.ts';
-export { Work } from './work.ts';
+export { EngineCounters } from './work.ts';
 
 /** The engines of sessions that are not in the nodes' memory: loaded where they are asked for, since each file costs every start. */
 export const loadStores = () => import('./stores.ts');

@@ -1,20 +1,24 @@
-import { type Encoded, lifeAttribute, readLife } from '@limpet/core';
+import { type Encoded, idleTimeoutAttribute, readIdleTimeout } from '@limpet/core';
 import { encode, isSameEncoding } from './codec.ts';
-import type { Held } from './engine.ts';
+import type { SessionHandle } from './engine.ts';
 
 /** How long a session may go unused, as the app says by its cookie. */
-export interface WantedLife {
+export interface WantedIdleTimeout {
   /** Milliseconds, null: as long as the cluster lets any session. */
   readonly ms: number | null;
   /** Said of this very session, in this request. Otherwise by the options of `session()`, for sessions that nothing was said of. */
   readonly isOwn: boolean;
 }
 
-const encodeLife = (ms: number | null): Encoded => encode(lifeAttribute, ms === null ? '' : String(Math.round(ms)));
+const encodeLife = (ms: number | null): Encoded =>
+  encode(idleTimeoutAttribute, ms === null ? '' : String(Math.round(ms)));
 
 /** What the session's life becomes with the next commit; undefined: it stays. */
-export function lifeAfterChange({ attributes }: Held, wanted: WantedLife | null): Encoded | undefined {
-  const stored = attributes.get(lifeAttribute);
+export function idleTimeoutAfterChange(
+  { attributes }: SessionHandle,
+  wanted: WantedIdleTimeout | null,
+): Encoded | undefined {
+  const stored = attributes.get(idleTimeoutAttribute);
   if (wanted === null || (stored !== undefined && !wanted.isOwn)) return undefined;
   if (stored === undefined && wanted.ms === null && !wanted.isOwn) return undefined;
   const life = encodeLife(wanted.ms);
@@ -24,9 +28,9 @@ export function lifeAfterChange({ attributes }: Held, wanted: WantedLife | null)
 let hasWarned = false;
 
 /** Said once: sessions end earlier than their cookie says. */
-export function warnOfCutLife({ attributes, createdAt, expiresAt }: Held): void {
+export function warnOfCappedTimeout({ attributes, createdAt, expiresAt }: SessionHandle): void {
   if (hasWarned || expiresAt === 0) return;
-  const lifeMs = readLife(attributes.get(lifeAttribute));
+  const lifeMs = readIdleTimeout(attributes.get(idleTimeoutAttribute));
   if (lifeMs === null || lifeMs <= expiresAt - createdAt) return;
   hasWarned = true;
   const [asked, most] = [lifeMs, expiresAt - createdAt].map(formatHours);

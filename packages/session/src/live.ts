@@ -1,18 +1,18 @@
-import { type Carried, type Change, type Encoded, lifeAttribute } from '@limpet/core';
-import { assertCopyable, decode, encodeChecked, isSameEncoding, settle } from './codec.ts';
-import type { Held } from './engine.ts';
-import { lifeAfterChange, warnOfCutLife } from './life.ts';
+import { type CarriedRequest, type Change, type Encoded, idleTimeoutAttribute } from '@limpet/core';
+import { assertCopyable, canonicalize, decode, encodeChecked, isSameEncoding } from './codec.ts';
+import type { SessionHandle } from './engine.ts';
+import { idleTimeoutAfterChange, warnOfCappedTimeout } from './life.ts';
 import { schemaAfterChange, schemaAttribute } from './schema.ts';
 import { assertAttributeFits, assertSessionFits, watchSize } from './size-limits.ts';
-import { mayHaveChanged, type Touches } from './touches.ts';
+import { type AccessTracker, mayHaveChanged } from './touches.ts';
 
 /** What a commit of one request contains. */
-export interface Collected {
+export interface CollectedChanges {
   readonly change: Change;
-  readonly carries: readonly Carried[];
+  readonly carries: readonly CarriedRequest[];
 }
 
-interface Slot {
+interface AttributeSlot {
   value: unknown;
   /** False: deleted, and the deletion is in no commit yet. */
   isPresent: boolean;
@@ -26,14 +26,14 @@ interface Slot {
   isDirty: boolean;
 }
 
-function assign(slot: Slot, value: unknown, isPresent: boolean): void {
+function assign(slot: AttributeSlot, value: unknown, isPresent: boolean): void {
   slot.value = value;
   slot.isPresent = isPresent;
   slot.isDirty = true;
 }
 
 /** Of a commit that changes no attribute. */
-export const noChange: Collected = { change: { set: new Map(), remove: [] }, carries: [] };
+export const noChange: CollectedChanges = { change: { set: new Map(), remove: [] }, carries: [] };
 
 export const isEmpty = ({ set, remove }: Change): boolean => set.size === 0 && remove.length === 0;
 
@@ -44,40 +44,40 @@ const isObject = (value: unknown): value is object => typeof value === 'object' 
  * none is shown before a commit holds it (P16). Kept in `held.live` only while a request runs, so that an idle session
  * costs its bytes alone.
  */
-export class Live {
-  readonly #held: Held;
-  readonly #slots = new Map<string, Slot>();
+export class SharedAttributes {
+  readonly #held: SessionHandle;
+  readonly #slots = new Map<string, AttributeSlot>();
   /** One entry for each request id: a retry replaces the earlier attempt. Rarely more than a few. */
-  #running: Touches[] = [];
+  #running: AccessTracker[] = [];
 
-  private constructor(held: Held) {
+  private constructor(held: SessionHandle) {
     this.#held = held;
   }
 
   /** The one live record of `held`. */
-  static of(held: Held): Live {
-    if (held.live instanceof Live) return held.live;
-    const live = new Live(held);
+  static of(held: SessionHandle): SharedAttributes {
+    if (held.live instanceof SharedAttributes) return held.live;
+    const live = new SharedAttributes(held);
     held.live = live;
     return live;
   }
 
-  join(touches: Touches): void {
+  join(touches: AccessTracker): void {
     const at = this.#running.findIndex(({ request }) => request === touches.request);
     if (at === -1) this.#running.push(touches);
     else this.#running[at] = touches;
   }
 
-  leave(touches: Touches): void {
+  leave(touches: AccessTracker): void {
     watchSize(this.#held, touches.sizeLimits);
-    warnOfCutLife(this.#held);
+    warnOfCappedTimeout(this.#held);
     // It may have changed a shared object after its commit was refused.
     if (touches.isAborted) this.abort(touches);
     this.#running = this.#running.filter((other) => other !== touches);
     if (this.#running.length === 0 && this.#held.live === this) this.#held.live = null;
   }
 
-  get(touches: Touches, name: string): unknown {
+  get(touches: AccessTracker, name: string): unknown {
     const use = touches.note(name);
     const slot = this.#current(name);
     if (slot === undefined || !slot.isPresent) return undefined;
@@ -85,7 +85,7 @@ export class Live {
     return slot.value;
   }
 
-  has(touches: Touches, name: string): boolean {
+  has(touches: AccessTracker, name: string): boolean {
     touches.note(name);
     return this.#current(name)?.isPresent ?? false;
   }
@@ -94,7 +94,7 @@ export class Live {
    * `bytesMax`: at most so many bytes does the value take. Throws LIMPET_SESSION_TOO_LARGE when it cannot fit, and the old value
    * stays; what grows in place, or is too much with others only, is refused by the commit.
    */
-  set(touches: Touches, name: string, value: unknown, mostBytes: number): void {
+  set(touches: AccessTracker, name: string, value: unknown, mostBytes: number): void {
     assertAttributeFits(name, value, mostBytes, touches.sizeLimits);
     const use = touches.noteWrite(name);
     if (isObject(value)) use.isReferenced = true;
@@ -111,7 +111,7 @@ export class Live {
     else assign(slot, value, true);
   }
 
-  delete(touches: Touches, name: string): void {
+  delete(touches: AccessTracker, name: string): void {
     const slot = this.#current(name);
     if (!slot?.isPresent) {
       touches.note(name);
@@ -122,7 +122,7 @@ export class Live {
   }
 
   /** The names there are. Listing touches all of them, and those whose absence is not committed yet. */
-  list(touches: Touches): string[] {
+  list(touches: AccessTracker): string[] {
     const names = this.#allNames();
     for (const name of names) touches.note(name);
     touches.isFresh = true;
@@ -142,7 +142,7 @@ export class Live {
    * What this request's commit has to contain: what it touched and differs, whoever changed it (P16). Throws
    * LIMPET_SESSION_TOO_LARGE: all of a request's changes are saved, or none.
    */
-  collect(touches: Touches): Collected {
+  collect(touches: AccessTracker): CollectedChanges {
     const set = new Map<string, Encoded>();
     const remove: string[] = [];
     for (const name of touches.seen.keys()) this.#compare(name, set, remove);
@@ -150,30 +150,31 @@ export class Live {
     const isRaised = schema !== undefined && schema !== this.#held.attributes.get(schemaAttribute);
     if (isRaised && (set.size > 0 || remove.length > 0)) set.set(schemaAttribute, schema);
     const wanted = touches.wantedLife();
-    const life = lifeAfterChange(this.#held, wanted);
-    if (life !== undefined && (wanted?.isOwn || set.size > 0 || remove.length > 0)) set.set(lifeAttribute, life);
+    const life = idleTimeoutAfterChange(this.#held, wanted);
+    if (life !== undefined && (wanted?.isOwn || set.size > 0 || remove.length > 0)) set.set(idleTimeoutAttribute, life);
     return this.#collected(touches, { set, remove });
   }
 
   /** Every attribute, for a session that goes on under a new id. */
-  collectAll(touches: Touches): Collected {
+  collectAll(touches: AccessTracker): CollectedChanges {
     const set = new Map<string, Encoded>();
     for (const name of this.list(touches)) {
       const slot = this.#slots.get(name);
       const committed = this.#held.attributes.get(name);
       if (slot === undefined && committed !== undefined) set.set(name, committed);
       else if (slot !== undefined)
-        set.set(name, this.#changed(name, slot) ?? slot.base ?? settle(encodeChecked(name, slot.value)));
+        set.set(name, this.#changed(name, slot) ?? slot.base ?? canonicalize(encodeChecked(name, slot.value)));
     }
     const schema = schemaAfterChange(this.#held);
     if (schema !== undefined) set.set(schemaAttribute, schema);
-    const life = lifeAfterChange(this.#held, touches.wantedLife()) ?? this.#held.attributes.get(lifeAttribute);
-    if (life !== undefined) set.set(lifeAttribute, life);
+    const life =
+      idleTimeoutAfterChange(this.#held, touches.wantedLife()) ?? this.#held.attributes.get(idleTimeoutAttribute);
+    if (life !== undefined) set.set(idleTimeoutAttribute, life);
     return this.#collected(touches, { set, remove: [] });
   }
 
   /** The engine has made a version out of what was collected: the live values are the committed ones now. */
-  published({ change, carries }: Collected): void {
+  published({ change, carries }: CollectedChanges): void {
     for (const [name, bytes] of change.set) {
       this.#notePublished(name, carries);
       const slot = this.#slots.get(name);
@@ -188,7 +189,7 @@ export class Live {
     }
   }
 
-  #notePublished(name: string, carries: readonly Carried[]): void {
+  #notePublished(name: string, carries: readonly CarriedRequest[]): void {
     for (const { request, seen } of this.#running) {
       const use = seen.get(name);
       if (use === undefined) continue;
@@ -201,7 +202,7 @@ export class Live {
    * Takes over the values of the session that this one continues under a new id. The objects stay the same, except those
    * that another request on the former id may still change: its changes are refused, and must not come in by a reference.
    */
-  adopt(former: Live): void {
+  adopt(former: SharedAttributes): void {
     const others = former.#running;
     for (const [name, slot] of former.#slots) {
       if (slot.isPresent && !others.some(({ seen }) => seen.get(name)?.isReferenced))
@@ -213,7 +214,7 @@ export class Live {
    * Throws LIMPET_NOT_COPYABLE when an object this request can change has become uncopyable in place; it is dropped. Only
    * looks: the commit that follows encodes, and refuses the little that only the serialiser sees.
    */
-  assertCopyable(touches: Touches): void {
+  assertCopyable(touches: AccessTracker): void {
     for (const { name, isReferenced } of touches.seen.values()) {
       const slot = isReferenced ? this.#slots.get(name) : undefined;
       if (!slot?.isPresent) continue;
@@ -227,12 +228,12 @@ export class Live {
   }
 
   /** Whether something this request has written, or an object that it can change, differs from what was last committed of it. */
-  hasUnpublished(touches: Touches): boolean {
+  hasUnpublished(touches: AccessTracker): boolean {
     return touches.some((use) => mayHaveChanged(use) && this.#isUnpublished(use.name));
   }
 
   /** Puts back to the committed value what only this request has used. Gives the names it had to leave, changed. */
-  restore(touches: Touches): readonly string[] {
+  restore(touches: AccessTracker): readonly string[] {
     const left = new Set<string>();
     for (const [name, use] of touches.seen) {
       if (use.isCarried) left.add(name);
@@ -252,7 +253,7 @@ export class Live {
    * The request's changes are refused, and none of its any more. What another running request has used stays as it is: that
    * one's commit must hold what it was shown, or be refused as well.
    */
-  withdraw(touches: Touches): void {
+  withdraw(touches: AccessTracker): void {
     this.restore(touches);
     touches.seen.clear();
   }
@@ -261,7 +262,7 @@ export class Live {
    * The session log has refused the request's commit: its uncommitted changes are dropped, so that no later request reads or commits them.
    * Running requests that have used a dropped attribute are aborted too, because their responses and changes may depend on it.
    */
-  abort(first: Touches): void {
+  abort(first: AccessTracker): void {
     const aborted = new Set([first]);
     for (const touches of aborted) {
       touches.isAborted = true;
@@ -288,13 +289,13 @@ export class Live {
 
   #allNames(): string[] {
     const names = [...this.#held.attributes.keys()].filter(
-      (name) => name !== schemaAttribute && name !== lifeAttribute,
+      (name) => name !== schemaAttribute && name !== idleTimeoutAttribute,
     );
     for (const name of this.#slots.keys()) if (!this.#held.attributes.has(name)) names.push(name);
     return names;
   }
 
-  #current(name: string): Slot | undefined {
+  #current(name: string): AttributeSlot | undefined {
     const committed = this.#held.attributes.get(name);
     const slot = this.#slots.get(name);
     if (slot !== undefined && (slot.base === committed || this.#held.deleted || this.#isOurs(name, slot, committed)))
@@ -303,7 +304,7 @@ export class Live {
       this.#slots.delete(name);
       return undefined;
     }
-    const fresh: Slot = {
+    const fresh: AttributeSlot = {
       value: decode(committed),
       isPresent: true,
       base: committed,
@@ -316,7 +317,7 @@ export class Live {
   }
 
   /** The committed value has changed from elsewhere (a forwarded commit, P10): an unpublished change here outlives it. */
-  #isOurs(name: string, slot: Slot, committed: Encoded | undefined): boolean {
+  #isOurs(name: string, slot: AttributeSlot, committed: Encoded | undefined): boolean {
     if (committed !== undefined && slot.base !== undefined && isSameEncoding(slot.base, committed)) {
       slot.base = committed;
       return true;
@@ -344,7 +345,7 @@ export class Live {
    * The settled bytes of the value when they differ from `base`, else null. Throws what cannot be copied; a value that
    * became so in place is dropped for the committed one, so that one mistake is reported once.
    */
-  #changed(name: string, slot: Slot): Encoded | null {
+  #changed(name: string, slot: AttributeSlot): Encoded | null {
     try {
       const own = encodeChecked(name, slot.value);
       if (slot.own !== undefined && isSameEncoding(own, slot.own)) {
@@ -352,7 +353,7 @@ export class Live {
         return null;
       }
       assertCopyable(name, slot.value);
-      const bytes = settle(own);
+      const bytes = canonicalize(own);
       slot.candidate = own;
       if (slot.base === undefined || !isSameEncoding(bytes, slot.base)) return bytes;
       slot.own = own;
@@ -371,13 +372,13 @@ export class Live {
     return (slot.isDirty || isObject(slot.value)) && this.#changed(name, slot) !== null;
   }
 
-  #collected(touches: Touches, change: Change): Collected {
+  #collected(touches: AccessTracker, change: Change): CollectedChanges {
     assertSessionFits(this.#held, change, touches.sizeLimits);
     return { change, carries: this.#unfinished(touches, change) };
   }
 
-  #unfinished(touches: Touches, { set, remove }: Change): Carried[] {
-    const found: Carried[] = [];
+  #unfinished(touches: AccessTracker, { set, remove }: Change): CarriedRequest[] {
+    const found: CarriedRequest[] = [];
     for (const other of this.#running) {
       if (other.request === touches.request) continue;
       if ([...set.keys(), ...remove].some((name) => mayHaveChanged(other.seen.get(name))))
@@ -386,7 +387,7 @@ export class Live {
     return found;
   }
 
-  #isUsedByAnother(touches: Touches, name: string): boolean {
+  #isUsedByAnother(touches: AccessTracker, name: string): boolean {
     return this.#running.some((other) => other !== touches && other.seen.has(name));
   }
 }

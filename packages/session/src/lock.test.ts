@@ -5,7 +5,7 @@ import express from 'express';
 import { afterEach, expect, test, vi } from 'vitest';
 import { lock, waitersMax } from './lock.ts';
 import { session } from './middleware.ts';
-import type { Loose } from './request-harness.test-suite.ts';
+import type { UntypedSession } from './request-harness.test-suite.ts';
 import { lingerMs } from './response-end.ts';
 
 let server: Server | null = null;
@@ -14,18 +14,18 @@ afterEach(() => {
   server?.closeAllConnections();
 });
 
-const patience = { timeout: 60_000, interval: 5 };
+const timeouts = { timeout: 60_000, interval: 5 };
 /** Requests that wait in the handler until they are let go, in the order they came in. */
 const inside: (() => void)[] = [];
 const turn = (): Promise<void> => new Promise((resolve) => inside.push(resolve));
-const entered = (count: number): Promise<void> => vi.waitFor(() => expect(inside).toHaveLength(count), patience);
+const entered = (count: number): Promise<void> => vi.waitFor(() => expect(inside).toHaveLength(count), timeouts);
 const letGo = (): void => inside.shift()?.();
 
 async function start(): Promise<(path: string, init?: RequestInit) => Promise<string>> {
   inside.length = 0;
   const app = express();
   app.use(session());
-  const own = (req: express.Request) => (req as unknown as { session: Loose }).session;
+  const own = (req: express.Request) => (req as unknown as { session: UntypedSession }).session;
   app.get('/begin', (req, res) => {
     own(req)['n'] = 0;
     res.end();
@@ -71,12 +71,12 @@ async function start(): Promise<(path: string, init?: RequestInit) => Promise<st
 
 test('lock: three requests of a session that read, wait and write: one after the other', async () => {
   const get = await start();
-  const answers = [get('/add'), get('/add'), get('/add')];
+  const responses = [get('/add'), get('/add'), get('/add')];
   for (let left = 3; left > 0; left -= 1) {
     await entered(1);
     letGo();
   }
-  expect((await Promise.all(answers)).sort()).toEqual(['200 1', '200 2', '200 3']);
+  expect((await Promise.all(responses)).sort()).toEqual(['200 1', '200 2', '200 3']);
   expect(await get('/n')).toBe('200 3');
 });
 
@@ -94,22 +94,22 @@ test('lock: another route, another session, none: do not wait', async () => {
 
 test('lock: the handler throws: the next one has its turn, and finds what was changed', async () => {
   const get = await start();
-  const answers = [get('/throw'), get('/throw')];
+  const responses = [get('/throw'), get('/throw')];
   await entered(1);
   letGo();
   await entered(1);
   letGo();
-  expect(await Promise.all(answers)).toEqual(['500 on purpose', '500 on purpose']);
+  expect(await Promise.all(responses)).toEqual(['500 on purpose', '500 on purpose']);
   expect(await get('/n')).toBe('200 50');
 });
 
 test('lock: a stream has begun: the next one has its turn', async () => {
   const get = await start();
-  const answers = [get('/stream'), get('/stream')];
+  const responses = [get('/stream'), get('/stream')];
   await entered(2);
   letGo();
   letGo();
-  expect(await Promise.all(answers)).toEqual(['200 begun ended', '200 begun ended']);
+  expect(await Promise.all(responses)).toEqual(['200 begun ended', '200 begun ended']);
 });
 
 test('lock: a client leaves while it waits, another while its handler works: the others have their turn, one at a time', async () => {
@@ -151,22 +151,22 @@ test('lock: a client has left before its request comes to the lock, and its hand
 
 test('lock: more than may wait: refused with 503 at once, the others have their turn', async () => {
   const get = await start();
-  const answers = [get('/add')];
+  const responses = [get('/add')];
   await entered(1);
   const refused = vi.fn();
   for (let more = waitersMax + 3; more > 0; more -= 1) {
-    const answer = get('/add');
-    void answer.then(refused);
-    answers.push(answer);
+    const response = get('/add');
+    void response.then(refused);
+    responses.push(response);
   }
   await vi.waitFor(
     () => expect(refused.mock.calls).toEqual([1, 2, 3].map(() => ['503 LIMPET_ROUTE_LOCKED'])),
-    patience,
+    timeouts,
   );
   const pump = setInterval(letGo, 1);
-  const given = await Promise.all(answers);
+  const given = await Promise.all(responses);
   clearInterval(pump);
-  expect(given.filter((answer) => answer.startsWith('200'))).toHaveLength(waitersMax + 1);
+  expect(given.filter((response) => response.startsWith('200'))).toHaveLength(waitersMax + 1);
   expect(await get('/n')).toBe(`200 ${waitersMax + 1}`);
 });
 

@@ -1,6 +1,6 @@
 import type { ServerResponse } from 'node:http';
 import { LimpetError } from '@limpet/core';
-import type { Held } from './engine.ts';
+import type { SessionHandle } from './engine.ts';
 import { requestSessionOf, type SessionMiddleware } from './middleware.ts';
 import { assignError } from './own-errors.ts';
 import { refuseRequest } from './refusal.ts';
@@ -13,7 +13,7 @@ const waitMsDefault = 10_000;
 /** Requests of one session that wait for one lock. */
 export const waitersMax = 100;
 
-type Waiter = () => void;
+type LockWaiter = () => void;
 
 /**
  * Lets one request of a session at a time into the routes it stands in front of: `app.post('/transfer', lock(), …)`, behind
@@ -23,7 +23,7 @@ type Waiter = () => void;
  */
 export function lock(): SessionMiddleware {
   /** Who waits for each session that is in the route. */
-  const inside = new WeakMap<Held, Waiter[]>();
+  const inside = new WeakMap<SessionHandle, LockWaiter[]>();
   return (req, res, next) => {
     const session = requestSessionOf(req);
     if (session === null) {

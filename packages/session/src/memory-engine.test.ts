@@ -3,7 +3,7 @@ import { sipKey } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
 import { describeEngine, nextRequest } from './engine-compliance.test-suite.ts';
 import { createMemoryEngine, tombstonesMax } from './memory-engine.ts';
-import { logAnswersMax, logEntriesMax } from './memory-log.ts';
+import { logEntriesMax, logResponsesMax } from './memory-log.ts';
 
 const idleMs = 60_000;
 const absoluteMs = 300_000;
@@ -54,7 +54,7 @@ describe('memory engine', () => {
     }
     const entries = requests.map((request) => engine.logged(held, request)).filter((entry) => entry !== null);
     expect(entries).toHaveLength(logEntriesMax);
-    expect(entries.filter((entry) => entry.answer !== null)).toHaveLength(logAnswersMax);
+    expect(entries.filter((entry) => entry.answer !== null)).toHaveLength(logResponsesMax);
     stop();
   });
 

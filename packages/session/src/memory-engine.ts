@@ -2,25 +2,25 @@ import { randomBytes } from 'node:crypto';
 import {
   bytesAdded,
   type Encoded,
-  findKept,
-  findRival,
+  findKeyConflict,
+  findStoredResponse,
   formatSessionId,
-  type KeptAnswers,
+  idleTimeoutAttribute,
   type KeyName,
-  keep,
-  keptBy,
   keyLifeMsDefault,
-  type LogEntry,
-  lifeAttribute,
-  type Mark,
   parseSessionId,
   placementOf,
   type RequestId,
-  readLife,
+  type RequestLogEntry,
+  readIdleTimeout,
   type SessionId,
   type SipKey,
+  type StoredResponses,
+  storedResponsesOf,
+  storeResponses,
+  type VersionStamp,
 } from '@limpet/core';
-import type { CommitInput, Engine, Held, Recalled, Verdict } from './engine.ts';
+import type { CommitInput, Engine, RecordedRequest, SessionHandle, Verdict } from './engine.ts';
 import { MemoryLog } from './memory-log.ts';
 
 /** Bytes of an id's placement and of its random part. */
@@ -38,8 +38,8 @@ export interface MemoryEngineOptions {
   readonly macKeys: readonly SipKey[];
   /** Names the maker of a version; `n1` in a worker, the process otherwise. */
   readonly node?: string;
-  /** Draws an id; with `kin`, one that keeps its placement. Random placement when absent. */
-  readonly mint?: (kin: SessionId | null) => SessionId;
+  /** Draws an id; with `sibling`, one that keeps its placement. Random placement when absent. */
+  readonly mint?: (sibling: SessionId | null) => SessionId;
   /** A session not used for so long ends, in milliseconds. */
   readonly idleMs: number;
   /** A session ends so long after it was made, whatever its use, in milliseconds. */
@@ -73,17 +73,17 @@ const safe: Verdict = { kind: 'safe' };
 const gone: Verdict = { kind: 'gone' };
 const noView = { term: 0, number: 0 } as const;
 
-class MemorySession implements Held {
+class MemorySession implements SessionHandle {
   readonly id: SessionId;
   readonly attributes = new Map<string, Encoded>();
   bytes = 0;
   readonly log = new MemoryLog();
-  readonly kept: KeptAnswers = new Map();
+  readonly kept: StoredResponses = new Map();
   /** Requests running here; true: the log knew the request before it began, so nothing of it is done again. */
   readonly running = new Map<RequestId, boolean>();
   readonly createdAt: number;
   readonly expiresAt: number;
-  mark: Mark;
+  mark: VersionStamp;
   deleted = false;
   live: unknown = null;
   usedAt: number;
@@ -99,10 +99,10 @@ class MemorySession implements Held {
 
 /** Sessions in the memory of this process, one copy each: every verdict is there at once. */
 export function createMemoryEngine(options: MemoryEngineOptions): MemoryEngine {
-  return new Memory(options);
+  return new InMemoryEngine(options);
 }
 
-class Memory implements MemoryEngine {
+class InMemoryEngine implements MemoryEngine {
   readonly #options: MemoryEngineOptions;
   readonly #by: string;
   readonly #now: () => number;
@@ -135,9 +135,9 @@ class Memory implements MemoryEngine {
     return this.#sessions.keys();
   }
 
-  mint(kin: SessionId | null): SessionId {
-    if (this.#options.mint !== undefined) return this.#options.mint(kin);
-    const placement = kin === null ? randomBytes(placementBytes) : placementOf(kin);
+  mint(sibling: SessionId | null): SessionId {
+    if (this.#options.mint !== undefined) return this.#options.mint(sibling);
+    const placement = sibling === null ? randomBytes(placementBytes) : placementOf(sibling);
     const [key] = this.#options.macKeys;
     if (key === undefined) throw new Error('broken invariant: an engine has at least one MAC key');
     return formatSessionId({ arm: 0, placement, random: randomBytes(randomIdBytes) }, key);
@@ -147,7 +147,7 @@ class Memory implements MemoryEngine {
     return parseSessionId(text, this.#options.macKeys);
   }
 
-  open(id: SessionId, request: RequestId): Held | null {
+  open(id: SessionId, request: RequestId): SessionHandle | null {
     const session = this.#sessions.get(id);
     if (session === undefined) return null;
     if (this.#isExpired(session)) {
@@ -158,24 +158,24 @@ class Memory implements MemoryEngine {
     return session;
   }
 
-  create(id: SessionId, request: RequestId): Held {
+  create(id: SessionId, request: RequestId): SessionHandle {
     const session = new MemorySession(id, this.#by, this.#now(), this.#options.absoluteMs);
     this.#unborn.set(id, session);
     this.#run(session, request);
     return session;
   }
 
-  commit(held: Held, request: RequestId, input: CommitInput): Verdict {
+  commit(held: SessionHandle, request: RequestId, input: CommitInput): Verdict {
     const session = held as MemorySession;
     const now = this.#now();
     if (session.deleted || now >= session.expiresAt) return gone;
     const known = session.log.get(request);
     if (known !== null && session.running.get(request) !== false) return { kind: 'duplicate', answer: known.answer };
     const until = Math.min(now + (this.#options.keyLifeMs ?? keyLifeMsDefault), session.expiresAt);
-    const kept = keptBy({ request, ...input }, input.carries, until);
+    const kept = storedResponsesOf({ request, ...input }, input.carries, until);
     const old = input.bury === null ? undefined : (this.#sessions.get(input.bury) ?? this.#tombstones.get(input.bury));
     const own = { kept, request, at: now };
-    const rival = findRival(session.kept, own) ?? (old === undefined ? null : findRival(old.kept, own));
+    const rival = findKeyConflict(session.kept, own) ?? (old === undefined ? null : findKeyConflict(old.kept, own));
     if (rival !== null) return { kind: 'duplicate', answer: rival.answer };
     session.usedAt = now;
     const version = session.mark.version + 1;
@@ -192,8 +192,8 @@ class Memory implements MemoryEngine {
       this.#end(session);
       session.kept.clear();
     }
-    keep(session.kept, [...(old?.kept.values() ?? []), ...kept], now);
-    if (old !== undefined) keep(old.kept, kept, now);
+    storeResponses(session.kept, [...(old?.kept.values() ?? []), ...kept], now);
+    if (old !== undefined) storeResponses(old.kept, kept, now);
     return safe;
   }
 
@@ -201,21 +201,21 @@ class Memory implements MemoryEngine {
     return safe;
   }
 
-  logged(held: Held, request: RequestId): LogEntry | null {
+  logged(held: SessionHandle, request: RequestId): RequestLogEntry | null {
     return (held as MemorySession).log.get(request);
   }
 
-  recall(id: SessionId, request: RequestId, key: KeyName | null): Recalled {
+  recall(id: SessionId, request: RequestId, key: KeyName | null): RecordedRequest {
     const session = this.#sessions.get(id) ?? this.#tombstones.get(id);
-    const kept = session === undefined || key === null ? null : findKept(session.kept, key, this.#now());
+    const kept = session === undefined || key === null ? null : findStoredResponse(session.kept, key, this.#now());
     return { entry: session?.log.get(request) ?? null, kept };
   }
 
-  delivered(held: Held, request: RequestId): void {
+  delivered(held: SessionHandle, request: RequestId): void {
     (held as MemorySession).log.delivered(request);
   }
 
-  touch(held: Held): void {
+  touch(held: SessionHandle): void {
     (held as MemorySession).usedAt = this.#now();
   }
 
@@ -272,7 +272,7 @@ class Memory implements MemoryEngine {
   #isExpired(session: MemorySession): boolean {
     const now = this.#now();
     if (now >= session.expiresAt) return true;
-    const idleMs = readLife(session.attributes.get(lifeAttribute)) ?? this.#options.idleMs;
+    const idleMs = readIdleTimeout(session.attributes.get(idleTimeoutAttribute)) ?? this.#options.idleMs;
     return session.running.size === 0 && now - session.usedAt >= idleMs;
   }
 

@@ -1,25 +1,25 @@
-import type { LogEntry, RequestId } from '@limpet/core';
+import type { RequestId, RequestLogEntry } from '@limpet/core';
 
 /** How many requests one session's log remembers. */
 export const logEntriesMax = 256;
 /** How many of them with their answers, which may be 64 KiB each. */
-export const logAnswersMax = 8;
+export const logResponsesMax = 8;
 /** How long a request is remembered: well above twice the longest deadline, in milliseconds. */
 const logEntryMs = 60_000;
 
 /** The request log of one session: which requests it has seen committed, oldest first. */
 export class MemoryLog {
-  readonly #entries = new Map<RequestId, LogEntry>();
-  #answers = 0;
+  readonly #entries = new Map<RequestId, RequestLogEntry>();
+  #responses = 0;
 
-  get(request: RequestId): LogEntry | null {
+  get(request: RequestId): RequestLogEntry | null {
     return this.#entries.get(request) ?? null;
   }
 
-  committed(request: RequestId, version: number, answer: Uint8Array | null, at: number): void {
+  committed(request: RequestId, version: number, response: Uint8Array | null, at: number): void {
     const known = this.#entries.get(request);
     const commits = (known?.commits ?? 0) + 1;
-    this.#put({ request, state: 'committed', version, commits, answer: answer ?? known?.answer ?? null, at });
+    this.#put({ request, state: 'committed', version, commits, answer: response ?? known?.answer ?? null, at });
   }
 
   carried(request: RequestId, version: number, at: number): void {
@@ -30,32 +30,32 @@ export class MemoryLog {
   delivered(request: RequestId): void {
     const entry = this.#entries.get(request);
     if (entry === undefined || entry.answer === null) return;
-    this.#answers -= 1;
+    this.#responses -= 1;
     this.#entries.set(request, { ...entry, answer: null });
   }
 
   /** The buried session's log takes over this entry: a retry under the old id finds it (P15). */
-  take(entry: LogEntry): void {
+  take(entry: RequestLogEntry): void {
     this.#put(entry);
   }
 
-  #put(entry: LogEntry): void {
-    if (this.#entries.get(entry.request)?.answer) this.#answers -= 1;
+  #put(entry: RequestLogEntry): void {
+    if (this.#entries.get(entry.request)?.answer) this.#responses -= 1;
     this.#entries.delete(entry.request);
     this.#entries.set(entry.request, entry);
-    if (entry.answer !== null) this.#answers += 1;
+    if (entry.answer !== null) this.#responses += 1;
     this.#dropOld(entry.at);
   }
 
   #dropOld(now: number): void {
     for (const entry of this.#entries.values()) {
       if (this.#entries.size <= logEntriesMax && now - entry.at < logEntryMs) break;
-      if (entry.answer !== null) this.#answers -= 1;
+      if (entry.answer !== null) this.#responses -= 1;
       this.#entries.delete(entry.request);
     }
-    if (this.#answers <= logAnswersMax) return;
+    if (this.#responses <= logResponsesMax) return;
     for (const entry of this.#entries.values()) {
-      if (this.#answers <= logAnswersMax) return;
+      if (this.#responses <= logResponsesMax) return;
       this.delivered(entry.request);
     }
   }

@@ -2,8 +2,8 @@ import { IncomingMessage, ServerResponse } from 'node:http';
 import { Socket } from 'node:net';
 import { type ErrorCode, LimpetError, sipKey } from '@limpet/core';
 import { afterEach, expect, test } from 'vitest';
-import { type RequestContext, runtimeSymbol } from './context.ts';
-import type { Held } from './engine.ts';
+import { runtimeSymbol, type WorkerRequestContext } from './context.ts';
+import type { SessionHandle } from './engine.ts';
 import { nextRequest } from './engine-compliance.test-suite.ts';
 import { createMemoryEngine } from './memory-engine.ts';
 import { noteBegun, session } from './middleware.ts';
@@ -16,9 +16,9 @@ afterEach(() => {
 /** A request at `session()` whose session is being loaded. `handled`: what `next` was called with. */
 function arrive({ isOver = false, isOfSocket = false } = {}) {
   const memory = createMemoryEngine({ macKeys: [sipKey(new Uint8Array(16))], idleMs: 60_000, absoluteMs: 600_000 });
-  let loaded: (held: Held | null) => void = () => {};
+  let loaded: (held: SessionHandle | null) => void = () => {};
   let failed: (error: unknown) => void = () => {};
-  const opening = new Promise<Held | null>((resolve, reject) => {
+  const opening = new Promise<SessionHandle | null>((resolve, reject) => {
     loaded = resolve;
     failed = reject;
   });
@@ -31,7 +31,7 @@ function arrive({ isOver = false, isOfSocket = false } = {}) {
       return typeof value === 'function' ? value.bind(memory) : value;
     },
   });
-  const context: RequestContext = {
+  const context: WorkerRequestContext = {
     request: nextRequest(),
     session: memory.mint(null),
     keyed: null,

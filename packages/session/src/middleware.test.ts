@@ -3,12 +3,12 @@ import { LimpetError } from '@limpet/core';
 import express from 'express';
 import { describe, expect, test } from 'vitest';
 import { runtimeSymbol } from './context.ts';
-import { count, type Handler, listen, serve } from './http-harness.test-suite.ts';
+import { type AppHandler, count, listen, serve } from './http-harness.test-suite.ts';
 import { session } from './middleware.ts';
 import { contract, version } from './version.ts';
 
 describe('middleware: node:http alone', () => {
-  const app: Handler = async (req, res) => {
+  const app: AppHandler = async (req, res) => {
     const { session } = req;
     switch (req.url) {
       case '/push':
@@ -90,8 +90,8 @@ describe('middleware: node:http alone', () => {
     await hasStarted;
     await client.get('/destroy');
     release();
-    const answer = await slow;
-    expect([answer.status, answer.headers.get('limpet-outcome'), answer.cookies]).toEqual([409, 'gone', []]);
+    const response = await slow;
+    expect([response.status, response.headers.get('limpet-outcome'), response.cookies]).toEqual([409, 'gone', []]);
     expect((await client.get('/', { cookie: old })).text).toBe('{}');
   });
 

@@ -2,9 +2,9 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { isSafe, type LimpetError } from '@limpet/core';
 import type { Participant } from './context.ts';
 import { prefixOf } from './cookie-prefix.ts';
-import type { Held } from './engine.ts';
-import { type Exchange, exchangeOf } from './exchange.ts';
-import type { WantedLife } from './life.ts';
+import type { SessionHandle } from './engine.ts';
+import { exchangeOf, type SessionExchange } from './exchange.ts';
+import type { WantedIdleTimeout } from './life.ts';
 import { checkOptions, type SessionOptions } from './options.ts';
 import { assignError } from './own-errors.ts';
 import { refuseRequest } from './refusal.ts';
@@ -17,9 +17,9 @@ import { commitHead, cookieOf, describeHead } from './session-head.ts';
 import { indexBy } from './sessions.ts';
 import type { SizeLimits } from './size-limits.ts';
 import { currentRuntime } from './standalone.ts';
-import type { Surroundings } from './surroundings.ts';
+import type { ResponseHooks } from './surroundings.ts';
 import type { Session } from './types.ts';
-import { type Pending, unloadedBy } from './verdict.ts';
+import { type PendingVerdict, unloadedBy } from './verdict.ts';
 
 /** As Connect, Express and their kin call a middleware. */
 export type SessionMiddleware = (req: IncomingMessage, res: ServerResponse, next: (error?: unknown) => void) => void;
@@ -27,13 +27,17 @@ export type SessionMiddleware = (req: IncomingMessage, res: ServerResponse, next
 /** Leads from a request to its session; mounting `session()` twice is harmless. A WeakMap would cost the collector far more. */
 const met = Symbol('limpet.session');
 const begun = Symbol('limpet.begun');
-type Met = Omit<IncomingMessage, 'session'> & { [met]?: RequestSession | null; session?: Session | undefined };
+type RequestWithSession = Omit<IncomingMessage, 'session'> & {
+  [met]?: RequestSession | null;
+  session?: Session | undefined;
+};
 
 /** Said of a request whose handler is at work before it asks for its session. */
 export const noteBegun = (req: IncomingMessage): void => void Reflect.set(req, begun, true);
 
 /** The session layer's part in this request, null before `session()` has let it through. */
-export const requestSessionOf = (req: IncomingMessage): RequestSession | null => (req as Met)[met] ?? null;
+export const requestSessionOf = (req: IncomingMessage): RequestSession | null =>
+  (req as RequestWithSession)[met] ?? null;
 
 /**
  * Gives each request `req.session` and `req.sessionID`. What a handler changes there is committed when the response
@@ -48,7 +52,7 @@ export function session(options: SessionOptions = {}): SessionMiddleware {
   declareSchema(options);
   return (req, res, next) => {
     if (met in req) return next();
-    (req as Met)[met] = null;
+    (req as RequestWithSession)[met] = null;
     const exchange = exchangeOf(req, res, options);
     const { engine, request, presented, context } = exchange;
     if (presented === null) return begin(exchange, null, next);
@@ -81,7 +85,7 @@ export function session(options: SessionOptions = {}): SessionMiddleware {
   };
 }
 
-function begin(exchange: Exchange, held: Held | null, next: () => void): void {
+function begin(exchange: SessionExchange, held: SessionHandle | null, next: () => void): void {
   if (held !== null) exchange.engine.touch(held);
   new Attachment(exchange, held);
   next();
@@ -100,11 +104,11 @@ const sessionIdProperty: PropertyDescriptor & ThisType<IncomingMessage> = {
 };
 
 /** Connects a request's session to `req`, to `res` and to the worker's gate. */
-class Attachment implements Surroundings, Participant {
+class Attachment implements ResponseHooks, Participant {
   readonly requestSession: RequestSession;
   readonly cookieName: string;
   readonly sizeLimits: SizeLimits | undefined;
-  readonly #exchange: Exchange;
+  readonly #exchange: SessionExchange;
   readonly #end: ResponseEnd;
 
   readonly refuse = (error: LimpetError): void => {
@@ -112,13 +116,13 @@ class Attachment implements Surroundings, Participant {
     refuseRequest({ req, res, context, reach: () => this.requestSession.reach(null, true) }, error);
   };
 
-  constructor(exchange: Exchange, held: Held | null) {
+  constructor(exchange: SessionExchange, held: SessionHandle | null) {
     const { req, res, engine, request, presented, context } = exchange;
     this.#exchange = exchange;
     this.cookieName = exchange.cookieName;
     this.sizeLimits = exchange.sizeLimits;
     this.requestSession = new RequestSession(engine, context ?? { request, keyed: null }, presented, held, this);
-    (req as Met)[met] = this.requestSession;
+    (req as RequestWithSession)[met] = this.requestSession;
     Object.defineProperty(req, 'sessionID', sessionIdProperty);
     this.#end = new ResponseEnd(res, this.requestSession, this);
     onHead(res, (status, cacheControl) => this.#head(status, cacheControl));
@@ -143,24 +147,24 @@ class Attachment implements Surroundings, Participant {
   }
 
   show(shown: Session | undefined): void {
-    (this.#exchange.req as Met).session = shown;
+    (this.#exchange.req as RequestWithSession).session = shown;
   }
 
-  wantedLife(): WantedLife {
+  wantedLife(): WantedIdleTimeout {
     const used = this.requestSession.usedCookie;
     if (used !== null && ResponseCookie.hasNewLife(used)) return { ms: used.originalMaxAge, isOwn: true };
     return { ms: this.#exchange.options.cookie?.maxAge ?? null, isOwn: false };
   }
 
-  reach(answer: Uint8Array | null): Pending {
-    return this.requestSession.reach(answer);
+  reach(response: Uint8Array | null): PendingVerdict {
+    return this.requestSession.reach(response);
   }
 
   delivered(): void {
     this.requestSession.delivered();
   }
 
-  held(): Held | null {
+  held(): SessionHandle | null {
     return this.requestSession.held();
   }
 
@@ -171,7 +175,7 @@ class Attachment implements Surroundings, Participant {
   /** Applies the option `unset` if the app has removed `req.session`. */
   beforeCommit(): void {
     const { req, options } = this.#exchange;
-    if ((req as Met).session) return;
+    if ((req as RequestWithSession).session) return;
     if (options.unset === 'destroy') this.requestSession.discard();
     else this.requestSession.rollback();
   }
@@ -190,7 +194,7 @@ class Attachment implements Surroundings, Participant {
 }
 
 /** Nobody tells of an end that has been: `session()` comes behind the answer, or its client has left. */
-function endLate({ req, res }: Exchange, end: () => void): void {
+function endLate({ req, res }: SessionExchange, end: () => void): void {
   // For a socket that was upgraded long ago there is no response: the session is its own as long as it is open. Any other connection is
   // the balancer's, and serves many.
   const isSocket = res.writableEnded === undefined && req.headers.upgrade !== undefined && !req.socket.destroyed;

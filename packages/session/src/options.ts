@@ -35,19 +35,19 @@ const token = /^[!#$%&'*+.^_`|~0-9A-Za-z-]{1,128}$/;
 const isFlag = (value: unknown): boolean => typeof value === 'boolean';
 const isToken = (value: unknown): boolean => typeof value === 'string' && token.test(value);
 
-interface Rule {
+interface OptionRule {
   readonly accepts: (value: unknown) => boolean;
   readonly wants: string;
 }
 
 const isSchema = (value: unknown): boolean => Number.isSafeInteger(value) && Number(value) >= 1;
 
-const schemaRules: Readonly<Record<keyof SchemaOptions, Rule>> = {
+const schemaRules: Readonly<Record<keyof SchemaOptions, OptionRule>> = {
   schema: { accepts: isSchema, wants: 'a whole number from 1' },
   reads: { accepts: (value) => Array.isArray(value) && value.every(isSchema), wants: 'a list of whole numbers from 1' },
 };
 
-const optionRules: Readonly<Record<keyof SessionOptions, Rule>> = {
+const optionRules: Readonly<Record<keyof SessionOptions, OptionRule>> = {
   ...schemaRules,
   name: { accepts: isToken, wants: 'a cookie name' },
   header: { accepts: (value) => value === null || isToken(value), wants: 'a header name or null' },
@@ -61,7 +61,7 @@ const optionRules: Readonly<Record<keyof SessionOptions, Rule>> = {
   unset: { accepts: (value) => value === 'destroy' || value === 'keep', wants: "'destroy' or 'keep'" },
 };
 
-const cookieRules: Readonly<Record<keyof CookieOptions, Rule>> = {
+const cookieRules: Readonly<Record<keyof CookieOptions, OptionRule>> = {
   path: { accepts: (value) => typeof value === 'string' && value.startsWith('/'), wants: 'a path from /' },
   httpOnly: { accepts: isFlag, wants: 'true or false' },
   secure: { accepts: (value) => isFlag(value) || value === 'auto', wants: "true, false or 'auto'" },
@@ -152,7 +152,7 @@ function findStrayNames({ name, header }: SessionOptions, cluster: ClusterNames)
 function findProblems(
   prefix: string,
   given: object,
-  rules: Readonly<Record<string, Rule>>,
+  rules: Readonly<Record<string, OptionRule>>,
   foreign: Readonly<Record<string, string>>,
 ): string[] {
   const problems: string[] = [];

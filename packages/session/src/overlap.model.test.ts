@@ -1,20 +1,20 @@
 import type { SessionId } from '@limpet/core';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { Harness, type Loose, type Running } from './request-harness.test-suite.ts';
+import { Harness, type HarnessRequest, type UntypedSession } from './request-harness.test-suite.ts';
 
 /**
  * Requests of one session in any interleaving. Every change leaves a tag of its request behind, so a committed state
  * tells whose changes are in it.
  */
-type Deed = 'read' | 'list' | 'append' | 'push' | 'set' | 'keep' | 'pushKept' | 'save' | 'write';
-const deeds: readonly Deed[] = ['read', 'list', 'append', 'push', 'set', 'keep', 'pushKept', 'save', 'write'];
+type Action = 'read' | 'list' | 'append' | 'push' | 'set' | 'keep' | 'pushKept' | 'save' | 'write';
+const actions: readonly Action[] = ['read', 'list', 'append', 'push', 'set', 'keep', 'pushKept', 'save', 'write'];
 const names = ['text', 'list', 'map'] as const;
 
 interface Client {
-  readonly running: Running;
+  readonly running: HarnessRequest;
   readonly tag: string;
-  readonly script: Deed[];
+  readonly script: Action[];
   /** Tags it has seen, which its response may show. */
   readonly seen: Set<string>;
   made: number;
@@ -28,10 +28,10 @@ const look = (client: Client, value: unknown): void => {
   for (const tag of tagsOf(value)) client.seen.add(tag);
 };
 
-function act(client: Client, deed: Deed): void {
-  const session: Loose = client.running.session;
+function act(client: Client, action: Action): void {
+  const session: UntypedSession = client.running.session;
   const tag = `${client.tag}:${client.made}`;
-  switch (deed) {
+  switch (action) {
     case 'read':
       look(client, session['text']);
       return;
@@ -88,7 +88,7 @@ function check(harness: Harness, id: SessionId, clients: readonly Client[], rele
     ).toEqual([]);
 }
 
-function run(scripts: readonly (readonly Deed[])[], schedule: readonly number[]): void {
+function run(scripts: readonly (readonly Action[])[], schedule: readonly number[]): void {
   const harness = new Harness();
   const id = harness.make({ text: '', list: [], map: new Map() });
   const clients = scripts.map((script, index): Client => {
@@ -104,15 +104,15 @@ function run(scripts: readonly (readonly Deed[])[], schedule: readonly number[])
     };
   });
   const step = (client: Client): void => {
-    const deed = client.script.shift();
-    if (deed !== undefined) act(client, deed);
+    const action = client.script.shift();
+    if (action !== undefined) act(client, action);
     else if (!client.isOver) {
       expect(client.running.finish()).toBe('safe');
       client.isOver = true;
       check(harness, id, clients, client);
       return;
     }
-    check(harness, id, clients, deed === 'write' ? client : null);
+    check(harness, id, clients, action === 'write' ? client : null);
   };
   for (const turn of schedule) {
     const client = clients[turn % clients.length];
@@ -126,7 +126,7 @@ function run(scripts: readonly (readonly Deed[])[], schedule: readonly number[])
   expect(harness.counts.running).toBe(0);
 }
 
-const script = fc.array(fc.constantFrom(...deeds), { maxLength: 8 });
+const script = fc.array(fc.constantFrom(...actions), { maxLength: 8 });
 const schedule = fc.array(fc.nat(2), { maxLength: 40 });
 
 describe('overlapping requests, any interleaving', () => {

@@ -1,40 +1,40 @@
-import { type Keyed, LimpetError, type RequestId, type SessionId } from '@limpet/core';
-import type { Held } from './engine.ts';
-import type { Live } from './live.ts';
-import type { Surroundings } from './surroundings.ts';
-import { Touches } from './touches.ts';
+import { type IdempotencyDigests, LimpetError, type RequestId, type SessionId } from '@limpet/core';
+import type { SessionHandle } from './engine.ts';
+import type { SharedAttributes } from './live.ts';
+import type { ResponseHooks } from './surroundings.ts';
+import { AccessTracker } from './touches.ts';
 
 /** One session as one request sees it. `regenerate` and `destroy` begin another part. */
-export interface Part {
-  readonly touches: Touches;
+export interface SessionScope {
+  readonly touches: AccessTracker;
   /** Null while nothing is in it: a session that stays empty is never made. */
-  held: Held | null;
-  live: Live | null;
+  held: SessionHandle | null;
+  live: SharedAttributes | null;
   /** The id it will have, drawn when first asked for. */
   id: SessionId | null;
   /** The id whose placement it keeps. */
-  readonly kin: SessionId | null;
+  readonly sibling: SessionId | null;
   /** Made by this request and not committed yet. */
   isDraft: boolean;
   /** Destroyed or replaced by this request: nothing can be changed in it. */
   isOver: boolean;
   /** The part that this one replaces. */
-  former: Part | null;
+  former: SessionScope | null;
   /** Answers the request with an error of its session that the app has not caught. */
   readonly refuse: (error: LimpetError) => void;
 }
 
-export function newPart(
+export function newScope(
   request: RequestId,
-  keyed: Keyed | null,
-  surroundings: Surroundings,
-  kin: SessionId | null,
-): Part {
-  const touches = new Touches(request, keyed, surroundings);
+  keyed: IdempotencyDigests | null,
+  hooks: ResponseHooks,
+  sibling: SessionId | null,
+): SessionScope {
+  const touches = new AccessTracker(request, keyed, hooks);
   return {
     touches,
-    kin,
-    refuse: surroundings.refuse,
+    sibling,
+    refuse: hooks.refuse,
     held: null,
     live: null,
     id: null,
@@ -45,15 +45,15 @@ export function newPart(
 }
 
 /** Drops the request's uncommitted changes, also those in a session that it wanted to end and that now goes on. */
-export function abortPart(last: Part): void {
-  for (let part: Part | null = last; part !== null; part = part.former) {
-    part.touches.isAborted = true;
-    part.live?.abort(part.touches);
+export function abortScope(last: SessionScope): void {
+  for (let scope: SessionScope | null = last; scope !== null; scope = scope.former) {
+    scope.touches.isAborted = true;
+    scope.live?.abort(scope.touches);
   }
 }
 
 /** Throws when no change to the attribute could be committed any more. */
-export function assertChangeable({ isOver, held, touches }: Part, attribute: string): void {
+export function assertChangeable({ isOver, held, touches }: SessionScope, attribute: string): void {
   if (isOver || held?.deleted) {
     touches.hasWritten = true;
     throw new LimpetError('LIMPET_SESSION_GONE', { attribute });

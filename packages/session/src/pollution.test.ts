@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { Harness, type Loose } from './request-harness.test-suite.ts';
+import { Harness, type UntypedSession } from './request-harness.test-suite.ts';
 
 /** Where an attacker puts the prototype's name: what a body parser makes of a request, given to the session in every way apps do. */
 const keys = ['__proto__', 'constructor', 'prototype', '__defineGetter__'] as const;
@@ -10,7 +10,7 @@ const shapes: readonly (readonly [string, (key: string) => unknown])[] = [
   ['in a Map', (key) => new Map([[key, JSON.parse(`{"${key}":{"polluted":1}}`)]])],
   ['an array', (key) => JSON.parse(`[{"${key}":{"polluted":1,"toString":"x"}}]`)],
 ];
-const ways: readonly (readonly [string, (session: Loose, key: string, value: unknown) => void])[] = [
+const ways: readonly (readonly [string, (session: UntypedSession, key: string, value: unknown) => void])[] = [
   [
     'as an attribute, merged and updated',
     (session, key, value) => {

@@ -2,21 +2,21 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import { expect, test } from 'vitest';
 import { listen } from './http-harness.test-suite.ts';
 import { session } from './middleware.ts';
-import type { Loose } from './request-harness.test-suite.ts';
+import type { UntypedSession } from './request-harness.test-suite.ts';
 
-type Handler = (own: Loose, res: ServerResponse) => unknown;
+type Handler = (own: UntypedSession, res: ServerResponse) => unknown;
 
 /** Without a cluster, and with nothing that catches. */
 function serveBare(handler: Handler) {
   const enter = session();
   return listen(
     createServer((req, res) => {
-      enter(req, res, () => handler((req as IncomingMessage & { session: Loose }).session, res));
+      enter(req, res, () => handler((req as IncomingMessage & { session: UntypedSession }).session, res));
     }),
   );
 }
 
-const setFunction = (own: Loose): void => {
+const setFunction = (own: UntypedSession): void => {
   own['act'] = () => {};
 };
 
@@ -35,14 +35,14 @@ test.each<[string, Handler, number, string | null]>([
   'uncaught, alone: %s: the request has the status of its error, and the process goes on',
   async (_, handler, status, outcome) => {
     const client = await serveBare(handler);
-    const answer = await client.get();
-    expect([answer.status, answer.headers.get('limpet-outcome')]).toEqual([status, outcome]);
+    const response = await client.get();
+    expect([response.status, response.headers.get('limpet-outcome')]).toEqual([status, outcome]);
   },
 );
 
 test('uncaught, alone: the handler answers all the same, later: it does not fail for that', async () => {
   let answered = (_: string): void => {};
-  const answer = new Promise((resolve) => {
+  const response = new Promise((resolve) => {
     answered = resolve;
   });
   const client = await serveBare((own, res) => {
@@ -53,7 +53,7 @@ test('uncaught, alone: the handler answers all the same, later: it does not fail
     }, 20);
   });
   expect((await client.get()).status).toBe(500);
-  expect(await answer).toBe('without a fault');
+  expect(await response).toBe('without a fault');
 });
 
 test('uncaught, alone: behind a part of the answer: it is cut off', async () => {

@@ -1,11 +1,11 @@
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http';
 import { type LimpetError, type Outcome, outcomeHeader } from '@limpet/core';
-import type { RequestContext } from './context.ts';
-import type { Refusal, Verdict } from './engine.ts';
-import type { Pending } from './verdict.ts';
+import type { WorkerRequestContext } from './context.ts';
+import type { SessionRefusal, Verdict } from './engine.ts';
+import type { PendingVerdict } from './verdict.ts';
 
 /** What `error`, thrown by a session and not caught by the app, says to the client of its request. */
-function refusalBy({ code, status }: LimpetError): Refusal {
+function refusalBy({ code, status }: LimpetError): SessionRefusal {
   switch (code) {
     case 'LIMPET_SESSION_GONE':
       return { kind: 'gone' };
@@ -33,19 +33,19 @@ function refusalBy({ code, status }: LimpetError): Refusal {
 }
 
 /** A request whose session has thrown an error that the app has not caught. */
-export interface Unanswered {
+export interface FailedRequest {
   readonly req: IncomingMessage;
   /** Null when it is not known. */
   readonly res: ServerResponse | null;
-  readonly context: Partial<RequestContext> | null;
+  readonly context: Partial<WorkerRequestContext> | null;
   /** Commits what else the request has changed, as before any answer. */
-  readonly reach: () => Pending;
+  readonly reach: () => PendingVerdict;
 }
 
 /** Answers the request with the status of the error, and warns the operator once for each kind of error. */
-export function refuseRequest({ req, res, context, reach }: Unanswered, error: LimpetError): void {
+export function refuseRequest({ req, res, context, reach }: FailedRequest, error: LimpetError): void {
   warnUncaught(error);
-  const choose = (reached: Verdict): Refusal => (reached.kind === 'safe' ? refusalBy(error) : reached);
+  const choose = (reached: Verdict): SessionRefusal => (reached.kind === 'safe' ? refusalBy(error) : reached);
   const reached = reach();
   const refusal = reached instanceof Promise ? reached.then(choose) : choose(reached);
   if (context?.refuse !== undefined) context.refuse(refusal);
@@ -75,7 +75,7 @@ const outcomes: ReadonlySet<string> = new Set<Outcome>(['gone', 'overtaken', 'to
  * Answers without the app where no gate holds its answer. The bytes go to the connection and not by `res`: the app does not know of them,
  * and what it still does with its response must not fail.
  */
-function refuseAlone(res: ServerResponse, { kind }: Refusal, status: number): void {
+function refuseAlone(res: ServerResponse, { kind }: SessionRefusal, status: number): void {
   const { socket } = res;
   if (res.writableEnded || res.destroyed) return;
   // Node holds a head back until the first piece of a body; once it is out, the answer must look incomplete.

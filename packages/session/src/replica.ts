@@ -7,7 +7,7 @@ const isObject = (value: unknown): value is object => typeof value === 'object' 
  * A deep copy of one attribute's value that can give its contents back: every object it was made of then holds what its
  * copy holds, and stays the object that other requests have references to.
  */
-export class Replica {
+export class DeepCopy {
   readonly value: unknown;
   readonly #original: unknown;
   readonly #originals = new Map<object, object>();

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { type RequestId, type SessionId, sipKey } from '@limpet/core';
 import { decode } from './codec.ts';
-import type { CommitInput, Engine, Held, Recalled, Verdict } from './engine.ts';
+import type { CommitInput, Engine, RecordedRequest, SessionHandle, Verdict } from './engine.ts';
 import { nextRequest } from './engine-compliance.test-suite.ts';
 import { createMemoryEngine } from './memory-engine.ts';
 import { RequestSession } from './request-session.ts';
@@ -10,10 +10,10 @@ import type { SizeLimits } from './size-limits.ts';
 import type { Session } from './types.ts';
 
 /** What a test keeps in a session: anything. */
-export type Loose = Session & Record<string, unknown>;
+export type UntypedSession = Session & Record<string, unknown>;
 
 /** One commit as the engine was given it. */
-export interface Recorded {
+export interface RecordedCommit {
   readonly request: RequestId;
   readonly id: SessionId;
   readonly input: CommitInput;
@@ -21,10 +21,10 @@ export interface Recorded {
 }
 
 /** A running request on a memory engine, without HTTP. */
-export interface Running {
+export interface HarnessRequest {
   readonly request: RequestId;
   readonly owner: RequestSession;
-  readonly session: Loose;
+  readonly session: UntypedSession;
   /** The head has been written: no cookie can follow. */
   head(): void;
   /** The whole response at once: head, commit, end. */
@@ -33,7 +33,7 @@ export interface Running {
 
 /** Requests side by side on one memory engine whose commits are written down. */
 export class Harness {
-  readonly commits: Recorded[] = [];
+  readonly commits: RecordedCommit[] = [];
   /** The requests that waited for what another had committed. */
   readonly waits: RequestId[] = [];
   readonly engine: Engine;
@@ -45,14 +45,14 @@ export class Harness {
 
   constructor(sizeLimits?: SizeLimits) {
     this.sizeLimits = sizeLimits;
-    const commit = (held: Held, request: RequestId, input: CommitInput): Verdict => {
+    const commit = (held: SessionHandle, request: RequestId, input: CommitInput): Verdict => {
       const verdict: Verdict = this.isLogFull
         ? { kind: 'unwritable' }
         : (this.#memory.commit(held, request, input) as Verdict);
       this.commits.push({ request, id: held.id, input, verdict: verdict.kind });
       return verdict;
     };
-    const safe = (held: Held, request: RequestId): Verdict => {
+    const safe = (held: SessionHandle, request: RequestId): Verdict => {
       this.waits.push(request);
       return this.#memory.safe(held, request) as Verdict;
     };
@@ -71,9 +71,9 @@ export class Harness {
     return this.#memory.counts;
   }
 
-  begin(id: SessionId | null): Running {
+  begin(id: SessionId | null): HarnessRequest {
     const request = nextRequest();
-    const held = id === null ? null : (this.#memory.open(id, request) as Held | null);
+    const held = id === null ? null : (this.#memory.open(id, request) as SessionHandle | null);
     let shown: Session | undefined;
     let isHeadSent = false;
     const owner = new RequestSession(this.engine, { request, keyed: null }, id, held, {
@@ -89,7 +89,7 @@ export class Harness {
       request,
       owner,
       get session() {
-        return shown as Loose;
+        return shown as UntypedSession;
       },
       head() {
         if (!isHeadSent) owner.announce(false);
@@ -115,13 +115,13 @@ export class Harness {
   /** What is committed, as another node would decode it; null: no such session. */
   committed(id: SessionId): Record<string, unknown> | null {
     const request = nextRequest();
-    const held = this.#memory.open(id, request) as Held | null;
+    const held = this.#memory.open(id, request) as SessionHandle | null;
     this.#memory.close(id, request);
     return held && Object.fromEntries([...held.attributes].map(([name, bytes]) => [name, decode(bytes)]));
   }
 
   logged(id: SessionId, request: RequestId) {
-    return (this.#memory.recall(id, request, null) as Recalled).entry;
+    return (this.#memory.recall(id, request, null) as RecordedRequest).entry;
   }
 }
 

@@ -1,36 +1,45 @@
-import { type Keyed, LimpetError, type RequestId, type SessionId } from '@limpet/core';
-import type { Participant, RequestContext } from './context.ts';
+import { type IdempotencyDigests, LimpetError, type RequestId, type SessionId } from '@limpet/core';
+import type { Participant, WorkerRequestContext } from './context.ts';
 import { updateSession } from './draft.ts';
-import { type CommitInput, type Engine, gone, type Held, safe, unknown, unwritable, type Verdict } from './engine.ts';
+import {
+  type CommitInput,
+  type Engine,
+  gone,
+  type SessionHandle,
+  safe,
+  unknown,
+  unwritable,
+  type Verdict,
+} from './engine.ts';
 import { createFacade, type FacadeOwner } from './facade.ts';
-import { isForTheLog } from './for-the-log.ts';
+import { needsLogEntry } from './for-the-log.ts';
 import { warnLateChange } from './late-change.ts';
-import { type Collected, isEmpty, Live, noChange } from './live.ts';
-import { abortPart, assertChangeable, newPart, type Part } from './part.ts';
+import { type CollectedChanges, isEmpty, noChange, SharedAttributes } from './live.ts';
+import { abortScope, assertChangeable, newScope, type SessionScope } from './part.ts';
 import type { ResponseCookie } from './session-cookie.ts';
-import type { Announcement, Surroundings } from './surroundings.ts';
+import type { ResponseHooks, SessionIdUpdate } from './surroundings.ts';
 import type { SessionData } from './types.ts';
-import { combineVerdicts, isTooLarge, type Pending, rejectUnsafe, warnFailed } from './verdict.ts';
+import { combineVerdicts, isTooLarge, type PendingVerdict, rejectUnsafe, warnFailed } from './verdict.ts';
 
 /** The answer that a commit keeps, and the id that ends with it: that of the session itself makes a tombstone. */
-type Written = Pick<CommitInput, 'answer' | 'bury'>;
+type CommitExtras = Pick<CommitInput, 'answer' | 'bury'>;
 
 /** The session layer's part in one request: turns what the app does with `req.session` into commits (P16). */
 export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
   readonly #engine: Engine;
   readonly #request: RequestId;
-  readonly #keyed: Keyed | null;
+  readonly #keyed: IdempotencyDigests | null;
   readonly #presented: SessionId | null;
-  readonly #surroundings: Surroundings;
+  readonly #hooks: ResponseHooks;
   /** Every id the engine counts this request as running on. */
   readonly #opened: SessionId[];
-  #part: Part;
+  #scope: SessionScope;
   #cookie: ResponseCookie | null = null;
   /** `regenerate` has been called: this session ends in the write that makes the new one. */
-  #bury: Held | null = null;
+  #bury: SessionHandle | null = null;
   /** `renew` has been called: the id under which the session goes on. */
   #renewing: SessionId | null = null;
-  #destroying: Pending | null = null;
+  #destroying: PendingVerdict | null = null;
   #isDestroyed = false;
   #isHeadDecided = false;
   #isAnnounced = false;
@@ -43,26 +52,26 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
 
   constructor(
     engine: Engine,
-    { request, keyed }: Pick<RequestContext, 'request' | 'keyed'>,
+    { request, keyed }: Pick<WorkerRequestContext, 'request' | 'keyed'>,
     presented: SessionId | null,
-    held: Held | null,
-    surroundings: Surroundings,
+    held: SessionHandle | null,
+    hooks: ResponseHooks,
   ) {
     this.#engine = engine;
     this.#request = request;
     this.#keyed = keyed;
     this.#presented = presented;
-    this.#surroundings = surroundings;
-    this.#hasReached = surroundings.isHeadSent();
+    this.#hooks = hooks;
+    this.#hasReached = hooks.isHeadSent();
     // What `open` was asked for counts as running here whether or not it led to a session.
     this.#opened = presented === null ? [] : [presented];
-    this.#part = newPart(request, keyed, surroundings, held === null ? presented : null);
-    if (held !== null) this.#enter(this.#part, held);
-    surroundings.show(createFacade(this, this.#part));
+    this.#scope = newScope(request, keyed, hooks, held === null ? presented : null);
+    if (held !== null) this.#enter(this.#scope, held);
+    hooks.show(createFacade(this, this.#scope));
   }
 
-  held(): Held | null {
-    return this.#part.held;
+  held(): SessionHandle | null {
+    return this.#scope.held;
   }
 
   /** The session could not be loaded: whatever the app answers, the client learns that, or the node it has moved to serves it. */
@@ -72,43 +81,43 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
 
   // What the app does with the attributes, by way of the facade.
 
-  read(part: Part, name: string): unknown {
-    return part.live?.get(part.touches, name);
+  read(scope: SessionScope, name: string): unknown {
+    return scope.live?.get(scope.touches, name);
   }
 
-  has(part: Part, name: string): boolean {
-    return part.live?.has(part.touches, name) ?? false;
+  has(scope: SessionScope, name: string): boolean {
+    return scope.live?.has(scope.touches, name) ?? false;
   }
 
-  list(part: Part): string[] {
-    return part.live?.list(part.touches) ?? [];
+  list(scope: SessionScope): string[] {
+    return scope.live?.list(scope.touches) ?? [];
   }
 
-  write(part: Part, name: string, value: unknown, mostBytes: number): void {
-    if (this.#isTooLate(part, name)) return;
-    if (part.held === null && value === undefined) return;
-    this.#liveFor(part).set(part.touches, name, value, mostBytes);
+  write(scope: SessionScope, name: string, value: unknown, mostBytes: number): void {
+    if (this.#isTooLate(scope, name)) return;
+    if (scope.held === null && value === undefined) return;
+    this.#liveFor(scope).set(scope.touches, name, value, mostBytes);
   }
 
-  remove(part: Part, name: string): void {
-    if (part.live === null || !part.live.has(part.touches, name) || this.#isTooLate(part, name)) return;
-    part.live.delete(part.touches, name);
+  remove(scope: SessionScope, name: string): void {
+    if (scope.live === null || !scope.live.has(scope.touches, name) || this.#isTooLate(scope, name)) return;
+    scope.live.delete(scope.touches, name);
   }
 
   /** The id of what `req.session` is now. */
   get id(): SessionId {
-    return this.#renewing ?? this.idOf(this.#part);
+    return this.#renewing ?? this.idOf(this.#scope);
   }
 
-  idOf(part: Part): SessionId {
-    if (part === this.#part && this.#renewing !== null) return this.#renewing;
-    if (part.held !== null) return part.held.id;
-    part.id ??= this.#engine.mint(part.kin);
-    return part.id;
+  idOf(scope: SessionScope): SessionId {
+    if (scope === this.#scope && this.#renewing !== null) return this.#renewing;
+    if (scope.held !== null) return scope.held.id;
+    scope.id ??= this.#engine.mint(scope.sibling);
+    return scope.id;
   }
 
   get cookie(): ResponseCookie {
-    this.#cookie ??= this.#surroundings.makeCookie();
+    this.#cookie ??= this.#hooks.makeCookie();
     return this.#cookie;
   }
 
@@ -123,12 +132,12 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
     this.#assertHeadNotSent('regenerated');
     this.#leavePart();
     this.#isDestroyed = false;
-    this.#surroundings.show(createFacade(this, this.#part));
+    this.#hooks.show(createFacade(this, this.#scope));
     return Promise.resolve();
   }
 
   renew(): Promise<void> {
-    const { held, isDraft } = this.#part;
+    const { held, isDraft } = this.#scope;
     if (held === null || isDraft) return Promise.resolve();
     this.#assertHeadNotSent('renewed');
     if (held.deleted) return Promise.reject(new LimpetError('LIMPET_SESSION_GONE', { attribute: 'id' }));
@@ -142,7 +151,7 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
     const old = this.#bury;
     this.#bury = null;
     this.#isDestroyed = true;
-    this.#surroundings.show(undefined);
+    this.#hooks.show(undefined);
     if (old === null) return Promise.resolve();
     this.#destroying = this.#endOf(old, null);
     return rejectUnsafe(this.#destroying);
@@ -150,7 +159,7 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
 
   /** `req.session` was taken away by the app: ends the session in the write that has the answer. */
   discard(): void {
-    if (this.#part.held !== null) this.#leavePart();
+    if (this.#scope.held !== null) this.#leavePart();
   }
 
   async save(): Promise<void> {
@@ -158,54 +167,54 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
   }
 
   async reload(): Promise<void> {
-    if (this.#part.held?.deleted) throw new LimpetError('LIMPET_SESSION_GONE', { attribute: '*' });
+    if (this.#scope.held?.deleted) throw new LimpetError('LIMPET_SESSION_GONE', { attribute: '*' });
     this.rollback();
     // A WebSocket keeps its session for hours: it may start again from the committed values.
-    if (this.#hasReached) this.#part.touches.isAborted = false;
+    if (this.#hasReached) this.#scope.touches.isAborted = false;
   }
 
   rollback(): readonly string[] {
-    return this.#part.live?.restore(this.#part.touches) ?? [];
+    return this.#scope.live?.restore(this.#scope.touches) ?? [];
   }
 
   update<Result>(change: (session: Partial<SessionData>) => Result): Result {
-    return updateSession(this, this.#part, change);
+    return updateSession(this, this.#scope, change);
   }
 
   touch(): void {
-    const { held, isDraft } = this.#part;
+    const { held, isDraft } = this.#scope;
     if (held !== null && !isDraft && !held.deleted) this.#engine.touch(held);
   }
 
   // What the response does.
 
   /** Decides what the head about to be written tells the client, `isRenewing`: also when the session has changed. From here on no new id can be given. */
-  announce(isRolling: boolean, isRenewing = false): Announcement {
+  announce(isRolling: boolean, isRenewing = false): SessionIdUpdate {
     this.#isHeadDecided = true;
-    const { held, live, isDraft, touches } = this.#part;
+    const { held, live, isDraft, touches } = this.#scope;
     if (held === null || held.deleted || (isDraft && live?.isEmpty())) {
       const hasEnded = this.#bury !== null || this.#isDestroyed;
       return { kind: hasEnded ? 'take' : 'keep' };
     }
     this.#isAnnounced = true;
-    const id = this.idOf(this.#part);
+    const id = this.idOf(this.#scope);
     const isRenewed = isRenewing && live?.hasUnpublished(touches) === true;
     return id !== this.#presented || isRolling || isRenewed ? { kind: 'give', id } : { kind: 'keep' };
   }
 
   /** Throws what a commit would, while the app can still answer with an error of its own. */
   assertCommittable(): void {
-    const { held, live, touches } = this.#part;
+    const { held, live, touches } = this.#scope;
     if (held !== null && live !== null && !held.deleted) live.assertCopyable(touches);
   }
 
   /** `isUnheard`: the client gets no head of the app's, so no id that it would have given is used. */
-  reach(answer: Uint8Array | null, isUnheard = false): Pending {
+  reach(response: Uint8Array | null, isUnheard = false): PendingVerdict {
     this.#hasReached = true;
     try {
-      const verdict = this.#reach(answer, isUnheard);
+      const verdict = this.#reach(response, isUnheard);
       // `unwritable` tells the client that nothing was saved, which is untrue after an earlier commit.
-      return verdict === unwritable && (this.#isLogged || this.#part.touches.isCarried) ? unknown : verdict;
+      return verdict === unwritable && (this.#isLogged || this.#scope.touches.isCarried) ? unknown : verdict;
     } catch (error) {
       return this.refuse(error);
     }
@@ -213,7 +222,7 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
 
   /** A commit has failed below the app, where nobody could catch it: says it, and lets no success out. */
   refuse(error: unknown): Verdict {
-    const { live, touches } = this.#part;
+    const { live, touches } = this.#scope;
     warnFailed(this.#request, error);
     if (!isTooLarge(error)) return unknown;
     live?.withdraw(touches);
@@ -221,10 +230,10 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
     return this.#failure;
   }
 
-  #reach(answer: Uint8Array | null, isUnheard: boolean): Pending {
+  #reach(response: Uint8Array | null, isUnheard: boolean): PendingVerdict {
     if (this.#failure !== null) return this.#failure;
-    const { touches } = this.#part;
-    const made = this.#commit(answer, isUnheard);
+    const { touches } = this.#scope;
+    const made = this.#commit(response, isUnheard);
     const hasTouched = touches.isFresh || touches.some((use) => use.isReferenced);
     touches.isFresh = false;
     if (made !== null) return this.#destroying === null ? made : combineVerdicts(this.#destroying, made);
@@ -233,7 +242,7 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
   }
 
   delivered(): void {
-    const { held, isDraft } = this.#part;
+    const { held, isDraft } = this.#scope;
     if (held !== null && !isDraft && this.#isLogged) this.#engine.delivered(held, this.#request);
   }
 
@@ -242,7 +251,7 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
     if (this.#isFinished) return;
     this.commitRest();
     this.#isFinished = true;
-    this.#part.live?.leave(this.#part.touches);
+    this.#scope.live?.leave(this.#scope.touches);
     for (const id of this.#opened) this.#engine.close(id, this.#request);
   }
 
@@ -268,56 +277,56 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
     }
   }
 
-  #enter(part: Part, held: Held): void {
-    part.held = held;
-    part.live = Live.of(held);
-    part.live.join(part.touches);
+  #enter(scope: SessionScope, held: SessionHandle): void {
+    scope.held = held;
+    scope.live = SharedAttributes.of(held);
+    scope.live.join(scope.touches);
     if (!this.#opened.includes(held.id)) this.#opened.push(held.id);
   }
 
   /** `req.session` is over and another, empty one begins. A session that was committed is to be buried. */
   #leavePart(): void {
-    const former = this.#part;
+    const former = this.#scope;
     former.isOver = true;
     former.live?.leave(former.touches);
     if (former.held !== null && !former.isDraft) this.#bury = former.held;
     this.#renewing = null;
-    this.#part = newPart(this.#request, this.#keyed, this.#surroundings, former.held?.id ?? former.kin);
-    this.#part.former = former;
+    this.#scope = newScope(this.#request, this.#keyed, this.#hooks, former.held?.id ?? former.sibling);
+    this.#scope.former = former;
   }
 
-  #liveFor(part: Part): Live {
-    if ((part.held === null || part.isDraft) && this.#surroundings.isHeadSent() && !this.#isAnnounced)
+  #liveFor(scope: SessionScope): SharedAttributes {
+    if ((scope.held === null || scope.isDraft) && this.#hooks.isHeadSent() && !this.#isAnnounced)
       throw new LimpetError('LIMPET_HEAD_SENT', { action: 'created' });
-    if (part.held === null) {
-      this.#enter(part, this.#engine.create(this.idOf(part), this.#request));
-      part.isDraft = true;
+    if (scope.held === null) {
+      this.#enter(scope, this.#engine.create(this.idOf(scope), this.#request));
+      scope.isDraft = true;
     }
-    return part.live ?? Live.of(part.held as Held);
+    return scope.live ?? SharedAttributes.of(scope.held as SessionHandle);
   }
 
-  #isTooLate(part: Part, name: string): boolean {
-    assertChangeable(part, name);
+  #isTooLate(scope: SessionScope, name: string): boolean {
+    assertChangeable(scope, name);
     if (this.#engine.sealer !== undefined) this.#assertHeadNotSent('changed'); // The session went with the head.
     if (this.#isFinished) warnLateChange(name);
     return this.#isFinished;
   }
 
   #assertHeadNotSent(action: string): void {
-    if (this.#surroundings.isHeadSent()) throw new LimpetError('LIMPET_HEAD_SENT', { action });
+    if (this.#hooks.isHeadSent()) throw new LimpetError('LIMPET_HEAD_SENT', { action });
   }
 
-  #safe(): Pending {
-    const { held, isDraft } = this.#part;
+  #safe(): PendingVerdict {
+    const { held, isDraft } = this.#scope;
     return held === null || isDraft ? safe : this.#engine.safe(held, this.#request);
   }
 
   /** One version out of what this request has touched and differs; null when there is nothing to commit. */
-  #commit(answer: Uint8Array | null, isEnd: boolean): Pending | null {
-    const { held, live, isDraft, touches } = this.#part;
+  #commit(answer: Uint8Array | null, isEnd: boolean): PendingVerdict | null {
+    const { held, live, isDraft, touches } = this.#scope;
     if (touches.isAborted) return unwritable;
     const isUntold = isEnd && !this.#isHeadDecided;
-    if (held === null || live === null) return isUntold ? null : this.#buryAlone(answer);
+    if (held === null || live === null) return isUntold ? null : this.#deleteAlone(answer);
     if (isDraft) return isUntold ? null : this.#commitDraft(held, live, answer);
     if (held.deleted) {
       const isRefused = touches.hasWritten || live.hasUnpublished(touches) || this.#renewing !== null;
@@ -325,52 +334,62 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
     }
     if (this.#renewing !== null && !isUntold) return this.#commitRenewal(held, live, this.#renewing, answer);
     const collected = live.collect(touches);
-    const log = { isKeyed: this.#keyed !== null, isLogged: this.#isLogged, isEnd, hasAnswer: answer !== null };
-    if (isEmpty(collected.change) && !isForTheLog(touches, log)) return null;
+    const log = { isKeyed: this.#keyed !== null, isLogged: this.#isLogged, isEnd, hasResponse: answer !== null };
+    if (isEmpty(collected.change) && !needsLogEntry(touches, log)) return null;
     return this.#make(held, collected, { answer, bury: null }, () => live.published(collected));
   }
 
-  #commitDraft(held: Held, live: Live, answer: Uint8Array | null): Pending | null {
-    if (live.isEmpty() && !this.#isAnnounced) return this.#buryAlone(answer);
-    const collected = live.collectAll(this.#part.touches);
+  #commitDraft(held: SessionHandle, live: SharedAttributes, answer: Uint8Array | null): PendingVerdict | null {
+    if (live.isEmpty() && !this.#isAnnounced) return this.#deleteAlone(answer);
+    const collected = live.collectAll(this.#scope.touches);
     const bury = this.#bury?.id ?? null;
     return this.#make(held, collected, { answer, bury }, () => {
       live.published(collected);
-      this.#part.isDraft = false;
+      this.#scope.isDraft = false;
       this.#bury = null;
     });
   }
 
   /** Regenerated and left empty: the old session ends, and no new one begins. */
-  #buryAlone(answer: Uint8Array | null): Pending | null {
+  #deleteAlone(response: Uint8Array | null): PendingVerdict | null {
     const old = this.#bury;
     this.#bury = null;
     if (old === null) return null;
     this.#isDestroyed = true;
-    this.#destroying = this.#endOf(old, answer);
+    this.#destroying = this.#endOf(old, response);
     return this.#destroying;
   }
 
   /** The tombstone: this request's own, or one that another has made and that must be safe before this one's answer says so (P13). */
-  #endOf(old: Held, answer: Uint8Array | null): Pending {
+  #endOf(old: SessionHandle, answer: Uint8Array | null): PendingVerdict {
     if (old.deleted) return this.#engine.safe(old, this.#request);
     return this.#make(old, noChange, { answer, bury: old.id });
   }
 
-  #commitRenewal(held: Held, live: Live, id: SessionId, answer: Uint8Array | null): Pending {
-    const collected = live.collectAll(this.#part.touches);
+  #commitRenewal(
+    held: SessionHandle,
+    live: SharedAttributes,
+    id: SessionId,
+    answer: Uint8Array | null,
+  ): PendingVerdict {
+    const collected = live.collectAll(this.#scope.touches);
     const next = this.#engine.create(id, this.#request);
     if (!this.#opened.includes(id)) this.#opened.push(id);
     return this.#make(next, collected, { answer, bury: held.id }, () => {
       live.published(collected);
-      live.leave(this.#part.touches);
-      this.#enter(this.#part, next);
-      this.#part.live?.adopt(live);
+      live.leave(this.#scope.touches);
+      this.#enter(this.#scope, next);
+      this.#scope.live?.adopt(live);
       this.#renewing = null;
     });
   }
 
-  #make(held: Held, { change, carries }: Collected, { answer, bury }: Written, onMade?: () => void): Pending {
+  #make(
+    held: SessionHandle,
+    { change, carries }: CollectedChanges,
+    { answer, bury }: CommitExtras,
+    onMade?: () => void,
+  ): PendingVerdict {
     const destroy = bury === held.id;
     const made: CommitInput = { change, carries, destroy, answer, bury: destroy ? null : bury, keyed: this.#keyed };
     const verdict = this.#engine.commit(held, this.#request, made);
@@ -378,13 +397,13 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
     const isRefused = !(verdict instanceof Promise) && verdict.kind !== 'safe';
     if (!isRefused) {
       this.#isLogged = true;
-      this.#part.touches.noteCommit();
+      this.#scope.touches.noteCommit();
       onMade?.();
     }
     if (isRefused && verdict.kind === 'unwritable') {
       // Its changes and its id are in the log already: only the response is not kept for a retry.
       if (this.#isLogged && bury === null && isEmpty(change) && held.mark.version > 0) return safe;
-      abortPart(this.#part);
+      abortScope(this.#scope);
       return unwritable;
     }
     // Whatever room there is later: this answer will have said that there is no session.
@@ -393,7 +412,7 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
   }
 
   /** A refusal shows what another request has committed, and that must not be undone afterwards any more (P4). */
-  #onceSafe(held: Held, refusal: Verdict): Pending {
+  #onceSafe(held: SessionHandle, refusal: Verdict): PendingVerdict {
     return combineVerdicts(this.#engine.safe(held, this.#request), refusal);
   }
 }

@@ -1,7 +1,7 @@
 import type { SessionId } from '@limpet/core';
 import { beforeEach, describe, expect, test, vi } from 'vitest';
 import { encode } from './codec.ts';
-import type { Client, Handler } from './http-harness.test-suite.ts';
+import type { AppHandler, HarnessClient } from './http-harness.test-suite.ts';
 import type { SchemaOptions } from './schema.ts';
 import type { StoredSession } from './store-request.ts';
 
@@ -14,19 +14,19 @@ beforeEach(() => {
 /** The app of one test, with a session that has `n: 1`. */
 async function startApp(options?: SchemaOptions) {
   const { count, serve } = await import('./http-harness.test-suite.ts');
-  const { drawRequestId, standaloneEngine } = await import('./standalone.ts');
+  const { randomRequestId, standaloneEngine } = await import('./standalone.ts');
   const engine = standaloneEngine();
-  const answer: Handler = (req, res) => {
+  const respond: AppHandler = (req, res) => {
     if (req.url === '/names') return res.end(Object.keys(req.session).join());
     if (req.url === '/read') return res.end(String(req.session['n']));
     if (req.url === '/renew') void req.session.renew();
     if (req.url === '/regenerate') void req.session.regenerate();
     return count(req, res);
   };
-  const client = await serve(answer, options);
+  const client = await serve(respond, options);
   await client.get();
   const open = async () => {
-    const request = drawRequestId();
+    const request = randomRequestId();
     const held = await engine.open(idOf(client), request);
     if (held === null) throw new Error('the session is lost');
     return { held, request, close: () => engine.close(held.id, request) };
@@ -53,7 +53,7 @@ async function startApp(options?: SchemaOptions) {
   };
 }
 
-const idOf = ({ cookie }: Client): SessionId => cookie.split('=')[1] as SessionId;
+const idOf = ({ cookie }: HarnessClient): SessionId => cookie.split('=')[1] as SessionId;
 
 describe('schema: who reads what', () => {
   const cases: readonly (readonly [SchemaOptions, readonly number[], readonly number[]])[] = [

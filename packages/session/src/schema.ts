@@ -1,6 +1,6 @@
 import { type Encoded, LimpetError, type RequestId, type SessionId } from '@limpet/core';
 import { decode, encode } from './codec.ts';
-import type { Engine, Held } from './engine.ts';
+import type { Engine, SessionHandle } from './engine.ts';
 
 /** In which form an app keeps what is in its sessions. One for the whole app, however its sessions come to it. */
 export interface SchemaOptions {
@@ -32,7 +32,7 @@ export function declareSchema(options: SchemaOptions): void {
   own = options;
 }
 
-function schemaOf({ attributes }: Held): number {
+function schemaOf({ attributes }: SessionHandle): number {
   const stored = attributes.get(schemaAttribute);
   return stored === undefined ? 1 : (decode(stored) as number);
 }
@@ -54,7 +54,11 @@ export function openReadable(
   return ifReadable(engine, opened, request);
 }
 
-function ifReadable(engine: Engine, held: Held | null, request: RequestId): Held | null | Promise<never> {
+function ifReadable(
+  engine: Engine,
+  held: SessionHandle | null,
+  request: RequestId,
+): SessionHandle | null | Promise<never> {
   if (held === null || canRead(schemaOf(held))) return held;
   // The user is active: the session must still exist when a version of the app comes that can read it.
   engine.touch(held);
@@ -63,7 +67,7 @@ function ifReadable(engine: Engine, held: Held | null, request: RequestId): Held
 }
 
 /** The schema of the session once this app has changed it. Never a lower one: what a newer version has written may still be there. */
-export function schemaAfterChange(held: Held): Encoded | undefined {
+export function schemaAfterChange(held: SessionHandle): Encoded | undefined {
   const { schema = 1 } = own ?? {};
   return schema > schemaOf(held) ? encode(schemaAttribute, schema) : held.attributes.get(schemaAttribute);
 }

@@ -46,11 +46,11 @@ export interface SessionCookie {
   readonly originalMaxAge: number | null;
 }
 
-type Attributes = { readonly [Key in keyof CookieOptions]: CookieOptions[Key] | undefined };
+type CookieAttributes = { readonly [Key in keyof CookieOptions]: CookieOptions[Key] | undefined };
 
 /** The cookie of one response. */
 export class ResponseCookie implements SessionCookie {
-  #options: Attributes;
+  #options: CookieAttributes;
   readonly #prefix: CookiePrefix | null;
   readonly #refuseUncaught: (error: LimpetError) => void;
   #originalMaxAge: number | null;
@@ -153,7 +153,7 @@ export class ResponseCookie implements SessionCookie {
   }
 
   /** Refused here and not when the head is written, where no error page could follow. */
-  #change(attributes: Attributes): void {
+  #change(attributes: CookieAttributes): void {
     const problems = [...findContradictions(this.#prefix, attributes)];
     const before = this.#options;
     this.#options = { ...before, ...attributes };

@@ -1,34 +1,34 @@
 import type { IncomingMessage } from 'node:http';
 import type { TLSSocket } from 'node:tls';
-import { isForSharedCaches, lifeAttribute, outcomeHeader, readCookie, readLife } from '@limpet/core';
-import type { Held } from './engine.ts';
-import type { Exchange } from './exchange.ts';
+import { idleTimeoutAttribute, isForSharedCaches, outcomeHeader, readCookie, readIdleTimeout } from '@limpet/core';
+import type { SessionHandle } from './engine.ts';
+import type { SessionExchange } from './exchange.ts';
 import type { IdHeader } from './id-header.ts';
 import type { SessionOptions } from './options.ts';
 import type { RequestSession } from './request-session.ts';
 import { type HeadAddition, noAddition } from './response-head.ts';
 import { type CookieOptions, ResponseCookie } from './session-cookie.ts';
-import type { Announcement } from './surroundings.ts';
-import type { Pending } from './verdict.ts';
+import type { SessionIdUpdate } from './surroundings.ts';
+import type { PendingVerdict } from './verdict.ts';
 
 /** What is said of a session's cookie: by the app, and of its life by the request that set it last. */
-export function cookieOf({ cookie }: SessionOptions, held: Held | null): CookieOptions {
-  const stored = held?.attributes.get(lifeAttribute);
+export function cookieOf({ cookie }: SessionOptions, held: SessionHandle | null): CookieOptions {
+  const stored = held?.attributes.get(idleTimeoutAttribute);
   if (stored === undefined) return cookie ?? {};
   const { maxAge: _, ...others } = cookie ?? {};
-  const maxAge = readLife(stored);
+  const maxAge = readIdleTimeout(stored);
   return maxAge === null ? others : { ...others, maxAge };
 }
 
 /** Alone, the commit is made where the head is written: everything is in this process, so every verdict is there at once. */
 export function commitHead(
-  exchange: Exchange,
+  exchange: SessionExchange,
   requestSession: RequestSession,
   status: number,
   cacheControl: () => string,
 ): HeadAddition {
   const head = describeHead(exchange, requestSession, cacheControl);
-  const verdict: Pending = requestSession.reach(null);
+  const verdict: PendingVerdict = requestSession.reach(null);
   if (!(verdict instanceof Promise) && verdict.kind === 'too-large')
     return { setCookie: null, headers: [[outcomeHeader, verdict.kind]], status: 500 };
   if (verdict instanceof Promise || verdict.kind !== 'gone' || status >= 400) return head;
@@ -37,7 +37,7 @@ export function commitHead(
 
 /** What the response head gets for the session: its cookie and its id header. */
 export function describeHead(
-  exchange: Exchange,
+  exchange: SessionExchange,
   requestSession: RequestSession,
   cacheControl: () => string,
 ): HeadAddition {
@@ -59,10 +59,14 @@ export function describeHead(
 }
 
 /** What the client is told: its session's id, or all of the session. */
-type Told = { readonly kind: 'give'; readonly id: string } | { readonly kind: 'keep' | 'take' };
+type ClientToken = { readonly kind: 'give'; readonly id: string } | { readonly kind: 'keep' | 'take' };
 
 /** Where clients carry their sessions: commits, as no head could follow, and gives what is to be carried from now on. */
-function sealed({ engine, request }: Exchange, requestSession: RequestSession, announcement: Announcement): Told {
+function sealed(
+  { engine, request }: SessionExchange,
+  requestSession: RequestSession,
+  announcement: SessionIdUpdate,
+): ClientToken {
   if (engine.sealer === undefined) return announcement;
   const verdict = requestSession.reach(null);
   const held = requestSession.held();
@@ -79,12 +83,16 @@ function sealed({ engine, request }: Exchange, requestSession: RequestSession, a
 }
 
 /** The id when it is new, nothing in its place when it has ended. */
-function headerLines(idHeader: IdHeader | null, announcement: Told): HeadAddition['headers'] {
+function headerLines(idHeader: IdHeader | null, announcement: ClientToken): HeadAddition['headers'] {
   if (announcement.kind === 'give' && idHeader?.isAnswered) return [[idHeader.name, announcement.id]];
   return announcement.kind === 'take' && idHeader?.isSent ? [[idHeader.name, '']] : [];
 }
 
-function setCookieLine(exchange: Exchange, requestSession: RequestSession, announcement: Told): string | null {
+function setCookieLine(
+  exchange: SessionExchange,
+  requestSession: RequestSession,
+  announcement: ClientToken,
+): string | null {
   const { req, cookieName } = exchange;
   if (announcement.kind === 'keep') return null;
   const cookie = requestSession.cookie;

@@ -2,12 +2,12 @@ import { EventEmitter } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { LimpetError, type SessionId } from '@limpet/core';
 import { type CurrentExchange, currentExchange, followExchanges } from './current-exchange.ts';
-import type { Engine, Held } from './engine.ts';
+import type { Engine, SessionHandle } from './engine.ts';
 import { checkSchemaOptions } from './options.ts';
 import { assignError } from './own-errors.ts';
 import { warnUncaught } from './refusal.ts';
 import { declareSchema, openReadable, type SchemaOptions } from './schema.ts';
-import { cookieName, currentRuntime, drawRequestId, heldIds, standaloneEngine } from './standalone.ts';
+import { cookieName, currentRuntime, heldIds, randomRequestId, standaloneEngine } from './standalone.ts';
 import { type StoredSession, type StoreExchange, StoreRequest } from './store-request.ts';
 import { rejectUnsafe } from './verdict.ts';
 
@@ -164,7 +164,12 @@ export class SessionStore extends EventEmitter {
     return known?.isOver ? undefined : known;
   }
 
-  #join(current: CurrentExchange, exchange: StoreExchange, id: SessionId | null, held: Held | null): StoreRequest {
+  #join(
+    current: CurrentExchange,
+    exchange: StoreExchange,
+    id: SessionId | null,
+    held: SessionHandle | null,
+  ): StoreRequest {
     const joined = new StoreRequest(engineNow(), exchange, id, held);
     this.#requests.set(current.request, joined);
     return joined;
@@ -231,7 +236,7 @@ function engineNow(): Engine {
 }
 
 const outside = (): StoreExchange => ({
-  context: { request: drawRequestId(), keyed: null },
+  context: { request: randomRequestId(), keyed: null },
   response: null,
   isGated: false,
 });
@@ -242,7 +247,7 @@ function exchangeOf({ request, response }: CurrentExchange): StoreExchange {
 }
 
 /** Opens it, and waits until what is found is safe: this session layer shows it to the app at once and as a whole (P4). */
-async function load(engine: Engine, { context }: StoreExchange, id: SessionId): Promise<Held | null> {
+async function load(engine: Engine, { context }: StoreExchange, id: SessionId): Promise<SessionHandle | null> {
   const from = performance.now();
   try {
     const held = await openReadable(engine, id, context.request, context.waitLeftMs);

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { encode } from './codec.ts';
-import { type Handler, serve } from './http-harness.test-suite.ts';
+import { type AppHandler, serve } from './http-harness.test-suite.ts';
 import { session } from './middleware.ts';
 import { type IndexValue, matcherOf, sessions } from './sessions.ts';
 
@@ -15,7 +15,7 @@ test('destroyAll: no index, or another one in the same app: an error that says w
 
 test('destroyAll: by value and type: the sessions of one user end, also one that a request runs on', async () => {
   const users: Record<string, IndexValue> = { '/text': '7', '/number': 7, '/big': 7n };
-  const handler: Handler = async (req, res) => {
+  const handler: AppHandler = async (req, res) => {
     const user = users[req.url ?? ''];
     if (user !== undefined) req.session['userId'] = user;
     if (req.url === '/leave') return res.end(String(await sessions.destroyAll(7)));

@@ -8,7 +8,7 @@ import {
   shortHash,
 } from '@limpet/core';
 import { encode } from './codec.ts';
-import type { Held } from './engine.ts';
+import type { SessionHandle } from './engine.ts';
 
 /** How heavy a session may be. */
 export type SizeLimits = Pick<SessionLimits, 'warnBytes' | 'bytesMax'>;
@@ -33,7 +33,11 @@ export function assertAttributeFits(name: string, value: unknown, mostBytes: num
  * Throws LIMPET_SESSION_TOO_LARGE when `change` would make the session heavier than it may be. One that is so already, since
  * the limit was lowered, may still become lighter.
  */
-export function assertSessionFits(held: Pick<Held, 'attributes' | 'bytes'>, change: Change, limits: SizeLimits): void {
+export function assertSessionFits(
+  held: Pick<SessionHandle, 'attributes' | 'bytes'>,
+  change: Change,
+  limits: SizeLimits,
+): void {
   const added = bytesAdded(held.attributes, change);
   const bytes = held.bytes + added;
   if (added <= 0 || bytes <= limits.bytesMax) return;
@@ -44,7 +48,7 @@ const tooLarge = (bytes: number, [name, heaviest]: readonly [string, number], by
   new LimpetError('LIMPET_SESSION_TOO_LARGE', { bytes, name, heaviest, max: bytesMax });
 
 /** The attribute that takes most, and how much. */
-function heaviestOf(attributes: Held['attributes']): readonly [name: string, bytes: number] {
+function heaviestOf(attributes: SessionHandle['attributes']): readonly [name: string, bytes: number] {
   let heaviest: readonly [string, number] = ['', 0];
   for (const [name, value] of attributes) {
     const bytes = attributeBytes(name, value);
@@ -54,7 +58,7 @@ function heaviestOf(attributes: Held['attributes']): readonly [name: string, byt
 }
 
 /** When a request is done: says once that a session has become heavy, and by what. */
-export function watchSize({ id, bytes, attributes }: Held, { warnBytes }: SizeLimits): void {
+export function watchSize({ id, bytes, attributes }: SessionHandle, { warnBytes }: SizeLimits): void {
   if (bytes <= warnBytes || told.has(id)) return;
   told.add(id);
   for (const oldest of told) {

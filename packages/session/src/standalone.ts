@@ -47,7 +47,7 @@ export const peersNow = (): Peers | null => currentRuntime()?.peers ?? null;
 export const heldIds = (): Iterable<SessionId> => currentRuntime()?.ids() ?? alone?.ids() ?? [];
 
 /** A request id for a request that no balancer has numbered. */
-export function drawRequestId(): RequestId {
+export function randomRequestId(): RequestId {
   const id = parseRequestId(randomBytes(16).toString('hex'));
   if (id === null) throw new Error('broken invariant: 16 random bytes are a request id');
   return id;

@@ -1,9 +1,9 @@
 import type { ServerResponse } from 'node:http';
-import { type Encoded, type LimpetError, lifeAttribute, type SessionId } from '@limpet/core';
+import { type Encoded, idleTimeoutAttribute, type LimpetError, type SessionId } from '@limpet/core';
 import { assertCopyable, decode, encode, isSameEncoding } from './codec.ts';
-import type { RequestContext } from './context.ts';
-import type { Engine, Held } from './engine.ts';
-import type { WantedLife } from './life.ts';
+import type { WorkerRequestContext } from './context.ts';
+import type { Engine, SessionHandle } from './engine.ts';
+import type { WantedIdleTimeout } from './life.ts';
 import { orRefuse } from './own-errors.ts';
 import { refuseRequest, warnUncaught } from './refusal.ts';
 import { RequestSession } from './request-session.ts';
@@ -23,7 +23,7 @@ export interface StoredSession {
 
 /** The request that a store works for. `context`: null where no gate holds the answer. */
 export interface StoreExchange {
-  readonly context: Pick<RequestContext, 'request' | 'keyed'> & Partial<RequestContext>;
+  readonly context: Pick<WorkerRequestContext, 'request' | 'keyed'> & Partial<WorkerRequestContext>;
   /** Null when nobody waits for an answer with it. */
   readonly response: ServerResponse | null;
   readonly isGated: boolean;
@@ -44,7 +44,7 @@ export class StoreRequest {
   /** What changes are told to; undefined after `destroy`. */
   #session: Session | undefined;
   #hasId: boolean;
-  #wantedLife: WantedLife | null = null;
+  #wantedLife: WantedIdleTimeout | null = null;
   /** The session that ends in the write that makes the present one. */
   former: SessionId | null = null;
   /** Its answer is over: whoever still changes the session does it for no request. */
@@ -60,7 +60,7 @@ export class StoreRequest {
       refuseRequest({ req: res.req, res, context: this.#context, reach: () => this.#machine.reach(null, true) }, error);
   };
 
-  constructor(engine: Engine, exchange: StoreExchange, presented: SessionId | null, held: Held | null) {
+  constructor(engine: Engine, exchange: StoreExchange, presented: SessionId | null, held: SessionHandle | null) {
     const { context, response, isGated } = exchange;
     this.#isGated = isGated;
     this.#context = context;
@@ -111,7 +111,7 @@ export class StoreRequest {
     this.#known.clear();
     const attributes: Record<string, unknown> = {};
     for (const [name, bytes] of held.attributes) {
-      if (name === schemaAttribute || name === lifeAttribute) continue;
+      if (name === schemaAttribute || name === idleTimeoutAttribute) continue;
       this.#known.set(name, bytes);
       if (name !== cookieAttribute) attributes[name] = decode(bytes);
     }
@@ -163,7 +163,10 @@ export class StoreRequest {
     const moved = moveExpiry(stored === undefined ? null : (decode(stored) as CookieData), cookie);
     if (moved !== null) {
       const ms = lifeOf(moved);
-      this.#wantedLife = { ms, isOwn: ms !== null || this.#machine.held()?.attributes.has(lifeAttribute) === true };
+      this.#wantedLife = {
+        ms,
+        isOwn: ms !== null || this.#machine.held()?.attributes.has(idleTimeoutAttribute) === true,
+      };
       this.#put(cookieAttribute, moved);
     }
     this.#machine.touch();

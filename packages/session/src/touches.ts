@@ -1,10 +1,10 @@
-import { type Keyed, type RequestId, sessionLimitsDefault } from '@limpet/core';
-import type { WantedLife } from './life.ts';
+import { type IdempotencyDigests, type RequestId, sessionLimitsDefault } from '@limpet/core';
+import type { WantedIdleTimeout } from './life.ts';
 import type { SizeLimits } from './size-limits.ts';
-import type { Surroundings } from './surroundings.ts';
+import type { ResponseHooks } from './surroundings.ts';
 
 /** How a request has used one attribute. */
-export interface Use {
+export interface AttributeAccess {
   readonly name: string;
   /** Written or deleted, and not committed yet. */
   isWritten: boolean;
@@ -15,32 +15,32 @@ export interface Use {
 }
 
 /** What one request has done to one session's attributes. */
-export class Touches {
+export class AccessTracker {
   readonly request: RequestId;
-  readonly keyed: Keyed | null;
+  readonly keyed: IdempotencyDigests | null;
   readonly sizeLimits: SizeLimits;
   /** Read, written, deleted or listed: what a commit of this request may contain. */
-  readonly seen = new Map<string, Use>();
+  readonly seen = new Map<string, AttributeAccess>();
   hasWritten = false;
   /** Something was touched since the last commit point. */
   isFresh = false;
   /** The request has made, or may have read, a change that the session log refused. It cannot commit any more. */
   isAborted = false;
-  readonly #surroundings: Surroundings;
+  readonly #hooks: ResponseHooks;
 
-  constructor(request: RequestId, keyed: Keyed | null, surroundings: Surroundings) {
+  constructor(request: RequestId, keyed: IdempotencyDigests | null, hooks: ResponseHooks) {
     this.request = request;
     this.keyed = keyed;
-    this.sizeLimits = surroundings.sizeLimits ?? sessionLimitsDefault;
-    this.#surroundings = surroundings;
+    this.sizeLimits = hooks.sizeLimits ?? sessionLimitsDefault;
+    this.#hooks = hooks;
   }
 
   /** The idle limit that the app asks for by now; null: none. */
-  wantedLife(): WantedLife | null {
-    return this.#surroundings.wantedLife?.() ?? null;
+  wantedLife(): WantedIdleTimeout | null {
+    return this.#hooks.wantedLife?.() ?? null;
   }
 
-  note(name: string): Use {
+  note(name: string): AttributeAccess {
     this.isFresh = true;
     let use = this.seen.get(name);
     if (use === undefined) {
@@ -50,7 +50,7 @@ export class Touches {
     return use;
   }
 
-  noteWrite(name: string): Use {
+  noteWrite(name: string): AttributeAccess {
     const use = this.note(name);
     use.isWritten = true;
     this.hasWritten = true;
@@ -62,7 +62,7 @@ export class Touches {
     for (const use of this.seen.values()) use.isCarried = false;
   }
 
-  some(test: (use: Use) => boolean): boolean {
+  some(test: (use: AttributeAccess) => boolean): boolean {
     for (const use of this.seen.values()) if (test(use)) return true;
     return false;
   }
@@ -73,5 +73,5 @@ export class Touches {
 }
 
 /** Whether the request may have an uncommitted change in the attribute. */
-export const mayHaveChanged = (use: Use | undefined): boolean =>
+export const mayHaveChanged = (use: AttributeAccess | undefined): boolean =>
   use !== undefined && (use.isWritten || use.isReferenced);

@@ -4,7 +4,7 @@ import type { SessionId } from '@limpet/core';
 const countedMax = 10_000;
 
 /** Counts the sessions that requests asked for and that no member held: each once, however often its user comes back. */
-export class UnheldIds {
+export class MissingSessionCounter {
   readonly #counted = new Set<SessionId>();
   #count = 0;
 

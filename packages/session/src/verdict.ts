@@ -2,7 +2,7 @@ import { LimpetError, type RequestId, storeRejections } from '@limpet/core';
 import type { Verdict } from './engine.ts';
 
 /** A verdict, there at once or later. */
-export type Pending = Verdict | Promise<Verdict>;
+export type PendingVerdict = Verdict | Promise<Verdict>;
 
 /**
  * What is said of a request whose session could not be opened. `hasBegun`: its handler was at work before it asked for it, and what it has
@@ -21,7 +21,7 @@ export const isTooLarge = (error: unknown): boolean =>
   error instanceof LimpetError && (error.code === 'LIMPET_SESSION_TOO_LARGE' || error.code === 'LIMPET_SEAL_TOO_LARGE');
 
 /** Safe when both are; otherwise the first that is not. */
-export function combineVerdicts(first: Pending, second: Pending): Pending {
+export function combineVerdicts(first: PendingVerdict, second: PendingVerdict): PendingVerdict {
   if (!(first instanceof Promise)) return first.kind === 'safe' ? second : first;
   return Promise.all([first, second]).then(([a, b]) => (a.kind === 'safe' ? b : a));
 }
@@ -61,7 +61,7 @@ function errorOf(verdict: Verdict): LimpetError | null {
 }
 
 /** Resolves when the verdict is safe, rejects otherwise. */
-export async function rejectUnsafe(pending: Pending): Promise<void> {
+export async function rejectUnsafe(pending: PendingVerdict): Promise<void> {
   const error = errorOf(await pending);
   if (error !== null) throw error;
 }

@@ -4,12 +4,12 @@ import type { AddressInfo } from 'node:net';
 import { LimpetError } from '@limpet/core';
 import { expect, test, vi } from 'vitest';
 import { session } from './middleware.ts';
-import type { Loose } from './request-harness.test-suite.ts';
+import type { UntypedSession } from './request-harness.test-suite.ts';
 import { standaloneEngine } from './standalone.ts';
 import { withSession } from './with-session.ts';
 
-const use = <Result>(request: IncomingMessage, work: (session: Loose) => Result): Promise<Awaited<Result>> =>
-  withSession(request, (own) => work(own as Loose) as Awaited<Result>);
+const use = <Result>(request: IncomingMessage, work: (session: UntypedSession) => Result): Promise<Awaited<Result>> =>
+  withSession(request, (own) => work(own as UntypedSession) as Awaited<Result>);
 
 test('withSession: for messages of a socket: each is one write, a failed one none, and log-out ends it', async () => {
   const enter = session();
@@ -17,7 +17,7 @@ test('withSession: for messages of a socket: each is one write, a failed one non
   const server = createServer((req, res) => {
     enter(req, res, async () => {
       seen.push(req);
-      const own = req as unknown as { session: Loose };
+      const own = req as unknown as { session: UntypedSession };
       if (req.url === '/logout') await own.session.destroy();
       else own.session.count ??= 0;
       res.end(String(own.session?.count));
@@ -32,7 +32,7 @@ test('withSession: for messages of a socket: each is one write, a failed one non
   await ask('/');
   const [stranger, opened] = seen as [IncomingMessage, IncomingMessage];
 
-  const add = (own: Loose): number => {
+  const add = (own: UntypedSession): number => {
     own.count = (own.count as number) + 1;
     return own.count as number;
   };

@@ -3,12 +3,12 @@ import { LimpetError } from '@limpet/core';
 import { safe } from './engine.ts';
 import { findId } from './exchange.ts';
 import { assignError } from './own-errors.ts';
-import type { Part } from './part.ts';
+import type { SessionScope } from './part.ts';
 import { refuseRequest } from './refusal.ts';
 import { RequestSession } from './request-session.ts';
 import { openReadable } from './schema.ts';
 import { ResponseCookie } from './session-cookie.ts';
-import { cookieName, currentRuntime, drawRequestId, standaloneEngine } from './standalone.ts';
+import { cookieName, currentRuntime, randomRequestId, standaloneEngine } from './standalone.ts';
 import type { Session } from './types.ts';
 import { rejectUnsafe } from './verdict.ts';
 
@@ -41,14 +41,14 @@ export async function withSession<Result>(
 async function useSession<Result>(
   request: IncomingMessage,
   use: (session: Session) => Result | Promise<Result>,
-  refuse: Part['refuse'],
+  refuse: SessionScope['refuse'],
 ): Promise<Result> {
   const runtime = currentRuntime();
   const engine = runtime?.engine ?? standaloneEngine();
   const known = engine.sealer === undefined ? runtime?.contextOf(request)?.session : undefined;
   const id = known ?? findId(request, engine, cookieName(), runtime?.headerName ?? null);
   if (id === null) throw new LimpetError('LIMPET_NO_SESSION');
-  const own = { request: drawRequestId(), keyed: null };
+  const own = { request: randomRequestId(), keyed: null };
   const leave = (error: unknown): never => {
     engine.close(id, own.request);
     throw error;

@@ -1,8 +1,8 @@
-import { Histogram, replicationBoundsMs, sessionBoundsBytes, type WorkTally } from '@limpet/core';
+import { Histogram, replicationBoundsMs, sessionBoundsBytes, type WorkerCounters } from '@limpet/core';
 import type { Verdict } from './engine.ts';
 
 /** Counts what an engine does. */
-export class Work {
+export class EngineCounters {
   #claims = 0;
   #refused = 0;
   readonly #replication = new Histogram(replicationBoundsMs);
@@ -29,7 +29,7 @@ export class Work {
     return { kind: 'full' };
   }
 
-  read(): WorkTally {
+  read(): WorkerCounters {
     const [replication, sessionBytes] = [this.#replication.read(), this.#sessionBytes.read()];
     return { claims: this.#claims, refused: this.#refused, replication, sessionBytes };
   }

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { LimpetError } from '@limpet/core';
 import { type Admin, openAdmin } from './admin.ts';
-import { Timeline } from './api/timeline.ts';
+import { TimelineRecorder } from './api/timeline.ts';
 import { noTraffic } from './node-traffic.ts';
 import type { ClusterOptions } from './options.ts';
 import { runDirectoryAt } from './run-directory.ts';
@@ -35,13 +35,13 @@ export const status: Status = {
   ...{ appFile: '/srv/app.js', runDir: '/srv/.limpet' },
 };
 
-export interface Asked {
+export interface AdminTestResponse {
   readonly code: number;
   readonly headers: IncomingHttpHeaders;
   readonly body: string;
 }
 
-export interface Sent {
+export interface AdminTestRequest {
   readonly method?: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string;
@@ -49,9 +49,9 @@ export interface Sent {
 
 /** An admin port without processes behind it: it remembers what it is asked to do. */
 export class AdminPort {
-  readonly timeline = new Timeline(0);
+  readonly timeline = new TimelineRecorder(0);
   /** What the cluster was asked for, with the body. */
-  readonly wishes: (readonly [question: string, body: unknown])[] = [];
+  readonly desiredState: (readonly [question: string, body: unknown])[] = [];
   readonly warnings: string[] = [];
   readonly run = runDirectoryAt(mkdtempSync(join(tmpdir(), 'limpet-admin-')));
   status = status;
@@ -62,7 +62,7 @@ export class AdminPort {
   async open(): Promise<this> {
     const options = { adminHost: '127.0.0.1', adminPort: 0, store: 'buddy', copies: 2 } as ClusterOptions;
     this.#admin = await openAdmin(
-      { options, run: this.run, trouble: (message) => this.warnings.push(message) },
+      { options, run: this.run, warn: (message) => this.warnings.push(message) },
       {
         timeline: this.timeline,
         figures: {
@@ -71,7 +71,7 @@ export class AdminPort {
           process: () => null,
           metricsText: () => '',
         },
-        answers: { ask: (question, body) => this.#ask(question, body) },
+        queryHandler: { ask: (question, body) => this.#ask(question, body) },
         cluster: { status: () => this.status },
         loop: this,
       },
@@ -80,7 +80,7 @@ export class AdminPort {
   }
 
   #ask(question: string, body: unknown): unknown {
-    this.wishes.push([question, body]);
+    this.desiredState.push([question, body]);
     const { node: name } = Object(body);
     if (name !== undefined && name !== 'n1') throw new LimpetError('LIMPET_UNKNOWN_NODE', { node: name, nodes: 'n1' });
     return question === 'find' ? { hash: 'ecbe225e', id: 'the whole id', primary: 'n1' } : null;
@@ -104,7 +104,7 @@ export class AdminPort {
   }
 
   /** Headers go out as they are given, `host` too. */
-  ask(path: string, { method = 'GET', headers = {}, body }: Sent = {}): Promise<Asked> {
+  ask(path: string, { method = 'GET', headers = {}, body }: AdminTestRequest = {}): Promise<AdminTestResponse> {
     return new Promise((resolve, reject) => {
       const target = new URL(this.url);
       request({ host: target.hostname, port: target.port, path, method, headers, agent: false }, (res) => {

@@ -39,7 +39,7 @@ describe('admin port: what it answers', () => {
     expect([done.code, JSON.parse(done.body)]).toEqual([202, status]);
     await port.ask('/api/nodes/n1/kill', { method: 'POST', headers, body: '{"signal":"SIGTERM","node":"n3"}' });
     await port.ask('/api/scale', { method: 'POST', headers, body: '{"nodes":6}' });
-    expect(port.wishes.splice(0)).toEqual([
+    expect(port.desiredState.splice(0)).toEqual([
       ['drain', { node: 'n1' }],
       ['kill', { node: 'n1', signal: 'SIGTERM' }],
       ['scale', { nodes: 6 }],
@@ -51,7 +51,7 @@ describe('admin port: what it answers', () => {
 
 describe('admin port: who may not', () => {
   test('no token, a wrong one, half of it: 401, nothing is done, and the log names no token', async () => {
-    port.wishes.splice(0);
+    port.desiredState.splice(0);
     const half = port.token.slice(0, 20);
     const guesses = [
       {},
@@ -62,7 +62,7 @@ describe('admin port: who may not', () => {
     for (const headers of guesses) {
       expect(await codeOf('/api/nodes/n1/kill', { method: 'POST', headers })).toBe('401 LIMPET_ADMIN_TOKEN');
     }
-    expect(port.wishes).toEqual([]);
+    expect(port.desiredState).toEqual([]);
     expect(port.warnings).toEqual(['the admin port has refused 1 wrong token, the last from 127.0.0.1']);
     expect(statSync(port.run.adminToken).mode & 0o777).toBe(0o600);
   });
@@ -75,9 +75,9 @@ describe('admin port: who may not', () => {
   });
 
   test('a state change by GET: 405, and the cluster is not asked', async () => {
-    port.wishes.splice(0);
+    port.desiredState.splice(0);
     const { code, headers } = await port.ask('/api/nodes/n1/kill', { headers: port.authorization });
-    expect([code, headers.allow, port.wishes]).toEqual([405, 'POST', []]);
+    expect([code, headers.allow, port.desiredState]).toEqual([405, 'POST', []]);
     expect(await codeOf('/api/status', { method: 'DELETE' })).toBe('405 LIMPET_METHOD');
   });
 
@@ -88,7 +88,7 @@ describe('admin port: who may not', () => {
   });
 
   test('pages of other sites: 403 even with the token, by Origin or by Sec-Fetch-Site', async () => {
-    port.wishes.splice(0);
+    port.desiredState.splice(0);
     const host = new URL(port.url).host;
     const foreign = [
       { origin: 'https://evil.example' },
@@ -103,7 +103,7 @@ describe('admin port: who may not', () => {
       expect(await codeOf('/api/nodes/n1/kill', { method: 'POST', headers })).toBe('403 LIMPET_ADMIN_ORIGIN');
       expect(await codeOf('/api/events', { headers })).toBe('403 LIMPET_ADMIN_ORIGIN');
     }
-    expect(port.wishes).toEqual([]);
+    expect(port.desiredState).toEqual([]);
     const own = { ...port.authorization, host, origin: `http://${host}`, 'sec-fetch-site': 'same-origin' };
     expect((await port.ask('/api/nodes/n1/drain', { method: 'POST', headers: own })).code).toBe(202);
   });

@@ -1,16 +1,16 @@
 import { createServer, type Server } from 'node:http';
-import { Board, type BoardParts } from './api/board.ts';
-import { Desk } from './api/desk.ts';
+import { AdminData, type AdminDataParts } from './api/board.ts';
+import { AdminRequestHandler } from './api/desk.ts';
 import { loadToken, Token } from './api/token.ts';
 import { portError, urlOf } from './listener.ts';
-import type { Places } from './places.ts';
+import type { ProcessEnvironment } from './places.ts';
 import type { NodeStatus, Tight } from './status.ts';
 
 /** Each takes memory of the process that must not die: more are closed at once. */
 const connectionsMax = 200;
 
 /** Where it is opened, and where the token is. */
-export type AdminPlace = Pick<Places, 'options' | 'run' | 'trouble'>;
+export type AdminOptions = Pick<ProcessEnvironment, 'options' | 'run' | 'warn'>;
 
 /** The admin port: the dashboard, and the API under it. */
 export interface Admin {
@@ -21,22 +21,22 @@ export interface Admin {
 }
 
 /** Opens the port. Rejects with LIMPET_PORT_IN_USE, LIMPET_PORT_REFUSED, or LIMPET_SECRET_FILE for the token's file. */
-export async function openAdmin({ options, run, trouble }: AdminPlace, parts: BoardParts): Promise<Admin> {
+export async function openAdmin({ options, run, warn }: AdminOptions, parts: AdminDataParts): Promise<Admin> {
   const { adminHost: host, adminPort: port } = options;
-  const token = new Token(loadToken(run.adminToken), trouble);
-  const board = new Board(parts);
-  const desk = new Desk({ host, token, board, dashboard: options.dashboard });
-  const server = createServer((req, res) => void desk.take(req, res));
+  const token = new Token(loadToken(run.adminToken), warn);
+  const adminData = new AdminData(parts);
+  const requestHandler = new AdminRequestHandler({ host, token, adminData, dashboard: options.dashboard });
+  const server = createServer((req, res) => void requestHandler.take(req, res));
   server.maxConnections = connectionsMax;
-  const tightest: Admin['tightest'] = (members) => board.tightest(members);
+  const tightest: Admin['tightest'] = (members) => adminData.tightest(members);
   const close = async (): Promise<void> => {
-    board.close();
-    desk.close();
+    adminData.close();
+    requestHandler.close();
     await end(server);
   };
   return new Promise((resolve, reject) => {
     server.once('error', (error: NodeJS.ErrnoException) => {
-      board.close();
+      adminData.close();
       reject(portError(error.code ?? error.message, host, port, '--admin-port'));
     });
     server.listen({ host, port }, () => resolve({ url: urlOf(host, portOf(server, port)), tightest, close }));

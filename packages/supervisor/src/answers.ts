@@ -1,12 +1,12 @@
 import { LimpetError, parseNodeId, sessionIdleMs } from '@limpet/core';
 import type { Cluster } from './cluster.ts';
-import type { Control } from './control.ts';
+import type { ControlServer } from './control.ts';
 import { findHeaviest } from './heavy-sessions.ts';
 import type { Keys } from './keys.ts';
 import type { ClusterOptions } from './options.ts';
 import {
-  answerSession,
-  type DrainWish,
+  type DrainRequest,
+  querySession,
   readDrain,
   readKill,
   readName,
@@ -14,37 +14,37 @@ import {
   readSessionName,
 } from './questions.ts';
 import { SessionFinder } from './session-finder.ts';
-import { Survey } from './survey.ts';
-import { answerVersions, versionQuestions } from './version-questions.ts';
+import { WorkerQuery } from './survey.ts';
+import { queryVersions, versionQueries } from './version-questions.ts';
 import type { ViewLoop } from './view-loop.ts';
-import { answerWhy, type WhyAnswer } from './why.ts';
+import { queryWhy, type WhyResult } from './why.ts';
 
-export interface AnswersParts {
+export interface QueryHandlerParts {
   readonly options: ClusterOptions;
   readonly keys: Keys;
-  readonly control: Pick<Control, 'of'>;
+  readonly control: Pick<ControlServer, 'of'>;
   readonly loop: Pick<ViewLoop, 'view'>;
   readonly cluster: Cluster;
 }
 
 /** Answers what people ask of the cluster, and does what they wish: by command or over the admin port. */
-export class Answers {
-  readonly #parts: AnswersParts;
-  readonly survey: Survey;
+export class QueryHandler {
+  readonly #parts: QueryHandlerParts;
+  readonly workerQuery: WorkerQuery;
   readonly #finder: SessionFinder;
 
-  constructor(parts: AnswersParts) {
+  constructor(parts: QueryHandlerParts) {
     this.#parts = parts;
-    this.survey = new Survey(parts.control);
-    this.#finder = new SessionFinder(this.survey);
+    this.workerQuery = new WorkerQuery(parts.control);
+    this.#finder = new SessionFinder(this.workerQuery);
   }
 
   /** By the arithmetic of the view, and what the nodes say that they hold. */
-  async #explain(body: unknown): Promise<WhyAnswer> {
+  async #explain(body: unknown): Promise<WhyResult> {
     const { cluster, keys, loop, options } = this.#parts;
     const nodes = cluster.status().nodes.flatMap(({ id }) => parseNodeId(id) ?? []);
     const { all: versions } = cluster.versions;
-    const why = answerWhy({ keys, view: loop.view, cookieName: options.cookieName, nodes, versions }, body);
+    const why = queryWhy({ keys, view: loop.view, cookieName: options.cookieName, nodes, versions }, body);
     const held = await this.#finder.find(why.hash).catch(() => null);
     return { ...why, held: held && { version: held.version, bytes: held.bytes, createdAt: held.createdAt } };
   }
@@ -55,7 +55,7 @@ export class Answers {
     return operations.has(node) || upstreams.isNone ? 'operations' : 'upstreams';
   }
 
-  #drain({ node, withinMs }: DrainWish): void {
+  #drain({ node, withinMs }: DrainRequest): void {
     const { cluster } = this.#parts;
     if (this.#ownerOf(node) === 'upstreams') cluster.upstreams.drain(node, withinMs ?? sessionIdleMs);
     else cluster.operations.drain(node);
@@ -64,8 +64,8 @@ export class Answers {
   /** Throws or rejects with a LimpetError when that cannot be. */
   ask(question: string, body: unknown): unknown {
     const { cluster, keys, loop, options } = this.#parts;
-    const ofVersions = versionQuestions.find((one) => one === question);
-    if (ofVersions !== undefined) return answerVersions(ofVersions, body, cluster, keys);
+    const ofVersions = versionQueries.find((one) => one === question);
+    if (ofVersions !== undefined) return queryVersions(ofVersions, body, cluster, keys);
     switch (question) {
       case 'status':
         return cluster.status();
@@ -88,9 +88,9 @@ export class Answers {
       case 'reload':
         return cluster.reload();
       case 'session':
-        return answerSession(keys, loop.view, options.cookieName, body);
+        return querySession(keys, loop.view, options.cookieName, body);
       case 'sessions':
-        return findHeaviest(this.survey, body);
+        return findHeaviest(this.workerQuery, body);
       case 'why':
         return this.#explain(body);
       case 'find':

@@ -7,7 +7,7 @@ export interface AppVersion {
   /** What ids of sessions say of it (P23), 0 to 15. */
   readonly arm: number;
   /** Null: what the configuration says. */
-  readonly program: Program | null;
+  readonly program: AppProgram | null;
   readonly nodes: readonly NodeId[];
   /** Percent of the new users that see it. Of the main version it says nothing: it has the rest. */
   readonly share: number;
@@ -15,7 +15,7 @@ export interface AppVersion {
   readonly errorsMax: number | null;
 }
 
-export interface Program {
+export interface AppProgram {
   /** Absolute. */
   readonly file: string;
   /** What node needs to run it, beside what the configuration says. */
@@ -39,8 +39,8 @@ export function readVersion(value: unknown): AppVersion | null {
 }
 
 /** Null: it is none. */
-export function readProgram(value: unknown): Program | null {
-  const { file, nodeArgs = [] } = Object(value) as { readonly [key in keyof Program]?: unknown };
+export function readProgram(value: unknown): AppProgram | null {
+  const { file, nodeArgs = [] } = Object(value) as { readonly [key in keyof AppProgram]?: unknown };
   if (typeof file !== 'string' || !Array.isArray(nodeArgs)) return null;
   return { file, nodeArgs: nodeArgs.map(String) };
 }

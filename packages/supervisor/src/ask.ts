@@ -8,18 +8,18 @@ import {
   type ToSupervisor,
 } from '@limpet/core';
 import { dial, socketPath } from '@limpet/transport';
-import { readLeft } from './left-processes.ts';
+import { findOrphans } from './left-processes.ts';
 import { isAlive, isSupervised } from './proc.ts';
 import { namesOf } from './process-table.ts';
-import type { Question } from './questions.ts';
+import type { Query } from './questions.ts';
 import {
-  assertUnderstood,
+  assertCompatible,
   type ClusterFile,
   findRunDirectory,
   type RunDirectory,
   readClusterFile,
 } from './run-directory.ts';
-import { bytesIn, Standstill } from './standstill.ts';
+import { bytesIn, StallTimer } from './standstill.ts';
 
 /** How long each answer may take. */
 const usualMs = 5_000;
@@ -39,7 +39,7 @@ const renewMs = 1_000;
  * LIMPET_OTHER_USER when this user may not know, LIMPET_DEADLINE when it does not answer, or the error the cluster answered with. `stop` resolves when no process of
  * the cluster is left, the supervisor included.
  */
-export async function askCluster(runDir: string, question: Question, body: unknown): Promise<unknown> {
+export async function askCluster(runDir: string, question: Query, body: unknown): Promise<unknown> {
   const run = findRunDirectory(runDir);
   const cluster = await findCluster(run);
   if (cluster === null || !isSupervised(cluster)) throw unsupervised(run, cluster);
@@ -50,7 +50,7 @@ export async function askCluster(runDir: string, question: Question, body: unkno
     if (!isAlive(cluster.pid, cluster.startTime)) return null;
     throw new LimpetError('LIMPET_DEADLINE', { ms: stopMs, what: 'the supervisor did not end' });
   }
-  assertUnderstood(run);
+  assertCompatible(run);
   const answer = await askOver(socketPath(cluster.sockets, 'control'), question, body, run).catch((error) => {
     // It may have died while it was asked.
     throw isSupervised(cluster) ? error : unsupervised(run, cluster);
@@ -64,28 +64,23 @@ async function findCluster(run: RunDirectory): Promise<ClusterFile | null> {
   const endsAt = performance.now() + renewMs;
   for (;;) {
     const cluster = readClusterFile(run);
-    if (cluster !== null || performance.now() >= endsAt || readLeft(run).living.length === 0) return cluster;
+    if (cluster !== null || performance.now() >= endsAt || findOrphans(run).living.length === 0) return cluster;
     await new Promise((resolve) => setTimeout(resolve, lookMs));
   }
 }
 
 /** What is left without a supervisor, if anything is. */
 function unsupervised(run: RunDirectory, cluster: ClusterFile | null): LimpetError {
-  const left = readLeft(run).living;
+  const left = findOrphans(run).living;
   if (left.length === 0) return new LimpetError('LIMPET_NO_CLUSTER', { dir: run.path });
   const version = findOtherRelease(cluster?.release) ?? release.version;
   return new LimpetError('LIMPET_UNSUPERVISED', { dir: run.path, names: namesOf(left), version });
 }
 
-function askOver(
-  path: string,
-  question: Question,
-  body: unknown,
-  { path: dir, saved }: RunDirectory,
-): Promise<unknown> {
+function askOver(path: string, question: Query, body: unknown, { path: dir, saved }: RunDirectory): Promise<unknown> {
   const isStop = question === 'stop';
-  const ms = isStop ? stopMs : ((answerMs as Partial<Record<Question, number>>)[question] ?? usualMs);
-  const standstill = new Standstill(() => (isStop ? bytesIn(saved) : 0));
+  const ms = isStop ? stopMs : ((answerMs as Partial<Record<Query, number>>)[question] ?? usualMs);
+  const stallTimer = new StallTimer(() => (isStop ? bytesIn(saved) : 0));
   return new Promise((resolve, reject) => {
     const end = (finish: () => void) => {
       clearInterval(timer);
@@ -93,7 +88,7 @@ function askOver(
       link.close();
     };
     const timer = setInterval(() => {
-      if (standstill.look() < ms) return;
+      if (stallTimer.look() < ms) return;
       const what = `the supervisor did not answer ${question}`;
       end(() => reject(new LimpetError('LIMPET_DEADLINE', { ms, what })));
     }, waitLookMs);
@@ -134,9 +129,9 @@ function errorOf(body: unknown): LimpetError {
 
 /** `folder`: while it grows, the time does not count. */
 async function untilGone(pid: number, startTime: string | null, ms: number, folder: string | null): Promise<void> {
-  const standstill = new Standstill(() => (folder === null ? 0 : bytesIn(folder)));
+  const stallTimer = new StallTimer(() => (folder === null ? 0 : bytesIn(folder)));
   // A command of the same process (a test, an embedding program) does not wait for its own end.
-  while (pid !== process.pid && isAlive(pid, startTime) && standstill.look() < ms) {
+  while (pid !== process.pid && isAlive(pid, startTime) && stallTimer.look() < ms) {
     await new Promise((resolve) => setTimeout(resolve, lookMs));
   }
 }

@@ -1,5 +1,5 @@
 import { LimpetError } from '@limpet/core';
-import type { Places } from './places.ts';
+import type { ProcessEnvironment } from './places.ts';
 
 interface Failed {
   readonly name: string;
@@ -7,8 +7,13 @@ interface Failed {
 }
 
 /** Why a cluster cannot start whose balancer has failed. */
-export function failureOf({ name, complaint }: Failed, reason: string, places: Places, port: number): LimpetError {
-  const { host } = places.options;
+export function failureOf(
+  { name, complaint }: Failed,
+  reason: string,
+  environment: ProcessEnvironment,
+  port: number,
+): LimpetError {
+  const { host } = environment.options;
   if (complaint?.code === 'EADDRINUSE') return new LimpetError('LIMPET_PORT_IN_USE', { host, port, option: '--port' });
-  return new LimpetError('LIMPET_BALANCER_FAILED', { name, reason, log: places.logOf(name) });
+  return new LimpetError('LIMPET_BALANCER_FAILED', { name, reason, log: environment.logOf(name) });
 }

@@ -1,13 +1,13 @@
-import { boundAccessLog } from './access-log.ts';
-import type { Adopted } from './adopted-process.ts';
-import { decideRestart, longLifeMs } from './back-off.ts';
+import { limitAccessLog } from './access-log.ts';
+import type { AdoptedProcess } from './adopted-process.ts';
+import { decideRestart, stableUptimeMs } from './back-off.ts';
 import { balancerLaunch } from './commands.ts';
-import { formatEnding } from './ending.ts';
+import { formatExit } from './ending.ts';
 import type { ClusterEvent } from './events.ts';
-import type { Running } from './launch.ts';
+import type { RunningChild } from './launch.ts';
 import type { OutputFile } from './output.ts';
-import type { Places } from './places.ts';
-import type { Port } from './port.ts';
+import type { ProcessEnvironment } from './places.ts';
+import type { PublicPort } from './port.ts';
 import type { Stoppable } from './stop.ts';
 
 /** A balancer's place in the supervisor. */
@@ -20,7 +20,7 @@ export interface BalancerSlot {
   shortLives: number;
   firstStartAt: number | null;
   complaint: { readonly code: string; readonly message: string } | null;
-  running: Running | null;
+  running: RunningChild | null;
   restart: NodeJS.Timeout | null;
 }
 
@@ -34,24 +34,24 @@ export interface BalancerHooks {
 /** Starts the balancers, and starts them again when they die: they hold no state, and the port is not theirs. */
 export class Balancers {
   readonly #slots: BalancerSlot[];
-  readonly #places: Places;
+  readonly #environment: ProcessEnvironment;
   readonly #hooks: BalancerHooks;
-  readonly #port: Port;
+  readonly #port: PublicPort;
   #stopping = false;
   readonly #accessLog: NodeJS.Timeout;
 
-  constructor(places: Places, port: Port, hooks: BalancerHooks) {
-    this.#places = places;
+  constructor(environment: ProcessEnvironment, port: PublicPort, hooks: BalancerHooks) {
+    this.#environment = environment;
     this.#port = port;
-    this.#accessLog = boundAccessLog(places, () => this.reopenLogs());
+    this.#accessLog = limitAccessLog(environment, () => this.reopenLogs());
     this.#hooks = hooks;
-    this.#slots = Array.from({ length: places.options.balancers }, (_, index) => this.#newSlot(`b${index + 1}`));
+    this.#slots = Array.from({ length: environment.options.balancers }, (_, index) => this.#newSlot(`b${index + 1}`));
   }
 
   #newSlot(name: string): BalancerSlot {
     return {
       name,
-      output: this.#places.openOutput(name, (line) => this.#hooks.emit({ kind: 'output', node: name, line })),
+      output: this.#environment.openOutput(name, (line) => this.#hooks.emit({ kind: 'output', node: name, line })),
       incarnation: 0,
       everReady: false,
       readyAt: null,
@@ -84,7 +84,7 @@ export class Balancers {
   }
 
   /** Takes over a balancer that an earlier supervisor has started. It says itself that it is ready. */
-  adopt(adopted: Adopted): void {
+  adopt(adopted: AdoptedProcess): void {
     const { name } = adopted.entry;
     const known = this.#slots.find((slot) => slot.name === name);
     const slot = known ?? this.#newSlot(name);
@@ -97,12 +97,12 @@ export class Balancers {
     // The program has worked here: whichever of them does not start now is tried again, and the others serve.
     for (const one of this.#slots) one.everReady = true;
     slot.running = adopted;
-    adopted.onDeath((ending) => this.#buried(slot, formatEnding(ending)));
+    adopted.onDeath((ending) => this.#exited(slot, formatExit(ending)));
   }
 
   /** More than are wanted: told to finish what they have and end, and not started again. */
   get surplus(): readonly Stoppable[] {
-    return stoppable(this.#slots.slice(this.#places.options.balancers));
+    return stoppable(this.#slots.slice(this.#environment.options.balancers));
   }
 
   /** Has the access log go on in a new file, once its present one was moved away. */
@@ -132,16 +132,16 @@ export class Balancers {
     if (this.#stopping) return;
     const { name, output } = slot;
     slot.restart = null;
-    const incarnation = this.#places.table.nextIncarnation(name);
+    const incarnation = this.#environment.table.nextIncarnation(name);
     slot.incarnation = incarnation;
     slot.firstStartAt ??= performance.now();
-    const what = balancerLaunch(this.#places, { name, incarnation, logFd: output.fd });
-    const started = await this.#port.start(what, (ending) => this.#buried(slot, formatEnding(ending)));
+    const what = balancerLaunch(this.#environment, { name, incarnation, logFd: output.fd });
+    const started = await this.#port.start(what, (ending) => this.#exited(slot, formatExit(ending)));
     if ('failed' in started) this.#again(slot, started.failed);
     else if (!started.dead) slot.running = started;
   }
 
-  #buried(slot: BalancerSlot, how: string): void {
+  #exited(slot: BalancerSlot, how: string): void {
     slot.running = null;
     slot.output.finish();
     if (!this.#stopping && slot.readyAt !== null) {
@@ -153,13 +153,13 @@ export class Balancers {
   #again(slot: BalancerSlot, reason: string): void {
     if (this.#stopping) return;
     const at = this.#slots.indexOf(slot);
-    if (at >= this.#places.options.balancers) {
+    if (at >= this.#environment.options.balancers) {
       this.#slots.splice(at, 1);
-      this.#places.follower.remove(slot.output);
+      this.#environment.follower.remove(slot.output);
       return;
     }
     const now = performance.now();
-    const isLong = slot.readyAt !== null && now - slot.readyAt >= longLifeMs;
+    const isLong = slot.readyAt !== null && now - slot.readyAt >= stableUptimeMs;
     slot.shortLives = isLong ? 0 : slot.shortLives + 1;
     slot.readyAt = null;
     const decision = decideRestart({

@@ -1,69 +1,69 @@
 import { type Death, LimpetError, type NodeId, type View } from '@limpet/core';
 import { type Admin, openAdmin } from './admin.ts';
-import { Answers } from './answers.ts';
+import { QueryHandler } from './answers.ts';
 import { failureOf } from './balancer-failure.ts';
 import { Balancers } from './balancers.ts';
 import type { Cluster } from './cluster.ts';
 import type { ClusterParts } from './cluster-parts.ts';
-import type { Control } from './control.ts';
+import type { ControlServer } from './control.ts';
 import { keepCrashLog } from './crash-log.ts';
 import { DeathReports } from './deaths.ts';
 import { defer } from './deferred.ts';
 import type { ClusterEvent, DeathReport } from './events.ts';
-import { FigureBook } from './figures.ts';
-import { Health } from './health.ts';
-import { Kills } from './kills.ts';
-import type { Left } from './left-processes.ts';
-import { Losses } from './losses.ts';
+import { ClusterMetrics } from './figures.ts';
+import { HealthMonitor } from './health.ts';
+import { KillRequests } from './kills.ts';
+import type { OrphanedCluster } from './left-processes.ts';
+import { FailoverHandler } from './losses.ts';
 import type { Operations } from './operations.ts';
 import { hasSessionLog } from './options.ts';
-import { removeTraces } from './orphans.ts';
-import type { Places } from './places.ts';
+import { removeRuntimeFiles } from './orphans.ts';
+import type { ProcessEnvironment } from './places.ts';
 import type { Upstreams } from './pools/upstreams.ts';
-import type { Port } from './port.ts';
-import { Progress } from './progress.ts';
+import type { PublicPort } from './port.ts';
+import { MoveTracker } from './progress.ts';
 import type { Audience } from './reason.ts';
-import { type Difference, recordOptions } from './recorded-options.ts';
-import { Records } from './records.ts';
+import { type OptionDifference, recordOptions } from './recorded-options.ts';
+import { ClusterRecords } from './records.ts';
 import { Reload } from './reload.ts';
-import { Reports } from './reports.ts';
+import { MessageDispatcher } from './reports.ts';
 import { removeSocketsFolder } from './run-directory.ts';
 import { RunDirectoryGuard } from './run-directory-guard.ts';
 import { SessionPersistence } from './session-log/persistence.ts';
-import type { Slot } from './slot.ts';
-import { openStandingWishes, type StandingWishes } from './standing-wishes.ts';
+import type { NodeSlot } from './slot.ts';
+import { type Controllers, createControllers } from './standing-wishes.ts';
 import { copiesOf, describeCluster, type Status } from './status.ts';
 import { balancerGraceMs, holderGraceMs, killProcesses, stopProcesses, workerGraceMs } from './stop.ts';
-import { takeIn } from './take-in.ts';
+import { applyTakeover } from './take-in.ts';
 import { type Takeover, takeOver } from './takeover.ts';
 import type { Versions } from './versions.ts';
 import { ViewLoop } from './view-loop.ts';
 import { nodesOf, versionAt } from './wishes.ts';
-import { type Corpse, Workers } from './workers.ts';
+import { type WorkerExit, Workers } from './workers.ts';
 
 /** One life of a cluster: joins the parts; what each decides stands in the parts. */
 export class ClusterRun implements Cluster {
   readonly #parts: ClusterParts;
-  readonly #places: Places;
-  readonly #records: Records;
-  readonly #control: Control;
-  readonly #port: Port;
+  readonly #environment: ProcessEnvironment;
+  readonly #records: ClusterRecords;
+  readonly #control: ControlServer;
+  readonly #port: PublicPort;
   readonly #loop: ViewLoop;
   readonly #workers: Workers;
-  readonly #health: Health;
+  readonly #health: HealthMonitor;
   readonly #balancers: Balancers;
   readonly #sessions: SessionPersistence;
-  readonly #standing: StandingWishes;
+  readonly #standing: Controllers;
   readonly #deaths: DeathReports;
-  readonly #losses: Losses;
-  readonly #answers: Answers;
-  readonly #figures = new FigureBook(() => this.status());
-  readonly #kills = new Kills();
-  readonly #progress = new Progress(() => this.#workers.slots);
+  readonly #failoverHandler: FailoverHandler;
+  readonly #queryHandler: QueryHandler;
+  readonly #figures = new ClusterMetrics(() => this.status());
+  readonly #kills = new KillRequests();
+  readonly #progress = new MoveTracker(() => this.#workers.slots);
   #admin: Admin | null = null;
   #reload: Reload | null = null;
   #guard: RunDirectoryGuard | null = null;
-  #reports: Reports | null = null;
+  #reports: MessageDispatcher | null = null;
   #phase: 'starting' | 'ready' | 'failed' | 'stopping' = 'starting';
   readonly #serving = defer<void>();
   #stopping: Promise<void> | null = null;
@@ -76,35 +76,35 @@ export class ClusterRun implements Cluster {
     const emit = (event: ClusterEvent) => this.#emit(event);
     this.#control = parts.control;
     this.#port = parts.port;
-    this.#places = parts.places;
-    this.#records = new Records(parts.places);
+    this.#environment = parts.environment;
+    this.#records = new ClusterRecords(parts.environment);
     this.#sessions = new SessionPersistence(parts);
     this.#deaths = new DeathReports({
       promoted: (report) => parts.timeline.promoted(report),
       done: (report) => this.#reported(report),
     });
-    const wanted = nodesOf(parts.wishes.now);
-    this.#workers = new Workers(this.#places, wanted, {
+    const wanted = nodesOf(parts.desiredState.now);
+    this.#workers = new Workers(this.#environment, wanted, {
       emit,
       run: (slot, life) => this.#standing.instances.letRun(slot, life),
       ready: ({ id: node }, { incarnation }) => this.#enter(node, incarnation),
-      died: (corpse) => this.#died(corpse),
+      died: (exit) => this.#died(exit),
       left: ({ id: node }, { incarnation }) => {
         this.#kills.gone({ node, incarnation });
         for (const part of [this.#health, this.#loop]) part.step({ kind: 'left', node, incarnation });
       },
       wants: ({ id }) => this.operations.wants(id),
-      versionOf: (node, arm) => versionAt(parts.wishes.now, node, arm),
+      versionOf: (node, arm) => versionAt(parts.desiredState.now, node, arm),
       ended: (slot) => this.operations.ended(slot),
       givenUp: (slot, reason) => this.#givenUp(slot, reason),
     });
     const { hangKillMs } = options;
     const isHolding = hasSessionLog(options);
-    this.#health = new Health({ hangKillMs, isHolding, workers: this.#workers, control: this.#control, emit });
-    this.#balancers = new Balancers(this.#places, this.#port, {
+    this.#health = new HealthMonitor({ hangKillMs, isHolding, workers: this.#workers, control: this.#control, emit });
+    this.#balancers = new Balancers(this.#environment, this.#port, {
       emit,
       ready: () => this.#checkReady(),
-      failed: (slot, reason) => this.#serving.reject(failureOf(slot, reason, this.#places, this.#port.number)),
+      failed: (slot, reason) => this.#serving.reject(failureOf(slot, reason, this.#environment, this.#port.number)),
     });
     this.#loop = new ViewLoop({ copies: copiesOf(options), keyId: keys.keyId, wanted }, parts.views, this.#control, {
       published: (view, before, deaths, diskMs) => this.#published(view, before, deaths, diskMs),
@@ -115,23 +115,23 @@ export class ClusterRun implements Cluster {
       },
       drained: (node, incarnation) => this.operations.drained(node, incarnation),
       refused: (node) => this.operations.refused(node),
-      trouble: this.#places.trouble,
+      warn: this.#environment.warn,
       unusable: (why) => {
         this.#serving.reject(new LimpetError('LIMPET_RUN_DIRECTORY', { dir: run.path, why }));
       },
     });
-    this.#standing = openStandingWishes({
+    this.#standing = createControllers({
       ...{ ...parts, workers: this.#workers, loop: this.#loop, figures: this.#figures, emit },
       told: () => this.#reports?.welcomeBalancers(),
     });
-    this.#losses = new Losses({
+    this.#failoverHandler = new FailoverHandler({
       loop: this.#loop,
       control: this.#control,
       deaths: this.#deaths,
       hasBuddies: copiesOf(options) > 1,
       losesSessions: isHolding && copiesOf(options) === 1,
     });
-    this.#answers = new Answers({ options, keys, control: this.#control, loop: this.#loop, cluster: this });
+    this.#queryHandler = new QueryHandler({ options, keys, control: this.#control, loop: this.#loop, cluster: this });
   }
 
   get operations(): Operations {
@@ -165,19 +165,24 @@ export class ClusterRun implements Cluster {
   async start(signal: AbortSignal | undefined): Promise<void> {
     const { options, keys, adoption } = this.#parts;
     let isTaken = adoption === null;
-    this.#dropCrashLog = keepCrashLog(this.#places.logOf('supervisor'));
+    this.#dropCrashLog = keepCrashLog(this.#environment.logOf('supervisor'));
     try {
       signal?.throwIfAborted();
       this.#emit({ kind: 'starting', nodes: options.nodes, balancers: options.balancers, pid: process.pid });
       const shown = { cluster: this, loop: this.#loop, figures: this.#figures, timeline: this.#parts.timeline };
-      this.#admin = await openAdmin(this.#places, { ...shown, answers: this.#answers });
+      this.#admin = await openAdmin(this.#environment, { ...shown, queryHandler: this.#queryHandler });
       const takeover = adoption === null ? null : await this.#meet(adoption.left);
       signal?.throwIfAborted();
       isTaken = true;
-      const reports = new Reports({
+      const reports = new MessageDispatcher({
         ...{ options, keys, control: this.#control, loop: this.#loop, workers: this.#workers, port: this.#port },
         ...{ balancers: this.#balancers, deaths: this.#deaths, health: this.#health },
-        ...{ sessions: this.#sessions, answers: this.#answers, figures: this.#figures, places: this.#places },
+        ...{
+          sessions: this.#sessions,
+          queryHandler: this.#queryHandler,
+          figures: this.#figures,
+          environment: this.#environment,
+        },
         ...this.#standing,
       });
       this.#reports = reports;
@@ -187,7 +192,7 @@ export class ClusterRun implements Cluster {
       else this.#takeIn(takeover, reports);
       this.versions.begin();
       this.#record();
-      this.#guard = new RunDirectoryGuard(this.#places, this.#control);
+      this.#guard = new RunDirectoryGuard(this.#environment, this.#control);
       this.#records.writeOptions(this.#parts.recorded);
       this.#workers.startAll(this.#port.number);
       this.#balancers.startAll();
@@ -200,22 +205,22 @@ export class ClusterRun implements Cluster {
     }
   }
 
-  async #begin(reports: Reports, signal: AbortSignal | undefined): Promise<void> {
+  async #begin(reports: MessageDispatcher, signal: AbortSignal | undefined): Promise<void> {
     this.#loop.begin(this.#parts.term, null);
-    await this.#control.open(this.#places.sockets, reports);
+    await this.#control.open(this.#environment.sockets, reports);
     signal?.throwIfAborted();
   }
 
-  #meet(left: Left): Promise<Takeover> {
+  #meet(left: OrphanedCluster): Promise<Takeover> {
     const { run, term, views } = this.#parts;
     return takeOver(
-      { left, term, views, control: this.#control, places: this.#places },
+      { left, term, views, control: this.#control, environment: this.#environment },
       () => new LimpetError('LIMPET_OTHER_KEYS', { dir: run.path }),
     );
   }
 
-  #takeIn(takeover: Takeover, reports: Reports): void {
-    takeIn(takeover, {
+  #takeIn(takeover: Takeover, reports: MessageDispatcher): void {
+    applyTakeover(takeover, {
       reports,
       control: this.#control,
       loop: this.#loop,
@@ -223,7 +228,7 @@ export class ClusterRun implements Cluster {
       balancers: this.#balancers,
       port: this.#port,
       health: this.#health,
-      losses: this.#losses,
+      failoverHandler: this.#failoverHandler,
       differences: this.#parts.adoption?.differences ?? [],
       emit: (event) => this.#emit(event),
     });
@@ -238,7 +243,7 @@ export class ClusterRun implements Cluster {
     this.#health.close();
     this.#standing.close();
     this.#loop.close();
-    this.#places.close();
+    this.#environment.close();
     await Promise.all([this.#control.close(), this.#admin?.close()]);
     await this.#parts.lock.release();
     this.#dropCrashLog();
@@ -248,7 +253,12 @@ export class ClusterRun implements Cluster {
     const { options, run, startedAt } = this.#parts;
     const processes = { workers: this.#workers, balancers: this.#balancers, url: this.url, admin: this.#admin };
     const rules = { loop: this.#loop, health: this.#health, ...this.#standing };
-    const counts = { progress: this.#progress, deaths: this.#deaths, losses: this.#losses, figures: this.#figures };
+    const counts = {
+      progress: this.#progress,
+      deaths: this.#deaths,
+      failoverHandler: this.#failoverHandler,
+      figures: this.#figures,
+    };
     return describeCluster(
       { options, run, startedAt, log: this.#sessions.watch, ...processes, ...rules, ...counts },
       audience,
@@ -261,7 +271,7 @@ export class ClusterRun implements Cluster {
     return this.#kills.kill(this.#workers.slots, node, signal);
   }
 
-  reload(): Promise<readonly Difference[]> {
+  reload(): Promise<readonly OptionDifference[]> {
     return this.#reload?.run(this.#phase === 'ready') ?? Promise.resolve([]);
   }
 
@@ -301,7 +311,7 @@ export class ClusterRun implements Cluster {
     this.#deaths.close();
     this.#kills.close();
     this.#loop.close();
-    this.#places.close();
+    this.#environment.close();
     this.#guard?.stop();
     const saved = await this.#sessions.save();
     if (saved !== null) this.#emit({ kind: 'sessions-saved', ...saved });
@@ -310,8 +320,8 @@ export class ClusterRun implements Cluster {
     await new Promise((resolve) => setImmediate(resolve));
     await Promise.all([this.#control.close(), this.#admin?.close()]);
     await this.#guard?.close();
-    removeTraces(this.#parts.run);
-    removeSocketsFolder(this.#places.sockets);
+    removeRuntimeFiles(this.#parts.run);
+    removeSocketsFolder(this.#environment.sockets);
     await this.#parts.lock.release();
     this.#dropCrashLog();
     if (!hasFailed) this.#emit({ kind: 'stopped', ms: Math.round(performance.now() - begin) });
@@ -320,22 +330,22 @@ export class ClusterRun implements Cluster {
 
   #enter(node: NodeId, incarnation: number): void {
     this.#health.step({ kind: 'ready', node, incarnation });
-    this.#loop.step({ kind: 'ready', node, incarnation, arm: versionAt(this.#parts.wishes.now, node).arm });
+    this.#loop.step({ kind: 'ready', node, incarnation, arm: versionAt(this.#parts.desiredState.now, node).arm });
   }
 
-  #died(corpse: Corpse): void {
+  #died(exit: WorkerExit): void {
     // Once the balancers have ended no request comes, so no node has to take over.
     if (this.#phase === 'stopping' && this.#balancers.processes.length === 0) return;
-    this.#health.step({ kind: 'died', death: corpse.death });
-    if (corpse.death.cause === 'self') this.versions.died(corpse.slot.id);
-    const report = this.#losses.died(corpse);
-    if (report === null) this.#kills.gone(corpse.death);
+    this.#health.step({ kind: 'died', death: exit.death });
+    if (exit.death.cause === 'self') this.versions.died(exit.slot.id);
+    const report = this.#failoverHandler.died(exit);
+    if (report === null) this.#kills.gone(exit.death);
     else if (this.#phase !== 'stopping') this.#emit({ kind: 'died', report });
   }
 
   #published(view: View, before: View | null, deaths: readonly Death[], diskMs: number): void {
-    this.#places.sessionLog?.removeLoaded();
-    if (deaths.length > 0) this.#losses.published(view, diskMs);
+    this.#environment.sessionLog?.removeLoaded();
+    if (deaths.length > 0) this.#failoverHandler.published(view, diskMs);
     this.#progress.published(view, before);
     this.#parts.timeline.view(view);
     this.#health.step({ kind: 'view', view });
@@ -353,7 +363,7 @@ export class ClusterRun implements Cluster {
     if (this.#phase !== 'stopping') this.#emit({ kind: 'death', report });
   }
 
-  #givenUp(slot: Slot, reason: string): void {
+  #givenUp(slot: NodeSlot, reason: string): void {
     this.#deaths.silent(slot.id, true);
     this.#loop.step({ kind: 'givenUp', node: slot.id });
     if (!this.#workers.slots.every(({ givenUp }) => givenUp)) return;

@@ -58,7 +58,7 @@ const optionsFor = (args: readonly string[], more: Partial<ClusterOptions> = {})
   },
   ...{ deadlineMs: 10_000, idleMs: 1e6, absoluteMs: 1e7, readyTimeoutMs: 10_000, hangKillMs: 30_000 },
   dashboard: new URL('file:///none/'),
-  drillDoor: null,
+  drillEndpoint: null,
   ...{
     orphanMs: 60_000,
     keyLifeMs: 1e6,

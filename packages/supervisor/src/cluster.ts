@@ -2,7 +2,7 @@ import type { DeathReport, SaveOutcome } from './events.ts';
 import type { Operations } from './operations.ts';
 import type { Upstreams } from './pools/upstreams.ts';
 import type { Audience } from './reason.ts';
-import type { Difference } from './recorded-options.ts';
+import type { OptionDifference } from './recorded-options.ts';
 import type { Status } from './status.ts';
 import type { Versions } from './versions.ts';
 
@@ -25,7 +25,7 @@ export interface Cluster {
    */
   kill(node: string, signal?: NodeJS.Signals): Promise<DeathReport>;
   /** Takes a changed configuration in and gives what differs. Rejects, with everything as it was, when it cannot be used. */
-  reload(): Promise<readonly Difference[]>;
+  reload(): Promise<readonly OptionDifference[]>;
   /** Has the access log go on in a new file, once its present one was moved away. */
   reopenLogs(): void;
   /** What an operator may wish: each returns when the wish is taken, `status` shows what comes of it. */

@@ -1,14 +1,14 @@
 import { fileURLToPath } from 'node:url';
-import { headBytesMost, placeOf, release } from '@limpet/core';
-import { processorsHere } from '@limpet/transport';
+import { headBytesCeiling, nodeIndexOf, release } from '@limpet/core';
+import { availableProcessors } from '@limpet/transport';
 import type { AppVersion } from './app-version.ts';
-import type { Launch } from './launch.ts';
+import type { LaunchSpec } from './launch.ts';
 import { runVariableName } from './left-processes.ts';
-import type { Places } from './places.ts';
-import type { Slot } from './slot.ts';
+import type { ProcessEnvironment } from './places.ts';
+import type { NodeSlot } from './slot.ts';
 
 /** Request heads up to this size reach the app: the balancer has its own bound, and adds some lines. */
-const headBytesMax = headBytesMost + 65_536;
+const headBytesMax = headBytesCeiling + 65_536;
 
 /** What Node starts in every process for its collector and compiler. */
 const helperThreadsDefault = 4;
@@ -18,16 +18,21 @@ const poolFlag = '--v8-pool-size';
  * At most twice as many of V8's helper threads in all processes together as there are processors: where each of many has
  * four, the loop of each waits for its turn behind them, just when all have much to do. What the user says goes first.
  */
-function helperThreads({ options: { nodes, balancers } }: Places): readonly string[] {
+function helperThreads({ options: { nodes, balancers } }: ProcessEnvironment): readonly string[] {
   // Node takes underscores for dashes in a flag.
   if (process.env.NODE_OPTIONS?.replaceAll('_', '-').includes(poolFlag)) return [];
-  const share = Math.floor((2 * processorsHere()) / (nodes + balancers));
+  const share = Math.floor((2 * availableProcessors()) / (nodes + balancers));
   return share < helperThreadsDefault ? [`${poolFlag}=${Math.max(1, share)}`] : [];
 }
 
 /** How a worker is started: the user's app as it is, with the preload in front of it. */
-export function workerLaunch(places: Places, slot: Slot, version: AppVersion, publicPort: number): Launch {
-  const { app } = places.options;
+export function workerLaunch(
+  environment: ProcessEnvironment,
+  slot: NodeSlot,
+  version: AppVersion,
+  publicPort: number,
+): LaunchSpec {
+  const { app } = environment.options;
   if (app === null) throw new Error('broken invariant: a node without an app');
   const { file, nodeArgs } = version.program ?? { file: app.file, nodeArgs: [] };
   return {
@@ -35,10 +40,10 @@ export function workerLaunch(places: Places, slot: Slot, version: AppVersion, pu
     role: 'worker',
     incarnation: slot.incarnation,
     argv: [
-      ...helperThreads(places),
+      ...helperThreads(environment),
       ...app.nodeArgs,
       ...nodeArgs,
-      ...(app.inspectPort === null ? [] : [`--inspect=127.0.0.1:${app.inspectPort + placeOf(slot.id) - 1}`]),
+      ...(app.inspectPort === null ? [] : [`--inspect=127.0.0.1:${app.inspectPort + nodeIndexOf(slot.id) - 1}`]),
       `--max-http-header-size=${headBytesMax}`,
       '--import',
       app.preload.href,
@@ -54,7 +59,7 @@ export function workerLaunch(places: Places, slot: Slot, version: AppVersion, pu
       // For what node runs before the app; the app finds the number that instances.ts gives.
       NODE_APP_INSTANCE: String(version.nodes.indexOf(slot.id)),
       PORT: String(publicPort),
-      [runVariableName]: runVariable(places, { role: 'worker', name: slot.id, incarnation: slot.incarnation }),
+      [runVariableName]: runVariable(environment, { role: 'worker', name: slot.id, incarnation: slot.incarnation }),
     },
     logFd: slot.output.fd,
     fds: [],
@@ -63,24 +68,24 @@ export function workerLaunch(places: Places, slot: Slot, version: AppVersion, pu
 
 /** How a balancer is started; `Port` gives it the listening socket as its descriptor 3. */
 export function balancerLaunch(
-  places: Places,
+  environment: ProcessEnvironment,
   place: { readonly name: string; readonly incarnation: number; readonly logFd: number },
-): Launch {
+): LaunchSpec {
   const { name, incarnation } = place;
   return {
     name,
     role: 'balancer',
     incarnation,
     argv: [
-      ...helperThreads(places),
+      ...helperThreads(environment),
       `--max-http-header-size=${headBytesMax}`,
-      fileURLToPath(places.options.balancer.entry),
+      fileURLToPath(environment.options.balancer.entry),
     ],
     // Not the app's folder: an app that is moved or unmounted takes no balancer with it.
-    cwd: places.run.path,
+    cwd: environment.run.path,
     env: {
       ...inherited(),
-      [runVariableName]: runVariable(places, { role: 'balancer', name, incarnation }),
+      [runVariableName]: runVariable(environment, { role: 'balancer', name, incarnation }),
     },
     logFd: place.logFd,
     fds: [],
@@ -91,9 +96,9 @@ export function balancerLaunch(
 export const holderName = 'holder';
 
 /** How the holder of the port is started: the balancer's program in another role. */
-export function holderLaunch(places: Places, incarnation: number, logFd: number): Launch {
-  const what = balancerLaunch(places, { name: holderName, incarnation, logFd });
-  const run = runVariable(places, { role: 'holder', name: holderName, incarnation });
+export function holderLaunch(environment: ProcessEnvironment, incarnation: number, logFd: number): LaunchSpec {
+  const what = balancerLaunch(environment, { name: holderName, incarnation, logFd });
+  const run = runVariable(environment, { role: 'holder', name: holderName, incarnation });
   return { ...what, role: 'holder', env: { ...what.env, [runVariableName]: run } };
 }
 
@@ -104,5 +109,5 @@ function inherited(): NodeJS.ProcessEnv {
 }
 
 /** Who the process is and where the sockets and the session log are. No secret ever: the environment of a process is easy to read. */
-const runVariable = (places: Places, who: object): string =>
-  JSON.stringify({ ...who, sockets: places.sockets, sessionLog: places.sessionLog?.path, release });
+const runVariable = (environment: ProcessEnvironment, who: object): string =>
+  JSON.stringify({ ...who, sockets: environment.sockets, sessionLog: environment.sessionLog?.path, release });

@@ -2,12 +2,12 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { FromSupervisor, ToSupervisor } from '@limpet/core';
-import { dial, Prover, socketPath, whoOf } from '@limpet/transport';
+import { dial, Prover, peerNameOf, socketPath } from '@limpet/transport';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { Control, type ControlHooks } from './control.ts';
+import { type ControlHooks, ControlServer } from './control.ts';
 
 let folder: string;
-let control: Control;
+let control: ControlServer;
 beforeEach(() => {
   folder = mkdtempSync(join(tmpdir(), 'limpet-control-'));
 });
@@ -31,9 +31,9 @@ async function greet(
   hooks: Partial<ControlHooks>,
   key: Uint8Array | null = null,
 ): Promise<FromSupervisor['kind'] | 'closed'> {
-  control = new Control(proofKey);
+  control = new ControlServer(proofKey);
   await control.open(folder, { admit: () => true, refused() {}, message() {}, gone() {}, ...hooks });
-  const prover = new Prover(whoOf(me), () => key);
+  const prover = new Prover(peerNameOf(me), () => key);
   return new Promise((resolve) => {
     const link = dial<FromSupervisor, ToSupervisor>(
       socketPath(folder, 'control'),

@@ -1,12 +1,12 @@
 import type { ControlRole, FromSupervisor, ToSupervisor, ViewNumber } from '@limpet/core';
-import { type Link, type LinkHandlers, type Listener, listen, socketPath, Verifier } from '@limpet/transport';
+import { type Link, type LinkHandlers, type LinkListener, listen, socketPath, Verifier } from '@limpet/transport';
 
 export type Hello = ToSupervisor & { readonly kind: 'hello' };
 /** What comes after the greeting. */
-export type Report = Exclude<ToSupervisor, Hello | { readonly kind: 'proof' }>;
+export type ControlMessage = Exclude<ToSupervisor, Hello | { readonly kind: 'proof' }>;
 
 /** The process on the other end of a control link. */
-export interface Peer {
+export interface ControlPeer {
   readonly role: ControlRole;
   readonly name: string;
   readonly incarnation: number;
@@ -20,11 +20,11 @@ export interface Peer {
 
 export interface ControlHooks {
   /** Whether the greeting is of a process of this cluster that still lives. Sends the welcome. */
-  admit(hello: Hello, peer: Peer): boolean;
+  admit(hello: Hello, peer: ControlPeer): boolean;
   /** It has keys, and they are not ours. */
   refused(hello: Hello): void;
-  message(peer: Peer, message: Report): void;
-  gone(peer: Peer): void;
+  message(peer: ControlPeer, message: ControlMessage): void;
+  gone(peer: ControlPeer): void;
 }
 
 /** A greeting is due within this time; who says nothing is cut off. */
@@ -34,10 +34,10 @@ const helloMs = 5_000;
  * The supervisor's end of all control links. The folder of the socket is private: only this user can come here. A process
  * that has keys already must show that they are the same, and is shown it, before anything else is said (P17).
  */
-export class Control {
-  readonly #peers = new Set<Peer>();
+export class ControlServer {
+  readonly #peers = new Set<ControlPeer>();
   readonly #proofKey: Uint8Array;
-  #server: Listener | null = null;
+  #server: LinkListener | null = null;
   #hooks: ControlHooks | null = null;
 
   constructor(proofKey: Uint8Array) {
@@ -64,17 +64,17 @@ export class Control {
   #greet(link: Link<ToSupervisor, FromSupervisor>): LinkHandlers<ToSupervisor> {
     const verifier = new Verifier(this.#proofKey);
     let greeting: Hello | null = null;
-    let peer: Peer | null = null;
+    let peer: ControlPeer | null = null;
     const timer = setTimeout(() => link.close(), helloMs);
     const admit = (hello: Hello, isProven: boolean): void => {
       clearTimeout(timer);
       const { role, name, incarnation, seen } = hello;
-      const send: Peer['send'] = (message, atOnce = false) => {
+      const send: ControlPeer['send'] = (message, atOnce = false) => {
         if (!link.send(message)) link.close();
         else if (atOnce) link.flush();
       };
       // Among the peers before it is admitted: its greeting may be what a view was waiting for, and it must see that view.
-      const candidate: Peer = { role, name, incarnation, seen, isProven, send };
+      const candidate: ControlPeer = { role, name, incarnation, seen, isProven, send };
       peer = candidate;
       this.#peers.add(candidate);
       if (this.#hooks?.admit(hello, candidate)) return;
@@ -119,7 +119,7 @@ export class Control {
     for (const peer of this.of('app', node)) if (peer.incarnation === incarnation) peer.send(message);
   }
 
-  of(role: ControlRole, name?: string): readonly Peer[] {
+  of(role: ControlRole, name?: string): readonly ControlPeer[] {
     return [...this.#peers].filter((peer) => peer.role === role && (name === undefined || peer.name === name));
   }
 

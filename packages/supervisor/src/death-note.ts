@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { parseRequestId, type RequestId } from '@limpet/core';
 
 /** What a worker that ended of its own left behind (P21). */
-export interface DeathNote {
+export interface CrashReport {
   readonly running: readonly RequestId[];
   readonly error: string | null;
 }
@@ -12,7 +12,7 @@ const runningMax = 10_000;
 const errorCharactersMax = 500;
 
 /** Takes the note of the process at `address` (`n2.3`) out of the sockets folder, null when it left none. */
-export function takeDeathNote(sockets: string, address: string): DeathNote | null {
+export function takeCrashReport(sockets: string, address: string): CrashReport | null {
   const path = join(sockets, `${address}.death`);
   try {
     const content: unknown = JSON.parse(readFileSync(path, 'utf8'));
@@ -23,7 +23,7 @@ export function takeDeathNote(sockets: string, address: string): DeathNote | nul
   }
 }
 
-function parseNote(content: unknown): DeathNote | null {
+function parseNote(content: unknown): CrashReport | null {
   if (typeof content !== 'object' || content === null) return null;
   const { running, error } = content as { readonly running?: unknown; readonly error?: unknown };
   if (!Array.isArray(running)) return null;

@@ -1,5 +1,5 @@
 import { compareViews, formatAddress, type NodeId, type View, type ViewNumber } from '@limpet/core';
-import type { Report } from './control.ts';
+import type { ControlMessage } from './control.ts';
 import type { DeathReport } from './events.ts';
 
 /** How long the figures of a death are waited for before the report is given without the missing ones. */
@@ -7,10 +7,10 @@ const reportMs = 10_000;
 /** Reports kept for `status`. */
 const reportsMax = 20;
 
-type Draft = { -readonly [Key in keyof DeathReport]: DeathReport[Key] };
+type DraftReport = { -readonly [Key in keyof DeathReport]: DeathReport[Key] };
 
-interface Open {
-  readonly draft: Draft & { took: Record<string, number> };
+interface OpenReport {
+  readonly draft: DraftReport & { took: Record<string, number> };
   readonly proofAt: number;
   /** What "served again after" counts from: our own signal, else the proof. */
   readonly servedFrom: number;
@@ -47,8 +47,8 @@ export interface DeathHooks {
 
 /** Collects what each death did. Figures come from the workers and balancers themselves. */
 export class DeathReports {
-  readonly #open = new Set<Open>();
-  readonly #all: Open[] = [];
+  readonly #open = new Set<OpenReport>();
+  readonly #all: OpenReport[] = [];
   readonly #hooks: DeathHooks;
 
   constructor(hooks: DeathHooks) {
@@ -62,7 +62,7 @@ export class DeathReports {
 
   begin(death: FreshDeath): DeathReport {
     const { view, proofAt, signalAt, hasBuddies } = death;
-    const open: Open = {
+    const open: OpenReport = {
       draft: {
         ...death.report,
         at: Date.now(),
@@ -91,7 +91,7 @@ export class DeathReports {
   }
 
   /** A worker has taken over all sessions that `view` gives it. */
-  done(node: string, { view, took = {} }: Report & { readonly kind: 'done' }): void {
+  done(node: string, { view, took = {} }: ControlMessage & { readonly kind: 'done' }): void {
     for (const open of this.#open) {
       const { draft, waiting } = open;
       if (open.isSettled || compareViews(view, draft.view) < 0) continue;
@@ -149,13 +149,13 @@ export class DeathReports {
     for (const open of [...this.#open]) this.#finish(open);
   }
 
-  #check(open: Open): void {
+  #check(open: OpenReport): void {
     if (open.waiting.size > 0 || open.probe !== null || !open.isSettled || !open.backKnown) return;
     open.draft.complete = true;
     this.#finish(open);
   }
 
-  #finish(open: Open): void {
+  #finish(open: OpenReport): void {
     if (!this.#open.delete(open)) return;
     if (open.timer !== null) clearTimeout(open.timer);
     const isSilent = open.waiting.size > 0 && Object.keys(open.draft.took).length === 0;
@@ -164,7 +164,7 @@ export class DeathReports {
   }
 }
 
-const tookOf = ({ draft }: Open): number => Object.values(draft.took).reduce((sum, count) => sum + count, 0);
+const tookOf = ({ draft }: OpenReport): number => Object.values(draft.took).reduce((sum, count) => sum + count, 0);
 
-const copyOf = (draft: Draft): DeathReport => ({ ...draft, took: { ...draft.took } });
+const copyOf = (draft: DraftReport): DeathReport => ({ ...draft, took: { ...draft.took } });
 const round = (ms: number): number => Math.round(ms * 10) / 10;

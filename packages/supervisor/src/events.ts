@@ -1,5 +1,5 @@
-import type { Clock, Death, Guard, ViewNumber } from '@limpet/core';
-import type { Difference } from './recorded-options.ts';
+import type { Death, KillGuard, SilenceCause, ViewNumber } from '@limpet/core';
+import type { OptionDifference } from './recorded-options.ts';
 
 /** What one death did, figure by figure; null while, or because, it is not known. */
 export interface DeathReport {
@@ -57,7 +57,7 @@ export type ClusterEvent =
       readonly term: number;
       readonly nodes: readonly string[];
       readonly balancers: readonly string[];
-      readonly differences: readonly Difference[];
+      readonly differences: readonly OptionDifference[];
     }
   /** One line that a process wrote. `node` is the name of a node or a balancer. */
   | { readonly kind: 'output'; readonly node: string; readonly line: string }
@@ -104,9 +104,9 @@ export type ClusterEvent =
       readonly change: 'suspect' | 'cleared' | 'kill' | 'spared';
       readonly node: string;
       readonly incarnation: number;
-      readonly clock: Clock | null;
+      readonly clock: SilenceCause | null;
       readonly silentMs: number | null;
-      readonly guard: Guard | null;
+      readonly guard: KillGuard | null;
       readonly message: string;
     }
   /** What came of an operator's wish. `message` says it to people. */
@@ -130,7 +130,7 @@ export type ClusterEvent =
       readonly openMessage?: string;
     }
   /** A changed configuration was taken in; `takes` says what has come of each difference. */
-  | { readonly kind: 'reloaded'; readonly differences: readonly Difference[] }
+  | { readonly kind: 'reloaded'; readonly differences: readonly OptionDifference[] }
   /** A program behind a pool is up, down, or gets no newcomers for a while. `message` says it to people. */
   | {
       readonly kind: 'upstream';

@@ -1,16 +1,16 @@
-import type { NodeTally, ProcessUse } from '@limpet/core';
+import type { NodeCounters, ProcessUsage } from '@limpet/core';
 import { expect, test, vi } from 'vitest';
-import { FigureBook } from './figures.ts';
+import { ClusterMetrics } from './figures.ts';
 import { Peak } from './peak.ts';
 import type { Status } from './status.ts';
 
-const use: ProcessUse = { cpuMs: 1_500, memoryBytes: 1e7, loopLagMs: 3 };
-const tally = (node: string, fast: number, careful: number, more: Partial<NodeTally> = {}): NodeTally => ({
+const use: ProcessUsage = { cpuMs: 1_500, memoryBytes: 1e7, loopLagMs: 3 };
+const tally = (node: string, fast: number, careful: number, more: Partial<NodeCounters> = {}): NodeCounters => ({
   ...{ node, inFlight: 0, tunnels: 0, codes: [[200, fast, careful]], retries: 0, failovers: 0 },
   latency: { counts: [fast, careful], sum: fast + careful },
   ...more,
 });
-const open = (): FigureBook => new FigureBook(() => ({ nodes: [], balancers: [] }) as unknown as Status);
+const open = (): ClusterMetrics => new ClusterMetrics(() => ({ nodes: [], balancers: [] }) as unknown as Status);
 
 test('figures: two balancers, one of which is started anew: what it had counted stays, and is not counted twice', () => {
   const figures = open();
@@ -38,7 +38,7 @@ test('figures: a process: what it takes while it runs, nothing once it has ended
 test('figures: how long it has been calm: since the last new request, or while one is under way', () => {
   vi.useFakeTimers({ toFake: ['performance'] });
   const figures = open();
-  const calmAfter = (told: NodeTally): number => {
+  const calmAfter = (told: NodeCounters): number => {
     vi.advanceTimersByTime(1_000);
     figures.balancer('b1', 1, use, [told]);
     return figures.calmMs;

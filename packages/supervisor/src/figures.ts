@@ -1,24 +1,24 @@
 import {
   addDistributions,
-  addRepositoryTallies,
+  addRepositoryCounters,
   emptyDistribution,
-  emptyRepositoryTally,
-  type NodeTally,
-  type RepositoryTally,
-  type ProcessUse as Told,
-  type WorkTally,
+  emptyRepositoryCounters,
+  type NodeCounters,
+  type ProcessUsage,
+  type RepositoryCounters,
+  type WorkerCounters,
 } from '@limpet/core';
-import { watchUse } from '@limpet/transport';
-import { Lives } from './lives.ts';
+import { watchUsage } from '@limpet/transport';
+import { CumulativeTotals } from './lives.ts';
 import { renderMetrics } from './metrics.ts';
 import { type NodeTraffic, noTraffic, type TrafficFigures, trafficOf } from './node-traffic.ts';
 import { Peak } from './peak.ts';
 import type { WorkerStats } from './stats.ts';
 import type { Status } from './status.ts';
-import { TrafficBook } from './traffic-book.ts';
+import { TrafficTotals } from './traffic-book.ts';
 
 /** What a process uses: of its present incarnation. */
-export interface ProcessUse {
+export interface CurrentUsage {
   readonly cpuSeconds: number;
   readonly memoryBytes: number;
   /** The longest that its loop was late since it last said so, mostly half a second ago. */
@@ -26,24 +26,24 @@ export interface ProcessUse {
 }
 
 /** What the balancers and workers have counted, added up. Reading it asks no process anything. */
-export interface Figures extends TrafficFigures {
+export interface ClusterTotals extends TrafficFigures {
   /** Requests that the balancer has answered, all its incarnations together. */
   balancerRequests(balancer: string): number;
   /** Of a worker (`n1`) or a balancer (`b1`); null while nothing is known of it. */
-  process(name: string): ProcessUse | null;
+  process(name: string): CurrentUsage | null;
   /** The text that Prometheus reads. */
   metricsText(): string;
 }
 
-const noWork: WorkTally = { claims: 0, replication: emptyDistribution, sessionBytes: emptyDistribution };
+const noWork: WorkerCounters = { claims: 0, replication: emptyDistribution, sessionBytes: emptyDistribution };
 
-const addWork = (one: WorkTally, other: WorkTally): WorkTally => ({
+const addWork = (one: WorkerCounters, other: WorkerCounters): WorkerCounters => ({
   claims: one.claims + other.claims,
   refused: (one.refused ?? 0) + (other.refused ?? 0),
   replication: addDistributions(one.replication, other.replication),
   sessionBytes: addDistributions(one.sessionBytes, other.sessionBytes),
   ...(other.repository !== undefined && {
-    repository: addRepositoryTallies(one.repository ?? emptyRepositoryTally, other.repository),
+    repository: addRepositoryCounters(one.repository ?? emptyRepositoryCounters, other.repository),
   }),
 });
 
@@ -51,22 +51,22 @@ const addWork = (one: WorkTally, other: WorkTally): WorkTally => ({
  * Keeps what processes tell of themselves. What one has counted stays when it ends, and its next incarnation goes on from
  * there. Nobody is asked for anything: a process that hangs keeps no reader waiting.
  */
-export class FigureBook implements Figures {
+export class ClusterMetrics implements ClusterTotals {
   readonly #status: () => Status;
-  readonly #traffic = new TrafficBook();
-  readonly #works = new Map<string, Lives<WorkTally>>();
+  readonly #traffic = new TrafficTotals();
+  readonly #works = new Map<string, CumulativeTotals<WorkerCounters>>();
   /** Of the workers that run. */
   readonly #stats = new Map<string, WorkerStats>();
-  readonly #uses = new Map<string, Told>();
+  readonly #uses = new Map<string, ProcessUsage>();
   readonly #lags = new Map<string, Peak>();
-  readonly #own = watchUse();
+  readonly #own = watchUsage();
   #requestedAtMs = performance.now();
 
   constructor(status: () => Status) {
     this.#status = status;
   }
 
-  balancer(name: string, incarnation: number, use: Told, nodes: readonly NodeTally[]): void {
+  balancer(name: string, incarnation: number, use: ProcessUsage, nodes: readonly NodeCounters[]): void {
     this.#use(name, use);
     const before = this.balancerRequests(name);
     this.#traffic.take(name, incarnation, nodes);
@@ -84,7 +84,7 @@ export class FigureBook implements Figures {
     const { use, work } = stats;
     if (use === undefined || work === undefined) return;
     this.#use(name, use);
-    const lives = this.#works.get(name) ?? new Lives(noWork, addWork);
+    const lives = this.#works.get(name) ?? new CumulativeTotals(noWork, addWork);
     this.#works.set(name, lives);
     lives.take(incarnation, work);
   }
@@ -106,7 +106,7 @@ export class FigureBook implements Figures {
     return this.#traffic.of(balancer).reduce((sum, tally) => sum + trafficOf(tally).requests, 0);
   }
 
-  process(name: string): ProcessUse | null {
+  process(name: string): CurrentUsage | null {
     const use = this.#uses.get(name);
     if (use === undefined) return null;
     const { cpuMs, memoryBytes, loopLagMs } = use;
@@ -114,10 +114,10 @@ export class FigureBook implements Figures {
   }
 
   /** What all nodes have met at the repository of sessions. */
-  get repository(): RepositoryTally {
+  get repository(): RepositoryCounters {
     return [...this.#works.values()].reduce(
-      (sum, { total }) => addRepositoryTallies(sum, total.repository ?? emptyRepositoryTally),
-      emptyRepositoryTally,
+      (sum, { total }) => addRepositoryCounters(sum, total.repository ?? emptyRepositoryCounters),
+      emptyRepositoryCounters,
     );
   }
 
@@ -134,7 +134,7 @@ export class FigureBook implements Figures {
     });
   }
 
-  #use(name: string, use: Told): void {
+  #use(name: string, use: ProcessUsage): void {
     this.#uses.set(name, use);
     const lag = this.#lags.get(name) ?? new Peak();
     this.#lags.set(name, lag);

@@ -14,13 +14,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { nodeIdAt, type View } from '@limpet/core';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { takeDeathNote } from './death-note.ts';
+import { takeCrashReport } from './death-note.ts';
 import { deriveKeys, loadKeys } from './keys.ts';
 import { lockRunDirectory } from './lock.ts';
 import { bootId, startTimeOf } from './proc.ts';
 import { ProcessTable, readTable } from './process-table.ts';
 import { findRunDirectory, openRunDirectory, openSocketsFolder, removeSocketsFolder } from './run-directory.ts';
-import { diskHistoryMax, Views } from './views.ts';
+import { diskHistoryMax, ViewHistory } from './views.ts';
 import { listLogs } from './written-logs.ts';
 
 let folder = '';
@@ -185,10 +185,10 @@ describe('run directory', () => {
   test('death note: read once; a foreign or broken one is none', () => {
     const ids = ['0123456789abcdef0123456789abcdef', 'not an id', 7];
     writeFileSync(join(folder, 'n2.3.death'), JSON.stringify({ running: ids, code: 1, error: 'Error: x' }));
-    expect(takeDeathNote(folder, 'n2.3')).toEqual({ running: [ids[0]], error: 'Error: x' });
-    expect(takeDeathNote(folder, 'n2.3')).toBeNull();
+    expect(takeCrashReport(folder, 'n2.3')).toEqual({ running: [ids[0]], error: 'Error: x' });
+    expect(takeCrashReport(folder, 'n2.3')).toBeNull();
     writeFileSync(join(folder, 'n2.4.death'), '{"running":');
-    expect(takeDeathNote(folder, 'n2.4')).toBeNull();
+    expect(takeCrashReport(folder, 'n2.4')).toBeNull();
   });
 });
 
@@ -253,40 +253,40 @@ describe('views', () => {
     ...{ term, number, ring: [nodeIdAt(1)], leaving: [], members: {} },
     ...{ copies: 2, keyId: 1, hashVersion: 1 },
   });
-  const numbers = (views: Views, seen: number | null) =>
+  const numbers = (views: ViewHistory, seen: number | null) =>
     views.missedSince(seen === null ? null : { term: 1, number: seen })?.views.map(({ number }) => number);
 
   test('persisting: on disk when it returns; the next life counts from its term', () => {
     const path = join(folder, 'views.json');
-    expect(new Views(path).term).toBe(0);
-    new Views(path).persist(view(3, 4), []);
-    const next = new Views(path);
+    expect(new ViewHistory(path).term).toBe(0);
+    new ViewHistory(path).persist(view(3, 4), []);
+    const next = new ViewHistory(path);
     expect([next.term, next.newest, next.damage]).toEqual([4, view(3, 4), null]);
     expect(next.takeTerm(0, 0)).toBe(5);
-    expect(new Views(path).takeTerm(7, 0)).toBe(8);
-    expect(new Views(path).newest).toEqual(view(3, 4));
+    expect(new ViewHistory(path).takeTerm(7, 0)).toBe(8);
+    expect(new ViewHistory(path).newest).toEqual(view(3, 4));
   });
 
   test('reading: one bit has changed, half of it is there, it is another format: damaged, set aside, no term twice', () => {
     const path = join(folder, 'views.json');
-    new Views(path).persist(view(3, 4), [], true);
+    new ViewHistory(path).persist(view(3, 4), [], true);
     const good = readFileSync(path, 'utf8');
     const others = [good.replace('"copies":2', '"copies":3'), good.slice(0, -30), '', JSON.stringify(view(3, 4))];
     for (const text of others) {
       writeFileSync(path, text);
-      const views = new Views(path);
+      const views = new ViewHistory(path);
       expect([views.damage, views.newest]).toEqual([expect.any(String), null]);
       expect(views.takeTerm(0, 1_790_000_000_000)).toBe(1_790_000_001);
       expect(readFileSync(`${path}.damaged`, 'utf8')).toBe(text);
-      expect(new Views(path).damage).toBeNull();
+      expect(new ViewHistory(path).damage).toBeNull();
     }
   });
 
   test('a later supervisor: whoever has missed the last views of the term before gets them first', () => {
     const path = join(folder, 'views.json');
-    const before = new Views(path);
+    const before = new ViewHistory(path);
     for (let number = 1; number <= 40; number++) before.persist(view(number), [], true);
-    const views = new Views(path);
+    const views = new ViewHistory(path);
     views.persist(view(1, 2), [], true);
     expect(numbers(views, 38)).toEqual([39, 40, 1]);
     expect(numbers(views, 40)).toEqual([1]);
@@ -296,7 +296,7 @@ describe('views', () => {
   });
 
   test('a view that only a process has: taken in at its place; what lies before it and is not known is not skipped', () => {
-    const views = new Views(join(folder, 'views.json'));
+    const views = new ViewHistory(join(folder, 'views.json'));
     views.persist(view(3), []);
     views.learn(view(5));
     views.learn(view(3));
@@ -310,7 +310,7 @@ describe('views', () => {
   });
 
   test('missed: whoever has seen one gets all after it, with their deaths; a newcomer the newest', () => {
-    const views = new Views(join(folder, 'views.json'));
+    const views = new ViewHistory(join(folder, 'views.json'));
     const death = { node: nodeIdAt(2), incarnation: 1, cause: 'killed', how: 'SIGKILL', running: null } as const;
     for (const number of [1, 2, 3]) views.persist(view(number), number === 2 ? [death] : []);
     expect([numbers(views, null), numbers(views, 0), numbers(views, 1), numbers(views, 3)]).toEqual([
@@ -324,7 +324,7 @@ describe('views', () => {
   });
 
   test('missed: more than is kept: has to join anew', () => {
-    const views = new Views(join(folder, 'views.json'));
+    const views = new ViewHistory(join(folder, 'views.json'));
     for (let number = 1; number <= 1_001; number++) views.persist(view(number), []);
     expect(numbers(views, 1)).toHaveLength(1_000);
     expect(views.missedSince({ term: 1, number: 0 })).toBeNull();

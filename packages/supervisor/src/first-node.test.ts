@@ -1,18 +1,18 @@
 import { nodeIdAt } from '@limpet/core';
 import { expect, test } from 'vitest';
 import { decideRuns } from './first-node.ts';
-import type { Life, Slot } from './slot.ts';
+import type { NodeSlot, WorkerProcess } from './slot.ts';
 
 /** `-` no process, `…` one that has not connected, `w` waits, `a` runs the app, `r` is ready. */
-function slotsOf(states: string, versions = ''): readonly Slot[] {
+function slotsOf(states: string, versions = ''): readonly NodeSlot[] {
   return [...states].map((state, at) => {
     const life = {
       isConnected: state !== '…',
       runsApp: 'ar'.includes(state),
       readyAt: state === 'r' ? 1 : null,
-    } as Partial<Life>;
+    } as Partial<WorkerProcess>;
     const slot = { id: nodeIdAt(at + 1), version: { name: versions[at] ?? 'v1' }, life: state === '-' ? null : life };
-    return slot as unknown as Slot;
+    return slot as unknown as NodeSlot;
   });
 }
 const running = (states: string, together = false, versions = ''): string =>

@@ -1,6 +1,6 @@
-import type { Control, Peer, Report } from './control.ts';
-import type { Slot } from './slot.ts';
-import { Standstill } from './standstill.ts';
+import type { ControlMessage, ControlPeer, ControlServer } from './control.ts';
+import type { NodeSlot } from './slot.ts';
+import { StallTimer } from './standstill.ts';
 
 /** With a session log only the times of last uses are at stake, so a worker that hangs is not waited for long. */
 const logWaitMs = 1_000;
@@ -16,20 +16,24 @@ export interface Unflushed {
 
 /** Before a full stop: has the workers write last uses to the session log, and pending changes to the repository. */
 export class Flush {
-  readonly #waiting = new Set<Peer>();
+  readonly #waiting = new Set<ControlPeer>();
   readonly #reasons: string[] = [];
   #unsaved = 0;
 
   /** Resolves when every worker has answered, died or timed out. */
-  async run(slots: readonly Slot[], control: Pick<Control, 'of'>, hasRepository: boolean): Promise<Unflushed> {
+  async run(
+    slots: readonly NodeSlot[],
+    control: Pick<ControlServer, 'of'>,
+    hasRepository: boolean,
+  ): Promise<Unflushed> {
     for (const { id, life } of slots) {
       if (life === null || life.readyAt === null) continue;
       for (const peer of control.of('app', id)) this.#waiting.add(peer);
     }
     for (const peer of this.#waiting) peer.send({ kind: 'flush' });
-    const cpuOf = ({ name }: Peer) => slots.find(({ id }) => id === name)?.life?.stats.use?.cpuMs ?? 0;
-    const standstill = new Standstill(() => [...this.#waiting].reduce((sum, peer) => sum + cpuOf(peer), 0));
-    while (this.#waiting.size > 0 && standstill.look() < (hasRepository ? repositoryWaitMs : logWaitMs)) {
+    const cpuOf = ({ name }: ControlPeer) => slots.find(({ id }) => id === name)?.life?.stats.use?.cpuMs ?? 0;
+    const stallTimer = new StallTimer(() => [...this.#waiting].reduce((sum, peer) => sum + cpuOf(peer), 0));
+    while (this.#waiting.size > 0 && stallTimer.look() < (hasRepository ? repositoryWaitMs : logWaitMs)) {
       await new Promise((resolve) => setTimeout(resolve, lookMs));
     }
     return { unsaved: this.#unsaved, why: this.#reasons.join('; ') || null };
@@ -40,13 +44,13 @@ export class Flush {
     return [...this.#waiting].map(({ name }) => name);
   }
 
-  flushed(peer: Peer, { unsaved, why }: Report & { readonly kind: 'flushed' }): void {
+  flushed(peer: ControlPeer, { unsaved, why }: ControlMessage & { readonly kind: 'flushed' }): void {
     if (!this.#waiting.delete(peer) || unsaved === 0) return;
     this.#unsaved += unsaved;
     this.#reasons.push(`${peer.name}: ${why}`);
   }
 
-  gone(peer: Peer): void {
+  gone(peer: ControlPeer): void {
     this.#waiting.delete(peer);
   }
 }

@@ -1,19 +1,19 @@
 import {
   beatMs,
-  type Clock,
-  type Guard,
   type HealthEffect,
   type HealthEvent,
   HealthMachine,
+  type KillGuard,
   type NodeId,
+  type SilenceCause,
   unreachable,
 } from '@limpet/core';
 import { every } from '@limpet/transport';
-import type { Control, Peer } from './control.ts';
+import type { ControlPeer, ControlServer } from './control.ts';
 import { isListening } from './debugger-port.ts';
 import type { ClusterEvent } from './events.ts';
 import { isStopped } from './proc.ts';
-import type { Life } from './slot.ts';
+import type { WorkerProcess } from './slot.ts';
 import type { Workers } from './workers.ts';
 
 /** How often the process of a silent member is inspected, in milliseconds. */
@@ -21,26 +21,26 @@ const observeMs = 250;
 /** Node's default. */
 const debuggerPortDefault = 9229;
 
-export interface HealthParts {
+export interface HealthMonitorParts {
   /** A loop that stands for so long is hung; 0: never. */
   readonly hangKillMs: number;
   /** Nodes hold sessions that may be nowhere else. */
   readonly isHolding: boolean;
   readonly workers: Pick<Workers, 'lifeOf'>;
-  readonly control: Pick<Control, 'of'>;
+  readonly control: Pick<ControlServer, 'of'>;
   readonly emit: (event: ClusterEvent) => void;
 }
 
 /** Runs the health machine (P8): what was heard in, signals and words to the balancers out. It holds no rules. */
-export class Health {
+export class HealthMonitor {
   readonly #machine: HealthMachine;
-  readonly #parts: HealthParts;
+  readonly #parts: HealthMonitorParts;
   readonly #stopTicks: () => void;
   #tickedAt = performance.now();
   /** When each process may be inspected again. */
-  readonly #observeAt = new WeakMap<Life, number>();
+  readonly #observeAt = new WeakMap<WorkerProcess, number>();
 
-  constructor(parts: HealthParts) {
+  constructor(parts: HealthMonitorParts) {
     this.#parts = parts;
     this.#machine = new HealthMachine(parts);
     this.#stopTicks = every(beatMs, () => this.#tick());
@@ -76,7 +76,7 @@ export class Health {
   }
 
   /** Tells a balancer who is suspect. Of the dead it learns from the view: an incarnation never comes back. */
-  tell(balancer: Pick<Peer, 'send'>): void {
+  tell(balancer: Pick<ControlPeer, 'send'>): void {
     const members = this.#machine.suspects(performance.now()).map(({ node: id, incarnation }) => ({ id, incarnation }));
     balancer.send({ kind: 'suspects', members });
   }
@@ -128,14 +128,14 @@ export class Health {
 }
 
 /** For people: `its loop has been blocked for 1.2 s`. */
-function silence(clock: Clock, ms: number): string {
+function silence(clock: SilenceCause, ms: number): string {
   const seconds = `${(ms / 1_000).toFixed(1)} s`;
   return clock === 'process'
     ? `its process has been silent for ${seconds}`
     : `its loop has been blocked for ${seconds}`;
 }
 
-const guards: { readonly [guard in Guard]: string } = {
+const guards: { readonly [guard in KillGuard]: string } = {
   inspector: 'a debugger is open',
   machine: 'several were silent at once, so the machine is slow',
   another: 'another node is being killed',

@@ -1,11 +1,11 @@
 import { type HeavySession, shortHash } from '@limpet/core';
-import type { Survey } from './survey.ts';
+import type { WorkerQuery } from './survey.ts';
 
 const countMax = 100;
 const countDefault = 10;
 
 /** `limpet sessions --top`. */
-export interface HeaviestAnswer {
+export interface HeaviestResult {
   readonly sessions: readonly ShownSession[];
   /** Nodes that have not answered in time. */
   readonly silent: readonly string[];
@@ -20,16 +20,18 @@ export interface ShownSession extends Omit<HeavySession, 'id'> {
 }
 
 /** The heaviest sessions of all workers. `body`: `count`, how many; `ids`, whether whole ids are wanted. */
-export async function findHeaviest(survey: Survey, body: unknown): Promise<HeaviestAnswer> {
+export async function findHeaviest(workerQuery: WorkerQuery, body: unknown): Promise<HeaviestResult> {
   const { count, ids } = Object(body) as { readonly count?: unknown; readonly ids?: unknown };
   const wanted = Number.isInteger(count) ? Math.min(Math.max(Number(count), 1), countMax) : countDefault;
-  const answers = await Promise.all(survey.ask((sequence) => ({ kind: 'heaviest', sequence, count: wanted })));
-  const sessions = answers.flatMap(({ node, answer }) =>
+  const queryHandler = await Promise.all(
+    workerQuery.ask((sequence) => ({ kind: 'heaviest', sequence, count: wanted })),
+  );
+  const sessions = queryHandler.flatMap(({ node, answer }) =>
     (answer?.kind === 'heaviest' ? answer.sessions : []).map(
       ({ id, ...session }): ShownSession => ({ hash: shortHash(id), node, ...session, ...(ids === true && { id }) }),
     ),
   );
   sessions.sort((a, b) => b.bytes - a.bytes);
-  const silent = answers.filter(({ answer }) => answer === null).map(({ node }) => node);
+  const silent = queryHandler.filter(({ answer }) => answer === null).map(({ node }) => node);
   return { sessions: sessions.slice(0, wanted), silent };
 }

@@ -3,15 +3,15 @@ import { expect, test } from 'vitest';
 import type { AppVersion } from './app-version.ts';
 import { numberInstances } from './instances.ts';
 
-const version = (name: string, ...places: readonly number[]): AppVersion => ({
+const version = (name: string, ...environment: readonly number[]): AppVersion => ({
   ...{ name, arm: 0, program: null, share: 0, errorsMax: null },
-  nodes: places.map(nodeIdAt),
+  nodes: environment.map(nodeIdAt),
 });
 const moving = { overMs: 0, sinceMs: null, part: 0 };
 const main = version('v1', 1, 2);
 const next = version('v2', 3, 4);
-const inOrder = (wishes: Partial<Parameters<typeof numberInstances>[0]>, down: readonly string[] = []): string =>
-  numberInstances({ versions: [main], rollout: null, drained: [], ...wishes }, (node: NodeId) =>
+const inOrder = (desiredState: Partial<Parameters<typeof numberInstances>[0]>, down: readonly string[] = []): string =>
+  numberInstances({ versions: [main], rollout: null, drained: [], ...desiredState }, (node: NodeId) =>
     down.includes(node),
   ).join(' ');
 
@@ -27,6 +27,6 @@ test.each([
     [],
     'n1 n2 n3 n4',
   ],
-] as const)('instances: %s: one node has 0', (_name, wishes, down, expected) => {
-  expect(inOrder(wishes as Parameters<typeof inOrder>[0], down)).toBe(expected);
+] as const)('instances: %s: one node has 0', (_name, desiredState, down, expected) => {
+  expect(inOrder(desiredState as Parameters<typeof inOrder>[0], down)).toBe(expected);
 });

@@ -1,8 +1,8 @@
 import type { NodeId } from '@limpet/core';
 import { every } from '@limpet/transport';
-import type { Control } from './control.ts';
-import type { Life, Slot } from './slot.ts';
-import type { Wishes } from './wishes.ts';
+import type { ControlServer } from './control.ts';
+import type { NodeSlot, WorkerProcess } from './slot.ts';
+import type { DesiredState } from './wishes.ts';
 
 const lookMs = 250;
 
@@ -11,7 +11,7 @@ const lookMs = 250;
  * way to, else of the main one. Nodes that are drained or stay down come last.
  */
 export function numberInstances(
-  { versions, rollout, drained }: Pick<Wishes, 'versions' | 'rollout' | 'drained'>,
+  { versions, rollout, drained }: Pick<DesiredState, 'versions' | 'rollout' | 'drained'>,
   isDown: (node: NodeId) => boolean,
 ): readonly NodeId[] {
   const first = versions.find(({ name }) => name === rollout?.to) ?? versions[0];
@@ -21,15 +21,15 @@ export function numberInstances(
 }
 
 interface InstancesParts {
-  readonly wishes: { readonly now: Wishes };
-  readonly workers: { readonly slots: readonly Slot[] };
-  readonly control: Pick<Control, 'tellApp'>;
+  readonly desiredState: { readonly now: DesiredState };
+  readonly workers: { readonly slots: readonly NodeSlot[] };
+  readonly control: Pick<ControlServer, 'tellApp'>;
 }
 
 /** Tells each node its number, before its app's code runs and whenever it changes. */
 export class Instances {
   readonly #parts: InstancesParts;
-  readonly #told = new WeakMap<Life, number>();
+  readonly #told = new WeakMap<WorkerProcess, number>();
   readonly close: () => void;
 
   constructor(parts: InstancesParts) {
@@ -38,14 +38,14 @@ export class Instances {
   }
 
   /** The app's code runs from now on, and reads its number. */
-  letRun({ id }: Slot, { incarnation }: Life): void {
+  letRun({ id }: NodeSlot, { incarnation }: WorkerProcess): void {
     this.tell();
     this.#parts.control.tellApp(id, incarnation, { kind: 'run' });
   }
 
   tell(): void {
-    const { wishes, workers, control } = this.#parts;
-    const order = numberInstances(wishes.now, (node) =>
+    const { desiredState, workers, control } = this.#parts;
+    const order = numberInstances(desiredState.now, (node) =>
       workers.slots.some(({ id, givenUp }) => id === node && givenUp),
     );
     const changed = workers.slots.flatMap(({ id, life }) => {

@@ -1,17 +1,17 @@
 import { LimpetError } from '@limpet/core';
 import type { DeathReport } from './events.ts';
-import type { Slot } from './slot.ts';
+import type { NodeSlot } from './slot.ts';
 import { unknownNode } from './unknown-node.ts';
 
 /** How long a signalled worker may take to die before `kill` gives up on it. */
 const killWaitMs = 10_000;
 
 /** Kills by command: signals sent, and who waits for what came of them. */
-export class Kills {
+export class KillRequests {
   readonly #waiting = new Map<string, (report: DeathReport | null) => void>();
 
   /** Rejects with LIMPET_UNKNOWN_NODE, LIMPET_NODE_DOWN or LIMPET_STILL_ALIVE. */
-  async kill(slots: readonly Slot[], node: string, signal: NodeJS.Signals): Promise<DeathReport> {
+  async kill(slots: readonly NodeSlot[], node: string, signal: NodeJS.Signals): Promise<DeathReport> {
     const slot = slots.find(({ id }) => id === node);
     if (slot === undefined) {
       throw unknownNode(

@@ -1,9 +1,9 @@
 import { type ChildProcess, spawn } from 'node:child_process';
-import type { Ending } from './ending.ts';
+import type { ExitStatus } from './ending.ts';
 import type { DeathWatch } from './proc.ts';
 import type { ProcessTable } from './process-table.ts';
 
-export interface Launch {
+export interface LaunchSpec {
   readonly name: string;
   readonly role: 'worker' | 'balancer' | 'holder';
   readonly incarnation: number;
@@ -17,7 +17,7 @@ export interface Launch {
 }
 
 /** One process of the cluster, from its start to the proof of its death. */
-export interface Running {
+export interface RunningChild {
   readonly pid: number;
   readonly incarnation: number;
   readonly dead: boolean;
@@ -34,11 +34,11 @@ export interface Running {
  * supervisor), without a pipe or channel to it. Gives null, after calling nothing, when it could not be started.
  */
 export function launch(
-  what: Launch,
+  what: LaunchSpec,
   watch: DeathWatch,
   table: ProcessTable,
-  onDeath: (ending: Ending) => void,
-): Running | { readonly failed: Promise<string> } {
+  onDeath: (ending: ExitStatus) => void,
+): RunningChild | { readonly failed: Promise<string> } {
   let child: ChildProcess;
   try {
     child = spawn(process.execPath, what.argv, {

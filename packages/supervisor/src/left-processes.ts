@@ -1,13 +1,13 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { isDead, parseProcStat } from './proc-stat.ts';
-import { type LeftTable, type ProcessEntry, readTable } from './process-table.ts';
+import { type PreviousProcessTable, type ProcessEntry, readTable } from './process-table.ts';
 import { type RunDirectory, readClusterFile, usualSocketsFolders } from './run-directory.ts';
 
 /** The environment variable in which every process of a cluster is told who it is. */
 export const runVariableName = 'LIMPET_RUN';
 
 /** What an earlier supervisor has left. */
-export interface Left extends LeftTable {
+export interface OrphanedCluster extends PreviousProcessTable {
   /** The folder of their sockets, null when nothing is left. */
   readonly sockets: string | null;
   /** Their log folder, and the release that started them, as their environment says. */
@@ -20,7 +20,7 @@ export interface Left extends LeftTable {
  * what the processes themselves were told at their start. The second finds those whose start the first had no time to note, and
  * all of them when the table is lost.
  */
-export function readLeft(run: RunDirectory): Left {
+export function findOrphans(run: RunDirectory): OrphanedCluster {
   const table = readTable(run.processes);
   const folder = readClusterFile(run)?.sockets;
   const folders = folder === undefined ? usualSocketsFolders(run) : [folder];
@@ -29,7 +29,7 @@ export function readLeft(run: RunDirectory): Left {
   const starts = new Map(table.starts);
   for (const { name, incarnation } of found) starts.set(name, Math.max(starts.get(name) ?? 0, incarnation));
   const living = [...table.living, ...found];
-  const [told] = living.flatMap(({ pid }) => runOf(pid) ?? []);
+  const [told] = living.flatMap(({ pid }) => identityOf(pid) ?? []);
   return {
     living,
     starts,
@@ -41,14 +41,14 @@ export function readLeft(run: RunDirectory): Left {
 
 /** The log folders of all clusters that have a living process. */
 export const sessionLogsInUse = (): ReadonlySet<string> =>
-  new Set(pidsOfAll().flatMap((pid) => runOf(Number(pid))?.sessionLog ?? []));
+  new Set(pidsOfAll().flatMap((pid) => identityOf(Number(pid))?.sessionLog ?? []));
 
 /** Every living process that was started with one of these sockets folders. */
 function scanProcesses(sockets: readonly string[]): readonly ProcessEntry[] {
   const found: ProcessEntry[] = [];
   for (const name of pidsOfAll()) {
     const pid = Number(name);
-    const told = runOf(pid);
+    const told = identityOf(pid);
     if (told === null || !sockets.includes(told.sockets)) continue;
     const stat = parseProcStat(read(`/proc/${pid}/stat`));
     if (stat !== null && !isDead(stat)) found.push({ ...told.entry, pid, startTime: stat.startTime });
@@ -64,13 +64,13 @@ function pidsOfAll(): readonly string[] {
   }
 }
 
-interface RunVariable extends Pick<Left, 'sessionLog' | 'release'> {
+interface RunVariable extends Pick<OrphanedCluster, 'sessionLog' | 'release'> {
   readonly sockets: string;
   readonly entry: Pick<ProcessEntry, 'name' | 'role' | 'incarnation'>;
 }
 
 /** What the process was told at its start, null when it is none of a cluster's or belongs to another user. */
-export function runOf(pid: number): RunVariable | null {
+export function identityOf(pid: number): RunVariable | null {
   const variable = read(`/proc/${pid}/environ`)
     .split('\0')
     .find((text) => text.startsWith(`${runVariableName}=`));

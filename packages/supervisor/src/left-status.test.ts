@@ -3,9 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { nodeIdAt, type View } from '@limpet/core';
 import { expect, test } from 'vitest';
-import { describeLeft } from './left-status.ts';
+import { describeUnsupervised } from './left-status.ts';
 import { openRunDirectory } from './run-directory.ts';
-import { Views } from './views.ts';
+import { ViewHistory } from './views.ts';
 
 const n1 = nodeIdAt(1);
 const view: View = {
@@ -17,11 +17,14 @@ test('no supervisor: a cluster without an app has no nodes, whatever has run in 
   const folder = mkdtempSync(join(tmpdir(), 'limpet-'));
   try {
     const run = openRunDirectory(folder);
-    new Views(run.views).persist(view, []);
+    new ViewHistory(run.views).persist(view, []);
     writeFileSync(run.options, JSON.stringify({ app: '/srv/app.js', nodes: 1 }));
-    expect(describeLeft(folder)).toMatchObject({ view: { term: 1, number: 7 }, nodes: [{ id: 'n1', health: 'dead' }] });
+    expect(describeUnsupervised(folder)).toMatchObject({
+      view: { term: 1, number: 7 },
+      nodes: [{ id: 'n1', health: 'dead' }],
+    });
     writeFileSync(run.options, JSON.stringify({ nodes: 0 }));
-    expect(describeLeft(folder)).toMatchObject({ view: null, nodes: [] });
+    expect(describeUnsupervised(folder)).toMatchObject({ view: null, nodes: [] });
   } finally {
     rmSync(folder, { recursive: true });
   }

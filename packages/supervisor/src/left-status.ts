@@ -1,11 +1,11 @@
-import { placeOf, type ViewNumber } from '@limpet/core';
+import { nodeIndexOf, type ViewNumber } from '@limpet/core';
 import { readJson } from './files.ts';
-import { readLeft } from './left-processes.ts';
+import { findOrphans } from './left-processes.ts';
 import { readClusterFile, runDirectoryAt } from './run-directory.ts';
-import { Views } from './views.ts';
+import { ViewHistory } from './views.ts';
 
 /** A cluster whose supervisor is gone, as far as its run directory and /proc tell. */
-export interface LeftStatus {
+export interface UnsupervisedStatus {
   /** The newest view on disk. */
   readonly view: ViewNumber | null;
   readonly url: string | null;
@@ -21,11 +21,11 @@ export interface LeftStatus {
 }
 
 /** What still runs in `runDir` without a supervisor. */
-export function describeLeft(runDir: string): LeftStatus {
+export function describeUnsupervised(runDir: string): UnsupervisedStatus {
   const run = runDirectoryAt(runDir);
-  const { living } = readLeft(run);
+  const { living } = findOrphans(run);
   // Without an app there are no views; one on disk is of a cluster that ran here before.
-  const view = runsNoApp(readJson(run.options)) ? null : new Views(run.views).newest;
+  const view = runsNoApp(readJson(run.options)) ? null : new ViewHistory(run.views).newest;
   const members = Object.values(view?.members ?? {}).map(({ id, incarnation }) => {
     const found = living.find((entry) => entry.name === id && entry.incarnation === incarnation);
     return {
@@ -45,7 +45,7 @@ export function describeLeft(runDir: string): LeftStatus {
     balancers: living
       .filter(({ role }) => role === 'balancer')
       .map(({ name: id, pid, incarnation }) => ({ id, pid, incarnation })),
-    nodes: [...members, ...others].sort((a, b) => placeOf(a.id) - placeOf(b.id)),
+    nodes: [...members, ...others].sort((a, b) => nodeIndexOf(a.id) - nodeIndexOf(b.id)),
   };
 }
 

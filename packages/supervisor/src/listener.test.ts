@@ -2,16 +2,16 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
-import { bindPort, bindPorts, type Listener, urlOf } from './listener.ts';
+import { type BoundPort, bindPort, bindPorts, urlOf } from './listener.ts';
 
 const children: ChildProcess[] = [];
-const listeners: Listener[] = [];
+const listeners: BoundPort[] = [];
 afterEach(() => {
   for (const child of children.splice(0)) child.kill('SIGKILL');
   for (const listener of listeners.splice(0)) listener.close();
 });
 
-async function bind(port = 0): Promise<Listener> {
+async function bind(port = 0): Promise<BoundPort> {
   const listener = await bindPort('127.0.0.1', port);
   listeners.push(listener);
   return listener;

@@ -4,7 +4,7 @@ import { getSystemErrorName } from 'node:util';
 import { LimpetError } from '@limpet/core';
 
 /** A port that is bound here and accepted on elsewhere. */
-export interface Listener {
+export interface BoundPort {
   /** Inherited by each balancer as descriptor 3. */
   readonly fd: number;
   readonly port: number;
@@ -12,13 +12,13 @@ export interface Listener {
 }
 
 /** The part of Node's internal TCP handle that is used. */
-interface Handle {
+interface TcpHandle {
   readonly fd: number;
   getsockname(out: { address?: string; port?: number }): number;
   close(): void;
 }
 
-type CreateServerHandle = (address: string, port: number, addressType: 4 | 6) => Handle | number;
+type CreateServerHandle = (address: string, port: number, addressType: 4 | 6) => TcpHandle | number;
 
 /**
  * Binds a port without ever accepting on it. The descriptor goes to every balancer; the kernel's queue of connections
@@ -28,7 +28,7 @@ type CreateServerHandle = (address: string, port: number, addressType: 4 | 6) =>
  * is missing, LIMPET_PORT_IN_USE, or LIMPET_PORT_REFUSED. A port that another process has bound but does not listen on
  * yet is found only when a balancer listens. `option`: the flag that chooses another port.
  */
-export async function bindPort(host: string, port: number, option = '--port'): Promise<Listener> {
+export async function bindPort(host: string, port: number, option = '--port'): Promise<BoundPort> {
   const create = (net as unknown as { _createServerHandle?: CreateServerHandle })._createServerHandle;
   if (typeof create !== 'function') throw new LimpetError('LIMPET_NO_SHARED_PORT', { version: process.version });
   const { address, family } = await resolveHost(host, port);
@@ -59,7 +59,7 @@ export interface Ports {
   readonly redirect: number | null;
 }
 
-export interface Listeners {
+export interface BoundPorts {
   readonly ports: Ports;
   /** The descriptors, in the order in which they are inherited. */
   readonly fds: readonly number[];
@@ -67,7 +67,7 @@ export interface Listeners {
 }
 
 /** Binds all of them or none. Rejects as `bindPort` does. */
-export async function bindPorts(host: string, { clients, redirect }: Ports): Promise<Listeners> {
+export async function bindPorts(host: string, { clients, redirect }: Ports): Promise<BoundPorts> {
   const bound = [await bindPort(host, clients)];
   const close = () => {
     for (const listener of bound) listener.close();

@@ -1,5 +1,5 @@
 /** Running totals of something that begins from nothing with each incarnation. */
-export class Lives<Counted> {
+export class CumulativeTotals<Counted> {
   readonly #add: (one: Counted, other: Counted) => Counted;
   #earlier: Counted;
   #incarnation = 0;

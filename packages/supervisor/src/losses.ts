@@ -1,14 +1,14 @@
 import type { Death, View } from '@limpet/core';
-import type { Control } from './control.ts';
+import type { ControlServer } from './control.ts';
 import type { DeathReports } from './deaths.ts';
 import type { DeathReport } from './events.ts';
-import type { Slot } from './slot.ts';
+import type { NodeSlot } from './slot.ts';
 import type { ViewLoop } from './view-loop.ts';
-import type { Corpse } from './workers.ts';
+import type { WorkerExit } from './workers.ts';
 
-export interface LossesParts {
+export interface FailoverHandlerParts {
   readonly loop: ViewLoop;
-  readonly control: Control;
+  readonly control: ControlServer;
   readonly deaths: DeathReports;
   /** Whether other nodes take over the sessions of a dead node. */
   readonly hasBuddies: boolean;
@@ -17,8 +17,8 @@ export interface LossesParts {
 }
 
 /** What follows the proof of a worker's death, in the same turn: the view without it, a probe, a report begun. */
-export class Losses {
-  readonly #parts: LossesParts;
+export class FailoverHandler {
+  readonly #parts: FailoverHandlerParts;
   /** Sessions lost since this supervisor began: an estimate from the last report of each dead worker. */
   readonly total = { sessions: 0, isExact: true };
   /** Of incarnations that are gone. */
@@ -26,7 +26,7 @@ export class Losses {
   #probes = 0;
   #removedIn: { readonly view: View; readonly diskMs: number } | null = null;
 
-  constructor(parts: LossesParts) {
+  constructor(parts: FailoverHandlerParts) {
     this.#parts = parts;
   }
 
@@ -36,12 +36,12 @@ export class Losses {
   }
 
   /** Sessions that users asked for, with an id once given out, and that nobody held any more. */
-  unheld(slots: readonly Slot[]): number {
+  unheld(slots: readonly NodeSlot[]): number {
     return slots.reduce((sum, { life }) => sum + (life?.stats.unheld ?? 0), this.#unheldBefore);
   }
 
   /** The report as far as it is known, null when the dead was no member. */
-  died({ slot, life, death, error, at }: Corpse): DeathReport | null {
+  died({ slot, life, death, error, at }: WorkerExit): DeathReport | null {
     const { loop, deaths, hasBuddies } = this.#parts;
     const { node, incarnation, how, cause } = death;
     const wasMember = loop.isMember(node, incarnation);
@@ -103,7 +103,7 @@ export class Losses {
   }
 
   /** A balancer asks, as one of the dead node's users would, until it is served. */
-  #sendProbe(node: Corpse['death']['node']): number | null {
+  #sendProbe(node: WorkerExit['death']['node']): number | null {
     const [balancer] = this.#parts.control.of('balancer');
     if (balancer === undefined || (this.#parts.loop.view?.ring.length ?? 0) === 0) return null;
     this.#probes += 1;

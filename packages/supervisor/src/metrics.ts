@@ -2,12 +2,12 @@ import {
   type Distribution,
   type LogStats,
   latencyBoundsMs,
-  type NodeTally,
-  type ProcessUse,
-  type RepositoryTally,
+  type NodeCounters,
+  type ProcessUsage,
+  type RepositoryCounters,
   replicationBoundsMs,
   sessionBoundsBytes,
-  type WorkTally,
+  type WorkerCounters,
 } from '@limpet/core';
 import type { UpstreamStatus } from './pools/pool-status.ts';
 import type { WorkerStats } from './stats.ts';
@@ -18,15 +18,15 @@ export interface MetricSource {
   readonly status: Status;
   readonly stats: ReadonlyMap<string, WorkerStats>;
   /** Requests by the node that has answered them. */
-  readonly nodes: readonly NodeTally[];
-  readonly works: ReadonlyMap<string, WorkTally>;
-  readonly uses: ReadonlyMap<string, ProcessUse>;
+  readonly nodes: readonly NodeCounters[];
+  readonly works: ReadonlyMap<string, WorkerCounters>;
+  readonly uses: ReadonlyMap<string, ProcessUsage>;
   readonly lagsMs: ReadonlyMap<string, number>;
 }
 
 type Labels = Readonly<Record<string, string | number>>;
 type Sample = readonly [labels: Labels, value: number];
-type Spread = readonly [labels: Labels, distribution: Distribution];
+type HistogramSample = readonly [labels: Labels, distribution: Distribution];
 
 interface Metric {
   readonly help: string;
@@ -44,7 +44,7 @@ const spread = (
   help: string,
   bounds: readonly number[],
   unit: number,
-  read: (source: MetricSource) => readonly Spread[],
+  read: (source: MetricSource) => readonly HistogramSample[],
 ): Metric => ({
   ...{ help, type: 'histogram' },
   lines: (name, source) =>
@@ -68,21 +68,21 @@ const formatLabels = (labels: Labels): string => {
 };
 
 /** `none`: the balancer has answered itself. */
-const nodeOf = ({ node }: NodeTally) => ({ node: node ?? 'none' });
+const nodeOf = ({ node }: NodeCounters) => ({ node: node ?? 'none' });
 const ofCluster =
   (read: (status: Status) => number) =>
   (source: MetricSource): readonly Sample[] => [[{}, read(source.status)]];
 const ofNodes =
-  (read: (tally: NodeTally) => number) =>
+  (read: (tally: NodeCounters) => number) =>
   (source: MetricSource): readonly Sample[] =>
     source.nodes.map((tally) => [nodeOf(tally), read(tally)]);
 const ofProcesses =
-  (read: (use: ProcessUse) => number) =>
+  (read: (use: ProcessUsage) => number) =>
   (source: MetricSource): readonly Sample[] =>
     [...source.uses].map(([process, use]) => [{ process }, read(use)]);
 /** Where sessions are in a repository. */
 const atRepository =
-  (read: (tally: RepositoryTally) => number) =>
+  (read: (tally: RepositoryCounters) => number) =>
   ({ works }: MetricSource): readonly Sample[] =>
     [...works].flatMap(([node, { repository }]): readonly Sample[] =>
       repository === undefined ? [] : [[{ node }, read(repository)]],

@@ -1,4 +1,4 @@
-import { latencyBoundsMs, type NodeTally } from '@limpet/core';
+import { latencyBoundsMs, type NodeCounters } from '@limpet/core';
 
 /** Running totals of one node's requests, over all balancers and their earlier incarnations. */
 export interface NodeTraffic {
@@ -22,7 +22,7 @@ export interface TrafficFigures {
 
 export const noTraffic: NodeTraffic = { requests: 0, errors: 0, buckets: [], retries: 0, failovers: 0, inFlight: 0 };
 
-export function trafficOf({ codes, latency, retries, failovers, inFlight }: NodeTally): NodeTraffic {
+export function trafficOf({ codes, latency, retries, failovers, inFlight }: NodeCounters): NodeTraffic {
   const answered = (from: number): number =>
     codes.reduce((sum, [code, fast, careful]) => (code >= from ? sum + fast + careful : sum), 0);
   return { requests: answered(0), errors: answered(500), buckets: latency.counts, retries, failovers, inFlight };

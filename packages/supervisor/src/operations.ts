@@ -1,15 +1,15 @@
 import { compareViews, LimpetError, type NodeId, type View, type ViewNumber } from '@limpet/core';
 import { freeNodes } from './app-version.ts';
-import type { Control } from './control.ts';
+import type { ControlServer } from './control.ts';
 import type { ClusterEvent } from './events.ts';
 import { reasonOf } from './files.ts';
-import type { OnlyNode } from './only-node.ts';
+import type { SingleNodeRestart } from './only-node.ts';
 import type { ClusterOptions } from './options.ts';
-import type { Life, Slot } from './slot.ts';
+import type { NodeSlot, WorkerProcess } from './slot.ts';
 import { stopProcesses } from './stop.ts';
 import { unknownNode } from './unknown-node.ts';
 import type { ViewLoop } from './view-loop.ts';
-import { nodesOf, type Restart, type WishBook, type Wishes } from './wishes.ts';
+import { type DesiredState, type DesiredStateFile, nodesOf, type RestartRequest } from './wishes.ts';
 import type { Workers } from './workers.ts';
 
 /** A balancer that has not said after so long that it has entered a view is stopped itself, or dead. */
@@ -19,15 +19,15 @@ const lookMs = 10;
 const nodesMax = 256;
 
 export interface OperationsParts {
-  readonly wishes: WishBook;
+  readonly desiredState: DesiredStateFile;
   readonly workers: Workers;
   readonly loop: Pick<ViewLoop, 'step' | 'view' | 'settled'>;
-  readonly control: Control;
+  readonly control: ControlServer;
   /** How long a drained node and its app may take to end. Read each time: a reload may change it. */
   readonly times: Pick<ClusterOptions, 'drainMs' | 'app'>;
-  readonly onlyNode: Pick<OnlyNode, 'mayRestart' | 'end'>;
+  readonly onlyNode: Pick<SingleNodeRestart, 'mayRestart' | 'end'>;
   readonly emit: (event: ClusterEvent) => void;
-  readonly trouble: (why: string) => void;
+  readonly warn: (why: string) => void;
 }
 
 /**
@@ -45,17 +45,17 @@ export class Operations {
     this.#parts = parts;
   }
 
-  get #wishes(): Wishes {
-    return this.#parts.wishes.now;
+  get #desiredState(): DesiredState {
+    return this.#parts.desiredState.now;
   }
 
   /** Nodes still to be started anew, the present one first. */
   get restarts(): readonly NodeId[] {
-    return this.#wishes.restarts.map(({ node }) => node);
+    return this.#desiredState.restarts.map(({ node }) => node);
   }
 
   get nodes(): number {
-    return nodesOf(this.#wishes).length;
+    return nodesOf(this.#desiredState).length;
   }
 
   /** Whether one of the nodes is called so. */
@@ -64,7 +64,7 @@ export class Operations {
   }
 
   modeOf(node: NodeId): 'ready' | 'drain' {
-    return this.#wishes.drained.includes(node) || !this.#isAsked(node) ? 'drain' : 'ready';
+    return this.#desiredState.drained.includes(node) || !this.#isAsked(node) ? 'drain' : 'ready';
   }
 
   /** Whether a process should run for the node. */
@@ -73,12 +73,12 @@ export class Operations {
   }
 
   #isAsked(node: NodeId): boolean {
-    return nodesOf(this.#wishes).includes(node);
+    return nodesOf(this.#desiredState).includes(node);
   }
 
   /** After an adoption: the machine is told all wishes, for a view names none. */
   resume(): void {
-    const [head] = this.#wishes.restarts;
+    const [head] = this.#desiredState.restarts;
     for (const { id, incarnation } of this.#parts.workers.slots) {
       const isRestarting = head?.node === id && head.incarnation === incarnation;
       if (this.modeOf(id) === 'drain') this.#parts.loop.step({ kind: 'drain', node: id });
@@ -92,8 +92,8 @@ export class Operations {
     const slot = this.#slotOf(name);
     if (this.modeOf(slot.id) === 'drain') return;
     this.#askToLeave(slot.id);
-    const restarts = this.#wishes.restarts.filter(({ node }) => node !== slot.id);
-    this.#parts.wishes.change({ drained: [...this.#wishes.drained, slot.id], restarts });
+    const restarts = this.#desiredState.restarts.filter(({ node }) => node !== slot.id);
+    this.#parts.desiredState.change({ drained: [...this.#desiredState.drained, slot.id], restarts });
     if (this.#restarting === slot.id) this.#restarting = null;
     this.#dismiss(slot);
     this.#say(slot.id, 'drain', `${slot.id} is being drained`);
@@ -103,7 +103,7 @@ export class Operations {
   undrain(name: string): void {
     const slot = this.#slotOf(name);
     if (this.modeOf(slot.id) === 'ready') return;
-    this.#parts.wishes.change({ drained: this.#wishes.drained.filter((node) => node !== slot.id) });
+    this.#parts.desiredState.change({ drained: this.#desiredState.drained.filter((node) => node !== slot.id) });
     this.#parts.loop.step({ kind: 'undrain', node: slot.id });
     this.#say(slot.id, 'undrain', `${slot.id} takes part again`);
     this.#parts.workers.revive(slot);
@@ -114,15 +114,15 @@ export class Operations {
     this.checkApp('restart');
     const { slots } = this.#parts.workers;
     const chosen = name === null ? slots.filter(({ id }) => this.modeOf(id) === 'ready') : [this.#slotOf(name)];
-    const fresh: Restart[] = [];
+    const fresh: RestartRequest[] = [];
     for (const slot of chosen) {
       if (this.modeOf(slot.id) === 'drain') throw new LimpetError('LIMPET_NODE_DRAINED', { node: slot.id });
       if (slot.life === null) this.#parts.workers.revive(slot);
       else fresh.push({ node: slot.id, incarnation: slot.incarnation });
     }
-    const isNew = ({ node }: Restart) => !this.restarts.includes(node);
-    const asked = this.#wishes.restarts.map((old) => fresh.find(({ node }) => node === old.node) ?? old);
-    this.#parts.wishes.change({ restarts: [...asked, ...fresh.filter(isNew)] });
+    const isNew = ({ node }: RestartRequest) => !this.restarts.includes(node);
+    const asked = this.#desiredState.restarts.map((old) => fresh.find(({ node }) => node === old.node) ?? old);
+    this.#parts.desiredState.change({ restarts: [...asked, ...fresh.filter(isNew)] });
     this.#refused = null;
     this.advance();
     if (this.#refused !== null) throw new LimpetError('LIMPET_LAST_NODE', { node: this.#refused });
@@ -131,8 +131,8 @@ export class Operations {
   /** `count`: of the main version. */
   scale(count: number): void {
     this.checkApp('scale');
-    const [main, ...others] = this.#wishes.versions;
-    const all = nodesOf(this.#wishes);
+    const [main, ...others] = this.#desiredState.versions;
+    const all = nodesOf(this.#desiredState);
     const countMax = nodesMax - (all.length - main.nodes.length);
     if (!Number.isInteger(count) || count < 1 || count > countMax) {
       throw new LimpetError('LIMPET_BAD_COMMAND', { why: `scale needs a whole number from 1 to ${countMax}` });
@@ -148,13 +148,18 @@ export class Operations {
    * Other versions, or others who run them: new nodes are started, and those that none of them names hand over and end.
    * Rejects with LIMPET_LAST_NODE when only drained ones would be left.
    */
-  arrange(versions: Wishes['versions'], rest: Partial<Wishes> = {}): void {
-    const { workers, loop, wishes } = this.#parts;
+  arrange(versions: DesiredState['versions'], rest: Partial<DesiredState> = {}): void {
+    const { workers, loop, desiredState } = this.#parts;
     const nodes = nodesOf({ versions });
     const isKept = (node: NodeId) => nodes.includes(node);
-    const drained = this.#wishes.drained.filter(isKept);
+    const drained = this.#desiredState.drained.filter(isKept);
     if (drained.length === nodes.length) throw new LimpetError('LIMPET_LAST_NODE', { node: drained[0] ?? '' });
-    wishes.change({ versions, drained, restarts: this.#wishes.restarts.filter(({ node }) => isKept(node)), ...rest });
+    desiredState.change({
+      versions,
+      drained,
+      restarts: this.#desiredState.restarts.filter(({ node }) => isKept(node)),
+      ...rest,
+    });
     loop.step({ kind: 'want', nodes });
     for (const node of nodes) if (this.wants(node)) workers.revive(workers.add(node));
     for (const slot of [...workers.slots]) if (!isKept(slot.id)) this.#dismiss(slot);
@@ -184,7 +189,7 @@ export class Operations {
     throw new LimpetError('LIMPET_BAD_COMMAND', { why });
   }
 
-  #slotOf(name: string): Slot {
+  #slotOf(name: string): NodeSlot {
     const { slots } = this.#parts.workers;
     const slot = slots.find(({ id }) => id === name);
     if (slot !== undefined) return slot;
@@ -213,17 +218,17 @@ export class Operations {
     }
     this.#restarting = null;
     this.#dropRestart(node);
-    this.#parts.trouble(`${node} is not restarted: without it nobody would serve`);
+    this.#parts.warn(`${node} is not restarted: without it nobody would serve`);
   }
 
-  async #restartOnly(slot: Slot): Promise<void> {
+  async #restartOnly(slot: NodeSlot): Promise<void> {
     if (slot.life === null || slot.life.leaving) return;
     try {
       await this.#parts.onlyNode.end(slot, slot.life);
     } catch (error) {
       this.#restarting = null;
       this.#dropRestart(slot.id);
-      this.#parts.trouble(`${slot.id} is not restarted: ${reasonOf(error)}`);
+      this.#parts.warn(`${slot.id} is not restarted: ${reasonOf(error)}`);
     }
   }
 
@@ -233,7 +238,7 @@ export class Operations {
   }
 
   /** A process that has never been ready has nothing to hand over; of the others the machine says when they may go. */
-  #dismiss(slot: Slot): void {
+  #dismiss(slot: NodeSlot): void {
     if (slot.life === null) this.#parts.workers.rest(slot);
     else if (slot.life.readyAt === null) void this.#end(slot, slot.life, 0);
   }
@@ -246,7 +251,7 @@ export class Operations {
     void this.#end(found.slot, found.life, this.#parts.times.drainMs);
   }
 
-  async #end(slot: Slot, life: Life, drainMs: number): Promise<void> {
+  async #end(slot: NodeSlot, life: WorkerProcess, drainMs: number): Promise<void> {
     const { control, loop, times } = this.#parts;
     life.leaving = true;
     clearTimeout(life.timer);
@@ -265,7 +270,7 @@ export class Operations {
   }
 
   /** Its process is gone, in whatever way. */
-  ended(slot: Slot): void {
+  ended(slot: NodeSlot): void {
     if (this.#closed) return;
     if (this.#restarting === slot.id) {
       this.#restarting = null;
@@ -279,7 +284,7 @@ export class Operations {
   /** Goes on with the restarts, one node at a time, the next when the view is settled. */
   advance(): void {
     if (this.#closed) return;
-    for (let [head] = this.#wishes.restarts; head !== undefined; [head] = this.#wishes.restarts) {
+    for (let [head] = this.#desiredState.restarts; head !== undefined; [head] = this.#desiredState.restarts) {
       const { node, incarnation } = head;
       const slot = this.#parts.workers.slots.find(({ id }) => id === node);
       if (slot === undefined || slot.givenUp) {
@@ -303,7 +308,9 @@ export class Operations {
   }
 
   #dropRestart(node: NodeId): void {
-    this.#parts.wishes.change({ restarts: this.#wishes.restarts.filter((restart) => restart.node !== node) });
+    this.#parts.desiredState.change({
+      restarts: this.#desiredState.restarts.filter((restart) => restart.node !== node),
+    });
   }
 
   #say(node: NodeId | null, change: (ClusterEvent & { readonly kind: 'operation' })['change'], message: string): void {

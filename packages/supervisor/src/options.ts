@@ -97,7 +97,7 @@ export interface ClusterOptions {
   /** How the balancers write down requests; null: they do not. */
   readonly accessLog: Omit<AccessLogSettings, 'file'> | null;
   /** Where the workers put a failure drill's operations; null: nowhere, as ever but in a drill. */
-  readonly drillDoor: string | null;
+  readonly drillEndpoint: string | null;
   /** What whoever starts the cluster does besides, by the names of its options: a change of it is told like any other. */
   readonly besides?: Readonly<Record<string, unknown>>;
 }

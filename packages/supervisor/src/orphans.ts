@@ -1,7 +1,7 @@
 import { rmSync } from 'node:fs';
 import { LimpetError } from '@limpet/core';
 import type { ClusterEvent, SaveOutcome } from './events.ts';
-import { readLeft } from './left-processes.ts';
+import { findOrphans } from './left-processes.ts';
 import { lockRunDirectory } from './lock.ts';
 import { isAlive } from './proc.ts';
 import type { ProcessEntry } from './process-table.ts';
@@ -12,12 +12,12 @@ import {
   readClusterFile,
   removeSocketsFolder,
 } from './run-directory.ts';
-import { takeLeftLog } from './session-log/left-log.ts';
+import { takeOrphanedLog } from './session-log/left-log.ts';
 import { isOfThisContainer, readCurrent, readLogFolder, removeAbandoned } from './session-log/log-folder.ts';
 import { sharedMemory } from './session-log/placement.ts';
 import { saveLog } from './session-log/save.ts';
-import { bytesIn, Standstill } from './standstill.ts';
-import { Views } from './views.ts';
+import { bytesIn, StallTimer } from './standstill.ts';
+import { ViewHistory } from './views.ts';
 
 /** From SIGTERM to SIGKILL. Balancers finish their requests first, while the workers still answer. */
 const balancerEndMs = 4_000;
@@ -42,7 +42,7 @@ export async function stopOrphans(runDir: string, emit: (event: ClusterEvent) =>
   removeAbandoned([sharedMemory], run);
   // The workers of another container cannot be seen from here, and may still write to their log.
   const hasLog = isOfThisContainer(readLogFolder(readCurrent(run) ?? run.path));
-  if (readLeft(run).living.length === 0 && !hasLog) return { orphans: [], saved: null };
+  if (findOrphans(run).living.length === 0 && !hasLog) return { orphans: [], saved: null };
   // It may have been deleted under them.
   openRunDirectory(run.path);
   const lock = await lockRunDirectory(run);
@@ -50,7 +50,7 @@ export async function stopOrphans(runDir: string, emit: (event: ClusterEvent) =>
     throw new LimpetError('LIMPET_RUN_DIRECTORY_IN_USE', { dir: run.path, pid: readClusterFile(run)?.pid ?? 0 });
   }
   try {
-    const { living: orphans, sockets, sessionLog } = readLeft(run);
+    const { living: orphans, sockets, sessionLog } = findOrphans(run);
     // A balancer or the holder of its port: all that would keep the port open.
     await endAll(
       orphans.filter(({ role }) => role !== 'worker'),
@@ -62,10 +62,10 @@ export async function stopOrphans(runDir: string, emit: (event: ClusterEvent) =>
       workerEndMs,
       run.saved,
     );
-    const left = takeLeftLog(sessionLog ?? readCurrent(run), run, new Views(run.views).newest, emit);
+    const left = takeOrphanedLog(sessionLog ?? readCurrent(run), run, new ViewHistory(run.views).newest, emit);
     const saved = left && (await saveLog(left, run, 0));
     if (orphans.length === 0) return { orphans: [], saved };
-    removeTraces(run);
+    removeRuntimeFiles(run);
     if (sockets !== null) removeSocketsFolder(sockets);
     return { orphans: orphans.map(({ name, pid }) => ({ name, pid })), saved };
   } finally {
@@ -74,7 +74,7 @@ export async function stopOrphans(runDir: string, emit: (event: ClusterEvent) =>
 }
 
 /** Removes everything that only a running cluster needs. Keys, views, output and what versions there were stay. */
-export function removeTraces(run: RunDirectory): void {
+export function removeRuntimeFiles(run: RunDirectory): void {
   const sockets = readClusterFile(run)?.sockets;
   if (sockets !== undefined) removeSocketsFolder(sockets);
   rmSync(run.processes, { recursive: true, force: true });
@@ -101,9 +101,9 @@ function signal(entries: readonly ProcessEntry[], name: NodeJS.Signals): void {
 }
 
 async function allGone(entries: readonly ProcessEntry[], waitMs: number, saved: string): Promise<boolean> {
-  const standstill = new Standstill(() => bytesIn(saved));
+  const stallTimer = new StallTimer(() => bytesIn(saved));
   while (entries.some(({ pid, startTime }) => isAlive(pid, startTime))) {
-    if (standstill.look() >= waitMs) return false;
+    if (stallTimer.look() >= waitMs) return false;
     await new Promise((resolve) => setTimeout(resolve, lookMs));
   }
   return true;

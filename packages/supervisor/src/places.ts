@@ -2,12 +2,12 @@ import { join } from 'node:path';
 import type { ClusterOptions } from './options.ts';
 import { OutputFile, OutputFollower } from './output.ts';
 import { DeathWatch } from './proc.ts';
-import { type LeftTable, ProcessTable } from './process-table.ts';
+import { type PreviousProcessTable, ProcessTable } from './process-table.ts';
 import type { RunDirectory } from './run-directory.ts';
 import type { CurrentLog } from './session-log/current-log.ts';
 
 /** What every process that is started has to do with: folders, output, the watch over its life, the table on disk. */
-export class Places {
+export class ProcessEnvironment {
   readonly options: ClusterOptions;
   readonly run: RunDirectory;
   /** The sockets folder. */
@@ -21,11 +21,11 @@ export class Places {
   readonly follower = new OutputFollower();
 
   /** Told of what went wrong and did no harm to the cluster. */
-  readonly trouble: (why: string) => void;
+  readonly warn: (why: string) => void;
 
   constructor(
-    parts: Pick<Places, 'options' | 'run' | 'sockets' | 'sessionLog' | 'clockZeroMs' | 'trouble'> & {
-      readonly left: LeftTable;
+    parts: Pick<ProcessEnvironment, 'options' | 'run' | 'sockets' | 'sessionLog' | 'clockZeroMs' | 'warn'> & {
+      readonly left: PreviousProcessTable;
     },
   ) {
     this.options = parts.options;
@@ -33,8 +33,8 @@ export class Places {
     this.sockets = parts.sockets;
     this.sessionLog = parts.sessionLog;
     this.clockZeroMs = parts.clockZeroMs;
-    this.trouble = parts.trouble;
-    this.table = new ProcessTable(parts.run.processes, parts.trouble, parts.left);
+    this.warn = parts.warn;
+    this.table = new ProcessTable(parts.run.processes, parts.warn, parts.left);
   }
 
   /** The followed output file of the process `name`. */

@@ -1,4 +1,4 @@
-import type { Family, NodeId, UserLoad } from '@limpet/core';
+import type { NodeId, SessionFamily, UserLoad } from '@limpet/core';
 
 /** A node and what its process takes of one processor core: above 1 when its other threads work, too. */
 export interface NodeLoad {
@@ -8,8 +8,8 @@ export interface NodeLoad {
 }
 
 /** Where a busy user is to go. */
-export interface Relief {
-  readonly family: Family;
+export interface RebalanceMove {
+  readonly family: SessionFamily;
   readonly from: NodeId;
   readonly to: NodeId;
 }
@@ -27,26 +27,26 @@ const usersMax = 20;
  * Whoever would make his new node as busy stays: a single user who is too much for a node is too much for each.
  * `users`: of that node, and not yet moved lately.
  */
-export function planRelief(
+export function planRebalance(
   busiest: NodeLoad,
   others: readonly NodeLoad[],
   users: readonly UserLoad[],
-): readonly Relief[] {
+): readonly RebalanceMove[] {
   const mean = others.reduce((sum, { cpu }) => sum + cpu, busiest.cpu) / (others.length + 1);
   const total = users.reduce((sum, { load }) => sum + load, 0);
   const cpus = new Map(others.map(({ node, cpu }) => [node, cpu]));
   const idlest = (): readonly [NodeId, number] | undefined => [...cpus].sort(([, a], [, b]) => a - b)[0];
   if (busiest.cpu < busyCpu || total === 0 || busiest.cpu - (idlest()?.[1] ?? busiest.cpu) < gapMin) return [];
-  const reliefs: Relief[] = [];
+  const moves: RebalanceMove[] = [];
   let left = busiest.cpu;
   for (const { family, load } of [...users].sort((a, b) => b.load - a.load)) {
     const [to, cpu] = idlest() ?? [];
-    if (to === undefined || cpu === undefined || left <= mean || reliefs.length === usersMax) break;
+    if (to === undefined || cpu === undefined || left <= mean || moves.length === usersMax) break;
     const cost = (busiest.cpu * load) / total;
     if (cpu + cost > left - gainMin) continue;
-    reliefs.push({ family, from: busiest.node, to });
+    moves.push({ family, from: busiest.node, to });
     cpus.set(to, cpu + cost);
     left -= cost;
   }
-  return reliefs;
+  return moves;
 }

@@ -1,14 +1,14 @@
-import type { Program, ToSupervisor } from '@limpet/core';
-import { type Adopted, adoptProcess } from './adopted-process.ts';
+import type { SpawnSpec, ToSupervisor } from '@limpet/core';
+import { type AdoptedProcess, adoptProcess } from './adopted-process.ts';
 import { holderLaunch, holderName } from './commands.ts';
-import type { Control, Peer } from './control.ts';
-import type { Ending } from './ending.ts';
+import type { ControlPeer, ControlServer } from './control.ts';
+import type { ExitStatus } from './ending.ts';
 import { reasonOf } from './files.ts';
-import { type Launch, launch, type Running } from './launch.ts';
-import { runOf } from './left-processes.ts';
-import { bindPorts, type Listeners, type Ports, urlOf } from './listener.ts';
+import { type LaunchSpec, launch, type RunningChild } from './launch.ts';
+import { identityOf } from './left-processes.ts';
+import { type BoundPorts, bindPorts, type Ports, urlOf } from './listener.ts';
 import type { OutputFile } from './output.ts';
-import type { Places } from './places.ts';
+import type { ProcessEnvironment } from './places.ts';
 import type { Stoppable } from './stop.ts';
 
 type Spawned = ToSupervisor & { readonly kind: 'spawned' };
@@ -19,20 +19,20 @@ const spawnMs = 2_000;
 const holdAgainMsMin = 100;
 const holdAgainMsMax = 10_000;
 
-export type Started = Running | { readonly failed: string };
+export type SpawnResult = RunningChild | { readonly failed: string };
 
 /**
  * The port that clients connect to, and how a process comes to its listening socket. The supervisor that bound it gives it
  * to each balancer itself. One that has adopted a cluster does not have it: a living balancer starts the next one, and a holder
  * keeps the socket open meanwhile, so that the death of the only balancer refuses nobody (P18).
  */
-export class Port {
+export class PublicPort {
   readonly #ports: Ports;
-  readonly #places: Places;
-  readonly #control: Control;
-  #listeners: Listeners | null;
-  #binding: Promise<Listeners> | null = null;
-  #holder: Running | null = null;
+  readonly #environment: ProcessEnvironment;
+  readonly #control: ControlServer;
+  #listeners: BoundPorts | null;
+  #binding: Promise<BoundPorts> | null = null;
+  #holder: RunningChild | null = null;
   #output: OutputFile | null = null;
   #isHoldingDue = false;
   #holdAgainMs = holdAgainMsMin;
@@ -43,8 +43,8 @@ export class Port {
   readonly #starting = new Set<Promise<unknown>>();
 
   /** `listeners` null: others have the sockets of these ports. */
-  constructor(places: Places, control: Control, listeners: Listeners | null, ports: Ports) {
-    this.#places = places;
+  constructor(environment: ProcessEnvironment, control: ControlServer, listeners: BoundPorts | null, ports: Ports) {
+    this.#environment = environment;
     this.#control = control;
     this.#listeners = listeners;
     this.#ports = ports;
@@ -56,19 +56,21 @@ export class Port {
 
   /** Where clients connect. */
   get url(): string {
-    const { host, tls } = this.#places.options;
+    const { host, tls } = this.#environment.options;
     return urlOf(host, this.#ports.clients, tls.length > 0 ? 'https' : 'http');
   }
 
   /** Where those connect that are told where TLS is; null: nowhere. */
   get redirectUrl(): string | null {
     const { redirect } = this.#ports;
-    return redirect === null ? null : urlOf(this.#places.options.host, redirect);
+    return redirect === null ? null : urlOf(this.#environment.options.host, redirect);
   }
 
   /** Starts a process with the listening sockets as its descriptors 3 and up. */
-  start(what: Launch, onDeath: (ending: Ending) => void): Promise<Started> {
-    return this.#track(this.#start(what, onDeath).catch((error: unknown): Started => ({ failed: reasonOf(error) })));
+  start(what: LaunchSpec, onDeath: (ending: ExitStatus) => void): Promise<SpawnResult> {
+    return this.#track(
+      this.#start(what, onDeath).catch((error: unknown): SpawnResult => ({ failed: reasonOf(error) })),
+    );
   }
 
   #track<Result>(started: Promise<Result>): Promise<Result> {
@@ -77,18 +79,18 @@ export class Port {
     return started;
   }
 
-  async #start(what: Launch, onDeath: (ending: Ending) => void): Promise<Started> {
+  async #start(what: LaunchSpec, onDeath: (ending: ExitStatus) => void): Promise<SpawnResult> {
     const started = this.#listeners === null ? await this.#startElsewhere(what, onDeath) : null;
     if (started !== null) return started;
     const { fds } = this.#listeners ?? (await this.#bind());
-    const { watch, table } = this.#places;
+    const { watch, table } = this.#environment;
     const running = launch({ ...what, fds }, watch, table, onDeath);
     return 'failed' in running ? { failed: await running.failed } : running;
   }
 
   /** Nobody is left who has the socket, so the port is free. Two that are started at once share what is bound. */
-  #bind(): Promise<Listeners> {
-    this.#binding ??= bindPorts(this.#places.options.host, this.#ports).then(
+  #bind(): Promise<BoundPorts> {
+    this.#binding ??= bindPorts(this.#environment.options.host, this.#ports).then(
       (listeners) => {
         if (this.#isClosed) listeners.close();
         this.#listeners = listeners;
@@ -103,7 +105,7 @@ export class Port {
   }
 
   /** Null when nobody who has the socket answers. */
-  async #startElsewhere(what: Launch, onDeath: (ending: Ending) => void): Promise<Started | null> {
+  async #startElsewhere(what: LaunchSpec, onDeath: (ending: ExitStatus) => void): Promise<SpawnResult | null> {
     for (const peer of [...this.#control.of('holder'), ...this.#control.of('balancer')]) {
       const started = await this.#startThrough(peer, what, onDeath);
       if (started !== null) return started;
@@ -111,8 +113,12 @@ export class Port {
     return null;
   }
 
-  async #startThrough(peer: Peer, what: Launch, onDeath: (ending: Ending) => void): Promise<Started | null> {
-    const answer = await this.#ask(peer, programOf(what, this.#places.logOf(what.name)));
+  async #startThrough(
+    peer: ControlPeer,
+    what: LaunchSpec,
+    onDeath: (ending: ExitStatus) => void,
+  ): Promise<SpawnResult | null> {
+    const answer = await this.#ask(peer, programOf(what, this.#environment.logOf(what.name)));
     if (answer === null) return null;
     if (answer.pid === null) return { failed: answer.why };
     const adopted = this.#adopt(what, answer.pid);
@@ -121,7 +127,7 @@ export class Port {
     return adopted;
   }
 
-  #ask(peer: Peer, program: Program): Promise<Spawned | null> {
+  #ask(peer: ControlPeer, program: SpawnSpec): Promise<Spawned | null> {
     this.#asked += 1;
     const sequence = this.#asked;
     return new Promise((resolve) => {
@@ -137,10 +143,14 @@ export class Port {
   }
 
   /** Null when that pid is not, or no more, what was to be started. */
-  #adopt({ name, role, incarnation }: Launch, pid: number): Adopted | null {
-    const told = runOf(pid)?.entry;
+  #adopt({ name, role, incarnation }: LaunchSpec, pid: number): AdoptedProcess | null {
+    const told = identityOf(pid)?.entry;
     if (told?.name !== name || told.incarnation !== incarnation || told.role !== role) return null;
-    return adoptProcess({ name, role, incarnation, pid, startTime: null }, this.#places.watch, this.#places.table);
+    return adoptProcess(
+      { name, role, incarnation, pid, startTime: null },
+      this.#environment.watch,
+      this.#environment.table,
+    );
   }
 
   /** A balancer or the holder has said what came of a start. One that was not waited for any more is ended. */
@@ -150,14 +160,14 @@ export class Port {
       asking(message);
       return;
     }
-    const late = message.pid === null ? null : runOf(message.pid);
-    if (message.pid === null || late?.sockets !== this.#places.sockets) return;
-    const { watch, table } = this.#places;
+    const late = message.pid === null ? null : identityOf(message.pid);
+    if (message.pid === null || late?.sockets !== this.#environment.sockets) return;
+    const { watch, table } = this.#environment;
     adoptProcess({ ...late.entry, pid: message.pid, startTime: null }, watch, table)?.kill('SIGKILL');
   }
 
   /** A holder that an earlier supervisor has left. */
-  takeHolder(holder: Adopted): void {
+  takeHolder(holder: AdoptedProcess): void {
     this.#holder = holder;
     holder.onDeath(() => this.#holderDied());
   }
@@ -170,14 +180,16 @@ export class Port {
   async hold(): Promise<void> {
     if (this.#isClosed || this.#isHoldingDue || this.#listeners !== null || this.#holder !== null) return;
     this.#isHoldingDue = true;
-    this.#output ??= this.#places.openOutput(holderName, (line) => this.#places.trouble(`${holderName}: ${line}`));
-    const incarnation = this.#places.table.nextIncarnation(holderName);
-    const what = holderLaunch(this.#places, incarnation, this.#output.fd);
+    this.#output ??= this.#environment.openOutput(holderName, (line) =>
+      this.#environment.warn(`${holderName}: ${line}`),
+    );
+    const incarnation = this.#environment.table.nextIncarnation(holderName);
+    const what = holderLaunch(this.#environment, incarnation, this.#output.fd);
     const started = await this.#track(this.#startElsewhere(what, () => this.#holderDied()));
     this.#isHoldingDue = false;
     if (started === null) this.#holdLater();
     else if ('failed' in started) {
-      this.#places.trouble(`nothing holds port ${this.number} besides the balancers: ${started.failed}`);
+      this.#environment.warn(`nothing holds port ${this.number} besides the balancers: ${started.failed}`);
       this.#holdLater();
     } else if (!started.dead) {
       this.#holder = started;
@@ -210,7 +222,7 @@ export class Port {
   }
 }
 
-function programOf({ argv, cwd, env }: Launch, log: string): Program {
+function programOf({ argv, cwd, env }: LaunchSpec, log: string): SpawnSpec {
   const given = Object.entries(env).filter((pair): pair is [string, string] => pair[1] !== undefined);
   return { file: process.execPath, argv, cwd, env: Object.fromEntries(given), log };
 }

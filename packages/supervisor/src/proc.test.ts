@@ -2,7 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { classifyCause, type Ending, endingOfStatus, formatEnding, isOutOfMemory } from './ending.ts';
+import { classifyCause, type ExitStatus, exitOfWaitStatus, formatExit, isOutOfMemory } from './ending.ts';
 import { DeathWatch, isAlive, startTimeOf } from './proc.ts';
 import { isDead, parseProcStat } from './proc-stat.ts';
 
@@ -20,7 +20,7 @@ async function run(code: string): Promise<{ pid: number; child: ChildProcess }> 
 }
 
 /** With `child`, its exit event counts too. */
-const watched = (pid: number, child?: ChildProcess): Promise<Ending> =>
+const watched = (pid: number, child?: ChildProcess): Promise<ExitStatus> =>
   new Promise((resolve) => {
     const watch = new DeathWatch().watch(pid, resolve);
     child?.on('exit', (code, signal) => watch.exited(code, signal));
@@ -56,7 +56,7 @@ describe('proc stat', () => {
 
 describe('ending', () => {
   test('wait status: signals by name, exits by code', () => {
-    const how = [9, 15, 6, 0x100, 0, 0x8b].map((status) => formatEnding(endingOfStatus(status)));
+    const how = [9, 15, 6, 0x100, 0, 0x8b].map((status) => formatExit(exitOfWaitStatus(status)));
     expect(how).toEqual(['SIGKILL', 'SIGTERM', 'SIGABRT', 'exit 1', 'exit 0', 'SIGSEGV']);
   });
 
@@ -156,7 +156,7 @@ describe.runIf(process.platform === 'linux')('death proof', () => {
 
   test('exit event: counts as proof, once', async () => {
     const { pid } = await run('setInterval(() => {}, 1e6)');
-    const endings: Ending[] = [];
+    const endings: ExitStatus[] = [];
     const watch = new DeathWatch().watch(pid, (ending) => endings.push(ending));
     watch.exited(null, 'SIGTERM');
     watch.exited(1, null);
@@ -173,12 +173,12 @@ describe.runIf(process.platform === 'linux')('death proof', () => {
 describe('a process that another one has started', () => {
   test('its pid and start time: watched, and its death is proven without an exit event', async () => {
     const { pid } = await run('setInterval(() => {}, 1000)');
-    const ended = new Promise<Ending>((resolve) => {
+    const ended = new Promise<ExitStatus>((resolve) => {
       expect(new DeathWatch().adopt(pid, startTimeOf(pid), resolve)?.dead).toBe(false);
     });
     process.kill(pid, 'SIGKILL');
     // How it ended is lost when its parent has reaped it first.
-    expect(['SIGKILL', 'unknown']).toContain(formatEnding(await ended));
+    expect(['SIGKILL', 'unknown']).toContain(formatExit(await ended));
   });
 
   test('the pid belongs to another process by now, or to none: not watched', async () => {

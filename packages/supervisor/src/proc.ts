@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process';
 import { closeSync, openSync, readFileSync, readSync } from 'node:fs';
 import { every } from '@limpet/transport';
-import { type Ending, endingOfEvent, endingOfStatus } from './ending.ts';
+import { type ExitStatus, exitOfEvent, exitOfWaitStatus } from './ending.ts';
 import { isDead, isGone, type ProcStat, parseProcStat } from './proc-stat.ts';
 
 /** How often every process is looked at. A look costs about 8 µs. */
@@ -19,7 +19,7 @@ const statusWaitMs = 50;
 const psMsMax = 2_000;
 
 /** One process under watch. */
-export interface Watch {
+export interface ProcessWatch {
   /** Looks now: some sign (end of a link, a balancer's report) says that it may be dead. */
   look(): void;
   /** Its exit event came. Where there is no /proc this is the proof. */
@@ -47,12 +47,12 @@ export class DeathWatch {
   }
 
   /** Watches `pid`, which must not have been reaped yet. `onDeath` is called once, in the turn that proves the death. */
-  watch(pid: number, onDeath: (ending: Ending) => void): Watch {
+  watch(pid: number, onDeath: (ending: ExitStatus) => void): ProcessWatch {
     return this.#add(pid, true, onDeath);
   }
 
   /** Watches a process that is not a child of this one; null when no process of that start time is there. */
-  adopt(pid: number, startTime: string | null, onDeath: (ending: Ending) => void): Watch | null {
+  adopt(pid: number, startTime: string | null, onDeath: (ending: ExitStatus) => void): ProcessWatch | null {
     const watch = this.#add(pid, false, onDeath);
     // Compared once: the descriptor stays with the process it was opened for.
     if (watch.startTime !== null && (startTime === null || watch.startTime === startTime)) return watch;
@@ -61,7 +61,7 @@ export class DeathWatch {
     return null;
   }
 
-  #add(pid: number, isChild: boolean, onDeath: (ending: Ending) => void): ProcWatch {
+  #add(pid: number, isChild: boolean, onDeath: (ending: ExitStatus) => void): ProcWatch {
     const watch = new ProcWatch(pid, isChild, (ending) => {
       this.#forget(watch);
       onDeath(ending);
@@ -100,16 +100,16 @@ export class DeathWatch {
 
 const buffer = Buffer.alloc(4096);
 
-class ProcWatch implements Watch {
+class ProcWatch implements ProcessWatch {
   readonly #fd: number | null;
   readonly startTime: string | null;
   /** Its exit event will come here. */
   readonly isChild: boolean;
-  readonly #onDeath: (ending: Ending) => void;
+  readonly #onDeath: (ending: ExitStatus) => void;
   #dead = false;
   #exitingSince: number | null = null;
 
-  constructor(pid: number, isChild: boolean, onDeath: (ending: Ending) => void) {
+  constructor(pid: number, isChild: boolean, onDeath: (ending: ExitStatus) => void) {
     this.isChild = isChild;
     this.#onDeath = onDeath;
     this.#fd = openStat(pid);
@@ -127,10 +127,10 @@ class ProcWatch implements Watch {
   }
 
   /** Null while it lives, or has not yet said how it ends. */
-  #endingOf(stat: ProcStat | null): Ending | null {
+  #endingOf(stat: ProcStat | null): ExitStatus | null {
     if (stat !== null && !isDead(stat)) return null;
     const status = stat?.exitStatus ?? null;
-    if (stat !== null && status !== null && (status !== 0 || isGone(stat))) return endingOfStatus(status);
+    if (stat !== null && status !== null && (status !== 0 || isGone(stat))) return exitOfWaitStatus(status);
     if (stat === null && !this.isChild) return { kind: 'unknown' };
     // Reaped: its exit event is on its way. Status 0 of a process that is still exiting may mean "not filled in yet": a
     // SIGKILL must not pass for an exit 0.
@@ -139,10 +139,10 @@ class ProcWatch implements Watch {
   }
 
   exited(code: number | null, signal: string | null): void {
-    if (!this.#dead) this.#end(endingOfEvent(code, signal));
+    if (!this.#dead) this.#end(exitOfEvent(code, signal));
   }
 
-  #end(ending: Ending): void {
+  #end(ending: ExitStatus): void {
     this.close();
     this.#onDeath(ending);
   }

@@ -12,7 +12,7 @@ export interface ProcessEntry {
 }
 
 /** What the process table of an earlier supervisor says. */
-export interface LeftTable {
+export interface PreviousProcessTable {
   /** Those that still live. */
   readonly living: readonly ProcessEntry[];
   /** How often each name has been started: an incarnation is never given out twice. */
@@ -25,14 +25,14 @@ export interface LeftTable {
  */
 export class ProcessTable {
   readonly #path: string;
-  readonly #onTrouble: (why: string) => void;
+  readonly #onWarning: (why: string) => void;
   readonly #entries = new Map<number, ProcessEntry>();
   readonly #starts: Map<string, number>;
 
-  /** `onTrouble`: the table could not be written. The cluster goes on; only a later supervisor or `stop` would miss some. */
-  constructor(path: string, onTrouble: (why: string) => void, left: LeftTable | null = null) {
+  /** `onWarning`: the table could not be written. The cluster goes on; only a later supervisor or `stop` would miss some. */
+  constructor(path: string, onWarning: (why: string) => void, left: PreviousProcessTable | null = null) {
     this.#path = path;
-    this.#onTrouble = onTrouble;
+    this.#onWarning = onWarning;
     this.#starts = new Map(left?.starts);
     for (const entry of left?.living ?? []) this.#entries.set(entry.pid, entry);
   }
@@ -63,13 +63,13 @@ export class ProcessTable {
     try {
       replaceFile(this.#path, `${JSON.stringify(content)}\n`, false);
     } catch (error) {
-      this.#onTrouble(`the process table cannot be written: ${reasonOf(error)}`);
+      this.#onWarning(`the process table cannot be written: ${reasonOf(error)}`);
     }
   }
 }
 
 /** The table at `path`, without those that live no more. After a reboot nobody does: pids and start times begin anew. */
-export function readTable(path: string): LeftTable {
+export function readTable(path: string): PreviousProcessTable {
   const content = readJson(path);
   if (typeof content !== 'object' || content === null) return { living: [], starts: new Map() };
   const { boot, starts, processes } = content as { readonly [key: string]: unknown };

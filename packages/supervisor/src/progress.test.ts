@@ -1,7 +1,7 @@
 import { nodeIdAt, type View } from '@limpet/core';
 import { expect, test } from 'vitest';
-import { Progress } from './progress.ts';
-import type { Slot } from './slot.ts';
+import { MoveTracker } from './progress.ts';
+import type { NodeSlot } from './slot.ts';
 
 const nodes = [1, 2, 3, 4].map(nodeIdAt);
 const [, leaver = nodeIdAt(2)] = nodes;
@@ -20,7 +20,9 @@ const drained: View = { ...view, number: 3, ring: nodes.filter((node) => node !=
 
 test('progress: a drain: all is left until the others have counted their share, then the rest and its time go down', () => {
   const stats = { view, primary: 6_000, unadopted: 0 };
-  const progress = new Progress(() => nodes.map((id) => ({ id, life: { stats, done: null } }) as unknown as Slot));
+  const progress = new MoveTracker(() =>
+    nodes.map((id) => ({ id, life: { stats, done: null } }) as unknown as NodeSlot),
+  );
   progress.published(drained, view);
   expect(progress.get(100)).toMatchObject({ node: leaver, kind: 'drain', total: 6_000, left: 6_000, etaMs: null });
   stats.view = drained;

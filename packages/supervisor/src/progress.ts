@@ -1,5 +1,5 @@
 import { compareViews, type NodeId, type View, type ViewNumber } from '@limpet/core';
-import type { Slot } from './slot.ts';
+import type { NodeSlot } from './slot.ts';
 
 /** How far a join or a drain is. The sessions are served by their new primaries from its start. */
 export interface MoveProgress {
@@ -15,7 +15,7 @@ export interface MoveProgress {
   readonly etaMs: number | null;
 }
 
-interface Move extends Pick<MoveProgress, 'kind' | 'total'> {
+interface CurrentMove extends Pick<MoveProgress, 'kind' | 'total'> {
   readonly node: NodeId;
   /** The lowest count so far: until a worker has counted its share, that is an estimate. */
   left?: number;
@@ -25,11 +25,11 @@ interface Move extends Pick<MoveProgress, 'kind' | 'total'> {
 }
 
 /** Follows the current join or drain by the workers' reports. */
-export class Progress {
-  #move: Move | null = null;
-  readonly #slots: () => readonly Slot[];
+export class MoveTracker {
+  #move: CurrentMove | null = null;
+  readonly #slots: () => readonly NodeSlot[];
 
-  constructor(slots: () => readonly Slot[]) {
+  constructor(slots: () => readonly NodeSlot[]) {
     this.#slots = slots;
   }
 

@@ -14,11 +14,11 @@ import {
   type View,
 } from '@limpet/core';
 import type { Keys } from './keys.ts';
-import type { VersionQuestion } from './version-questions.ts';
+import type { VersionQuery } from './version-questions.ts';
 import { findId } from './why.ts';
 
 /** What a command can ask over the control socket. */
-export type Question =
+export type Query =
   | 'status'
   | 'kill'
   | 'stop'
@@ -33,10 +33,10 @@ export type Question =
   | 'reload'
   | 'pause'
   | 'resume'
-  | VersionQuestion;
+  | VersionQuery;
 
 /** Where a session lives by the arithmetic of the present view. */
-export interface SessionAnswer {
+export interface SessionResult {
   readonly id: string;
   /** What logs may show of it. */
   readonly hash: string;
@@ -47,7 +47,7 @@ export interface SessionAnswer {
 }
 
 /** Answers `session`: for the id or cookie in `body.id`, or for a fresh id that nobody uses yet. */
-export function answerSession(keys: Keys, view: View | null, cookieName: string, body: unknown): SessionAnswer {
+export function querySession(keys: Keys, view: View | null, cookieName: string, body: unknown): SessionResult {
   const macKeys = keys.macKeys.map(sipKey);
   const [signing] = macKeys;
   if (signing === undefined) throw new LimpetError('LIMPET_BAD_COMMAND', { why: 'there is no key' });
@@ -83,7 +83,7 @@ export function readName(question: string, body: unknown): string {
   throw new LimpetError('LIMPET_BAD_COMMAND', { why: `${question} needs the name of a node` });
 }
 
-export interface DrainWish {
+export interface DrainRequest {
   readonly node: string;
   /** Null: as long as is usual. */
   readonly withinMs: number | null;
@@ -93,7 +93,7 @@ export interface DrainWish {
 const withinMsMax = 7 * 24 * 60 * 60_000;
 
 /** The body of `drain`. Throws LIMPET_BAD_COMMAND when it is none. */
-export function readDrain(body: unknown): DrainWish {
+export function readDrain(body: unknown): DrainRequest {
   const { withinMs = null } = Object(body) as { readonly withinMs?: unknown };
   const node = readName('drain', body);
   if (withinMs === null) return { node, withinMs };

@@ -11,7 +11,7 @@ import {
 import { afterEach, expect, test } from 'vitest';
 import { deriveKeys } from './keys.ts';
 import { Rebalancer } from './rebalancer.ts';
-import type { Slot } from './slot.ts';
+import type { NodeSlot } from './slot.ts';
 
 const keys = deriveKeys(['a secret that is long enough for this']);
 const ring = [1, 2, 3].map(nodeIdAt);
@@ -41,7 +41,7 @@ function make(rebalance = true, leaving = '') {
   const rebalancer = new Rebalancer({
     options: { rebalance },
     keys,
-    workers: { slots: ring.map((id) => ({ id, version: { name: 'v1' } })) as unknown as readonly Slot[] },
+    workers: { slots: ring.map((id) => ({ id, version: { name: 'v1' } })) as unknown as readonly NodeSlot[] },
     loop: { view, settled: true },
     figures: { process: (node) => ({ cpuSeconds: used[node] ?? 0, memoryBytes: 0, loopLagMs: 0 }) },
     versions: {

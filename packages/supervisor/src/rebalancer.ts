@@ -1,10 +1,10 @@
-import { createRank, exceptionsMax, type Family, homeOfFamily, sipKey, type UserLoad } from '@limpet/core';
+import { createRank, homeOfFamily, overridesMax, type SessionFamily, sipKey, type UserLoad } from '@limpet/core';
 import type { ClusterEvent } from './events.ts';
-import type { Figures } from './figures.ts';
+import type { ClusterTotals } from './figures.ts';
 import type { Keys } from './keys.ts';
 import type { ClusterOptions } from './options.ts';
-import { busyCpu, type NodeLoad, planRelief } from './plan-relief.ts';
-import type { Slot } from './slot.ts';
+import { busyCpu, type NodeLoad, planRebalance } from './plan-relief.ts';
+import type { NodeSlot } from './slot.ts';
 import type { Versions } from './versions.ts';
 import type { ViewLoop } from './view-loop.ts';
 
@@ -20,19 +20,19 @@ const restMs = 15_000;
 /** Nobody is moved again sooner. */
 const againMs = 600_000;
 /** The other half is for people. */
-const ownMax = exceptionsMax / 2;
+const ownMax = overridesMax / 2;
 
 export interface RebalancerParts {
   readonly options: Pick<ClusterOptions, 'rebalance'>;
   readonly keys: Pick<Keys, 'rankKey'>;
-  readonly workers: { readonly slots: readonly Slot[] };
+  readonly workers: { readonly slots: readonly NodeSlot[] };
   readonly loop: Pick<ViewLoop, 'view' | 'settled'>;
-  readonly figures: Pick<Figures, 'process'>;
+  readonly figures: Pick<ClusterTotals, 'process'>;
   readonly versions: Pick<Versions, 'putAll' | 'exceptions' | 'rollout' | 'has'>;
   readonly emit: (event: ClusterEvent) => void;
 }
 
-interface Reading {
+interface CpuSample {
   readonly at: number;
   /** Seconds of a core, since its process began. */
   readonly used: number;
@@ -43,10 +43,10 @@ export class Rebalancer {
   readonly #parts: RebalancerParts;
   /** By balancer, as each has told last. */
   readonly #users = new Map<string, readonly UserLoad[]>();
-  readonly #readings = new Map<string, readonly Reading[]>();
+  readonly #readings = new Map<string, readonly CpuSample[]>();
   /** How many looks in a row a node has been busy. */
   readonly #busy = new Map<string, number>();
-  readonly #movedAt = new Map<Family, number>();
+  readonly #movedAt = new Map<SessionFamily, number>();
   #restsUntil = 0;
   readonly #timer: NodeJS.Timeout;
 
@@ -73,19 +73,19 @@ export class Rebalancer {
     // One that is leaving has users still, and is no place for others.
     const isStaying = ({ node }: NodeLoad) => versions.has({ kind: 'node', name: node });
     const others = nodes.filter((one) => one !== busiest && one.version === busiest.version && isStaying(one));
-    const reliefs = planRelief(busiest, others, this.#usersOf(busiest, nowMs));
-    if (reliefs.length === 0) return;
-    versions.putAll(reliefs.map(({ family, to }) => [family, { kind: 'node', name: to }]));
-    for (const { family } of reliefs) this.#movedAt.set(family, nowMs);
+    const moves = planRebalance(busiest, others, this.#usersOf(busiest, nowMs));
+    if (moves.length === 0) return;
+    versions.putAll(moves.map(({ family, to }) => [family, { kind: 'node', name: to }]));
+    for (const { family } of moves) this.#movedAt.set(family, nowMs);
     this.#restsUntil = nowMs + restMs;
-    const targets = [...new Set(reliefs.map(({ to }) => to))].sort().join(' ');
+    const targets = [...new Set(moves.map(({ to }) => to))].sort().join(' ');
     const percent = Math.round(100 * busiest.cpu);
-    const message = `${busiest.node} uses ${percent} % of a core: its ${reliefs.length} busiest users go to ${targets}`;
+    const message = `${busiest.node} uses ${percent} % of a core: its ${moves.length} busiest users go to ${targets}`;
     this.#parts.emit({ kind: 'operation', node: busiest.node, change: 'rebalance', message });
   }
 
   /** None for a node that takes no users, or of which nothing is known yet. */
-  #measure({ id, version }: Slot, nowMs: number): readonly NodeLoad[] {
+  #measure({ id, version }: NodeSlot, nowMs: number): readonly NodeLoad[] {
     const used = this.#parts.figures.process(id)?.cpuSeconds;
     if (used === undefined || this.#parts.loop.view?.ring.includes(id) !== true) {
       this.#readings.delete(id);
@@ -110,7 +110,7 @@ export class Rebalancer {
     if (view === null) return [];
     for (const [family, at] of this.#movedAt) if (nowMs - at >= againMs) this.#movedAt.delete(family);
     const rank = createRank(sipKey(keys.rankKey));
-    const loads = new Map<Family, number>();
+    const loads = new Map<SessionFamily, number>();
     for (const { family, load } of [...this.#users.values()].flat()) {
       if (!this.#movedAt.has(family) && homeOfFamily(rank, view, family) === node) {
         loads.set(family, (loads.get(family) ?? 0) + load);

@@ -64,7 +64,7 @@ const optionsWith = (more: Partial<ClusterOptions> = {}, app: Partial<ClusterOpt
     dashboard: new URL('file:///none/'),
     logLevel: 'info',
     accessLog: null,
-    drillDoor: null,
+    drillEndpoint: null,
     ...more,
   },
 });

@@ -17,7 +17,7 @@ type TakesEffect =
   | 'stop';
 
 /** An option that differs between the running cluster and the start that has adopted it. */
-export interface Difference {
+export interface OptionDifference {
   /** As in a configuration file: `adminPort`; `app`, `arguments`, `environment` and `folder` for the app itself. */
   readonly option: string;
   readonly running: string;
@@ -26,7 +26,7 @@ export interface Difference {
 }
 
 /** What is remembered of the running cluster's options, by name. Nothing secret: of secrets and variables a digest. */
-export type Recorded = { readonly [option: string]: unknown };
+export type RecordedOptions = { readonly [option: string]: unknown };
 
 /** The option behind a client limit. */
 function optionOf(limit: string): string {
@@ -73,7 +73,7 @@ function digestOfFile(path: string): string {
   }
 }
 
-const recordApp = (app: AppOptions): Recorded => ({
+const recordApp = (app: AppOptions): RecordedOptions => ({
   app: `${app.file} (${digestOfFile(app.file)})`,
   arguments: app.args,
   nodeArgs: app.nodeArgs,
@@ -85,7 +85,7 @@ const recordApp = (app: AppOptions): Recorded => ({
   inspectPort: app.inspectPort,
 });
 
-export function recordOptions(options: ClusterOptions, keys: Keys): Recorded {
+export function recordOptions(options: ClusterOptions, keys: Keys): RecordedOptions {
   const { app } = options;
   return {
     ...options.besides,
@@ -139,7 +139,7 @@ export function recordOptions(options: ClusterOptions, keys: Keys): Recorded {
 }
 
 /** Writes down what the processes of the cluster are started with, for the next supervisor. Gives why it could not, else null. */
-export function writeOptions(path: string, recorded: Recorded): string | null {
+export function writeOptions(path: string, recorded: RecordedOptions): string | null {
   try {
     replaceFile(path, `${JSON.stringify(recorded)}\n`, false);
     return null;
@@ -152,9 +152,9 @@ export interface Adoptable {
   /** As given, but with the running values of what all processes must agree on. */
   readonly options: ClusterOptions;
   readonly keys: Keys;
-  readonly differences: readonly Difference[];
+  readonly differences: readonly OptionDifference[];
   /** What the processes run with from now on. */
-  readonly recorded: Recorded;
+  readonly recorded: RecordedOptions;
 }
 
 /**
@@ -165,7 +165,7 @@ export function compareOptions(path: string, dir: string, given: ClusterOptions,
   const running = readJson(path);
   if (typeof running !== 'object' || running === null)
     return { options: given, keys, differences: [], recorded: recordOptions(given, keys) };
-  const before = running as Recorded;
+  const before = running as RecordedOptions;
   const now = recordOptions(given, keys);
   // The URL of a repository is not written down with its secrets, so the running one is known only when it is given again.
   if (typeof before.store === 'string' && before.store.includes('://') && before.store !== now.store)
@@ -179,8 +179,8 @@ export function compareOptions(path: string, dir: string, given: ClusterOptions,
   };
 }
 
-export const compareRecorded = (before: Recorded, now: Recorded): readonly Difference[] =>
-  Object.keys(now).flatMap((option): readonly Difference[] => {
+export const compareRecorded = (before: RecordedOptions, now: RecordedOptions): readonly OptionDifference[] =>
+  Object.keys(now).flatMap((option): readonly OptionDifference[] => {
     const [was, is] = [before[option], now[option]];
     if (was === undefined || JSON.stringify(was) === JSON.stringify(is)) return [];
     return [{ option, ...words(option, was, is), takes: takes[option] ?? 'restart' }];
@@ -220,7 +220,7 @@ function wordsOf(value: unknown): string {
 }
 
 /** `given` with the running values of what all processes must agree on. */
-export function keepAgreed(given: ClusterOptions, running: Recorded): ClusterOptions {
+export function keepAgreed(given: ClusterOptions, running: RecordedOptions): ClusterOptions {
   const { host, port, store, copies, cookie, sessionHeader, nodes } = running;
   const { deadline, idle, absolute, keyLife, tls, http2, redirectPort, sessionLog, sessionSync } = running;
   return {

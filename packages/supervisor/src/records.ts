@@ -1,40 +1,40 @@
 import { release } from '@limpet/core';
 import { reasonOf } from './files.ts';
-import type { Places } from './places.ts';
+import type { ProcessEnvironment } from './places.ts';
 import { bootId, startTimeOf } from './proc.ts';
-import { type Recorded, writeOptions } from './recorded-options.ts';
+import { type RecordedOptions, writeOptions } from './recorded-options.ts';
 import { type ClusterFile, writeClusterFile } from './run-directory.ts';
 import type { Stoppable } from './stop.ts';
 
 /** What the run directory says of the cluster that runs: where it is, and what its processes were started with. */
-export class Records {
-  readonly #places: Places;
+export class ClusterRecords {
+  readonly #environment: ProcessEnvironment;
 
-  constructor(places: Places) {
-    this.#places = places;
+  constructor(environment: ProcessEnvironment) {
+    this.#environment = environment;
   }
 
   /** For commands: this supervisor, and where it is met. */
   writePlace(urls: Pick<ClusterFile, 'url' | 'redirectUrl' | 'adminUrl'>): void {
-    const { run, sockets, clockZeroMs } = this.#places;
+    const { run, sockets, clockZeroMs } = this.#environment;
     const supervisor = { release, pid: process.pid, startTime: startTimeOf(process.pid), boot: bootId() };
     try {
       writeClusterFile(run, { ...supervisor, sockets, clockZeroMs, ...urls });
     } catch (error) {
-      this.#places.trouble(`commands may not find this cluster: ${reasonOf(error)}`);
+      this.#environment.warn(`commands may not find this cluster: ${reasonOf(error)}`);
     }
   }
 
   /** What differs is forgotten when no worker is left that was started with it. */
-  writeOptionsAfter(workers: readonly Stoppable[], recorded: Recorded, isServing: () => boolean): void {
+  writeOptionsAfter(workers: readonly Stoppable[], recorded: RecordedOptions, isServing: () => boolean): void {
     void Promise.all(workers.map(({ running }) => running.ended)).then(() => {
       if (isServing()) this.writeOptions(recorded);
     });
   }
 
   /** For the next supervisor. That it cannot be written harms nobody yet. */
-  writeOptions(recorded: Recorded): void {
-    const why = writeOptions(this.#places.run.options, recorded);
-    if (why !== null) this.#places.trouble(why);
+  writeOptions(recorded: RecordedOptions): void {
+    const why = writeOptions(this.#environment.run.options, recorded);
+    if (why !== null) this.#environment.warn(why);
   }
 }

@@ -5,15 +5,21 @@ import { reasonOf } from './files.ts';
 import { type Keys, loadKeys } from './keys.ts';
 import type { Operations } from './operations.ts';
 import type { Upstreams } from './pools/upstreams.ts';
-import { compareRecorded, type Difference, keepAgreed, type Recorded, recordOptions } from './recorded-options.ts';
-import type { Records } from './records.ts';
-import type { Reports } from './reports.ts';
+import {
+  compareRecorded,
+  keepAgreed,
+  type OptionDifference,
+  type RecordedOptions,
+  recordOptions,
+} from './recorded-options.ts';
+import type { ClusterRecords } from './records.ts';
+import type { MessageDispatcher } from './reports.ts';
 
 export interface ReloadParts
-  extends Pick<ClusterParts, 'options' | 'keys' | 'run' | 'readAgain' | 'onEvent' | 'places'> {
+  extends Pick<ClusterParts, 'options' | 'keys' | 'run' | 'readAgain' | 'onEvent' | 'environment'> {
   readonly operations: Operations;
-  readonly records: Records;
-  readonly reports: Reports;
+  readonly records: ClusterRecords;
+  readonly reports: MessageDispatcher;
   readonly upstreams: Upstreams;
 }
 
@@ -27,9 +33,9 @@ const fixed: ReadonlySet<string> = new Set(['adminHost', 'adminPort', 'balancers
 /** Takes a changed configuration into a cluster that runs. No connection is closed for it and no process killed. */
 export class Reload {
   readonly #parts: ReloadParts;
-  #running: Promise<readonly Difference[]> | null = null;
+  #running: Promise<readonly OptionDifference[]> | null = null;
   /** What the processes were started with, or told since: a changed app is known by its digest then. */
-  #recorded: Recorded;
+  #recorded: RecordedOptions;
 
   constructor(parts: ReloadParts) {
     this.#parts = parts;
@@ -40,7 +46,7 @@ export class Reload {
    * Reads the configuration again and gives what has changed. What only a new process can take begins a rolling restart; what
    * all must agree on stays (`takes: 'stop'`). Rejects, and nothing has changed, when the configuration cannot be used.
    */
-  run(isServing = true): Promise<readonly Difference[]> {
+  run(isServing = true): Promise<readonly OptionDifference[]> {
     if (!isServing) return Promise.reject(refuse('it starts or ends at the moment'));
     this.#running ??= this.#take().finally(() => {
       this.#running = null;
@@ -48,7 +54,7 @@ export class Reload {
     return this.#running;
   }
 
-  async #take(): Promise<readonly Difference[]> {
+  async #take(): Promise<readonly OptionDifference[]> {
     const { options, keys, run, readAgain, operations, records, reports, upstreams, onEvent } = this.#parts;
     if (readAgain === null) throw refuse('it has no configuration to read');
     const given = await readAgain();
@@ -59,7 +65,7 @@ export class Reload {
     const isSamePlace = givenKeys.keyId === keys.keyId;
     // Nobody would serve while it is started anew.
     const isAlone = operations.nodes === 1 && given.nodes === 1;
-    const differences = compareRecorded(before, recordOptions(given, givenKeys)).map((difference): Difference => {
+    const differences = compareRecorded(before, recordOptions(given, givenKeys)).map((difference): OptionDifference => {
       const takes = difference.option === 'secrets' && isSamePlace ? 'restart' : difference.takes;
       const isFixed = fixed.has(difference.option) || (takes === 'restart' && isAlone);
       return { ...difference, takes: isFixed ? 'stop' : takes };
@@ -86,24 +92,24 @@ export class Reload {
   }
 
   /** What has to be done to the nodes. The configuration is taken already: that it cannot be done now is no reason to refuse it. */
-  #begin(differences: readonly Difference[], nodes: number): void {
-    const { operations, places } = this.#parts;
-    const takes = (how: Difference['takes']) => differences.some((difference) => difference.takes === how);
+  #begin(differences: readonly OptionDifference[], nodes: number): void {
+    const { operations, environment } = this.#parts;
+    const takes = (how: OptionDifference['takes']) => differences.some((difference) => difference.takes === how);
     try {
       if (takes('scale')) operations.scale(nodes);
       if (takes('restart')) operations.restart(null);
     } catch (error) {
-      places.trouble(`of the new configuration: ${reasonOf(error)}`);
+      environment.warn(`of the new configuration: ${reasonOf(error)}`);
     }
   }
 
   /** Nobody may sign with a key before everybody verifies with it: the nodes are started anew twice. */
   #againWhenRestarted(): void {
-    const { operations, places } = this.#parts;
+    const { operations, environment } = this.#parts;
     const timer = setInterval(() => {
       if (operations.restarts.length > 0) return;
       clearInterval(timer);
-      this.run().catch((error: unknown) => places.trouble(`new secrets do not sign yet: ${reasonOf(error)}`));
+      this.run().catch((error: unknown) => environment.warn(`new secrets do not sign yet: ${reasonOf(error)}`));
     }, lookMs).unref();
   }
 }

@@ -1,19 +1,19 @@
 import { type FromSupervisor, Repository, unreachable } from '@limpet/core';
-import type { Answers } from './answers.ts';
+import type { QueryHandler } from './answers.ts';
 import { bodyOf } from './ask.ts';
 import type { Balancers } from './balancers.ts';
-import type { Control, ControlHooks, Hello, Peer, Report } from './control.ts';
+import type { ControlHooks, ControlMessage, ControlPeer, ControlServer, Hello } from './control.ts';
 import type { DeathReports } from './deaths.ts';
-import type { FigureBook } from './figures.ts';
+import type { ClusterMetrics } from './figures.ts';
 import { reasonOf } from './files.ts';
 import type { FullNodes } from './full-nodes.ts';
-import type { Health } from './health.ts';
+import type { HealthMonitor } from './health.ts';
 import type { Keys } from './keys.ts';
 import type { ClusterOptions } from './options.ts';
-import type { Places } from './places.ts';
+import type { ProcessEnvironment } from './places.ts';
 import { PinExchange } from './pools/pin-exchange.ts';
 import type { Upstreams } from './pools/upstreams.ts';
-import type { Port } from './port.ts';
+import type { PublicPort } from './port.ts';
 import type { Rebalancer } from './rebalancer.ts';
 import type { SessionPersistence } from './session-log/persistence.ts';
 import { TicketKeys } from './ticket-keys.ts';
@@ -21,41 +21,41 @@ import type { Versions } from './versions.ts';
 import type { ViewLoop } from './view-loop.ts';
 import type { Workers } from './workers.ts';
 
-export interface ReportsParts {
+export interface MessageDispatcherParts {
   readonly options: ClusterOptions;
   readonly keys: Keys;
-  readonly control: Control;
+  readonly control: ControlServer;
   readonly loop: ViewLoop;
   readonly workers: Workers;
   readonly balancers: Balancers;
-  readonly port: Port;
+  readonly port: PublicPort;
   readonly deaths: DeathReports;
-  readonly health: Health;
+  readonly health: HealthMonitor;
   readonly sessions: Pick<SessionPersistence, 'flush' | 'watch'>;
-  readonly answers: Answers;
-  readonly figures: FigureBook;
+  readonly queryHandler: QueryHandler;
+  readonly figures: ClusterMetrics;
   readonly upstreams: Upstreams;
   readonly versions: Pick<Versions, 'plan' | 'put'>;
   readonly rebalancer: Pick<Rebalancer, 'told'>;
   readonly fullNodes: Pick<FullNodes, 'note'>;
-  readonly places: Pick<Places, 'clockZeroMs' | 'logOf' | 'sessionLog' | 'trouble' | 'watch'>;
+  readonly environment: Pick<ProcessEnvironment, 'clockZeroMs' | 'logOf' | 'sessionLog' | 'warn' | 'watch'>;
 }
 
 /** Without a request for so long the processes are looked at less often, in milliseconds. */
 const calmFromMs = 5_000;
 
 /** Takes what workers, balancers and commands say, to where it belongs. */
-export class Reports implements ControlHooks {
-  readonly #parts: ReportsParts;
+export class MessageDispatcher implements ControlHooks {
+  readonly #parts: MessageDispatcherParts;
   readonly #tickets = new TicketKeys(performance.now());
   readonly #pins: PinExchange;
 
-  constructor(parts: ReportsParts) {
+  constructor(parts: MessageDispatcherParts) {
     this.#parts = parts;
     this.#pins = new PinExchange(parts.control);
   }
 
-  admit(hello: Hello, peer: Peer): boolean {
+  admit(hello: Hello, peer: ControlPeer): boolean {
     if (hello.role === 'command') return true;
     if (!this.#isOurs(hello)) {
       // Of this cluster, and of a life that nobody remembers: it must not stay.
@@ -82,7 +82,7 @@ export class Reports implements ControlHooks {
 
   refused({ role, name, incarnation }: Hello): void {
     const who = `${role} of ${name}.${incarnation}`;
-    this.#parts.places.trouble(`the ${who} was refused: it has other keys than this cluster`);
+    this.#parts.environment.warn(`the ${who} was refused: it has other keys than this cluster`);
   }
 
   /** The pid too: a forked child of the app that took over the variables is not the worker. */
@@ -99,14 +99,14 @@ export class Reports implements ControlHooks {
   }
 
   #welcome(role: Hello['role']): FromSupervisor {
-    const { options, keys, port, places, versions } = this.#parts;
+    const { options, keys, port, environment, versions } = this.#parts;
     const { cookieName, headerName, store, storeTrouble = 'fail', tls, http2, replayable } = options;
     const { trustProxy, proxyProtocol, healthPath, keepAliveMs, clientLimits, lane, pools = [], balancers } = options;
     const { deadlineMs, idleMs, absoluteMs, keyLifeMs, orphanMs, nodeStickiness } = options;
     const { rankKey, macKeys, proofKey } = keys;
     const times = { deadlineMs, idleMs, absoluteMs, keyLifeMs, orphanMs };
     const names = { cookieName, headerName, secureCookie: 'auto' as const };
-    const door = options.drillDoor === null ? {} : { drillDoor: options.drillDoor };
+    const endpoint = options.drillEndpoint === null ? {} : { drillEndpoint: options.drillEndpoint };
     const redirect = port.redirectUrl === null ? {} : { redirect: { to: port.number } };
     const front = {
       trustProxy,
@@ -124,10 +124,10 @@ export class Reports implements ControlHooks {
       versions: versions.plan,
       findsBusy: options.rebalance,
     };
-    const accessLog = options.accessLog && { ...options.accessLog, file: places.logOf('access') };
-    const rest = { replayable, sessionLimits: options.sessionLimits, ...door };
+    const accessLog = options.accessLog && { ...options.accessLog, file: environment.logOf('access') };
+    const rest = { replayable, sessionLimits: options.sessionLimits, ...endpoint };
     const { waitReady = false } = options.app ?? {};
-    const folder = places.sessionLog?.logs ?? null;
+    const folder = environment.sessionLog?.logs ?? null;
     const log = folder === null ? {} : { sessionLog: { folder, syncMs: options.sessionSyncMs ?? 0 } };
     const turn = role === 'app' ? { awaitsRun: true, ...log } : {};
     const tickets = role === 'balancer' && tls.length > 0 ? { ticketKey: this.#tickets.key } : {};
@@ -144,12 +144,12 @@ export class Reports implements ControlHooks {
       ...rest,
       ...tickets,
       ...turn,
-      clockZeroMs: places.clockZeroMs,
+      clockZeroMs: environment.clockZeroMs,
       ...{ waitReady, hasNodes: options.app !== null, logLevel: options.logLevel, accessLog },
     };
   }
 
-  message(peer: Peer, message: Report): void {
+  message(peer: ControlPeer, message: ControlMessage): void {
     switch (peer.role) {
       case 'app':
         this.#fromWorker(peer, message);
@@ -169,9 +169,9 @@ export class Reports implements ControlHooks {
   }
 
   /** The end of a link is a reason to look, not a death (P7). */
-  gone(peer: Peer): void {
+  gone(peer: ControlPeer): void {
     const { role, name, incarnation } = peer;
-    this.#parts.answers.survey.gone(peer);
+    this.#parts.queryHandler.workerQuery.gone(peer);
     this.#parts.sessions.flush.gone(peer);
     if (role === 'app' || role === 'balancer') this.#parts.figures.ended(name);
     if (role === 'balancer') this.#parts.upstreams.ended(name);
@@ -179,7 +179,7 @@ export class Reports implements ControlHooks {
     this.#parts.balancers.slotOf(name, incarnation)?.running?.look();
   }
 
-  #fromWorker(peer: Peer, message: Report): void {
+  #fromWorker(peer: ControlPeer, message: ControlMessage): void {
     const { workers, loop, deaths, health, sessions, figures } = this.#parts;
     const found = workers.lifeOf(peer.name, peer.incarnation);
     if (found === null) return;
@@ -207,7 +207,7 @@ export class Reports implements ControlHooks {
       }
       case 'heaviest':
       case 'found':
-        this.#parts.answers.survey.answered(message);
+        this.#parts.queryHandler.workerQuery.answered(message);
         return;
       case 'flushed':
         sessions.flush.flushed(peer, message);
@@ -220,8 +220,8 @@ export class Reports implements ControlHooks {
     }
   }
 
-  #fromBalancer(peer: Peer, message: Report): void {
-    const { workers, balancers, deaths, figures, places } = this.#parts;
+  #fromBalancer(peer: ControlPeer, message: ControlMessage): void {
+    const { workers, balancers, deaths, figures, environment } = this.#parts;
     const slot = balancers.slotOf(peer.name, peer.incarnation);
     if (slot === null) return;
     switch (message.kind) {
@@ -235,7 +235,7 @@ export class Reports implements ControlHooks {
       case 'traffic':
         figures.balancer(peer.name, peer.incarnation, message.use, message.nodes);
         this.#parts.rebalancer.told(peer.name, message.users);
-        places.watch.isCalm = figures.calmMs > calmFromMs;
+        environment.watch.isCalm = figures.calmMs > calmFromMs;
         return;
       case 'pins':
         this.#pins.take(peer, message.pins);
@@ -264,11 +264,11 @@ export class Reports implements ControlHooks {
   }
 
   /** The node or version may have gone while the link was followed: then his sessions stay, and he is told so. */
-  #put({ family, to }: Report & { readonly kind: 'put' }): void {
+  #put({ family, to }: ControlMessage & { readonly kind: 'put' }): void {
     try {
       this.#parts.versions.put(family, to);
     } catch (error) {
-      this.#parts.places.trouble(`a link was followed in vain: ${reasonOf(error)}`);
+      this.#parts.environment.warn(`a link was followed in vain: ${reasonOf(error)}`);
     }
   }
 
@@ -279,9 +279,12 @@ export class Reports implements ControlHooks {
     if (key !== null) for (const balancer of control.of('balancer')) balancer.send({ kind: 'ticket-key', key });
   }
 
-  async #answer(peer: Peer, { sequence, question, body }: Report & { readonly kind: 'ask' }): Promise<void> {
+  async #answer(
+    peer: ControlPeer,
+    { sequence, question, body }: ControlMessage & { readonly kind: 'ask' },
+  ): Promise<void> {
     try {
-      peer.send({ kind: 'answer', sequence, ok: true, body: await this.#parts.answers.ask(question, body) });
+      peer.send({ kind: 'answer', sequence, ok: true, body: await this.#parts.queryHandler.ask(question, body) });
     } catch (error) {
       peer.send({ kind: 'answer', sequence, ok: false, body: bodyOf(error) });
     }

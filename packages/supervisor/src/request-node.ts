@@ -13,7 +13,7 @@ import { askCluster } from './ask.ts';
 import { readClusterFile, runDirectoryAt } from './run-directory.ts';
 import type { Status } from './status.ts';
 import { unknownNode } from './unknown-node.ts';
-import type { WhyAnswer } from './why.ts';
+import type { WhyResult } from './why.ts';
 
 export interface NodeRequest {
   readonly node: string;
@@ -24,7 +24,7 @@ export interface NodeRequest {
   readonly body: Buffer | null;
 }
 
-export interface NodeAnswer {
+export interface NodeResponse {
   /** Its headers are those of the app: what balancer and worker tell each other is taken out. */
   readonly headers: readonly (readonly [string, string])[];
   readonly message: IncomingMessage;
@@ -36,7 +36,7 @@ export interface NodeAnswer {
  * nobody gets a way to the app that they did not have. A session that lives at another node is refused, since an answer
  * from here would not know it. Rejects with the errors of `askCluster`, LIMPET_UNKNOWN_NODE, LIMPET_NODE_DOWN, LIMPET_BAD_COMMAND.
  */
-export async function requestNode(runDir: string, asked: NodeRequest): Promise<NodeAnswer> {
+export async function requestNode(runDir: string, asked: NodeRequest): Promise<NodeResponse> {
   const status = (await askCluster(runDir, 'status', null)) as Status;
   const sockets = readClusterFile(runDirectoryAt(runDir))?.sockets;
   const found = status.nodes.find(({ id }) => id === asked.node);
@@ -84,7 +84,7 @@ export async function requestNode(runDir: string, asked: NodeRequest): Promise<N
 async function findOwnSession(runDir: string, { node, headers }: NodeRequest): Promise<string | null> {
   const cookies = headers.filter(([name]) => name.toLowerCase() === 'cookie').map(([, value]) => value);
   if (cookies.length === 0) return null;
-  const asking = askCluster(runDir, 'why', { id: cookies.join('; '), whole: true }) as Promise<WhyAnswer>;
+  const asking = askCluster(runDir, 'why', { id: cookies.join('; '), whole: true }) as Promise<WhyResult>;
   const answer = await asking.catch((error: unknown) => {
     // Cookies without a session of this cluster are the app's own business.
     if (error instanceof LimpetError && error.code === 'LIMPET_BAD_COMMAND') return null;
@@ -99,7 +99,7 @@ async function findOwnSession(runDir: string, { node, headers }: NodeRequest): P
 function send(
   path: string,
   { method, path: target, body }: NodeRequest,
-  lines: NodeAnswer['headers'],
+  lines: NodeResponse['headers'],
 ): Promise<IncomingMessage> {
   return new Promise((resolve, reject) => {
     const outgoing = request({ socketPath: path, method, path: target, headers: lines.flat(), agent: false }, resolve);

@@ -1,8 +1,8 @@
-import { lots, nodeIdAt } from '@limpet/core';
+import { nodeIdAt, shiftBuckets } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
 import { type AppVersion, freeNodes } from './app-version.ts';
-import { decideRollout, homingOf, nextArm, type RolloutFacts } from './rollout.ts';
-import { plainWishes, type Rollout } from './wishes.ts';
+import { decideRollout, nextArm, placementRulesOf, type RolloutFacts } from './rollout.ts';
+import { initialDesiredState, type Rollout } from './wishes.ts';
 
 const under = (part: number, sinceMs: number | null = 1_000): Rollout => ({
   ...{ from: 'v1', to: 'v2', overMs: 20_000, sinceMs, part },
@@ -44,10 +44,18 @@ describe('rollout', () => {
 });
 
 test('homing: a rollout shifts the sessions of one arm by as much as has gone', () => {
-  const [main] = plainWishes(2, null).versions;
-  const wishes = { ...plainWishes(2, null), versions: [main, version('v2', 5)] as const, weights: { n1: 2 } };
-  expect(homingOf(wishes, [])).toEqual({ main: 0, shift: null, weights: { n1: 2 }, exceptions: [] });
-  expect(homingOf({ ...wishes, rollout: under(0.25) }, []).shift).toEqual({ from: 0, to: 5, below: lots / 4 });
+  const [main] = initialDesiredState(2, null).versions;
+  const desiredState = {
+    ...initialDesiredState(2, null),
+    versions: [main, version('v2', 5)] as const,
+    weights: { n1: 2 },
+  };
+  expect(placementRulesOf(desiredState, [])).toEqual({ main: 0, shift: null, weights: { n1: 2 }, exceptions: [] });
+  expect(placementRulesOf({ ...desiredState, rollout: under(0.25) }, []).shift).toEqual({
+    from: 0,
+    to: 5,
+    below: shiftBuckets / 4,
+  });
 });
 
 test('arms are given in turn, and never one that a version has', () => {

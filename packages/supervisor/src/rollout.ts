@@ -1,6 +1,6 @@
-import { type Exception, type Homing, lots } from '@limpet/core';
+import { type PlacementOverride, type PlacementRules, shiftBuckets } from '@limpet/core';
 import type { AppVersion } from './app-version.ts';
-import type { Rollout, Wishes } from './wishes.ts';
+import type { DesiredState, Rollout } from './wishes.ts';
 
 /** Users move in so many groups, one after the other: each is a view of its own, and must not be a crowd. */
 const groups = 20;
@@ -43,12 +43,15 @@ export function decideRollout(rollout: Rollout, hasNodes: boolean, facts: Rollou
 }
 
 /** How sessions live while this is wished (P22, P23). */
-export function homingOf({ versions, rollout, weights }: Wishes, exceptions: readonly Exception[]): Homing {
+export function placementRulesOf(
+  { versions, rollout, weights }: DesiredState,
+  exceptions: readonly PlacementOverride[],
+): PlacementRules {
   const armOf = (wanted: string): number => versions.find(({ name }) => name === wanted)?.arm ?? versions[0].arm;
   const shift = rollout && {
     from: armOf(rollout.from),
     to: armOf(rollout.to),
-    below: Math.round(rollout.part * lots),
+    below: Math.round(rollout.part * shiftBuckets),
   };
   return { main: versions[0].arm, shift, weights, exceptions };
 }

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
-import type { Places } from './places.ts';
+import type { ProcessEnvironment } from './places.ts';
 import { runDirectoryAt } from './run-directory.ts';
 import { RunDirectoryGuard } from './run-directory-guard.ts';
 
@@ -14,8 +14,8 @@ test('run directory: it is replaced by something that cannot be opened: told onc
   writeFileSync(run.keys, 'keys');
   const told: string[] = [];
   const renew = vi.fn(async () => {});
-  const places = { run, sockets, follower: { renew() {} }, trouble: (why: string) => told.push(why) };
-  const guard = new RunDirectoryGuard(places as unknown as Places, { renew, of: () => [] });
+  const environment = { run, sockets, follower: { renew() {} }, warn: (why: string) => told.push(why) };
+  const guard = new RunDirectoryGuard(environment as unknown as ProcessEnvironment, { renew, of: () => [] });
   rmSync(run.path, { recursive: true });
   symlinkSync(run.path, run.path);
   await vi.waitUntil(() => told.length > 0);

@@ -1,15 +1,15 @@
 import { existsSync, mkdirSync, readFileSync, statSync } from 'node:fs';
 import { every, socketPath } from '@limpet/transport';
-import type { Control } from './control.ts';
+import type { ControlServer } from './control.ts';
 import { reasonOf, replaceFile } from './files.ts';
 import { type Lock, lockRunDirectory } from './lock.ts';
-import type { Places } from './places.ts';
+import type { ProcessEnvironment } from './places.ts';
 import { openRunDirectory } from './run-directory.ts';
 
 /** A command that comes right after the deletion is to find the cluster. */
 const lookMs = 100;
 
-interface Copy {
+interface FileBackup {
   readonly changed: string;
   readonly text: string;
 }
@@ -19,10 +19,10 @@ interface Copy {
  * keys, token and records from memory. Without them no command finds the cluster and no node comes back.
  */
 export class RunDirectoryGuard {
-  readonly #places: Places;
-  readonly #control: Pick<Control, 'renew' | 'of'>;
+  readonly #environment: ProcessEnvironment;
+  readonly #control: Pick<ControlServer, 'renew' | 'of'>;
   readonly #files: readonly string[];
-  readonly #copies = new Map<string, Copy>();
+  readonly #copies = new Map<string, FileBackup>();
   readonly #stopLooks: () => void;
   #isBusy = false;
   #isClosed = false;
@@ -32,13 +32,13 @@ export class RunDirectoryGuard {
   #lock: Lock | null = null;
   #folder: number | null;
 
-  constructor(places: Places, control: Pick<Control, 'renew' | 'of'>) {
-    this.#places = places;
+  constructor(environment: ProcessEnvironment, control: Pick<ControlServer, 'renew' | 'of'>) {
+    this.#environment = environment;
     this.#control = control;
-    const { keys, adminToken, views, wishes, drains, options, processes, sessionLog, cluster } = places.run;
+    const { keys, adminToken, views, desiredState, drains, options, processes, sessionLog, cluster } = environment.run;
     // The last one tells commands that the cluster is there.
-    this.#files = [keys, adminToken, views, wishes, drains, options, processes, sessionLog, cluster];
-    this.#folder = inodeOf(places.run.path);
+    this.#files = [keys, adminToken, views, desiredState, drains, options, processes, sessionLog, cluster];
+    this.#folder = inodeOf(environment.run.path);
     this.#stopLooks = every(lookMs, () => this.#look());
   }
 
@@ -74,10 +74,10 @@ export class RunDirectoryGuard {
   }
 
   #renewLog(): void {
-    const { sessionLog, trouble } = this.#places;
+    const { sessionLog, warn } = this.#environment;
     try {
       if (sessionLog === null || !sessionLog.renew()) return;
-      trouble(
+      warn(
         `the session log ${sessionLog.path} was deleted, and the nodes write it again; exclude it from cleanups (systemd: RemoveIPC=no), or choose another place with --session-log <dir>`,
       );
     } catch (error) {
@@ -104,13 +104,13 @@ export class RunDirectoryGuard {
 
   /** Only the admin token may be missing: operators delete it to get a new one with the next start. */
   #isWhole(): boolean {
-    const { run, sockets } = this.#places;
+    const { run, sockets } = this.#environment;
     const known = [run.keys, run.sessionLog, run.cluster].filter((path) => this.#copies.has(path));
     return [socketPath(sockets, 'control'), run.logs, ...known].every((path) => existsSync(path));
   }
 
   async #renew(): Promise<void> {
-    const { run, sockets, follower } = this.#places;
+    const { run, sockets, follower } = this.#environment;
     openRunDirectory(run.path);
     await this.#takeLock();
     if (this.#isClosed) return;
@@ -128,10 +128,10 @@ export class RunDirectoryGuard {
 
   /** Another cluster may have been started in the new folder: that one has it. */
   async #takeLock(): Promise<void> {
-    const { path } = this.#places.run;
+    const { path } = this.#environment.run;
     const folder = inodeOf(path);
     if (folder === this.#folder) return;
-    const lock = await lockRunDirectory(this.#places.run);
+    const lock = await lockRunDirectory(this.#environment.run);
     if (lock === null) throw new Error('another cluster was started there');
     await this.#lock?.release();
     this.#lock = lock;
@@ -139,7 +139,7 @@ export class RunDirectoryGuard {
   }
 
   #tell(what: string): void {
-    this.#places.trouble(`the run directory ${this.#places.run.path} ${what}`);
+    this.#environment.warn(`the run directory ${this.#environment.run.path} ${what}`);
   }
 }
 

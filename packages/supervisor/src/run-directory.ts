@@ -36,7 +36,7 @@ export interface RunDirectory {
   /** What the running processes were started with. */
   readonly options: string;
   /** What the operator wants of the nodes. */
-  readonly wishes: string;
+  readonly desiredState: string;
   /** What the operator wants of foreign upstreams. */
   readonly drains: string;
   /** Who has what stands in it may change things over the admin port. */
@@ -75,7 +75,7 @@ export function runDirectoryAt(path: string): RunDirectory {
     saved: at('sessions'),
     sessionLog: at('session-log.json'),
     options: at('options.json'),
-    wishes: at('wishes.json'),
+    desiredState: at('wishes.json'),
     drains: at('drains.json'),
     adminToken: at('admin-token'),
   };
@@ -214,7 +214,7 @@ export function readClusterFile(run: RunDirectory): ClusterFile | null {
 }
 
 /** Throws LIMPET_OTHER_VERSION when what runs there is of a release that this one could misunderstand. */
-export function assertUnderstood(run: RunDirectory, written = readClusterFile(run)?.release): void {
+export function assertCompatible(run: RunDirectory, written = readClusterFile(run)?.release): void {
   const running = findOtherRelease(written);
   if (running !== null) throw new LimpetError('LIMPET_OTHER_VERSION', { dir: run.path, running, own: release.version });
 }

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LimpetError, shortHash } from '@limpet/core';
 import type { FollowedSession } from './api/types.ts';
-import type { Answered, Survey } from './survey.ts';
+import type { WorkerQuery, WorkerQueryResult } from './survey.ts';
 
 /** Sessions that were found: whoever follows one asks again and again. */
 const knownMax = 100;
@@ -13,12 +13,12 @@ type Found = FollowedSession & { readonly id: string };
 
 /** Finds where a session is now. */
 export class SessionFinder {
-  readonly #survey: Survey;
+  readonly #workerQuery: WorkerQuery;
   /** Ids by short hash, the one found last at the end. */
   readonly #known = new Map<string, string>();
 
-  constructor(survey: Survey) {
-    this.#survey = survey;
+  constructor(workerQuery: WorkerQuery) {
+    this.#workerQuery = workerQuery;
   }
 
   /** `name`: its id or short hash. Rejects with LIMPET_NO_SUCH_SESSION. */
@@ -41,7 +41,7 @@ export class SessionFinder {
 
   /** Who has it is not kept waiting for those that have not. */
   async #ask(name: string): Promise<Found | null> {
-    const asked = this.#survey.ask((sequence) => ({ kind: 'find', sequence, name }));
+    const asked = this.#workerQuery.ask((sequence) => ({ kind: 'find', sequence, name }));
     return Promise.any(asked.map(foundIn)).catch(() => null);
   }
 
@@ -54,7 +54,7 @@ export class SessionFinder {
 }
 
 /** Rejects when it is not there. */
-async function foundIn(asked: Promise<Answered>): Promise<Found> {
+async function foundIn(asked: Promise<WorkerQueryResult>): Promise<Found> {
   const { node, answer } = await asked;
   const session = answer?.kind === 'found' ? answer.session : null;
   if (session === null) throw new Error(`it is not at ${node}`);

@@ -1,13 +1,13 @@
-import type { Clock, NodeId, ViewNumber } from '@limpet/core';
+import type { NodeId, SilenceCause, ViewNumber } from '@limpet/core';
 import type { AppVersion } from './app-version.ts';
-import type { Running } from './launch.ts';
+import type { RunningChild } from './launch.ts';
 import type { OutputFile } from './output.ts';
 import type { Reason } from './reason.ts';
 import type { HeldOutput } from './start-output.ts';
 import type { WorkerStats } from './stats.ts';
 
 /** A node's place in the supervisor: what is known of it over all its incarnations, and of the present one. */
-export interface Slot {
+export interface NodeSlot {
   readonly id: NodeId;
   /** What it runs; which nodes besides stands in the wishes. */
   readonly version: Pick<AppVersion, 'name' | 'arm'>;
@@ -25,13 +25,13 @@ export interface Slot {
   /** False while it waits for others to have started. */
   hasTurn: boolean;
   /** The present incarnation, null while none runs. */
-  life: Life | null;
+  life: WorkerProcess | null;
 }
 
 /** One incarnation. */
-export interface Life {
+export interface WorkerProcess {
   readonly incarnation: number;
-  readonly running: Running;
+  readonly running: RunningChild;
   readonly held: HeldOutput;
   readonly timer: NodeJS.Timeout;
   isConnected: boolean;
@@ -55,12 +55,12 @@ export interface Life {
   /** The newest view in which it has taken over all its sessions. */
   done: ViewNumber | null;
   /** Why the supervisor killed it of its own accord, null when it did not (P8). */
-  hung: { readonly clock: Clock; readonly why: string } | null;
+  hung: { readonly clock: SilenceCause; readonly why: string } | null;
   /** The last signal the supervisor sent it on somebody's wish. */
   signal: { readonly name: NodeJS.Signals; readonly at: number } | null;
 }
 
-export const newSlot = (id: NodeId, version: Slot['version'], output: OutputFile): Slot => ({
+export const newSlot = (id: NodeId, version: NodeSlot['version'], output: OutputFile): NodeSlot => ({
   id,
   version,
   output,

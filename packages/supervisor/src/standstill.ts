@@ -2,7 +2,7 @@ import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 
 /** Says for how long something has not got on. */
-export class Standstill {
+export class StallTimer {
   readonly #sign: () => number;
   #last: number;
   #sinceMs = performance.now();

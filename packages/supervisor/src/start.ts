@@ -1,25 +1,25 @@
 import { existsSync } from 'node:fs';
 import { LimpetError, planClientConnections } from '@limpet/core';
 import { Certificates, clockZeroNow, readOpenFilesMax, trustOf } from '@limpet/transport';
-import { Timeline } from './api/timeline.ts';
+import { TimelineRecorder } from './api/timeline.ts';
 import type { Cluster } from './cluster.ts';
 import type { ClusterParts } from './cluster-parts.ts';
 import { ClusterRun } from './cluster-run.ts';
-import { Control } from './control.ts';
+import { ControlServer } from './control.ts';
 import type { ClusterEvent } from './events.ts';
 import { reasonOf } from './files.ts';
 import { loadKeys } from './keys.ts';
-import { type Left, readLeft } from './left-processes.ts';
+import { findOrphans, type OrphanedCluster } from './left-processes.ts';
 import { bindPorts } from './listener.ts';
 import { lockRunDirectory } from './lock.ts';
 import { type ClusterOptions, hasSessionLog } from './options.ts';
-import { Places } from './places.ts';
-import { Port } from './port.ts';
+import { ProcessEnvironment } from './places.ts';
+import { PublicPort } from './port.ts';
 import { startTimeOf } from './proc.ts';
 import { namesOf } from './process-table.ts';
 import { compareOptions, recordOptions } from './recorded-options.ts';
 import {
-  assertUnderstood,
+  assertCompatible,
   openRunDirectory,
   openSocketsFolder,
   type RunDirectory,
@@ -28,8 +28,8 @@ import {
 import { CurrentLog } from './session-log/current-log.ts';
 import { type LoadParts, loadSessions } from './session-log/load.ts';
 import { readCurrent, readLogFolder, startsWithLogs } from './session-log/log-folder.ts';
-import { Views } from './views.ts';
-import { plainWishes, readWishes, WishBook } from './wishes.ts';
+import { ViewHistory } from './views.ts';
+import { DesiredStateFile, initialDesiredState, readDesiredState } from './wishes.ts';
 
 /**
  * Starts a cluster and resolves when it serves requests, or when it was stopped before that. Rejects with a LimpetError, leaving nothing behind, when the
@@ -54,7 +54,7 @@ export async function startCluster(
   readAgain: ClusterParts['readAgain'] = null,
 ): Promise<Cluster> {
   const startedAt = performance.now();
-  const timeline = new Timeline(Date.now());
+  const timeline = new TimelineRecorder(Date.now());
   const tell = (event: ClusterEvent): void => {
     timeline.event(event);
     onEvent(event);
@@ -62,20 +62,20 @@ export async function startCluster(
   const run = openRunDirectory(options.runDir);
   const lock = await lockRunDirectory(run);
   if (lock === null) {
-    assertUnderstood(run);
+    assertCompatible(run);
     throw new LimpetError('LIMPET_RUN_DIRECTORY_IN_USE', {
       dir: run.path,
       pid: readClusterFile(run)?.pid ?? 'unknown',
     });
   }
   try {
-    const trouble = (message: string) => tell({ kind: 'warning', message });
-    warnOfFewFiles(options, trouble);
-    const left = readLeft(run);
+    const warn = (message: string) => tell({ kind: 'warning', message });
+    warnOfFewFiles(options, warn);
+    const left = findOrphans(run);
     const prepared =
       left.living.length === 0
-        ? await prepareNew(options, run, left, { trouble, emit: tell, signal })
-        : prepareAdoption(options, run, left, trouble);
+        ? await prepareNew(options, run, left, { warn, emit: tell, signal })
+        : prepareAdoption(options, run, left, warn);
     const cluster = new ClusterRun({ ...prepared, run, lock, startedAt, timeline, onEvent: tell, readAgain });
     await cluster.start(signal);
     return cluster;
@@ -86,27 +86,27 @@ export async function startCluster(
 }
 
 /** Balancers have the same limit as this process, and take no more connections than fit it. */
-function warnOfFewFiles({ clientLimits: { connections } }: ClusterOptions, trouble: Trouble): void {
+function warnOfFewFiles({ clientLimits: { connections } }: ClusterOptions, warn: WarningHandler): void {
   const filesMax = readOpenFilesMax();
   const taken = planClientConnections(connections, filesMax);
   if (taken === connections) return;
-  trouble(
+  warn(
     `each balancer takes ${taken} connections of clients, not ${connections} (--connections): a process may open ${filesMax} files here, and up to half of them are for connections to nodes and upstreams. Raise the limit (ulimit -n ${2 * connections}; LimitNOFILE= of a systemd unit), or set --connections ${taken}`,
   );
 }
 
 type Prepared = Omit<ClusterParts, 'run' | 'lock' | 'startedAt' | 'timeline' | 'onEvent' | 'readAgain'>;
-type Trouble = (message: string) => void;
+type WarningHandler = (message: string) => void;
 
 async function prepareNew(
   options: ClusterOptions,
   run: RunDirectory,
-  left: Left,
-  { trouble, ...rest }: Pick<LoadParts, 'emit' | 'signal'> & { readonly trouble: Trouble },
+  left: OrphanedCluster,
+  { warn, ...rest }: Pick<LoadParts, 'emit' | 'signal'> & { readonly warn: WarningHandler },
 ): Promise<Prepared> {
   const keys = loadKeys(options.secretFile, run.keys);
   checkTls(options);
-  const views = openViews(run, trouble);
+  const views = openViews(run, warn);
   const listeners = await bindPorts(options.host, { clients: options.port, redirect: options.redirectPort });
   let sessionLog: CurrentLog | null = null;
   try {
@@ -116,13 +116,17 @@ async function prepareNew(
     views.forget();
     const sockets = openSocketsFolder(run);
     const clockZeroMs = sessionLog?.clockZeroMs ?? clockZeroNow();
-    const places = new Places({ options, run, sessionLog, sockets, clockZeroMs, left, trouble });
-    const control = new Control(keys.proofKey);
-    const port = new Port(places, control, listeners, listeners.ports);
+    const environment = new ProcessEnvironment({ options, run, sessionLog, sockets, clockZeroMs, left, warn });
+    const control = new ControlServer(keys.proofKey);
+    const port = new PublicPort(environment, control, listeners, listeners.ports);
     const adoption = null;
     const recorded = recordOptions(options, keys);
-    const wishes = new WishBook(run.wishes, plainWishes(options.nodes, readWishes(run.wishes)), trouble);
-    return { options, keys, views, term, places, control, port, adoption, recorded, wishes };
+    const desiredState = new DesiredStateFile(
+      run.desiredState,
+      initialDesiredState(options.nodes, readDesiredState(run.desiredState)),
+      warn,
+    );
+    return { options, keys, views, term, environment, control, port, adoption, recorded, desiredState };
   } catch (error) {
     listeners.close();
     await sessionLog?.save(0);
@@ -130,9 +134,14 @@ async function prepareNew(
   }
 }
 
-function prepareAdoption(given: ClusterOptions, run: RunDirectory, left: Left, trouble: Trouble): Prepared {
+function prepareAdoption(
+  given: ClusterOptions,
+  run: RunDirectory,
+  left: OrphanedCluster,
+  warn: WarningHandler,
+): Prepared {
   const dir = run.path;
-  assertUnderstood(run, left.release);
+  assertCompatible(run, left.release);
   // Without /proc nobody can tell whether a process that is not a child has died (P7).
   if (startTimeOf(process.pid) === null || left.sockets === null) {
     throw new LimpetError('LIMPET_ORPHANS', { dir, names: namesOf(left.living) });
@@ -143,10 +152,14 @@ function prepareAdoption(given: ClusterOptions, run: RunDirectory, left: Left, t
   const { options: running, keys, differences, recorded } = compareOptions(run.options, dir, given, loaded);
   checkTls(running);
   if ((running.app === null) !== (running.nodes === 0)) throw new LimpetError('LIMPET_OTHER_KIND', { dir });
-  const wishes = new WishBook(run.wishes, readWishes(run.wishes) ?? plainWishes(running.nodes, null), trouble);
+  const desiredState = new DesiredStateFile(
+    run.desiredState,
+    readDesiredState(run.desiredState) ?? initialDesiredState(running.nodes, null),
+    warn,
+  );
   // The last `limpet scale` holds, not what the cluster was started with.
-  const options = { ...running, nodes: wishes.now.versions[0].nodes.length };
-  const views = openViews(run, trouble);
+  const options = { ...running, nodes: desiredState.now.versions[0].nodes.length };
+  const views = openViews(run, warn);
   const term = takeTerm(run, views, 0);
   const former = readClusterFile(run);
   const path = left.sessionLog ?? readCurrent(run);
@@ -157,23 +170,23 @@ function prepareAdoption(given: ClusterOptions, run: RunDirectory, left: Left, t
   const sessionLog =
     path === null ? null : new CurrentLog({ path, run, options, clockZeroMs, loaded: folder?.loaded ?? [] });
   const starts = path === null ? left.starts : startsWithLogs(path, left.starts);
-  const places = new Places({
+  const environment = new ProcessEnvironment({
     options,
     run,
     sessionLog,
     sockets: left.sockets,
     clockZeroMs,
     left: { ...left, starts },
-    trouble,
+    warn,
   });
-  const control = new Control(keys.proofKey);
+  const control = new ControlServer(keys.proofKey);
   const { url, redirectUrl } = former ?? { url: null, redirectUrl: null };
-  const port = new Port(places, control, null, {
+  const port = new PublicPort(environment, control, null, {
     clients: portOf(url) ?? options.port,
     redirect: portOf(redirectUrl) ?? options.redirectPort,
   });
   const adoption = { left, differences };
-  return { options, keys, views, term, places, control, port, adoption, recorded, wishes };
+  return { options, keys, views, term, environment, control, port, adoption, recorded, desiredState };
 }
 
 /** The balancers read the files themselves; a start with a wrong one ends here, with the reason. Throws LIMPET_TLS. */
@@ -188,14 +201,14 @@ function portOf(url: string | null): number | null {
   return Number(port || (protocol === 'https:' ? 443 : 80));
 }
 
-function openViews(run: RunDirectory, trouble: Trouble): Views {
-  const views = new Views(run.views);
-  if (views.damage !== null) trouble(`${run.views} cannot be used and is set aside: ${views.damage}`);
+function openViews(run: RunDirectory, warn: WarningHandler): ViewHistory {
+  const views = new ViewHistory(run.views);
+  if (views.damage !== null) warn(`${run.views} cannot be used and is set aside: ${views.damage}`);
   return views;
 }
 
 /** A term of this supervisor's own, on disk. */
-function takeTerm(run: RunDirectory, views: Views, above: number): number {
+function takeTerm(run: RunDirectory, views: ViewHistory, above: number): number {
   try {
     return views.takeTerm(above, Date.now());
   } catch (error) {

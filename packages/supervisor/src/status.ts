@@ -2,7 +2,7 @@ import {
   type Lane,
   type NodeId,
   Repository,
-  type RepositoryTally,
+  type RepositoryCounters,
   recordBytes,
   type View,
   type ViewNumber,
@@ -11,20 +11,20 @@ import type { BalancerSlot } from './balancers.ts';
 import type { DeathReports } from './deaths.ts';
 import type { DeathReport } from './events.ts';
 import type { FullNodes } from './full-nodes.ts';
-import type { Health } from './health.ts';
-import type { Losses } from './losses.ts';
+import type { HealthMonitor } from './health.ts';
+import type { FailoverHandler } from './losses.ts';
 import type { TrafficFigures } from './node-traffic.ts';
 import type { Operations } from './operations.ts';
 import type { ClusterOptions } from './options.ts';
 import type { PoolStatus } from './pools/pool-status.ts';
 import type { Upstreams } from './pools/upstreams.ts';
-import type { MoveProgress, Progress } from './progress.ts';
+import type { MoveProgress, MoveTracker } from './progress.ts';
 import { type Audience, openReport } from './reason.ts';
 import type { RunDirectory } from './run-directory.ts';
 import type { LogWatch, SessionLogStatus } from './session-log/log-watch.ts';
-import type { Slot } from './slot.ts';
+import type { NodeSlot } from './slot.ts';
 import { noStats } from './stats.ts';
-import type { VersionBook, VersionFigures } from './version-book.ts';
+import type { VersionFigures, VersionTotals } from './version-book.ts';
 import type { Versions } from './versions.ts';
 import type { ViewLoop } from './view-loop.ts';
 
@@ -64,7 +64,7 @@ export interface Status {
   /** Sessions that users came back for and nobody held: lost ones, and others that had ended long before. */
   readonly unheld: number;
   /** What nodes have met at the repository of sessions since this supervisor began; null: there is none. */
-  readonly repository: RepositoryTally | null;
+  readonly repository: RepositoryCounters | null;
   /** Null: the store has none. */
   readonly sessionLog: SessionLogStatus | null;
   /** `buddy`, `memory` or the URL of a repository, without its secrets. */
@@ -152,20 +152,20 @@ export interface StatusParts {
   readonly startedAt: number;
   readonly url: string;
   readonly admin: AdminShown | null;
-  readonly workers: { readonly slots: readonly Slot[] };
+  readonly workers: { readonly slots: readonly NodeSlot[] };
   readonly balancers: { readonly slots: readonly BalancerSlot[] };
   readonly loop: Pick<ViewLoop, 'view' | 'settled'>;
-  readonly health: Pick<Health, 'suspicionOf'>;
+  readonly health: Pick<HealthMonitor, 'suspicionOf'>;
   readonly operations: Pick<Operations, 'modeOf' | 'restarts'>;
   readonly upstreams: Pick<Upstreams, 'status'>;
   readonly versions: Pick<Versions, 'all' | 'rollout' | 'exceptions' | 'lastRecall'>;
-  readonly book: Pick<VersionBook, 'of'>;
+  readonly totals: Pick<VersionTotals, 'of'>;
   readonly fullNodes: Pick<FullNodes, 'whyOf'>;
-  readonly progress: Pick<Progress, 'get'>;
+  readonly progress: Pick<MoveTracker, 'get'>;
   readonly log: Pick<LogWatch, 'status'> | null;
   readonly deaths: Pick<DeathReports, 'last'>;
-  readonly losses: Pick<Losses, 'total' | 'unheld'>;
-  readonly figures: TrafficFigures & { readonly repository: RepositoryTally };
+  readonly failoverHandler: Pick<FailoverHandler, 'total' | 'unheld'>;
+  readonly figures: TrafficFigures & { readonly repository: RepositoryCounters };
 }
 
 /** What the admin port knows of itself and the load. */
@@ -175,7 +175,7 @@ interface AdminShown {
 }
 
 export function describeCluster(parts: StatusParts, audience: Audience): Status {
-  const { options, loop, admin, operations, losses } = parts;
+  const { options, loop, admin, operations, failoverHandler } = parts;
   const { view, settled } = loop;
   const nodes = parts.workers.slots.map((slot) => describeNode(slot, view, parts, audience));
   return {
@@ -194,9 +194,9 @@ export function describeCluster(parts: StatusParts, audience: Audience): Status 
     settled: settled || options.app === null,
     unprotected: 0,
     tight: admin?.tightest(nodes) ?? null,
-    lost: losses.total.sessions,
-    lostIsExact: losses.total.isExact,
-    unheld: losses.unheld(parts.workers.slots),
+    lost: failoverHandler.total.sessions,
+    lostIsExact: failoverHandler.total.isExact,
+    unheld: failoverHandler.unheld(parts.workers.slots),
     repository: options.store instanceof Repository ? parts.figures.repository : null,
     sessionLog: parts.log?.status(parts.workers.slots) ?? null,
     store: String(options.store),
@@ -210,7 +210,7 @@ export function describeCluster(parts: StatusParts, audience: Audience): Status 
 }
 
 function describeVersions(
-  { versions, book }: StatusParts,
+  { versions, totals }: StatusParts,
   nodes: readonly NodeStatus[],
   audience: Audience,
 ): Pick<Status, 'versions' | 'rollout' | 'lastRecall' | 'exceptions'> {
@@ -220,7 +220,7 @@ function describeVersions(
   return {
     versions: all.map(({ name, share, nodes }, at) => ({
       ...{ name, share: at === 0 ? null : share, nodes, sessions: sessionsOf(name) },
-      ...book.of(name),
+      ...totals.of(name),
     })),
     rollout: rollout && { from: rollout.from, to: rollout.to, moved: Math.round(100 * rollout.part) },
     lastRecall: lastRecall && { version: lastRecall.version, why: lastRecall.why[audience] },
@@ -232,7 +232,7 @@ function describeVersions(
 export const copiesOf = (options: ClusterOptions): number => (options.store === 'buddy' ? options.copies : 1);
 
 function describeNode(
-  slot: Slot,
+  slot: NodeSlot,
   view: View | null,
   { health, operations, fullNodes }: StatusParts,
   audience: Audience,
@@ -271,7 +271,7 @@ function describeNode(
   };
 }
 
-function healthOf({ id, life, hasTurn }: Slot, view: View | null, suspicion: string | null): NodeStatus['health'] {
+function healthOf({ id, life, hasTurn }: NodeSlot, view: View | null, suspicion: string | null): NodeStatus['health'] {
   if (life === null) return hasTurn ? 'dead' : 'starting';
   if (!isMember(id, life.incarnation, view)) return 'starting';
   return suspicion === null ? 'alive' : 'suspect';

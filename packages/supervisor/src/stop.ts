@@ -1,6 +1,6 @@
 import type { ControlRole } from '@limpet/core';
-import type { Control } from './control.ts';
-import type { Running } from './launch.ts';
+import type { ControlServer } from './control.ts';
+import type { RunningChild } from './launch.ts';
 
 /** Requests in flight may take this long. Together with the workers' time and the kills it stays below 10 s. */
 export const balancerGraceMs = 6_000;
@@ -19,7 +19,7 @@ const flushMs = 60_000;
 
 export interface Stoppable {
   readonly name: string;
-  readonly running: Running;
+  readonly running: RunningChild;
 }
 
 /**
@@ -29,7 +29,7 @@ export interface Stoppable {
 export async function stopProcesses(
   processes: readonly Stoppable[],
   role: ControlRole & ('app' | 'balancer' | 'holder'),
-  control: Control,
+  control: ControlServer,
   graceMs: number,
   { spreadMs = 0, ownEndMs = 0, flushes = false } = {},
 ): Promise<void> {

@@ -1,10 +1,10 @@
 import { Adoption, type AdoptionEffect, type AdoptionEvent, type Member, unreachable, type View } from '@limpet/core';
-import { type Adopted, adoptProcess } from './adopted-process.ts';
-import type { Control, ControlHooks, Hello, Peer, Report } from './control.ts';
+import { type AdoptedProcess, adoptProcess } from './adopted-process.ts';
+import type { ControlHooks, ControlMessage, ControlPeer, ControlServer, Hello } from './control.ts';
 import { defer } from './deferred.ts';
-import type { Left } from './left-processes.ts';
-import type { Places } from './places.ts';
-import type { Views } from './views.ts';
+import type { OrphanedCluster } from './left-processes.ts';
+import type { ProcessEnvironment } from './places.ts';
+import type { ViewHistory } from './views.ts';
 
 /** How often the machine is told that time passes. */
 const tickMs = 10;
@@ -17,18 +17,18 @@ export interface Takeover {
   /** Members of it that live no more. */
   readonly dead: readonly Member[];
   /** All that live. */
-  readonly processes: readonly Adopted[];
+  readonly processes: readonly AdoptedProcess[];
   /** The links that have been admitted, each with its greeting, and what commands have asked on theirs; both go on filling. */
-  readonly greeted: ReadonlyMap<Peer, Hello>;
-  readonly asked: readonly { readonly peer: Peer; readonly message: Report }[];
+  readonly greeted: ReadonlyMap<ControlPeer, Hello>;
+  readonly asked: readonly { readonly peer: ControlPeer; readonly message: ControlMessage }[];
 }
 
 export interface TakeoverParts {
-  readonly left: Left;
+  readonly left: OrphanedCluster;
   readonly term: number;
-  readonly views: Views;
-  readonly control: Control;
-  readonly places: Places;
+  readonly views: ViewHistory;
+  readonly control: ControlServer;
+  readonly environment: ProcessEnvironment;
 }
 
 /**
@@ -37,27 +37,27 @@ export interface TakeoverParts {
  * process has other keys: then nothing has been changed.
  */
 export async function takeOver(parts: TakeoverParts, refusal: () => Error): Promise<Takeover> {
-  const greetings = new Greetings(parts, refusal);
-  await parts.control.open(parts.places.sockets, greetings);
+  const greetings = new TakeoverHandshakes(parts, refusal);
+  await parts.control.open(parts.environment.sockets, greetings);
   return greetings.done;
 }
 
-class Greetings implements ControlHooks {
+class TakeoverHandshakes implements ControlHooks {
   readonly #parts: TakeoverParts;
   readonly #refusal: () => Error;
   readonly #machine: Adoption;
-  readonly #adopted = new Map<string, Adopted>();
-  readonly #greeted = new Map<Peer, Hello>();
-  readonly #asked: { readonly peer: Peer; readonly message: Report }[] = [];
+  readonly #adopted = new Map<string, AdoptedProcess>();
+  readonly #greeted = new Map<ControlPeer, Hello>();
+  readonly #asked: { readonly peer: ControlPeer; readonly message: ControlMessage }[] = [];
   readonly #timer: NodeJS.Timeout;
   readonly #outcome = defer<Takeover>();
 
   constructor(parts: TakeoverParts, refusal: () => Error) {
     this.#parts = parts;
     this.#refusal = refusal;
-    const { left, term, views, places } = parts;
+    const { left, term, views, environment } = parts;
     for (const entry of left.living) {
-      const adopted = adoptProcess(entry, places.watch, places.table);
+      const adopted = adoptProcess(entry, environment.watch, environment.table);
       if (adopted !== null) this.#adopted.set(nameOf(entry), adopted);
     }
     const processes = [...this.#adopted.values()].map(({ entry }) => entry);
@@ -75,7 +75,7 @@ class Greetings implements ControlHooks {
     return this.#outcome.promise;
   }
 
-  admit(hello: Hello, peer: Peer): boolean {
+  admit(hello: Hello, peer: ControlPeer): boolean {
     if (hello.role === 'command') return true;
     const { name, incarnation, seen: view } = hello;
     const adopted = this.#adopted.get(nameOf(hello));
@@ -99,12 +99,12 @@ class Greetings implements ControlHooks {
     this.#outcome.reject(this.#refusal());
   }
 
-  message(peer: Peer, message: Report): void {
+  message(peer: ControlPeer, message: ControlMessage): void {
     // What processes report they say again when they are welcomed.
     if (peer.role === 'command') this.#asked.push({ peer, message });
   }
 
-  gone(peer: Peer): void {
+  gone(peer: ControlPeer): void {
     this.#greeted.delete(peer);
     this.#adopted.get(nameOf(peer))?.look();
   }
@@ -119,7 +119,7 @@ class Greetings implements ControlHooks {
         this.#parts.views.learn(effect.view);
         return;
       case 'kill':
-        this.#parts.places.trouble(`${nameOf(effect)} did not come back to the new supervisor: it is killed`);
+        this.#parts.environment.warn(`${nameOf(effect)} did not come back to the new supervisor: it is killed`);
         this.#adopted.get(nameOf(effect))?.kill('SIGKILL');
         return;
       case 'begin':

@@ -1,18 +1,18 @@
-import { addDistributions, type NodeTally } from '@limpet/core';
-import { Lives } from './lives.ts';
+import { addDistributions, type NodeCounters } from '@limpet/core';
+import { CumulativeTotals } from './lives.ts';
 
-type Tallies = readonly NodeTally[];
+type BalancerCounters = readonly NodeCounters[];
 
 /** What the balancers have counted, over all their incarnations. */
-export class TrafficBook {
-  readonly #totals = new Map<string, Lives<Tallies>>();
+export class TrafficTotals {
+  readonly #totals = new Map<string, CumulativeTotals<BalancerCounters>>();
   /** Of the balancers that run. */
-  readonly #present = new Map<string, Tallies>();
+  readonly #present = new Map<string, BalancerCounters>();
 
-  take(balancer: string, incarnation: number, nodes: Tallies): void {
+  take(balancer: string, incarnation: number, nodes: BalancerCounters): void {
     let lives = this.#totals.get(balancer);
     if (lives === undefined) {
-      lives = new Lives<Tallies>([], addTallies);
+      lives = new CumulativeTotals<BalancerCounters>([], addTallies);
       this.#totals.set(balancer, lives);
     }
     lives.take(incarnation, nodes);
@@ -24,17 +24,17 @@ export class TrafficBook {
     this.#present.delete(balancer);
   }
 
-  of(balancer: string): Tallies {
+  of(balancer: string): BalancerCounters {
     return this.#totals.get(balancer)?.total ?? [];
   }
 
   /** Each node once. */
-  get nodes(): Tallies {
+  get nodes(): BalancerCounters {
     const present = [...this.#present.values()].flat();
     const underWay = (node: string | null, what: 'inFlight' | 'tunnels'): number =>
       present.reduce((sum, tally) => sum + (tally.node === node ? tally[what] : 0), 0);
     return [...this.#totals.values()]
-      .reduce<Tallies>((sum, { total }) => addTallies(sum, total), [])
+      .reduce<BalancerCounters>((sum, { total }) => addTallies(sum, total), [])
       .map((tally) => ({
         ...tally,
         inFlight: underWay(tally.node, 'inFlight'),
@@ -44,8 +44,8 @@ export class TrafficBook {
 }
 
 /** All but what is under way, which cannot be added over time. */
-function addTallies(one: Tallies, other: Tallies): Tallies {
-  const sums = new Map<string | null, NodeTally>();
+function addTallies(one: BalancerCounters, other: BalancerCounters): BalancerCounters {
+  const sums = new Map<string | null, NodeCounters>();
   for (const tally of [...one, ...other]) {
     const known = sums.get(tally.node);
     sums.set(tally.node, known === undefined ? tally : addTally(known, tally));
@@ -53,7 +53,7 @@ function addTallies(one: Tallies, other: Tallies): Tallies {
   return [...sums.values()];
 }
 
-function addTally(one: NodeTally, other: NodeTally): NodeTally {
+function addTally(one: NodeCounters, other: NodeCounters): NodeCounters {
   const codes = new Map<number, [number, number, number]>();
   for (const [code, fast, careful] of [...one.codes, ...other.codes]) {
     const [, knownFast, knownCareful] = codes.get(code) ?? [code, 0, 0];

@@ -1,37 +1,37 @@
 import { expect, test } from 'vitest';
 import { noTraffic } from './node-traffic.ts';
-import type { Slot } from './slot.ts';
-import { VersionBook } from './version-book.ts';
+import type { NodeSlot } from './slot.ts';
+import { VersionTotals } from './version-book.ts';
 
 /** `n1` runs v1, `n2` whatever is said of it. */
-function bookOf() {
+function totalsOf() {
   const counted: Record<string, { requests: number; errors: number }> = {};
-  const book = new VersionBook({
+  const totals = new VersionTotals({
     nodeTraffic: (node) => {
       const { requests = 0, errors = 0 } = counted[node] ?? {};
       return { ...noTraffic, requests, errors, buckets: [requests] };
     },
   });
   const look = (second: string, nowMs: number) =>
-    book.look([slot('n1', 'v1'), slot('n2', second)] as unknown as Slot[], nowMs);
-  return { book, counted, look };
+    totals.look([slot('n1', 'v1'), slot('n2', second)] as unknown as NodeSlot[], nowMs);
+  return { totals, counted, look };
 }
 const slot = (id: string, name: string) => ({ id, version: { name } });
 
 test('versions: requests count for the version that the node ran when they came', () => {
-  const { book, counted, look } = bookOf();
+  const { totals, counted, look } = totalsOf();
   counted.n2 = { requests: 10, errors: 1 };
   look('v2', 0);
   counted.n2 = { requests: 30, errors: 1 };
   look('v3', 100);
-  expect(book.of('v2')).toMatchObject({ requests: 10, errors: 1 });
-  expect(book.of('v3')).toMatchObject({ requests: 20, errors: 0, latencyMs: { p50: 0.25 } });
-  expect(book.of('v1')).toEqual({ requests: 0, errors: 0, latencyMs: null });
+  expect(totals.of('v2')).toMatchObject({ requests: 10, errors: 1 });
+  expect(totals.of('v3')).toMatchObject({ requests: 20, errors: 0, latencyMs: { p50: 0.25 } });
+  expect(totals.of('v1')).toEqual({ requests: 0, errors: 0, latencyMs: null });
 });
 
 test('versions: too many errors of the last seconds are a failure; few requests, old ones and no bound are none', () => {
-  const { book, counted, look } = bookOf();
-  const failure = (errorsMax: number | null) => book.failureOf({ name: 'v2', errorsMax });
+  const { totals, counted, look } = totalsOf();
+  const failure = (errorsMax: number | null) => totals.failureOf({ name: 'v2', errorsMax });
   look('v2', 0);
   counted.n2 = { requests: 19, errors: 19 };
   look('v2', 250);

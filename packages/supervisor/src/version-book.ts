@@ -1,8 +1,8 @@
 import type { AppVersion } from './app-version.ts';
 import { type NodeTraffic, quantile, type TrafficFigures } from './node-traffic.ts';
-import type { Slot } from './slot.ts';
+import type { NodeSlot } from './slot.ts';
 
-type Tally = Pick<NodeTraffic, 'requests' | 'errors' | 'buckets'>;
+type VersionCounters = Pick<NodeTraffic, 'requests' | 'errors' | 'buckets'>;
 
 /** Requests of one version since it was started, or since this supervisor was. */
 export interface VersionFigures {
@@ -16,26 +16,26 @@ export interface VersionFigures {
 const windowMs = 10_000;
 const requestsMin = 20;
 
-const nothing: Tally = { requests: 0, errors: 0, buckets: [] };
+const nothing: VersionCounters = { requests: 0, errors: 0, buckets: [] };
 
 /** Counts requests by version: nodes count their own, and one name may have run several versions. */
-export class VersionBook {
+export class VersionTotals {
   readonly #figures: TrafficFigures;
-  readonly #before = new Map<string, Tally>();
-  readonly #totals = new Map<string, Tally>();
+  readonly #before = new Map<string, VersionCounters>();
+  readonly #totals = new Map<string, VersionCounters>();
   /** Totals of the last seconds, the oldest first. */
-  readonly #marks = new Map<string, { readonly at: number; readonly total: Tally }[]>();
+  readonly #marks = new Map<string, { readonly at: number; readonly total: VersionCounters }[]>();
 
   constructor(figures: TrafficFigures) {
     this.#figures = figures;
   }
 
-  look(slots: readonly Slot[], nowMs = performance.now()): void {
+  look(slots: readonly NodeSlot[], nowMs = performance.now()): void {
     for (const { id, version } of slots) {
       const now = this.#figures.nodeTraffic(id);
       const grown = minus(now, this.#before.get(id) ?? nothing);
       this.#before.set(id, now);
-      this.#totals.set(version.name, addTallies(this.#totals.get(version.name) ?? nothing, grown));
+      this.#totals.set(version.name, addVersionCounters(this.#totals.get(version.name) ?? nothing, grown));
     }
     for (const [name, total] of this.#totals) {
       const marks = (this.#marks.get(name) ?? []).filter(({ at }) => at > nowMs - windowMs);
@@ -63,15 +63,20 @@ export class VersionBook {
   }
 }
 
-export function versionFiguresOf({ requests, errors, buckets }: Tally): VersionFigures {
+export function versionFiguresOf({ requests, errors, buckets }: VersionCounters): VersionFigures {
   const latencyMs = requests === 0 ? null : { p50: quantile(buckets, 0.5), p99: quantile(buckets, 0.99) };
   return { requests, errors, latencyMs };
 }
 
-export const addTallies = (one: Tally, other: Tally): Tally => combine(one, other, (a, b) => a + b);
-const minus = (one: Tally, other: Tally): Tally => combine(one, other, (a, b) => a - b);
+export const addVersionCounters = (one: VersionCounters, other: VersionCounters): VersionCounters =>
+  combine(one, other, (a, b) => a + b);
+const minus = (one: VersionCounters, other: VersionCounters): VersionCounters => combine(one, other, (a, b) => a - b);
 
-function combine(one: Tally, other: Tally, what: (a: number, b: number) => number): Tally {
+function combine(
+  one: VersionCounters,
+  other: VersionCounters,
+  what: (a: number, b: number) => number,
+): VersionCounters {
   const length = Math.max(one.buckets.length, other.buckets.length);
   return {
     requests: what(one.requests, other.requests),

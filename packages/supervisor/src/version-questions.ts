@@ -1,12 +1,12 @@
-import { familyOf, formatTravelLink, LimpetError, parseSessionId, sipKey, type TravelTo } from '@limpet/core';
+import { familyOf, formatPinLink, LimpetError, type PinTarget, parseSessionId, sipKey } from '@limpet/core';
 import { readProgram } from './app-version.ts';
 import type { Keys } from './keys.ts';
 import type { Upstreams } from './pools/upstreams.ts';
 import type { NewVersion, Versions } from './versions.ts';
 
 /** What can be asked about versions of the app, and about users who are put somewhere. */
-export const versionQuestions = ['canary', 'deploy', 'share', 'recall', 'put', 'weigh', 'link'] as const;
-export type VersionQuestion = (typeof versionQuestions)[number];
+export const versionQueries = ['canary', 'deploy', 'share', 'recall', 'put', 'weigh', 'link'] as const;
+export type VersionQuery = (typeof versionQueries)[number];
 
 const linkMsMax = 30 * 24 * 3_600_000;
 
@@ -17,7 +17,7 @@ export interface VersionHolders {
 }
 
 /** Does what the question wishes. Throws a LimpetError when that cannot be. */
-export function answerVersions(question: VersionQuestion, body: unknown, holders: VersionHolders, keys: Keys): unknown {
+export function queryVersions(question: VersionQuery, body: unknown, holders: VersionHolders, keys: Keys): unknown {
   const { versions, upstreams } = holders;
   const fields = Object(body) as Readonly<Record<string, unknown>>;
   const name = String(fields.version ?? '');
@@ -38,19 +38,19 @@ export function answerVersions(question: VersionQuestion, body: unknown, holders
     case 'put':
       return versions.put(familyOf(readId(fields, keys)), readPlace(fields.to));
     case 'link':
-      return answerLink(findPlace(readPlace(fields.to), holders), numberOf(fields, 'forMs'), keys);
+      return queryLink(findPlace(readPlace(fields.to), holders), numberOf(fields, 'forMs'), keys);
   }
 }
 
 /** The path of a link that takes whoever follows it there. */
-function answerLink(to: TravelTo, forMs: number, { macKeys: [signing] }: Keys): { path: string } {
+function queryLink(to: PinTarget, forMs: number, { macKeys: [signing] }: Keys): { path: string } {
   if (signing === undefined) throw new Error('broken invariant: there is no key');
   if (!(forMs > 0 && forMs <= linkMsMax)) throw refuse('a link leads somewhere for 30 days at most');
-  return { path: formatTravelLink({ to, untilMs: Date.now() + forMs }, sipKey(signing)) };
+  return { path: formatPinLink({ to, untilMs: Date.now() + forMs }, sipKey(signing)) };
 }
 
 /** Throws when there is no such place. */
-function findPlace(to: TravelTo, holders: VersionHolders): TravelTo {
+function findPlace(to: PinTarget, holders: VersionHolders): PinTarget {
   if (to.kind === 'home') return to;
   if (!isOurs(to, holders)) return { kind: 'upstream', name: holders.upstreams.placeOf(to.name) };
   holders.versions.checkPlace(to);
@@ -58,7 +58,7 @@ function findPlace(to: TravelTo, holders: VersionHolders): TravelTo {
 }
 
 /** Also what neither has, where there are no pools. */
-const isOurs = (to: TravelTo & { readonly name: string }, { versions, upstreams }: VersionHolders): boolean =>
+const isOurs = (to: PinTarget & { readonly name: string }, { versions, upstreams }: VersionHolders): boolean =>
   upstreams.isNone || versions.has(to);
 
 function readNew({ version, program, nodes }: Readonly<Record<string, unknown>>): NewVersion {
@@ -87,7 +87,7 @@ function readId({ session }: Readonly<Record<string, unknown>>, keys: Keys) {
   throw refuse('this is not the id of a session of this cluster: its cookie or its value is needed, 40 characters');
 }
 
-function readPlace(value: unknown): TravelTo {
+function readPlace(value: unknown): PinTarget {
   const { kind, name } = Object(value) as { readonly kind?: unknown; readonly name?: unknown };
   if (kind === 'home') return { kind };
   if ((kind === 'version' || kind === 'node' || kind === 'upstream') && typeof name === 'string') return { kind, name };

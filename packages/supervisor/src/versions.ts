@@ -1,26 +1,26 @@
 import {
-  type Exception,
-  exceptionsMax,
-  type Family,
-  isSameHoming,
+  defaultPlacementRules,
+  isSamePlacementRules,
   isVersionName,
   LimpetError,
   type NodeId,
-  plainHoming,
-  type TravelTo,
+  overridesMax,
+  type PinTarget,
+  type PlacementOverride,
+  type SessionFamily,
   unreachable,
   type VersionPlan,
 } from '@limpet/core';
-import { type AppVersion, freeNodes, type Program, versionsMax } from './app-version.ts';
+import { type AppProgram, type AppVersion, freeNodes, versionsMax } from './app-version.ts';
 import type { ClusterEvent } from './events.ts';
 import type { Operations } from './operations.ts';
 import type { ClusterOptions } from './options.ts';
 import { because, ownReason, type Reason } from './reason.ts';
-import { decideRollout, homingOf, nextArm } from './rollout.ts';
-import type { Slot } from './slot.ts';
-import type { VersionBook } from './version-book.ts';
+import { decideRollout, nextArm, placementRulesOf } from './rollout.ts';
+import type { NodeSlot } from './slot.ts';
+import type { VersionTotals } from './version-book.ts';
 import type { ViewLoop } from './view-loop.ts';
-import { nodesOf, type Rollout, type WishBook } from './wishes.ts';
+import { type DesiredStateFile, nodesOf, type Rollout } from './wishes.ts';
 
 const lookMs = 250;
 /** Nodes of a new version that end by themselves so often while users move to it have shown enough. */
@@ -31,17 +31,17 @@ const weightMax = 100;
 export interface NewVersion {
   /** Null: `v2`, or whichever number is next. */
   readonly name: string | null;
-  readonly program: Program;
+  readonly program: AppProgram;
   /** Null: as many as the main version has. */
   readonly nodes: number | null;
 }
 
 export interface VersionsParts {
-  readonly wishes: WishBook;
+  readonly desiredState: DesiredStateFile;
   readonly operations: Pick<Operations, 'arrange' | 'checkApp'>;
-  readonly workers: { readonly slots: readonly Slot[] };
+  readonly workers: { readonly slots: readonly NodeSlot[] };
   readonly loop: Pick<ViewLoop, 'step' | 'view' | 'settled'>;
-  readonly book: Pick<VersionBook, 'look' | 'failureOf' | 'forget'>;
+  readonly totals: Pick<VersionTotals, 'look' | 'failureOf' | 'forget'>;
   readonly options: Pick<ClusterOptions, 'absoluteMs' | 'versionHeader' | 'versionCookie'>;
   readonly emit: (event: ClusterEvent) => void;
   /** Which new users see which version has changed. */
@@ -57,7 +57,7 @@ interface Recall {
 /** Versions of the app beside each other, and users who are put somewhere (P22, P23). */
 export class Versions {
   readonly #parts: VersionsParts;
-  #exceptions: readonly Exception[] = [];
+  #exceptions: readonly PlacementOverride[] = [];
   lastRecall: Recall | null = null;
   #timer: NodeJS.Timeout | null = null;
   /** Nodes that ended by themselves since the rollout began. */
@@ -69,14 +69,14 @@ export class Versions {
 
   /** The main one first. */
   get all(): readonly [AppVersion, ...AppVersion[]] {
-    return this.#parts.wishes.now.versions;
+    return this.#parts.desiredState.now.versions;
   }
 
   get rollout(): Rollout | null {
-    return this.#parts.wishes.now.rollout;
+    return this.#parts.desiredState.now.rollout;
   }
 
-  get exceptions(): readonly Exception[] {
+  get exceptions(): readonly PlacementOverride[] {
     return this.#exceptions;
   }
 
@@ -97,7 +97,7 @@ export class Versions {
   /** Before the first view of this supervisor: what an earlier one has promised users holds. */
   begin(): void {
     const { view } = this.#parts.loop;
-    this.#exceptions = (view?.homing ?? plainHoming).exceptions;
+    this.#exceptions = (view?.homing ?? defaultPlacementRules).exceptions;
     this.#settle();
     this.#timer = setInterval(() => this.#look(), lookMs).unref();
   }
@@ -140,55 +140,55 @@ export class Versions {
   }
 
   /** From now on this user's sessions live there; with `home` where they would without it. Rejects with LIMPET_BAD_COMMAND. */
-  put(family: Family, to: TravelTo): void {
+  put(family: SessionFamily, to: PinTarget): void {
     this.putAll([[family, to]]);
   }
 
   /** The same for several users, who go together. */
-  putAll(users: readonly (readonly [Family, TravelTo])[]): void {
+  putAll(users: readonly (readonly [SessionFamily, PinTarget])[]): void {
     for (const [family, to] of users) this.#except(family, to);
     this.#settle();
   }
 
-  #except(family: Family, to: TravelTo): void {
+  #except(family: SessionFamily, to: PinTarget): void {
     const others = this.#exceptions.filter((one) => one.family !== family);
     if (to.kind !== 'home') {
       const place = this.#placeOf(to);
       // Whoever was put somewhere longer ago than a session lives has none any more.
       const youngest = Date.now() - this.#parts.options.absoluteMs;
       const alive = others.filter(({ since }) => since > youngest);
-      if (alive.length >= exceptionsMax) {
-        throw refuse(`${exceptionsMax} users are put somewhere already: take some back with --to home`);
+      if (alive.length >= overridesMax) {
+        throw refuse(`${overridesMax} users are put somewhere already: take some back with --to home`);
       }
       this.#exceptions = [...alive, { family, ...place, since: Date.now() }];
     } else this.#exceptions = others;
   }
 
   /** Whether nodes of ours run the version, or one of them is called so. */
-  has({ kind, name }: TravelTo & { readonly name: string }): boolean {
+  has({ kind, name }: PinTarget & { readonly name: string }): boolean {
     return this.all.some((one) =>
       kind === 'version' ? one.name === name && one.nodes.length > 0 : one.nodes.includes(name as NodeId),
     );
   }
 
   /** Throws when there is no such place. */
-  checkPlace(to: TravelTo): void {
+  checkPlace(to: PinTarget): void {
     if (to.kind !== 'home') this.#placeOf(to);
   }
 
-  #placeOf(to: TravelTo & { readonly name: string }): Pick<Exception, 'arm' | 'node'> {
+  #placeOf(to: PinTarget & { readonly name: string }): Pick<PlacementOverride, 'arm' | 'node'> {
     if (to.kind === 'version') return { arm: this.#versionOf(to.name).arm, node: null };
     const version = this.all.find(({ nodes }) => nodes.includes(to.name as NodeId));
     if (to.kind === 'node' && version !== undefined) return { arm: version.arm, node: to.name as NodeId };
-    throw refuse(`there is no node "${to.name}"; there are ${nodesOf(this.#parts.wishes.now).join(' ')}`);
+    throw refuse(`there is no node "${to.name}"; there are ${nodesOf(this.#parts.desiredState.now).join(' ')}`);
   }
 
   /** A node with weight 2 gets twice as many users as one with 1. */
   weigh(name: string, weight: number): void {
     if (!(weight > 0 && weight <= weightMax)) throw refuse(`a weight is a number above 0, ${weightMax} at most`);
-    if (!nodesOf(this.#parts.wishes.now).includes(name as NodeId)) throw refuse(`there is no node "${name}"`);
-    const { [name]: _, ...weights } = this.#parts.wishes.now.weights;
-    this.#parts.wishes.change({ weights: weight === 1 ? weights : { ...weights, [name]: weight } });
+    if (!nodesOf(this.#parts.desiredState.now).includes(name as NodeId)) throw refuse(`there is no node "${name}"`);
+    const { [name]: _, ...weights } = this.#parts.desiredState.now.weights;
+    this.#parts.desiredState.change({ weights: weight === 1 ? weights : { ...weights, [name]: weight } });
     this.#settle();
   }
 
@@ -199,7 +199,7 @@ export class Versions {
   }
 
   #plan({ name, program, nodes: count }: NewVersion, share: number, errorsMax: number | null): AppVersion {
-    const { operations, wishes } = this.#parts;
+    const { operations, desiredState } = this.#parts;
     operations.checkApp('start beside it');
     const number = Math.max(...this.all.map((one) => Number(/^v(\d{1,6})$/.exec(one.name)?.[1] ?? 0))) + 1;
     const called = name ?? `v${number}`;
@@ -208,13 +208,13 @@ export class Versions {
     if (this.all.some((one) => one.name === called)) throw refuse(`there is a version ${called} already`);
     if (this.all.length >= versionsMax) throw refuse(`there are ${versionsMax} versions already: recall one`);
     const nodes = count ?? this.all[0].nodes.length;
-    const taken = nodesOf(wishes.now);
+    const taken = nodesOf(desiredState.now);
     if (!Number.isInteger(nodes) || nodes < 1 || taken.length + nodes > 256) {
       throw refuse(`a version has at least one node, and all have 256 together: ${nodes} are asked for`);
     }
     this.#checkShare(share, called);
     if (this.lastRecall?.version === called) this.lastRecall = null;
-    const arm = nextArm(this.all, wishes.now.lastArm, versionsMax);
+    const arm = nextArm(this.all, desiredState.now.lastArm, versionsMax);
     // A node that still ends has its name until then.
     const ending = this.#parts.workers.slots.map(({ id }) => id);
     return { name: called, arm, program, nodes: freeNodes([...taken, ...ending], nodes), share, errorsMax };
@@ -247,7 +247,7 @@ export class Versions {
   #change(version: AppVersion): void {
     const [main, ...others] = this.all;
     const put = (one: AppVersion) => (one.name === version.name ? version : one);
-    this.#parts.wishes.change({ versions: [put(main), ...others.map(put)] });
+    this.#parts.desiredState.change({ versions: [put(main), ...others.map(put)] });
     this.#parts.told();
   }
 
@@ -264,22 +264,22 @@ export class Versions {
 
   #begin(rollout: Rollout): void {
     this.#deaths = 0;
-    this.#parts.wishes.change({ rollout });
+    this.#parts.desiredState.change({ rollout });
     this.#settle();
   }
 
   /** What is wished is what the membership machine has been told. */
   #settle(): void {
-    const { loop, wishes } = this.#parts;
-    const homing = homingOf(wishes.now, this.#exceptions);
-    if (isSameHoming(homing, loop.view?.homing ?? plainHoming)) return;
+    const { loop, desiredState } = this.#parts;
+    const homing = placementRulesOf(desiredState.now, this.#exceptions);
+    if (isSamePlacementRules(homing, loop.view?.homing ?? defaultPlacementRules)) return;
     loop.step({ kind: 'home', homing });
   }
 
   #look(): void {
-    const { book, workers, wishes } = this.#parts;
-    book.look(workers.slots);
-    for (const version of wishes.now.versions.slice(1)) {
+    const { totals, workers, desiredState } = this.#parts;
+    totals.look(workers.slots);
+    for (const version of desiredState.now.versions.slice(1)) {
       const why = this.rollout === null ? this.#failureOf(version) : null;
       if (why !== null) this.#recall(version, why);
     }
@@ -287,11 +287,14 @@ export class Versions {
   }
 
   #advance(rollout: Rollout): void {
-    const { loop, workers, wishes } = this.#parts;
+    const { loop, workers, desiredState } = this.#parts;
     const { view } = loop;
     const from = this.#versionOf(rollout.from);
     const to = this.#versionOf(rollout.to);
-    const isHomed = isSameHoming(view?.homing ?? plainHoming, homingOf(wishes.now, this.#exceptions));
+    const isHomed = isSamePlacementRules(
+      view?.homing ?? defaultPlacementRules,
+      placementRulesOf(desiredState.now, this.#exceptions),
+    );
     const failure = this.#failureOf(to);
     const step = decideRollout(rollout, from.nodes.length > 0, {
       nowMs: Date.now(),
@@ -304,7 +307,7 @@ export class Versions {
       case 'wait':
         return;
       case 'go':
-        wishes.change({ rollout: { ...rollout, part: step.part, sinceMs: rollout.sinceMs ?? Date.now() } });
+        desiredState.change({ rollout: { ...rollout, part: step.part, sinceMs: rollout.sinceMs ?? Date.now() } });
         if (step.part === 1) this.#takeOver(from, to);
         this.#settle();
         return;
@@ -326,21 +329,21 @@ export class Versions {
   #isManned({ name, nodes }: AppVersion): boolean {
     const ring = this.#parts.loop.view?.ring ?? [];
     const isThere = (node: NodeId): boolean => ring.includes(node);
-    const wanted = nodes.filter((node) => !this.#parts.wishes.now.drained.includes(node));
+    const wanted = nodes.filter((node) => !this.#parts.desiredState.now.drained.includes(node));
     return name === this.all[0].name ? wanted.some(isThere) : wanted.every(isThere);
   }
 
   /** Why a version that users move to is not fit for them; null: it is. The main one is what there is. */
   #failureOf(to: AppVersion): Reason | null {
     if (to === this.all[0]) return null;
-    const isOf = ({ id }: Slot): boolean => to.nodes.includes(id);
+    const isOf = ({ id }: NodeSlot): boolean => to.nodes.includes(id);
     const down = this.#parts.workers.slots.find((slot) => slot.givenUp && isOf(slot));
     if (down !== undefined) return because(`${down.id} does not start`, down.reason);
     if (this.#deaths >= deathsMax) {
       const { reason = null } = this.#parts.workers.slots.find((slot) => slot.reason !== null && isOf(slot)) ?? {};
       return because(`its nodes have ended by themselves ${this.#deaths} times`, reason);
     }
-    const failure = this.#parts.book.failureOf(to);
+    const failure = this.#parts.totals.failureOf(to);
     return failure === null ? null : ownReason(failure);
   }
 
@@ -349,7 +352,7 @@ export class Versions {
     this.#exceptions = this.#exceptions.filter(({ arm }) => arm !== from.arm);
     if (from !== this.all[0]) return;
     const others = this.all.filter((one) => one !== from && one !== to);
-    this.#parts.wishes.change({ versions: [{ ...to, share: 0 }, from, ...others] });
+    this.#parts.desiredState.change({ versions: [{ ...to, share: 0 }, from, ...others] });
     this.#parts.told();
   }
 
@@ -363,8 +366,8 @@ export class Versions {
   #end(from: string, to: string): void {
     const [main, ...others] = this.all.filter(({ name }) => name !== from);
     if (main === undefined) throw new Error('broken invariant: the last version has ended');
-    this.#parts.wishes.change({ versions: [main, ...others], rollout: null });
-    this.#parts.book.forget(from);
+    this.#parts.desiredState.change({ versions: [main, ...others], rollout: null });
+    this.#parts.totals.forget(from);
     this.#settle();
     this.#parts.told();
     this.#say(`${from} is gone, ${to} has its users`);

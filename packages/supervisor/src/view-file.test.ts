@@ -1,11 +1,11 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type Exception, type Family, nodeIdAt, plainHoming, type View } from '@limpet/core';
+import { defaultPlacementRules, nodeIdAt, type PlacementOverride, type SessionFamily, type View } from '@limpet/core';
 import fc from 'fast-check';
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { formatViews, readViews } from './view-file.ts';
-import { Views } from './views.ts';
+import { ViewHistory } from './views.ts';
 
 let folder = '';
 beforeEach(() => {
@@ -14,11 +14,20 @@ beforeEach(() => {
 afterEach(() => rmSync(folder, { recursive: true }));
 
 const ring = [nodeIdAt(1)];
-const exceptionAt = (at: number): Exception => ({ family: `user${at}` as Family, arm: 0, node: null, since: at });
-const viewWith = (number: number, now: readonly Exception[], next: readonly Exception[] | null): View => ({
+const exceptionAt = (at: number): PlacementOverride => ({
+  family: `user${at}` as SessionFamily,
+  arm: 0,
+  node: null,
+  since: at,
+});
+const viewWith = (
+  number: number,
+  now: readonly PlacementOverride[],
+  next: readonly PlacementOverride[] | null,
+): View => ({
   ...{ term: 1, number, ring, next: next && ring, leaving: [], members: {}, copies: 2, keyId: 1, hashVersion: 1 },
-  homing: { ...plainHoming, exceptions: now },
-  ...(next && { nextHoming: { ...plainHoming, exceptions: next } }),
+  homing: { ...defaultPlacementRules, exceptions: now },
+  ...(next && { nextHoming: { ...defaultPlacementRules, exceptions: next } }),
 });
 
 test('every view comes back with the exceptions it had, whatever changed between them', () => {
@@ -50,9 +59,9 @@ test('view file: the supervisor is killed after it wrote a draft: a complete one
   const folder = mkdtempSync(join(tmpdir(), 'limpet-draft-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const file = join(folder, 'views.json');
-  const views = new Views(file);
+  const views = new ViewHistory(file);
   for (const number of [1, 2, 3]) views.persist({ term: 1, number } as View, []);
-  expect(new Views(file).newest?.number).toBe(3);
+  expect(new ViewHistory(file).newest?.number).toBe(3);
   writeFileSync(`${file}.new`, '{"format":');
-  expect(new Views(file).newest?.number).toBe(2);
+  expect(new ViewHistory(file).newest?.number).toBe(2);
 });

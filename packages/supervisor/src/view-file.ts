@@ -1,12 +1,12 @@
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import type { Death, Exception, View } from '@limpet/core';
+import type { Death, PlacementOverride, View } from '@limpet/core';
 import { reasonOf } from './files.ts';
 
 const format = 'limpet views 2';
 
 /** A view, and who had died when it was made. */
-export interface Entry {
+export interface ViewFileEntry {
   readonly view: View;
   readonly deaths: readonly Death[];
 }
@@ -14,24 +14,24 @@ export interface Entry {
 /** What the run directory says of the supervisors before this one. Oldest view first. */
 export interface ViewFile {
   readonly term: number;
-  readonly entries: readonly Entry[];
+  readonly entries: readonly ViewFileEntry[];
 }
 
-type Exceptions = readonly Exception[];
+type Overrides = readonly PlacementOverride[];
 
 /** How a list differs from the one before it: the places in that which are gone, and what stands behind the rest. */
-type Difference = readonly [readonly number[], Exceptions];
+type ListDiff = readonly [readonly number[], Overrides];
 
 /**
  * The text of the file, with a checksum: half a file is none. There may be 10,000 exceptions in every view, and a death
  * waits for this: only the first view has them all, each other one those that differ.
  */
 export function formatViews({ term, entries }: ViewFile): string {
-  let before: Exceptions = [];
+  let before: Overrides = [];
   const shorten = (key: string, value: unknown): unknown => {
     if (key !== 'exceptions') return value;
-    const difference = differenceOf(before, value as Exceptions);
-    before = value as Exceptions;
+    const difference = differenceOf(before, value as Overrides);
+    before = value as Overrides;
     return difference;
   };
   const body = entries.map(({ view, deaths }) => `${JSON.stringify({ view, deaths }, shorten)}\n`).join('');
@@ -53,15 +53,15 @@ export function readViews(path: string): ViewFile | string | null {
     if (found !== format) return `its format is ${String(found)}, not ${format}`;
     const body = text.slice(end + 1);
     if (typeof term !== 'number' || sha256 !== checksum(term, body)) return 'its checksum is wrong';
-    let before: Exceptions = [];
+    let before: Overrides = [];
     const lengthen = (key: string, value: unknown): unknown => {
       if (key !== 'exceptions') return value;
-      before = applied(before, value as Difference);
+      before = applied(before, value as ListDiff);
       return before;
     };
     // The checksum says that these bytes are our own.
     const lines = body.split('\n').slice(0, -1);
-    return { term, entries: lines.map((line) => JSON.parse(line, lengthen) as Entry) };
+    return { term, entries: lines.map((line) => JSON.parse(line, lengthen) as ViewFileEntry) };
   } catch (error) {
     return reasonOf(error);
   }
@@ -70,7 +70,7 @@ export function readViews(path: string): ViewFile | string | null {
 const checksum = (term: number, body: string): string => createHash('sha256').update(`${term}\n${body}`).digest('hex');
 
 /** Whoever stays is the same object in both lists: a view is made from the one before. */
-function differenceOf(before: Exceptions, now: Exceptions): Difference {
+function differenceOf(before: Overrides, now: Overrides): ListDiff {
   if (before === now) return [[], []];
   const gone: number[] = [];
   let kept = 0;
@@ -81,8 +81,8 @@ function differenceOf(before: Exceptions, now: Exceptions): Difference {
   return [gone, now.slice(kept)];
 }
 
-function applied(before: Exceptions, [gone, added]: Difference): Exceptions {
+function applied(before: Overrides, [gone, added]: ListDiff): Overrides {
   if (gone.length === 0 && added.length === 0) return before;
-  const places = new Set(gone);
-  return [...before.filter((_, place) => !places.has(place)), ...added];
+  const environment = new Set(gone);
+  return [...before.filter((_, place) => !environment.has(place)), ...added];
 }

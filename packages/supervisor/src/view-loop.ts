@@ -9,9 +9,9 @@ import {
   type ViewNumber,
 } from '@limpet/core';
 import { every } from '@limpet/transport';
-import type { Control, Peer } from './control.ts';
+import type { ControlPeer, ControlServer } from './control.ts';
 import { reasonOf } from './files.ts';
-import type { Views } from './views.ts';
+import type { ViewHistory } from './views.ts';
 
 /** How often the membership machine is told that time passes. */
 const tickMs = 250;
@@ -25,7 +25,7 @@ export interface ViewLoopHooks {
   drained(node: NodeId, incarnation: number): void;
   /** Without it nobody would serve, so it is not drained. */
   refused(node: NodeId): void;
-  trouble(why: string): void;
+  warn(why: string): void;
   /** The cluster cannot start in this run directory. */
   unusable(why: string): void;
 }
@@ -40,15 +40,15 @@ export interface ViewLoopOptions {
 export class ViewLoop {
   readonly #options: ViewLoopOptions;
   #membership: Membership | null = null;
-  readonly #views: Views;
-  readonly #control: Control;
+  readonly #views: ViewHistory;
+  readonly #control: ControlServer;
   readonly #hooks: ViewLoopHooks;
   readonly #stopTicks: () => void;
   readonly #queue: MembershipEvent[] = [];
   #running = false;
   #settled: { readonly view: ViewNumber; readonly whole: boolean } | null = null;
 
-  constructor(options: ViewLoopOptions, views: Views, control: Control, hooks: ViewLoopHooks) {
+  constructor(options: ViewLoopOptions, views: ViewHistory, control: ControlServer, hooks: ViewLoopHooks) {
     this.#options = options;
     this.#views = views;
     this.#control = control;
@@ -124,7 +124,7 @@ export class ViewLoop {
     try {
       this.#views.commit();
     } catch (error) {
-      this.#hooks.trouble(unwritten(error));
+      this.#hooks.warn(unwritten(error));
     }
   }
 
@@ -139,13 +139,13 @@ export class ViewLoop {
     } catch (error) {
       const why = unwritten(error);
       if (before === null) this.#hooks.unusable(why);
-      else this.#hooks.trouble(why);
+      else this.#hooks.warn(why);
       return 0;
     }
   }
 
   /** Sends what the peer has not seen; false when it is too far behind to catch up and has to join anew. */
-  catchUp(peer: Peer): boolean {
+  catchUp(peer: ControlPeer): boolean {
     // Only the newest matters to a balancer: it holds no state that has to pass through each.
     const missed = this.#views.missedSince(peer.role === 'balancer' ? null : peer.seen);
     if (missed === null) return false;

@@ -2,14 +2,14 @@ import { renameSync, rmSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { compareViews, type Death, type View, type ViewNumber } from '@limpet/core';
 import { draftOf, syncFolder, writeDraft } from './files.ts';
-import { type Entry, formatViews, readViews } from './view-file.ts';
+import { formatViews, readViews, type ViewFileEntry } from './view-file.ts';
 
 /** Whoever has missed more views than this has to join anew (P5). */
 const historyMax = 1_000;
 /** So many of them are on disk: what a process may have missed in the moment in which a supervisor died. */
 export const diskHistoryMax = 32;
 
-export interface Missed {
+export interface MissedViews {
   readonly views: readonly View[];
   readonly deaths: readonly Death[];
 }
@@ -18,9 +18,9 @@ export interface Missed {
  * The views of this cluster: the last of them on disk before anyone sees it, the last 1,000 in memory. The file also holds the
  * highest term that a supervisor has taken. It is replaced whole, and carries a checksum: half a file is none.
  */
-export class Views {
+export class ViewHistory {
   readonly #path: string;
-  #history: Entry[] = [];
+  #history: ViewFileEntry[] = [];
   #term = 0;
   /** A complete draft has the newest view, and has not replaced the file yet. */
   #hasDraft: boolean;
@@ -90,7 +90,7 @@ export class Views {
     return performance.now() - begin;
   }
 
-  #write(history: readonly Entry[], term: number, durable: boolean): void {
+  #write(history: readonly ViewFileEntry[], term: number, durable: boolean): void {
     this.commit();
     const text = formatViews({ term, entries: history.slice(-diskHistoryMax) });
     writeDraft(this.#path, text, durable);
@@ -116,7 +116,7 @@ export class Views {
    * What a process that has `seen` a view has missed; null when that is more than is kept. A process that has seen
    * none holds nothing that older views could concern: it gets the newest only.
    */
-  missedSince(seen: ViewNumber | null): Missed | null {
+  missedSince(seen: ViewNumber | null): MissedViews | null {
     const newest = this.#history.at(-1);
     if (newest === undefined) return { views: [], deaths: [] };
     if (seen === null) return { views: [newest.view], deaths: [] };
@@ -139,7 +139,7 @@ export class Views {
   }
 }
 
-const isUnbroken = (entries: readonly Entry[]): boolean =>
+const isUnbroken = (entries: readonly ViewFileEntry[]): boolean =>
   entries.every(({ view }, at) => {
     const before = entries[at - 1]?.view;
     return before === undefined || before.term !== view.term || view.number === before.number + 1;

@@ -1,8 +1,8 @@
-import { familyOf, lots, nodeIdAt, plainHoming, type SessionId, type View } from '@limpet/core';
+import { defaultPlacementRules, familyOf, nodeIdAt, type SessionId, shiftBuckets, type View } from '@limpet/core';
 import { expect, test } from 'vitest';
 import { deriveKeys } from './keys.ts';
-import { answerSession } from './questions.ts';
-import { answerWhy } from './why.ts';
+import { querySession } from './questions.ts';
+import { queryWhy } from './why.ts';
 
 const [old, fresh] = ['a first secret that is long enough', 'a second secret that is long enough'] as const;
 const keys = deriveKeys([fresh, old]);
@@ -15,8 +15,8 @@ const viewOf = (ring: readonly number[]): View => ({
 });
 const v1 = { name: 'v1', arm: 0, nodes };
 const ask = (id: unknown, view: View | null, versions = [v1]) =>
-  answerWhy({ keys, view, cookieName: 'JSESSIONID', nodes, versions }, { id });
-const { id, hash, primary } = answerSession(keys, viewOf([1, 2, 3, 4]), 'JSESSIONID', null);
+  queryWhy({ keys, view, cookieName: 'JSESSIONID', nodes, versions }, { id });
+const { id, hash, primary } = querySession(keys, viewOf([1, 2, 3, 4]), 'JSESSIONID', null);
 const signed = (text: string) => `s:${text}.${'A'.repeat(43)}`;
 
 test('why: an id alone, in a cookie, among others, signed by the app: the same answer as routing gives', () => {
@@ -40,11 +40,11 @@ test('why: versions beside each other: those who run another one rank last, and 
     { name: 'v1', arm: 0, nodes: nodes.slice(0, 2) },
     { name: 'v2', arm: 5, nodes: nodes.slice(2) },
   ];
-  const withHoming = (homing: Partial<typeof plainHoming>): View => {
+  const withHoming = (homing: Partial<typeof defaultPlacementRules>): View => {
     const view = viewOf([1, 2, 3]);
     const arms = { n1: 0, n2: 0, n3: 5 };
     const members = Object.entries(arms).map(([node, arm]) => [node, { ...view.members[node], arm }]);
-    return { ...view, members: Object.fromEntries(members), homing: { ...plainHoming, ...homing } };
+    return { ...view, members: Object.fromEntries(members), homing: { ...defaultPlacementRules, ...homing } };
   };
   const rolesOf = ({ ranks }: ReturnType<typeof ask>) => ranks.map(({ node, role }) => `${node} ${role}`);
 
@@ -53,7 +53,7 @@ test('why: versions beside each other: those who run another one rank last, and 
   expect(plain.ranks.slice(0, 2).map(({ role }) => role)).toEqual(['primary', 'buddy']);
   expect(rolesOf(plain).slice(2).sort()).toEqual(['n3 spare', 'n4 absent']);
 
-  const moved = ask(id, withHoming({ shift: { from: 0, to: 5, below: lots } }), versions);
+  const moved = ask(id, withHoming({ shift: { from: 0, to: 5, below: shiftBuckets } }), versions);
   expect(moved).toMatchObject({ primary: 'n3', reason: { kind: 'rollout', from: 'v1', to: 'v2' } });
 
   const exception = { family: familyOf(id as SessionId), arm: 5, node: nodeIdAt(3), since: 9 };
@@ -62,7 +62,7 @@ test('why: versions beside each other: those who run another one rank last, and 
 });
 
 test('why: forged, foreign or nothing: refused', () => {
-  const foreign = answerSession(deriveKeys([old]), null, 'JSESSIONID', null).id;
+  const foreign = querySession(deriveKeys([old]), null, 'JSESSIONID', null).id;
   expect(ask(foreign, null)).toMatchObject({ secret: 2, primary: null });
   const forged = `${id.slice(0, -1)}${id.endsWith('A') ? 'B' : 'A'}`;
   for (const text of [forged, 'JSESSIONID=', '', null, 7])

@@ -4,11 +4,11 @@ import {
   createRank,
   familyOf,
   LimpetError,
-  lotOf,
   type NodeId,
   parseSessionId,
   readCookie,
   type SessionId,
+  shiftBucketOf,
   shortHash,
   sipKey,
   unsigned,
@@ -26,7 +26,7 @@ interface RankedNode {
 }
 
 /** What has brought a session there beside the hash of its placement. */
-type Reason =
+type PlacementReason =
   /** Somebody has put its user on this node or version, at `since` in milliseconds since the epoch. */
   | { readonly kind: 'put'; readonly place: string; readonly since: number }
   /** It was begun in this version of the app, which others run beside. */
@@ -35,7 +35,7 @@ type Reason =
   | { readonly kind: 'rollout'; readonly from: string; readonly to: string };
 
 /** Where a session is, and why there. */
-export interface WhyAnswer {
+export interface WhyResult {
   /** Whoever has it has the session; only where it was asked for. */
   readonly id?: string;
   /** What logs show of it. */
@@ -52,7 +52,7 @@ export interface WhyAnswer {
   /** What there is of it; null: no node holds anything. */
   readonly held: { readonly version: number; readonly bytes: number; readonly createdAt: number } | null;
   /** Null: the hash alone. */
-  readonly reason: Reason | null;
+  readonly reason: PlacementReason | null;
 }
 
 export interface WhyParts {
@@ -69,7 +69,7 @@ export const findId = (text: string, cookieName: string): string =>
   unsigned(readCookie(text, cookieName)[0] ?? text.trim());
 
 /** Answers `why`. Throws LIMPET_BAD_COMMAND for what is no session of this cluster. */
-export function answerWhy(parts: WhyParts, body: unknown): Omit<WhyAnswer, 'held'> {
+export function queryWhy(parts: WhyParts, body: unknown): Omit<WhyResult, 'held'> {
   const { keys, view, cookieName, nodes } = parts;
   const { id: text, whole } = Object(body) as { readonly id?: unknown; readonly whole?: unknown };
   const written = typeof text === 'string' ? findId(text, cookieName) : '';
@@ -113,7 +113,7 @@ function withAll(view: View, { nodes, versions }: WhyParts): View {
   return { ...view, ring, copies: ring.length, members: { ...view.members, ...members } };
 }
 
-function reasonOf(id: SessionId, { homing }: View, versions: WhyParts['versions']): Reason | null {
+function reasonOf(id: SessionId, { homing }: View, versions: WhyParts['versions']): PlacementReason | null {
   const nameOf = (wanted: number): string =>
     versions.find(({ arm }) => arm === wanted)?.name ?? 'a version that is gone';
   const exception = homing?.exceptions.find(({ family }) => family === familyOf(id));
@@ -122,7 +122,7 @@ function reasonOf(id: SessionId, { homing }: View, versions: WhyParts['versions'
   }
   const arm = armOf(id);
   const shift = homing?.shift ?? null;
-  if (shift?.from === arm && lotOf(id) < shift.below) {
+  if (shift?.from === arm && shiftBucketOf(id) < shift.below) {
     return { kind: 'rollout', from: nameOf(arm), to: nameOf(shift.to) };
   }
   return versions.length > 1 ? { kind: 'version', name: nameOf(arm) } : null;

@@ -4,9 +4,9 @@ import { readJson, reasonOf, replaceFile } from './files.ts';
 
 /**
  * What the operator wants of the nodes; what is observed of them stands elsewhere. On disk as `wishes.json` of the run
- * directory, so that a supervisor that takes over goes on with it (P17); a full stop leaves it for `plainWishes`.
+ * directory, so that a supervisor that takes over goes on with it (P17); a full stop leaves it for `initialDesiredState`.
  */
-export interface Wishes {
+export interface DesiredState {
   /** The first is the main one: it has whoever is sent to no other. */
   readonly versions: readonly [AppVersion, ...AppVersion[]];
   /** The users of one version on their way to another; null: all stay where they are. */
@@ -16,12 +16,12 @@ export interface Wishes {
   /** In mode drain: outside the ring, and down once drained. */
   readonly drained: readonly NodeId[];
   /** To be started anew, one after the other: each until its incarnation is another one and in the ring. */
-  readonly restarts: readonly Restart[];
+  readonly restarts: readonly RestartRequest[];
   /** The arm that was given last: they are given in turn, so that ids of a version long gone are not taken for a new one's. */
   readonly lastArm: number;
 }
 
-export interface Restart {
+export interface RestartRequest {
   readonly node: NodeId;
   /** The one to be replaced. */
   readonly incarnation: number;
@@ -40,18 +40,18 @@ export interface Rollout {
 }
 
 /** One version on `nodes` nodes. `before`: of the last cluster here, whose sessions may come back. */
-export function plainWishes(nodes: number, before: Wishes | null): Wishes {
+export function initialDesiredState(nodes: number, before: DesiredState | null): DesiredState {
   const arm = before?.versions[0].arm ?? 0;
   const main = { name: 'v1', arm, program: null, nodes: freeNodes([], nodes), share: 0, errorsMax: null };
   return { versions: [main], rollout: null, weights: {}, drained: [], restarts: [], lastArm: before?.lastArm ?? arm };
 }
 
 /** The file's content, null when there is none that can be read. */
-export function readWishes(path: string): Wishes | null {
+export function readDesiredState(path: string): DesiredState | null {
   const content = readJson(path);
   if (typeof content !== 'object' || content === null) return null;
   const { versions, rollout, weights, drained, restarts, lastArm } = content as {
-    readonly [key in keyof Wishes]?: unknown;
+    readonly [key in keyof DesiredState]?: unknown;
   };
   if (!Array.isArray(versions) || !Array.isArray(drained) || !Array.isArray(restarts)) return null;
   const [main, ...others] = versions.flatMap((version) => readVersion(version) ?? []);
@@ -72,7 +72,7 @@ function nodeOf(name: unknown): readonly NodeId[] {
   return node === null ? [] : [node];
 }
 
-function restartOf(value: unknown): readonly Restart[] {
+function restartOf(value: unknown): readonly RestartRequest[] {
   const { node: name, incarnation } = Object(value) as { readonly node?: unknown; readonly incarnation?: unknown };
   return nodeOf(name).flatMap((node) => (typeof incarnation === 'number' ? [{ node, incarnation }] : []));
 }
@@ -94,9 +94,9 @@ function rolloutOf(value: unknown, versions: readonly AppVersion[]): Rollout | n
 }
 
 /** Gives why it could not be written, else null. */
-function writeWishes(path: string, wishes: Wishes): string | null {
+function writeDesiredState(path: string, desiredState: DesiredState): string | null {
   try {
-    replaceFile(path, `${JSON.stringify(wishes)}\n`, false);
+    replaceFile(path, `${JSON.stringify(desiredState)}\n`, false);
     return null;
   } catch (error) {
     return `what was asked of the nodes cannot be written down, a later supervisor will not know of it: ${reasonOf(error)}`;
@@ -104,29 +104,29 @@ function writeWishes(path: string, wishes: Wishes): string | null {
 }
 
 /** Of all versions. */
-export const nodesOf = ({ versions }: Pick<Wishes, 'versions'>): readonly NodeId[] =>
+export const nodesOf = ({ versions }: Pick<DesiredState, 'versions'>): readonly NodeId[] =>
   versions.flatMap(({ nodes }) => nodes);
 
 /** The version that the node runs. For one that nobody wants any more: the one with this arm, else the main one. */
-export const versionAt = ({ versions }: Pick<Wishes, 'versions'>, node: NodeId, arm?: number): AppVersion =>
+export const versionAt = ({ versions }: Pick<DesiredState, 'versions'>, node: NodeId, arm?: number): AppVersion =>
   versions.find(({ nodes }) => nodes.includes(node)) ?? versions.find((one) => one.arm === arm) ?? versions[0];
 
 /** The wishes of a cluster's life, the same on disk. */
-export class WishBook {
+export class DesiredStateFile {
   readonly #path: string;
-  readonly #trouble: (why: string) => void;
-  now: Wishes;
+  readonly #warn: (why: string) => void;
+  now: DesiredState;
 
-  constructor(path: string, wishes: Wishes, trouble: (why: string) => void) {
+  constructor(path: string, desiredState: DesiredState, warn: (why: string) => void) {
     this.#path = path;
-    this.#trouble = trouble;
-    this.now = wishes;
+    this.#warn = warn;
+    this.now = desiredState;
     this.change({});
   }
 
-  change(some: Partial<Wishes>): void {
+  change(some: Partial<DesiredState>): void {
     this.now = { ...this.now, ...some };
-    const why = writeWishes(this.#path, this.now);
-    if (why !== null) this.#trouble(why);
+    const why = writeDesiredState(this.#path, this.now);
+    if (why !== null) this.#warn(why);
   }
 }

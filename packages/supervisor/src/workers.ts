@@ -1,19 +1,19 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Death, formatAddress, lagMsMax, type Member, type NodeId } from '@limpet/core';
-import { processorsHere } from '@limpet/transport';
-import type { Adopted } from './adopted-process.ts';
+import { availableProcessors } from '@limpet/transport';
+import type { AdoptedProcess } from './adopted-process.ts';
 import type { AppVersion } from './app-version.ts';
-import { decideRestart, longLifeMs } from './back-off.ts';
+import { decideRestart, stableUptimeMs } from './back-off.ts';
 import { workerLaunch } from './commands.ts';
-import { takeDeathNote } from './death-note.ts';
-import { classifyCause, type Ending, formatEnding, isCrash, isOutOfMemory } from './ending.ts';
+import { takeCrashReport } from './death-note.ts';
+import { classifyCause, type ExitStatus, formatExit, isCrash, isOutOfMemory } from './ending.ts';
 import type { ClusterEvent } from './events.ts';
 import { decideRuns } from './first-node.ts';
-import { launch, type Running } from './launch.ts';
-import type { Places } from './places.ts';
+import { launch, type RunningChild } from './launch.ts';
+import type { ProcessEnvironment } from './places.ts';
 import { appReason, ownReason, type Reason } from './reason.ts';
-import { type Life, newSlot, type Slot } from './slot.ts';
+import { type NodeSlot, newSlot, type WorkerProcess } from './slot.ts';
 import { isForFileOnly, StartOutput } from './start-output.ts';
 import { noStats } from './stats.ts';
 import type { Stoppable } from './stop.ts';
@@ -21,12 +21,12 @@ import type { Stoppable } from './stop.ts';
 /** The survivors take over before a new process asks for the processors: starting Node costs a third of a second of them. */
 const takeOverMs = 60;
 /** So many start at a time beside nodes that serve. */
-const startsMax = Math.max(1, Math.floor(processorsHere() / 2));
+const startsMax = Math.max(1, Math.floor(availableProcessors() / 2));
 
 /** A worker that is proven dead. */
-export interface Corpse {
-  readonly slot: Slot;
-  readonly life: Life;
+export interface WorkerExit {
+  readonly slot: NodeSlot;
+  readonly life: WorkerProcess;
   readonly death: Death;
   readonly error: string | null;
   /** Of the proof, on the monotonic clock. */
@@ -36,43 +36,43 @@ export interface Corpse {
 export interface WorkerHooks {
   emit(event: ClusterEvent): void;
   /** It may run the app's code from now on. */
-  run(slot: Slot, life: Life): void;
+  run(slot: NodeSlot, life: WorkerProcess): void;
   /** It has read the session logs, and its app listens. */
-  ready(slot: Slot, life: Life): void;
+  ready(slot: NodeSlot, life: WorkerProcess): void;
   /** Called before anything is started in its place. */
-  died(corpse: Corpse): void;
+  died(exit: WorkerExit): void;
   /** It was drained and has ended in order: nobody's loss. */
-  left(slot: Slot, life: Life): void;
+  left(slot: NodeSlot, life: WorkerProcess): void;
   /** Whether a process should run for it. */
-  wants(slot: Slot): boolean;
+  wants(slot: NodeSlot): boolean;
   /** Which version of the app the node runs, or is to run. `arm`: of the one that it ran when it was adopted. */
   versionOf(node: NodeId, arm?: number): AppVersion;
   /** Called after `died` or `left`, when nothing runs for it. */
-  ended(slot: Slot): void;
-  givenUp(slot: Slot, reason: string): void;
+  ended(slot: NodeSlot): void;
+  givenUp(slot: NodeSlot, reason: string): void;
 }
 
 /** Starts the workers, and starts them again when they die. */
 export class Workers {
-  readonly #slots: Slot[];
-  readonly #places: Places;
+  readonly #slots: NodeSlot[];
+  readonly #environment: ProcessEnvironment;
   readonly #hooks: WorkerHooks;
   readonly #startOutput: StartOutput;
   #publicPort = 0;
   #stopping = false;
 
-  constructor(places: Places, nodes: readonly NodeId[], hooks: WorkerHooks) {
-    this.#places = places;
+  constructor(environment: ProcessEnvironment, nodes: readonly NodeId[], hooks: WorkerHooks) {
+    this.#environment = environment;
     this.#hooks = hooks;
     this.#startOutput = new StartOutput((node, line) => hooks.emit({ kind: 'output', node, line }));
     this.#slots = nodes.map((node) => this.#newSlot(node));
   }
 
-  #newSlot(id: NodeId, arm?: number): Slot {
-    const slot: Slot = newSlot(
+  #newSlot(id: NodeId, arm?: number): NodeSlot {
+    const slot: NodeSlot = newSlot(
       id,
       this.#hooks.versionOf(id, arm),
-      this.#places.openOutput(id, (line) => {
+      this.#environment.openOutput(id, (line) => {
         if (slot.life !== null && isOutOfMemory(line)) slot.life.outOfMemory = line;
         if (isForFileOnly(line)) return;
         if (slot.life === null || slot.life.readyAt !== null) this.#hooks.emit({ kind: 'output', node: id, line });
@@ -82,7 +82,7 @@ export class Workers {
     return slot;
   }
 
-  get slots(): readonly Slot[] {
+  get slots(): readonly NodeSlot[] {
     return this.#slots;
   }
 
@@ -98,7 +98,7 @@ export class Workers {
   }
 
   /** The slot of the node, a new one if there is none. Nothing is started yet. */
-  add(node: NodeId, arm?: number): Slot {
+  add(node: NodeId, arm?: number): NodeSlot {
     const known = this.#slots.find(({ id }) => id === node);
     if (known !== undefined) return known;
     const slot = this.#newSlot(node, arm);
@@ -107,14 +107,14 @@ export class Workers {
   }
 
   /** Forgets a node for which nothing runs. */
-  remove(slot: Slot): void {
+  remove(slot: NodeSlot): void {
     const at = this.#slots.indexOf(slot);
     if (at >= 0) this.#slots.splice(at, 1);
-    this.#places.follower.remove(slot.output);
+    this.#environment.follower.remove(slot.output);
   }
 
   /** Starts the node unless it runs, as soon as it is its turn: whatever was held against it is forgotten. */
-  revive(slot: Slot): void {
+  revive(slot: NodeSlot): void {
     if (slot.life !== null) return;
     this.#forgetRestart(slot);
     slot.givenUp = false;
@@ -134,13 +134,13 @@ export class Workers {
   }
 
   /** A node for which nothing runs stays down. */
-  rest(slot: Slot): void {
+  rest(slot: NodeSlot): void {
     this.#forgetRestart(slot);
     slot.hasTurn = true;
     this.#hooks.ended(slot);
   }
 
-  #forgetRestart(slot: Slot): void {
+  #forgetRestart(slot: NodeSlot): void {
     if (slot.restart !== null) clearTimeout(slot.restart);
     slot.restart = null;
   }
@@ -149,7 +149,7 @@ export class Workers {
    * Takes over a worker that an earlier supervisor has started. A member of the adopted view is ready and has served;
    * any other one says itself when it is, and has the time of a start for it.
    */
-  adopt(node: NodeId, adopted: Adopted, member: Member | null): void {
+  adopt(node: NodeId, adopted: AdoptedProcess, member: Member | null): void {
     const isMember = member !== null;
     const slot = this.add(node, member?.arm);
     if (slot.life !== null) {
@@ -168,12 +168,12 @@ export class Workers {
       clearTimeout(slot.life.timer);
       slot.life.held.release();
     }
-    adopted.onDeath((ending) => this.#buried(slot, incarnation, ending));
+    adopted.onDeath((ending) => this.#exited(slot, incarnation, ending));
   }
 
   /** A member that died while there was no supervisor: how it ended is known only from the note it may have left. */
-  burial({ id, incarnation }: Member): { readonly death: Death; readonly error: string | null } {
-    const note = takeDeathNote(this.#places.sockets, formatAddress({ id, incarnation }));
+  exitOf({ id, incarnation }: Member): { readonly death: Death; readonly error: string | null } {
+    const note = takeCrashReport(this.#environment.sockets, formatAddress({ id, incarnation }));
     this.#removeSockets(id, incarnation);
     const how = 'while there was no supervisor';
     const cause = note === null ? 'unknown' : 'self';
@@ -185,7 +185,7 @@ export class Workers {
     const address = formatAddress({ id, incarnation });
     for (const end of ['http', 'peer']) {
       try {
-        rmSync(join(this.#places.sockets, `${address}.${end}`), { force: true });
+        rmSync(join(this.#environment.sockets, `${address}.${end}`), { force: true });
       } catch {
         // The disk is read-only; the next incarnation has other names.
       }
@@ -199,23 +199,23 @@ export class Workers {
   }
 
   /** The present life of the node, when it is that incarnation. */
-  lifeOf(name: string, incarnation: number): { readonly slot: Slot; readonly life: Life } | null {
+  lifeOf(name: string, incarnation: number): { readonly slot: NodeSlot; readonly life: WorkerProcess } | null {
     const slot = this.slots.find(({ id }) => id === name);
     return slot?.life?.incarnation === incarnation ? { slot, life: slot.life } : null;
   }
 
-  connected(life: Life): void {
+  connected(life: WorkerProcess): void {
     life.isConnected = true;
     this.#runNext();
   }
 
-  listening(slot: Slot, life: Life, notes: readonly string[]): void {
+  listening(slot: NodeSlot, life: WorkerProcess, notes: readonly string[]): void {
     life.listening = true;
     life.notes = notes;
     this.#checkReady(slot, life);
   }
 
-  #checkReady(slot: Slot, life: Life): void {
+  #checkReady(slot: NodeSlot, life: WorkerProcess): void {
     // One that was told to end while it started ends: it must not be taken in.
     if (life.leaving || life.readyAt !== null || !life.listening) return;
     life.readyAt = performance.now();
@@ -230,7 +230,7 @@ export class Workers {
   }
 
   #runNext(): void {
-    const { startTogether = false } = this.#places.options.app ?? {};
+    const { startTogether = false } = this.#environment.options.app ?? {};
     for (const { slot, life } of decideRuns(this.#slots, startTogether)) {
       life.runsApp = true;
       // Its time to start begins now, and so does that in which it may fail.
@@ -240,17 +240,17 @@ export class Workers {
     }
   }
 
-  #start(slot: Slot): void {
+  #start(slot: NodeSlot): void {
     if (this.#stopping) return;
-    const { watch, table } = this.#places;
+    const { watch, table } = this.#environment;
     slot.hasTurn = true;
     slot.restart = null;
     slot.incarnation = table.nextIncarnation(slot.id);
     slot.starts += 1;
     slot.firstStartAt ??= performance.now();
     const incarnation = slot.incarnation;
-    const what = workerLaunch(this.#places, slot, this.#hooks.versionOf(slot.id), this.#publicPort);
-    const running = launch(what, watch, table, (ending) => this.#buried(slot, incarnation, ending));
+    const what = workerLaunch(this.#environment, slot, this.#hooks.versionOf(slot.id), this.#publicPort);
+    const running = launch(what, watch, table, (ending) => this.#exited(slot, incarnation, ending));
     if ('failed' in running) {
       running.failed.then((reason) => {
         this.#again(slot, null, ownReason(`it could not be started: ${reason}`));
@@ -261,8 +261,8 @@ export class Workers {
     slot.life = this.#newLife(slot, running);
   }
 
-  #newLife(slot: Slot, running: Running): Life {
-    const { readyTimeoutMs } = this.#places.options;
+  #newLife(slot: NodeSlot, running: RunningChild): WorkerProcess {
+    const { readyTimeoutMs } = this.#environment.options;
     const { incarnation } = running;
     const dueAt = performance.now() + readyTimeoutMs;
     const timer = setTimeout(() => this.#tooSlow(slot, incarnation, dueAt), readyTimeoutMs);
@@ -288,7 +288,7 @@ export class Workers {
     };
   }
 
-  #tooSlow(slot: Slot, incarnation: number, dueAt: number): void {
+  #tooSlow(slot: NodeSlot, incarnation: number, dueAt: number): void {
     const life = slot.life;
     if (life === null || life.incarnation !== incarnation || life.readyAt !== null) return;
     if (life.isConnected && !life.runsApp) {
@@ -301,17 +301,17 @@ export class Workers {
       setTimeout(() => this.#tooSlow(slot, incarnation, performance.now()), lateMs).unref();
       return;
     }
-    const { readyTimeoutMs, app } = this.#places.options;
+    const { readyTimeoutMs, app } = this.#environment.options;
     const what = app?.waitReady ? "listen on a port and call process.send('ready')" : 'listen on a port';
     life.complaint ??= `it did not ${what} within ${readyTimeoutMs / 1_000} s`;
     life.running.kill('SIGKILL');
   }
 
-  #buried(slot: Slot, incarnation: number, ending: Ending): void {
+  #exited(slot: NodeSlot, incarnation: number, ending: ExitStatus): void {
     const life = slot.life;
     if (life === null || life.incarnation !== incarnation) return;
     const at = performance.now();
-    const note = takeDeathNote(this.#places.sockets, formatAddress({ id: slot.id, incarnation }));
+    const note = takeCrashReport(this.#environment.sockets, formatAddress({ id: slot.id, incarnation }));
     // A loop is hung by a request that runs on it, so that request is a suspect; a process is stopped from outside.
     // How a process ended that is not our child may be lost; the note is left only by one that ends of its own.
     const isSelf = life.hung?.clock === 'loop' || (ending.kind === 'unknown' && note !== null);
@@ -319,7 +319,7 @@ export class Workers {
     // What it wrote last may not have been read yet.
     if (isCrash(ending)) slot.output.finish();
     const memory = isCrash(ending) ? life.outOfMemory : null;
-    const how = memory === null ? formatEnding(ending) : `${formatEnding(ending)}, out of memory`;
+    const how = memory === null ? formatExit(ending) : `${formatExit(ending)}, out of memory`;
     const death: Death = {
       node: slot.id,
       incarnation,
@@ -352,13 +352,13 @@ export class Workers {
     else this.#again(slot, life, ownReason(own ?? `it ended (${death.how})${before}`));
   }
 
-  #again(slot: Slot, life: Life | null, why: Reason): void {
+  #again(slot: NodeSlot, life: WorkerProcess | null, why: Reason): void {
     slot.reason = why;
     if (this.#stopping || !this.#hooks.wants(slot)) return;
     const now = performance.now();
     const { text: reason, open: openReason } = why;
     const readyAt = life?.readyAt ?? null;
-    slot.shortLives = readyAt !== null && now - readyAt >= longLifeMs ? 0 : slot.shortLives + 1;
+    slot.shortLives = readyAt !== null && now - readyAt >= stableUptimeMs ? 0 : slot.shortLives + 1;
     const decision = decideRestart({
       everReady: slot.everReady,
       starts: slot.starts,

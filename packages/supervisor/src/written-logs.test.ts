@@ -2,7 +2,7 @@ import { appendFileSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSy
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { listLogs, WrittenLog } from './written-logs.ts';
+import { listLogs, OutputLogReader } from './written-logs.ts';
 
 let runDir = '';
 let path = '';
@@ -15,7 +15,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(runDir, { recursive: true }));
 
-const open = (count: number): WrittenLog => new WrittenLog(runDir, 'n2', count, (line) => lines.push(line));
+const open = (count: number): OutputLogReader => new OutputLogReader(runDir, 'n2', count, (line) => lines.push(line));
 
 test.each([
   [0, []],

@@ -22,7 +22,7 @@ export function listLogs(runDir: string): readonly string[] {
 }
 
 /** One output file, read from outside the cluster. */
-export class WrittenLog {
+export class OutputLogReader {
   readonly #path: string;
   readonly #onLine: (line: string) => void;
   #fd: number;

@@ -8,7 +8,7 @@ export const tlsVersionMin = 'TLSv1.2';
 
 const dnsName = /^[A-Za-z0-9._-]{1,253}$/;
 
-interface Loaded {
+interface LoadedCertificate {
   readonly cert: Buffer;
   readonly key: Buffer;
   readonly context: SecureContext;
@@ -17,7 +17,7 @@ interface Loaded {
 
 /** Certificates with their keys as they were read, and which of them a client gets. */
 export class Certificates {
-  readonly #loaded: readonly Loaded[];
+  readonly #loaded: readonly LoadedCertificate[];
 
   /** Throws LIMPET_TLS with the file and what is wrong with it. At least one pair. */
   constructor(files: readonly CertificateFiles[]) {
@@ -56,7 +56,7 @@ export function stampOf(files: readonly CertificateFiles[]): string {
     .join(' ');
 }
 
-function loadPair(files: CertificateFiles): Loaded {
+function loadPair(files: CertificateFiles): LoadedCertificate {
   const cert = readTlsFile(files.cert);
   const key = readTlsFile(files.key);
   const leaf = attempt(files.cert, 'it is no certificate in PEM', () => {

@@ -1,12 +1,12 @@
 /** All that a thread does every so often it does in its turns, this far apart, in milliseconds. */
 const turnMs = 50;
 
-interface Habit {
+interface PeriodicTask {
   readonly turns: number;
   readonly act: () => void;
 }
 
-const habits = new Set<Habit>();
+const habits = new Set<PeriodicTask>();
 let turn = 0;
 let isTurning = false;
 

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { dial } from './dial.ts';
-import { type Listener, listen } from './listen.ts';
+import { type LinkListener, listen } from './listen.ts';
 
 let folder: string;
 let path: string;
@@ -20,7 +20,7 @@ afterEach(async () => {
   await rm(folder, { recursive: true });
 });
 
-async function open(): Promise<Listener> {
+async function open(): Promise<LinkListener> {
   const listener = await listen<unknown, unknown>(path, () => ({ message: () => {} }));
   cleanups.push(() => listener.close());
   return listener;

@@ -11,7 +11,7 @@ export interface ListenOptions extends SendOptions {
   readonly unref?: boolean;
 }
 
-export interface Listener {
+export interface LinkListener {
   /** Stops listening, removes the socket file, closes every link; resolves when all of them are gone. */
   close(): Promise<void>;
   /** Listens under the path anew when somebody has deleted the file. Links go on. */
@@ -27,7 +27,7 @@ export async function listen<In, Out>(
   path: string,
   onLink: (link: Link<In, Out>) => LinkHandlers<In>,
   options: ListenOptions = {},
-): Promise<Listener> {
+): Promise<LinkListener> {
   checkSocketPath(path);
   const links = new Set<Link<In, Out>>();
   const take = (socket: Socket): void => {

@@ -1,8 +1,8 @@
 import { expect, test, vi } from 'vitest';
-import { watchUse } from './process-use.ts';
+import { watchUsage } from './process-use.ts';
 
 test('use of a process: no file descriptor is left: the last figure of its memory stands', () => {
-  const read = watchUse();
+  const read = watchUsage();
   const { memoryBytes } = read();
   expect(memoryBytes).toBeGreaterThan(1024 * 1024);
   const rss = vi.spyOn(process.memoryUsage, 'rss').mockImplementation(() => {

@@ -1,4 +1,4 @@
-import type { ProcessUse } from '@limpet/core';
+import type { ProcessUsage } from '@limpet/core';
 import { every } from './every.ts';
 
 /** Between two looks at the loop: it is late by at most so much without being seen. */
@@ -8,7 +8,7 @@ const lookMs = 50;
  * Watches what this process takes, from now on. Each call of the result says how late the loop has been since the last one. Not by
  * Node's `monitorEventLoopDelay`: after each reset it leaves out the first delay, which may be the long one.
  */
-export function watchUse(): () => ProcessUse {
+export function watchUsage(): () => ProcessUsage {
   let lookedAt = performance.now();
   let latestMs = 0;
   const look = (): void => {

@@ -6,7 +6,8 @@ import { dirname, join } from 'node:path';
  * How many threads of this process can run at once: as many as there are processors, or as many as the quota of its control
  * group is worth, the `--cpus` of a container. Newer versions of Node see the quota themselves; Node 20 does not.
  */
-export const processorsHere = (): number => Math.max(1, Math.min(availableParallelism(), Math.floor(quotaOf(read))));
+export const availableProcessors = (): number =>
+  Math.max(1, Math.min(availableParallelism(), Math.floor(quotaOf(read))));
 
 /**
  * Processors that the quotas on this process allow, Infinity when there is none. `read` gives a file's content, null where

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { drawNonce, type Greeting, isProof, Prover, prove, Verifier, whoOf } from './proof.ts';
+import { type HandshakeTranscript, isProof, Prover, peerNameOf, prove, randomNonce, Verifier } from './proof.ts';
 
 const key = new Uint8Array(16).fill(7);
-const greeting: Greeting = { who: 'app n1.1', nonce: drawNonce(), challenge: drawNonce() };
+const greeting: HandshakeTranscript = { who: 'app n1.1', nonce: randomNonce(), challenge: randomNonce() };
 
 describe('proof of the cluster key', () => {
   test('the same key and greeting: accepted', () => {
@@ -15,7 +15,7 @@ describe('proof of the cluster key', () => {
     expect(isProof(key, 'process', greeting, prove(other, 'process', greeting))).toBe(false);
     expect(isProof(key, 'process', greeting, prove(key, 'supervisor', greeting))).toBe(false);
     expect(isProof(key, 'process', greeting, prove(key, 'process', { ...greeting, who: 'app n1.2' }))).toBe(false);
-    expect(isProof(key, 'process', greeting, prove(key, 'process', { ...greeting, challenge: drawNonce() }))).toBe(
+    expect(isProof(key, 'process', greeting, prove(key, 'process', { ...greeting, challenge: randomNonce() }))).toBe(
       false,
     );
   });
@@ -28,7 +28,7 @@ describe('proof of the cluster key', () => {
 
 describe('the greeting process', () => {
   const me = { role: 'app', name: 'n1', incarnation: 1 };
-  const who = whoOf(me);
+  const who = peerNameOf(me);
   const challengeBy = (supervisorKey: Uint8Array, nonce: Uint8Array | null) => {
     const verifier = new Verifier(supervisorKey);
     return { verifier, message: verifier.challenge(me, nonce ?? new Uint8Array(0)) };

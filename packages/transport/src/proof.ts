@@ -7,7 +7,7 @@ const nonceBytes = 16;
 export type ProvingEnd = 'supervisor' | 'process';
 
 /** What both ends have said in this greeting. */
-export interface Greeting {
+export interface HandshakeTranscript {
   /** `app n2.3`: who greets. */
   readonly who: string;
   /** Of the greeting process. */
@@ -17,10 +17,10 @@ export interface Greeting {
 }
 
 /** A fresh nonce. */
-export const drawNonce = (): Uint8Array => new Uint8Array(randomBytes(nonceBytes));
+export const randomNonce = (): Uint8Array => new Uint8Array(randomBytes(nonceBytes));
 
 /** Proves knowledge of the key without giving it away: HMAC-SHA-256 over what this greeting alone has said. */
-export function prove(key: Uint8Array, end: ProvingEnd, { who, nonce, challenge }: Greeting): Uint8Array {
+export function prove(key: Uint8Array, end: ProvingEnd, { who, nonce, challenge }: HandshakeTranscript): Uint8Array {
   const mac = createHmac('sha256', key);
   // Lengths first: no two greetings are the same bytes in a row.
   for (const part of [Buffer.from(`limpet greeting 1 ${end}`), Buffer.from(who), nonce, challenge]) {
@@ -30,7 +30,7 @@ export function prove(key: Uint8Array, end: ProvingEnd, { who, nonce, challenge 
 }
 
 /** Whether `proof` is that of the far end, compared in constant time. */
-export function isProof(key: Uint8Array, end: ProvingEnd, greeting: Greeting, proof: Uint8Array): boolean {
+export function isProof(key: Uint8Array, end: ProvingEnd, greeting: HandshakeTranscript, proof: Uint8Array): boolean {
   const expected = prove(key, end, greeting);
   return proof instanceof Uint8Array && proof.length === expected.length && timingSafeEqual(proof, expected);
 }
@@ -51,7 +51,7 @@ export class Prover {
   #nonce: Uint8Array | null = null;
   #isProven = false;
 
-  /** `who`: as `whoOf` spells it. */
+  /** `who`: as `peerNameOf` spells it. */
   constructor(who: string, key: () => Uint8Array | null) {
     this.#who = who;
     this.#key = key;
@@ -64,7 +64,7 @@ export class Prover {
 
   /** A new connection: the nonce for its greeting, null while there are no keys. */
   begin(): Uint8Array | null {
-    this.#nonce = this.#key() === null ? null : drawNonce();
+    this.#nonce = this.#key() === null ? null : randomNonce();
     this.#isProven = this.#nonce === null;
     return this.#nonce;
   }
@@ -74,28 +74,31 @@ export class Prover {
     const key = this.#key();
     const nonce = this.#nonce;
     if (key === null || nonce === null) return null;
-    const greeting: Greeting = { who: this.#who, nonce, challenge: challenge.nonce };
+    const greeting: HandshakeTranscript = { who: this.#who, nonce, challenge: challenge.nonce };
     this.#isProven = isProof(key, 'supervisor', greeting, challenge.proof);
     return this.#isProven ? prove(key, 'process', greeting) : null;
   }
 }
 
 /** `app n2.3`: a greeting's `who`. */
-export const whoOf = (from: { readonly role: string; readonly name: string; readonly incarnation: number }): string =>
-  `${from.role} ${from.name}.${from.incarnation}`;
+export const peerNameOf = (from: {
+  readonly role: string;
+  readonly name: string;
+  readonly incarnation: number;
+}): string => `${from.role} ${from.name}.${from.incarnation}`;
 
 /** The supervisor's half, for one greeting. */
 export class Verifier {
   readonly #key: Uint8Array;
-  #greeting: Greeting | null = null;
+  #greeting: HandshakeTranscript | null = null;
 
   constructor(key: Uint8Array) {
     this.#key = key;
   }
 
   /** The answer to a greeting with a nonce. */
-  challenge(from: Parameters<typeof whoOf>[0], nonce: Uint8Array): Challenge {
-    this.#greeting = { who: whoOf(from), nonce, challenge: drawNonce() };
+  challenge(from: Parameters<typeof peerNameOf>[0], nonce: Uint8Array): Challenge {
+    this.#greeting = { who: peerNameOf(from), nonce, challenge: randomNonce() };
     return { nonce: this.#greeting.challenge, proof: prove(this.#key, 'supervisor', this.#greeting) };
   }
 

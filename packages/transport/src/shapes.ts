@@ -1,20 +1,20 @@
 /** Reads the next value of a message. */
-type Read = (depth: number) => unknown;
+type ReadValue = (depth: number) => unknown;
 
 /** An object that messages are full of: the names of its properties in their order, and how it is made of their values. */
-interface Shape {
+interface MessageShape {
   readonly names: readonly string[];
   /** `brief` reads what is let go soon: bytes in it share their memory with others. */
-  make(read: Read, depth: number, brief: Read): object;
+  make(read: ReadValue, depth: number, brief: ReadValue): object;
 }
 
-const shape = (names: string, make: Shape['make']): Shape => ({ names: names.split(' '), make });
+const shape = (names: string, make: MessageShape['make']): MessageShape => ({ names: names.split(' '), make });
 
 /**
  * The objects of writes, acknowledgements and records. They travel as a number and their values: naming each property takes both ends most of
  * the time of such a message. Made by literals, so that V8 gives all of a kind one hidden class. At most 256; others are spelled out.
  */
-export const shapes: readonly Shape[] = [
+export const shapes: readonly MessageShape[] = [
   shape('term number', (r, d) => ({ term: r(d), number: r(d) })),
   shape('version view by', (r, d) => ({ version: r(d), view: r(d), by: r(d) })),
   shape('set remove', (r, d) => ({ set: r(d), remove: r(d) })),

@@ -4,7 +4,7 @@ import { LimpetError, type PoolPlan } from '@limpet/core';
 import { readTlsFile, tlsVersionMin } from './certificates.ts';
 
 /** How a connection to an https upstream is verified: options of `tls.connect`. */
-export interface Trust {
+export interface TlsTrust {
   readonly rejectUnauthorized: boolean;
   readonly minVersion: 'TLSv1.2';
   /** Absent: what Node trusts anyway, `NODE_EXTRA_CA_CERTS` included. */
@@ -12,7 +12,7 @@ export interface Trust {
 }
 
 /** Throws LIMPET_TLS when the pool's file of certificates cannot be used. */
-export function trustOf({ caFile, isVerified }: Pick<PoolPlan, 'caFile' | 'isVerified'>): Trust {
+export function trustOf({ caFile, isVerified }: Pick<PoolPlan, 'caFile' | 'isVerified'>): TlsTrust {
   const trust = { rejectUnauthorized: isVerified, minVersion: tlsVersionMin } as const;
   if (caFile === null) return trust;
   const pem = readTlsFile(caFile);

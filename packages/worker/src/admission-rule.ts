@@ -1,11 +1,11 @@
 import {
+  acceptsNewSessions,
   compareViews,
   hasMember,
   homeOf,
   type NodeId,
   type Rank,
   type SessionId,
-  takesNew,
   type View,
   type ViewNumber,
 } from '@limpet/core';
@@ -18,7 +18,7 @@ export type AdmissionRule =
   /** 421: nothing has run here. */
   | { readonly kind: 'elsewhere'; readonly why: 'not-member' | 'not-primary' | 'not-in-ring' };
 
-export interface Asking {
+export interface AdmissionInput {
   readonly node: NodeId;
   readonly incarnation: number;
   readonly view: View | null;
@@ -28,12 +28,12 @@ export interface Asking {
   readonly rank: Rank;
 }
 
-export function decideAdmission({ node, incarnation, view, asked, session, rank }: Asking): AdmissionRule {
+export function decideAdmission({ node, incarnation, view, asked, session, rank }: AdmissionInput): AdmissionRule {
   if (view === null || compareViews(asked, view) > 0) return { kind: 'wait' };
   if (!hasMember(view, node, incarnation)) return { kind: 'elsewhere', why: 'not-member' };
   if (session === null) {
     // A session born here would have its home here: a member that leaves takes none.
-    return takesNew(view, node) ? { kind: 'serve' } : { kind: 'elsewhere', why: 'not-in-ring' };
+    return acceptsNewSessions(view, node) ? { kind: 'serve' } : { kind: 'elsewhere', why: 'not-in-ring' };
   }
   return homeOf(rank, view, session) === node ? { kind: 'serve' } : { kind: 'elsewhere', why: 'not-primary' };
 }

@@ -3,20 +3,20 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { RequestId } from '@limpet/core';
-import { exchangeChannel, type RequestContext } from '@limpet/session';
+import { exchangeChannel, type WorkerRequestContext } from '@limpet/session';
 import { keepClient, presentClient, presentPeer } from './app-peer.ts';
-import type { Front } from './app-server.ts';
-import { type Exchange, Gate, type Upgrade } from './gate.ts';
+import type { ServerInterceptor } from './app-server.ts';
+import { Gate, type GatedExchange, type UpgradeObserver } from './gate.ts';
 import { findRequestId, type InternalHead, takeInternalHead } from './internal-head.ts';
-import type { LastAnswer } from './last-answer.ts';
-import { type OwnAnswer, Reception, type ReceptionOptions } from './reception.ts';
-import { internalLines, noSessionsLine, ownResponse } from './response-head.ts';
+import type { LastProcessCookie } from './last-answer.ts';
+import { type LimpetResponse, RequestAdmission, type RequestAdmissionOptions } from './reception.ts';
+import { internalLines, limpetResponse, noSessionsLine } from './response-head.ts';
 import type { WebSockets } from './websockets.ts';
 
-export interface AdmissionOptions extends ReceptionOptions {
+export interface AppRequestHandlerOptions extends RequestAdmissionOptions {
   /** Where the balancer names no deadline. */
   readonly deadlineMs: number;
-  readonly lastAnswer: LastAnswer;
+  readonly lastProcessCookie: LastProcessCookie;
   readonly webSockets: WebSockets;
   /** Whether the app has asked for Limpet's sessions; absent: it has. */
   readonly hasSessions?: () => boolean;
@@ -31,15 +31,15 @@ const exchanges = channel(exchangeChannel);
  */
 const met = Symbol('limpet.context');
 const taken = Symbol('limpet.head');
-type Met = IncomingMessage & { [met]?: RequestContext; [taken]?: InternalHead | null };
+type RequestWithContext = IncomingMessage & { [met]?: WorkerRequestContext; [taken]?: InternalHead | null };
 
 /** One request between its head and its first listener in the app. */
-interface Arrival {
+interface ArrivingRequest {
   readonly head: InternalHead;
   readonly req: IncomingMessage;
   readonly res: ServerResponse | null;
   readonly gate: Gate;
-  readonly exchange: Exchange;
+  readonly exchange: GatedExchange;
   readonly proceed: () => void;
 }
 
@@ -47,28 +47,28 @@ interface Arrival {
  * What every request passes before the app sees it: internal headers off, its context for `session()`,
  * then whatever the reception decides.
  */
-export class Admission implements Front {
-  readonly #options: AdmissionOptions;
+export class AppRequestHandler implements ServerInterceptor {
+  readonly #options: AppRequestHandlerOptions;
   readonly #gates = new WeakMap<Duplex, Gate>();
-  readonly #reception: Reception;
+  readonly #admission: RequestAdmission;
 
-  constructor(options: AdmissionOptions) {
+  constructor(options: AppRequestHandlerOptions) {
     this.#options = options;
-    this.#reception = new Reception(options);
+    this.#admission = new RequestAdmission(options);
     // Node publishes this before it builds `req.headers`: with the internal headers removed here, they are built once instead of twice.
     subscribe('http.server.request.start', (started) => {
-      const { request, socket } = started as { readonly request: Met; readonly socket: Socket };
+      const { request, socket } = started as { readonly request: RequestWithContext; readonly socket: Socket };
       if (this.#gates.has(socket)) request[taken] = takeInternalHead(request);
     });
   }
 
-  contextOf(req: IncomingMessage): RequestContext | null {
-    return (req as Met)[met] ?? null;
+  contextOf(req: IncomingMessage): WorkerRequestContext | null {
+    return (req as RequestWithContext)[met] ?? null;
   }
 
   /** From now on every request is answered 421: certain that nothing of it has run. */
   stop(): void {
-    this.#reception.stop();
+    this.#admission.stop();
   }
 
   connection(socket: Socket, port: number): void {
@@ -102,20 +102,25 @@ export class Admission implements Front {
     const request = findRequestId(bytes);
     const gate = this.#gates.get(socket);
     if (request === null || gate === undefined) return false;
-    gate.answer(ownResponse(421, internalLines(request, this.#options.views.current), 'not-executed'));
+    gate.respond(limpetResponse(421, internalLines(request, this.#options.views.current), 'not-executed'));
     return true;
   }
 
-  #arrive(req: IncomingMessage, res: ServerResponse | null, socket: Duplex, proceed: () => void): Arrival | null {
+  #arrive(
+    req: IncomingMessage,
+    res: ServerResponse | null,
+    socket: Duplex,
+    proceed: () => void,
+  ): ArrivingRequest | null {
     const { engine, views, hasSessions } = this.#options;
-    const early = (req as Met)[taken];
+    const early = (req as RequestWithContext)[taken];
     const head = early === undefined ? takeInternalHead(req) : early;
     const gate = this.#gates.get(socket);
     if (head === null || gate === undefined || !(socket instanceof Socket)) return null;
     presentClient(socket, head.client);
     const waitMs = head.deadlineMs ?? this.#options.deadlineMs;
     const session = head.session === null ? null : engine.parse(head.session);
-    const context: RequestContext = {
+    const context: WorkerRequestContext = {
       request: head.request,
       session,
       keyed: head.keyed,
@@ -124,9 +129,9 @@ export class Admission implements Front {
       isOver: false,
       refuse: (refusal) => gate.refuse(exchange, refusal),
     };
-    const lastLine = this.#options.lastAnswer.meet(req, context);
-    const leave = this.#reception.enter(context);
-    const exchange: Exchange = {
+    const lastLine = this.#options.lastProcessCookie.meet(req, context);
+    const leave = this.#admission.enter(context);
+    const exchange: GatedExchange = {
       context,
       response: res,
       lines: () =>
@@ -135,7 +140,7 @@ export class Admission implements Front {
       pieceWaitMs: waitMs,
       upgrade: res === null ? this.#followUpgrade(socket, leave) : undefined,
     };
-    (req as Met)[met] = context;
+    (req as RequestWithContext)[met] = context;
     gate.begin(exchange);
     res?.on('finish', () => {
       // The connection has taken the whole response: it need not be kept for a retry.
@@ -152,9 +157,9 @@ export class Admission implements Front {
   }
 
   /** An upgrade counts as running until the head of its response is written, or its connection ends. */
-  #followUpgrade(socket: Socket, leave: () => void): Upgrade {
+  #followUpgrade(socket: Socket, leave: () => void): UpgradeObserver {
     // The balancer has given up by then. An app that ignores an upgrade does not read from the socket, and would never notice its end.
-    const unanswered = setTimeout(() => socket.destroy(), upgradeAnswerMs).unref();
+    const unanswered = setTimeout(() => socket.destroy(), upgradeResponseMs).unref();
     const headPassed = (): void => {
       clearTimeout(unanswered);
       socket.removeListener('close', headPassed);
@@ -164,8 +169,8 @@ export class Admission implements Front {
     return { headPassed, upgraded: (bytes) => this.#options.webSockets.follow(socket, bytes) };
   }
 
-  #admit({ head, req, res, gate, exchange, proceed }: Arrival): void {
-    this.#reception.admit({
+  #admit({ head, req, res, gate, exchange, proceed }: ArrivingRequest): void {
+    this.#admission.admit({
       context: exchange.context,
       method: req.method ?? '',
       target: req.url ?? '',
@@ -179,14 +184,14 @@ export class Admission implements Front {
         if (head.admit) res?.writeProcessing();
         exchanges.runStores({ request: req, response: res }, proceed);
       },
-      replay: (answer) => gate.replay(exchange, answer),
-      answer: (answer) => send({ exchange, gate, res }, answer),
+      replay: (response) => gate.replay(exchange, response),
+      respond: (response) => send({ exchange, gate, res }, response),
     });
   }
 }
 
 /** The answer to an upgrade; a little longer than balancers wait for it. */
-const upgradeAnswerMs = 12_000;
+const upgradeResponseMs = 12_000;
 
 let hasToldShort = false;
 
@@ -201,11 +206,11 @@ function endShort(request: RequestId, missing: number, socket: Socket): void {
 }
 
 function send(
-  { exchange, gate, res }: Pick<Arrival, 'exchange' | 'gate' | 'res'>,
-  { status, verdict }: OwnAnswer,
+  { exchange, gate, res }: Pick<ArrivingRequest, 'exchange' | 'gate' | 'res'>,
+  { status, verdict }: LimpetResponse,
 ): void {
   if (res === null) {
-    gate.answer(ownResponse(status, exchange.lines(), verdict));
+    gate.respond(limpetResponse(status, exchange.lines(), verdict));
     return;
   }
   if (verdict) res.setHeader('limpet-verdict', verdict);

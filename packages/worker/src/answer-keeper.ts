@@ -1,18 +1,18 @@
-import type { Keyed, RequestId } from '@limpet/core';
-import type { CommitInput, Engine, Held, Participant, Verdict } from '@limpet/session';
+import type { IdempotencyDigests, RequestId } from '@limpet/core';
+import type { CommitInput, Engine, Participant, SessionHandle, Verdict } from '@limpet/session';
 
 /**
  * Stands for a request with an Idempotency-Key whose handler has not met `session()`, or never does: its answer is kept in the
  * client's session all the same, by a commit that changes nothing else.
  */
-export class AnswerKeeper implements Participant {
+export class ResponseRecorder implements Participant {
   readonly #engine: Engine;
-  readonly #held: Held;
+  readonly #held: SessionHandle;
   readonly #request: RequestId;
-  readonly #keyed: Keyed;
+  readonly #keyed: IdempotencyDigests;
   #isLogged = false;
 
-  constructor(engine: Engine, held: Held, request: RequestId, keyed: Keyed) {
+  constructor(engine: Engine, held: SessionHandle, request: RequestId, keyed: IdempotencyDigests) {
     this.#engine = engine;
     this.#held = held;
     this.#request = request;
@@ -49,7 +49,7 @@ export class AnswerKeeper implements Participant {
     over();
   }
 
-  held(): Held {
+  held(): SessionHandle {
     return this.#held;
   }
 }

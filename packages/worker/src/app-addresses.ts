@@ -1,7 +1,7 @@
 import { type AddressInfo, isIPv4, isIPv6, type Server } from 'node:net';
 
 /** The address an app asked to listen on, as `server.address()` would have said it. */
-export function askedAddress(host: string | null, port: number): AddressInfo {
+export function requestedAddress(host: string | null, port: number): AddressInfo {
   // Without a host Node listens on every address, IPv6 first. A name is not looked up: every one that makes sense here is this machine.
   const address = host === null ? '::' : isAddress(host) ? host : '127.0.0.1';
   return { address, family: address.includes(':') ? 'IPv6' : 'IPv4', port };

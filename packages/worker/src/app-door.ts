@@ -2,7 +2,7 @@ import { chmodSync, renameSync, rmSync } from 'node:fs';
 import { Server, type Socket } from 'node:net';
 import { formatAddress } from '@limpet/core';
 import { socketPath } from '@limpet/transport';
-import type { Run } from './run.ts';
+import type { WorkerIdentity } from './run.ts';
 
 /** Node's own, kept before it is patched. */
 export const nativeListen = Server.prototype.listen;
@@ -12,12 +12,12 @@ export const nativeListen = Server.prototype.listen;
  * one rename: the file is never there before someone listens, and another server can take it over at once. Closing a
  * server unlinks the private name only, which is gone by then.
  */
-export class DoorPath {
-  readonly #run: Run;
+export class AppSocketPath {
+  readonly #run: WorkerIdentity;
   readonly #base: string;
   #made = 0;
 
-  constructor(run: Run) {
+  constructor(run: WorkerIdentity) {
     this.#run = run;
     this.#base = formatAddress({ id: run.node, incarnation: run.incarnation });
   }

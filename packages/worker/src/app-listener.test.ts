@@ -6,14 +6,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { nodeIdAt } from '@limpet/core';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { DoorPath, openServer } from './app-door.ts';
+import { AppSocketPath, openServer } from './app-door.ts';
 import { AppListener } from './app-listener.ts';
 import { presentPeer } from './app-peer.ts';
-import type { Front } from './app-server.ts';
+import type { ServerInterceptor } from './app-server.ts';
 import { readListenArguments } from './listen-arguments.ts';
 
 let sockets = '';
-let door: DoorPath;
+let appSocket: AppSocketPath;
 let chosen: Server[] = [];
 let notes: string[] = [];
 let fronted = 0;
@@ -21,7 +21,7 @@ const servers: ByteServer[] = [];
 
 beforeEach(() => {
   sockets = mkdtempSync(join(tmpdir(), 'limpet-'));
-  door = new DoorPath({ node: nodeIdAt(2), incarnation: 3, sockets });
+  appSocket = new AppSocketPath({ node: nodeIdAt(2), incarnation: 3, sockets });
   chosen = [];
   notes = [];
   fronted = 0;
@@ -31,7 +31,7 @@ afterEach(() => {
   rmSync(sockets, { recursive: true });
 });
 
-const front: Front = {
+const front: ServerInterceptor = {
   connection: (socket, port) => presentPeer(socket, port),
   request(_req, _res, proceed) {
     fronted++;
@@ -43,7 +43,7 @@ const front: Front = {
 const waiting: (() => void)[] = [];
 function listenerFor(port: number | null, graceMs = 20): AppListener {
   return new AppListener({
-    door,
+    appSocket,
     front,
     port,
     graceMs,
@@ -83,8 +83,8 @@ test('listen: the public port: the node socket, at once, with the address asked 
   expect(server.listening).toBe(true);
   expect(server.address()).toEqual({ address: '::', family: 'IPv6', port: 3000 });
   await once(server, 'listening');
-  expect(statSync(door.path).mode & 0o777).toBe(0o600);
-  expect(await get({ socketPath: door.path })).toBe('app 127.0.0.1 3000');
+  expect(statSync(appSocket.path).mode & 0o777).toBe(0o600);
+  expect(await get({ socketPath: appSocket.path })).toBe('app 127.0.0.1 3000');
   expect(chosen).toEqual([server]);
   expect(fronted).toBe(1);
 });
@@ -96,7 +96,7 @@ test('listen: metrics first, then the public port: metrics move to loopback', as
   const app = listen(listener, named('app'), { port: 3000, host: '127.0.0.1' });
   await untilChosen();
   expect(chosen).toEqual([app]);
-  expect(await get({ socketPath: door.path })).toMatch(/^app /);
+  expect(await get({ socketPath: appSocket.path })).toMatch(/^app /);
   const { address, port } = metrics.address() as AddressInfo;
   expect(address).toBe('127.0.0.1');
   expect(await get({ port, host: '127.0.0.1' })).toMatch(/^metrics /);
@@ -109,7 +109,7 @@ test('listen: no server asks for the public port: the first one after the grace'
   const second = listen(listener, named('second'), 3001);
   await untilChosen();
   expect(chosen).toEqual([first]);
-  expect(await get({ socketPath: door.path })).toMatch(/^first .* 3000$/);
+  expect(await get({ socketPath: appSocket.path })).toMatch(/^first .* 3000$/);
   expect(await get({ port: (second.address() as AddressInfo).port, host: '127.0.0.1' })).toMatch(/^second /);
 });
 
@@ -120,7 +120,7 @@ test('listen: the public port after the grace: the choice is taken back', async 
   const app = listen(listener, named('app'), 8080);
   await untilChosen(2);
   expect(chosen).toEqual([metrics, app]);
-  expect(await get({ socketPath: door.path })).toMatch(/^app /);
+  expect(await get({ socketPath: appSocket.path })).toMatch(/^app /);
   expect(await get({ port: (metrics.address() as AddressInfo).port, host: '127.0.0.1' })).toMatch(/^metrics /);
 });
 
@@ -131,17 +131,17 @@ test('listen: the same port twice: the second listens, the first is reached', as
   await once(two, 'listening');
   expect(two.address()).toEqual({ address: '127.0.0.1', family: 'IPv4', port: 3000 });
   await untilChosen();
-  expect(await get({ socketPath: door.path })).toMatch(/^one /);
+  expect(await get({ socketPath: appSocket.path })).toMatch(/^one /);
   two.close();
   await once(two, 'close');
-  expect(await get({ socketPath: door.path })).toMatch(/^one /);
+  expect(await get({ socketPath: appSocket.path })).toMatch(/^one /);
 });
 
 test('listen: only port 0: fed from the node socket, its own port is no way in', async () => {
   const server = listen(listenerFor(8080, 5), named('zero'), 0);
   await untilChosen();
   const { port } = server.address() as AddressInfo;
-  expect(await get({ socketPath: door.path })).toBe(`zero 127.0.0.1 ${port}`);
+  expect(await get({ socketPath: appSocket.path })).toBe(`zero 127.0.0.1 ${port}`);
   await expect(get({ port })).rejects.toThrow();
   expect(fronted).toBe(1);
 });
@@ -180,10 +180,10 @@ test('listen: closed and opened again: the new server is the app', async () => {
   await once(first, 'listening');
   first.close();
   await once(first, 'close');
-  expect(existsSync(door.path)).toBe(true);
-  await expect(get({ socketPath: door.path })).rejects.toThrow('ECONNREFUSED');
+  expect(existsSync(appSocket.path)).toBe(true);
+  await expect(get({ socketPath: appSocket.path })).rejects.toThrow('ECONNREFUSED');
   await once(listen(listener, named('second'), 3000), 'listening');
-  expect(await get({ socketPath: door.path })).toMatch(/^second /);
+  expect(await get({ socketPath: appSocket.path })).toMatch(/^second /);
 });
 
 test('listen: a server is closed and opens its port again itself: it serves as before', async () => {
@@ -192,7 +192,7 @@ test('listen: a server is closed and opens its port again itself: it serves as b
   for (let time = 0; time < 3; time += 1) {
     if (time > 0) listen(listener, server, 3000);
     await once(server, 'listening');
-    expect(await get({ socketPath: door.path })).toMatch(/^first /);
+    expect(await get({ socketPath: appSocket.path })).toMatch(/^first /);
     // Admission takes its own headers away: a second one behind it would take the request for a stranger's.
     expect(fronted).toBe(time + 1);
     server.close();
@@ -201,7 +201,7 @@ test('listen: a server is closed and opens its port again itself: it serves as b
 });
 
 test('listener: a connection cannot be accepted, several times: no error reaches the process', async () => {
-  const server = await openServer({ path: door.makePrivate() }, () => {});
+  const server = await openServer({ path: appSocket.makePrivate() }, () => {});
   servers.push(server);
   for (let time = 0; time < 2; time++) expect(server.emit('error', new Error('accept EMFILE'))).toBe(true);
 });

@@ -2,16 +2,16 @@ import { type EventEmitter, errorMonitor } from 'node:events';
 import { existsSync } from 'node:fs';
 import { Server as HttpServer } from 'node:http';
 import type { AddressInfo, Server, Socket } from 'node:net';
-import { askedAddress, presentAddress } from './app-addresses.ts';
-import { type DoorPath, nativeListen, openServer } from './app-door.ts';
-import { type Front, type Origin, pinTimeouts, standInFront } from './app-server.ts';
-import type { Asked } from './listen-arguments.ts';
-import type { OwnAddress, OwnPorts } from './own-port.ts';
+import { presentAddress, requestedAddress } from './app-addresses.ts';
+import { type AppSocketPath, nativeListen, openServer } from './app-door.ts';
+import { type ConnectionOrigin, interceptServer, pinTimeouts, type ServerInterceptor } from './app-server.ts';
+import type { ListenRequest } from './listen-arguments.ts';
+import type { ExtraPortAddress, ExtraPorts } from './own-port.ts';
 
-type AskedPort = Extract<Asked, { kind: 'port' }>;
+type RequestedPort = Extract<ListenRequest, { kind: 'port' }>;
 
 /** A server that is, or may become, the app's. */
-interface Seat {
+interface ServerCandidate {
   readonly server: HttpServer;
   readonly asked: AddressInfo;
   /** As the app named it; null: all addresses. */
@@ -23,15 +23,15 @@ interface Seat {
 }
 
 /** What admission is to know of a server that it stands in front of. */
-interface Fronted {
+interface InterceptedServer {
   /** What the app asked to listen on. */
   port: number;
-  originOf: (socket: Socket) => Origin;
+  originOf: (socket: Socket) => ConnectionOrigin;
 }
 
 export interface AppListenerOptions {
-  readonly door: DoorPath;
-  readonly front: Front;
+  readonly appSocket: AppSocketPath;
+  readonly front: ServerInterceptor;
   /** The public port, null when the environment names none. */
   readonly port: number | null;
   /** How long after a server listens another one may still ask for the public port and be the app's instead. */
@@ -41,7 +41,7 @@ export interface AppListenerOptions {
   /** A port of the app is somewhere else: one line for people. */
   readonly note: (text: string) => void;
   /** Opens the app's other ports where the app asked for them; null: they are only open at a free loopback port. */
-  readonly ownPorts?: OwnPorts | null;
+  readonly ownPorts?: ExtraPorts | null;
 }
 
 /**
@@ -53,20 +53,20 @@ export interface AppListenerOptions {
  */
 export class AppListener {
   readonly #options: AppListenerOptions;
-  readonly #candidates = new Set<Seat>();
-  readonly #lastResort = new Set<Seat>();
+  readonly #candidates = new Set<ServerCandidate>();
+  readonly #lastResort = new Set<ServerCandidate>();
   readonly #direct = new WeakSet<Socket>();
   readonly #fed = new WeakSet<Socket>();
   /** Servers that admission stands in front of: for good, also when they are closed and opened again. */
-  readonly #fronts = new WeakMap<Server, Fronted>();
-  #app: Seat | null = null;
+  readonly #fronts = new WeakMap<Server, InterceptedServer>();
+  #app: ServerCandidate | null = null;
 
   constructor(options: AppListenerOptions) {
     this.#options = options;
   }
 
   /** Called in the place of `net.Server.listen` for every request of a TCP port. */
-  listen(server: Server, asked: AskedPort, args: readonly unknown[]): void {
+  listen(server: Server, asked: RequestedPort, args: readonly unknown[]): void {
     if (asked.port === 0) {
       Reflect.apply(nativeListen, server, args);
       if (server instanceof HttpServer) this.#resort(server, asked);
@@ -78,50 +78,50 @@ export class AppListener {
 
   /** Somebody has deleted the node's socket: opens another one under its name. */
   async renew(): Promise<void> {
-    const { door } = this.#options;
-    const seat = this.#app;
-    if (seat === null || existsSync(door.path)) return;
-    const path = door.makePrivate();
+    const { appSocket } = this.#options;
+    const candidate = this.#app;
+    if (candidate === null || existsSync(appSocket.path)) return;
+    const path = appSocket.makePrivate();
     const feeder = await openServer({ path }, (socket) => {
       this.#fed.add(socket);
-      seat.server.emit('connection', socket);
+      candidate.server.emit('connection', socket);
     });
-    seat.feeder?.close();
-    seat.feeder = feeder;
-    door.publish(path);
+    candidate.feeder?.close();
+    candidate.feeder = feeder;
+    appSocket.publish(path);
   }
 
   /** A second server on the port of a candidate: Fastify opens one each for ::1 and 127.0.0.1. The first gets all requests. */
   #sameAsAnother(port: number): boolean {
-    return this.#app?.asked.port === port || [...this.#candidates].some((seat) => seat.asked.port === port);
+    return this.#app?.asked.port === port || [...this.#candidates].some((candidate) => candidate.asked.port === port);
   }
 
-  #hide(server: HttpServer, asked: AskedPort): void {
+  #hide(server: HttpServer, asked: RequestedPort): void {
     this.#listenPrivately(server, asked, () => {});
   }
 
-  #stand(server: HttpServer, asked: AskedPort): void {
-    const address = askedAddress(asked.host, asked.port);
-    const seat: Seat = { server, asked: address, host: asked.host, privatePath: null, feeder: null };
-    this.#candidates.add(seat);
-    server.once('close', () => this.#leave(seat));
+  #stand(server: HttpServer, asked: RequestedPort): void {
+    const address = requestedAddress(asked.host, asked.port);
+    const candidate: ServerCandidate = { server, asked: address, host: asked.host, privatePath: null, feeder: null };
+    this.#candidates.add(candidate);
+    server.once('close', () => this.#leave(candidate));
     this.#front(server, asked.port, (socket) => (this.#direct.has(socket) ? 'direct' : 'balancer'));
     this.#listenPrivately(server, asked, (path) => {
-      seat.privatePath = path;
-      if (asked.port === this.#options.port) this.#choose(seat);
+      candidate.privatePath = path;
+      if (asked.port === this.#options.port) this.#choose(candidate);
       else this.#later(() => this.#chooseFirst(), this.#options.graceMs);
     });
   }
 
-  #front(server: HttpServer, port: number, originOf: (socket: Socket) => Origin): void {
+  #front(server: HttpServer, port: number, originOf: (socket: Socket) => ConnectionOrigin): void {
     const known = this.#fronts.get(server);
     if (known !== undefined) {
       Object.assign(known, { port, originOf });
       return;
     }
-    const fronted: Fronted = { port, originOf };
+    const fronted: InterceptedServer = { port, originOf };
     this.#fronts.set(server, fronted);
-    standInFront(
+    interceptServer(
       server,
       this.#options.front,
       () => fronted.port,
@@ -135,12 +135,12 @@ export class AppListener {
     if (known !== undefined) known.originOf = () => 'direct';
   }
 
-  #resort(server: HttpServer, asked: AskedPort): void {
+  #resort(server: HttpServer, asked: RequestedPort): void {
     this.#standAside(server);
-    const address = askedAddress(asked.host, 0);
-    const seat: Seat = { server, asked: address, host: asked.host, privatePath: null, feeder: null };
-    this.#lastResort.add(seat);
-    server.once('close', () => this.#leave(seat));
+    const address = requestedAddress(asked.host, 0);
+    const candidate: ServerCandidate = { server, asked: address, host: asked.host, privatePath: null, feeder: null };
+    this.#lastResort.add(candidate);
+    server.once('close', () => this.#leave(candidate));
     // Twice the time: a server with a port of its own goes before it.
     server.once('listening', () => this.#later(() => this.#chooseLastResort(), 2 * this.#options.graceMs));
   }
@@ -151,77 +151,77 @@ export class AppListener {
 
   #chooseFirst(): void {
     if (this.#app !== null) return;
-    for (const seat of this.#candidates)
-      if (seat.privatePath !== null) {
-        this.#choose(seat);
+    for (const candidate of this.#candidates)
+      if (candidate.privatePath !== null) {
+        this.#choose(candidate);
         return;
       }
   }
 
-  #choose(seat: Seat): void {
-    const { door, chosen } = this.#options;
+  #choose(candidate: ServerCandidate): void {
+    const { appSocket, chosen } = this.#options;
     const before = this.#app;
-    this.#app = seat;
-    this.#candidates.delete(seat);
-    pinTimeouts(seat.server);
-    if (seat.privatePath !== null) door.publish(seat.privatePath);
+    this.#app = candidate;
+    this.#candidates.delete(candidate);
+    pinTimeouts(candidate.server);
+    if (candidate.privatePath !== null) appSocket.publish(candidate.privatePath);
     const exposed = [...this.#candidates].map((other) => this.#expose(other));
     this.#candidates.clear();
     if (before !== null) exposed.push(this.#expose(before));
-    void Promise.all(exposed).then(() => chosen(seat.server));
+    void Promise.all(exposed).then(() => chosen(candidate.server));
   }
 
   /** The only server of the app asked for any port at all: it keeps that, refuses connections there, and is fed from the node's socket. */
   #chooseLastResort(): void {
-    const [seat] = this.#lastResort;
-    if (seat === undefined || this.#app !== null || this.#candidates.size > 0) return;
-    this.#lastResort.delete(seat);
-    const path = this.#options.door.makePrivate();
-    const address = seat.server.address();
+    const [candidate] = this.#lastResort;
+    if (candidate === undefined || this.#app !== null || this.#candidates.size > 0) return;
+    this.#lastResort.delete(candidate);
+    const path = this.#options.appSocket.makePrivate();
+    const address = candidate.server.address();
     const port = typeof address === 'object' && address !== null ? address.port : 0;
-    this.#front(seat.server, port, (socket) => {
+    this.#front(candidate.server, port, (socket) => {
       if (this.#fed.has(socket)) return 'balancer';
       // A way past the balancer, and past admission, is no way in.
-      return this.#app === seat ? 'refused' : 'direct';
+      return this.#app === candidate ? 'refused' : 'direct';
     });
     const feed = (socket: Socket): void => {
       this.#fed.add(socket);
-      seat.server.emit('connection', socket);
+      candidate.server.emit('connection', socket);
     };
     openServer({ path }, feed).then(
       (feeder) => {
-        if (this.#app !== null || !seat.server.listening) return feeder.close();
-        seat.feeder = feeder;
-        seat.privatePath = path;
-        return this.#choose(seat);
+        if (this.#app !== null || !candidate.server.listening) return feeder.close();
+        candidate.feeder = feeder;
+        candidate.privatePath = path;
+        return this.#choose(candidate);
       },
       (error: Error) => this.#options.note(`the socket ${path} cannot be opened: ${error.message}`),
     );
   }
 
   /** Not the app's server after all: it is reached on a free loopback port. */
-  async #expose(seat: Seat): Promise<void> {
-    seat.feeder?.close();
-    if (seat.asked.port === 0) return;
+  async #expose(candidate: ServerCandidate): Promise<void> {
+    candidate.feeder?.close();
+    if (candidate.asked.port === 0) return;
     try {
       const take = (socket: Socket): void => {
         this.#direct.add(socket);
-        seat.server.emit('connection', socket);
+        candidate.server.emit('connection', socket);
       };
       const forwarder = await openServer({ port: 0, host: '127.0.0.1' }, take);
       const address = forwarder.address() as AddressInfo;
-      presentAddress(seat.server, address);
-      if (seat.server.listening) seat.server.once('close', () => forwarder.close());
+      presentAddress(candidate.server, address);
+      if (candidate.server.listening) candidate.server.once('close', () => forwarder.close());
       else forwarder.close();
-      seat.server.closeIdleConnections();
-      this.#noteMoved(seat.asked.port, address.port);
-      this.#claim(seat.server, { port: seat.asked.port, host: seat.host }, take);
+      candidate.server.closeIdleConnections();
+      this.#noteMoved(candidate.asked.port, address.port);
+      this.#claim(candidate.server, { port: candidate.asked.port, host: candidate.host }, take);
     } catch (error) {
-      this.#options.note(`port ${seat.asked.port} of the app has no port here: ${String(error)}`);
+      this.#options.note(`port ${candidate.asked.port} of the app has no port here: ${String(error)}`);
     }
   }
 
-  #move(server: Server, asked: AskedPort): void {
+  #move(server: Server, asked: RequestedPort): void {
     this.#standAside(server);
     server.once('listening', () => this.#noteMoved(asked.port, (server.address() as AddressInfo).port));
     const { backlog, signal } = asked;
@@ -231,7 +231,7 @@ export class AppListener {
   }
 
   /** The public port is the balancer's. */
-  #claim(server: Server, { port, host }: OwnAddress, take: (socket: Socket) => void): void {
+  #claim(server: Server, { port, host }: ExtraPortAddress, take: (socket: Socket) => void): void {
     if (port !== this.#options.port) this.#options.ownPorts?.claim(server, { port, host }, take);
   }
 
@@ -239,9 +239,9 @@ export class AppListener {
     this.#options.note(`port ${asked} of the app is 127.0.0.1:${port} in this worker`);
   }
 
-  #listenPrivately(server: HttpServer, asked: AskedPort, listens: (path: string) => void): void {
-    const path = this.#options.door.makePrivate();
-    presentAddress(server, askedAddress(asked.host, asked.port));
+  #listenPrivately(server: HttpServer, asked: RequestedPort, listens: (path: string) => void): void {
+    const path = this.#options.appSocket.makePrivate();
+    presentAddress(server, requestedAddress(asked.host, asked.port));
     // Before the app's own listener: when that runs, the door is open.
     const onListening = (): void => listens(path);
     server.prependOnceListener('listening', onListening);
@@ -252,10 +252,10 @@ export class AppListener {
     Reflect.apply(nativeListen, server, [where, ...(asked.callback ? [asked.callback] : [])]);
   }
 
-  #leave(seat: Seat): void {
-    this.#candidates.delete(seat);
-    this.#lastResort.delete(seat);
-    seat.feeder?.close();
-    if (this.#app === seat) this.#app = null;
+  #leave(candidate: ServerCandidate): void {
+    this.#candidates.delete(candidate);
+    this.#lastResort.delete(candidate);
+    candidate.feeder?.close();
+    if (this.#app === candidate) this.#app = null;
   }
 }

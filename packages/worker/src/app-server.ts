@@ -37,7 +37,7 @@ export function keepFraming(): void {
 }
 
 /** What stands in front of the app on its server: told of connections and requests before the app's own listeners. */
-export interface Front {
+export interface ServerInterceptor {
   /** `port`: what the app asked to listen on. */
   connection(socket: Socket, port: number): void;
   /** Calls `proceed` in this step or later, or answers by itself. */
@@ -48,17 +48,17 @@ export interface Front {
 }
 
 /** Where a connection of the app's server came from: only the balancer's go through admission. */
-export type Origin = 'balancer' | 'direct' | 'refused';
+export type ConnectionOrigin = 'balancer' | 'direct' | 'refused';
 
 /**
  * Puts `front` before every listener of the server, present and future, by wrapping its `emit`. Listeners that the app
  * adds, removes or replaces later are still behind it.
  */
-export function standInFront(
+export function interceptServer(
   server: Server,
-  front: Front,
+  front: ServerInterceptor,
   portOf: () => number,
-  originOf: (socket: Socket) => Origin,
+  originOf: (socket: Socket) => ConnectionOrigin,
 ): void {
   const emit = server.emit;
   const begun = keepPrototypes(server);

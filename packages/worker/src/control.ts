@@ -1,10 +1,10 @@
 import { type FromSupervisor, LimpetError, type ToSupervisor, type ViewNumber, type Welcome } from '@limpet/core';
-import { dial, type Link, type LinkHandlers, Prover, socketPath, whoOf } from '@limpet/transport';
-import type { Run } from './run.ts';
+import { dial, type Link, type LinkHandlers, Prover, peerNameOf, socketPath } from '@limpet/transport';
+import type { WorkerIdentity } from './run.ts';
 import type { ViewFeed } from './view-feed.ts';
 
 /** The worker's link with the supervisor. It opens itself anew for as long as the process lives. */
-export interface Control {
+export interface ControlClient {
   readonly welcome: Welcome;
   readonly connected: boolean;
   /** False: not connected, dropped. Whoever must be heard repeats itself. */
@@ -26,7 +26,7 @@ export interface ControlOptions {
 }
 
 /** Dials the supervisor as the app's loop, and resolves when it has answered. Rejects with LIMPET_NO_SUPERVISOR. */
-export function connectControl(run: Run, views: ViewFeed, options: ControlOptions): Promise<Control> {
+export function connectControl(run: WorkerIdentity, views: ViewFeed, options: ControlOptions): Promise<ControlClient> {
   return new Promise((resolve, reject) => {
     const listeners: ((message: FromSupervisor) => void)[] = [];
     const welcomed: (() => void)[] = [];
@@ -37,7 +37,7 @@ export function connectControl(run: Run, views: ViewFeed, options: ControlOption
       letRun = allow;
     });
     let settled: ViewNumber | null = null;
-    const prover = new Prover(whoOf(me), () => welcome?.proofKey ?? null);
+    const prover = new Prover(peerNameOf(me), () => welcome?.proofKey ?? null);
     let orphanTimer: NodeJS.Timeout | undefined;
     const path = socketPath(run.sockets, 'control');
     const welcomeTimer = setTimeout(() => {

@@ -1,10 +1,10 @@
-import { Crowd, type Place } from '@limpet/core';
+import { type SetEntry, SwapRemoveSet } from '@limpet/core';
 
 /** A wait ends at most so much later than it should, in milliseconds. */
 const lookMs = 20;
 
 /** A wait that is not over. */
-export interface Due extends Place {
+export interface Deadline extends SetEntry {
   /** On the monotonic clock. */
   readonly untilMs: number;
   readonly late: () => void;
@@ -12,18 +12,18 @@ export interface Due extends Place {
 
 /** Ends what waits too long. With one timer for all: nearly every wait is over at once, and a timer of its own would take longer than that. */
 export class Deadlines {
-  readonly #waits = new Crowd<Due>();
+  readonly #waits = new SwapRemoveSet<Deadline>();
   #timer: NodeJS.Timeout | null = null;
 
   /** `late` is called after `waitMs`, unless the result is taken back before. */
-  add(waitMs: number, late: () => void): Due {
+  add(waitMs: number, late: () => void): Deadline {
     const due = { untilMs: performance.now() + waitMs, late, at: 0 };
     this.#waits.enter(due);
     this.#timer ??= setTimeout(() => this.#look(), lookMs);
     return due;
   }
 
-  takeBack(due: Due): void {
+  takeBack(due: Deadline): void {
     this.#waits.leave(due);
   }
 

@@ -1,10 +1,10 @@
 import { closeSync, openSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { formatAddress, LimpetError, type RequestId } from '@limpet/core';
-import type { Run } from './run.ts';
+import type { WorkerIdentity } from './run.ts';
 
 /** What a worker that dies of its own leaves behind: the suspects of P21. */
-interface DeathNote {
+interface CrashReportFile {
   readonly running: readonly RequestId[];
   readonly code: number;
   /** First line of the error that ended it. */
@@ -12,7 +12,7 @@ interface DeathNote {
 }
 
 /** Where the supervisor looks for it after the death. */
-const deathNotePath = (run: Run): string =>
+const deathNotePath = (run: WorkerIdentity): string =>
   join(run.sockets, `${formatAddress({ id: run.node, incarnation: run.incarnation })}.death`);
 
 /** The line is for people: a page of JSON thrown as an error is not. */
@@ -22,7 +22,11 @@ const errorCharactersMax = 500;
  * Writes the note on every end that this process brings on itself. Synchronous and to a file: a message on a link would
  * die with the loop that has to send it. A signal from outside leaves none, which is what tells the two apart.
  */
-export function leaveDeathNote(run: Run, running: () => readonly RequestId[], isStopping: () => boolean): void {
+export function writeCrashReportOnExit(
+  run: WorkerIdentity,
+  running: () => readonly RequestId[],
+  isStopping: () => boolean,
+): void {
   // Given up for the note: an app may end because it has opened every file that it may.
   const spare = openSync(process.execPath, 'r');
   let error: string | null = null;
@@ -33,7 +37,7 @@ export function leaveDeathNote(run: Run, running: () => readonly RequestId[], is
   });
   process.on('exit', (code) => {
     if (isStopping()) return;
-    const note: DeathNote = { running: running(), code, ...(error === null ? {} : { error }) };
+    const note: CrashReportFile = { running: running(), code, ...(error === null ? {} : { error }) };
     try {
       closeSync(spare);
       writeFileSync(deathNotePath(run), JSON.stringify(note), { mode: 0o600 });

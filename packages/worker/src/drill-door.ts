@@ -2,17 +2,17 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { type Session, type SessionMiddleware, session } from '@limpet/session';
-import type { Front } from './app-server.ts';
+import type { ServerInterceptor } from './app-server.ts';
 
 /** What the drill keeps in a session. Prefixed: the app of the user has names of its own. */
-interface Kept {
+interface DrillAttributes {
   limpetDrillUser?: string;
   limpetDrillCounter?: number;
   limpetDrillList?: readonly string[];
   limpetDrillData?: string;
 }
 
-interface Visit {
+interface EndpointRequest {
   readonly req: IncomingMessage;
   readonly res: ServerResponse;
   readonly query: URLSearchParams;
@@ -28,14 +28,14 @@ const msMax = 120_000;
  * and with the product's own `session()`. Only there when the supervisor's welcome brings its token; every
  * other request goes its usual way.
  */
-export class DrillDoor implements Front {
-  readonly #front: Front;
+export class DrillEndpoint implements ServerInterceptor {
+  readonly #front: ServerInterceptor;
   readonly #prefix: string;
   readonly #address: string;
   readonly #withSession: SessionMiddleware;
 
   /** `address`: which incarnation answers, told in every answer. */
-  constructor(front: Front, token: string, address: string, withSession: SessionMiddleware = session()) {
+  constructor(front: ServerInterceptor, token: string, address: string, withSession: SessionMiddleware = session()) {
     this.#withSession = withSession;
     this.#front = front;
     this.#prefix = `/${token}/`;
@@ -57,17 +57,17 @@ export class DrillDoor implements Front {
   #visit(req: IncomingMessage, res: ServerResponse): void {
     req.resume();
     const url = new URL(req.url ?? '/', 'http://localhost');
-    const visit: Visit = { req, res, query: url.searchParams };
+    const visit: EndpointRequest = { req, res, query: url.searchParams };
     const [name = ''] = url.pathname.slice(this.#prefix.length).split('/');
     const fault = faults[`${req.method} ${name}`];
     if (fault !== undefined) {
       fault(visit.query);
       // An answer that leaves before the end of its process would let another request be taken for the culprit.
-      if (name === 'block') this.#answer(res, null);
+      if (name === 'block') this.#respond(res, null);
       return;
     }
     if (`${req.method} ${name}` === 'GET data') {
-      void sleep(spanOf(visit.query, 'data')).then(() => this.#answer(res, null, false));
+      void sleep(spanOf(visit.query, 'data')).then(() => this.#respond(res, null, false));
       return;
     }
     const operation = operations[`${req.method} ${name}`];
@@ -82,12 +82,12 @@ export class DrillDoor implements Front {
     });
   }
 
-  async #operate(visit: Visit, operation: Operation): Promise<void> {
+  async #operate(visit: EndpointRequest, operation: EndpointHandler): Promise<void> {
     const isWarm = visit.query.has('data') ? await findData(visit) : undefined;
-    this.#answer(visit.res, await operation(visit), isWarm);
+    this.#respond(visit.res, await operation(visit), isWarm);
   }
 
-  #answer(res: ServerResponse, shown: object | null, isWarm?: boolean): void {
+  #respond(res: ServerResponse, shown: object | null, isWarm?: boolean): void {
     const text = JSON.stringify({ shown, by: this.#address, isWarm });
     res.writeHead(200, { 'content-type': 'application/json', 'content-length': Buffer.byteLength(text) });
     res.end(text);
@@ -100,11 +100,11 @@ export class DrillDoor implements Front {
 }
 
 /** What the middleware has put there; the public type of a request is declared by the published package only. */
-const sessionOf = (req: IncomingMessage): Session & Kept =>
-  (req as IncomingMessage & { readonly session: Session & Kept }).session;
+const sessionOf = (req: IncomingMessage): Session & DrillAttributes =>
+  (req as IncomingMessage & { readonly session: Session & DrillAttributes }).session;
 
 /** The session as it is now; null: nobody has signed in. */
-function show(kept: Kept): object | null {
+function show(kept: DrillAttributes): object | null {
   const { limpetDrillUser: user, limpetDrillCounter: counter = 0, limpetDrillList: list = [] } = kept;
   return user === undefined ? null : { user, counter, list };
 }
@@ -117,7 +117,10 @@ const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout
  * Reads and changes the session in one step, half of the given time after the request came and half before it is
  * answered: what it has changed is unfinished for that long, and others of the session may meet it.
  */
-async function changeSlowly({ req, query }: Visit, change: (kept: Kept) => void): Promise<object | null> {
+async function changeSlowly(
+  { req, query }: EndpointRequest,
+  change: (kept: DrillAttributes) => void,
+): Promise<object | null> {
   const ms = spanOf(query) / 2;
   if (ms > 0) await sleep(ms);
   const kept = sessionOf(req);
@@ -132,7 +135,7 @@ async function changeSlowly({ req, query }: Visit, change: (kept: Kept) => void)
  * A page that needs data: from the session when it is there, else from a data layer that takes `data` milliseconds, and then kept. Whether it was
  * there. Who is not signed in is shown no data.
  */
-async function findData({ req, query }: Visit): Promise<boolean> {
+async function findData({ req, query }: EndpointRequest): Promise<boolean> {
   const kept = sessionOf(req);
   if (kept.limpetDrillUser === undefined) return false;
   if (kept.limpetDrillData !== undefined) return true;
@@ -141,9 +144,9 @@ async function findData({ req, query }: Visit): Promise<boolean> {
   return false;
 }
 
-type Operation = (visit: Visit) => Promise<object | null>;
+type EndpointHandler = (visit: EndpointRequest) => Promise<object | null>;
 
-const operations: Readonly<Record<string, Operation>> = {
+const operations: Readonly<Record<string, EndpointHandler>> = {
   'POST login': async ({ req, query }) => {
     // By its callback, which express-session has, too: a comparison puts the door before that.
     await new Promise<void>((resolve, reject) => {

@@ -1,5 +1,11 @@
 import { hasMember, LimpetError, parseStore, Repository, sessionLimitsDefault } from '@limpet/core';
-import { loadStores, matcherOf, type RepositoryEngine, type RepositoryEngineOptions, Work } from '@limpet/session';
+import {
+  EngineCounters,
+  loadStores,
+  matcherOf,
+  type RepositoryEngine,
+  type RepositoryEngineOptions,
+} from '@limpet/session';
 import { every } from '@limpet/transport';
 import { reportAgainMs } from './session-log/turns.ts';
 import type { StoreOptions, WorkerStore } from './store.ts';
@@ -17,7 +23,7 @@ const settleMs = 5_000;
 /** A worker that ends waits so long for what the repository does not have yet. */
 const leaveMs = 2_000;
 
-const noStats = { primary: 0, buddy: 0, unadopted: 0, bytes: 0, unheld: 0, work: new Work().read() };
+const noStats = { primary: 0, buddy: 0, unadopted: 0, bytes: 0, unheld: 0, work: new EngineCounters().read() };
 
 /** A repository, or sealed cookies. A view change moves no data, so the worker is done with each view at once. */
 export async function openExternalStore(options: StoreOptions): Promise<WorkerStore> {

@@ -4,9 +4,9 @@ import type { AddressInfo, Server } from 'node:net';
 import { connect } from 'node:net';
 import { Readable } from 'node:stream';
 import { parseRequestId } from '@limpet/core';
-import type { Participant, RequestContext, Verdict } from '@limpet/session';
+import type { Participant, Verdict, WorkerRequestContext } from '@limpet/session';
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { type Exchange, Gate } from './gate.ts';
+import { Gate, type GatedExchange } from './gate.ts';
 
 const id = parseRequestId('0123456789abcdef0123456789abcdef');
 if (id === null) throw new Error('a request id');
@@ -22,8 +22,8 @@ class Scripted extends EventEmitter implements Participant {
     super();
     this.#reach = reach;
   }
-  reach(answer: Uint8Array | null): Verdict | Promise<Verdict> {
-    this.answers.push(answer);
+  reach(response: Uint8Array | null): Verdict | Promise<Verdict> {
+    this.answers.push(response);
     this.emit('reached');
     return this.#reach(this.answers.length);
   }
@@ -36,7 +36,7 @@ class Scripted extends EventEmitter implements Participant {
   }
 }
 
-type App = (req: IncomingMessage, res: ServerResponse, context: RequestContext) => void;
+type App = (req: IncomingMessage, res: ServerResponse, context: WorkerRequestContext) => void;
 let server: Server | null = null;
 /** Of each answer, as it ended. */
 const missing: number[] = [];
@@ -50,7 +50,7 @@ afterEach(() => {
 /** A server with a gate on every connection, as admission puts it there. */
 async function serve(app: App, participant: Participant | null, pieceWaitMs = 5_000): Promise<number> {
   const http = createServer((req, res) => {
-    const context: RequestContext = {
+    const context: WorkerRequestContext = {
       request: id as NonNullable<typeof id>,
       session: null,
       keyed: null,
@@ -60,7 +60,7 @@ async function serve(app: App, participant: Participant | null, pieceWaitMs = 5_
       refuse: (refusal) => gates.get(req.socket)?.refuse(exchange, refusal),
     };
     const lines = () => `limpet-request: ${id}\r\nlimpet-view: 1.7\r\n`;
-    const exchange: Exchange = { context, response: res, lines, pieceWaitMs };
+    const exchange: GatedExchange = { context, response: res, lines, pieceWaitMs };
     gates.get(req.socket)?.begin(exchange);
     res.once('finish', () => {
       participant?.delivered();
@@ -257,7 +257,7 @@ describe('gate: what the commit is given', () => {
   test('gate: larger than 64 KiB: no answer', async () => {
     const participant = new Scripted(() => safe);
     await get(await serve((_, res) => res.end('z'.repeat(65 * 1024)), participant));
-    expect(participant.answers.every((answer) => answer === null)).toBe(true);
+    expect(participant.answers.every((response) => response === null)).toBe(true);
   });
 
   test('gate: head flushed first: no answer, at no point', async () => {
@@ -267,7 +267,7 @@ describe('gate: what the commit is given', () => {
       res.end('x');
     };
     expect((await get(await serve(app, participant))).body).toBe('x');
-    expect(participant.answers.every((answer) => answer === null)).toBe(true);
+    expect(participant.answers.every((response) => response === null)).toBe(true);
   });
 });
 
@@ -379,7 +379,7 @@ test('gate: an upgrade is refused, and its connection closed in the same breath:
   http.on('upgrade', (req) => {
     const participant = new Scripted(() => ({ kind: 'safe' }));
     const request = id as NonNullable<typeof id>;
-    const context: RequestContext = {
+    const context: WorkerRequestContext = {
       ...{ request, session: null, keyed: null, waitLeftMs: 1_000, participant, isOver: false },
     };
     gates.get(req.socket)?.begin({ context, response: null, lines: () => '', pieceWaitMs: 1_000 });

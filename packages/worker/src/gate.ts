@@ -1,21 +1,27 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Socket } from 'node:net';
 import { type RequestId, unreachable } from '@limpet/core';
-import { type Participant, type Refusal, type RequestContext, type Verdict, warnFailed } from '@limpet/session';
+import {
+  type Participant,
+  type SessionRefusal,
+  type Verdict,
+  type WorkerRequestContext,
+  warnFailed,
+} from '@limpet/session';
 import { Deadlines } from './deadlines.ts';
 import { decideRelease } from './release-rule.ts';
 import {
   injectLines,
   isInterim,
   isSwitching,
-  joinPieces,
-  keepForOneUser,
-  ownResponse,
-  type Piece,
+  joinChunks,
+  limpetResponse,
+  markPrivate,
+  type WriteChunk,
 } from './response-head.ts';
 
 /** Larger answers are not kept for a retry (P2). */
-const answerBytesMax = 64 * 1024;
+const responseBytesMax = 64 * 1024;
 
 /** How long a connection that has been answered may still bring the rest of its request. */
 const unreadMs = 1_000;
@@ -23,20 +29,20 @@ const unreadMs = 1_000;
 /** Of all answers that wait in this process. */
 const deadlines = new Deadlines();
 
-type Done = (error?: Error | null) => void;
+type WriteCallback = (error?: Error | null) => void;
 
 /** What Node knows of the framing of an answer; null, or missing: it does not say. */
-type Framed = ServerResponse & {
+type FramedResponse = ServerResponse & {
   readonly _contentLength?: number | null;
   readonly _hasBody?: boolean;
   readonly _header?: string | null;
 };
 /** Without what is being written: `bytesWritten` counts that already. */
-type Counting = Socket & { readonly _bytesDispatched?: number };
+type CountingSocket = Socket & { readonly _bytesDispatched?: number };
 
 /** One request on a connection, and how far its answer has come. */
-export interface Exchange {
-  readonly context: RequestContext;
+export interface GatedExchange {
+  readonly context: WorkerRequestContext;
   /** Null for an upgrade: its answer is written by hand. */
   readonly response: ServerResponse | null;
   /** The lines for the head, asked when it leaves: the view may have changed since the request came. */
@@ -45,11 +51,11 @@ export interface Exchange {
   readonly cookieLine?: () => string;
   /** Milliseconds that Limpet may hold each piece once the head is out. */
   readonly pieceWaitMs: number;
-  readonly upgrade?: Upgrade | undefined;
+  readonly upgrade?: UpgradeObserver | undefined;
 }
 
 /** Told about the response to an upgrade, which has no ServerResponse. */
-export interface Upgrade {
+export interface UpgradeObserver {
   /** Its first bytes are about to be written. */
   readonly upgraded: (head: Buffer) => void;
   /** They have been written. */
@@ -65,7 +71,7 @@ export interface Upgrade {
  */
 export class Gate {
   readonly #socket: Socket;
-  #exchange: Exchange | null = null;
+  #exchange: GatedExchange | null = null;
   #headOut = false;
   /** Any byte of the final response has left. */
   #released = false;
@@ -85,7 +91,7 @@ export class Gate {
   }
 
   /** The next bytes written are the answer of this request. */
-  begin(exchange: Exchange): void {
+  begin(exchange: GatedExchange): void {
     this.#exchange = exchange;
     this.#headOut = false;
     this.#released = false;
@@ -94,7 +100,7 @@ export class Gate {
   }
 
   /** Its answer is over; what is written now (Node's own 400) is nobody's. */
-  finish(exchange: Exchange): void {
+  finish(exchange: GatedExchange): void {
     if (this.#exchange === exchange) this.#exchange = null;
   }
 
@@ -103,7 +109,7 @@ export class Gate {
    * client waits for them.
    */
   get missingBytes(): number {
-    const response = this.#exchange?.response as Framed | null | undefined;
+    const response = this.#exchange?.response as FramedResponse | null | undefined;
     const length = response?._contentLength ?? null;
     if (this.#cut || response?._hasBody !== true || response.chunkedEncoding || length === null) return 0;
     return Math.max(0, length - (this.#socket.bytesWritten - this.#bytesBefore - (response._header?.length ?? 0)));
@@ -115,7 +121,7 @@ export class Gate {
   }
 
   /** Ends the exchange with bytes that are not the app's, and the connection behind them. */
-  answer(bytes: string | Buffer, done: Done = () => {}): void {
+  respond(bytes: string | Buffer, done: WriteCallback = () => {}): void {
     this.#cut = true;
     const request = this.#exchange?.response?.req;
     this.#native([{ chunk: bytes, encoding: 'latin1' }], (error) => {
@@ -128,7 +134,7 @@ export class Gate {
    * The app has not caught an error of this request's session, and will hardly answer any more. Nothing that it still writes leaves; what
    * has left must look incomplete.
    */
-  refuse(exchange: Exchange, refusal: Refusal | Promise<Refusal>): void {
+  refuse(exchange: GatedExchange, refusal: SessionRefusal | Promise<SessionRefusal>): void {
     if (this.#exchange !== exchange) {
       // An upgraded connection speaks its own protocol: its end is all that can be said.
       if (exchange.response === null) this.#socket.destroy();
@@ -136,9 +142,9 @@ export class Gate {
     }
     if (this.#cut || exchange.response?.writableEnded) return;
     this.#cut = true;
-    const decide = (found: Refusal): void => {
+    const decide = (found: SessionRefusal): void => {
       const release = decideRelease(found, this.#released || this.#rest !== null);
-      if (release.kind === 'answer') this.answer(ownResponse(release.status, exchange.lines(), release.verdict));
+      if (release.kind === 'respond') this.respond(limpetResponse(release.status, exchange.lines(), release.verdict));
       else if (release.kind === 'replay') this.replay(exchange, release.answer);
       else this.#socket.destroy();
     };
@@ -150,7 +156,7 @@ export class Gate {
       told({ kind: 'unknown', why: 'deadline' }),
     );
     let isTold = false;
-    const told = (found: Refusal): void => {
+    const told = (found: SessionRefusal): void => {
       if (isTold) return;
       isTold = true;
       deadlines.takeBack(due);
@@ -175,12 +181,15 @@ export class Gate {
    * The answer of an earlier attempt, as it was written then, with this attempt's echo. It says that the connection ends with
    * it: the balancer would send its next request into the closing.
    */
-  replay(exchange: Exchange, answer: Uint8Array, done?: Done): void {
-    const stored: Piece = { chunk: Buffer.from(answer.buffer, answer.byteOffset, answer.length), encoding: 'latin1' };
-    this.answer(joinPieces(injectLines([stored], `${exchange.lines()}connection: close\r\n`).pieces), done);
+  replay(exchange: GatedExchange, response: Uint8Array, done?: WriteCallback): void {
+    const stored: WriteChunk = {
+      chunk: Buffer.from(response.buffer, response.byteOffset, response.length),
+      encoding: 'latin1',
+    };
+    this.respond(joinChunks(injectLines([stored], `${exchange.lines()}connection: close\r\n`).pieces), done);
   }
 
-  #take(pieces: readonly Piece[], done: Done): void {
+  #take(pieces: readonly WriteChunk[], done: WriteCallback): void {
     const exchange = this.#exchange;
     if (this.#cut) done();
     else if (exchange === null) this.#native(pieces, done);
@@ -193,7 +202,7 @@ export class Gate {
   }
 
   /** A commit point: everything the request has touched up to here. */
-  #ask(exchange: Exchange, written: readonly Piece[], done: Done): void {
+  #ask(exchange: GatedExchange, written: readonly WriteChunk[], done: WriteCallback): void {
     const participant = exchange.context.participant;
     if (participant === null || this.#socket.destroyed) {
       this.#release(exchange, written, done);
@@ -202,14 +211,14 @@ export class Gate {
     const isWhole = this.#isWhole(exchange, written);
     const pieces = this.#headOut
       ? written
-      : keepForOneUser(written, participant.cookieName, exchange.cookieLine?.() ?? '');
+      : markPrivate(written, participant.cookieName, exchange.cookieLine?.() ?? '');
     if (!this.#headOut) this.#headGrowth = (pieces[0]?.chunk.length ?? 0) - (written[0]?.chunk.length ?? 0);
-    const verdict = reach(participant, exchange.context.request, isWhole ? smallAnswer(pieces) : null);
+    const verdict = reach(participant, exchange.context.request, isWhole ? smallResponse(pieces) : null);
     if (verdict instanceof Promise) this.#await(exchange, verdict, pieces, done);
     else this.#obey(exchange, verdict, pieces, done);
   }
 
-  #await(exchange: Exchange, verdict: Promise<Verdict>, pieces: readonly Piece[], done: Done): void {
+  #await(exchange: GatedExchange, verdict: Promise<Verdict>, pieces: readonly WriteChunk[], done: WriteCallback): void {
     const { context } = exchange;
     const isHead = !this.#headOut;
     const from = performance.now();
@@ -227,7 +236,7 @@ export class Gate {
     verdict.then(decide, (error: unknown) => decide(refused(context.request, error)));
   }
 
-  #obey(exchange: Exchange, verdict: Verdict, pieces: readonly Piece[], done: Done): void {
+  #obey(exchange: GatedExchange, verdict: Verdict, pieces: readonly WriteChunk[], done: WriteCallback): void {
     if (this.#cut) {
       done();
       return;
@@ -245,15 +254,15 @@ export class Gate {
       case 'replay':
         this.replay(exchange, release.answer, done);
         return;
-      case 'answer':
-        this.answer(ownResponse(release.status, exchange.lines(), release.verdict), done);
+      case 'respond':
+        this.respond(limpetResponse(release.status, exchange.lines(), release.verdict), done);
         return;
       default:
         unreachable(release);
     }
   }
 
-  #release(exchange: Exchange, pieces: readonly Piece[], done: Done): void {
+  #release(exchange: GatedExchange, pieces: readonly WriteChunk[], done: WriteCallback): void {
     if (this.#headOut) {
       this.#native(pieces, done);
       return;
@@ -262,7 +271,7 @@ export class Gate {
     const lines = exchange.lines();
     const injected = injectLines(whole, lines);
     if (injected.head)
-      this.#bytesBefore = ((this.#socket as Counting)._bytesDispatched ?? 0) + lines.length + this.#headGrowth;
+      this.#bytesBefore = ((this.#socket as CountingSocket)._bytesDispatched ?? 0) + lines.length + this.#headGrowth;
     this.#rest = injected.rest;
     this.#headOut = injected.head;
     this.#released = injected.head;
@@ -272,7 +281,7 @@ export class Gate {
       return;
     }
     this.#stepAside();
-    upgrade.upgraded(joinPieces(injected.pieces));
+    upgrade.upgraded(joinChunks(injected.pieces));
     this.#native(injected.pieces, (error) => {
       upgrade.headPassed();
       done(error);
@@ -280,12 +289,12 @@ export class Gate {
   }
 
   /** Whether the response is complete, small, and nothing of it has left: a retry can be answered with it. */
-  #isWhole({ response }: Exchange, pieces: readonly Piece[]): boolean {
+  #isWhole({ response }: GatedExchange, pieces: readonly WriteChunk[]): boolean {
     if (response === null || !response.writableEnded || this.#released || this.#rest !== null) return false;
     let units = 0;
     for (const { chunk } of pieces) units += chunk.length;
     // More is queued behind these pieces when the socket counts more than they have.
-    return units <= answerBytesMax && this.#socket.writableLength === units;
+    return units <= responseBytesMax && this.#socket.writableLength === units;
   }
 
   /** An upgraded connection speaks its own protocol: after the head nothing is held any more. */
@@ -295,7 +304,7 @@ export class Gate {
     this.#socket._writev = nativeWritev;
   }
 
-  #native(pieces: readonly Piece[], done: Done): void {
+  #native(pieces: readonly WriteChunk[], done: WriteCallback): void {
     const first = pieces[0];
     if (first === undefined) {
       done();
@@ -308,26 +317,26 @@ export class Gate {
   }
 }
 
-const hasBytes = ({ chunk }: Piece): boolean => chunk.length > 0;
+const hasBytes = ({ chunk }: WriteChunk): boolean => chunk.length > 0;
 
-function smallAnswer(pieces: readonly Piece[]): Buffer | null {
-  const bytes = joinPieces(pieces);
-  return bytes.length > answerBytesMax ? null : bytes;
+function smallResponse(pieces: readonly WriteChunk[]): Buffer | null {
+  const bytes = joinChunks(pieces);
+  return bytes.length > responseBytesMax ? null : bytes;
 }
 
 /** A commit that fails, instead of ending in a verdict, is a fault of the app's data: this answer is lost, the worker is not. */
-function refused(request: RequestId, error: unknown): Verdict & Refusal {
+function refused(request: RequestId, error: unknown): Verdict & SessionRefusal {
   warnFailed(request, error);
   return { kind: 'unknown', why: 'handed-over' };
 }
 
-function reach(participant: Participant, request: RequestId, answer: Buffer | null): Verdict | Promise<Verdict> {
+function reach(participant: Participant, request: RequestId, response: Buffer | null): Verdict | Promise<Verdict> {
   try {
-    return participant.reach(answer);
+    return participant.reach(response);
   } catch (error) {
     return refused(request, error);
   }
 }
 
-type Writev = (this: Socket, pieces: Piece[], done: Done) => void;
+type Writev = (this: Socket, pieces: WriteChunk[], done: WriteCallback) => void;
 const nativeWritev = Socket.prototype._writev as Writev;

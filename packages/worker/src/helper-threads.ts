@@ -10,7 +10,7 @@ export const helperNiceness = 5;
  * (setpriority(2)), and more of it needs no privilege. To be called before anything else has started a thread; all that
  * come later are as before. Elsewhere, and where it is refused, nothing changes.
  */
-export function yieldToLoops(): void {
+export function lowerHelperPriority(): void {
   if (process.platform !== 'linux') return;
   try {
     const niceness = Math.min(19, getPriority() + helperNiceness);

@@ -1,10 +1,10 @@
 import type { IncomingMessage } from 'node:http';
 import {
+  type IdempotencyDigests,
   internalHeaders,
   internalPrefix,
-  type Keyed,
-  type Prior,
-  parseKeyed,
+  type PriorResponse,
+  parseIdempotencyDigests,
   parseRequestId,
   parseViewNumber,
   type RequestId,
@@ -17,11 +17,11 @@ export interface InternalHead {
   readonly view: ViewNumber;
   readonly attempt: number;
   /** Null: certain that nothing of it has run anywhere (first attempt, or only 421s and refused connections). */
-  readonly prior: Prior | null;
+  readonly prior: PriorResponse | null;
   /** As sent: its MAC is not checked yet. */
   readonly session: string | null;
   /** Its Idempotency-Key, null without one. */
-  readonly keyed: Keyed | null;
+  readonly keyed: IdempotencyDigests | null;
   /** Null: the cluster's own. */
   readonly deadlineMs: number | null;
   /** Whose request it is: address, port and protocol. */
@@ -112,7 +112,7 @@ function readHead(values: readonly (string | undefined)[], raw: readonly string[
     attempt,
     prior: prior === undefined ? null : prior === 'nothing' ? 'nothing' : 'head',
     session,
-    keyed: key === undefined ? null : parseKeyed(key),
+    keyed: key === undefined ? null : parseIdempotencyDigests(key),
     deadlineMs: deadline === undefined ? null : readCount(deadline, deadlineMsMax),
     client: client ?? clientIn(raw, end),
     admit: admit === '1',

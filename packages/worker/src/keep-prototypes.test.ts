@@ -23,18 +23,18 @@ async function ask(server: Server, handler: RequestListener, paths: string[], no
   await once(server, 'listening');
   const { port } = server.address() as AddressInfo;
   for (const path of paths) {
-    const [answer] = (await once(request({ port, path, host: '127.0.0.1' }).end(), 'response')) as [IncomingMessage];
-    expect(answer.resume().statusCode).toBe(200);
-    await once(answer, 'end');
+    const [response] = (await once(request({ port, path, host: '127.0.0.1' }).end(), 'response')) as [IncomingMessage];
+    expect(response.resume().statusCode).toBe(200);
+    await once(response, 'end');
   }
   return came;
 }
 
 const own: [object, object] = [IncomingMessage.prototype, ServerResponse.prototype];
-const answer = (req: express.Request, res: express.Response): void => void res.json({ path: req.path });
+const respond = (req: express.Request, res: express.Response): void => void res.json({ path: req.path });
 
 test('from the second request on, requests and responses come with the prototypes that Express gives them', async () => {
-  const app = express().get('/', answer);
+  const app = express().get('/', respond);
   const came = await ask(createServer(), app, ['/', '/', '/']);
   expect(came).toEqual([own, [app.request, app.response], [app.request, app.response]]);
   expect(app.request).toBeInstanceOf(IncomingMessage);
@@ -42,8 +42,8 @@ test('from the second request on, requests and responses come with the prototype
 });
 
 test('those of the whole app, when a part mounted in it is asked first', async () => {
-  const part = express().get('/', answer);
-  const app = express().get('/', answer).use('/part', part);
+  const part = express().get('/', respond);
+  const app = express().get('/', respond).use('/part', part);
   const [, second] = await ask(createServer(), app, ['/part', '/']);
   expect(second?.[0]).toBe(app.request);
   expect(second?.[1]).toBe(app.response);
@@ -52,7 +52,7 @@ test('those of the whole app, when a part mounted in it is asked first', async (
 
 test('classes that an app has named stay, and so do those of a Node that needs none of it', async () => {
   class Named extends IncomingMessage {}
-  const app = express().get('/', answer);
+  const app = express().get('/', respond);
   const named = await ask(createServer({ IncomingMessage: Named }), app, ['/', '/']);
   expect(named[1]?.[0]).toBe(Named.prototype);
   expect(await ask(createServer(), app, ['/', '/'], 24)).toEqual([own, own]);

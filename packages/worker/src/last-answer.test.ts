@@ -1,8 +1,8 @@
 import type { IncomingMessage } from 'node:http';
 import type { SessionId } from '@limpet/core';
-import type { RequestContext } from '@limpet/session';
+import type { WorkerRequestContext } from '@limpet/session';
 import { describe, expect, test } from 'vitest';
-import { LastAnswer, settlingMs } from './last-answer.ts';
+import { LastProcessCookie, settlingMs } from './last-answer.ts';
 
 const id = 'a-session' as SessionId;
 
@@ -13,10 +13,10 @@ const openClient = () => {
   const openProcess = (): ((session: SessionId | null) => { isDoubted: boolean; line: string }) => {
     const doubted: SessionId[] = [];
     const engine = { doubt: (session: SessionId) => void doubted.push(session) };
-    const last = new LastAnswer({ engine, cookieName: 'sid', secureCookie: 'auto', now: () => now });
+    const last = new LastProcessCookie({ engine, cookieName: 'sid', secureCookie: 'auto', now: () => now });
     return (session) => {
       const held = { deleted: false, mark: { version: 1 } };
-      const context = { session, participant: { held: () => held } } as unknown as RequestContext;
+      const context = { session, participant: { held: () => held } } as unknown as WorkerRequestContext;
       const headers = { 'x-forwarded-proto': 'https', ...(cookie !== undefined && { cookie }) };
       const line = last.meet({ headers } as unknown as IncomingMessage, context)();
       cookie = /^set-cookie: ([^;]*)/.exec(line)?.[1] ?? cookie;

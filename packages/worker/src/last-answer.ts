@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import { readCookie } from '@limpet/core';
-import type { Engine, RequestContext } from '@limpet/session';
+import type { Engine, WorkerRequestContext } from '@limpet/session';
 
 /**
  * After a client has come from elsewhere, answers to requests that it had sent there before may still reach it. For so long
@@ -11,7 +11,7 @@ export const settlingMs = 10_000;
 
 const noLine = (): string => '';
 
-export interface LastAnswerOptions {
+export interface LastProcessCookieOptions {
   readonly engine: Pick<Engine, 'doubt'>;
   readonly cookieName: string;
   /** Whether the cookie is sent over TLS only; `auto`: when the request came so. */
@@ -25,20 +25,20 @@ export interface LastAnswerOptions {
  * this one, nobody else has shown the client a newer session than the one in memory here. Otherwise, and without the cookie, the
  * memory is compared with the repository before the app sees it. It is given only when it changes.
  */
-export class LastAnswer {
-  readonly #options: LastAnswerOptions;
+export class LastProcessCookie {
+  readonly #options: LastProcessCookieOptions;
   readonly #now: () => number;
   readonly #name: string;
   readonly #process = randomBytes(6).toString('base64url');
 
-  constructor(options: LastAnswerOptions) {
+  constructor(options: LastProcessCookieOptions) {
     this.#options = options;
     this.#now = options.now ?? Date.now;
     this.#name = `${options.cookieName}-last`;
   }
 
   /** Before anything is opened for the request. Gives the line for the head of its answer, asked for when that leaves. */
-  meet(req: IncomingMessage, context: RequestContext): () => string {
+  meet(req: IncomingMessage, context: WorkerRequestContext): () => string {
     const { engine } = this.#options;
     if (engine.doubt === undefined) return noLine;
     const [process, since = ''] = (readCookie(req.headers.cookie, this.#name)[0] ?? '').split('.');

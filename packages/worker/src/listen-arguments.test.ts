@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
-import { type Asked, readListenArguments } from './listen-arguments.ts';
+import { type ListenRequest, readListenArguments } from './listen-arguments.ts';
 
 const done = (): void => {};
 const plain = { kind: 'port', host: null, backlog: null, signal: null, callback: null } as const;
 const { signal } = new AbortController();
 
-const forms: readonly (readonly [string, readonly unknown[], Partial<Asked>])[] = [
+const forms: readonly (readonly [string, readonly unknown[], Partial<ListenRequest>])[] = [
   ['nothing', [], { ...plain, port: 0 }],
   ['a callback', [done], { ...plain, port: 0, callback: done }],
   ['null', [null, done], { ...plain, port: 0, callback: done }],

@@ -1,5 +1,5 @@
 /** What one call of `server.listen(…)` asks for, all of its forms made one. */
-export type Asked =
+export type ListenRequest =
   | {
       readonly kind: 'port';
       readonly port: number;
@@ -11,21 +11,21 @@ export type Asked =
   /** A Unix path, an inherited descriptor, a handle, or something that Node itself refuses: not ours. */
   | { readonly kind: 'other' };
 
-const other: Asked = { kind: 'other' };
+const other: ListenRequest = { kind: 'other' };
 const portMax = 65_535;
 
 /** Reads the arguments as `net.Server.listen` of Node 20 to 26 does: a port wins over a path, no port at all is port 0. */
-export function readListenArguments(args: readonly unknown[]): Asked {
+export function readListenArguments(args: readonly unknown[]): ListenRequest {
   const last = args.at(-1);
   const callback = typeof last === 'function' ? (last as () => void) : null;
   const first = args[0];
-  if (typeof first === 'object' && first !== null) return readOptions(first as ListenOptions, callback);
+  if (typeof first === 'object' && first !== null) return readOptions(first as NetListenOptions, callback);
   if (first === undefined || first === null || typeof first === 'function') return asPort(0, args, callback);
   const port = readPort(first);
   return port === null ? other : asPort(port, args, callback);
 }
 
-interface ListenOptions {
+interface NetListenOptions {
   readonly port?: unknown;
   readonly host?: unknown;
   readonly fd?: unknown;
@@ -35,7 +35,7 @@ interface ListenOptions {
   readonly _handle?: unknown;
 }
 
-function readOptions(options: ListenOptions, callback: (() => void) | null): Asked {
+function readOptions(options: NetListenOptions, callback: (() => void) | null): ListenRequest {
   if (options.handle || options._handle || typeof options.fd === 'number') return other;
   const empty = options.port === null || (options.port === undefined && 'port' in options);
   const port = empty ? 0 : readPort(options.port);
@@ -50,7 +50,7 @@ function readOptions(options: ListenOptions, callback: (() => void) | null): Ask
   };
 }
 
-function asPort(port: number, args: readonly unknown[], callback: (() => void) | null): Asked {
+function asPort(port: number, args: readonly unknown[], callback: (() => void) | null): ListenRequest {
   const host = typeof args[1] === 'string' && args[1] !== '' ? args[1] : null;
   const backlog = args.slice(1).find((value) => typeof value === 'number');
   return {

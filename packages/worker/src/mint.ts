@@ -35,13 +35,13 @@ function fillAtRandom(bytes: Uint8Array<ArrayBuffer>): Uint8Array {
  * A node that is home to nothing finishes what runs: its ids find theirs wherever they fall. `fill`
  * must come from a cryptographic source: ids are secret.
  */
-export function createMint(
+export function createSessionIdGenerator(
   node: NodeId,
   isBest: HomeTest,
   macKeys: readonly SipKey[],
   view: () => View | null,
   fill: (bytes: Uint8Array<ArrayBuffer>) => Uint8Array = fillAtRandom,
-): (kin: SessionId | null) => SessionId {
+): (sibling: SessionId | null) => SessionId {
   const [signingKey] = macKeys;
   assert(signingKey !== undefined, 'a cluster has a key to sign ids with');
   const drawPlacement = (): Uint8Array => {
@@ -54,11 +54,11 @@ export function createMint(
     }
     return placement;
   };
-  return (kin) =>
+  return (sibling) =>
     formatSessionId(
       {
-        arm: kin === null ? (view()?.members[node]?.arm ?? 0) : armOf(kin),
-        placement: kin === null ? drawPlacement() : placementOf(kin),
+        arm: sibling === null ? (view()?.members[node]?.arm ?? 0) : armOf(sibling),
+        placement: sibling === null ? drawPlacement() : placementOf(sibling),
         random: fill(new Uint8Array(randomBytes)),
       },
       signingKey,

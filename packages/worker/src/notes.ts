@@ -2,7 +2,7 @@
 const notesMax = 100;
 
 /** What people should know of the ports of this node's app. */
-export class Notes {
+export class PortNotices {
   readonly all: string[] = [];
 
   add(text: string): void {

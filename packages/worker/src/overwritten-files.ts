@@ -7,7 +7,7 @@ const bytesMax = 1024 * 1024;
 /** Files that are remembered, the latest: an app may write one for each upload. */
 const filesMax = 1_000;
 
-type Call = (...args: unknown[]) => unknown;
+type FsFunction = (...args: unknown[]) => unknown;
 
 /**
  * Finds out that nodes write the same file over each other: an app that keeps its data in memory and saves all of it loses
@@ -103,7 +103,7 @@ export function followFiles(files: OverwrittenFiles): void {
       if (done === null) return call(args);
       const told = function (this: unknown, ...results: unknown[]): unknown {
         if (!results[0]) done();
-        return Reflect.apply(callback as Call, this, results);
+        return Reflect.apply(callback as FsFunction, this, results);
       };
       return call([...args.slice(0, -1), told]);
     });
@@ -115,7 +115,7 @@ function follow(
   name: string,
   through: (call: (args: unknown[]) => unknown, args: unknown[]) => unknown,
 ) {
-  const native = Reflect.get(module, name) as Call;
+  const native = Reflect.get(module, name) as FsFunction;
   const followed = function (this: unknown, ...args: unknown[]): unknown {
     return through((given) => Reflect.apply(native, this, given), args);
   };

@@ -1,18 +1,18 @@
 import { Socket } from 'node:dgram';
 import type { AddressInfo } from 'node:net';
-import { type OwnPortOptions, PortMark } from './own-port.ts';
+import { type ExtraPortOptions, PortMarker } from './own-port.ts';
 
 /** How soon a node notices that the one with the port has ended. */
 const retryMs = 250;
 
-type Call = (...args: unknown[]) => Socket;
+type BindFunction = (...args: unknown[]) => Socket;
 
 /**
  * A UDP port of the app: the first node has it, and another one when that ends. In the others the socket says that it listens, and gets
  * nothing.
  */
-export function shareDatagramPorts(options: OwnPortOptions): void {
-  const bind = Socket.prototype.bind as Call;
+export function shareDatagramPorts(options: ExtraPortOptions): void {
+  const bind = Socket.prototype.bind as BindFunction;
   Socket.prototype.bind = function shared(this: Socket, ...args: unknown[]): Socket {
     const asked = readAddress(args);
     if (asked !== null && asked.port > 0) waitForPort(this, asked, () => Reflect.apply(bind, this, [asked]), options);
@@ -20,22 +20,22 @@ export function shareDatagramPorts(options: OwnPortOptions): void {
   } as Socket['bind'];
 }
 
-interface Asked {
+interface BindRequest {
   readonly port: number;
   readonly address?: string;
 }
 
 /** Null: a descriptor, or something that Node refuses. */
-function readAddress([first, second]: readonly unknown[]): Asked | null {
-  const options = typeof first === 'object' && first !== null ? (first as Partial<Asked>) : null;
+function readAddress([first, second]: readonly unknown[]): BindRequest | null {
+  const options = typeof first === 'object' && first !== null ? (first as Partial<BindRequest>) : null;
   const port = Number(options === null ? first : options.port);
   const address = options === null ? second : options.address;
   if (!Number.isInteger(port)) return null;
   return { port, ...(typeof address === 'string' && { address }) };
 }
 
-function waitForPort(socket: Socket, asked: Asked, again: () => void, { sockets, note }: OwnPortOptions): void {
-  const mark = new PortMark(sockets, `udp-port-${asked.port}`);
+function waitForPort(socket: Socket, asked: BindRequest, again: () => void, { sockets, note }: ExtraPortOptions): void {
+  const mark = new PortMarker(sockets, `udp-port-${asked.port}`);
   const { emit, address } = socket;
   let isWaiting = false;
   let isClosed = false;

@@ -6,8 +6,8 @@ import { expect, test } from 'vitest';
 
 const built = JSON.stringify(new URL('../dist/own-output.js', import.meta.url).href);
 const program = `
-  const { outliveFullDisk } = await import(${built});
-  outliveFullDisk();
+  const { tolerateFullDisk } = await import(${built});
+  tolerateFullDisk();
   const { default: pino } = await import('pino');
   const { write, writeSync } = await import('node:fs');
   const { promisify } = await import('node:util');

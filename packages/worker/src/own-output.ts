@@ -5,13 +5,13 @@ import { writeLog } from '@limpet/transport';
 /** What the disk of an output file says when it takes nothing. */
 const fullCodes: ReadonlySet<unknown> = new Set(['ENOSPC', 'EDQUOT', 'EFBIG', 'EIO', 'EROFS']);
 
-type Callback = (error: NodeJS.ErrnoException | null, written?: number, data?: unknown) => void;
+type FsWriteCallback = (error: NodeJS.ErrnoException | null, written?: number, data?: unknown) => void;
 
 /**
  * Keeps a full disk from ending the app. The output of a node is a file, which the app has not chosen: neither `process.stdout.write`
  * nor a logger that writes to descriptor 1 itself, as pino does, expects an error there. What has no room is lost.
  */
-export function outliveFullDisk(): void {
+export function tolerateFullDisk(): void {
   for (const stream of [process.stdout, process.stderr]) {
     // Of a file: pipes and terminals tell their errors as events.
     if (stream.isTTY || Reflect.get(stream, '_type') !== 'fs') continue;
@@ -33,8 +33,8 @@ export function outliveFullDisk(): void {
       }
     },
     write(fd: number, data: string | NodeJS.ArrayBufferView, ...rest: unknown[]): void {
-      const callback = rest.pop() as Callback;
-      const told: Callback = (error, written, same) =>
+      const callback = rest.pop() as FsWriteCallback;
+      const told: FsWriteCallback = (error, written, same) =>
         isLost(fd, error) ? callback(null, sizeOf(data, rest), data) : callback(error, written, same);
       Reflect.apply(write, fs, [fd, data, ...rest, typeof callback === 'function' ? told : callback]);
     },

@@ -7,13 +7,13 @@ import { nativeListen } from './app-door.ts';
 const retryMs = 250;
 
 /** Where the app asked to listen. */
-export interface OwnAddress {
+export interface ExtraPortAddress {
   readonly port: number;
   readonly host: string | null;
 }
 
 /** A file that exists as soon as a node of this cluster has had a port, or has said that it cannot be had. */
-export class PortMark {
+export class PortMarker {
   readonly #path: string;
 
   constructor(sockets: string, name: string) {
@@ -33,7 +33,7 @@ export class PortMark {
   }
 }
 
-export interface OwnPortOptions {
+export interface ExtraPortOptions {
   /** The folder of the cluster's sockets: a node that has a port leaves its mark here. */
   readonly sockets: string;
   /** One line for people. */
@@ -41,7 +41,7 @@ export interface OwnPortOptions {
 }
 
 /** How a server takes its connections; Node keeps these on every one. */
-interface Taking {
+interface AcceptOptions {
   readonly allowHalfOpen?: boolean;
   readonly pauseOnConnect?: boolean;
   readonly noDelay?: boolean;
@@ -53,17 +53,17 @@ interface Taking {
  * Ports of the app besides the public one, such as SMTP or metrics. Every node runs the server, and the port is open where
  * the app asked for it at one node at a time: the system gives it to the first. The others ask again until it is free.
  */
-export class OwnPorts {
-  readonly #options: OwnPortOptions;
-  readonly #open = new Set<OwnPort>();
+export class ExtraPorts {
+  readonly #options: ExtraPortOptions;
+  readonly #open = new Set<ExtraPort>();
 
-  constructor(options: OwnPortOptions) {
+  constructor(options: ExtraPortOptions) {
     this.#options = options;
   }
 
   /** `take`: gives a connection to the app's server. */
-  claim(server: Server, address: OwnAddress, take: (socket: Socket) => void): void {
-    const port = new OwnPort(server, address, take, this.#options);
+  claim(server: Server, address: ExtraPortAddress, take: (socket: Socket) => void): void {
+    const port = new ExtraPort(server, address, take, this.#options);
     this.#open.add(port);
     server.once('close', () => {
       port.close();
@@ -77,22 +77,22 @@ export class OwnPorts {
   }
 }
 
-class OwnPort {
+class ExtraPort {
   readonly #server: Server;
-  readonly #address: OwnAddress;
+  readonly #address: ExtraPortAddress;
   readonly #take: (socket: Socket) => void;
-  readonly #options: OwnPortOptions;
-  readonly #mark: PortMark;
+  readonly #options: ExtraPortOptions;
+  readonly #mark: PortMarker;
   #feeder: Server | null = null;
   #tries = 0;
   #isClosed = false;
 
-  constructor(server: Server, address: OwnAddress, take: (socket: Socket) => void, options: OwnPortOptions) {
+  constructor(server: Server, address: ExtraPortAddress, take: (socket: Socket) => void, options: ExtraPortOptions) {
     this.#server = server;
     this.#address = address;
     this.#take = take;
     this.#options = options;
-    this.#mark = new PortMark(options.sockets, `port-${address.port}`);
+    this.#mark = new PortMarker(options.sockets, `port-${address.port}`);
     this.#try();
   }
 
@@ -104,7 +104,7 @@ class OwnPort {
   #try(): void {
     if (this.#isClosed) return;
     this.#tries += 1;
-    const { allowHalfOpen, pauseOnConnect, noDelay, keepAlive, keepAliveInitialDelay } = this.#server as Taking;
+    const { allowHalfOpen, pauseOnConnect, noDelay, keepAlive, keepAliveInitialDelay } = this.#server as AcceptOptions;
     const options = { allowHalfOpen, pauseOnConnect, noDelay, keepAlive, keepAliveInitialDelay };
     const feeder = new Server(options as object, (socket) => this.#take(socket));
     this.#feeder = feeder;

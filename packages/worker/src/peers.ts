@@ -1,8 +1,8 @@
 import { formatAddress, type NodeId, type View } from '@limpet/core';
 import type { PeerListener, Peers } from '@limpet/session';
-import { dial, type Link, type Listener, listen, socketPath } from '@limpet/transport';
+import { dial, type Link, type LinkListener, listen, socketPath } from '@limpet/transport';
 import { DialledLinks } from './dialled-links.ts';
-import type { Run } from './run.ts';
+import type { WorkerIdentity } from './run.ts';
 import type { ViewFeed } from './view-feed.ts';
 
 /** Bytes that may wait for a member whose app reads slowly. Above, messages to it are dropped, and it alone misses them. */
@@ -20,15 +20,15 @@ interface Envelope {
  * Nothing is repeated: what a member does not get is lost.
  */
 export class AppPeers implements Peers {
-  readonly #run: Run;
+  readonly #run: WorkerIdentity;
   readonly #views: ViewFeed;
   readonly #listeners = new Map<string, PeerListener>();
   readonly #links: DialledLinks<Link<never, Envelope>>;
   #isOpen = false;
-  #listener: Listener | null = null;
+  #listener: LinkListener | null = null;
   #toldAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(run: Run, views: ViewFeed) {
+  constructor(run: WorkerIdentity, views: ViewFeed) {
     this.#run = run;
     this.#views = views;
     this.#links = new DialledLinks(run.node, (member) =>

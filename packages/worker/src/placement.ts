@@ -1,19 +1,19 @@
 import type { IncomingMessage } from 'node:http';
 import { assign, type Death, type Rank } from '@limpet/core';
-import type { Place, RequestContext } from '@limpet/session';
+import type { SessionLocation, WorkerRequestContext } from '@limpet/session';
 import type { ViewFeed } from './view-feed.ts';
 
 /** How many deaths an app can still ask about. */
 const deathsMax = 64;
 
 /** What an app may tell its users of where their session lives: nothing here decides anything. */
-export class Placement {
+export class SessionLocator {
   readonly #views: ViewFeed;
   readonly #rank: Rank;
-  readonly #contextOf: (req: IncomingMessage) => RequestContext | null;
+  readonly #contextOf: (req: IncomingMessage) => WorkerRequestContext | null;
   readonly #deaths = new Map<string, number>();
 
-  constructor(views: ViewFeed, rank: Rank, contextOf: (req: IncomingMessage) => RequestContext | null) {
+  constructor(views: ViewFeed, rank: Rank, contextOf: (req: IncomingMessage) => WorkerRequestContext | null) {
     this.#views = views;
     this.#rank = rank;
     this.#contextOf = contextOf;
@@ -21,7 +21,7 @@ export class Placement {
   }
 
   /** The nodes that hold the session of this request, and its size; null without a session. */
-  of(req: IncomingMessage): Place | null {
+  of(req: IncomingMessage): SessionLocation | null {
     const held = this.#contextOf(req)?.participant?.held() ?? null;
     const view = this.#views.current;
     if (held === null || view === null) return null;

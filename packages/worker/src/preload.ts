@@ -5,9 +5,9 @@
  */
 import { setFlagsFromString } from 'node:v8';
 import { isMainThread } from 'node:worker_threads';
-import { takeRun } from './run.ts';
+import { takeIdentity } from './run.ts';
 
-const run = isMainThread ? takeRun(process.env) : null;
+const run = isMainThread ? takeIdentity(process.env) : null;
 if (run !== null) {
   // As in a balancer: what is made for a request dies with it, and is to be made among the young objects (decision 0122), and
   // buffers are freed without a helper thread (0127).

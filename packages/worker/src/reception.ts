@@ -4,35 +4,35 @@ import {
   isReplayable,
   LimpetError,
   type NodeId,
-  type Prior,
+  type PriorResponse,
   type Rank,
-  type Repeated,
+  type RepeatedKeyAction,
   type ReplayableRoute,
-  type Retried,
+  type RetriedAction,
   type SessionId,
   unreachable,
   type ViewNumber,
 } from '@limpet/core';
-import type { Engine, Recalled, RequestContext } from '@limpet/session';
+import type { Engine, RecordedRequest, WorkerRequestContext } from '@limpet/session';
 import { decideAdmission } from './admission-rule.ts';
-import { AnswerKeeper } from './answer-keeper.ts';
-import { KeyTurns } from './key-turns.ts';
-import type { Running } from './running.ts';
+import { ResponseRecorder } from './answer-keeper.ts';
+import { IdempotencyLocks } from './key-turns.ts';
+import type { RunningRequests } from './running.ts';
 import type { ViewFeed } from './view-feed.ts';
 
-export interface ReceptionOptions {
+export interface RequestAdmissionOptions {
   readonly node: NodeId;
   readonly incarnation: number;
   readonly views: ViewFeed;
   readonly engine: Engine;
   readonly rank: Rank;
-  readonly running: Running;
+  readonly running: RunningRequests;
   /** Requests of these routes may run again after a death. */
   readonly replayable: readonly ReplayableRoute[];
 }
 
 /** What Limpet itself answers, and what that says about the request; null: it is a probe, and served. */
-export type OwnAnswer =
+export type LimpetResponse =
   | { readonly status: 204; readonly verdict: null }
   | { readonly status: 421 | 503; readonly verdict: 'not-executed' }
   | { readonly status: 421; readonly verdict: 'ended' }
@@ -42,15 +42,15 @@ export type OwnAnswer =
   | { readonly status: 422; readonly verdict: 'reused' };
 
 /** One request at the door, and what can become of it. */
-export interface Visit {
-  readonly context: RequestContext;
+export interface AdmissionRequest {
+  readonly context: WorkerRequestContext;
   readonly method: string;
   readonly target: string;
   /** The view the balancer routed by. */
   readonly view: ViewNumber;
   readonly attempt: number;
   /** What earlier attempts left behind; null: certain that nothing of it has run anywhere. */
-  readonly prior: Prior | null;
+  readonly prior: PriorResponse | null;
   readonly isProbe: boolean;
   /** The client has sent further sessions: they are tried when this one has ended. */
   readonly hasOthers?: boolean;
@@ -58,8 +58,8 @@ export interface Visit {
   readonly isGone: () => boolean;
   /** To the app. */
   readonly proceed: () => void;
-  readonly replay: (answer: Uint8Array) => void;
-  readonly answer: (answer: OwnAnswer) => void;
+  readonly replay: (response: Uint8Array) => void;
+  readonly respond: (response: LimpetResponse) => void;
 }
 
 /**
@@ -67,12 +67,12 @@ export interface Visit {
  * its turn under its key, the log of a retried one and the answers kept under its key (P2, P20). Without waiting, all of
  * it is one synchronous step, so nothing changes between the decision and the handler. Knows nothing of HTTP.
  */
-export class Reception {
-  readonly #options: ReceptionOptions;
-  readonly #turns = new KeyTurns();
+export class RequestAdmission {
+  readonly #options: RequestAdmissionOptions;
+  readonly #turns = new IdempotencyLocks();
   #stopping = false;
 
-  constructor(options: ReceptionOptions) {
+  constructor(options: RequestAdmissionOptions) {
     this.#options = options;
   }
 
@@ -82,7 +82,7 @@ export class Reception {
   }
 
   /** It counts as running until the function returned is called: when its response is over, or the connection. */
-  enter(context: RequestContext): () => void {
+  enter(context: WorkerRequestContext): () => void {
     const { engine, running } = this.#options;
     const run = running.begin(context.request);
     let over = false;
@@ -105,12 +105,12 @@ export class Reception {
     };
   }
 
-  admit(visit: Visit): void {
+  admit(visit: AdmissionRequest): void {
     const { node, incarnation, views, rank } = this.#options;
     const { session } = visit.context;
     const rule = decideAdmission({ node, incarnation, view: views.current, asked: visit.view, session, rank });
     if (this.#stopping || rule.kind === 'elsewhere') {
-      visit.answer(refused);
+      visit.respond(refused);
       return;
     }
     if (rule.kind === 'wait') {
@@ -127,7 +127,7 @@ export class Reception {
   }
 
   /** The balancer tries the client's next session when this one has ended. Nothing of the request has run. */
-  #preferLiving(visit: Visit, session: SessionId): void {
+  #preferLiving(visit: AdmissionRequest, session: SessionId): void {
     const { engine } = this.#options;
     const { request, waitLeftMs } = visit.context;
     Promise.resolve(engine.open(session, request, waitLeftMs)).then(
@@ -144,61 +144,61 @@ export class Reception {
   }
 
   /** Has the next session tried, unless an earlier request under the same key has ended this one: it would run there again. */
-  #passOn(visit: Visit): void {
+  #passOn(visit: AdmissionRequest): void {
     this.#recall(
       visit,
       ({ kept }) => {
-        if (kept === null) visit.answer({ status: 421, verdict: 'ended' });
+        if (kept === null) visit.respond({ status: 421, verdict: 'ended' });
         else this.#begin(visit);
       },
       (error) => giveUp(visit, error),
     );
   }
 
-  #begin(visit: Visit): void {
+  #begin(visit: AdmissionRequest): void {
     const turn = this.#takeTurn(visit.context);
-    if (turn === 'running') visit.answer({ status: 409, verdict: turn });
-    else if (turn === 'reused') visit.answer({ status: 422, verdict: turn });
+    if (turn === 'running') visit.respond({ status: 409, verdict: turn });
+    else if (turn === 'reused') visit.respond({ status: 422, verdict: turn });
     else if (visit.attempt > 1 || turn === 'taken') this.#askFirst(visit);
     else this.#proceed(visit);
   }
 
   /** One request at a time runs under a key of a session. `free`: no key, or no session that it could belong to. */
-  #takeTurn(context: RequestContext): 'free' | 'taken' | 'running' | 'reused' {
+  #takeTurn(context: WorkerRequestContext): 'free' | 'taken' | 'running' | 'reused' {
     const { session, keyed } = context;
     return session === null || keyed === null ? 'free' : this.#turns.take(session, keyed, context);
   }
 
-  #giveTurn(context: RequestContext): void {
+  #giveTurn(context: WorkerRequestContext): void {
     const { session, keyed } = context;
     if (session !== null && keyed !== null) this.#turns.give(session, keyed, context);
   }
 
-  #wait(visit: Visit): void {
+  #wait(visit: AdmissionRequest): void {
     const { context } = visit;
     const from = performance.now();
     void this.#options.views.reach(visit.view, Math.max(0, context.waitLeftMs)).then((reached) => {
       context.waitLeftMs -= performance.now() - from;
       if (visit.isGone()) return;
       if (reached) this.admit(visit);
-      else visit.answer(refused);
+      else visit.respond(refused);
     });
   }
 
   /** Proves that a session whose primary died is served again: whatever stands in a user's way stands in the probe's. */
-  #probe(visit: Visit): void {
+  #probe(visit: AdmissionRequest): void {
     this.#recall(
       visit,
-      () => visit.answer({ status: 204, verdict: null }),
-      () => visit.answer({ status: 503, verdict: 'not-executed' }),
+      () => visit.respond({ status: 204, verdict: null }),
+      () => visit.respond({ status: 503, verdict: 'not-executed' }),
     );
   }
 
   /** What an earlier attempt, or an earlier request under the same key, has left behind decides before the handler runs. */
-  #askFirst(visit: Visit): void {
+  #askFirst(visit: AdmissionRequest): void {
     if (visit.prior !== null && this.#options.running.overlaps(visit.context.request)) {
       // An earlier attempt gave up on the connection, not on the handler: what it will have done is not in the log yet.
-      visit.answer({ status: 502, verdict: 'unknown' });
+      visit.respond({ status: 502, verdict: 'unknown' });
       return;
     }
     this.#recall(
@@ -208,31 +208,34 @@ export class Reception {
     );
   }
 
-  #obey(visit: Visit, recalled: Recalled): void {
+  #obey(visit: AdmissionRequest, recalled: RecordedRequest): void {
     const decision = this.#decide(visit, recalled);
     switch (decision) {
       case 'run':
         this.#proceed(visit);
         return;
-      case 'answer': {
-        const answer = recalled.kept?.answer ?? recalled.entry?.answer;
-        if (answer) visit.replay(answer);
-        else visit.answer({ status: 502, verdict: 'executed' });
+      case 'respond': {
+        const response = recalled.kept?.answer ?? recalled.entry?.answer;
+        if (response) visit.replay(response);
+        else visit.respond({ status: 502, verdict: 'executed' });
         return;
       }
       case 'reused':
-        visit.answer({ status: 422, verdict: decision });
+        visit.respond({ status: 422, verdict: decision });
         return;
       case 'executed':
       case 'unknown':
-        visit.answer({ status: 502, verdict: decision });
+        visit.respond({ status: 502, verdict: decision });
         return;
       default:
         unreachable(decision);
     }
   }
 
-  #decide({ context, method, target, prior }: Visit, { entry, kept }: Recalled): Retried | Repeated {
+  #decide(
+    { context, method, target, prior }: AdmissionRequest,
+    { entry, kept }: RecordedRequest,
+  ): RetriedAction | RepeatedKeyAction {
     const { keyed } = context;
     if (kept !== null && keyed !== null) return decideRepeated(kept, keyed.print);
     if (entry === null && prior === null) return 'run';
@@ -241,7 +244,11 @@ export class Reception {
   }
 
   /** Loads the session and looks the request up in it; what is found is safe to be shown (P4). */
-  #recall({ context, isGone }: Visit, recalled: (found: Recalled) => void, failed: (error: unknown) => void): void {
+  #recall(
+    { context, isGone }: AdmissionRequest,
+    recalled: (found: RecordedRequest) => void,
+    failed: (error: unknown) => void,
+  ): void {
     const { session, request, keyed } = context;
     if (session === null) {
       recalled({ entry: null, kept: null });
@@ -257,7 +264,7 @@ export class Reception {
     );
   }
 
-  #proceed(visit: Visit): void {
+  #proceed(visit: AdmissionRequest): void {
     const { context } = visit;
     const { session, request, keyed } = context;
     if (keyed === null || session === null) {
@@ -273,7 +280,7 @@ export class Reception {
           return;
         }
         // `session()` takes its place, if the handler meets it.
-        if (held !== null) context.participant = new AnswerKeeper(engine, held, request, keyed);
+        if (held !== null) context.participant = new ResponseRecorder(engine, held, request, keyed);
         visit.proceed();
       },
       (error: unknown) => {
@@ -283,11 +290,11 @@ export class Reception {
   }
 }
 
-const refused: OwnAnswer = { status: 421, verdict: 'not-executed' };
+const refused: LimpetResponse = { status: 421, verdict: 'not-executed' };
 
 /** The session could not be loaded. In time: what an earlier attempt did stays in the dark. Here: it is loaded elsewhere. */
-function giveUp(visit: Visit, error: unknown): void {
-  if (error instanceof LimpetError && error.code === 'LIMPET_MOVED') visit.answer(refused);
-  else if (visit.prior === null) visit.answer({ status: 503, verdict: 'not-executed' });
-  else visit.answer({ status: 504, verdict: 'unknown' });
+function giveUp(visit: AdmissionRequest, error: unknown): void {
+  if (error instanceof LimpetError && error.code === 'LIMPET_MOVED') visit.respond(refused);
+  else if (visit.prior === null) visit.respond({ status: 503, verdict: 'not-executed' });
+  else visit.respond({ status: 504, verdict: 'unknown' });
 }

@@ -1,8 +1,8 @@
 import { url as inspectorUrl } from 'node:inspector';
 import { beatMs, numberOf, type View } from '@limpet/core';
-import { every, watchUse } from '@limpet/transport';
-import type { Control } from './control.ts';
-import type { Running } from './running.ts';
+import { every, watchUsage } from '@limpet/transport';
+import type { ControlClient } from './control.ts';
+import type { RunningRequests } from './running.ts';
 import type { StoreOptions, WorkerStore } from './store.ts';
 import type { ViewFeed } from './view-feed.ts';
 
@@ -11,12 +11,12 @@ const statsEveryMs = 500;
 
 /** Sends the supervisor heartbeats and statistics. The result reports that the worker is done with a view. */
 export function startReports(
-  control: Control,
+  control: ControlClient,
   views: ViewFeed,
   store: WorkerStore,
-  running: Running,
+  running: RunningRequests,
 ): StoreOptions['done'] {
-  const use = watchUse();
+  const use = watchUsage();
   let sentAtMs = 0;
   let done: View | null = null;
   const sendStats = (): void => {

@@ -8,7 +8,7 @@ import {
 } from '@limpet/core';
 
 /** One piece of what Node writes to a connection, as a stream hands it over. */
-export interface Piece {
+export interface WriteChunk {
   readonly chunk: string | Buffer;
   readonly encoding: BufferEncoding;
 }
@@ -32,13 +32,13 @@ const reasons = {
   504: 'Gateway Timeout',
 } as const;
 
-export type OwnStatus = keyof typeof reasons;
+export type LimpetStatus = keyof typeof reasons;
 
-export const isOwnStatus = (status: number): status is OwnStatus => Object.hasOwn(reasons, status);
+export const isLimpetStatus = (status: number): status is LimpetStatus => Object.hasOwn(reasons, status);
 
 /** A whole response by Limpet instead of the app: empty, and the last on its connection unless `keep`. */
-export function ownResponse(
-  status: OwnStatus,
+export function limpetResponse(
+  status: LimpetStatus,
   lines: string,
   verdict: WorkerVerdict | 'ended' | null,
   keep = false,
@@ -54,7 +54,7 @@ const unbrokenMax = 16_384;
 
 /** Bytes with the lines put in; `head`: whether the final head's first line has passed. */
 export interface Injected {
-  readonly pieces: readonly Piece[];
+  readonly pieces: readonly WriteChunk[];
   readonly head: boolean;
   /** The start of a head whose first line is not complete yet: to be put in front of the next bytes. */
   readonly rest: Buffer | null;
@@ -64,8 +64,8 @@ export interface Injected {
  * Puts `lines` right behind the status line of the first final head (101 is one) in `pieces`. Heads of 102 and 103 pass as
  * they are; a 100 is left out, for the balancer has asked for the body itself and takes one for a broken answer. Works on the bytes, so the app's own ServerResponse never sees a header it did not set.
  */
-export function injectLines(pieces: readonly Piece[], lines: string): Injected {
-  const out: Piece[] = [];
+export function injectLines(pieces: readonly WriteChunk[], lines: string): Injected {
+  const out: WriteChunk[] = [];
   for (let at = 0; at < pieces.length; at++) {
     const piece = withoutContinue(pieces[at]);
     if (piece === undefined || piece.chunk.length === 0) continue;
@@ -78,7 +78,7 @@ export function injectLines(pieces: readonly Piece[], lines: string): Injected {
     if (lineEnd < 0) return injectBroken([...out], [piece, ...pieces.slice(at + 1)], lines);
     const spliced = splice(piece, lineEnd + crlf.length, lines);
     for (const one of spliced) out.push(one);
-    for (at += 1; at < pieces.length; at++) out.push(pieces[at] as Piece);
+    for (at += 1; at < pieces.length; at++) out.push(pieces[at] as WriteChunk);
     return { pieces: out, head: true, rest: null };
   }
   return { pieces: out, head: false, rest: null };
@@ -95,11 +95,11 @@ const setsCookie = (head: string, name: string): boolean =>
  * The same answer, kept from shared caches when it gives a client its session: the app's own session layer may have written that cookie, and
  * thinks of no caches. `lines` are those that will be put in.
  */
-export function keepForOneUser(
-  pieces: readonly Piece[],
+export function markPrivate(
+  pieces: readonly WriteChunk[],
   cookieName: string | undefined,
   lines: string,
-): readonly Piece[] {
+): readonly WriteChunk[] {
   const first = pieces[0];
   if (cookieName === undefined || typeof first?.chunk !== 'string') return pieces;
   const end = first.chunk.indexOf(crlf + crlf, skipInterim(first));
@@ -112,16 +112,16 @@ export function keepForOneUser(
 }
 
 /** Whether all of it is interim responses: nothing of the app's answer yet. */
-export function isInterim(pieces: readonly Piece[]): boolean {
+export function isInterim(pieces: readonly WriteChunk[]): boolean {
   return pieces.every((piece) => skipInterim(piece) === piece.chunk.length);
 }
 
 /** Whether an upgrade is accepted. */
-export const isSwitching = ([first]: readonly Piece[]): boolean =>
+export const isSwitching = ([first]: readonly WriteChunk[]): boolean =>
   first !== undefined && startOf(first, 0) === 'HTTP/1.1 101';
 
 /** What an app's `writeContinue()` has put in front is gone. */
-function withoutContinue(piece: Piece | undefined): Piece | undefined {
+function withoutContinue(piece: WriteChunk | undefined): WriteChunk | undefined {
   if (piece === undefined || !startsInterim(piece, 0) || startOf(piece, 0) !== 'HTTP/1.1 100') return piece;
   const end = piece.chunk.indexOf(crlf + crlf);
   if (end < 0) return piece;
@@ -130,7 +130,7 @@ function withoutContinue(piece: Piece | undefined): Piece | undefined {
   return withoutContinue({ chunk: typeof chunk === 'string' ? chunk.slice(at) : chunk.subarray(at), encoding });
 }
 
-function skipInterim(piece: Piece): number {
+function skipInterim(piece: WriteChunk): number {
   let at = 0;
   while (startsInterim(piece, at)) {
     const end = piece.chunk.indexOf(crlf + crlf, at);
@@ -141,10 +141,10 @@ function skipInterim(piece: Piece): number {
 }
 
 /** Version and status of the head that begins at `at`. */
-const startOf = ({ chunk }: Piece, at: number): string =>
+const startOf = ({ chunk }: WriteChunk, at: number): string =>
   typeof chunk === 'string' ? chunk.slice(at, at + 12) : chunk.toString('latin1', at, at + 12);
 
-function startsInterim(piece: Piece, at: number): boolean {
+function startsInterim(piece: WriteChunk, at: number): boolean {
   // The first digit of the status stands at 9: `HTTP/1.1 1`.
   const { chunk } = piece;
   if (typeof chunk === 'string' && chunk[at + 9] !== '1') return false;
@@ -152,7 +152,7 @@ function startsInterim(piece: Piece, at: number): boolean {
   return start.startsWith('HTTP/1.1 1') && start !== 'HTTP/1.1 101';
 }
 
-function splice(piece: Piece, at: number, lines: string): readonly Piece[] {
+function splice(piece: WriteChunk, at: number, lines: string): readonly WriteChunk[] {
   const { chunk, encoding } = piece;
   if (typeof chunk === 'string') return [{ chunk: chunk.slice(0, at) + lines + chunk.slice(at), encoding }];
   return [
@@ -162,8 +162,8 @@ function splice(piece: Piece, at: number, lines: string): readonly Piece[] {
   ];
 }
 
-function injectBroken(before: readonly Piece[], broken: readonly Piece[], lines: string): Injected {
-  const joined: Piece = { chunk: joinPieces(broken), encoding: 'latin1' };
+function injectBroken(before: readonly WriteChunk[], broken: readonly WriteChunk[], lines: string): Injected {
+  const joined: WriteChunk = { chunk: joinChunks(broken), encoding: 'latin1' };
   const lineEnd = joined.chunk.indexOf(crlf);
   if (lineEnd >= 0)
     return { pieces: [...before, ...splice(joined, lineEnd + crlf.length, lines)], head: true, rest: null };
@@ -172,7 +172,7 @@ function injectBroken(before: readonly Piece[], broken: readonly Piece[], lines:
 }
 
 /** All bytes of the pieces in one buffer. */
-export function joinPieces(pieces: readonly Piece[]): Buffer {
+export function joinChunks(pieces: readonly WriteChunk[]): Buffer {
   const first = pieces[0];
   if (pieces.length === 1 && typeof first?.chunk === 'string') return Buffer.from(first.chunk, first.encoding);
   return Buffer.concat(

@@ -1,7 +1,7 @@
 import { assertStarter, LimpetError, type NodeId, parseNodeId } from '@limpet/core';
 
 /** Who this worker is, as the supervisor told it in its environment. No secrets: keys come over the control link. */
-export interface Run {
+export interface WorkerIdentity {
   readonly node: NodeId;
   readonly incarnation: number;
   /** The folder of all sockets, absolute. */
@@ -11,7 +11,7 @@ export interface Run {
 const variable = 'LIMPET_RUN';
 
 /** Reads who this worker is and removes it at once, so that nothing the app starts takes itself for the worker. Null: not started as a worker. */
-export function takeRun(env: NodeJS.ProcessEnv): Run | null {
+export function takeIdentity(env: NodeJS.ProcessEnv): WorkerIdentity | null {
   const text = env[variable];
   if (text === undefined) return null;
   delete env[variable];
@@ -21,7 +21,7 @@ export function takeRun(env: NodeJS.ProcessEnv): Run | null {
   return run;
 }
 
-function parseRun(text: string): Run | 'other' | null {
+function parseRun(text: string): WorkerIdentity | 'other' | null {
   const found: unknown = parseJson(text);
   if (typeof found !== 'object' || found === null) return null;
   const { role, name, incarnation, sockets } = found as { readonly [key: string]: unknown };

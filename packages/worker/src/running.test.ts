@@ -1,11 +1,11 @@
 import type { RequestId } from '@limpet/core';
 import { expect, test } from 'vitest';
-import { Running } from './running.ts';
+import { RunningRequests } from './running.ts';
 
 const [first, second] = ['a', 'b'].map((digit) => digit.repeat(32) as RequestId) as [RequestId, RequestId];
 
 test('a handler goes on after its connection has ended: a death note still names it, a stop does not wait for it', async () => {
-  const running = new Running();
+  const running = new RunningRequests();
   const [one, other] = [running.begin(first), running.begin(second)];
   running.linger(one);
   expect(running.list()).toEqual([first, second]);
@@ -19,7 +19,7 @@ test('a handler goes on after its connection has ended: a death note still names
 });
 
 test('two attempts of one request: they overlap while both have connections, and it is named until both have ended', () => {
-  const running = new Running();
+  const running = new RunningRequests();
   const [one, other] = [running.begin(first), running.begin(first)];
   expect(running.overlaps(first)).toBe(true);
   running.linger(one);

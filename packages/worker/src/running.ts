@@ -1,15 +1,15 @@
-import { Crowd, type Place, type RequestId } from '@limpet/core';
+import { type RequestId, type SetEntry, SwapRemoveSet } from '@limpet/core';
 
 /** One request that runs here. */
-export interface Run extends Place {
+export interface RunningRequest extends SetEntry {
   readonly request: RequestId;
   /** Its connection has ended before its handler. */
   isLingering: boolean;
 }
 
 /** The requests that run in this worker: what a death note names, and what a stop waits for. */
-export class Running {
-  readonly #runs = new Crowd<Run>();
+export class RunningRequests {
+  readonly #runs = new SwapRemoveSet<RunningRequest>();
   #size = 0;
   readonly #waiting = new Set<() => void>();
 
@@ -24,7 +24,7 @@ export class Running {
   }
 
   /** Two attempts of one request may overlap here: the first gave up on the connection, not on the handler. */
-  begin(request: RequestId): Run {
+  begin(request: RequestId): RunningRequest {
     const run = { request, isLingering: false, at: 0 };
     this.#runs.enter(run);
     this.#size++;
@@ -37,7 +37,7 @@ export class Running {
   }
 
   /** Its connection has ended; its handler may still be at work until `end`. */
-  linger(run: Run): void {
+  linger(run: RunningRequest): void {
     if (run.isLingering) return;
     run.isLingering = true;
     this.#size--;
@@ -46,7 +46,7 @@ export class Running {
     this.#waiting.clear();
   }
 
-  end(run: Run): void {
+  end(run: RunningRequest): void {
     this.linger(run);
     this.#runs.leave(run);
   }

@@ -11,32 +11,32 @@ import {
   sipKey,
 } from '@limpet/core';
 import { contract, loadedFrom, type Runtime, runtimeSymbol, version } from '@limpet/session';
-import { Admission } from './admission.ts';
-import { DoorPath } from './app-door.ts';
-import type { Front } from './app-server.ts';
-import { type Control, connectControl } from './control.ts';
-import { leaveDeathNote } from './death-note.ts';
-import { DrillDoor } from './drill-door.ts';
+import { AppRequestHandler } from './admission.ts';
+import { AppSocketPath } from './app-door.ts';
+import type { ServerInterceptor } from './app-server.ts';
+import { type ControlClient, connectControl } from './control.ts';
+import { writeCrashReportOnExit } from './death-note.ts';
+import { DrillEndpoint } from './drill-door.ts';
 import { openExternalStore } from './external-stores.ts';
 import { findSession } from './find-session.ts';
 import { findHeaviest } from './heaviest.ts';
-import { yieldToLoops } from './helper-threads.ts';
-import { LastAnswer } from './last-answer.ts';
+import { lowerHelperPriority } from './helper-threads.ts';
+import { LastProcessCookie } from './last-answer.ts';
 import { patchListen } from './listen-patch.ts';
 import { openLogStore } from './log-store.ts';
-import { createMint } from './mint.ts';
-import { Notes } from './notes.ts';
+import { createSessionIdGenerator } from './mint.ts';
+import { PortNotices } from './notes.ts';
 import { followFiles, OverwrittenFiles } from './overwritten-files.ts';
 import { shareDatagramPorts } from './own-datagrams.ts';
-import { outliveFullDisk } from './own-output.ts';
-import { OwnPorts } from './own-port.ts';
+import { tolerateFullDisk } from './own-output.ts';
+import { ExtraPorts } from './own-port.ts';
 import { AppPeers } from './peers.ts';
-import { Placement } from './placement.ts';
+import { SessionLocator } from './placement.ts';
 import { Readiness } from './readiness.ts';
 import { startReports } from './reports.ts';
-import type { Run } from './run.ts';
-import { Running } from './running.ts';
-import { Stopper } from './stop.ts';
+import type { WorkerIdentity } from './run.ts';
+import { RunningRequests } from './running.ts';
+import { GracefulStop } from './stop.ts';
 import type { StoreOptions, WorkerStore } from './store.ts';
 import { ViewFeed } from './view-feed.ts';
 import { WebSockets } from './websockets.ts';
@@ -51,19 +51,19 @@ const flushIdleMs = 1_000;
 const graceMs = 300;
 
 /** Makes a worker of this process. Resolves when the app may run; ends the process when there is no supervisor. */
-export async function startWorker(run: Run): Promise<void> {
-  yieldToLoops();
+export async function startWorker(run: WorkerIdentity): Promise<void> {
+  lowerHelperPriority();
   // The supervisor follows files, but an operator may have given pipes: a reader that is gone must not end the worker.
   process.stdout.on('error', () => {});
   process.stderr.on('error', () => {});
-  outliveFullDisk();
+  tolerateFullDisk();
   refuseSecondCopy();
   const views = new ViewFeed();
-  const running = new Running();
+  const running = new RunningRequests();
   const webSockets = new WebSockets();
-  const door = new DoorPath(run);
-  const stopper = new Stopper(door, running, webSockets);
-  leaveDeathNote(
+  const endpoint = new AppSocketPath(run);
+  const stopper = new GracefulStop(endpoint, running, webSockets);
+  writeCrashReportOnExit(
     run,
     () => running.list(),
     () => stopper.stopping,
@@ -76,7 +76,7 @@ export async function startWorker(run: Run): Promise<void> {
   const { deadlineMs, cookieName, headerName, secureCookie } = welcome;
   let hasSessions = false;
   const peers = new AppPeers(run, views);
-  const admission = new Admission({
+  const admission = new AppRequestHandler({
     node,
     incarnation,
     views,
@@ -85,11 +85,11 @@ export async function startWorker(run: Run): Promise<void> {
     running,
     replayable: parseReplayables(welcome.replayable ?? []),
     deadlineMs,
-    lastAnswer: new LastAnswer({ engine: store.engine, cookieName, secureCookie }),
+    lastProcessCookie: new LastProcessCookie({ engine: store.engine, cookieName, secureCookie }),
     webSockets,
     hasSessions: () => hasSessions,
   });
-  const placement = new Placement(views, rank, (req) => admission.contextOf(req));
+  const placement = new SessionLocator(views, rank, (req) => admission.contextOf(req));
   const runtime: Runtime = {
     contract,
     version,
@@ -136,7 +136,7 @@ export async function startWorker(run: Run): Promise<void> {
       void stopper.stop(message.graceMs, { ...message, last });
     }
   });
-  const notes = new Notes();
+  const notes = new PortNotices();
   const note = (text: string): void => {
     notes.add(text);
     // Into the node's own output, where the app says on which port it listens.
@@ -158,7 +158,7 @@ export async function startWorker(run: Run): Promise<void> {
       readiness.repeat();
     },
   };
-  const ownPorts = new OwnPorts(ports);
+  const ownPorts = new ExtraPorts(ports);
   shareDatagramPorts(ports);
   followFiles(
     new OverwrittenFiles((file) => {
@@ -167,8 +167,8 @@ export async function startWorker(run: Run): Promise<void> {
   );
   stopper.beforeStop(() => ownPorts.close());
   const listener = patchListen({
-    door,
-    front: frontOf(admission, welcome.drillDoor, formatAddress({ id: node, incarnation })),
+    appSocket: endpoint,
+    front: frontOf(admission, welcome.drillEndpoint, formatAddress({ id: node, incarnation })),
     port: readPort(process.env.PORT),
     graceMs,
     note,
@@ -192,10 +192,10 @@ export async function startWorker(run: Run): Promise<void> {
 }
 
 /** The drill's own operations stand before the app only where the supervisor has said so. */
-const frontOf = (admission: Admission, token: string | undefined, address: string): Front =>
-  token === undefined ? admission : new DrillDoor(admission, token, address);
+const frontOf = (admission: AppRequestHandler, token: string | undefined, address: string): ServerInterceptor =>
+  token === undefined ? admission : new DrillEndpoint(admission, token, address);
 
-async function openStore(run: Run, control: Control, views: ViewFeed, running: Running) {
+async function openStore(run: WorkerIdentity, control: ControlClient, views: ViewFeed, running: RunningRequests) {
   const { welcome } = control;
   const [rankKey, macKeys] = [sipKey(welcome.rankKey), welcome.macKeys.map(sipKey)];
   const rank = createRank(rankKey);
@@ -204,7 +204,7 @@ async function openStore(run: Run, control: Control, views: ViewFeed, running: R
     run,
     welcome,
     views,
-    mint: createMint(run.node, createHomeTest(rankKey), macKeys, () => views.current),
+    mint: createSessionIdGenerator(run.node, createHomeTest(rankKey), macKeys, () => views.current),
     parse: (text) => parseSessionId(text, macKeys),
     done: (view, took) => reportDone(view, took),
   };
@@ -215,7 +215,7 @@ async function openStore(run: Run, control: Control, views: ViewFeed, running: R
 }
 
 /** At a full stop, requests that still run have no client any more, and get a moment to commit. */
-async function flush(store: WorkerStore, running: Running, control: Control): Promise<void> {
+async function flush(store: WorkerStore, running: RunningRequests, control: ControlClient): Promise<void> {
   await running.idle(flushIdleMs);
   control.send({ kind: 'flushed', ...(await store.flush()) });
 }

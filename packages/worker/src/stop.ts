@@ -1,7 +1,7 @@
 import type { Server } from 'node:http';
-import type { Admission } from './admission.ts';
-import type { DoorPath } from './app-door.ts';
-import type { Running } from './running.ts';
+import type { AppRequestHandler } from './admission.ts';
+import type { AppSocketPath } from './app-door.ts';
+import type { RunningRequests } from './running.ts';
 import type { WebSockets } from './websockets.ts';
 
 /** What the app gets for its own end where no supervisor says how long. */
@@ -17,11 +17,11 @@ export interface StopTimes {
 }
 
 /** The end of a worker in good order. */
-export class Stopper {
-  readonly #door: DoorPath;
-  readonly #running: Running;
+export class GracefulStop {
+  readonly #endpoint: AppSocketPath;
+  readonly #running: RunningRequests;
   readonly #webSockets: WebSockets;
-  #admission: Admission | null = null;
+  #admission: AppRequestHandler | null = null;
   #server: Server | null = null;
   #stopping = false;
   #graceMs = 0;
@@ -30,8 +30,8 @@ export class Stopper {
   #flush: () => Promise<unknown> = async () => {};
   #beforeStop: () => void = () => {};
 
-  constructor(door: DoorPath, running: Running, webSockets: WebSockets) {
-    this.#door = door;
+  constructor(endpoint: AppSocketPath, running: RunningRequests, webSockets: WebSockets) {
+    this.#endpoint = endpoint;
     this.#running = running;
     this.#webSockets = webSockets;
   }
@@ -54,7 +54,12 @@ export class Stopper {
    * cluster, and workers that went at once would take the requests with them that the supervisor is about to drain. Without a supervisor they stop the worker.
    * The app's own listeners for a signal run as the app wrote them.
    */
-  watch(admission: Admission, isSupervised: () => boolean, graceMs: number, flush: () => Promise<unknown>): void {
+  watch(
+    admission: AppRequestHandler,
+    isSupervised: () => boolean,
+    graceMs: number,
+    flush: () => Promise<unknown>,
+  ): void {
     this.#admission = admission;
     this.#isSupervised = isSupervised;
     this.#graceMs = graceMs;
@@ -86,7 +91,7 @@ export class Stopper {
     this.#beforeStop();
     const endsAt = performance.now() + graceMs;
     this.#admission?.stop();
-    this.#door.shut();
+    this.#endpoint.shut();
     const webSocketsClosed = Promise.race([this.#webSockets.closeAll(spreadMs), after(graceMs)]);
     await after(Math.min(onTheirWayMs, graceMs));
     this.#server?.closeIdleConnections();

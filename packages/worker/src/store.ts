@@ -1,6 +1,6 @@
-import type { Encoded, LogStats, SessionId, ToSupervisor, View, Welcome, WorkTally } from '@limpet/core';
+import type { Encoded, LogStats, SessionId, ToSupervisor, View, Welcome, WorkerCounters } from '@limpet/core';
 import type { Engine } from '@limpet/session';
-import type { Run } from './run.ts';
+import type { WorkerIdentity } from './run.ts';
 import type { SessionSource } from './session-source.ts';
 import type { ViewFeed } from './view-feed.ts';
 
@@ -14,7 +14,7 @@ export interface WorkerStore {
   endAll(attribute: string, value: Encoded): Promise<number>;
   stats(): Pick<Stats, 'primary' | 'buddy' | 'unadopted' | 'bytes' | 'unheld'> & {
     readonly log?: LogStats;
-    readonly work: WorkTally;
+    readonly work: WorkerCounters;
   };
   /** Before a full stop: stores what only this process knows, for as long as that makes progress. */
   flush(): Promise<{ readonly unsaved: number; readonly why: string | null }>;
@@ -23,10 +23,10 @@ export interface WorkerStore {
 }
 
 export interface StoreOptions {
-  readonly run: Run;
+  readonly run: WorkerIdentity;
   readonly welcome: Welcome;
   readonly views: ViewFeed;
-  readonly mint: (kin: SessionId | null) => SessionId;
+  readonly mint: (sibling: SessionId | null) => SessionId;
   readonly parse: (text: string) => SessionId | null;
   /** Repeated while true: the worker has taken over its sessions of the view. `took`: how many, from each worker that has ended. */
   readonly done: (view: View, took: Readonly<Record<string, number>>) => void;

@@ -1,14 +1,14 @@
 import { Socket } from 'node:net';
 import { OutgoingFrames } from './outgoing-frames.ts';
-import { joinPieces, type Piece } from './response-head.ts';
+import { joinChunks, type WriteChunk } from './response-head.ts';
 
 /** A close frame with code 1001, "going away" (RFC 6455, 7.4.1): clients connect anew, to another node. */
 const goingAway = Buffer.from([0x88, 0x02, 0x03, 0xe9]);
 /** What a client gets to answer the close frame, before its connection is cut. */
 const closeMs = 2_000;
 
-type Done = (error?: Error | null) => void;
-type Writev = (this: Socket, pieces: Piece[], done: Done) => void;
+type WriteCallback = (error?: Error | null) => void;
+type Writev = (this: Socket, pieces: WriteChunk[], done: WriteCallback) => void;
 const { _write: nativeWrite } = Socket.prototype;
 const nativeWritev = Socket.prototype._writev as Writev;
 
@@ -61,7 +61,7 @@ class WebSocketEnd {
     this.#socket = socket;
     this.#frames.feed(head);
     socket._write = (chunk, encoding, done) => this.#take([{ chunk, encoding }], done);
-    socket._writev = (pieces, done) => this.#take(pieces as Piece[], done);
+    socket._writev = (pieces, done) => this.#take(pieces as WriteChunk[], done);
   }
 
   goAway(): void {
@@ -71,14 +71,14 @@ class WebSocketEnd {
     this.#tryClose();
   }
 
-  #take(pieces: Piece[], done: Done): void {
+  #take(pieces: WriteChunk[], done: WriteCallback): void {
     if (this.#isOver) {
       done();
       return;
     }
-    this.#frames.feed(joinPieces(pieces));
+    this.#frames.feed(joinChunks(pieces));
     const [first] = pieces;
-    const written: Done = (error) => {
+    const written: WriteCallback = (error) => {
       done(error);
       if (this.#isLeaving) this.#tryClose();
     };

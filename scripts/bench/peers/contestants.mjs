@@ -133,7 +133,7 @@ const missingTomcat = () =>
 const missingBehind = (program) => () => missingProgram(program, '-v') ?? missingProgram('redis-server');
 
 /** `parts`: what somebody has to run and look after. `missing`: why it cannot be measured here, null otherwise. */
-export const contestants = [
+export const setups = [
   {
     name: 'Limpet',
     parts: '`limpet start`',

@@ -1,7 +1,7 @@
 // Users who click at a steady rate, whatever serves them, and what they see of it.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Client } from '../../../packages/limpet/dist/drill/client.js';
-import { Jar } from '../../../packages/limpet/dist/drill/jar.js';
+import { DrillClient } from '../../../packages/limpet/dist/drill/client.js';
+import { CookieJar } from '../../../packages/limpet/dist/drill/jar.js';
 
 /** Of so many clicks one is a write. */
 const writeEvery = 4;
@@ -10,10 +10,10 @@ const connections = 32;
 
 /** Users of a page with one number in its session: POST counts on, GET shows it. */
 export function visitPage(url) {
-  const client = new Client(url, connections);
+  const client = new DrillClient(url, connections);
   return {
-    newcomer() {
-      const jar = new Jar();
+    newClient() {
+      const jar = new CookieJar();
       return async (isWrite) => {
         const method = isWrite ? 'POST' : 'GET';
         const reply = await client.ask({ method, path: new URL(url).pathname, cookie: jar.header });
@@ -30,7 +30,7 @@ const newCount = () => ({ clicks: 0, answered: 0, failed: 0, signedOut: new Set(
 
 /** Somebody whose session holds the number of his writes, and who signs in anew when it is gone. */
 class User {
-  #newcomer;
+  #newClient;
   #ask;
   #clicks;
   /** Acknowledged writes that the session has to hold; none before the first, which makes the session. */
@@ -38,9 +38,9 @@ class User {
   /** Of the first click that has not been answered since the last answer. */
   #waitsFrom = null;
 
-  constructor(newcomer, number) {
-    this.#newcomer = newcomer;
-    this.#ask = newcomer();
+  constructor(newClient, number) {
+    this.#newClient = newClient;
+    this.#ask = newClient();
     this.#clicks = number;
   }
 
@@ -66,7 +66,7 @@ class User {
       count.signedOut.add(this);
       count.lostWrites += this.#written;
       this.#written = 0;
-      this.#ask = this.#newcomer();
+      this.#ask = this.#newClient();
       return;
     }
     count.lostWrites += Math.max(0, this.#written + (isWrite ? 1 : 0) - shown);
@@ -75,7 +75,7 @@ class User {
 }
 
 /** Who waits for an answer does not click meanwhile. */
-export class Crowd {
+export class UserPool {
   /** Of the phase that is on. */
   count = newCount();
   #isOver = false;
@@ -91,7 +91,7 @@ export class Crowd {
     this.nextPhase(rate);
     const began = performance.now();
     this.#lives = Array.from({ length: users }, (_, at) =>
-      this.#live(new User(visits.newcomer, at), began + (at * this.#everyMs) / users),
+      this.#live(new User(visits.newClient, at), began + (at * this.#everyMs) / users),
     );
   }
 

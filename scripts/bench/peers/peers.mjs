@@ -3,9 +3,9 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describeMachine } from '../../../packages/limpet/dist/compare/machine.js';
-import { readUse } from '../../../packages/limpet/dist/compare/use.js';
-import { contestants } from './contestants.mjs';
-import { Crowd } from './crowd.mjs';
+import { readUsage } from '../../../packages/limpet/dist/compare/use.js';
+import { setups } from './contestants.mjs';
+import { UserPool } from './crowd.mjs';
 import { formatFigures, writeFigures } from './report.mjs';
 import { describeVersions } from './versions.mjs';
 
@@ -23,13 +23,13 @@ const wholeMs = 11_000;
 const interrupted = new AbortController();
 const pass = (ms) => sleep(ms, undefined, { signal: interrupted.signal });
 
-async function measureSteady(one, crowd) {
+async function measureSteady(one, userPool) {
   const pids = await one.pids();
   const processes = pids.map((pid) => ({ role: 'nodes', pid }));
-  const before = readUse(processes);
-  const count = crowd.nextPhase(plan.rate);
+  const before = readUsage(processes);
+  const count = userPool.nextPhase(plan.rate);
   await pass(plan.seconds * 1_000);
-  const after = readUse(processes);
+  const after = readUsage(processes);
   return {
     ...summaryOf(count),
     processes: pids.length,
@@ -38,13 +38,13 @@ async function measureSteady(one, crowd) {
   };
 }
 
-async function measureKills(one, crowd) {
-  const count = crowd.nextPhase(plan.rate);
+async function measureKills(one, userPool) {
+  const count = userPool.nextPhase(plan.rate);
   for (let kill = 0; kill < plan.kills; kill += 1) {
     await one.kill(kill % 2);
     await pass(wholeMs);
   }
-  await crowd.end();
+  await userPool.end();
   return summaryOf(count);
 }
 
@@ -52,13 +52,13 @@ const summaryOf = ({ signedOut, ...count }) => ({ ...count, signedOut: signedOut
 
 async function measure({ start }) {
   const one = await start();
-  const crowd = new Crowd(one.visits, plan.users, 10 * plan.rate);
+  const userPool = new UserPool(one.visits, plan.users, 10 * plan.rate);
   try {
     await pass(plan.warmSeconds * 1_000);
-    const clicksBefore = crowd.count.answered;
-    return { clicksBefore, steady: await measureSteady(one, crowd), killed: await measureKills(one, crowd) };
+    const clicksBefore = userPool.count.answered;
+    return { clicksBefore, steady: await measureSteady(one, userPool), killed: await measureKills(one, userPool) };
   } finally {
-    await crowd.end();
+    await userPool.end();
     await one.stop();
   }
 }
@@ -70,11 +70,11 @@ export async function benchPeers() {
   for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => interrupted.abort());
   const machine = describeMachine();
   const rows = [];
-  for (const contestant of contestants.filter(isWanted)) {
-    const { name, parts, missing } = contestant;
+  for (const setup of setups.filter(isWanted)) {
+    const { name, parts, missing } = setup;
     process.stderr.write(`${name}\n`);
     const why = missing();
-    const measured = why === null ? await measure(contestant).catch(({ message }) => ({ why: message })) : { why };
+    const measured = why === null ? await measure(setup).catch(({ message }) => ({ why: message })) : { why };
     if (interrupted.signal.aborted) process.exit(130);
     rows.push({ name, parts, ...measured });
   }

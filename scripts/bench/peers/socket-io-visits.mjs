@@ -7,7 +7,7 @@ const answerMs = 5_000;
 export function visitSockets(url) {
   const sockets = [];
   return {
-    newcomer() {
+    newClient() {
       const socket = io(url, { withCredentials: true, forceNew: true });
       sockets.push(socket);
       return (isWrite) =>

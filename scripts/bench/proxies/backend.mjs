@@ -1,7 +1,7 @@
 // The app behind every balancer of the comparison: small, 10 KB and 1 MB answers, and a POST whose body is read.
 import { createServer } from 'node:http';
 
-const answers = new Map(
+const responses = new Map(
   [
     ['/', 100],
     ['/10k', 10 * 1024],
@@ -21,7 +21,7 @@ function signIn(req, res) {
 
 const server = createServer({ keepAliveTimeout: 0 }, (req, res) => {
   if (withSession !== null && req.url === '/sign-in') return signIn(req, res);
-  const body = answers.get(req.url) ?? answers.get('/');
+  const body = responses.get(req.url) ?? responses.get('/');
   req.resume().once('end', () => {
     res.writeHead(200, { 'content-type': 'text/plain', 'content-length': body.length }).end(body);
   });

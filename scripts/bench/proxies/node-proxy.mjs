@@ -23,8 +23,8 @@ async function listenWithHttpProxy(name) {
   const { default: httpProxy } = await import(name);
   const proxy = httpProxy.createProxyServer({ agent: new Agent({ keepAlive: true, maxSockets: 1_024 }), xfwd: true });
   proxy.on('error', (_error, _req, res) => res.writeHead?.(502).end());
-  const answer = (req, res) => proxy.web(req, res, { target: backendOf(req) });
-  const server = tls ? createTlsServer(tls, answer) : createServer(answer);
+  const respond = (req, res) => proxy.web(req, res, { target: backendOf(req) });
+  const server = tls ? createTlsServer(tls, respond) : createServer(respond);
   server.listen(0, '127.0.0.1', () => process.send(server.address()));
 }
 

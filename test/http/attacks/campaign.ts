@@ -1,7 +1,7 @@
-import { Dice } from '../../sim/dice.ts';
+import { Rng } from '../../sim/dice.ts';
 import { http1Attacks } from './http1-attacks.ts';
 import { http2Attacks } from './http2-attacks.ts';
-import { type Attacks, type Door, Line } from './line.ts';
+import { type Attacks, type Endpoint, Line } from './line.ts';
 import { proxyAttacks } from './proxy-attacks.ts';
 import { connectionAttacks, tlsAttacks } from './tls-attacks.ts';
 
@@ -29,17 +29,17 @@ export interface Campaign {
 /** How many connections an attacker has at a time. */
 const atOnce = 16;
 
-const attacksOn = (door: Door): Attacks => ({
+const attacksOn = (endpoint: Endpoint): Attacks => ({
   ...connectionAttacks,
   ...http1Attacks,
-  ...(door.isSecure && tlsAttacks),
-  ...(door.hasHttp2 && http2Attacks),
-  ...(door.isBehindProxies && proxyAttacks),
+  ...(endpoint.isSecure && tlsAttacks),
+  ...(endpoint.hasHttp2 && http2Attacks),
+  ...(endpoint.isBehindProxies && proxyAttacks),
 });
 
 /** Attacks the port with each kind in turn. What each one does is drawn from the seed and its number, when it does it is not. */
-export async function campaign(door: Door, { seed, attacksMax, msMax }: CampaignOptions): Promise<Campaign> {
-  const kinds = Object.entries(attacksOn(door));
+export async function campaign(endpoint: Endpoint, { seed, attacksMax, msMax }: CampaignOptions): Promise<Campaign> {
+  const kinds = Object.entries(attacksOn(endpoint));
   const figures = new Map<string, Made>(kinds.map(([name]) => [name, { made: 0, answered: 0 }]));
   const attackFrom = new Map<number, string>();
   const endsAt = performance.now() + msMax;
@@ -50,10 +50,10 @@ export async function campaign(door: Door, { seed, attacksMax, msMax }: Campaign
       const number = next++;
       const [name, attack] = kinds[number % kinds.length] ?? [];
       if (name === undefined || attack === undefined) throw new Error('no kinds of attack');
-      const line = new Line(door);
+      const line = new Line(endpoint);
       line.raw.once('connect', () => attackFrom.set(line.raw.localPort ?? 0, `${name}, number ${number}`));
       try {
-        await attack(line, new Dice(seed, number));
+        await attack(line, new Rng(seed, number));
       } catch (error) {
         throw new Error(`the attacker failed: ${name}, number ${number}`, { cause: error });
       } finally {

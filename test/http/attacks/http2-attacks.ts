@@ -1,4 +1,4 @@
-import type { Dice } from '../../sim/dice.ts';
+import type { Rng } from '../../sim/dice.ts';
 import {
   block,
   type Field,
@@ -26,32 +26,32 @@ const list = (count: number, make: (at: number) => Buffer): Buffer =>
 /** The stream of a client's request, by its number from 0. */
 const streamOf = (at: number): number => 2 * at + 1;
 
-const drawGet = (stream: number, dice: Dice): Buffer => headers(stream, get(dice.pick(pages)));
-const drawPost = (stream: number, dice: Dice): Buffer =>
+const drawGet = (stream: number, rng: Rng): Buffer => headers(stream, get(rng.pick(pages)));
+const drawPost = (stream: number, rng: Rng): Buffer =>
   Buffer.concat([
-    headers(stream, request('POST', dice.pick(['/upload', '/append', '/api/counter'])), flags.none),
-    frame('data', stream, Buffer.alloc(dice.int(16_000), 'x')),
+    headers(stream, request('POST', rng.pick(['/upload', '/append', '/api/counter'])), flags.none),
+    frame('data', stream, Buffer.alloc(rng.int(16_000), 'x')),
   ]);
-const drawRequest = (stream: number, dice: Dice): Buffer =>
-  dice.chance(0.3) ? drawPost(stream, dice) : drawGet(stream, dice);
+const drawRequest = (stream: number, rng: Rng): Buffer =>
+  rng.chance(0.3) ? drawPost(stream, rng) : drawGet(stream, rng);
 
 /** Speaks HTTP/2 up to the first request, then does `what`, and leaves. */
 const overHttp2 =
-  (what: (line: Line, dice: Dice) => Promise<void> | void): Attack =>
-  async (line, dice) => {
-    await line.open(dice, { ALPNProtocols: ['h2'] });
+  (what: (line: Line, rng: Rng) => Promise<void> | void): Attack =>
+  async (line, rng) => {
+    await line.open(rng, { ALPNProtocols: ['h2'] });
     line.send(Buffer.concat([preface, acknowledge]));
-    await what(line, dice);
-    await leave(line, dice);
+    await what(line, rng);
+    await leave(line, rng);
   };
 
 /** Sends frames in several pieces, cut anywhere. */
-async function sendInPieces(line: Line, bytes: Buffer, dice: Dice): Promise<void> {
+async function sendInPieces(line: Line, bytes: Buffer, rng: Rng): Promise<void> {
   for (let at = 0; at < bytes.length; ) {
-    const next = at + 1 + dice.int(bytes.length);
+    const next = at + 1 + rng.int(bytes.length);
     line.send(bytes.subarray(at, next));
     at = next;
-    await moment(dice);
+    await moment(rng);
   }
 }
 
@@ -70,131 +70,131 @@ const badFields: readonly (readonly Field[])[] = [
   Array.from({ length: 1_200 }, (_, at): Field => [`x-${at}`, '1']),
 ];
 
-function drawBadHead(stream: number, dice: Dice): Buffer {
-  if (dice.chance(0.6)) return headers(stream, dice.pick(badFields), dice.pick([flags.none, flags.endStream]));
+function drawBadHead(stream: number, rng: Rng): Buffer {
+  if (rng.chance(0.6)) return headers(stream, rng.pick(badFields), rng.pick([flags.none, flags.endStream]));
   // A block that is none; with flags that say there is padding and a priority in it.
-  return frame('headers', stream, randomBytes(dice, 200), dice.int(256));
+  return frame('headers', stream, randomBytes(rng, 200), rng.int(256));
 }
 
-const drawStream = (dice: Dice): number => dice.pick([0, 1, 2, 3, 5, 2 ** 31 - 1, 2 ** 32 - 1, dice.int(2 ** 31)]);
+const drawStream = (rng: Rng): number => rng.pick([0, 1, 2, 3, 5, 2 ** 31 - 1, 2 ** 32 - 1, rng.int(2 ** 31)]);
 
-function drawFrame(dice: Dice): Buffer {
+function drawFrame(rng: Rng): Buffer {
   const names = Object.keys(types) as FrameType[];
-  const made = frame(dice.pick(names), drawStream(dice), randomBytes(dice, 64), dice.int(256));
+  const made = frame(rng.pick(names), drawStream(rng), randomBytes(rng, 64), rng.int(256));
   // Of a type that nobody knows, or longer or shorter than it says.
-  if (dice.chance(0.2)) made.writeUInt8(dice.int(256), 3);
-  if (dice.chance(0.2)) made.writeUIntBE(dice.int(2 ** 24), 0, 3);
+  if (rng.chance(0.2)) made.writeUInt8(rng.int(256), 3);
+  if (rng.chance(0.2)) made.writeUIntBE(rng.int(2 ** 24), 0, 3);
   return made;
 }
 
 export const http2Attacks: Attacks = {
-  'HTTP/2: no preface': async (line, dice) => {
-    await line.open(dice, { ALPNProtocols: ['h2'] });
-    line.send(dice.chance(0.5) ? 'GET / HTTP/1.1\r\nHost: a\r\n\r\n' : preface.subarray(0, dice.int(preface.length)));
-    await leave(line, dice);
+  'HTTP/2: no preface': async (line, rng) => {
+    await line.open(rng, { ALPNProtocols: ['h2'] });
+    line.send(rng.chance(0.5) ? 'GET / HTTP/1.1\r\nHost: a\r\n\r\n' : preface.subarray(0, rng.int(preface.length)));
+    await leave(line, rng);
   },
-  'HTTP/2: frames of any kind': overHttp2((line, dice) =>
+  'HTTP/2: frames of any kind': overHttp2((line, rng) =>
     sendInPieces(
       line,
-      list(1 + dice.int(30), () => drawFrame(dice)),
-      dice,
+      list(1 + rng.int(30), () => drawFrame(rng)),
+      rng,
     ),
   ),
-  'HTTP/2: requests cut anywhere': overHttp2(async (line, dice) => {
-    const bytes = list(1 + dice.int(5), (at) => drawRequest(streamOf(at), dice));
-    await sendInPieces(line, bytes.subarray(0, dice.int(bytes.length)), dice);
+  'HTTP/2: requests cut anywhere': overHttp2(async (line, rng) => {
+    const bytes = list(1 + rng.int(5), (at) => drawRequest(streamOf(at), rng));
+    await sendInPieces(line, bytes.subarray(0, rng.int(bytes.length)), rng);
   }),
-  'HTTP/2: opened and reset at once': overHttp2((line, dice) => {
-    const one = (at: number): Buffer => Buffer.concat([drawGet(streamOf(at), dice), reset(streamOf(at), dice.int(14))]);
-    line.send(list(20 + dice.int(700), one));
+  'HTTP/2: opened and reset at once': overHttp2((line, rng) => {
+    const one = (at: number): Buffer => Buffer.concat([drawGet(streamOf(at), rng), reset(streamOf(at), rng.int(14))]);
+    line.send(list(20 + rng.int(700), one));
   }),
-  'HTTP/2: reset before the answer': overHttp2(async (line, dice) => {
-    const count = 1 + dice.int(50);
-    line.send(list(count, (at) => drawRequest(streamOf(at), dice)));
-    await moment(dice);
+  'HTTP/2: reset before the answer': overHttp2(async (line, rng) => {
+    const count = 1 + rng.int(50);
+    line.send(list(count, (at) => drawRequest(streamOf(at), rng)));
+    await moment(rng);
     line.send(list(count, (at) => reset(streamOf(at))));
   }),
-  'HTTP/2: reset by what the server must reset': overHttp2(async (line, dice) => {
-    const count = 1 + dice.int(90);
-    line.send(list(count, (at) => drawRequest(streamOf(at), dice)));
-    await moment(dice);
-    line.send(list(count, (at) => frame('windowUpdate', streamOf(at), uint32(dice.pick([0, 2 ** 31 - 1])))));
+  'HTTP/2: reset by what the server must reset': overHttp2(async (line, rng) => {
+    const count = 1 + rng.int(90);
+    line.send(list(count, (at) => drawRequest(streamOf(at), rng)));
+    await moment(rng);
+    line.send(list(count, (at) => frame('windowUpdate', streamOf(at), uint32(rng.pick([0, 2 ** 31 - 1])))));
   }),
-  'HTTP/2: SETTINGS': overHttp2((line, dice) => {
-    const one = (): Buffer => Buffer.concat([Buffer.from([0, dice.int(10)]), uint32(dice.int(2 ** 32))]);
-    const make = dice.pick([() => windowOf(dice.int(2 ** 16)), () => acknowledge, () => frame('settings', 0, one())]);
-    line.send(list(50 + dice.int(2_000), make));
+  'HTTP/2: SETTINGS': overHttp2((line, rng) => {
+    const one = (): Buffer => Buffer.concat([Buffer.from([0, rng.int(10)]), uint32(rng.int(2 ** 32))]);
+    const make = rng.pick([() => windowOf(rng.int(2 ** 16)), () => acknowledge, () => frame('settings', 0, one())]);
+    line.send(list(50 + rng.int(2_000), make));
   }),
-  'HTTP/2: PING': overHttp2((line, dice) => {
-    if (dice.chance(0.5)) line.socket.pause();
-    line.send(list(50 + dice.int(2_000), () => frame('ping', 0, Buffer.alloc(8))));
+  'HTTP/2: PING': overHttp2((line, rng) => {
+    if (rng.chance(0.5)) line.socket.pause();
+    line.send(list(50 + rng.int(2_000), () => frame('ping', 0, Buffer.alloc(8))));
   }),
-  'HTTP/2: PRIORITY': overHttp2((line, dice) => {
-    line.send(list(50 + dice.int(2_000), () => frame('priority', drawStream(dice), Buffer.from([0, 0, 0, 1, 9]))));
+  'HTTP/2: PRIORITY': overHttp2((line, rng) => {
+    line.send(list(50 + rng.int(2_000), () => frame('priority', drawStream(rng), Buffer.from([0, 0, 0, 1, 9]))));
   }),
-  'HTTP/2: bad heads': overHttp2((line, dice) => {
-    const stream = (at: number): number => (dice.chance(0.1) ? drawStream(dice) : streamOf(at));
-    line.send(list(1 + dice.int(120), (at) => drawBadHead(stream(at), dice)));
+  'HTTP/2: bad heads': overHttp2((line, rng) => {
+    const stream = (at: number): number => (rng.chance(0.1) ? drawStream(rng) : streamOf(at));
+    line.send(list(1 + rng.int(120), (at) => drawBadHead(stream(at), rng)));
   }),
-  'HTTP/2: CONTINUATION without an end': overHttp2(async (line, dice) => {
+  'HTTP/2: CONTINUATION without an end': overHttp2(async (line, rng) => {
     const fields = block(get('/'));
     line.send(frame('headers', 1, fields, flags.endStream));
-    const more = dice.pick([Buffer.alloc(0), block([['x-more', 'x'.repeat(dice.int(2_000))]])]);
-    for (let rounds = 1 + dice.int(20); rounds > 0; rounds--) {
+    const more = rng.pick([Buffer.alloc(0), block([['x-more', 'x'.repeat(rng.int(2_000))]])]);
+    for (let rounds = 1 + rng.int(20); rounds > 0; rounds--) {
       line.send(list(50, () => frame('continuation', 1, more)));
-      await moment(dice);
+      await moment(rng);
     }
-    if (dice.chance(0.3)) line.send(drawRequest(3, dice));
+    if (rng.chance(0.3)) line.send(drawRequest(3, rng));
   }),
-  'HTTP/2: GOAWAY': overHttp2(async (line, dice) => {
-    const count = 1 + dice.int(20);
-    line.send(list(count, (at) => drawRequest(streamOf(at), dice)));
-    await moment(dice);
-    line.send(frame('goaway', 0, Buffer.concat([uint32(drawStream(dice)), uint32(dice.int(14))])));
-    if (dice.chance(0.5)) line.send(drawRequest(streamOf(count), dice));
+  'HTTP/2: GOAWAY': overHttp2(async (line, rng) => {
+    const count = 1 + rng.int(20);
+    line.send(list(count, (at) => drawRequest(streamOf(at), rng)));
+    await moment(rng);
+    line.send(frame('goaway', 0, Buffer.concat([uint32(drawStream(rng)), uint32(rng.int(14))])));
+    if (rng.chance(0.5)) line.send(drawRequest(streamOf(count), rng));
   }),
-  'HTTP/2: a window of 0, then left': overHttp2(async (line, dice) => {
+  'HTTP/2: a window of 0, then left': overHttp2(async (line, rng) => {
     line.send(windowOf(0));
-    const count = 1 + dice.int(20);
-    line.send(list(count, (at) => headers(streamOf(at), get(`/stream?mb=${1 + dice.int(2)}`))));
-    await moment(dice);
-    if (dice.chance(0.3)) line.send(frame('windowUpdate', 0, uint32(2 ** 31 - 1)));
-    if (dice.chance(0.3)) line.send(windowOf(2 ** 31 - 1));
-    if (dice.chance(0.5)) line.send(list(count, (at) => reset(streamOf(at))));
+    const count = 1 + rng.int(20);
+    line.send(list(count, (at) => headers(streamOf(at), get(`/stream?mb=${1 + rng.int(2)}`))));
+    await moment(rng);
+    if (rng.chance(0.3)) line.send(frame('windowUpdate', 0, uint32(2 ** 31 - 1)));
+    if (rng.chance(0.3)) line.send(windowOf(2 ** 31 - 1));
+    if (rng.chance(0.5)) line.send(list(count, (at) => reset(streamOf(at))));
   }),
-  'HTTP/2: left in the middle of answers': overHttp2(async (line, dice) => {
-    line.send(list(1 + dice.int(8), (at) => headers(streamOf(at), get('/stream?mb=1'))));
+  'HTTP/2: left in the middle of answers': overHttp2(async (line, rng) => {
+    line.send(list(1 + rng.int(8), (at) => headers(streamOf(at), get('/stream?mb=1'))));
     await line.answered();
-    if (dice.chance(0.5)) line.socket.pause();
+    if (rng.chance(0.5)) line.socket.pause();
   }),
-  'HTTP/2: CONNECT': overHttp2(async (line, dice) => {
+  'HTTP/2: CONNECT': overHttp2(async (line, rng) => {
     const extended: readonly Field[] = [[':protocol', 'websocket'], ...request('CONNECT', '/echo')];
     const plain: readonly Field[] = [
       [':method', 'CONNECT'],
       [':authority', 'a:443'],
     ];
-    line.send(headers(1, dice.pick([plain, extended]), flags.none));
-    await moment(dice);
-    line.send(frame('data', 1, randomBytes(dice, 2_000)));
+    line.send(headers(1, rng.pick([plain, extended]), flags.none));
+    await moment(rng);
+    line.send(frame('data', 1, randomBytes(rng, 2_000)));
   }),
-  'HTTP/2: more after the end of a stream': overHttp2(async (line, dice) => {
-    line.send(drawGet(1, dice));
-    await moment(dice);
+  'HTTP/2: more after the end of a stream': overHttp2(async (line, rng) => {
+    line.send(drawGet(1, rng));
+    await moment(rng);
     const late = [
-      frame('data', 1, randomBytes(dice, 2_000)),
-      drawGet(1, dice),
+      frame('data', 1, randomBytes(rng, 2_000)),
+      drawGet(1, rng),
       frame('headers', 1, block([['x-late', '1']]), flags.endHeaders | flags.endStream),
       frame('data', 3, Buffer.from('idle')),
       frame('data', 0, Buffer.from('none')),
     ];
-    line.send(list(1 + dice.int(150), () => dice.pick(late)));
+    line.send(list(1 + rng.int(150), () => rng.pick(late)));
   }),
-  'HTTP/2: bodies that are not what the head says': overHttp2(async (line, dice) => {
-    const fields = request('POST', '/upload', [['content-length', String(dice.int(100_000))]]);
+  'HTTP/2: bodies that are not what the head says': overHttp2(async (line, rng) => {
+    const fields = request('POST', '/upload', [['content-length', String(rng.int(100_000))]]);
     line.send(headers(1, fields, flags.none));
-    for (let count = dice.int(8); count > 0; count--) {
-      line.send(frame('data', 1, Buffer.alloc(dice.int(16_000))));
-      await moment(dice);
+    for (let count = rng.int(8); count > 0; count--) {
+      line.send(frame('data', 1, Buffer.alloc(rng.int(16_000))));
+      await moment(rng);
     }
     const end = [
       frame('data', 1, Buffer.alloc(0), flags.endStream),
@@ -202,6 +202,6 @@ export const http2Attacks: Attacks = {
       headers(1, get('/')),
       reset(1, 0),
     ];
-    line.send(dice.pick(end));
+    line.send(rng.pick(end));
   }),
 };

@@ -1,11 +1,11 @@
 import { connect, type Socket } from 'node:net';
 import { type ConnectionOptions, connect as connectTls } from 'node:tls';
-import type { Dice } from '../../sim/dice.ts';
+import type { Rng } from '../../sim/dice.ts';
 import { spanOf } from '../../support/wait-until.ts';
 import { drawProxyHeader } from './proxy-header.ts';
 
 /** A port that is attacked, and what its connections begin with. */
-export interface Door {
+export interface Endpoint {
   readonly port: number;
   readonly isSecure: boolean;
   readonly hasHttp2: boolean;
@@ -14,15 +14,15 @@ export interface Door {
 }
 
 /** One thing that is done to a port over one connection. Whatever is left of the connection is closed behind it. */
-export type Attack = (line: Line, dice: Dice) => Promise<void>;
+export type Attack = (line: Line, rng: Rng) => Promise<void>;
 export type Attacks = { readonly [name: string]: Attack };
 
 /** How long a step waits for the other side, in milliseconds: what it does in this time is what is attacked. */
-const patienceMs = 400;
+const timeoutMs = 400;
 
 /** A connection of the attacker. */
 export class Line {
-  readonly door: Door;
+  readonly endpoint: Endpoint;
   readonly raw: Socket;
   /** What requests are spoken on: TLS, once there is any. */
   socket: Socket;
@@ -30,9 +30,9 @@ export class Line {
   text = '';
   readonly closed: Promise<void>;
 
-  constructor(door: Door) {
-    this.door = door;
-    this.raw = connect({ port: door.port, host: '127.0.0.1', noDelay: true, allowHalfOpen: true });
+  constructor(endpoint: Endpoint) {
+    this.endpoint = endpoint;
+    this.raw = connect({ port: endpoint.port, host: '127.0.0.1', noDelay: true, allowHalfOpen: true });
     this.raw.on('error', () => {});
     this.closed = new Promise((resolve) => this.raw.once('close', () => resolve()));
     this.socket = this.raw;
@@ -45,15 +45,15 @@ export class Line {
   }
 
   /** Says whose connection it is, where that is asked for. */
-  async begin(dice: Dice): Promise<void> {
+  async begin(rng: Rng): Promise<void> {
     await this.connected();
-    if (this.door.isBehindProxies) this.sendRaw(drawProxyHeader(dice));
+    if (this.endpoint.isBehindProxies) this.sendRaw(drawProxyHeader(rng));
   }
 
   /** To where requests are spoken, over TLS where that is spoken. */
-  async open(dice: Dice, options: ConnectionOptions = {}): Promise<void> {
-    await this.begin(dice);
-    if (this.door.isSecure) await this.shake({ socket: this.raw, ...options });
+  async open(rng: Rng, options: ConnectionOptions = {}): Promise<void> {
+    await this.begin(rng);
+    if (this.endpoint.isSecure) await this.shake({ socket: this.raw, ...options });
   }
 
   /** A handshake, as far as the other side goes along. */
@@ -62,7 +62,7 @@ export class Line {
     secure.on('error', () => {});
     this.socket = secure;
     this.#listen(secure);
-    await Promise.race([this.event(secure, 'secureConnect'), this.event(secure, 'close'), this.patience()]);
+    await Promise.race([this.event(secure, 'secureConnect'), this.event(secure, 'close'), this.timeout()]);
   }
 
   send(bytes: string | Buffer): void {
@@ -86,16 +86,16 @@ export class Line {
 
   /** Waits for the first bytes, if they come soon. */
   async answered(): Promise<void> {
-    if (this.text === '') await Promise.race([this.event(this.socket, 'data'), this.closed, this.patience()]);
+    if (this.text === '') await Promise.race([this.event(this.socket, 'data'), this.closed, this.timeout()]);
   }
 
   /** Waits for the other side to close, for a while. */
   async ended(): Promise<void> {
-    await Promise.race([this.closed, this.event(this.socket, 'end'), this.patience()]);
+    await Promise.race([this.closed, this.event(this.socket, 'end'), this.timeout()]);
   }
 
-  patience(): Promise<void> {
-    return spanOf(patienceMs);
+  timeout(): Promise<void> {
+    return spanOf(timeoutMs);
   }
 
   event(socket: Socket, name: string): Promise<void> {
@@ -110,16 +110,16 @@ export class Line {
 }
 
 /** Nothing, a turn of the loop, or some milliseconds: so that what follows meets the balancer at any point of its work. */
-export async function moment(dice: Dice): Promise<void> {
-  const draw = dice.next();
+export async function moment(rng: Rng): Promise<void> {
+  const draw = rng.next();
   if (draw < 0.3) return;
   if (draw < 0.6) await new Promise((resolve) => setImmediate(resolve));
-  else await spanOf(dice.int(25));
+  else await spanOf(rng.int(25));
 }
 
-export function randomBytes(dice: Dice, max: number): Buffer {
-  const bytes = Buffer.alloc(1 + dice.int(max));
-  dice.bytes(bytes);
+export function randomBytes(rng: Rng, max: number): Buffer {
+  const bytes = Buffer.alloc(1 + rng.int(max));
+  rng.bytes(bytes);
   return bytes;
 }
 
@@ -127,17 +127,17 @@ export function randomBytes(dice: Dice, max: number): Buffer {
 const ways = ['end', 'half', 'reset', 'reset', 'destroy', 'garbage', 'stay'] as const;
 
 /** Leaves the connection in one of the ways there are, at a moment that nobody knows. */
-export async function leave(line: Line, dice: Dice): Promise<void> {
-  await moment(dice);
-  const way = dice.pick(ways);
+export async function leave(line: Line, rng: Rng): Promise<void> {
+  await moment(rng);
+  const way = rng.pick(ways);
   if (way === 'reset') line.reset();
   else if (way === 'destroy') line.raw.destroy();
   else {
     if (way === 'end') line.socket.end();
     // Of TLS, too, the connection's half: without the alert that should go before.
     if (way === 'half') line.raw.end();
-    if (way === 'garbage') line.sendRaw(randomBytes(dice, 2_048));
+    if (way === 'garbage') line.sendRaw(randomBytes(rng, 2_048));
     await line.ended();
-    if (dice.chance(0.5)) line.reset();
+    if (rng.chance(0.5)) line.reset();
   }
 }

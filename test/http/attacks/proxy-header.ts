@@ -1,4 +1,4 @@
-import type { Dice } from '../../sim/dice.ts';
+import type { Rng } from '../../sim/dice.ts';
 
 /** Headers of the PROXY protocol (haproxy's proxy-protocol.txt), as a proxy in front sends them. */
 
@@ -19,9 +19,9 @@ export const addresses = Buffer.from('cb007107cb00710803e901bb', 'hex');
 export const textHeader = (rest = 'TCP4 203.0.113.7 10.0.0.1 51000 443'): Buffer => Buffer.from(`PROXY ${rest}\r\n`);
 
 /** A valid one. */
-export function drawProxyHeader(dice: Dice): Buffer {
+export function drawProxyHeader(rng: Rng): Buffer {
   const unknownField = Buffer.from('ea000361626304000178', 'hex');
-  return dice.pick([
+  return rng.pick([
     textHeader(),
     textHeader('UNKNOWN'),
     textHeader('TCP6 2001:db8::1 2001:db8::2 51000 443'),

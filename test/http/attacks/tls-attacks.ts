@@ -36,61 +36,61 @@ const strange: readonly ConnectionOptions[] = [
 ];
 
 export const connectionAttacks: Attacks = {
-  'connection: nothing sent': async (line, dice) => {
-    if (dice.chance(0.5)) await line.connected();
-    await leave(line, dice);
+  'connection: nothing sent': async (line, rng) => {
+    if (rng.chance(0.5)) await line.connected();
+    await leave(line, rng);
   },
-  'connection: random bytes': async (line, dice) => {
-    await line.begin(dice);
-    line.sendRaw(randomBytes(dice, 4_096));
-    await leave(line, dice);
+  'connection: random bytes': async (line, rng) => {
+    await line.begin(rng);
+    line.sendRaw(randomBytes(rng, 4_096));
+    await leave(line, rng);
   },
 };
 
 export const tlsAttacks: Attacks = {
-  'TLS: random bytes in a record': async (line, dice) => {
-    await line.begin(dice);
-    const bytes = randomBytes(dice, 2_048);
-    const head = Buffer.from([dice.pick([20, 21, 22, 23]), 3, dice.int(5), 0, 0]);
-    head.writeUInt16BE(dice.chance(0.5) ? bytes.length : dice.int(65_536), 3);
+  'TLS: random bytes in a record': async (line, rng) => {
+    await line.begin(rng);
+    const bytes = randomBytes(rng, 2_048);
+    const head = Buffer.from([rng.pick([20, 21, 22, 23]), 3, rng.int(5), 0, 0]);
+    head.writeUInt16BE(rng.chance(0.5) ? bytes.length : rng.int(65_536), 3);
     line.sendRaw(Buffer.concat([head, bytes]));
-    await leave(line, dice);
+    await leave(line, rng);
   },
-  'TLS: handshake cut anywhere': async (line, dice) => {
-    await line.begin(dice);
+  'TLS: handshake cut anywhere': async (line, rng) => {
+    await line.begin(rng);
     // A ClientHello takes 300 to 600 bytes, the client's second flight 80 and more, a request a hundred.
     const isCut = new Promise<void>((resolve) => {
-      const socket = carry(line.raw, 1 + dice.int(1_000), resolve);
-      void line.shake({ socket, maxVersion: dice.pick(['TLSv1.2', 'TLSv1.3']), ALPNProtocols: ['h2', 'http/1.1'] });
+      const socket = carry(line.raw, 1 + rng.int(1_000), resolve);
+      void line.shake({ socket, maxVersion: rng.pick(['TLSv1.2', 'TLSv1.3']), ALPNProtocols: ['h2', 'http/1.1'] });
     });
-    await Promise.race([isCut, line.closed, line.patience()]);
-    await leave(line, dice);
+    await Promise.race([isCut, line.closed, line.timeout()]);
+    await leave(line, rng);
   },
-  'TLS: strange handshake': async (line, dice) => {
-    await line.begin(dice);
-    const options = dice.pick(strange);
+  'TLS: strange handshake': async (line, rng) => {
+    await line.begin(rng);
+    const options = rng.pick(strange);
     await line.shake({ socket: line.raw, ...options });
-    await leave(line, dice);
+    await leave(line, rng);
   },
-  'TLS: handshake, then random bytes past it': async (line, dice) => {
-    await line.open(dice, { ALPNProtocols: dice.pick([['h2'], ['http/1.1']]) });
-    if (dice.chance(0.5)) line.send('GET /slow?ms=20 HTTP/1.1\r\nHost: a\r\n\r\n');
-    await moment(dice);
-    line.sendRaw(randomBytes(dice, 1_024));
-    await leave(line, dice);
+  'TLS: handshake, then random bytes past it': async (line, rng) => {
+    await line.open(rng, { ALPNProtocols: rng.pick([['h2'], ['http/1.1']]) });
+    if (rng.chance(0.5)) line.send('GET /slow?ms=20 HTTP/1.1\r\nHost: a\r\n\r\n');
+    await moment(rng);
+    line.sendRaw(randomBytes(rng, 1_024));
+    await leave(line, rng);
   },
-  'TLS: handshake, then random bytes in it': async (line, dice) => {
-    await line.open(dice, { ALPNProtocols: dice.pick([['h2'], ['http/1.1']]) });
-    line.send(randomBytes(dice, 8_192));
-    await leave(line, dice);
+  'TLS: handshake, then random bytes in it': async (line, rng) => {
+    await line.open(rng, { ALPNProtocols: rng.pick([['h2'], ['http/1.1']]) });
+    line.send(randomBytes(rng, 8_192));
+    await leave(line, rng);
   },
-  'TLS: renegotiations': async (line, dice) => {
-    await line.open(dice, { maxVersion: 'TLSv1.2' });
+  'TLS: renegotiations': async (line, rng) => {
+    await line.open(rng, { maxVersion: 'TLSv1.2' });
     const secure = line.socket as TLSSocket;
-    for (let count = 1 + dice.int(8); count > 0 && secure.writable; count--) {
+    for (let count = 1 + rng.int(8); count > 0 && secure.writable; count--) {
       secure.renegotiate({ rejectUnauthorized: false }, () => {});
-      await moment(dice);
+      await moment(rng);
     }
-    await leave(line, dice);
+    await leave(line, rng);
   },
 };

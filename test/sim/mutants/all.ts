@@ -1,6 +1,6 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import type { Mutant } from './mutant.ts';
-import { formatReport, readSeeds, type Tried } from './report.ts';
+import { formatReport, type MutantResult, readSeeds } from './report.ts';
 import { playTrial, type Trial } from './run.ts';
 import { mutants } from './table.ts';
 
@@ -9,7 +9,7 @@ const say = (line: string): void => void stdout.write(`${line}\n`);
 const span = (from: number, to: number): readonly number[] => Array.from({ length: to - from }, (_, at) => from + at);
 
 /** What is asked of a run of all mutants. */
-export interface Wish {
+export interface MutantRunOptions {
   /** A mutant that lives through so many survives. */
   readonly seeds: number;
   readonly ticks: number;
@@ -23,30 +23,32 @@ export interface Wish {
 }
 
 /** Plays every mutant until it is caught. Resolves to the exit code: 1 when one survives, or the product itself fails. */
-export async function tryMutants(wish: Wish): Promise<number> {
+export async function tryMutants(desired: MutantRunOptions): Promise<number> {
   const startedAt = performance.now();
-  const chosen = mutants.filter(({ name, rule }) => wish.mutant === null || [name, rule].includes(wish.mutant));
-  if (chosen.length === 0) throw new Error(`there is no mutant "${wish.mutant}", and none of that rule`);
-  const { jobs } = wish;
-  const control = new Control(wish.ticks);
-  const known = wish.known === null ? new Map<string, number>() : readSeeds(readFileSync(wish.known, 'utf8'));
+  const chosen = mutants.filter(({ name, rule }) => desired.mutant === null || [name, rule].includes(desired.mutant));
+  if (chosen.length === 0) throw new Error(`there is no mutant "${desired.mutant}", and none of that rule`);
+  const { jobs } = desired;
+  const control = new ControlRun(desired.ticks);
+  const known = desired.known === null ? new Map<string, number>() : readSeeds(readFileSync(desired.known, 'utf8'));
   await control.playAll([...new Set(chosen.flatMap(({ name }) => known.get(name) ?? []))], jobs);
-  const tried: Tried[] = [];
+  const tried: MutantResult[] = [];
   const queue = [...chosen];
   const work = async () => {
     for (let mutant = queue.shift(); mutant !== undefined; mutant = queue.shift()) {
       const beganAt = performance.now();
-      const trial = await tryOne(mutant, known.get(mutant.name) ?? null, wish, control);
+      const trial = await tryOne(mutant, known.get(mutant.name) ?? null, desired, control);
       tried.push({ mutant, trial });
       const seconds = ((performance.now() - beganAt) / 1_000).toFixed(1);
-      say(`${tried.length}/${chosen.length} ${mutant.rule} ${mutant.name}: ${tell(trial, wish.seeds)}, ${seconds} s`);
+      say(
+        `${tried.length}/${chosen.length} ${mutant.rule} ${mutant.name}: ${tell(trial, desired.seeds)}, ${seconds} s`,
+      );
     }
   };
   await Promise.all(Array.from({ length: jobs }, work));
   tried.sort((a, b) => mutants.indexOf(a.mutant) - mutants.indexOf(b.mutant));
   const table = formatReport(tried);
   say(table);
-  if (wish.report !== null) writeFileSync(wish.report, table);
+  if (desired.report !== null) writeFileSync(desired.report, table);
   const alive = tried.filter(({ trial }) => trial.kind !== 'caught');
   for (const { mutant } of alive) say(`SURVIVES: ${mutant.rule} ${mutant.name}`);
   for (const [seed, what] of control.failed) say(`THE PRODUCT AS IT IS FAILS: seed ${seed}: ${what}`);
@@ -56,7 +58,12 @@ export async function tryMutants(wish: Wish): Promise<number> {
 }
 
 /** What a seed by which the product itself fails says about a mutant is nothing: it is played on behind it. */
-async function tryOne(mutant: Mutant, known: number | null, { seeds, ticks }: Wish, control: Control): Promise<Trial> {
+async function tryOne(
+  mutant: Mutant,
+  known: number | null,
+  { seeds, ticks }: MutantRunOptions,
+  control: ControlRun,
+): Promise<Trial> {
   if (known !== null) {
     const trial = await playTrial(mutant, [known], ticks);
     if (trial.kind === 'caught' && (await control.isGreen(trial.seed))) return trial;
@@ -71,7 +78,7 @@ async function tryOne(mutant: Mutant, known: number | null, { seeds, ticks }: Wi
 }
 
 /** The product as it is, over the seeds that matter: each is played once. */
-class Control {
+class ControlRun {
   readonly #ticks: number;
   readonly #green = new Set<number>();
   /** By seed, in the checker's words. */

@@ -2,13 +2,13 @@ import { type Mutant, rules } from './mutant.ts';
 import type { Trial } from './run.ts';
 import { heldElsewhere, mutants } from './table.ts';
 
-export interface Tried {
+export interface MutantResult {
   readonly mutant: Mutant;
   readonly trial: Trial;
 }
 
 /** What caught each mutant, as a Markdown page. */
-export function formatReport(tried: readonly Tried[]): string {
+export function formatReport(tried: readonly MutantResult[]): string {
   const rows = tried.map(({ mutant, trial }) => {
     const seeds = trial.kind === 'caught' ? String(trial.seed) : '–';
     return `| ${mutant.rule} | ${mutant.name} | ${mutant.why} | ${caughtBy(trial)} | ${seeds} |`;

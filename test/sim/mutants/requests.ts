@@ -29,12 +29,12 @@ export const requestMutants: readonly Mutant[] = [
     name: 'a member that leaves takes new sessions',
     rule: 'admission',
     file: 'packages/worker/dist/admission-rule.js',
-    find: "return takesNew(view, node) ? { kind: 'serve' }",
+    find: "return acceptsNewSessions(view, node) ? { kind: 'serve' }",
     replace: "return view !== null ? { kind: 'serve' }",
     also: [
       {
         file: 'packages/core/dist/route.js',
-        find: 'const homes = view.ring.filter((node) => takesNew(view, node));',
+        find: 'const homes = view.ring.filter((node) => acceptsNewSessions(view, node));',
         replace: 'const homes = Object.keys(view.members);',
       },
     ],
@@ -52,8 +52,8 @@ export const requestMutants: readonly Mutant[] = [
     name: 'a 421 is taken for an attempt that has run',
     rule: 'admission',
     file: 'packages/core/dist/retry.js',
-    find: "return attempted.replayable && attempted.reroutes <= reroutesMax\n                ? again(prior, 'refresh')\n                : answer(prior, { isHarmless: isHarmless(attempted) });",
-    replace: "return answer('head');",
+    find: "return attempted.replayable && attempted.reroutes <= reroutesMax\n                ? again(prior, 'refresh')\n                : respond(prior, { isHarmless: isHarmless(attempted) });",
+    replace: "return respond('head');",
     why: 'The client is told of an effect that does not exist.',
   },
   {

@@ -62,7 +62,7 @@ export function playTrial(mutant: Mutant | null, seeds: readonly number[], ticks
   });
 }
 
-interface Ended {
+interface TrialExit {
   readonly seed: number | null;
   readonly failure: string | null;
   readonly hangs: boolean;
@@ -70,7 +70,7 @@ interface Ended {
   readonly said: string;
 }
 
-function judge({ seed, failure, hangs, code, said }: Ended): Trial {
+function judge({ seed, failure, hangs, code, said }: TrialExit): Trial {
   if (seed === null) return { kind: 'broken', what: said };
   if (failure !== null) return { kind: 'caught', seed, how: howOf(failure), what: firstLine(failure) };
   if (hangs) return { kind: 'caught', seed, how: 'hang', what: `nothing for ${hangMs / 1000} s` };

@@ -10,7 +10,7 @@ export interface Backend extends TestServer {
 }
 
 /** What the apps of all kinds answer to `GET /`. */
-export interface Visit {
+export interface BackendResponse {
   /** Which process it was. */
   readonly node: string;
   /** How many of this session it has seen, this one included. */

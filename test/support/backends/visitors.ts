@@ -1,52 +1,53 @@
 import type { OutgoingHttpHeaders } from 'node:http';
-import { Client, fetchOnce, type Way } from '../client.ts';
-import { type Cluster, startCluster } from '../cluster.ts';
+import { Client, type ClientTransport, fetchOnce } from '../client.ts';
+import { type SpawnedCluster, startCluster } from '../cluster.ts';
 import { waitUntil } from '../wait-until.ts';
-import type { Backend, Visit } from './backend.ts';
+import type { Backend, BackendResponse } from './backend.ts';
 
 /** Limpet in front of them, as a user would start it; but a node that is back gets newcomers at once, not little by little. */
-export const startInFront = (backends: readonly Backend[], flags: readonly string[]): Promise<Cluster> =>
+export const startInFront = (backends: readonly Backend[], flags: readonly string[]): Promise<SpawnedCluster> =>
   startCluster({
     upstreams: backends.map(({ name, port }) => `${name}=http://127.0.0.1:${port}`),
     flags: ['--slow-start', '0', ...flags],
   });
 
 /** Somebody who looks at one page again and again. */
-export interface Visitor {
+export interface BackendUser {
   /** `n1 3`: which node answered, and how many visits of this session it knows of; the status instead when it is not 200. */
   visit(): Promise<string>;
   close(): void;
 }
 
-const told = (status: number, { node, visits }: Visit): string => (status === 200 ? `${node} ${visits}` : `${status}`);
+const told = (status: number, { node, visits }: BackendResponse): string =>
+  status === 200 ? `${node} ${visits}` : `${status}`;
 
-export function withCookies(url: string, headers: OutgoingHttpHeaders = {}, way?: Way): Visitor {
+export function withCookies(url: string, headers: OutgoingHttpHeaders = {}, way?: ClientTransport): BackendUser {
   const client = new Client(url, way);
   return {
     async visit() {
-      const answer = await client.get('/', { headers });
-      return told(answer.status, answer.json());
+      const response = await client.get('/', { headers });
+      return told(response.status, response.json());
     },
     close: () => client.close(),
   };
 }
 
 /** Takes no cookies: the session id is in the addresses that the pages give. */
-export function withoutCookies(url: string): Visitor {
+export function withoutCookies(url: string): BackendUser {
   let next = '/';
   return {
     async visit() {
-      const answer = await fetchOnce(new URL(next, url));
-      const page: Visit = answer.json();
+      const response = await fetchOnce(new URL(next, url));
+      const page: BackendResponse = response.json();
       next = page.next ?? '/';
-      return told(answer.status, page);
+      return told(response.status, page);
     },
     close: () => {},
   };
 }
 
 /** Newcomers are sent to any node: this one was sent to the wanted one, and has been there once. */
-export const newcomerAt = (node: string, come: () => Visitor): Promise<Visitor> =>
+export const newClientAt = (node: string, come: () => BackendUser): Promise<BackendUser> =>
   waitUntil(
     async () => {
       const visitor = come();
@@ -55,7 +56,7 @@ export const newcomerAt = (node: string, come: () => Visitor): Promise<Visitor> 
       return null;
     },
     { timeout: 30_000, what: `a newcomer at ${node}` },
-  ) as Promise<Visitor>;
+  ) as Promise<BackendUser>;
 
 /** What `throughADeath` gives where the other node has the session, too, and where it has not. */
 export const kept = ['n1 2', 'n1 3', 'n2 4', 'n2 5', 'n2 6'];
@@ -67,9 +68,9 @@ export const lost = ['n1 2', 'n1 3', 'n2 1', 'n2 2', 'n2 3'];
  */
 export async function throughADeath(
   dying: readonly Backend[],
-  comers: readonly (() => Visitor)[],
+  comers: readonly (() => BackendUser)[],
 ): Promise<readonly (readonly string[])[]> {
-  const visitors = await Promise.all(comers.map((come) => newcomerAt('n1', come)));
+  const visitors = await Promise.all(comers.map((come) => newClientAt('n1', come)));
   const seen: (readonly string[])[] = [];
   const look = async (times: number): Promise<void> => {
     for (let time = 0; time < times; time += 1) seen.push(await Promise.all(visitors.map(({ visit }) => visit())));
@@ -78,7 +79,7 @@ export async function throughADeath(
   for (const backend of dying) backend.signal('SIGKILL');
   await look(2);
   await Promise.all(dying.map((backend) => backend.restart()));
-  for (const newcomer of await Promise.all(comers.map((come) => newcomerAt('n1', come)))) newcomer.close();
+  for (const newClient of await Promise.all(comers.map((come) => newClientAt('n1', come)))) newClient.close();
   await look(1);
   for (const visitor of visitors) visitor.close();
   return visitors.map((_, at) => seen.map((row) => row[at] ?? ''));

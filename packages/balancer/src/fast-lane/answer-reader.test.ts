@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import { bufferOf } from '../body-piece.ts';
-import { AnswerReader } from './answer-reader.ts';
+import { ResponseReader } from './answer-reader.ts';
 
 /** What is read of an answer that comes in these pieces: a line for each thing, and the fault, if there is one. */
 function read(pieces: readonly string[], { method = 'GET', isClosed = false } = {}): string {
   const seen: string[] = [];
-  const reader = new AnswerReader({
+  const reader = new ResponseReader({
     head: ({ head: { status, statusText: reason, lines } }) => seen.push(`${status} ${reason} ${lines.join('=')}`),
     data: (piece) => {
       // Pieces of a body are no fact of the answer.

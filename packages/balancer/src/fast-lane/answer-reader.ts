@@ -1,17 +1,17 @@
-import { frameAnswer } from '../answer-framing.ts';
-import { readAnswerHead } from '../answer-head.ts';
-import { headEnd, isBeginning, readLines, statusLine } from '../answer-lines.ts';
-import { type BodyPiece, textBytesMax } from '../body-piece.ts';
+import { frameResponse } from '../answer-framing.ts';
+import { readResponseHead } from '../answer-head.ts';
+import { headEnd, isHeadPrefix, readLines, statusLine } from '../answer-lines.ts';
+import { type BodyChunk, textBytesMax } from '../body-piece.ts';
 import { connectionTokens } from '../fields.ts';
-import { answerHeadBytesMax } from '../limits.ts';
-import { asksToSignIn } from '../signed-connections.ts';
-import { type ReceivedHead, readPlainAnswer } from './plain-answer.ts';
+import { responseHeadBytesMax } from '../limits.ts';
+import { isConnectionAuthChallenge } from '../signed-connections.ts';
+import { type ReceivedHead, readPlainResponse } from './plain-answer.ts';
 
 /** Who takes an answer as it is read. */
-export interface AnswerSink {
+export interface ResponseSink {
   /** An interim answer too (status below 200), after which another head comes. */
   head(received: ReceivedHead): void;
-  data(piece: BodyPiece): void;
+  data(piece: BodyChunk): void;
   end(): void;
 }
 
@@ -19,22 +19,22 @@ const sizeLine =
   /^([0-9A-Fa-f]{1,12})(?:;[!#$%&'*+.^_`|~0-9A-Za-z-]+(?:=(?:[!#$%&'*+.^_`|~0-9A-Za-z-]+|"[\t !#-[\]-~]*"))?)*$/;
 const sizeLineMax = 1_024;
 
-type Part = 'head' | 'length' | 'until-close' | 'size' | 'chunk' | 'chunk-end' | 'trailers' | 'over';
+type ParserState = 'head' | 'length' | 'until-close' | 'size' | 'chunk' | 'chunk-end' | 'trailers' | 'over';
 
 /**
  * Reads the answers of an upstream off one connection, however they are cut into pieces. Strict about framing, as whoever
  * relays it must be; what the head says beyond that is judged by who takes it.
  */
-export class AnswerReader {
-  readonly #sink: AnswerSink;
-  #part: Part = 'over';
+export class ResponseReader {
+  readonly #sink: ResponseSink;
+  #part: ParserState = 'over';
   #method = '';
   /** Bytes of a head, a line or a trailer that is not whole. */
   #partial: Buffer | null = null;
   /** Of the body or the chunk that is being read. */
   #left = 0;
 
-  constructor(sink: AnswerSink) {
+  constructor(sink: ResponseSink) {
     this.#sink = sink;
   }
 
@@ -54,7 +54,7 @@ export class AnswerReader {
   readBorrowed(bytes: Buffer, length: number): string | null {
     const isSmall = this.#part === 'head' && this.#partial === null && length <= textBytesMax;
     const text = isSmall ? bytes.toString('latin1', 0, length) : null;
-    const received = text === null ? null : readPlainAnswer(this.#method, bytes, length, text);
+    const received = text === null ? null : readPlainResponse(this.#method, bytes, length, text);
     if (text === null || received === null) return this.read(Buffer.from(bytes.subarray(0, length)));
     const { head, end } = received;
     this.#takeHead(received);
@@ -110,8 +110,8 @@ export class AnswerReader {
 
   #readHead(bytes: Buffer): number | string {
     const received =
-      readPlainAnswer(this.#method, bytes, Math.min(bytes.length, answerHeadBytesMax), null) ??
-      readAnyAnswer(this.#method, bytes);
+      readPlainResponse(this.#method, bytes, Math.min(bytes.length, responseHeadBytesMax), null) ??
+      readAnyResponse(this.#method, bytes);
     if (received === null) return 0;
     if (typeof received === 'string') return received;
     this.#takeHead(received);
@@ -157,7 +157,7 @@ export class AnswerReader {
   #readTrailers(bytes: Buffer): number | string {
     const isNone = bytes[0] === 0x0d && (bytes.length === 1 || bytes[1] === 0x0a);
     const end = isNone ? 0 : bytes.indexOf(headEnd);
-    if (end === -1 || (isNone && bytes.length === 1)) return bytes.length > answerHeadBytesMax ? 'its trailers' : 0;
+    if (end === -1 || (isNone && bytes.length === 1)) return bytes.length > responseHeadBytesMax ? 'its trailers' : 0;
     const lines = isNone ? [] : readLines(bytes.toString('latin1', 0, end), 0);
     if (lines === null) return 'its trailers';
     this.#finish();
@@ -171,13 +171,13 @@ export class AnswerReader {
 }
 
 /** The general parser for heads. Null: the head is incomplete. A string: why it is no head. */
-export function readAnyAnswer(method: string, bytes: Buffer): ReceivedHead | string | null {
+export function readAnyResponse(method: string, bytes: Buffer): ReceivedHead | string | null {
   const end = bytes.indexOf(headEnd);
   if (end === -1) {
-    if (!isBeginning(bytes)) return 'no head';
-    return bytes.length > answerHeadBytesMax ? 'a head that is too large' : null;
+    if (!isHeadPrefix(bytes)) return 'no head';
+    return bytes.length > responseHeadBytesMax ? 'a head that is too large' : null;
   }
-  if (end > answerHeadBytesMax) return 'a head that is too large';
+  if (end > responseHeadBytesMax) return 'a head that is too large';
   const text = bytes.toString('latin1', 0, end);
   const lineEnd = text.indexOf('\r\n');
   const line = statusLine.exec(lineEnd === -1 ? text : text.slice(0, lineEnd));
@@ -189,14 +189,14 @@ export function readAnyAnswer(method: string, bytes: Buffer): ReceivedHead | str
   if (status === 100 || status === 101) return `a ${status} that nobody asked for`;
   const lengths = valuesOf(lines, 'content-length');
   const codings = valuesOf(lines, 'transfer-encoding');
-  const framing = frameAnswer(method, status, lengths, codings);
+  const framing = frameResponse(method, status, lengths, codings);
   if (framing.kind === 'fault') return framing.why;
   const options = valuesOf(lines, 'connection').flatMap(connectionTokens);
   const isKept = text.startsWith('HTTP/1.1') || options.includes('keep-alive');
   return {
-    head: readAnswerHead(method, status, line[2] ?? '', lines),
+    head: readResponseHead(method, status, line[2] ?? '', lines),
     end: end + headEnd.length,
-    isLast: !isKept || options.includes('close') || asksToSignIn(status, lines),
+    isLast: !isKept || options.includes('close') || isConnectionAuthChallenge(status, lines),
     keepAlive: valuesOf(lines, 'keep-alive').at(-1) ?? '',
     namesBody: codings.length > 0 || lengths.some((length) => length !== '0'),
   };

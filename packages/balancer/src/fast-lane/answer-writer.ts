@@ -1,7 +1,7 @@
 import { STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
-import type { AnswerHead } from '../answer-head.ts';
-import { type BodyPiece, bufferOf, textBytesMax } from '../body-piece.ts';
+import type { ResponseHead } from '../answer-head.ts';
+import { type BodyChunk, bufferOf, textBytesMax } from '../body-piece.ts';
 import type { Downstream } from '../downstream.ts';
 import { formatLines, HeaderLines } from '../header-lines.ts';
 
@@ -12,7 +12,7 @@ const joinedBytesMax = 64 * 1024;
  * The answer to one request, written as node:http would write it: the same lines in the same order, for a client that
  * speaks HTTP/1.1 and has sent its whole request.
  */
-export class AnswerWriter implements Downstream {
+export class ResponseWriter implements Downstream {
   isGone = false;
   onGone: (() => void) | null = null;
   onDrain: (() => void) | null = null;
@@ -53,7 +53,7 @@ export class AnswerWriter implements Downstream {
     this.#begin(status, statusText, HeaderLines.ofList(lines), isUntilClose);
   }
 
-  whole({ status, statusText, fields }: AnswerHead, body: readonly BodyPiece[]): void {
+  whole({ status, statusText, fields }: ResponseHead, body: readonly BodyChunk[]): void {
     this.#begin(status, statusText, fields, false);
     for (const piece of body) {
       if (typeof piece !== 'string' || this.#isChunked) this.write(bufferOf(piece));

@@ -2,21 +2,21 @@ import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { assert } from '@limpet/core';
 import { addressOf } from '../addresses.ts';
-import { Patience, type Settings } from '../cluster.ts';
+import { type BalancerSettings, WaitBudget } from '../cluster.ts';
 import { ConnectionCache } from '../connection-cache.ts';
 import type { BalancerContext } from '../context.ts';
-import type { End } from '../end.ts';
-import { farewell } from '../farewell.ts';
+import type { FinalResult } from '../end.ts';
+import { lingeringClose } from '../farewell.ts';
 import type { RequestListener } from '../forwarder.ts';
-import { outlast } from '../half-closed.ts';
-import { asksHealth } from '../health.ts';
+import { serveHalfClosed } from '../half-closed.ts';
+import { isHealthRequest } from '../health.ts';
 import { cachedHeadBytesMax, liveBodyMs, readAheadBytes } from '../limits.ts';
-import { breakOff } from '../refusal.ts';
+import { abortConnection } from '../refusal.ts';
 import { RequestContext } from '../request-context.ts';
 import { routeRequest } from '../route-request.ts';
-import { asksTravel } from '../travel-link.ts';
-import { type Body, emptyBody } from '../upload.ts';
-import { AnswerWriter } from './answer-writer.ts';
+import { isPinLinkRequest } from '../travel-link.ts';
+import { emptyBody, type RequestBody } from '../upload.ts';
+import { ResponseWriter } from './answer-writer.ts';
 import { type PlainHead, RequestReader } from './request-reader.ts';
 
 /** A request may come in so many pieces. Whoever needs more is slow, or plays: the careful lane has the clocks for that. */
@@ -25,7 +25,7 @@ const piecesMax = 8;
 const partialBytesMax = 16 * 1024;
 
 /** What a connection asks of its lane. */
-export interface LaneOfConnection {
+export interface FastLaneHooks {
   readonly context: BalancerContext;
   /** New requests are served here. */
   readonly isOpen: boolean;
@@ -40,7 +40,7 @@ export interface LaneOfConnection {
 export class ClientConnection implements RequestListener {
   /** Its place among the connections of the lane. */
   at = 0;
-  readonly #lane: LaneOfConnection;
+  readonly #lane: FastLaneHooks;
   readonly #socket: Socket;
   readonly #reader: RequestReader;
   readonly #cache = new ConnectionCache();
@@ -51,7 +51,7 @@ export class ClientConnection implements RequestListener {
   #count = 0;
   /** How many bytes there must be before it is worth reading again. */
   #wanted = 1;
-  #answer: AnswerWriter | null = null;
+  #response: ResponseWriter | null = null;
   #hasEnded = false;
   /** Of the request that is being served. */
   #plain: PlainHead | null = null;
@@ -62,7 +62,7 @@ export class ClientConnection implements RequestListener {
   /** When it came to rest, or began to wait for the rest of a request, on the monotonic clock. */
   sinceMs = performance.now();
 
-  constructor(lane: LaneOfConnection, socket: Socket) {
+  constructor(lane: FastLaneHooks, socket: Socket) {
     this.#lane = lane;
     this.#socket = socket;
     this.#reader = new RequestReader({
@@ -80,12 +80,12 @@ export class ClientConnection implements RequestListener {
 
   /** A request is being answered, or its answer is still to be taken by its client. */
   get isBusy(): boolean {
-    return this.#answer !== null || this.#socket.writableLength > 0;
+    return this.#response !== null || this.#socket.writableLength > 0;
   }
 
   /** Part of a request has come. */
   get isMidway(): boolean {
-    return this.#answer === null && this.#bytes > 0;
+    return this.#response === null && this.#bytes > 0;
   }
 
   handOver(): void {
@@ -105,27 +105,27 @@ export class ClientConnection implements RequestListener {
 
   readonly #onData = (piece: Buffer): void => {
     this.#count += 1;
-    if (this.#answer === null && this.#bytes === 0) this.#readRequest(piece);
+    if (this.#response === null && this.#bytes === 0) this.#readRequest(piece);
     else this.#append(piece);
   };
 
   #append(piece: Buffer): void {
     this.#pieces.push(piece);
     this.#bytes += piece.length;
-    if (this.#answer === null) this.#readPending();
+    if (this.#response === null) this.#readPending();
     // A client that sends ahead waits where that costs nothing here.
     else if (this.#bytes > readAheadBytes) this.#socket.pause();
   }
 
   readonly #onEnd = (): void => {
     this.#hasEnded = true;
-    const answer = this.#answer;
-    if (answer !== null) {
+    const response = this.#response;
+    if (response !== null) {
       // The response is written, and waits only for the client to take it.
-      if (this.#plain === null && !answer.isLast) this.#socket.write('', () => this.#leave(false));
-      answer.isLast = true;
-      outlast(this.#socket);
-    } else if (this.#bytes > 0) breakOff(this.#socket, 'LIMPET_BAD_REQUEST');
+      if (this.#plain === null && !response.isLast) this.#socket.write('', () => this.#leave(false));
+      response.isLast = true;
+      serveHalfClosed(this.#socket);
+    } else if (this.#bytes > 0) abortConnection(this.#socket, 'LIMPET_BAD_REQUEST');
     else this.#socket.end();
   };
 
@@ -137,20 +137,20 @@ export class ClientConnection implements RequestListener {
   readonly #onClose = (): void => {
     this.#stopBodyTimer();
     this.#lane.forget(this);
-    const answer = this.#answer;
-    if (answer === null || answer.isWritten) return;
-    answer.isGone = true;
-    answer.onGone?.();
+    const response = this.#response;
+    if (response === null || response.isWritten) return;
+    response.isGone = true;
+    response.onGone?.();
   };
 
   /** 'close' follows, and tells. */
   readonly #onError = (): void => {};
 
   readonly #onDrain = (): void => {
-    const answer = this.#answer;
-    if (answer === null) return;
-    if (this.#plain !== null) answer.onDrain?.();
-    else if (!answer.isLast) this.#next(performance.now());
+    const response = this.#response;
+    if (response === null) return;
+    if (this.#plain !== null) response.onDrain?.();
+    else if (!response.isLast) this.#next(performance.now());
   };
 
   #takeBytes(): Buffer {
@@ -166,7 +166,7 @@ export class ClientConnection implements RequestListener {
     if (this.#isReading) return;
     this.#isReading = true;
     try {
-      while (this.#answer === null && this.#bytes > 0 && (this.#bytes >= this.#wanted || this.#isTooMuch))
+      while (this.#response === null && this.#bytes > 0 && (this.#bytes >= this.#wanted || this.#isTooMuch))
         this.#readRequest(this.#takeBytes());
     } finally {
       this.#isReading = false;
@@ -211,38 +211,38 @@ export class ClientConnection implements RequestListener {
     this.#bytes = bytes.length;
   }
 
-  #serve(plain: PlainHead, body: Body, settings: Settings): void {
+  #serve(plain: PlainHead, body: RequestBody, settings: BalancerSettings): void {
     const { context } = this.#lane;
-    const answer = new AnswerWriter(this.#socket, plain.head, settings.keepAliveMs);
+    const response = new ResponseWriter(this.#socket, plain.head, settings.keepAliveMs);
     this.#stopBodyTimer();
     this.#beganMs = performance.now();
     this.#plain = plain;
-    this.#answer = answer;
+    this.#response = response;
     this.#count = 0;
     this.#wanted = 1;
-    context.answers.add(1);
+    context.responses.add(1);
     this.#lane.request();
     // What a cache holds are slices of the head, which keep all of it in memory.
     const cache = plain.text.length <= cachedHeadBytesMax ? this.#cache : new ConnectionCache();
-    const patience = new Patience(context.cluster, settings.deadlineMs);
-    routeRequest(context, new RequestContext(settings, plain.head, body, answer, patience, cache), this);
+    const waitBudget = new WaitBudget(context.cluster, settings.deadlineMs);
+    routeRequest(context, new RequestContext(settings, plain.head, body, response, waitBudget, cache), this);
   }
 
-  requestEnded(request: RequestContext, end: End): void {
+  requestEnded(request: RequestContext, end: FinalResult): void {
     const { traffic, accessLog } = this.#lane.context;
     const socket = this.#socket;
-    const answer = this.#answer;
+    const response = this.#response;
     const plain = this.#plain;
-    assert(answer !== null && plain !== null, 'a request ends once');
+    assert(response !== null && plain !== null, 'a request ends once');
     this.#plain = null;
     // A buffered response has begun only now.
-    const nowMs = end.kind === 'held' ? answer.sinceMs : performance.now();
-    traffic.note('fast', answer, request, this.#beganMs);
-    if (accessLog.wants(answer.status))
-      accessLog.write(this.#reader.rawHeadOf(plain.text), 'fast', answer, request, nowMs - this.#beganMs);
-    if (!answer.isWritten) answer.cut();
-    answer.isLast ||= this.#hasEnded;
-    const { isLast } = answer;
+    const nowMs = end.kind === 'held' ? response.sinceMs : performance.now();
+    traffic.note('fast', response, request, this.#beganMs);
+    if (accessLog.wants(response.status))
+      accessLog.write(this.#reader.rawHeadOf(plain.text), 'fast', response, request, nowMs - this.#beganMs);
+    if (!response.isWritten) response.cut();
+    response.isLast ||= this.#hasEnded;
+    const { isLast } = response;
     const isSilent = plain.head.isLast && plain.bodyBytes === 0;
     if (socket.writableLength === 0 || socket.destroyed) this.#taken(isLast, isSilent);
     else socket.write('', () => this.#taken(isLast, isSilent));
@@ -251,7 +251,7 @@ export class ClientConnection implements RequestListener {
 
   /** The kernel has all of a response. A client may take its time for a large one, and is only now given a moment to close. */
   #taken(isLast: boolean, isSilent: boolean): void {
-    this.#lane.context.answers.add(-1);
+    this.#lane.context.responses.add(-1);
     if (isLast) this.#leave(isSilent);
   }
 
@@ -259,7 +259,7 @@ export class ClientConnection implements RequestListener {
   #next(nowMs: number): void {
     const socket = this.#socket;
     if (socket.destroyed || socket.writableNeedDrain) return;
-    this.#answer = null;
+    this.#response = null;
     this.sinceMs = nowMs;
     if (this.#bytes === 0) return;
     if (socket.isPaused()) socket.resume();
@@ -276,12 +276,12 @@ export class ClientConnection implements RequestListener {
     }
     this.#detach();
     this.#lane.forget(this);
-    farewell(socket);
+    lingeringClose(socket);
   }
 }
 
 /** False: the balancer responds itself, which only the careful lane does. */
-function isForwarded({ head, bodyBytes }: PlainHead, { healthPath, clientLimits }: Settings): boolean {
-  if (asksHealth(head.path, healthPath) || asksTravel(head.path)) return false;
+function isForwarded({ head, bodyBytes }: PlainHead, { healthPath, clientLimits }: BalancerSettings): boolean {
+  if (isHealthRequest(head.path, healthPath) || isPinLinkRequest(head.path)) return false;
   return clientLimits.bodyBytes === 0 || bodyBytes <= clientLimits.bodyBytes;
 }

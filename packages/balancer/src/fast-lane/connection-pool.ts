@@ -1,10 +1,10 @@
-import { noneFreeError } from '../connect-within.ts';
-import type { Borrower, ConnectionBudget } from '../connection-budget.ts';
+import { poolExhaustedError } from '../connect-within.ts';
+import type { BudgetConsumer, ConnectionBudget } from '../connection-budget.ts';
 import type { ResponseHandler } from '../dispatch.ts';
 import { notWritableError } from '../header-lines.ts';
 import { connectionWaitMs, lookMs } from '../limits.ts';
 import type { RequestHead } from '../request-head.ts';
-import { type Endpoint, type Sending, UpstreamConnection } from './upstream-connection.ts';
+import { type Endpoint, type OutgoingRequest, UpstreamConnection } from './upstream-connection.ts';
 
 /** A POST without a body says so; other methods need not (RFC 9110 §8.6). */
 export const expectsBody = (method: string): boolean => method === 'POST' || method === 'PUT' || method === 'PATCH';
@@ -15,7 +15,7 @@ const oddInPath = /[^!-~\x80-\xff]/;
  * The connections to one worker, or to one address of an external upstream, for requests whose body has been read completely. Routers bound how
  * many requests wait here (`isFull`).
  */
-export class ConnectionPool implements Borrower {
+export class ConnectionPool implements BudgetConsumer {
   readonly #endpoint: Endpoint;
   readonly #budget: ConnectionBudget;
   readonly #leaveBudget: () => void;
@@ -24,7 +24,7 @@ export class ConnectionPool implements Borrower {
   /** For the rest of the turn: a worker may say more, or close, in the same breath as its answer. */
   readonly #resting: UpstreamConnection[] = [];
   readonly #all = new Set<UpstreamConnection>();
-  readonly #waiting: Sending[] = [];
+  readonly #waiting: OutgoingRequest[] = [];
   #isClosing = false;
   #timer: NodeJS.Timeout | null = null;
   /** Looks so far: times are counted in them, so that a request reads no clock. */
@@ -161,7 +161,7 @@ export class ConnectionPool implements Borrower {
     this.#free = this.#free.filter(({ isClosed }) => !isClosed);
     // They stand in the order in which they came.
     while (this.#waiting[0] !== undefined && (this.#looks - this.#waiting[0].since) * lookMs > connectionWaitMs)
-      this.#waiting.shift()?.handler.failed(noneFreeError());
+      this.#waiting.shift()?.handler.failed(poolExhaustedError());
     if (this.#waiting.length === 0) this.#budget.forget(this);
     this.#timer = null;
     if (this.#all.size > 0 || this.#waiting.length > 0) this.#keepLooking();

@@ -1,24 +1,24 @@
 import type { Server as HttpServer } from 'node:http';
 import type { Socket } from 'node:net';
 import { Server as TlsServer } from 'node:tls';
-import { Crowd } from '@limpet/core';
+import { SwapRemoveSet } from '@limpet/core';
 import type { BalancerContext } from '../context.ts';
 import { idleSlackMs } from '../limits.ts';
-import { turnOf } from '../turns.ts';
-import { ClientConnection, type LaneOfConnection } from './client-connection.ts';
+import { lastPipelined } from '../turns.ts';
+import { ClientConnection, type FastLaneHooks } from './client-connection.ts';
 
 /** What has not come whole within this goes to the careful lane, which has the clocks for slow clients. */
-const patienceMs = 500;
+const timeoutMs = 500;
 
 /**
  * Stands in front of the careful lane's server, on the same port: plain requests are read and answered here, and a connection
  * with anything else is given to that server, at a request's first byte and for good.
  */
-export class FastLane implements LaneOfConnection {
+export class FastLane implements FastLaneHooks {
   readonly context: BalancerContext;
   readonly request: () => void;
   readonly #server: HttpServer;
-  readonly #connections = new Crowd<ClientConnection>();
+  readonly #connections = new SwapRemoveSet<ClientConnection>();
   /** Connections that have come, and those that were given to the careful lane. */
   readonly counts = { connections: 0, handedOver: 0 };
   /** The careful lane's own way to take a connection. */
@@ -57,7 +57,7 @@ export class FastLane implements LaneOfConnection {
       if (connection.isBusy) continue;
       const ms = nowMs - connection.sinceMs;
       if (connection.isMidway) {
-        if (ms > patienceMs) connection.handOver();
+        if (ms > timeoutMs) connection.handOver();
       } else if (ms > keepAliveMs + idleSlackMs) closeUnused(connection);
     }
   }
@@ -80,7 +80,7 @@ export class FastLane implements LaneOfConnection {
 
   #accept(socket: Socket): void {
     // It has been in the careful lane, and comes again because its upgrade is not spoken.
-    if (turnOf(socket) !== null || this.context.cluster.settings?.lane === 'careful') this.#speak(socket);
+    if (lastPipelined(socket) !== null || this.context.cluster.settings?.lane === 'careful') this.#speak(socket);
     else {
       this.counts.connections += 1;
       this.#connections.enter(new ClientConnection(this, socket));

@@ -1,5 +1,5 @@
 import { idempotencyKeyHeader, internalHeaders } from '@limpet/core';
-import { isDisguised, isForwarded, isHopByHop, isInternal, isRelayedFromProxy } from '../fields.ts';
+import { isForwarded, isHopByHop, isInternal, isRelayedFromProxy, isUnderscoreAlias } from '../fields.ts';
 
 /**
  * What the fast lane does with a line of a request. `rebuild`: the head builder of the careful lane makes the head. `careful`: the line changes
@@ -70,7 +70,7 @@ const responseRoles = new Map<string, ResponseRole>([
 
 function otherRequestRole(name: string): RequestRole {
   if (isHopByHop(name)) return 'careful';
-  if (isInternal(name) || isDisguised(name)) return 'drop';
+  if (isInternal(name) || isUnderscoreAlias(name)) return 'drop';
   if (isRelayedFromProxy(name)) return 'from-proxy';
   return isForwarded(name) ? 'drop' : 'pass';
 }

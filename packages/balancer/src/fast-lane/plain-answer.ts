@@ -1,11 +1,11 @@
 import { isBodiless } from '../answer-framing.ts';
-import { AnswerHead } from '../answer-head.ts';
+import { ResponseHead } from '../answer-head.ts';
 import { HeaderLines } from '../header-lines.ts';
 import { expectText, inValue, LineScanner, readNumber, skip, skipLineEnd, unusual } from './line-scanner.ts';
 
 /** The head of a response, and what it says about its connection. */
 export interface ReceivedHead {
-  readonly head: AnswerHead;
+  readonly head: ResponseHead;
   /** The position after its empty line. */
   readonly end: number;
   /** The connection must not be used again. */
@@ -21,10 +21,10 @@ const reasonAt = 'HTTP/1.1 200 '.length;
 const scanner = new LineScanner();
 
 /**
- * Reads a usual final head in one pass, with the result of `readAnswerHead`; runs of unchanged lines stay slices of the received text. Null: it is
+ * Reads a usual final head in one pass, with the result of `readResponseHead`; runs of unchanged lines stay slices of the received text. Null: it is
  * incomplete or unusual, and the general parser decides. `whole`: the bytes as text, if the caller has that.
  */
-export function readPlainAnswer(
+export function readPlainResponse(
   method: string,
   bytes: Buffer,
   length: number,
@@ -77,7 +77,7 @@ export function readPlainAnswer(
   const hasBody = !isBodiless(method, status);
   if (framings > 1 || (hasBody && framings === 0)) return null;
   const fields = HeaderLines.ofText(kept + text.slice(runAt, end - 2), names);
-  const head = new AnswerHead(
+  const head = new ResponseHead(
     status,
     text.slice(reasonAt, linesAt - 2),
     fields,

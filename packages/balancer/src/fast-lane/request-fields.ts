@@ -1,4 +1,4 @@
-import { describeClient, forwardedLines, type Peer } from '../forwarded.ts';
+import { describeClient, forwardedLines, type RemotePeer } from '../forwarded.ts';
 import { formatLines, HeaderLines, splitLines } from '../header-lines.ts';
 import { replayBytesMax } from '../limits.ts';
 import { formatVia, type HeadOptions, isLoop } from '../request-head.ts';
@@ -52,7 +52,7 @@ export function readBodyLength(scanner: LineScanner, bytes: Buffer): number {
 export function readFields(
   scanner: LineScanner,
   head: string,
-  peer: Peer,
+  peer: RemotePeer,
   options: HeadOptions,
   last: AddedLines | undefined,
 ): RequestFields | null {
@@ -95,7 +95,12 @@ export function readFields(
   return { added, lines, cookie, sessionHeader, accept, isLast };
 }
 
-function addLines(host: string, claims: string, peer: Peer, { trust, pseudonym }: HeadOptions): AddedLines | null {
+function addLines(
+  host: string,
+  claims: string,
+  peer: RemotePeer,
+  { trust, pseudonym }: HeadOptions,
+): AddedLines | null {
   const sent = HeaderLines.ofList(splitLines(claims));
   const via = sent.all('via');
   if (!isHost(host) || isLoop(via, pseudonym)) return null;

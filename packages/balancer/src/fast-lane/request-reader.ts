@@ -1,4 +1,4 @@
-import type { Peer } from '../forwarded.ts';
+import type { RemotePeer } from '../forwarded.ts';
 import { splitLines } from '../header-lines.ts';
 import { cachedHeadBytesMax } from '../limits.ts';
 import { buildRequestHead, type Framing, type HeadOptions, type RawHead, type RequestHead } from '../request-head.ts';
@@ -15,7 +15,7 @@ export interface PlainHead {
 }
 
 /** The header lines of an earlier request, and what they meant. */
-interface Remembered {
+interface CachedHead {
   /** With the empty line. */
   readonly block: string;
   readonly options: HeadOptions;
@@ -30,10 +30,10 @@ const scanner = new LineScanner();
 
 /** Reads the request heads of one connection. Lines that are byte for byte those of the last request are compared, not scanned. */
 export class RequestReader {
-  readonly #peer: Peer;
-  #last: Remembered | null = null;
+  readonly #peer: RemotePeer;
+  #last: CachedHead | null = null;
 
-  constructor(peer: Peer) {
+  constructor(peer: RemotePeer) {
     this.#peer = peer;
   }
 

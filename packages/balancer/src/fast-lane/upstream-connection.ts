@@ -1,8 +1,8 @@
 import { connect, type NetConnectOpts, type Socket } from 'node:net';
-import { type BodyPiece, textBytesMax } from '../body-piece.ts';
-import type { Control, ResponseHandler } from '../dispatch.ts';
+import { type BodyChunk, textBytesMax } from '../body-piece.ts';
+import type { ExchangeController, ResponseHandler } from '../dispatch.ts';
 import { announcedIdleMarginMs, announcedIdleMsMax } from '../limits.ts';
-import { AnswerReader, type AnswerSink } from './answer-reader.ts';
+import { ResponseReader, type ResponseSink } from './answer-reader.ts';
 import type { ReceivedHead } from './plain-answer.ts';
 
 /** Where the connections of a pool go. */
@@ -16,7 +16,7 @@ export interface Endpoint {
 }
 
 /** A request as it is written, and the handler of its response. */
-export interface Sending {
+export interface OutgoingRequest {
   readonly method: string;
   readonly head: string;
   readonly body: Buffer;
@@ -31,7 +31,7 @@ const readBytes = 64 * 1024;
 /** All connections read into this: to allocate memory for each read, as Node does otherwise, takes longer than the read. */
 const sharedBuffer = Buffer.allocUnsafeSlow(readBytes);
 
-class ExchangeControl implements Control {
+class ExchangeControl implements ExchangeController {
   /** Null once the exchange is over. */
   connection: UpstreamConnection | null;
   isPaused = false;
@@ -56,10 +56,10 @@ class ExchangeControl implements Control {
 }
 
 /** One connection to a worker or an external upstream: one request at a time. Bytes that arrive while there is none end it. */
-export class UpstreamConnection implements AnswerSink {
+export class UpstreamConnection implements ResponseSink {
   readonly socket: Socket;
   readonly #endpoint: Endpoint;
-  readonly #reader = new AnswerReader(this);
+  readonly #reader = new ResponseReader(this);
   /** Called when its answer is whole. */
   readonly #idle: (connection: UpstreamConnection) => void;
   /** What the next read goes into. */
@@ -67,7 +67,7 @@ export class UpstreamConnection implements AnswerSink {
   #handler: ResponseHandler | null = null;
   #control: ExchangeControl | null = null;
   /** Waits for the connection. */
-  #sending: Sending | null = null;
+  #sending: OutgoingRequest | null = null;
   #isConnected = false;
   /** It is closed after this answer. */
   #isLast = false;
@@ -117,7 +117,7 @@ export class UpstreamConnection implements AnswerSink {
     return this.socket.destroyed;
   }
 
-  send(sending: Sending): void {
+  send(sending: OutgoingRequest): void {
     this.#handler = sending.handler;
     if (this.#isConnected) this.#write(sending);
     else this.#sending = sending;
@@ -143,7 +143,7 @@ export class UpstreamConnection implements AnswerSink {
     this.#handler?.head(head);
   }
 
-  data(piece: BodyPiece): void {
+  data(piece: BodyChunk): void {
     this.#handler?.data(piece);
   }
 
@@ -161,7 +161,7 @@ export class UpstreamConnection implements AnswerSink {
         : Math.min(1000 * Number(seconds) - announcedIdleMarginMs, announcedIdleMsMax);
   }
 
-  #write({ method, head, body, handler, answerMs }: Sending): void {
+  #write({ method, head, body, handler, answerMs }: OutgoingRequest): void {
     const { socket } = this;
     this.looks = 0;
     this.answerMs = answerMs;

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
-import { BrokenPins } from './broken-pins.ts';
+import { AffinityMissLog } from './broken-pins.ts';
 
 test.each(['upstreams', 'nodes'] as const)(
   'broken stickiness, %s: names that only cookies know are told of once, however many there are',
   (kind) => {
     const told: object[] = [];
-    const broken = new BrokenPins({ warn: (fields: object) => void told.push(fields) });
+    const broken = new AffinityMissLog({ warn: (fields: object) => void told.push(fields) });
     for (let at = 0; at < 5; at++) {
       const pin = { by: 'route', from: `made-up-${at}`, why: 'gone' } as const;
       if (kind === 'nodes') broken.noteNode(pin, 'n1', at);

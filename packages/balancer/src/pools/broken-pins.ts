@@ -1,8 +1,8 @@
-import { type Break, nodePool } from '@limpet/core';
-import { breakLogMs } from '../limits.ts';
-import type { Log } from '../log.ts';
+import { type AffinityMiss, nodePool } from '@limpet/core';
+import { affinityMissLogMs } from '../limits.ts';
+import type { Logger } from '../log.ts';
 
-interface Untold {
+interface SuppressedMisses {
   toldAt: number;
   requests: number;
 }
@@ -11,17 +11,17 @@ interface Untold {
  * Writes down that users are not served where they belong, and why: the first of them at once, those that follow for the same
  * reason as a number. When an upstream dies, all its users move at the same time.
  */
-export class BrokenPins {
-  readonly #log: Pick<Log, 'warn'>;
+export class AffinityMissLog {
+  readonly #log: Pick<Logger, 'warn'>;
   /** By upstream and reason: not more than there are of them. */
-  readonly #untold = new Map<string, Untold>();
+  readonly #untold = new Map<string, SuppressedMisses>();
 
-  constructor(log: Pick<Log, 'warn'>) {
+  constructor(log: Pick<Logger, 'warn'>) {
     this.#log = log;
   }
 
   /** `to`: the upstream that is tried instead; null: there is none. */
-  note(pool: string, { by, from, why }: Break, to: string | null, nowMs: number): void {
+  note(pool: string, { by, from, why }: AffinityMiss, to: string | null, nowMs: number): void {
     const requests = this.#count(keyOf(pool, from, why), nowMs);
     if (requests === null) return;
     this.#log.warn(
@@ -31,7 +31,7 @@ export class BrokenPins {
   }
 
   /** The same of a node of the app, whose users lose what it has in its memory. */
-  noteNode({ by, from, why }: Break, to: string | null, nowMs: number): void {
+  noteNode({ by, from, why }: AffinityMiss, to: string | null, nowMs: number): void {
     const requests = this.#count(keyOf(nodePool, from, why), nowMs);
     if (requests === null) return;
     this.#log.warn(
@@ -55,7 +55,7 @@ export class BrokenPins {
     const untold = this.#untold.get(key) ?? { toldAt: Number.NEGATIVE_INFINITY, requests: 0 };
     this.#untold.set(key, untold);
     untold.requests += 1;
-    if (nowMs - untold.toldAt < breakLogMs) return null;
+    if (nowMs - untold.toldAt < affinityMissLogMs) return null;
     const { requests } = untold;
     untold.toldAt = nowMs;
     untold.requests = 0;
@@ -64,5 +64,5 @@ export class BrokenPins {
 }
 
 /** Of an upstream that the pool has lost only cookies know, and there may be any number of names in those. */
-const keyOf = (pool: string, from: string, why: Break['why']): string =>
+const keyOf = (pool: string, from: string, why: AffinityMiss['why']): string =>
   why === 'gone' ? `${pool} gone` : `${pool} ${from} ${why}`;

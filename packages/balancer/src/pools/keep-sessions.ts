@@ -1,12 +1,12 @@
 import type { DetectedId } from '@limpet/core';
 
 /** What an app with sessions of its own is to have instead of them: where it comes from, and how it is used. */
-interface Remedy {
+interface MigrationHint {
   readonly names: RegExp;
   readonly lines: readonly [string, string];
 }
 
-const remedies: readonly Remedy[] = [
+const remedies: readonly MigrationHint[] = [
   {
     names: /^connect\.sid$/,
     lines: ["const { limpet } = require('limpet/express-session')", 'session({ ...limpet(), … })'],
@@ -21,10 +21,10 @@ const remedies: readonly Remedy[] = [
   },
 ];
 
-const usual: Remedy['lines'] = ["const { session } = require('limpet')", 'app.use(session())'];
+const usual: MigrationHint['lines'] = ["const { session } = require('limpet')", 'app.use(session())'];
 
 /** The two lines of code that keep an app's sessions, by one of their ids and the name of the cookie or header that has it. */
-export function keepSessionLines({ name, id }: DetectedId): string {
+export function migrationHintLines({ name, id }: DetectedId): string {
   // express-session signs its ids like that, whatever the cookie is called.
   const known = id.startsWith('s%3A') ? 'connect.sid' : name;
   const [first, second] = remedies.find(({ names }) => names.test(known))?.lines ?? usual;

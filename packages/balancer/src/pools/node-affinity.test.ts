@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import type { NodeId, Stickiness, Welcome } from '@limpet/core';
 import { afterEach, expect, test } from 'vitest';
-import { type ClusterOptions, get, raw, startNamed, TestCluster } from '../../testing/harness.ts';
+import { get, raw, startNamed, TestCluster, type TestClusterOptions } from '../../testing/harness.ts';
 
 const clusters: TestCluster[] = [];
 afterEach(async () => {
@@ -12,7 +12,7 @@ afterEach(async () => {
 type App = (path: string) => Readonly<Record<string, string>>;
 
 /** Nodes that have none of Limpet's sessions, unless the path begins with `/limpet`, and answer with their name. */
-async function serve(app: App = () => ({}), options: ClusterOptions = {}): Promise<[number, TestCluster]> {
+async function serve(app: App = () => ({}), options: TestClusterOptions = {}): Promise<[number, TestCluster]> {
   const cluster = new TestCluster({ nodes: 3, ...options });
   clusters.push(cluster);
   const port = await startNamed(cluster, (name) => ({ url = '' }, response) => {
@@ -151,8 +151,8 @@ test('nodes: another version is opened: who is known at a node stays there, and 
   cluster.publish({ ...view, number: view.number + 1, ring: [...view.ring, id], members });
   cluster.tell({ kind: 'probe', node: id, sequence: 1 });
   await cluster.until('probed');
-  const answer = await raw(port, get('/', showing(cookiesOf(head))));
-  expect([answer.body, cookiesOf(answer.head)]).toEqual([body, []]);
+  const response = await raw(port, get('/', showing(cookiesOf(head))));
+  expect([response.body, cookiesOf(response.head)]).toEqual([body, []]);
   expect((await raw(port, get('/'))).body).toBe('c1');
 });
 

@@ -1,5 +1,6 @@
 import {
-  type Candidate,
+  AffinityResolver,
+  type AffinitySettings,
   type CandidateAddress,
   createPoolPins,
   type DetectedId,
@@ -14,28 +15,27 @@ import {
   openingBytes,
   opensConnection,
   type Pin,
-  type PinCommon,
   type PinTable,
   type PoolPins,
   planNodePool,
   type RoutingTable,
-  Visitor,
+  type UpstreamCandidate,
 } from '@limpet/core';
-import type { AnswerHead } from '../answer-head.ts';
-import { type BodyPiece, bufferOf } from '../body-piece.ts';
-import type { Cluster } from '../cluster.ts';
-import type { Log } from '../log.ts';
+import type { ResponseHead } from '../answer-head.ts';
+import { type BodyChunk, bufferOf } from '../body-piece.ts';
+import type { ClusterState } from '../cluster.ts';
+import type { Logger } from '../log.ts';
 import type { RequestContext } from '../request-context.ts';
-import type { BrokenPins } from './broken-pins.ts';
-import { keepSessionLines } from './keep-sessions.ts';
-import { momentNow, visitAnswerOf } from './visit-of.ts';
+import type { AffinityMissLog } from './broken-pins.ts';
+import { migrationHintLines } from './keep-sessions.ts';
+import { affinityResponseOf, choiceInputsNow } from './visit-of.ts';
 
 /** Nodes that are gone and still known by name: their users are told from new ones. */
 const formerMax = 256;
 
 /** What node affinity needs of its balancer. */
 export interface NodeSource {
-  readonly cluster: Pick<Cluster, 'table' | 'settings'>;
+  readonly cluster: Pick<ClusterState, 'table' | 'settings'>;
   readonly upstreams: { inFlight(member: Member): number };
 }
 
@@ -45,18 +45,18 @@ export interface NodeSource {
  */
 export class NodeAffinity {
   readonly #table: PinTable;
-  readonly #log: Pick<Log, 'warn'>;
-  readonly #broken: BrokenPins;
+  readonly #log: Pick<Logger, 'warn'>;
+  readonly #broken: AffinityMissLog;
   /** Called when an answer may have made new pins, before it is sent to its client. */
   readonly #told: () => void;
   #policy: NodeStickiness = { stickiness: null, failback: false };
-  #common: PinCommon | null = null;
+  #common: AffinitySettings | null = null;
   #pins: PoolPins | null = null;
   /** Names of nodes: some that are gone, then those of the last view. */
   #nodes: readonly string[] = [];
   #routes: RoutingTable | null = null;
   /** By version that is asked for. */
-  #candidates = new Map<string, readonly Candidate[]>();
+  #candidates = new Map<string, readonly UpstreamCandidate[]>();
   /** An answer has said that the app has none of Limpet's sessions. Null: there was no answer yet. */
   #isNeeded: boolean | null = null;
   /** Versions of the app that have asked for Limpet's sessions. Each of their nodes may do so later than others: a page may load the code. */
@@ -66,14 +66,14 @@ export class NodeAffinity {
   /** The operator has been told what that means. */
   #isTold = false;
 
-  constructor(table: PinTable, log: Pick<Log, 'warn'>, broken: BrokenPins, told: () => void) {
+  constructor(table: PinTable, log: Pick<Logger, 'warn'>, broken: AffinityMissLog, told: () => void) {
     this.#table = table;
     this.#log = log;
     this.#broken = broken;
     this.#told = told;
   }
 
-  follow(policy: NodeStickiness, common: PinCommon): void {
+  follow(policy: NodeStickiness, common: AffinitySettings): void {
     this.#policy = policy;
     this.#common = common;
     this.#routes = null;
@@ -82,7 +82,7 @@ export class NodeAffinity {
 
   /** What other balancers have learned, and told of. */
   learn(pins: readonly Pin[]): void {
-    if (this.#hasIds || !pins.some(({ pool, isTaught }) => pool === nodePool && isTaught)) return;
+    if (this.#hasIds || !pins.some(({ pool, isLearned }) => pool === nodePool && isLearned)) return;
     this.#hasIds = true;
     this.#isTold = true;
   }
@@ -97,8 +97,8 @@ export class NodeAffinity {
     return (this.#routes?.view.ring.length ?? 0) > 1;
   }
 
-  visit(source: NodeSource, request: RequestContext): NodeVisit {
-    return new NodeVisit(this, source, request, this.#concerns(request));
+  visit(source: NodeSource, request: RequestContext): NodeAffinityRequest {
+    return new NodeAffinityRequest(this, source, request, this.#concerns(request));
   }
 
   /** Most apps have Limpet's sessions alone, and their requests are not looked at any further. */
@@ -131,7 +131,11 @@ export class NodeAffinity {
   }
 
   /** The nodes as this user may be sent there. */
-  candidatesFor(routes: RoutingTable, { greeting }: RequestContext, { upstreams }: NodeSource): readonly Candidate[] {
+  candidatesFor(
+    routes: RoutingTable,
+    { greeting }: RequestContext,
+    { upstreams }: NodeSource,
+  ): readonly UpstreamCandidate[] {
     const key = greeting === null ? '' : `${greeting.arm} ${greeting.isDrawn === true}`;
     const known = this.#candidates.get(key);
     if (known !== undefined) return known;
@@ -141,7 +145,7 @@ export class NodeAffinity {
   }
 
   /** Takes note of what an answer says of its app, and gives whether that has Limpet's sessions. */
-  hasSessions({ hasSessions }: AnswerHead, { arm = 0 }: Member): boolean {
+  hasSessions({ hasSessions }: ResponseHead, { arm = 0 }: Member): boolean {
     if (hasSessions) this.#withSessions.add(arm);
     const isKnown = this.#withSessions.has(arm);
     if (!isKnown) this.#isNeeded = true;
@@ -149,7 +153,7 @@ export class NodeAffinity {
     return isKnown;
   }
 
-  noteBreak(choice: ReturnType<Visitor['choose']>): void {
+  noteBreak(choice: ReturnType<AffinityResolver['choose']>): void {
     const to = choice.kind === 'upstream' ? choice.name : null;
     if (choice.broken !== null) this.#broken.noteNode(choice.broken, to, performance.now());
   }
@@ -161,7 +165,7 @@ export class NodeAffinity {
       // Beside Limpet's sessions other ids are mostly no sessions.
       const isSession = !hasSessions || isSessionName(given.name);
       if (isSession && !this.#isTold) {
-        const remedy = `Two lines of code keep them: ${keepSessionLines(given)}`;
+        const remedy = `Two lines of code keep them: ${migrationHintLines(given)}`;
         this.#log.warn(
           { session: given.name, node },
           `the app has sessions of its own. Unless its processes share them, each ends with its process. ${remedy}`,
@@ -178,24 +182,27 @@ export class NodeAffinity {
 }
 
 /** The beginning of the Set-Cookie lines that are Limpet's; null: the app has none of its sessions. */
-const ownCookie = ({ hasSessions }: AnswerHead, { cluster }: NodeSource): string | null =>
+const ownCookie = ({ hasSessions }: ResponseHead, { cluster }: NodeSource): string | null =>
   hasSessions ? (cluster.settings?.cookieName ?? null) : null;
 
-const hasOtherCookie = ({ fields }: AnswerHead, own: string | null): boolean =>
+const hasOtherCookie = ({ fields }: ResponseHead, own: string | null): boolean =>
   fields.has('set-cookie') && fields.all('set-cookie').some((line) => own === null || !line.startsWith(own));
 
 const none: ReadonlySet<CandidateAddress> = new Set();
 
-const addressesOf = (candidates: readonly Candidate[], members: readonly Member[]): ReadonlySet<CandidateAddress> =>
+const addressesOf = (
+  candidates: readonly UpstreamCandidate[],
+  members: readonly Member[],
+): ReadonlySet<CandidateAddress> =>
   new Set(candidates.flatMap(({ name, addresses }) => (members.some(({ id }) => id === name) ? addresses : [])));
 
 /** One request to the nodes, over all its attempts. */
-export class NodeVisit {
+export class NodeAffinityRequest {
   readonly #affinity: NodeAffinity;
   readonly #source: NodeSource;
   readonly #request: RequestContext;
   /** Null: its session, or the load of the nodes, says where it goes. */
-  #visitor: Visitor | null = null;
+  #resolver: AffinityResolver | null = null;
   readonly #isConcerned: boolean;
   /** Where the visitor has sent it last. */
   #member: Member | null = null;
@@ -212,18 +219,18 @@ export class NodeVisit {
   /** The member for the next attempt; null: stickiness does not decide it. `signedIn`: where the client has signed in its connection. */
   place(routes: RoutingTable, avoid: NodeId | null, signedIn: readonly Member[]): Member | null {
     this.#member = null;
-    const visitor = this.#isConcerned ? this.#visitorIn(routes) : null;
-    if (visitor === null) return null;
+    const resolver = this.#isConcerned ? this.#visitorIn(routes) : null;
+    if (resolver === null) return null;
     const candidates = this.#affinity.candidatesFor(routes, this.#request, this.#source);
     const own = signedIn.length === 0 ? null : addressesOf(candidates, signedIn);
-    let choice = visitor.choose(candidates, none, momentNow(), own);
-    this.isHeld = choice.kind === 'upstream' && !['load', 'company', 'moved'].includes(choice.by);
+    let choice = resolver.choose(candidates, none, choiceInputsNow(), own);
+    this.isHeld = choice.kind === 'upstream' && !['load', 'group', 'moved'].includes(choice.by);
     // A held user stays until a view says that the node is gone: a connection may break while its node lives.
     if (avoid !== null && !this.isHeld && choice.kind === 'upstream' && choice.name === avoid) {
       const tried = new Set(candidates.find(({ name }) => name === avoid)?.addresses);
-      const other = visitor.choose(candidates, tried, momentNow());
+      const other = resolver.choose(candidates, tried, choiceInputsNow());
       if (other.kind === 'upstream') choice = other;
-      else visitor.choose(candidates, none, momentNow());
+      else resolver.choose(candidates, none, choiceInputsNow());
     }
     this.#affinity.noteBreak(choice);
     this.#member = choice.kind === 'none' ? null : (routes.view.members[choice.name] ?? null);
@@ -231,23 +238,27 @@ export class NodeVisit {
   }
 
   /** Takes note of an answer from there, and adds what its user is known by from now on. */
-  read(head: AnswerHead, member: Member): void {
+  read(head: ResponseHead, member: Member): void {
     if (!head.isFinal || head.fault !== null || head.verdict !== undefined) return;
     const hasSessions = this.#affinity.hasSessions(head, member);
     const routes = this.#source.cluster.table;
     const own = ownCookie(head, this.#source);
-    if (routes === null || (this.#visitor === null && !hasOtherCookie(head, own))) return;
-    const visitor = this.#visitorIn(routes);
-    if (visitor === null) return;
+    if (routes === null || (this.#resolver === null && !hasOtherCookie(head, own))) return;
+    const resolver = this.#visitorIn(routes);
+    if (resolver === null) return;
     // Each view has objects of its own for its members.
     if (this.#member?.id !== member.id || this.#member.incarnation !== member.incarnation)
-      visitor.served(member.id, nodeTag(member));
-    const answer = visitAnswerOf(head);
-    const setCookies = own === null ? answer.setCookies : answer.setCookies.filter((line) => !line.startsWith(own));
-    const hasSession = this.#request.session !== null || setCookies.length < answer.setCookies.length;
+      resolver.served(member.id, nodeTag(member));
+    const response = affinityResponseOf(head);
+    const setCookies = own === null ? response.setCookies : response.setCookies.filter((line) => !line.startsWith(own));
+    const hasSession = this.#request.session !== null || setCookies.length < response.setCookies.length;
     const isNeedless = this.#affinity.isDefault && (hasSessions || !this.#affinity.isSpread);
-    const lines = visitor.answered({ setCookies, header: answer.header }, momentNow(), hasSession || isNeedless);
-    this.#affinity.noteAnswered(visitor.given, member.id, hasSessions);
+    const lines = resolver.answered(
+      { setCookies, header: response.header },
+      choiceInputsNow(),
+      hasSession || isNeedless,
+    );
+    this.#affinity.noteAnswered(resolver.given, member.id, hasSessions);
     head.addCookies(lines);
   }
 
@@ -258,16 +269,16 @@ export class NodeVisit {
   }
 
   /** The body of an answer that is held whole. */
-  readBody(first: BodyPiece | undefined): void {
-    if (this.#visitor === null || first === undefined || !opensConnection(this.#request.head.path)) return;
-    this.#visitor.opened(bufferOf(first).toString('latin1', 0, openingBytes), Date.now());
+  readBody(first: BodyChunk | undefined): void {
+    if (this.#resolver === null || first === undefined || !opensConnection(this.#request.head.path)) return;
+    this.#resolver.opened(bufferOf(first).toString('latin1', 0, openingBytes), Date.now());
     this.#affinity.tell();
   }
 
-  #visitorIn(routes: RoutingTable): Visitor | null {
+  #visitorIn(routes: RoutingTable): AffinityResolver | null {
     const pins = this.#affinity.pinsFor(routes);
-    if (this.#visitor !== null || pins === null) return this.#visitor;
-    this.#visitor = new Visitor(pins, this.#request.visit, Date.now());
-    return this.#visitor;
+    if (this.#resolver !== null || pins === null) return this.#resolver;
+    this.#resolver = new AffinityResolver(pins, this.#request.visit, Date.now());
+    return this.#resolver;
   }
 }

@@ -7,10 +7,10 @@ const rig = new PoolRig();
 afterEach(() => rig.close());
 
 test('pool: programs die and come back, one after the other, under POSTs: no POST runs twice, and none that is said not to have run has', async () => {
-  const answer = (_: unknown, response: { end(text: string): unknown }): void => {
+  const respond = (_: unknown, response: { end(text: string): unknown }): void => {
     setTimeout(() => response.end('done'), 5);
   };
-  const programs = [await rig.run('n1', answer), await rig.run('n2', answer), await rig.run('n3', answer)];
+  const programs = [await rig.run('n1', respond), await rig.run('n2', respond), await rig.run('n3', respond)];
   const [port] = await rig.serve([poolOf(programs)]);
   const told = new Map<string, string>();
   let isOver = false;

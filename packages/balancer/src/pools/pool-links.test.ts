@@ -1,4 +1,4 @@
-import { formatTravelLink, sipKey, type TravelTo } from '@limpet/core';
+import { formatPinLink, type PinTarget, sipKey } from '@limpet/core';
 import { afterEach, expect, test } from 'vitest';
 import { raw } from '../../testing/harness.ts';
 import { PoolRig } from '../../testing/pool-rig.ts';
@@ -13,7 +13,7 @@ test('links into a pool: they lead to where it begins, under its own hosts only;
   const upstreams = pool.upstreams.map((one) => (one.name === 'c1' ? { ...one, weight: 0, version: 'v2' } : one));
   const [port, cluster] = await rig.serve([{ ...pool, upstreams }]);
   const key = sipKey(cluster.welcome.macKeys[0] ?? new Uint8Array());
-  const link = (to: TravelTo, forMs = 60_000) => formatTravelLink({ to, untilMs: Date.now() + forMs }, key);
+  const link = (to: PinTarget, forMs = 60_000) => formatPinLink({ to, untilMs: Date.now() + forMs }, key);
   const ask = async (path: string, host = 'shop.example', cookie = '') =>
     raw(port, `GET ${path} HTTP/1.1\r\nHost: ${host}\r\nCookie: ${cookie}\r\nConnection: close\r\n\r\n`);
   const toCanary = link({ kind: 'upstream', name: 'shop/v2' });

@@ -1,31 +1,31 @@
 import {
+  AffinityResolver,
   assert,
-  type Candidate,
-  type Choice,
-  decidePoolNext,
+  decidePoolRetry,
   openingBytes,
   opensConnection,
   type PoolAttemptEnd,
+  type UpstreamCandidate,
+  type UpstreamChoice,
   unreachable,
-  Visitor,
 } from '@limpet/core';
 import type { AttemptListener, FailedAttempt } from '../attempt.ts';
-import { type BodyPiece, bufferOf } from '../body-piece.ts';
-import { isOwnWant } from '../connect-within.ts';
+import { type BodyChunk, bufferOf } from '../body-piece.ts';
+import { isLocalExhaustion } from '../connect-within.ts';
 import type { BalancerContext } from '../context.ts';
-import { type End, endRefused, endWith } from '../end.ts';
+import { type FinalResult, failureResult, refusedResult } from '../end.ts';
 import { exchange } from '../exchange.ts';
-import { giveUp, type Router, type Step } from '../forwarder.ts';
+import { type ForwardStep, giveUp, type Router } from '../forwarder.ts';
 import { brokenPauseMs, unsentPauseMs } from '../limits.ts';
 import type { RequestContext } from '../request-context.ts';
-import { signedInPlaces } from '../signed-connections.ts';
+import { authenticatedTargets } from '../signed-connections.ts';
 import type { PoolUpstream } from './pool-upstream.ts';
-import { ProgramSide } from './program-side.ts';
+import { ExternalTarget } from './program-side.ts';
 import type { ServedPool } from './served-pool.ts';
 import type { UpstreamAddress } from './upstream-address.ts';
-import { momentNow } from './visit-of.ts';
+import { choiceInputsNow } from './visit-of.ts';
 
-interface Place {
+interface PoolEndpoint {
   readonly upstream: PoolUpstream;
   readonly address: UpstreamAddress;
 }
@@ -38,9 +38,9 @@ export class PoolRouter implements Router {
   readonly #context: BalancerContext;
   readonly #pool: ServedPool;
   readonly #request: RequestContext;
-  readonly #visitor: Visitor;
+  readonly #resolver: AffinityResolver;
   /** Of the present attempt. */
-  #place: Place | null = null;
+  #place: PoolEndpoint | null = null;
   #sentMs = 0;
   /** Addresses that it was sent to in vain. */
   #tried = noAddresses;
@@ -53,20 +53,20 @@ export class PoolRouter implements Router {
     this.#context = context;
     this.#pool = pool;
     this.#request = request;
-    this.#visitor = new Visitor(pool.pins, request.visit, Date.now());
+    this.#resolver = new AffinityResolver(pool.pins, request.visit, Date.now());
   }
 
-  admit(): Step {
+  admit(): ForwardStep {
     return null;
   }
 
-  choose(): Step {
+  choose(): ForwardStep {
     const choice = this.#chooseAmong(this.#pool.upstreams);
     if (choice.kind !== 'none') return this.#take(choice);
     if (!this.#pool.isFull) return this.#chooseIgnoringHealth();
-    const { patience } = this.#request;
-    return patience
-      .charge(this.#pool.untilLeft(patience.leftMs))
+    const { waitBudget } = this.#request;
+    return waitBudget
+      .charge(this.#pool.untilLeft(waitBudget.leftMs))
       .then((hasRoom) => (hasRoom ? this.choose() : this.#chooseIgnoringHealth()));
   }
 
@@ -77,15 +77,15 @@ export class PoolRouter implements Router {
     this.#sentMs = performance.now();
     exchange(
       this.#request,
-      new ProgramSide(upstream, address, connections, this.#visitor, this.#context.pools),
+      new ExternalTarget(upstream, address, connections, this.#resolver, this.#context.pools),
       listener,
     );
   }
 
   /** The response may open a connection by long polling, whose other requests go to the same upstream. */
-  served(body: BodyPiece | undefined): void {
+  served(body: BodyChunk | undefined): void {
     if (body === undefined || !opensConnection(this.#request.head.path)) return;
-    this.#visitor.opened(bufferOf(body).toString('latin1', 0, openingBytes), Date.now());
+    this.#resolver.opened(bufferOf(body).toString('latin1', 0, openingBytes), Date.now());
     this.#context.pools.tellPins();
   }
 
@@ -99,17 +99,17 @@ export class PoolRouter implements Router {
 
   close(): void {}
 
-  #chooseAmong(candidates: readonly Candidate[]): Choice {
-    const signedIn = signedInPlaces(this.#request.down.connection, this.#request.head.client);
-    return this.#visitor.choose(candidates, this.#tried, momentNow(), signedIn);
+  #chooseAmong(candidates: readonly UpstreamCandidate[]): UpstreamChoice {
+    const signedIn = authenticatedTargets(this.#request.down.connection, this.#request.head.client);
+    return this.#resolver.choose(candidates, this.#tried, choiceInputsNow(), signedIn);
   }
 
   /** The last resort: health checks may be wrong, and an upstream that has just started is not known to be up yet. */
-  #chooseIgnoringHealth(): Step {
+  #chooseIgnoringHealth(): ForwardStep {
     return this.#take(this.#chooseAmong(this.#pool.upstreams.map(({ asUp }) => asUp)));
   }
 
-  #take(choice: Choice): Step {
+  #take(choice: UpstreamChoice): ForwardStep {
     this.#note(choice);
     const place = choice.kind === 'none' ? null : this.#find(choice);
     if (place === null) return giveUp(this.#request, this.#pool.isFull ? 'LIMPET_OVERLOADED' : 'LIMPET_NO_NODE');
@@ -117,17 +117,17 @@ export class PoolRouter implements Router {
     place.address.inFlight += 1;
     this.#place = place;
     this.chosen = place.upstream.fullName;
-    return this.#doubted.has(place.address) ? this.#request.patience.pause(brokenPauseMs).then(() => null) : null;
+    return this.#doubted.has(place.address) ? this.#request.waitBudget.pause(brokenPauseMs).then(() => null) : null;
   }
 
-  #find({ name, address: chosen }: Choice & { readonly kind: 'upstream' }): Place | null {
+  #find({ name, address: chosen }: UpstreamChoice & { readonly kind: 'upstream' }): PoolEndpoint | null {
     const upstream = this.#pool.upstreams.find((one) => one.name === name);
     const address = upstream?.addresses.find((one) => one === chosen);
     return upstream && address ? { upstream, address } : null;
   }
 
   /** Says that stickiness was broken, or that somebody sees another version than his own, if that is so. */
-  #note(choice: Choice): void {
+  #note(choice: UpstreamChoice): void {
     const { broken } = choice;
     const { name: pool, upstreams } = this.#pool;
     const to = choice.kind === 'upstream' ? choice.name : null;
@@ -139,16 +139,16 @@ export class PoolRouter implements Router {
     this.#context.pools.broken.noteStray(pool, choice.strayedFrom, choice.name, performance.now());
   }
 
-  failed(result: FailedAttempt): Step {
+  failed(result: FailedAttempt): ForwardStep {
     assert(this.#place !== null, 'an upstream stays chosen until its attempt is concluded');
     const { address } = this.#place;
     const { seen } = this.#place.upstream;
     switch (result.kind) {
       case 'unsent':
-        this.#request.patience.spend(performance.now() - this.#sentMs);
+        this.#request.waitBudget.spend(performance.now() - this.#sentMs);
         // What undici does not write is no upstream's fault: whoever finds such a request must not be able to shut them out.
         if (result.why === 'UND_ERR_INVALID_ARG') return giveUp(this.#request, 'LIMPET_NOT_EXECUTED');
-        if (isOwnWant(result.why)) return giveUp(this.#request, 'LIMPET_OVERLOADED');
+        if (isLocalExhaustion(result.why)) return giveUp(this.#request, 'LIMPET_OVERLOADED');
         this.#unsent += 1;
         this.#tried = new Set(this.#tried).add(address);
         seen.failed('refused');
@@ -174,8 +174,8 @@ export class PoolRouter implements Router {
   }
 
   /** Does what the rules say. `why`: for the log. */
-  async #follow(end: PoolAttemptEnd, why?: string): Promise<End | null> {
-    const next = decidePoolNext({
+  async #follow(end: PoolAttemptEnd, why?: string): Promise<FinalResult | null> {
+    const next = decidePoolRetry({
       method: this.#request.head.method,
       replayable: this.#request.replayable,
       end,
@@ -187,15 +187,15 @@ export class PoolRouter implements Router {
     const { id: request, node } = this.#request;
     this.#context.log.debug({ request, node, end: end.kind, why, next: next.kind }, 'an attempt brought no answer');
     if (next.kind === 'cut') return next;
-    if (next.kind === 'answer') return end.kind === 'malformed' ? endRefused(next) : endWith(next);
+    if (next.kind === 'respond') return end.kind === 'malformed' ? refusedResult(next) : failureResult(next);
     this.#request.prior = next.prior;
     this.#request.mayRun = next.prior !== null;
     this.#request.isRetry = true;
     if (next.pause) {
       this.#tried = noAddresses;
       // Where all were known to be down nobody waits for more than one look at each.
-      if (this.#request.patience.leftMs === 0 || this.#pool.isDown) return giveUp(this.#request, 'LIMPET_NO_NODE');
-      await this.#request.patience.pause(unsentPauseMs);
+      if (this.#request.waitBudget.leftMs === 0 || this.#pool.isDown) return giveUp(this.#request, 'LIMPET_NO_NODE');
+      await this.#request.waitBudget.pause(unsentPauseMs);
     }
     return null;
   }

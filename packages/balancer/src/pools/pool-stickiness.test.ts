@@ -1,17 +1,17 @@
 import { randomUUID } from 'node:crypto';
 import type { PoolPlan } from '@limpet/core';
 import { afterEach, expect, test } from 'vitest';
-import { type ClusterOptions, get, raw, TestCluster, until } from '../../testing/harness.ts';
-import { Program, poolOf } from '../../testing/program.ts';
+import { get, raw, TestCluster, type TestClusterOptions, until } from '../../testing/harness.ts';
+import { poolOf, TestUpstream } from '../../testing/program.ts';
 
 const clusters: TestCluster[] = [];
-const programs: Program[] = [];
+const programs: TestUpstream[] = [];
 afterEach(async () => {
   for (const cluster of clusters.splice(0)) await cluster.close();
   for (const program of programs.splice(0)) await program.die();
 });
 
-async function serve(plan: Partial<PoolPlan>, options: ClusterOptions = {}): Promise<[number, TestCluster]> {
+async function serve(plan: Partial<PoolPlan>, options: TestClusterOptions = {}): Promise<[number, TestCluster]> {
   const pools = [poolOf(programs, plan)];
   const cluster = new TestCluster({ nodes: 0, ...options, welcome: { pools, hasNodes: false, ...options.welcome } });
   clusters.push(cluster);
@@ -22,7 +22,7 @@ async function serve(plan: Partial<PoolPlan>, options: ClusterOptions = {}): Pro
 async function runShops(): Promise<void> {
   let sessions = 0;
   for (const name of ['n1', 'n2', 'n3']) {
-    const program = new Program(name, ({ headers }, response) => {
+    const program = new TestUpstream(name, ({ headers }, response) => {
       const known = /\bsid=(\d+)/.exec(headers.cookie ?? '')?.[1];
       if (known === undefined) response.setHeader('Set-Cookie', [`sid=${++sessions}; Path=/; HttpOnly`, 'theme=dark']);
       response.end(name);
@@ -56,7 +56,7 @@ test('pool: a session that a program begins: its user comes back, by another bal
 test('pool: socket.io without cookies, over two balancers: the requests of a connection go to one upstream', async () => {
   const opening = '/socket.io/?EIO=4&transport=polling';
   for (const name of ['n1', 'n2', 'n3']) {
-    const program = new Program(name, ({ url }, response) => {
+    const program = new TestUpstream(name, ({ url }, response) => {
       response.end(url === opening ? `0{"sid":"${name}-${randomUUID()}","upgrades":[]}` : name);
     });
     programs.push(await program.listen());
@@ -136,8 +136,8 @@ test('pool: by address: behind a trusted proxy that of its client, or his networ
   await runShops();
   const ip = { kind: 'ip', idleMs: null, bits4: 32, bits6: 64 } as const;
   const homesOf = async (port: number, addresses: readonly string[]): Promise<readonly string[]> => {
-    const answers = addresses.map((address) => raw(port, get('/', [`X-Forwarded-For: 8.8.8.8, ${address}`])));
-    return (await Promise.all(answers)).map(({ body }) => body);
+    const responses = addresses.map((address) => raw(port, get('/', [`X-Forwarded-For: 8.8.8.8, ${address}`])));
+    return (await Promise.all(responses)).map(({ body }) => body);
   };
   const clients = Array.from({ length: 20 }, (_, client) => `198.51.100.${client}`);
   const [trusting] = await serve({ stickiness: [ip] }, { welcome: { trustProxy: ['loopback'] } });

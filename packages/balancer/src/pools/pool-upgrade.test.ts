@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { afterEach, expect, test } from 'vitest';
 import { until } from '../../testing/harness.ts';
 import { PoolRig } from '../../testing/pool-rig.ts';
-import { type Program, poolOf } from '../../testing/program.ts';
+import { poolOf, type TestUpstream } from '../../testing/program.ts';
 
 const rig = new PoolRig();
 const clients: Socket[] = [];
@@ -19,7 +19,7 @@ const handshake = [
 ].join('\r\n');
 
 /** Has a program take WebSockets and send every byte back; gives the names of the header lines that it has seen. */
-function echo(program: Program): string[] {
+function echo(program: TestUpstream): string[] {
   const seen: string[] = [];
   program.server.on('upgrade', (request, socket: Socket) => {
     seen.push(...request.rawHeaders.filter((_: string, at: number) => at % 2 === 0));

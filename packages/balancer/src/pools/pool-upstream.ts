@@ -1,32 +1,37 @@
 import {
-  type Candidate,
   formatUpstream,
+  type UpstreamCandidate,
   type UpstreamPlan,
   type UpstreamReport,
   type UpstreamState,
 } from '@limpet/core';
 import type { ConnectionBudget } from '../connection-budget.ts';
-import type { Verification } from '../far-side.ts';
-import { Sightings } from './sightings.ts';
-import { UpstreamAddress, type UpstreamSite } from './upstream-address.ts';
+import type { TlsVerification } from '../far-side.ts';
+import { UpstreamStats } from './sightings.ts';
+import { UpstreamAddress, type UpstreamConnectOptions } from './upstream-address.ts';
 
 /** An upstream of a pool, as this balancer sees it. */
-export class PoolUpstream implements Candidate {
+export class PoolUpstream implements UpstreamCandidate {
   readonly name: string;
   /** With the name of its pool, as in logs and metrics. */
   readonly fullName: string;
   readonly weight: number;
-  readonly seen = new Sightings();
+  readonly seen = new UpstreamStats();
   /** Requests and tunnels that this balancer has there. */
   inFlight = 0;
-  readonly #site: UpstreamSite;
+  readonly #site: UpstreamConnectOptions;
   /** By host and port. */
   readonly #addresses = new Map<string, UpstreamAddress>();
   addresses: readonly UpstreamAddress[] = [];
   #state: UpstreamState | null = null;
   #toldInFlight = 0;
 
-  constructor(pool: string, { name, url, weight }: UpstreamPlan, verification: Verification, budget: ConnectionBudget) {
+  constructor(
+    pool: string,
+    { name, url, weight }: UpstreamPlan,
+    verification: TlsVerification,
+    budget: ConnectionBudget,
+  ) {
     const { protocol, hostname, host } = new URL(url);
     this.name = name;
     this.fullName = formatUpstream(pool, name);
@@ -42,16 +47,16 @@ export class PoolUpstream implements Candidate {
     return tunnels;
   }
 
-  get mode(): Candidate['mode'] {
+  get mode(): UpstreamCandidate['mode'] {
     return this.#state?.mode ?? 'serve';
   }
 
-  get health(): Candidate['health'] {
+  get health(): UpstreamCandidate['health'] {
     return this.#state?.health ?? 'up';
   }
 
   /** The same, whatever is known of its health. */
-  get asUp(): Candidate {
+  get asUp(): UpstreamCandidate {
     const { name, weight, mode, warmth, inFlight, isFull, addresses } = this;
     return { name, weight, mode, health: 'up', warmth, inFlight, isFull, addresses };
   }

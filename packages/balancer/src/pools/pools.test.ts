@@ -22,10 +22,10 @@ test.each(['fast', 'careful'] as const)(
     });
     const [port] = await rig.serve([poolOf([n1])], { welcome: { lane } });
     const lines = ['X-Forwarded-For: 8.8.8.8', 'Limpet-Session: x', 'Limpet_Request: y', 'X-Kept: z', 'Cookie: a=b'];
-    const answer = await raw(port, get('/shop?x=1', lines));
-    expect(answer).toMatchObject({ status: 421, body: 'hello' });
-    expect(answer.head).toContain('X-Own: 1');
-    expect(answer.head.toLowerCase()).not.toContain('limpet');
+    const response = await raw(port, get('/shop?x=1', lines));
+    expect(response).toMatchObject({ status: 421, body: 'hello' });
+    expect(response.head).toContain('X-Own: 1');
+    expect(response.head.toLowerCase()).not.toContain('limpet');
     const { headers, rawHeaders, url } = n1.received[0] ?? { headers: {}, rawHeaders: [], url: '' };
     expect(url).toBe('/shop?x=1');
     expect(headers).toMatchObject({
@@ -57,10 +57,10 @@ test('pool: nobody listens at all: 503, nothing was executed, and it may come ba
   const n1 = await rig.run('n1');
   const [port] = await rig.serve([poolOf([n1])], { welcome: { deadlineMs: 300 } });
   await n1.die();
-  const answer = await raw(port, post('x'));
-  expect(answer.status).toBe(503);
-  expect(answer.head).toContain('limpet-outcome: not-executed');
-  expect(answer.head).toContain('Retry-After: 1');
+  const response = await raw(port, post('x'));
+  expect(response.status).toBe(503);
+  expect(response.head).toContain('limpet-outcome: not-executed');
+  expect(response.head).toContain('Retry-After: 1');
 });
 
 test('pool: the connection breaks under a request: a GET runs once more, a POST is never sent again', async () => {
@@ -75,9 +75,9 @@ test('pool: the connection breaks under a request: a GET runs once more, a POST 
   expect(await raw(port, get('/'))).toMatchObject({ status: 200, body: 'n1' });
   expect(n1.received).toHaveLength(2);
   breaks = 1;
-  const answer = await raw(port, post('order'));
-  expect(answer.status).toBe(502);
-  expect(answer.head).toContain('limpet-outcome: unknown');
+  const response = await raw(port, post('order'));
+  expect(response.status).toBe(502);
+  expect(response.head).toContain('limpet-outcome: unknown');
   expect(n1.received).toHaveLength(3);
   breaks = 5;
   expect(await raw(port, get('/'))).toMatchObject({ status: 502 });
@@ -143,8 +143,8 @@ test('pool: a long body in chunks and a long answer: streamed, both whole', asyn
     },
   });
   const upload: RequestInit & { readonly duplex: 'half' } = { method: 'POST', body, duplex: 'half' };
-  const answer = await fetch(`http://127.0.0.1:${port}/`, upload);
-  expect(await answer.text()).toBe(`${piece.repeat(10)}end`);
+  const response = await fetch(`http://127.0.0.1:${port}/`, upload);
+  expect(await response.text()).toBe(`${piece.repeat(10)}end`);
   expect(n1.received[0]?.body).toBe(piece.repeat(3));
 });
 
@@ -211,14 +211,14 @@ test('pool: as many requests as an upstream may have: the next one waits until o
   // What comes behind it on the same link has come after it.
   cluster.tell({ kind: 'probe', node: cluster.view.ring[0] ?? ('n1' as never), sequence: 1 });
   await cluster.until('probed');
-  const answers = [1, 2, 3].map(() => raw(port, get('/')));
+  const responses = [1, 2, 3].map(() => raw(port, get('/')));
   await until(() => waiting.length === 2);
   await new Promise((resolve) => setImmediate(resolve));
   expect(waiting).toHaveLength(2);
   waiting[0]?.end('first');
   await until(() => waiting.length === 3);
   for (const response of waiting.slice(1)) response.end('later');
-  expect((await Promise.all(answers)).map(({ status }) => status)).toEqual([200, 200, 200]);
+  expect((await Promise.all(responses)).map(({ status }) => status)).toEqual([200, 200, 200]);
 });
 
 test('pool: all places are taken, two wait, and the first of them leaves: the next place is for the second', async () => {

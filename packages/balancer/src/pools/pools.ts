@@ -1,28 +1,28 @@
 import {
+  type AffinityRequest,
+  type AffinitySettings,
   choosePool,
   followPoolLink,
   freshKeys,
   type NodeStickiness,
   type Pin,
-  type PinCommon,
   PinTable,
   type PoolPlan,
   packPins,
   type RoutingTable,
   type UpstreamReport,
   type UpstreamState,
-  type Visit,
 } from '@limpet/core';
 import { ConnectionBudget } from '../connection-budget.ts';
 import { reportPauseMs } from '../limits.ts';
-import type { Log } from '../log.ts';
+import type { Logger } from '../log.ts';
 import type { RequestContext } from '../request-context.ts';
 import type { RequestHead } from '../request-head.ts';
-import { BrokenPins } from './broken-pins.ts';
+import { AffinityMissLog } from './broken-pins.ts';
 import { LatePins } from './late-pins.ts';
 import { NodeAffinity } from './node-affinity.ts';
 import { ServedPool } from './served-pool.ts';
-import { momentNow } from './visit-of.ts';
+import { choiceInputsNow } from './visit-of.ts';
 
 /** Who hears of what happens at upstreams. */
 export interface PoolsEvents {
@@ -33,9 +33,9 @@ export interface PoolsEvents {
 /** Programs that Limpet did not start, in pools, with everything that this balancer knows of them. */
 export class Pools {
   readonly #events: PoolsEvents;
-  readonly #log: Pick<Log, 'warn' | 'error'>;
+  readonly #log: Pick<Logger, 'warn' | 'error'>;
   readonly #budget: ConnectionBudget;
-  readonly broken: BrokenPins;
+  readonly broken: AffinityMissLog;
   /** For what no pool serves. */
   readonly nodes: NodeAffinity;
   /** One for all pools: it outlives a change of them. */
@@ -46,10 +46,10 @@ export class Pools {
   #timer: NodeJS.Timeout | null = null;
 
   /** `budget`: of the connections of this process. */
-  constructor(log: Pick<Log, 'warn' | 'error'>, events: PoolsEvents, budget = new ConnectionBudget()) {
+  constructor(log: Pick<Logger, 'warn' | 'error'>, events: PoolsEvents, budget = new ConnectionBudget()) {
     this.#log = log;
     this.#budget = budget;
-    this.broken = new BrokenPins(log);
+    this.broken = new AffinityMissLog(log);
     this.#events = events;
     this.nodes = new NodeAffinity(this.#pins, log, this.broken, () => this.tellPins());
   }
@@ -57,7 +57,7 @@ export class Pools {
   /** Takes these for the pools there are. */
   follow(
     plans: readonly PoolPlan[],
-    common: PinCommon,
+    common: AffinitySettings,
     nodes: NodeStickiness = { stickiness: null, failback: false },
   ): void {
     this.nodes.follow(nodes, common);
@@ -115,17 +115,21 @@ export class Pools {
    * Takes somebody to `shop/n1`, an upstream or a version: the Set-Cookie lines for that, and where the pool begins. Null when nobody can go
    * there now, or the pool does not serve this host: his browser would never send the cookie back.
    */
-  guide(to: string, host: string, visit: Visit): { readonly cookies: readonly string[]; readonly path: string } | null {
+  guide(
+    to: string,
+    host: string,
+    visit: AffinityRequest,
+  ): { readonly cookies: readonly string[]; readonly path: string } | null {
     const [, name, place = ''] = /^([^/]+)\/(.+)$/.exec(to) ?? [];
     const pool = this.#served.find((one) => one.name === name);
     const path = pool?.paths[0] ?? '/';
     if (pool === undefined || this.choose({ host, path }) !== pool) return null;
-    const cookies = followPoolLink(pool.pins, place, pool.upstreams, visit, momentNow());
+    const cookies = followPoolLink(pool.pins, place, pool.upstreams, visit, choiceInputsNow());
     return cookies && { cookies, path };
   }
 
   /** The Set-Cookie lines by which somebody whom links have taken elsewhere is back where he belongs. */
-  release(visit: Visit): readonly string[] {
+  release(visit: AffinityRequest): readonly string[] {
     return this.#served.flatMap(({ pins }) => pins.link.end(visit) ?? []);
   }
 

@@ -1,21 +1,21 @@
-import type { Visitor } from '@limpet/core';
-import type { AnswerHead } from '../answer-head.ts';
-import type { FarSide, UpgradeTarget } from '../far-side.ts';
+import type { AffinityResolver } from '@limpet/core';
+import type { ResponseHead } from '../answer-head.ts';
+import type { UpgradeTarget, UpstreamTarget } from '../far-side.ts';
 import type { PoolUpstream } from './pool-upstream.ts';
 import type { Pools } from './pools.ts';
 import type { UpstreamAddress } from './upstream-address.ts';
-import { momentNow, visitAnswerOf } from './visit-of.ts';
+import { affinityResponseOf, choiceInputsNow } from './visit-of.ts';
 
 /**
  * A program that Limpet did not start. It is told nothing but the request, and nothing that it says to a balancer is believed:
  * its `Limpet-*` fields are left out like those of clients, and mean nothing.
  */
-export class ProgramSide implements FarSide {
+export class ExternalTarget implements UpstreamTarget {
   readonly #upstream: PoolUpstream;
   readonly #address: UpstreamAddress;
-  readonly #visitor: Visitor;
+  readonly #resolver: AffinityResolver;
   readonly #pools: Pick<Pools, 'tellPins'>;
-  readonly connections: FarSide['connections'];
+  readonly connections: UpstreamTarget['connections'];
   readonly lines = '';
   readonly attempts = null;
   readonly admits = false;
@@ -23,13 +23,13 @@ export class ProgramSide implements FarSide {
   constructor(
     upstream: PoolUpstream,
     address: UpstreamAddress,
-    connections: FarSide['connections'],
-    visitor: Visitor,
+    connections: UpstreamTarget['connections'],
+    resolver: AffinityResolver,
     pools: Pick<Pools, 'tellPins'>,
   ) {
     this.#upstream = upstream;
     this.#address = address;
-    this.#visitor = visitor;
+    this.#resolver = resolver;
     this.#pools = pools;
     this.connections = connections;
   }
@@ -42,18 +42,18 @@ export class ProgramSide implements FarSide {
     return this.#address.upgradeTarget;
   }
 
-  read(head: AnswerHead): AnswerHead {
+  read(head: ResponseHead): ResponseHead {
     head.verdict = undefined;
     if (!head.isFinal || head.fault !== null) return head;
-    this.#upstream.seen.answered(head.status, this.#visitor.user);
-    const cookies = this.#visitor.answered(visitAnswerOf(head), momentNow());
+    this.#upstream.seen.answered(head.status, this.#resolver.user);
+    const cookies = this.#resolver.answered(affinityResponseOf(head), choiceInputsNow());
     // Before the client has the response: its next request may reach another balancer.
     this.#pools.tellPins();
     head.addCookies(cookies);
     return head;
   }
 
-  explain({ fault }: AnswerHead): string | null {
+  explain({ fault }: ResponseHead): string | null {
     return fault;
   }
 

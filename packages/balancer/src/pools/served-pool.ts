@@ -1,7 +1,7 @@
 import { createSecureContext } from 'node:tls';
 import {
+  type AffinitySettings,
   createPoolPins,
-  type PinCommon,
   type PinTable,
   type PoolPins,
   type PoolPlan,
@@ -11,9 +11,9 @@ import {
 } from '@limpet/core';
 import { trustOf } from '@limpet/transport';
 import type { ConnectionBudget } from '../connection-budget.ts';
-import type { Verification } from '../far-side.ts';
+import type { TlsVerification } from '../far-side.ts';
 import { poolWaitingMax } from '../limits.ts';
-import type { Log } from '../log.ts';
+import type { Logger } from '../log.ts';
 import { PoolUpstream } from './pool-upstream.ts';
 
 /** Upstreams of earlier configurations that are remembered. */
@@ -23,19 +23,25 @@ const formerMax = 1_000;
 export class ServedPool {
   #plan: PoolPlan;
   #pins: PoolPins;
-  #verification: Verification;
+  #verification: TlsVerification;
   /** Upstreams that it has lost, the last ones: their users still belong to a version. */
   #former: readonly UpstreamPlan[] = [];
   /** By what their plans say. */
   #known: ReadonlyMap<string, PoolUpstream> = new Map();
   upstreams: readonly PoolUpstream[] = [];
-  readonly #log: Pick<Log, 'error'>;
+  readonly #log: Pick<Logger, 'error'>;
   readonly #budget: ConnectionBudget;
   /** Requests that wait until some upstream has a place, in order. */
   readonly #waiting: (() => void)[] = [];
 
   /** `table`: who is pinned where, in all pools. */
-  constructor(plan: PoolPlan, common: PinCommon, table: PinTable, log: Pick<Log, 'error'>, budget: ConnectionBudget) {
+  constructor(
+    plan: PoolPlan,
+    common: AffinitySettings,
+    table: PinTable,
+    log: Pick<Logger, 'error'>,
+    budget: ConnectionBudget,
+  ) {
     this.#log = log;
     this.#budget = budget;
     this.#plan = plan;
@@ -61,7 +67,7 @@ export class ServedPool {
   }
 
   /** Upstreams that are as they were keep their connections. What runs at the others finishes. */
-  change(plan: PoolPlan, common: PinCommon, table: PinTable): void {
+  change(plan: PoolPlan, common: AffinitySettings, table: PinTable): void {
     if (plan.caFile !== this.#plan.caFile || plan.isVerified !== this.#plan.isVerified) {
       this.#verification = planVerification(plan, this.#log);
       this.#closeBut(new Set());
@@ -154,7 +160,7 @@ export class ServedPool {
 }
 
 /** The supervisor has read the file, too, and would not have started with a wrong one: it was changed since. */
-function planVerification(plan: PoolPlan, log: Pick<Log, 'error'>): Verification {
+function planVerification(plan: PoolPlan, log: Pick<Logger, 'error'>): TlsVerification {
   try {
     const { rejectUnauthorized, ...trust } = trustOf(plan);
     return { rejectUnauthorized, secureContext: createSecureContext(trust) };

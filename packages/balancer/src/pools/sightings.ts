@@ -1,9 +1,9 @@
-import { type UpstreamReport, usersToldMax } from '@limpet/core';
+import { type UpstreamReport, usersReportedMax } from '@limpet/core';
 
-type Counts = Pick<UpstreamReport, 'served' | 'errors' | 'refused' | 'broken' | 'late'>;
+type UpstreamCounts = Pick<UpstreamReport, 'served' | 'errors' | 'refused' | 'broken' | 'late'>;
 
 /** What was seen of an upstream since it was last told. */
-export class Sightings {
+export class UpstreamStats {
   #counts = noCounts();
   #users = new Set<number>();
   #moved = 0;
@@ -13,7 +13,7 @@ export class Sightings {
   /** It has answered. `user`: whom, if that can be told. */
   answered(status: number, user: number | null): void {
     this.#note(status < 500 ? 'served' : 'errors');
-    if (user !== null && this.#users.size < usersToldMax) this.#users.add(user);
+    if (user !== null && this.#users.size < usersReportedMax) this.#users.add(user);
   }
 
   failed(how: 'refused' | 'broken' | 'late'): void {
@@ -40,14 +40,14 @@ export class Sightings {
     return told;
   }
 
-  #note(what: keyof Counts): void {
+  #note(what: keyof UpstreamCounts): void {
     this.#counts[what] += 1;
     this.#failedInRow = what === 'served' ? 0 : this.#failedInRow + 1;
     this.#isNews = true;
   }
 }
 
-const noCounts = (): { -readonly [Key in keyof Counts]: number } => ({
+const noCounts = (): { -readonly [Key in keyof UpstreamCounts]: number } => ({
   served: 0,
   errors: 0,
   refused: 0,

@@ -9,7 +9,7 @@ import type { PoolPlan } from '@limpet/core';
 import { afterEach, expect, test } from 'vitest';
 import { get, raw } from '../../testing/harness.ts';
 import { PoolRig } from '../../testing/pool-rig.ts';
-import { type Program, poolOf } from '../../testing/program.ts';
+import { poolOf, type TestUpstream } from '../../testing/program.ts';
 
 const rig = new PoolRig();
 afterEach(() => rig.close());
@@ -38,7 +38,7 @@ test('pool: clients speak HTTP/2: a program gets HTTP/1.1, with the protocol of 
 });
 
 /** A pool of one https upstream under the name that its certificate is for. */
-const securePool = (program: Program, fields: Partial<PoolPlan> = {}): PoolPlan => {
+const securePool = (program: TestUpstream, fields: Partial<PoolPlan> = {}): PoolPlan => {
   const plan = poolOf([program], fields);
   const url = `https://localhost:${program.port}`;
   return { ...plan, upstreams: plan.upstreams.map((upstream) => ({ ...upstream, url })) };
@@ -67,11 +67,11 @@ test('https upstream: a certificate for another name: refused, whatever Host a c
 
 test('https upstream: clients of several hosts: one connection for all of them, opened for the name of the URL', async () => {
   const names = new Set<unknown>();
-  const answer = (request: { readonly socket: unknown }, response: { end(text: string): unknown }): void => {
+  const respond = (request: { readonly socket: unknown }, response: { end(text: string): unknown }): void => {
     names.add((request.socket as TLSSocket & { readonly servername: string }).servername);
     response.end('n1');
   };
-  const n1 = await rig.run('n1', answer, pair('localhost'));
+  const n1 = await rig.run('n1', respond, pair('localhost'));
   let connections = 0;
   n1.server.on('secureConnection', () => {
     connections += 1;

@@ -1,37 +1,37 @@
 import { isIP, isIPv6 } from 'node:net';
 import { type CandidateAddress, tagOf } from '@limpet/core';
 import { buildConnector, Client, type Dispatcher, Pool } from 'undici';
-import { connectWithin } from '../connect-within.ts';
+import { connectWithinBudget } from '../connect-within.ts';
 import type { ConnectionBudget } from '../connection-budget.ts';
-import type { Connections, WireRequest } from '../dispatch.ts';
-import type { UpgradeTarget, Verification } from '../far-side.ts';
+import type { RequestDispatcher, WireRequest } from '../dispatch.ts';
+import type { TlsVerification, UpgradeTarget } from '../far-side.ts';
 import { ConnectionPool, expectsBody } from '../fast-lane/connection-pool.ts';
 import {
   announcedIdleMarginMs,
   announcedIdleMsMax,
-  answerHeadBytesMax,
-  answerTimeoutMs,
-  programConnectMs,
-  programIdleMs,
-  programKeepAliveMs,
+  externalConnectMs,
+  externalIdleMs,
+  externalKeepAliveMs,
   queueMax,
+  responseHeadBytesMax,
+  responseTimeoutMs,
 } from '../limits.ts';
-import { connectPlain } from '../plain-heads.ts';
+import { connectNormalizing } from '../plain-heads.ts';
 import type { RequestContext } from '../request-context.ts';
-import { type OwnConnections, ownPool, ownPoolOptions } from '../signed-connections.ts';
+import { type DedicatedConnections, dedicatedPool, dedicatedPoolOptions } from '../signed-connections.ts';
 
 /** What all connections to an upstream have in common. */
-export interface UpstreamSite {
+export interface UpstreamConnectOptions {
   readonly protocol: 'http:' | 'https:';
   /** As its URL names it: what its certificate must be for, whichever address is behind the name now. */
   readonly host: string;
-  readonly verification: Verification;
+  readonly verification: TlsVerification;
   /** Of the connections of this process. */
   readonly budget: ConnectionBudget;
 }
 
 /** One address of an upstream, and the connections there. */
-export class UpstreamAddress implements Connections, CandidateAddress {
+export class UpstreamAddress implements RequestDispatcher, CandidateAddress {
   readonly tag: number;
   readonly upgradeTarget: UpgradeTarget;
   /** Requests and tunnels that this balancer has there. */
@@ -47,7 +47,7 @@ export class UpstreamAddress implements Connections, CandidateAddress {
   readonly #budget: ConnectionBudget;
 
   /** `address`: a host and a port, `10.0.0.7:8080`, `[::1]:8080`. */
-  constructor({ protocol, host, verification, budget }: UpstreamSite, address: string) {
+  constructor({ protocol, host, verification, budget }: UpstreamConnectOptions, address: string) {
     this.tag = tagOf(address);
     const { hostname, port } = new URL(`${protocol}//${address}`);
     // Never by the client's Host line, which undici and Node would take: it would choose what the certificate has to be for.
@@ -58,23 +58,23 @@ export class UpstreamAddress implements Connections, CandidateAddress {
     this.#budget = budget;
     const place = { host: bare(hostname), port: Number(port || usualPort) };
     this.upgradeTarget = { protocol, ...place, tls };
-    const tcp = { ...place, noDelay: true, keepAlive: true, keepAliveInitialDelay: programKeepAliveMs };
-    const endpoint = { address: tcp, connectMs: programConnectMs, idleMs: programIdleMs, isExternal: true };
+    const tcp = { ...place, noDelay: true, keepAlive: true, keepAliveInitialDelay: externalKeepAliveMs };
+    const endpoint = { address: tcp, connectMs: externalConnectMs, idleMs: externalIdleMs, isExternal: true };
     this.#fast = tls === null ? new ConnectionPool(endpoint, budget) : null;
-    const connector = buildConnector({ ...verification, timeout: programConnectMs, allowH2: false });
-    const connect = connectPlain(connectWithin(budget, connector));
+    const connector = buildConnector({ ...verification, timeout: externalConnectMs, allowH2: false });
+    const connect = connectNormalizing(connectWithinBudget(budget, connector));
     this.#origin = `${protocol}//${address}`;
     this.#options = {
       pipelining: 1,
       strictContentLength: true,
       connect: (options, done) => connect({ ...options, servername }, done),
-      headersTimeout: answerTimeoutMs,
+      headersTimeout: responseTimeoutMs,
       // An event stream may be silent for hours.
       bodyTimeout: 0,
-      keepAliveTimeout: programIdleMs,
+      keepAliveTimeout: externalIdleMs,
       keepAliveTimeoutThreshold: announcedIdleMarginMs,
       keepAliveMaxTimeout: announcedIdleMsMax,
-      maxHeaderSize: answerHeadBytesMax,
+      maxHeaderSize: responseHeadBytesMax,
     };
     this.#pool = new Pool(this.#origin, this.#options);
   }
@@ -87,7 +87,7 @@ export class UpstreamAddress implements Connections, CandidateAddress {
    * undici takes all but the usual requests. It closes the connection after a HEAD, and after a body with a method that expects none: some servers
    * lose track of the messages there.
    */
-  connectionsFor({ head: { method }, body, settings }: RequestContext): Connections | ConnectionPool {
+  connectionsFor({ head: { method }, body, settings }: RequestContext): RequestDispatcher | ConnectionPool {
     if (this.#fast === null || body.kind === 'long' || settings.lane === 'careful') return this;
     const isBare = body.bytes.length === 0 && (method === 'GET' || method === 'DELETE' || method === 'OPTIONS');
     return isBare || expectsBody(method) ? this.#fast : this;
@@ -98,7 +98,7 @@ export class UpstreamAddress implements Connections, CandidateAddress {
   }
 
   /** The same over a connection of its own, which is closed afterwards: where a kept one broke, the others may be as dead. */
-  readonly anew: Connections = {
+  readonly anew: RequestDispatcher = {
     dispatch: (request, handler) => {
       const client = new Client(this.#origin, this.#options);
       client.dispatch(this.#named(request), handler);
@@ -106,8 +106,8 @@ export class UpstreamAddress implements Connections, CandidateAddress {
     },
   };
 
-  openOwn(): OwnConnections {
-    const own = ownPool(new Pool(this.#origin, { ...this.#options, ...ownPoolOptions }));
+  openOwn(): DedicatedConnections {
+    const own = dedicatedPool(new Pool(this.#origin, { ...this.#options, ...dedicatedPoolOptions }));
     return { ...own, dispatch: (request, handler) => own.dispatch(this.#named(request), handler) };
   }
 

@@ -1,9 +1,9 @@
-import type { Memo, Moment, Visit, VisitAnswer } from '@limpet/core';
-import type { AnswerHead } from '../answer-head.ts';
+import type { AffinityRequest, AffinityResponse, ChoiceInputs, Memo } from '@limpet/core';
+import type { ResponseHead } from '../answer-head.ts';
 import type { RequestHead } from '../request-head.ts';
 
 /** What stickiness reads of a request. Out of the head that was built for the upstream: what nobody vouches for is not in it. */
-export function visitOf({ path, host, cookie, lines, client }: RequestHead, memo?: Memo): Visit {
+export function affinityRequestOf({ path, host, cookie, lines, client }: RequestHead, memo?: Memo): AffinityRequest {
   return {
     target: path,
     address: client.slice(0, client.indexOf(' ')),
@@ -13,13 +13,13 @@ export function visitOf({ path, host, cookie, lines, client }: RequestHead, memo
   };
 }
 
-export const momentNow = (): Moment => ({
+export const choiceInputsNow = (): ChoiceInputs => ({
   nowMs: Date.now(),
   draws: [Math.random(), Math.random(), Math.random()],
 });
 
 /** What stickiness reads of an answer. */
-export const visitAnswerOf = ({ fields }: AnswerHead): VisitAnswer => ({
+export const affinityResponseOf = ({ fields }: ResponseHead): AffinityResponse => ({
   setCookies: fields.all('set-cookie'),
   header: (name) => fields.first(name),
 });

@@ -1,9 +1,10 @@
-import { type NodeId, placeOf } from '../ids.ts';
+import { type NodeId, nodeIndexOf } from '../ids.ts';
 import type { Member, View } from '../view.ts';
 
 /** A view's content before it has a number: pure changes of one into the next. */
 
-export const sorted = (ids: readonly NodeId[]): readonly NodeId[] => [...ids].sort((a, b) => placeOf(a) - placeOf(b));
+export const sorted = (ids: readonly NodeId[]): readonly NodeId[] =>
+  [...ids].sort((a, b) => nodeIndexOf(a) - nodeIndexOf(b));
 const minus = (ids: readonly NodeId[], node: NodeId): readonly NodeId[] => ids.filter((id) => id !== node);
 
 /** Without a member that has ended. */

@@ -1,9 +1,9 @@
-import type { Homing } from '../homing.ts';
+import type { PlacementRules } from '../homing.ts';
 import type { NodeId } from '../ids.ts';
 import type { Death } from '../messages.ts';
 import type { View, ViewNumber } from '../view.ts';
 
-interface Ready {
+interface ReadyWorker {
   readonly node: NodeId;
   readonly incarnation: number;
   /** 0 when absent. */
@@ -18,7 +18,7 @@ export type MembershipEvent =
    */
   | { readonly kind: 'adopted'; readonly dead: readonly Death[] }
   /** The worker has read the session logs, and its app listens. */
-  | ({ readonly kind: 'ready' } & Ready)
+  | ({ readonly kind: 'ready' } & ReadyWorker)
   /** Proven dead (P7). */
   | { readonly kind: 'died'; readonly death: Death }
   /** It was drained, was told to end, and has ended: proven like a death, but nobody's loss (P11). */
@@ -41,7 +41,7 @@ export type MembershipEvent =
   /** The operator wants these nodes, no others; at least one. Those in the ring beyond them are drained, the last first. */
   | { readonly kind: 'want'; readonly nodes: readonly NodeId[] }
   /** Sessions are to live so; weights and exceptions may name nodes that are not there. */
-  | { readonly kind: 'home'; readonly homing: Homing }
+  | { readonly kind: 'home'; readonly homing: PlacementRules }
   | { readonly kind: 'tick' };
 
 export type MembershipEffect =

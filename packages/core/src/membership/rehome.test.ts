@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { type Homing, plainHoming } from '../homing.ts';
+import { defaultPlacementRules, type PlacementRules } from '../homing.ts';
 import { Membership } from '../membership.ts';
 import {
   basics,
@@ -16,12 +16,12 @@ import {
 } from './harness.test-suite.ts';
 
 const three = [n1, n2, n3];
-const home = (homing: Homing) => ({ kind: 'home', homing }) as const;
-const heavy: Homing = { ...plainHoming, weights: { n1: 2 } };
+const home = (homing: PlacementRules) => ({ kind: 'home', homing }) as const;
+const heavy: PlacementRules = { ...defaultPlacementRules, weights: { n1: 2 } };
 /** All members are done, and time goes by. */
 const rest = (membership: Membership, nowMs = 0) =>
   told([...reportAll(membership, undefined, nowMs), ...membership.step({ kind: 'tick' }, nowMs)]);
-const light: Homing = { ...plainHoming, weights: { n1: 0.5 } };
+const light: PlacementRules = { ...defaultPlacementRules, weights: { n1: 0.5 } };
 
 test('a change of homing: one view, settled when all members are done', () => {
   const membership = settledWith(three);

@@ -1,15 +1,15 @@
 import type { HealthCheck } from './pool.ts';
 
 /** When checks of an address come, and how many of them decide. */
-export interface CheckRhythm extends Pick<HealthCheck, 'everyMs' | 'fall' | 'rise'> {
+export interface CheckSchedule extends Pick<HealthCheck, 'everyMs' | 'fall' | 'rise'> {
   /** False: only while it is in doubt or down. */
   readonly isSteady: boolean;
 }
 
 /** Where a pool has no checks, an address that balancers cannot reach is connected to, until it can be reached again. */
-export const connectRhythm = { everyMs: 2_000, timeoutMs: 2_000, fall: 2, rise: 1, isSteady: false } as const;
+export const connectSchedule = { everyMs: 2_000, timeoutMs: 2_000, fall: 2, rise: 1, isSteady: false } as const;
 /** An address in doubt is checked so many times as often. */
-export const haste = 8;
+export const fastIntervalFactor = 8;
 /** A check comes up to this share of its interval earlier or later, so that a pool is not asked in step. */
 export const jitter = 0.1;
 
@@ -30,7 +30,7 @@ export interface AddressHealth {
   readonly why: string | null;
 }
 
-export const newAddress = ({ isSteady }: CheckRhythm, nowMs: number): AddressHealth => ({
+export const newAddress = ({ isSteady }: CheckSchedule, nowMs: number): AddressHealth => ({
   ...{ isUp: true, isKnown: !isSteady, isDoubted: false, against: 0, askedAtMs: null, why: null },
   nextCheckAtMs: isSteady ? nowMs : null,
 });
@@ -42,7 +42,7 @@ export const isDue = ({ askedAtMs, nextCheckAtMs }: AddressHealth, nowMs: number
 export function afterCheck(
   before: AddressHealth,
   why: string | null,
-  rhythm: CheckRhythm,
+  rhythm: CheckSchedule,
   nowMs: number,
   random: number,
 ): AddressHealth {
@@ -53,7 +53,7 @@ export function afterCheck(
   const isUp = isTurned ? isGood : before.isUp;
   const isDoubted = before.isDoubted && !isGood;
   const isPlanned = rhythm.isSteady || isDoubted || !isUp;
-  const everyMs = isDoubted && isUp ? rhythm.everyMs / haste : rhythm.everyMs;
+  const everyMs = isDoubted && isUp ? rhythm.everyMs / fastIntervalFactor : rhythm.everyMs;
   return {
     ...{ isUp, isDoubted, why, isKnown: true, askedAtMs: null, against: isTurned ? 0 : against },
     // From beginning to beginning: one that hangs is found no later than one that refuses.
@@ -62,5 +62,5 @@ export function afterCheck(
 }
 
 /** A balancer could not reach it. That proves nothing, and is a reason to look at once. */
-export const afterDoubt = (before: AddressHealth, nowMs: number): AddressHealth =>
+export const afterConnectFailure = (before: AddressHealth, nowMs: number): AddressHealth =>
   before.isDoubted || !before.isUp ? before : { ...before, isDoubted: true, nextCheckAtMs: nowMs };

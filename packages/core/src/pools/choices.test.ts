@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { networkOf } from './network.ts';
 import type { Stickiness } from './pool.ts';
 import { type App, addressOf, Browser, minutes, Site } from './site.test-suite.ts';
-import { taughtIds } from './taught.ts';
+import { sessionIdsFromResponse } from './taught.ts';
 
 const countOf = (site: Site, visits: number): { readonly [upstream: string]: number } => {
   const counts: Record<string, number> = {};
@@ -73,8 +73,8 @@ describe('users are counted', () => {
     ]);
     const browser = new Browser();
     const counted = (): number | null => {
-      const { answer, user } = site.send(browser);
-      answer();
+      const { respond, user } = site.send(browser);
+      respond();
       return user;
     };
     expect(counted()).toBeNull();
@@ -153,15 +153,19 @@ test('stickiness by route: a program whose route is not the name of its upstream
 test('stickiness by learned id: a log-out teaches nothing, whatever it sets', () => {
   const method = { kind: 'learn', cookie: 'PHPSESSID', header: 'X-Session', idleMs: minutes } as const;
   const nowMs = Date.UTC(2026, 0, 1);
-  const taughtBy = (...setCookies: readonly string[]) =>
-    taughtIds(method, { setCookies, header: () => undefined }, nowMs);
-  expect(taughtBy('PHPSESSID=abc; path=/', 'other=1')).toEqual(['abc']);
-  expect(taughtBy('PHPSESSID=abc; Expires=Thu, 01 Jan 1970 00:00:00 GMT; Max-Age=60')).toEqual(['abc']);
-  expect(taughtBy('PHPSESSID=deleted; expires=Thu, 01-Jan-1970 00:00:01 GMT; Max-Age=0; path=/')).toEqual([]);
-  expect(taughtBy('PHPSESSID=deleted; expires=Thu, 01-Jan-1970 00:00:01 GMT')).toEqual([]);
-  expect(taughtBy('PHPSESSID=; path=/', 'XPHPSESSID=abc')).toEqual([]);
+  const learnedBy = (...setCookies: readonly string[]) =>
+    sessionIdsFromResponse(method, { setCookies, header: () => undefined }, nowMs);
+  expect(learnedBy('PHPSESSID=abc; path=/', 'other=1')).toEqual(['abc']);
+  expect(learnedBy('PHPSESSID=abc; Expires=Thu, 01 Jan 1970 00:00:00 GMT; Max-Age=60')).toEqual(['abc']);
+  expect(learnedBy('PHPSESSID=deleted; expires=Thu, 01-Jan-1970 00:00:01 GMT; Max-Age=0; path=/')).toEqual([]);
+  expect(learnedBy('PHPSESSID=deleted; expires=Thu, 01-Jan-1970 00:00:01 GMT')).toEqual([]);
+  expect(learnedBy('PHPSESSID=; path=/', 'XPHPSESSID=abc')).toEqual([]);
   expect(
-    taughtIds(method, { setCookies: [], header: (name) => (name === 'x-session' ? 'q' : undefined) }, nowMs),
+    sessionIdsFromResponse(
+      method,
+      { setCookies: [], header: (name) => (name === 'x-session' ? 'q' : undefined) },
+      nowMs,
+    ),
   ).toEqual(['q']);
 });
 

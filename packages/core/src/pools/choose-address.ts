@@ -1,11 +1,11 @@
 import type { SipKey } from '../siphash.ts';
 import { chooseByHash } from './choose-by-hash.ts';
-import type { Candidate, CandidateAddress } from './visit.ts';
+import type { CandidateAddress, UpstreamCandidate } from './visit.ts';
 
 /** Addresses that a request was sent to in vain. */
-export type Tried = ReadonlySet<CandidateAddress>;
+export type TriedAddresses = ReadonlySet<CandidateAddress>;
 
-export const untried = ({ addresses }: Candidate, tried: Tried): readonly CandidateAddress[] =>
+export const untried = ({ addresses }: UpstreamCandidate, tried: TriedAddresses): readonly CandidateAddress[] =>
   tried.size === 0 ? addresses : addresses.filter((address) => !tried.has(address));
 
 /** The least busy one, for somebody who belongs nowhere yet. Among equals `draw`, a random number in [0, 1), decides. */

@@ -17,7 +17,7 @@ export function choosePool<Pool extends Pick<PoolPlan, 'hosts' | 'paths'>>(
   if (pools.length === 1 && first.hosts.length === 0 && first.paths.length === 0) return first;
   const name = nameOf(host);
   let best: Pool | null = null;
-  let bestFit: Fit = { host: 0, path: -1 };
+  let bestFit: MatchScore = { host: 0, path: -1 };
   for (const pool of pools) {
     const fit = { host: fitHost(pool.hosts, name), path: fitPath(pool.paths, path) };
     if (fit.host < 0 || fit.path < 0) continue;
@@ -30,7 +30,7 @@ export function choosePool<Pool extends Pick<PoolPlan, 'hosts' | 'paths'>>(
 }
 
 /** How exactly a pool's host and path fit; -1: not at all. */
-interface Fit {
+interface MatchScore {
   readonly host: number;
   readonly path: number;
 }

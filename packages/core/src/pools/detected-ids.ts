@@ -1,5 +1,5 @@
-import { recall } from './memo.ts';
-import type { Visit, VisitAnswer } from './visit.ts';
+import { memoized } from './memo.ts';
+import type { AffinityRequest, AffinityResponse } from './visit.ts';
 
 /** A session id that an answer gives out. */
 export interface DetectedId {
@@ -65,7 +65,7 @@ function kindOf(code: number): 0 | 1 | 2 | 3 {
 const none: readonly DetectedId[] = [];
 
 /** In headers: clients that get ids so may keep no cookies. Nearly no request has any, and each is looked at. */
-export function idsInHeaders({ header }: Pick<Visit, 'header'>): readonly DetectedId[] {
+export function idsInHeaders({ header }: Pick<AffinityRequest, 'header'>): readonly DetectedId[] {
   let found = none;
   for (const name of headers) {
     const value = header(name);
@@ -77,10 +77,10 @@ export function idsInHeaders({ header }: Pick<Visit, 'header'>): readonly Detect
 }
 
 /** What a request shows that may be a session id. */
-export function shownLikelyIds(visit: Visit): readonly string[] {
+export function likelyIdsFromRequest(visit: AffinityRequest): readonly string[] {
   const ids = idsInHeaders(visit).map(({ id }) => id);
   const cookies = visit.header('cookie');
-  if (cookies !== undefined) ids.push(...recall(visit.memo, idsInCookies, cookies));
+  if (cookies !== undefined) ids.push(...memoized(visit.memo, idsInCookies, cookies));
   return ids;
 }
 
@@ -95,11 +95,11 @@ function idsInCookies(cookies: string): readonly string[] {
 }
 
 /** Of an answer. `cookies`: those that it sets, without those that it takes away. */
-export function taughtLikelyIds(
-  answer: VisitAnswer,
+export function likelyIdsFromResponse(
+  response: AffinityResponse,
   cookies: readonly { readonly name: string; readonly value: string }[],
 ): readonly DetectedId[] {
-  const inHeaders = idsInHeaders(answer);
+  const inHeaders = idsInHeaders(response);
   if (cookies.length === 0) return inHeaders;
   const likely = cookies.filter(({ name, value }) => isLikelyId(name, value));
   return [...likely.map(({ name, value }) => ({ name, id: value })), ...inHeaders];

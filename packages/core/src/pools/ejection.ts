@@ -3,11 +3,11 @@ export const windowMs = 10_000;
 /** So many failures within a window, and more than what was served: no newcomers for a while. */
 export const failuresMax = 5;
 /** The first time out, in milliseconds; each further one is twice as long as the one before. */
-export const firstOutMs = 10_000;
-export const outMsMax = 300_000;
+export const baseEjectionMs = 10_000;
+export const ejectionMsMax = 300_000;
 
 /** What balancers' own requests have met at one upstream. */
-export interface Conduct {
+export interface OutlierStats {
   readonly sinceMs: number;
   readonly served: number;
   readonly failed: number;
@@ -17,26 +17,27 @@ export interface Conduct {
   readonly outUntilMs: number;
 }
 
-export const newConduct: Conduct = {
+export const newOutlierStats: OutlierStats = {
   ...{ sinceMs: Number.NEGATIVE_INFINITY, served: 0, failed: 0, ejections: 0 },
   outUntilMs: Number.NEGATIVE_INFINITY,
 };
 
-export const isEjected = ({ outUntilMs }: Conduct, nowMs: number): boolean => nowMs < outUntilMs;
+export const isEjected = ({ outUntilMs }: OutlierStats, nowMs: number): boolean => nowMs < outUntilMs;
 
-export const outMsOf = ({ ejections }: Conduct): number => Math.min(outMsMax, firstOutMs * 2 ** (ejections - 1));
+export const ejectionMsOf = ({ ejections }: OutlierStats): number =>
+  Math.min(ejectionMsMax, baseEjectionMs * 2 ** (ejections - 1));
 
 /** Counts on. What comes while it is out is of users that it had before: the next window judges it. */
-export function countAnswers(before: Conduct, served: number, failed: number, nowMs: number): Conduct {
+export function countResponses(before: OutlierStats, served: number, failed: number, nowMs: number): OutlierStats {
   const isOver = nowMs - before.sinceMs >= windowMs;
   const from = isOver ? { sinceMs: nowMs, served: 0, failed: 0 } : before;
   return { ...before, sinceMs: from.sinceMs, served: from.served + served, failed: from.failed + failed };
 }
 
-export const deservesEjection = ({ served, failed }: Conduct): boolean => failed >= failuresMax && failed > served;
+export const isOutlier = ({ served, failed }: OutlierStats): boolean => failed >= failuresMax && failed > served;
 
-export function eject(before: Conduct, nowMs: number): Conduct {
-  const wasGood = before.ejections === 0 || nowMs - before.outUntilMs >= outMsOf(before);
+export function eject(before: OutlierStats, nowMs: number): OutlierStats {
+  const wasGood = before.ejections === 0 || nowMs - before.outUntilMs >= ejectionMsOf(before);
   const ejected = { ...before, ejections: wasGood ? 1 : before.ejections + 1, sinceMs: nowMs, served: 0, failed: 0 };
-  return { ...ejected, outUntilMs: nowMs + outMsOf(ejected) };
+  return { ...ejected, outUntilMs: nowMs + ejectionMsOf(ejected) };
 }

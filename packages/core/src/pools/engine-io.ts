@@ -1,5 +1,5 @@
 import type { SipKey } from '../siphash.ts';
-import { type Clue, clueKey } from './clues.ts';
+import { type AffinityKey, affinityDigest } from './clues.ts';
 
 /*
  * engine.io, which socket.io speaks. By long polling one connection is many requests, and only the process that has opened it knows
@@ -33,9 +33,9 @@ export const openedConnection = (body: string): string | null =>
   (opening.exec(body) ?? scripted.exec(body))?.[1] ?? null;
 
 /** What the pin table knows a connection by. */
-export const connectionClue = (rankKey: SipKey, pool: string, id: string): Clue => ({
+export const connectionAffinityKey = (rankKey: SipKey, pool: string, id: string): AffinityKey => ({
   by: 'connection',
-  key: clueKey(rankKey, pool, 'connection', id),
+  key: affinityDigest(rankKey, pool, 'connection', id),
   names: null,
   address: null,
   isArithmetic: false,

@@ -1,46 +1,46 @@
 import type { SipKey } from '../siphash.ts';
-import { addressByHash, type Tried, untried } from './choose-address.ts';
-import type { Clue } from './clues.ts';
+import { addressByHash, type TriedAddresses, untried } from './choose-address.ts';
+import type { AffinityKey } from './clues.ts';
 import type { PinTable } from './pin-table.ts';
-import type { Break, BreakReason, Candidate, CandidateAddress, Choice } from './visit.ts';
+import type { AffinityMiss, AffinityMissReason, CandidateAddress, UpstreamCandidate, UpstreamChoice } from './visit.ts';
 
 /** An upstream, one of its addresses, and why these. */
-export interface Chosen {
+export interface ChosenEndpoint {
   readonly name: string;
   readonly address: CandidateAddress;
-  readonly by: Extract<Choice, { readonly kind: 'upstream' }>['by'];
+  readonly by: Extract<UpstreamChoice, { readonly kind: 'upstream' }>['by'];
 }
 
 /** Where a clue leads to. */
-export type Lead =
-  | { readonly kind: 'home'; readonly to: Chosen }
+export type KeyResolution =
+  | { readonly kind: 'home'; readonly to: ChosenEndpoint }
   /** It names nobody yet. */
   | { readonly kind: 'unknown' }
   /** Not there. `to`: another address of the same upstream; `broken` null: nothing is known to be lost by that. */
-  | { readonly kind: 'lost'; readonly to: Chosen | null; readonly broken: Break | null };
+  | { readonly kind: 'lost'; readonly to: ChosenEndpoint | null; readonly broken: AffinityMiss | null };
 
 /** What is known besides the request. */
-interface Memory {
+interface AffinityState {
   readonly table: PinTable;
   readonly rankKey: SipKey;
 }
 
-export function followClue(
-  clue: Clue,
-  candidates: readonly Candidate[],
-  tried: Tried,
-  { table, rankKey }: Memory,
+export function resolveAffinityKey(
+  affinityKey: AffinityKey,
+  candidates: readonly UpstreamCandidate[],
+  tried: TriedAddresses,
+  { table, rankKey }: AffinityState,
   nowMs: number,
-): Lead {
-  const { by, key } = clue;
+): KeyResolution {
+  const { by, key } = affinityKey;
   const pin = table.find(key, nowMs);
-  const name = pin?.upstream ?? clue.names;
+  const name = pin?.upstream ?? affinityKey.names;
   if (name === null) return { kind: 'unknown' };
-  const home = pin?.address ?? clue.address;
+  const home = pin?.address ?? affinityKey.address;
   const candidate = candidates.find((one) => one.name === name);
   const left = candidate === undefined ? [] : untried(candidate, tried);
   const address = left.find(({ tag }) => tag === home) ?? addressByHash(left, key, rankKey);
-  const why = refusalOf(candidate, clue.isArithmetic && pin === null);
+  const why = refusalOf(candidate, affinityKey.isArithmetic && pin === null);
   if (address === null || why !== null) {
     return { kind: 'lost', to: null, broken: { by, from: name, why: why ?? 'failed' } };
   }
@@ -54,7 +54,7 @@ export function followClue(
 }
 
 /** Why nobody who belongs there is sent there; null when he is. */
-function refusalOf(candidate: Candidate | undefined, isArithmetic: boolean): BreakReason | null {
+function refusalOf(candidate: UpstreamCandidate | undefined, isArithmetic: boolean): AffinityMissReason | null {
   if (candidate === undefined) return 'gone';
   if (candidate.mode === 'off') return 'off';
   if (candidate.health === 'down') return 'down';

@@ -1,7 +1,7 @@
 import { leastBusy } from './choose-address.ts';
 import { canTake, chooseByLoad, isOffered } from './choose-by-load.ts';
 import type { PoolPins } from './pool-pins.ts';
-import type { Candidate, Moment, Visit } from './visit.ts';
+import type { AffinityRequest, ChoiceInputs, UpstreamCandidate } from './visit.ts';
 
 const nobody: ReadonlySet<never> = new Set();
 
@@ -13,11 +13,11 @@ const nobody: ReadonlySet<never> = new Set();
 export function followPoolLink(
   { link, versions }: PoolPins,
   place: string,
-  candidates: readonly Candidate[],
-  visit: Visit,
-  moment: Moment,
+  candidates: readonly UpstreamCandidate[],
+  visit: AffinityRequest,
+  moment: ChoiceInputs,
 ): readonly string[] | null {
-  const isMeant = ({ name }: Candidate): boolean => name === place || versions.of(name) === place;
+  const isMeant = ({ name }: UpstreamCandidate): boolean => name === place || versions.of(name) === place;
   const open = candidates.filter((one) => isMeant(one) && one.mode === 'serve' && canTake(one, nobody));
   const [present] = link.find(visit, moment.nowMs);
   if (open.some((one) => one.name === present?.names)) return [];

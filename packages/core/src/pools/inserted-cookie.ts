@@ -1,18 +1,18 @@
 import { readCookie } from '../cookie.ts';
 import type { SipKey } from '../siphash.ts';
-import { type Clue, clueKey, type FindClues, movedIdleMs } from './clues.ts';
-import { recall } from './memo.ts';
+import { type AffinityKey, type AffinityKeyExtractor, affinityDigest, movedIdleMs } from './clues.ts';
+import { memoized } from './memo.ts';
 import { formatPinCookie, type PinCookieKey, parsePinCookie, pinCookieKey, type ReadPinCookie } from './pin-cookie.ts';
 import { defaultPool, nodePool, type PoolPlan, type Stickiness, type UpstreamPlan } from './pool.ts';
 import { tagOf } from './tag.ts';
-import type { Moment, ShownBy, Spot, Visit } from './visit.ts';
+import type { AffinityRequest, AffinitySource, ChoiceInputs, EndpointRef } from './visit.ts';
 
 /** A cookie whose signature is valid, and what it says. */
 interface Verified extends ReadPinCookie {
-  readonly clues: readonly Clue[];
+  readonly affinityKeys: readonly AffinityKey[];
 }
 
-const noClues: readonly Clue[] = [];
+const noAffinityKeys: readonly AffinityKey[] = [];
 
 /** A cookie that a pool adds to answers, by which it knows the upstream again. */
 export class InsertedCookie {
@@ -21,7 +21,7 @@ export class InsertedCookie {
   readonly #keys: readonly PinCookieKey[];
   readonly #tags: ReadonlyMap<string, number>;
   readonly #names: ReadonlyMap<number, string>;
-  readonly #by: ShownBy;
+  readonly #by: AffinitySource;
   readonly #keyOf: (shown: string) => string;
 
   constructor(
@@ -29,7 +29,7 @@ export class InsertedCookie {
     pool: Pick<PoolPlan, 'name'> & { readonly upstreams: readonly Pick<UpstreamPlan, 'name'>[] },
     rankKey: SipKey,
     macKeys: readonly SipKey[],
-    by: ShownBy = 'insert',
+    by: AffinitySource = 'insert',
   ) {
     this.#method = method;
     this.#by = by;
@@ -37,19 +37,19 @@ export class InsertedCookie {
     const isAlone = pool.name === defaultPool || pool.name === nodePool;
     this.#name = isAlone ? method.cookie : `${method.cookie}-${pool.name}`;
     this.#keys = macKeys.map(pinCookieKey);
-    this.#keyOf = (shown) => clueKey(rankKey, pool.name, by, shown);
+    this.#keyOf = (shown) => affinityDigest(rankKey, pool.name, by, shown);
     this.#tags = new Map(pool.upstreams.map(({ name }) => [name, tagOf(`${pool.name} ${name}`)]));
     this.#names = new Map(Array.from(this.#tags, ([name, tag]) => [tag, name]));
   }
 
   /** The upstream that the cookie of a request names. Of one that the pool has lost only the tag is known. */
-  readonly find: FindClues = (visit, nowMs) => this.#read(visit, nowMs)?.clues ?? noClues;
+  readonly find: AffinityKeyExtractor = (visit, nowMs) => this.#read(visit, nowMs)?.affinityKeys ?? noAffinityKeys;
 
   /**
    * The Set-Cookie of an answer from there; null when the client has what it needs. A cookie that counts from its first day is not
    * written again before its user moves.
    */
-  renew(visit: Visit, { name, address }: Spot, { nowMs, draws }: Moment): string | null {
+  renew(visit: AffinityRequest, { name, address }: EndpointRef, { nowMs, draws }: ChoiceInputs): string | null {
     const upstream = this.#tags.get(name);
     const [key] = this.#keys;
     if (upstream === undefined || key === undefined) return null;
@@ -65,7 +65,7 @@ export class InsertedCookie {
   }
 
   /** Takes it away from a client who has one; null: he has none. */
-  end(visit: Visit): string | null {
+  end(visit: AffinityRequest): string | null {
     const name = this.#nameFor(visit);
     if (readCookie(visit.header('cookie'), name).length === 0) return null;
     // Browsers take a `__Host-` cookie away only by a line that could have set it.
@@ -73,10 +73,10 @@ export class InsertedCookie {
   }
 
   /** The first cookie that is signed and has not ended. */
-  #read(visit: Visit, nowMs: number): Verified | null {
+  #read(visit: AffinityRequest, nowMs: number): Verified | null {
     const { lifeMs } = this.#method;
     const verify = visit.isSecure ? this.#verifySecure : this.#verifyPlain;
-    for (const cookie of recall(visit.memo, verify, visit.header('cookie') ?? '')) {
+    for (const cookie of memoized(visit.memo, verify, visit.header('cookie') ?? '')) {
       // A client that keeps it for longer than it was told gets nothing by that.
       if (lifeMs === null || nowMs < cookie.issuedMs + lifeMs) return cookie;
     }
@@ -94,13 +94,13 @@ export class InsertedCookie {
       const { upstream, address, issuedMs, nonce, isOldKey } = cookie;
       const key = this.#keyOf(`${nonce} ${upstream} ${address}`);
       const names = this.#names.get(upstream) ?? `#${upstream.toString(16)}`;
-      const clues = [{ by: this.#by, key, names, address, isArithmetic: false, idleMs: movedIdleMs }];
-      verified.push({ upstream, address, issuedMs, nonce, isOldKey, clues });
+      const affinityKeys = [{ by: this.#by, key, names, address, isArithmetic: false, idleMs: movedIdleMs }];
+      verified.push({ upstream, address, issuedMs, nonce, isOldKey, affinityKeys });
     }
     return verified;
   }
 
-  #attributes({ isSecure }: Visit, issuedMs: number, nowMs: number): string {
+  #attributes({ isSecure }: AffinityRequest, issuedMs: number, nowMs: number): string {
     const { lifeMs, sameSite } = this.#method;
     const life = lifeMs === null ? '' : `; Max-Age=${Math.ceil((issuedMs + lifeMs - nowMs) / 1000)}`;
     // Browsers refuse `None` without `Secure`, and take a cookie without either for `Lax`.
@@ -109,7 +109,8 @@ export class InsertedCookie {
   }
 
   /** Browsers take a `__Host-` cookie from this very host over TLS only: no neighbour under the same domain can plant one. */
-  #nameFor = ({ isSecure }: Pick<Visit, 'isSecure'>): string => (isSecure ? `__Host-${this.#name}` : this.#name);
+  #nameFor = ({ isSecure }: Pick<AffinityRequest, 'isSecure'>): string =>
+    isSecure ? `__Host-${this.#name}` : this.#name;
 }
 
 const sites = { strict: 'Strict', lax: 'Lax' } as const;

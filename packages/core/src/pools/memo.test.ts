@@ -10,13 +10,13 @@ test('memo: an affinity cookie on one connection: verified once; still expires, 
     return new InsertedCookie(method, { name: 'shop', upstreams: [{ name: 'a' }, { name: 'b' }] }, key, [key]);
   };
   const cookie = signedBy(1);
-  const newcomer = { target: '/', address: '', isSecure: false, header: () => undefined, memo: new Memo() };
+  const newClient = { target: '/', address: '', isSecure: false, header: () => undefined, memo: new Memo() };
   const userOf = (name: string) => {
-    const line = cookie.renew(newcomer, { name, address: 1 }, { nowMs: 0, draws: [0, 0, 0] });
-    return { ...newcomer, header: () => line?.split(';')[0] };
+    const line = cookie.renew(newClient, { name, address: 1 }, { nowMs: 0, draws: [0, 0, 0] });
+    return { ...newClient, header: () => line?.split(';')[0] };
   };
   const [a, b] = [userOf('a'), userOf('b')];
-  expect([a, b, newcomer, a].map((visit) => cookie.find(visit, 0)[0]?.names)).toEqual(['a', 'b', undefined, 'a']);
+  expect([a, b, newClient, a].map((visit) => cookie.find(visit, 0)[0]?.names)).toEqual(['a', 'b', undefined, 'a']);
   expect(cookie.find(a, 4_999)).toBe(cookie.find(a, 0));
   expect([cookie.find(a, 5_000), signedBy(2).find(a, 0), cookie.find({ ...a, isSecure: true }, 0)]).toEqual([
     [],

@@ -1,4 +1,4 @@
-interface Result {
+interface MemoEntry {
   readonly compute: (text: string) => unknown;
   text: string;
   value: unknown;
@@ -9,7 +9,7 @@ const resultsMax = 8;
 
 /** The last result of some pure functions, for one client connection: its requests mostly carry the same cookies. */
 export class Memo {
-  readonly #results: Result[] = [];
+  readonly #results: MemoEntry[] = [];
 
   /** `compute(text)`. The function must depend on nothing else that changes: not on the time, nor on the pin table. */
   of<Value>(compute: (text: string) => Value, text: string): Value {
@@ -27,5 +27,5 @@ export class Memo {
 }
 
 /** `compute(text)`, from the memo if there is one. */
-export const recall = <Value>(memo: Memo | undefined, compute: (text: string) => Value, text: string): Value =>
+export const memoized = <Value>(memo: Memo | undefined, compute: (text: string) => Value, text: string): Value =>
   memo === undefined ? compute(text) : memo.of(compute, text);

@@ -38,21 +38,21 @@ describe('AWS', () => {
     const browser = new Browser();
     const first = site.send(browser);
     // "A cookie is inserted into the response for binding subsequent requests from the same user to that instance."
-    expect(first.answer()).toEqual([expect.stringMatching(/^limpet=[\w-]{36}; Path=\/; Max-Age=60;/)]);
+    expect(first.respond()).toEqual([expect.stringMatching(/^limpet=[\w-]{36}; Path=\/; Max-Age=60;/)]);
     // "does not refresh the expiry time of the cookie"
     site.nowMs += 59 * seconds;
     const last = site.send(browser);
-    expect([last.to, last.answer()]).toEqual([first.to, []]);
+    expect([last.to, last.respond()]).toEqual([first.to, []]);
     // "After a cookie expires, the session is no longer sticky."
     site.nowMs += seconds;
     const next = site.send(browser);
     expect(next.choice).toMatchObject({ by: 'load', broken: null });
-    expect(next.answer()).toHaveLength(1);
+    expect(next.respond()).toHaveLength(1);
     // "If an instance fails […] the request is routed to the new instance as if there is no cookie"
     site.set(next.to ?? '', { health: 'down' });
     const moved = site.send(browser);
     expect(serving.filter((name) => name !== next.to)).toContain(moved.to);
-    expect(moved.answer()).toHaveLength(1);
+    expect(moved.respond()).toHaveLength(1);
   });
 
   test('Classic Load Balancer, application-controlled: as long as the cookie of the application', () => {
@@ -84,7 +84,7 @@ describe('AWS', () => {
       site.nowMs += 50 * seconds;
       const sent = site.send(browser);
       expect(sent.to).toBe(home);
-      expect(sent.answer()).toEqual([expect.stringContaining('; Max-Age=60;')]);
+      expect(sent.respond()).toEqual([expect.stringContaining('; Max-Age=60;')]);
     }
     // "If a cookie expires, the session is no longer sticky"
     site.nowMs += 60 * seconds;
@@ -92,11 +92,11 @@ describe('AWS', () => {
     // "cannot be decoded, or if it refers to a target that was deregistered or is unhealthy, […] selects a new target and updates the cookie"
     browser.take('limpet=nonsense; Path=/', site.nowMs);
     const sent = site.send(browser);
-    expect(sent.answer()).toHaveLength(1);
+    expect(sent.respond()).toHaveLength(1);
     site.remove(sent.to ?? '');
     const moved = site.send(browser);
     expect(moved.choice.broken).toMatchObject({ from: sent.to, why: 'gone' });
-    expect(moved.answer()).toHaveLength(1);
+    expect(moved.respond()).toHaveLength(1);
   });
 
   test('Application Load Balancer, application-based: the cookie of the target decides whether, ours where', () => {
@@ -163,7 +163,7 @@ describe('nginx', () => {
     // "If the designated server cannot process a request, the new server is selected"
     const sent = site.send(browser, '/', { dead: [home] });
     expect(sent.to).not.toBe(home);
-    expect(sent.answer()).toEqual([expect.stringMatching(/^srv_id=.*; Max-Age=3600;/)]);
+    expect(sent.respond()).toEqual([expect.stringMatching(/^srv_id=.*; Max-Age=3600;/)]);
     expect(site.visit(browser)).toBe(sent.to);
   });
 
@@ -197,18 +197,18 @@ describe('HAProxy', () => {
     const site = new Site([insert({})], { app: () => ({ header: () => cacheControl }) });
     const browser = new Browser();
     // "if all persistence cookies are added on a cacheable home page […] all customers […] will all share the same persistence cookie"
-    expect(site.send(browser).answer()).toEqual([]);
+    expect(site.send(browser).respond()).toEqual([]);
     cacheControl = 'private';
-    expect(site.send(browser).answer()).toHaveLength(1);
+    expect(site.send(browser).respond()).toHaveLength(1);
     // "no cookie will be emitted to a client which already has a valid one for the server which has processed the request"
-    expect(site.send(browser).answer()).toEqual([]);
+    expect(site.send(browser).respond()).toEqual([]);
   });
 
   test('cookie maxidle, maxlife: an old date is ignored, though the browser still sends it', () => {
     for (const isSliding of [true, false]) {
       const site = new Site([insert({ lifeMs: 30 * minutes, isSliding })]);
       const browser = new Browser();
-      const [line = ''] = site.send(browser).answer();
+      const [line = ''] = site.send(browser).respond();
       // "if the date is older than the delay indicated by the parameter (in seconds), it will be ignored"
       browser.take(line.replace('Max-Age=1800', 'Max-Age=999999'), site.nowMs);
       site.nowMs += 30 * minutes;
@@ -262,11 +262,11 @@ test('Traefik, sticky.cookie: the server of the first answer; when it is unhealt
   const browser = new Browser();
   // "a Set-Cookie header is set on the initial response to let the client know which server handles the first response"
   const first = site.send(browser);
-  expect(first.answer()).toHaveLength(1);
+  expect(first.respond()).toHaveLength(1);
   // "the request will be forwarded to a new server (and the cookie will keep track of the new server)"
   site.set(first.to ?? '', { health: 'down' });
   const second = site.send(browser);
-  expect(second.answer()).toHaveLength(1);
+  expect(second.respond()).toHaveLength(1);
   site.set(first.to ?? '', { health: 'up' });
   expect(site.visit(browser)).toBe(second.to);
 });

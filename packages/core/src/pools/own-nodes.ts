@@ -1,11 +1,11 @@
-import { takesNew } from '../assignment.ts';
+import { acceptsNewSessions } from '../assignment.ts';
 import type { NodeId } from '../ids.ts';
 import { openTo, type RoutingTable } from '../route.ts';
-import type { Greeting } from '../version-pins.ts';
+import type { VersionAssignment } from '../version-pins.ts';
 import { formatAddress, type Member } from '../view.ts';
 import { nodePool, type PoolPlan, type Stickiness } from './pool.ts';
 import { tagOf } from './tag.ts';
-import type { Candidate, CandidateAddress } from './visit.ts';
+import type { CandidateAddress, UpstreamCandidate } from './visit.ts';
 
 /**
  * How users find their node, unless an option says otherwise, when the app has sessions of its own: by the session id that it sends, else by
@@ -42,18 +42,18 @@ export const planNodePool = (
 export function nodeCandidates(
   table: RoutingTable,
   known: readonly string[],
-  greeting: Pick<Greeting, 'arm' | 'isDrawn'> | null,
+  greeting: Pick<VersionAssignment, 'arm' | 'isDrawn'> | null,
   inFlight: (member: Member) => number,
-): readonly Candidate[] {
+): readonly UpstreamCandidate[] {
   const { view } = table;
   const open: readonly string[] = openTo(table, greeting?.arm ?? null);
-  return known.map((name): Candidate => {
+  return known.map((name): UpstreamCandidate => {
     const member = view.members[name];
     const weight = view.homing?.weights[name as NodeId] ?? 1;
     if (member === undefined) return { ...gone, name, weight };
     const isOpen = open.includes(name);
     const isOther = greeting !== null && greeting.isDrawn !== true && !isOpen;
-    const mode = !takesNew(view, member.id) || isOther ? 'off' : isOpen ? 'serve' : 'drain';
+    const mode = !acceptsNewSessions(view, member.id) || isOther ? 'off' : isOpen ? 'serve' : 'drain';
     const address = new NodeAddress(member, inFlight);
     return new NodeCandidate(name, weight, mode, address);
   });
@@ -80,10 +80,10 @@ class NodeAddress implements CandidateAddress {
   }
 }
 
-class NodeCandidate implements Candidate {
+class NodeCandidate implements UpstreamCandidate {
   readonly name: string;
   readonly weight: number;
-  readonly mode: Candidate['mode'];
+  readonly mode: UpstreamCandidate['mode'];
   readonly health = 'up';
   readonly warmth = 1;
   /** A node that has too much to do says so itself: elsewhere its users would have no session. */
@@ -91,7 +91,7 @@ class NodeCandidate implements Candidate {
   readonly isOneProcess = true;
   readonly addresses: readonly [NodeAddress];
 
-  constructor(name: string, weight: number, mode: Candidate['mode'], address: NodeAddress) {
+  constructor(name: string, weight: number, mode: UpstreamCandidate['mode'], address: NodeAddress) {
     this.name = name;
     this.weight = weight;
     this.mode = mode;

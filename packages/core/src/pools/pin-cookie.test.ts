@@ -63,7 +63,7 @@ const lineOf = (method: Stickiness, isSecure: boolean): string | undefined => {
   browser.isSecure = isSecure;
   return new Site([method])
     .send(browser)
-    .answer()[0]
+    .respond()[0]
     ?.replace(/=[\w-]{36}/, '=…');
 };
 

@@ -1,9 +1,9 @@
 import type { Pin } from './pin-table.ts';
 
 /** Pins in one message: about half a megabyte. */
-export const parcelPinsMax = 4_000;
+export const batchPinsMax = 4_000;
 
 /** Pins as they are sent to another process: whole tables would not fit into a message. */
 export function* packPins(pins: readonly Pin[]): Generator<readonly Pin[]> {
-  for (let at = 0; at < pins.length; at += parcelPinsMax) yield pins.slice(at, at + parcelPinsMax);
+  for (let at = 0; at < pins.length; at += batchPinsMax) yield pins.slice(at, at + batchPinsMax);
 }

@@ -3,12 +3,12 @@ import { expect, test } from 'vitest';
 import { type Pin, PinTable } from './pin-table.ts';
 
 const idleMs = 1000;
-const pin = (key: string, upstream = 'n1', isTaught = true) => ({
+const pin = (key: string, upstream = 'n1', isLearned = true) => ({
   pool: 'shop',
   key,
   upstream,
   address: 7,
-  isTaught,
+  isLearned,
   idleMs,
 });
 
@@ -62,7 +62,7 @@ test('pin table: told in any order: all end equal', () => {
       key: fc.constantFrom('a', 'b'),
       upstream: fc.constantFrom('n1', 'n2', 'n3'),
       address: fc.nat(1),
-      isTaught: fc.boolean(),
+      isLearned: fc.boolean(),
       setAt: fc.nat(3),
       usedAt: fc.nat(3),
       idleMs: fc.constant(idleMs),

@@ -7,7 +7,7 @@ export interface Pin {
   /** Tag of the address there. */
   readonly address: number;
   /** An upstream's answer said so. Else a request was enough, and requests can be made up by anybody. */
-  readonly isTaught: boolean;
+  readonly isLearned: boolean;
   /** When it was decided, milliseconds since the epoch: of two that differ the later holds. */
   readonly setAt: number;
   readonly usedAt: number;
@@ -16,7 +16,7 @@ export interface Pin {
 }
 
 /** The upstream of a value that many users have in common: it leads nowhere. */
-export const nobody = '';
+export const noUpstream = '';
 
 /** Pins of either kind that a process remembers, about 20 MB of each; the longest unused gives way. */
 export const pinsMax = 100_000;
@@ -24,7 +24,7 @@ export const pinsMax = 100_000;
 /** A use is told to the others when so much of the idle time has passed since the last one that was. */
 const toldShare = 1 / 8;
 
-interface Entry {
+interface PinEntry {
   readonly pin: Pin;
   usedAt: number;
   /** The `usedAt` that the others know. */
@@ -40,9 +40,9 @@ interface Entry {
  */
 export class PinTable {
   /** In order of use, the longest unused first. */
-  readonly #taught = new Map<string, Entry>();
-  readonly #claimed = new Map<string, Entry>();
-  readonly #news = new Set<Entry>();
+  readonly #learned = new Map<string, PinEntry>();
+  readonly #claimed = new Map<string, PinEntry>();
+  readonly #news = new Set<PinEntry>();
   readonly #max: number;
 
   constructor(max: number = pinsMax) {
@@ -50,7 +50,7 @@ export class PinTable {
   }
 
   get size(): number {
-    return this.#taught.size + this.#claimed.size;
+    return this.#learned.size + this.#claimed.size;
   }
 
   /** Where this key is pinned to, null when nowhere. That is a use of it. */
@@ -73,11 +73,11 @@ export class PinTable {
   pin(wanted: Omit<Pin, 'setAt' | 'usedAt'>, nowMs: number): void {
     const known = this.find(wanted.key, nowMs);
     // What an answer has taught stays of that kind when the user is moved.
-    const wasTaught = this.#taught.has(wanted.key);
-    const isTaught = wanted.isTaught || wasTaught;
+    const wasLearned = this.#learned.has(wanted.key);
+    const isLearned = wanted.isLearned || wasLearned;
     const isSame = known?.upstream === wanted.upstream && known.address === wanted.address;
-    if (isSame && isTaught === wasTaught) return;
-    this.#tell(this.#put({ ...wanted, isTaught, setAt: nowMs, usedAt: nowMs }));
+    if (isSame && isLearned === wasLearned) return;
+    this.#tell(this.#put({ ...wanted, isLearned, setAt: nowMs, usedAt: nowMs }));
   }
 
   /** Takes over what others tell. Gives back what was new here: that is what a supervisor passes on. */
@@ -100,16 +100,16 @@ export class PinTable {
 
   /** Everything, for somebody who knows nothing yet. */
   all(nowMs: number): readonly Pin[] {
-    return [...this.#taught.values(), ...this.#claimed.values()]
+    return [...this.#learned.values(), ...this.#claimed.values()]
       .filter((entry) => !hasEnded(entry, nowMs))
       .map(current);
   }
 
-  #entry = (key: string): Entry | undefined => this.#taught.get(key) ?? this.#claimed.get(key);
+  #entry = (key: string): PinEntry | undefined => this.#learned.get(key) ?? this.#claimed.get(key);
 
-  #kind = (pin: Pin): Map<string, Entry> => (pin.isTaught ? this.#taught : this.#claimed);
+  #kind = (pin: Pin): Map<string, PinEntry> => (pin.isLearned ? this.#learned : this.#claimed);
 
-  #put(pin: Pin): Entry {
+  #put(pin: Pin): PinEntry {
     const known = this.#entry(pin.key);
     if (known !== undefined) this.#drop(known);
     const entry = { pin, usedAt: pin.usedAt, toldAt: pin.usedAt };
@@ -122,25 +122,25 @@ export class PinTable {
     return entry;
   }
 
-  #drop(entry: Entry): void {
+  #drop(entry: PinEntry): void {
     this.#kind(entry.pin).delete(entry.pin.key);
     this.#news.delete(entry);
   }
 
-  #tell(entry: Entry): void {
+  #tell(entry: PinEntry): void {
     entry.toldAt = entry.usedAt;
     this.#news.add(entry);
   }
 }
 
-type Used = Pick<Entry, 'pin' | 'usedAt'>;
+type UsedPin = Pick<PinEntry, 'pin' | 'usedAt'>;
 
-const current = ({ pin, usedAt }: Used): Pin => (usedAt === pin.usedAt ? pin : { ...pin, usedAt });
+const current = ({ pin, usedAt }: UsedPin): Pin => (usedAt === pin.usedAt ? pin : { ...pin, usedAt });
 
-const hasEnded = ({ pin, usedAt }: Used, nowMs: number): boolean => nowMs - usedAt >= pin.idleMs;
+const hasEnded = ({ pin, usedAt }: UsedPin, nowMs: number): boolean => nowMs - usedAt >= pin.idleMs;
 
 /** A total order, so that all tables end equal in whichever order they are told. */
-function isNewer(pin: Pin, known: Used): boolean {
+function isNewer(pin: Pin, known: UsedPin): boolean {
   if (pin.setAt !== known.pin.setAt) return pin.setAt > known.pin.setAt;
   if (pin.upstream !== known.pin.upstream) return pin.upstream > known.pin.upstream;
   if (pin.address !== known.pin.address) return pin.address > known.pin.address;

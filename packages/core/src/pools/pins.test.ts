@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { Stickiness } from './pool.ts';
 import { type App, addressOf, Browser, hours, Site, seconds } from './site.test-suite.ts';
-import type { Candidate } from './visit.ts';
+import type { UpstreamCandidate } from './visit.ts';
 
 const names = ['n1', 'n2', 'n3'] as const;
 const letters = ['a', 'b', 'c'] as const;
@@ -10,7 +10,7 @@ const letters = ['a', 'b', 'c'] as const;
 const addresses = new Map(names.flatMap((name) => letters.map((letter) => [name + letter, addressOf(name + letter)])));
 
 /** Anything that may happen to an upstream. */
-type Change = Partial<Omit<Candidate, 'addresses'>> & { readonly at?: readonly (typeof letters)[number][] };
+type Change = Partial<Omit<UpstreamCandidate, 'addresses'>> & { readonly at?: readonly (typeof letters)[number][] };
 
 const change: fc.Arbitrary<Change> = fc.oneof(
   fc.record({ health: fc.constantFrom('up', 'down') }),
@@ -64,7 +64,7 @@ describe.each(ways)('pins by %s', (_, stickiness, app) => {
           const browser = users[one.user];
           if (browser === undefined) continue;
           const sent = site.send(browser, '/', one);
-          sent.answer();
+          sent.respond();
           const home = homes.get(one.user);
           const old = home && site.upstream(home.name);
           const isWelcome =
@@ -87,7 +87,7 @@ describe.each(ways)('pins by %s', (_, stickiness, app) => {
           expect(to.mode).not.toBe('off');
           expect(to.addresses).toContain(sent.at);
           if (isWelcome) expect(sent.to).toBe(home?.name);
-          else if (sent.choice.kind === 'upstream' && ['load', 'company', 'moved'].includes(sent.choice.by))
+          else if (sent.choice.kind === 'upstream' && ['load', 'group', 'moved'].includes(sent.choice.by))
             expect(to.mode).toBe('serve');
           // A route names no address: one that is added to a single one gets a part of its users.
           const isAtHome = isWelcome && old.addresses.some((address) => address === home?.at);

@@ -1,55 +1,64 @@
 import { assert } from '../unreachable.ts';
-import { addressByHash, type Tried, untried } from './choose-address.ts';
+import { addressByHash, type TriedAddresses, untried } from './choose-address.ts';
 import { chooseByHash } from './choose-by-hash.ts';
 import { openOf } from './choose-by-load.ts';
-import { type Clue, clueKey, movedIdleMs } from './clues.ts';
-import { type DetectedId, isSessionName, taughtLikelyIds } from './detected-ids.ts';
-import { connectionClue, connectionOf, openedConnection } from './engine-io.ts';
-import { type Chosen, followClue } from './follow-clue.ts';
-import { nobody, type PinTable } from './pin-table.ts';
-import { type Placed, placeNewcomer, type SignedIn } from './place-newcomer.ts';
+import { type AffinityKey, affinityDigest, movedIdleMs } from './clues.ts';
+import { type DetectedId, isSessionName, likelyIdsFromResponse } from './detected-ids.ts';
+import { connectionAffinityKey, connectionOf, openedConnection } from './engine-io.ts';
+import { type ChosenEndpoint, resolveAffinityKey } from './follow-clue.ts';
+import { noUpstream, type PinTable } from './pin-table.ts';
+import { chooseForNewClient, type NewClientChoice, type SignedIn } from './place-newcomer.ts';
 import type { PoolPins } from './pool-pins.ts';
 import { routeOf } from './shown.ts';
-import { cookiesSet, taughtIds } from './taught.ts';
-import type { Break, Candidate, Choice, Moment, Spot, Visit, VisitAnswer } from './visit.ts';
+import { cookiesSet, sessionIdsFromResponse } from './taught.ts';
+import type {
+  AffinityMiss,
+  AffinityRequest,
+  AffinityResponse,
+  ChoiceInputs,
+  EndpointRef,
+  UpstreamCandidate,
+  UpstreamChoice,
+} from './visit.ts';
 
 /**
  * Whoever sends a request, and where he belongs. One for each request, however often that has to be sent: `choose` before every
  * attempt, `answered` when an upstream's final answer has come.
  */
-export class Visitor {
+export class AffinityResolver {
   readonly #pool: PoolPins;
-  readonly #visit: Visit;
-  readonly #clues: readonly Clue[];
+  readonly #visit: AffinityRequest;
+  readonly #affinityKeys: readonly AffinityKey[];
   /** Of the link that he has followed; null: he is where he belongs. */
-  readonly #link: Clue | null;
+  readonly #link: AffinityKey | null;
   /** He shows nothing that tells him from others, and may have sent more requests at once. */
-  readonly #company: string | null;
+  readonly #clientGroup: string | null;
   /** He shows that he belongs to another upstream than the one he is sent to. */
   #isStray = false;
   /** He was sent elsewhere for a while only. */
   #isGuest = false;
   /** What he shows, and does not lead to where he was sent last. */
-  #lost: readonly Clue[] = [];
+  #lost: readonly AffinityKey[] = [];
   /** Where he belongs as far as is known now: what answers give him leads there. `isSole`: that upstream has no other address. */
-  #home: (Spot & { readonly isSole: boolean }) | null = null;
+  #home: (EndpointRef & { readonly isSole: boolean }) | null = null;
   /** Where a link has taken him; null: he was sent home. */
-  #away: Chosen | null = null;
+  #away: ChosenEndpoint | null = null;
   /** The session id in the last answer, if one was detected. */
   given: DetectedId | null = null;
 
-  constructor(pool: PoolPins, visit: Visit, nowMs: number) {
+  constructor(pool: PoolPins, visit: AffinityRequest, nowMs: number) {
     this.#pool = pool;
     this.#visit = visit;
     // Loops, here and in `answered`: V8 does not optimize flatMap, and every request passes here.
-    const own: Clue[] = [];
+    const own: AffinityKey[] = [];
     for (const find of pool.finders) for (const found of find(visit, nowMs)) own.push(found);
     const connection = connectionOf(visit.target);
-    const clue = connection === null ? null : connectionClue(pool.rankKey, pool.plan.name, connection);
-    this.#clues = clue === null || pool.table.find(clue.key, nowMs) === null ? own : [clue, ...own];
+    const affinityKey = connection === null ? null : connectionAffinityKey(pool.rankKey, pool.plan.name, connection);
+    this.#affinityKeys =
+      affinityKey === null || pool.table.find(affinityKey.key, nowMs) === null ? own : [affinityKey, ...own];
     this.#link = pool.link.find(visit, nowMs)[0] ?? null;
-    const isUnknown = pool.finders.length > 0 && this.#clues.length === 0;
-    this.#company = isUnknown ? pool.company.nameOf(visit) : null;
+    const isUnknown = pool.finders.length > 0 && this.#affinityKeys.length === 0;
+    this.#clientGroup = isUnknown ? pool.clientGroup.nameOf(visit) : null;
   }
 
   /**
@@ -57,11 +66,13 @@ export class Visitor {
    * would be counted twice.
    */
   get user(): number | null {
-    const [first] = this.#clues;
-    const known = this.#clues.find(({ by }) => by !== 'connection') ?? first;
-    const clue = this.#away === null ? known : this.#link;
+    const [first] = this.#affinityKeys;
+    const known = this.#affinityKeys.find(({ by }) => by !== 'connection') ?? first;
+    const affinityKey = this.#away === null ? known : this.#link;
     const isStray = this.#away === null ? this.#isStray : this.#away.by === 'moved';
-    return clue === undefined || clue === null || isStray ? null : Number.parseInt(clue.key.slice(0, 8), 16);
+    return affinityKey === undefined || affinityKey === null || isStray
+      ? null
+      : Number.parseInt(affinityKey.key.slice(0, 8), 16);
   }
 
   /**
@@ -69,7 +80,12 @@ export class Visitor {
    * broke before anything came back is not among them yet: it may have closed that for being idle, and deserves a fresh one. `signedIn`:
    * addresses where the client has signed in its connection; null: none.
    */
-  choose(candidates: readonly Candidate[], tried: Tried, moment: Moment, signedIn: SignedIn | null = null): Choice {
+  choose(
+    candidates: readonly UpstreamCandidate[],
+    tried: TriedAddresses,
+    moment: ChoiceInputs,
+    signedIn: SignedIn | null = null,
+  ): UpstreamChoice {
     const home = this.#chooseHome(candidates, tried, moment, signedIn);
     this.#away = null;
     if (this.#link === null) return home;
@@ -85,8 +101,13 @@ export class Visitor {
     this.#isGuest = true;
   }
 
-  #chooseHome(candidates: readonly Candidate[], tried: Tried, moment: Moment, signedIn: SignedIn | null): Choice {
-    const { plan, company, versions } = this.#pool;
+  #chooseHome(
+    candidates: readonly UpstreamCandidate[],
+    tried: TriedAddresses,
+    moment: ChoiceInputs,
+    signedIn: SignedIn | null,
+  ): UpstreamChoice {
+    const { plan, clientGroup, versions } = this.#pool;
     const visit = this.#visit;
     const { known, unknown, lost, broken } = this.#look(candidates, tried, moment.nowMs);
     this.#isStray = broken !== null;
@@ -96,7 +117,13 @@ export class Visitor {
         ? { name: known.name, address: known.address, by: known.by, version: versions.of(known.name) }
         : first !== undefined && broken !== null
           ? this.#move(first, broken.from, candidates, tried)
-          : placeNewcomer(this.#pool, { visit, company: this.#company, signedIn }, candidates, tried, moment);
+          : chooseForNewClient(
+              this.#pool,
+              { visit, clientGroup: this.#clientGroup, signedIn },
+              candidates,
+              tried,
+              moment,
+            );
     this.#home = null;
     if (placed === null) return { kind: 'none', broken };
     const { name, address, by, version } = placed;
@@ -104,10 +131,10 @@ export class Visitor {
     const isBack = broken !== null && broken.why !== 'gone' && broken.why !== 'restarted';
     this.#isGuest = by === 'connection' || (plan.failback && isBack);
     this.#lost = lost;
-    const spot = { name, address: address.tag };
+    const endpoint = { name, address: address.tag };
     // At once: he may have sent more requests.
-    this.#pin(unknown, spot, moment.nowMs);
-    if (this.#company !== null && by === 'load') company.lead(this.#company, spot, moment.nowMs);
+    this.#pin(unknown, endpoint, moment.nowMs);
+    if (this.#clientGroup !== null && by === 'load') clientGroup.lead(this.#clientGroup, endpoint, moment.nowMs);
     const isSole = candidates.find((candidate) => candidate.name === name)?.addresses.length === 1;
     this.#home = { name, address: address.tag, isSole };
     return { kind: 'upstream', name, address, by, broken, strayedFrom: versions.of(name) === version ? null : version };
@@ -118,13 +145,13 @@ export class Visitor {
    * he belongs to is the same all the time.
    */
   #travel(
-    link: Clue,
-    home: Choice,
-    candidates: readonly Candidate[],
-    tried: Tried,
+    link: AffinityKey,
+    home: UpstreamChoice,
+    candidates: readonly UpstreamCandidate[],
+    tried: TriedAddresses,
     nowMs: number,
-  ): { readonly to: Chosen | null; readonly broken: Break | null } {
-    const lead = followClue(link, candidates, tried, this.#pool, nowMs);
+  ): { readonly to: ChosenEndpoint | null; readonly broken: AffinityMiss | null } {
+    const lead = resolveAffinityKey(link, candidates, tried, this.#pool, nowMs);
     if (lead.kind === 'unknown') return { to: null, broken: null };
     if (lead.kind === 'home' || lead.to !== null) return { to: lead.to, broken: null };
     const { versions } = this.#pool;
@@ -139,20 +166,20 @@ export class Visitor {
    * The Set-Cookie lines to add to the answer from where he was sent last, which is on its way to him. What it gives out is
    * remembered. `isBare`: without a cookie of ours that names the upstream.
    */
-  answered(answer: VisitAnswer, moment: Moment, isBare = false): readonly string[] {
-    const { company, inserted, link } = this.#pool;
+  answered(response: AffinityResponse, moment: ChoiceInputs, isBare = false): readonly string[] {
+    const { clientGroup, inserted, link } = this.#pool;
     const [home, away] = [this.#home, this.#away];
     assert(home !== null || away !== null, 'an answer comes to a request that was sent somewhere');
-    if (this.#company !== null) company.end(this.#company, this.#visit, moment.nowMs);
+    if (this.#clientGroup !== null) clientGroup.end(this.#clientGroup, this.#visit, moment.nowMs);
     const visit = away && { name: away.name, address: away.address.tag };
     const ofLink = visit === null ? this.#link && link.end(this.#visit) : link.renew(this.#visit, visit, moment);
-    const linkLines = ofLink === null || isForAll(answer) ? [] : [ofLink];
+    const linkLines = ofLink === null || isForAll(response) ? [] : [ofLink];
     if (home === null) return linkLines;
-    this.#learn(answer, home, moment.nowMs);
+    this.#learn(response, home, moment.nowMs);
     // Nobody has answered him there: he still belongs where he was.
     if (this.#isGuest || (away !== null && this.#isStray)) return linkLines;
     this.#pin(this.#lost, home, moment.nowMs);
-    if (isForAll(answer)) return [];
+    if (isForAll(response)) return [];
     if (isBare || this.#isDetected) return linkLines;
     const lines: string[] = [];
     for (const cookie of inserted) {
@@ -164,7 +191,7 @@ export class Visitor {
 
   /** A detected id names the user's upstream, and the request has no cookie of ours, which would decide instead. */
   get #isDetected(): boolean {
-    const isShown = (by: Clue['by']): boolean => this.#clues.some((clue) => clue.by === by);
+    const isShown = (by: AffinityKey['by']): boolean => this.#affinityKeys.some((affinityKey) => affinityKey.by === by);
     // The user's next request may reach another balancer before that has been told of a new id.
     const isFreshKnown = this.given !== null && this.#pool.balancers === 1 && isSessionName(this.given.name);
     const isKnown = this.given === null ? isShown('detect') : isFreshKnown;
@@ -174,31 +201,35 @@ export class Visitor {
   /** The beginning of the answer's body, when it may open a connection by long polling. */
   opened(body: string, nowMs: number): void {
     const id = openedConnection(body);
-    const spot = this.#away === null ? this.#home : { name: this.#away.name, address: this.#away.address.tag };
-    if (id === null || spot === null) return;
+    const endpoint = this.#away === null ? this.#home : { name: this.#away.name, address: this.#away.address.tag };
+    if (id === null || endpoint === null) return;
     const { plan, rankKey } = this.#pool;
-    this.#pin([connectionClue(rankKey, plan.name, id)], spot, nowMs);
+    this.#pin([connectionAffinityKey(rankKey, plan.name, id)], endpoint, nowMs);
   }
 
   /** Has these clues lead there from now on. */
-  #pin(clues: readonly Clue[], { name, address }: Spot, nowMs: number): void {
+  #pin(affinityKeys: readonly AffinityKey[], { name, address }: EndpointRef, nowMs: number): void {
     const { plan, table } = this.#pool;
-    for (const { key, idleMs } of clues) {
-      table.pin({ pool: plan.name, key, upstream: name, address, isTaught: false, idleMs }, nowMs);
+    for (const { key, idleMs } of affinityKeys) {
+      table.pin({ pool: plan.name, key, upstream: name, address, isLearned: false, idleMs }, nowMs);
     }
   }
 
   /** Remembers ids that do not lead there by themselves. */
-  #learn(answer: VisitAnswer, { name, address, isSole }: Spot & { readonly isSole: boolean }, nowMs: number): void {
+  #learn(
+    response: AffinityResponse,
+    { name, address, isSole }: EndpointRef & { readonly isSole: boolean },
+    nowMs: number,
+  ): void {
     const { plan, table, rankKey } = this.#pool;
-    const pin = { pool: plan.name, upstream: name, address, isTaught: true };
+    const pin = { pool: plan.name, upstream: name, address, isLearned: true };
     this.given = null;
     for (const method of plan.stickiness) {
-      if (method.kind === 'detect') this.#detect(answer, pin, method.idleMs, nowMs);
+      if (method.kind === 'detect') this.#detect(response, pin, method.idleMs, nowMs);
       if (method.kind !== 'learn' && method.kind !== 'route') continue;
       const idleMs = method.kind === 'learn' ? method.idleMs : movedIdleMs;
-      for (const id of taughtIds(method, answer, nowMs)) {
-        const key = clueKey(rankKey, plan.name, method.kind, id);
+      for (const id of sessionIdsFromResponse(method, response, nowMs)) {
+        const key = affinityDigest(rankKey, plan.name, method.kind, id);
         const isPlain = method.kind === 'route' && isSole && routeOf(id, method.separator) === name;
         // It may be an id that somebody had before, and was moved with.
         if (!isPlain || table.find(key, nowMs) !== null) table.pin({ ...pin, key, idleMs }, nowMs);
@@ -207,35 +238,35 @@ export class Visitor {
   }
 
   #detect(
-    answer: VisitAnswer,
+    response: AffinityResponse,
     pin: Omit<Parameters<PinTable['pin']>[0], 'key' | 'idleMs'>,
     idleMs: number,
     nowMs: number,
   ): void {
     const { plan, table, rankKey } = this.#pool;
-    for (const found of taughtLikelyIds(answer, cookiesSet(answer, nowMs))) {
-      const key = clueKey(rankKey, plan.name, 'detect', found.id);
+    for (const found of likelyIdsFromResponse(response, cookiesSet(response, nowMs))) {
+      const key = affinityDigest(rankKey, plan.name, 'detect', found.id);
       const known = table.find(key, nowMs);
       // A session's id is given out once, and then only to the user who shows it.
-      const isCommon = known !== null && !this.#clues.some((clue) => clue.key === key);
-      table.pin({ ...pin, key, idleMs, ...(isCommon && { upstream: nobody }) }, nowMs);
+      const isCommon = known !== null && !this.#affinityKeys.some((affinityKey) => affinityKey.key === key);
+      table.pin({ ...pin, key, idleMs, ...(isCommon && { upstream: noUpstream }) }, nowMs);
       if (!isCommon) this.given = found;
     }
   }
 
   /** Follows the clues until one leads somewhere. */
-  #look(candidates: readonly Candidate[], tried: Tried, nowMs: number): Findings {
-    const lost: Clue[] = [];
-    const unknown: Clue[] = [];
-    let broken: Break | null = null;
-    for (const clue of this.#clues) {
-      const lead = followClue(clue, candidates, tried, this.#pool, nowMs);
+  #look(candidates: readonly UpstreamCandidate[], tried: TriedAddresses, nowMs: number): ResolvedKeys {
+    const lost: AffinityKey[] = [];
+    const unknown: AffinityKey[] = [];
+    let broken: AffinityMiss | null = null;
+    for (const affinityKey of this.#affinityKeys) {
+      const lead = resolveAffinityKey(affinityKey, candidates, tried, this.#pool, nowMs);
       if (lead.kind === 'home') return { known: lead.to, unknown, lost, broken };
       if (lead.kind === 'unknown') {
-        unknown.push(clue);
+        unknown.push(affinityKey);
         continue;
       }
-      lost.push(clue);
+      lost.push(affinityKey);
       broken ??= lead.broken;
       // Whatever else has the same name: it may share the sessions, and others do not.
       if (lead.to !== null) return { known: lead.to, unknown, lost, broken };
@@ -243,30 +274,35 @@ export class Visitor {
     return { known: null, unknown, lost, broken };
   }
 
-  /** To another upstream than the one that `clue` leads to, of the same version while one of it can take him. */
-  #move(clue: Clue, from: string, candidates: readonly Candidate[], tried: Tried): Placed | null {
+  /** To another upstream than the one that `affinityKey` leads to, of the same version while one of it can take him. */
+  #move(
+    affinityKey: AffinityKey,
+    from: string,
+    candidates: readonly UpstreamCandidate[],
+    tried: TriedAddresses,
+  ): NewClientChoice | null {
     const { versions, rankKey } = this.#pool;
     const version = versions.of(from);
-    const candidate = chooseByHash(versions.takers(version, openOf(candidates, tried)), clue.key, rankKey);
-    const address = candidate && addressByHash(untried(candidate, tried), clue.key, rankKey);
+    const candidate = chooseByHash(versions.takers(version, openOf(candidates, tried)), affinityKey.key, rankKey);
+    const address = candidate && addressByHash(untried(candidate, tried), affinityKey.key, rankKey);
     return candidate && address && { name: candidate.name, address, by: 'moved', version };
   }
 }
 
-interface Findings {
-  readonly known: Chosen | null;
+interface ResolvedKeys {
+  readonly known: ChosenEndpoint | null;
   /** They name nobody yet. */
-  readonly unknown: readonly Clue[];
+  readonly unknown: readonly AffinityKey[];
   /** They name an upstream that does not take him, or an address that is gone. */
-  readonly lost: readonly Clue[];
-  readonly broken: Break | null;
+  readonly lost: readonly AffinityKey[];
+  readonly broken: AffinityMiss | null;
 }
 
 /**
  * A cache may give this answer to everybody, and would give our cookie with it: it says so, or says for how long without keeping it to one
  * user. One that sets cookies of its own is no such answer.
  */
-function isForAll({ header, setCookies }: VisitAnswer): boolean {
+function isForAll({ header, setCookies }: AffinityResponse): boolean {
   const control = header('cache-control') ?? '';
   if (setCookies.length > 0 || control === '') return false;
   if (/\b(?:public|s-maxage)\b/i.test(control)) return true;

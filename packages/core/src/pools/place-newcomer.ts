@@ -1,23 +1,23 @@
 import { digest } from '../digest.ts';
-import { addressByHash, leastBusy, type Tried, untried } from './choose-address.ts';
+import { addressByHash, leastBusy, type TriedAddresses, untried } from './choose-address.ts';
 import { chooseByHash } from './choose-by-hash.ts';
 import { chooseByLoad, isOffered, openOf, weightNow } from './choose-by-load.ts';
 import { drawOf } from './clues.ts';
 import { isBrowser } from './company.ts';
-import type { Chosen } from './follow-clue.ts';
+import type { ChosenEndpoint } from './follow-clue.ts';
 import type { PoolPins } from './pool-pins.ts';
-import type { Candidate, CandidateAddress, Moment, Visit } from './visit.ts';
+import type { AffinityRequest, CandidateAddress, ChoiceInputs, UpstreamCandidate } from './visit.ts';
 
-export interface Placed extends Chosen {
+export interface NewClientChoice extends ChosenEndpoint {
   /** The version that he was to see. */
   readonly version: string;
 }
 
 /** Where a request of somebody who belongs nowhere yet stands. */
-export interface Newcomer {
-  readonly visit: Visit;
+export interface NewClient {
+  readonly visit: AffinityRequest;
   /** What he has in common with whoever sends the same; null: each request is a client of its own. */
-  readonly company: string | null;
+  readonly clientGroup: string | null;
   /** Addresses where the client has signed in its connection: anywhere else the user would be signed out. Null: none. */
   readonly signedIn: SignedIn | null;
 }
@@ -30,25 +30,25 @@ export type SignedIn = Pick<ReadonlySet<CandidateAddress>, 'has'>;
  * Requests that a new browser sends at once may come to several balancers, which cannot ask each other in time: so that they go
  * to one upstream all the same, each reckons it from what they have in common.
  */
-export function placeNewcomer(
+export function chooseForNewClient(
   pool: PoolPins,
-  { visit, company, signedIn }: Newcomer,
-  candidates: readonly Candidate[],
-  tried: Tried,
-  { nowMs, draws }: Moment,
-): Placed | null {
+  { visit, clientGroup, signedIn }: NewClient,
+  candidates: readonly UpstreamCandidate[],
+  tried: TriedAddresses,
+  { nowMs, draws }: ChoiceInputs,
+): NewClientChoice | null {
   const { rankKey, versions } = pool;
   const open = openOf(candidates, tried);
   for (const candidate of signedIn === null ? [] : open) {
     const address = untried(candidate, tried).find((one) => signedIn?.has(one));
     if (address) return { name: candidate.name, address, by: 'load', version: versions.of(candidate.name) };
   }
-  const isReckoned = company !== null && pool.balancers > 1 && isBrowser(visit);
-  const key = isReckoned ? pool.company.keyOf(company, nowMs) : null;
+  const isReckoned = clientGroup !== null && pool.balancers > 1 && isBrowser(visit);
+  const key = isReckoned ? pool.clientGroup.keyOf(clientGroup, nowMs) : null;
   const draw = key === null ? draws[2] : drawOf(digest(rankKey, `${key} version`));
   const { version, isNamed } = versions.choose(visit, candidates.filter(isOffered), draw);
   const takers = versions.takers(version, open);
-  const joined = company === null ? null : join(pool, company, isNamed ? takers : open, tried, nowMs);
+  const joined = clientGroup === null ? null : join(pool, clientGroup, isNamed ? takers : open, tried, nowMs);
   if (joined !== null) return { ...joined, version: versions.of(joined.name) };
   if (key === null) {
     const candidate = chooseByLoad(takers, [draws[0], draws[1]]);
@@ -63,14 +63,14 @@ export function placeNewcomer(
 
 /** Where others of his company are. */
 function join(
-  { company }: PoolPins,
+  { clientGroup }: PoolPins,
   name: string,
-  open: readonly Candidate[],
-  tried: Tried,
+  open: readonly UpstreamCandidate[],
+  tried: TriedAddresses,
   nowMs: number,
-): Chosen | null {
-  const spot = company.join(name, nowMs);
-  const candidate = open.find((one) => one.name === spot?.name);
-  const address = candidate && untried(candidate, tried).find(({ tag }) => tag === spot?.address);
-  return candidate && address ? { name: candidate.name, address, by: 'company' } : null;
+): ChosenEndpoint | null {
+  const endpoint = clientGroup.join(name, nowMs);
+  const candidate = open.find((one) => one.name === endpoint?.name);
+  const address = candidate && untried(candidate, tried).find(({ tag }) => tag === endpoint?.address);
+  return candidate && address ? { name: candidate.name, address, by: 'group' } : null;
 }

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
-import { sharePlaces } from './places.ts';
+import { splitRequestLimit } from './places.ts';
 
 test('places: shared among balancers: together as many as there are', () => {
-  expect(sharePlaces(10, 1)).toEqual([10]);
-  expect(sharePlaces(10, 3)).toEqual([4, 3, 3]);
+  expect(splitRequestLimit(10, 1)).toEqual([10]);
+  expect(splitRequestLimit(10, 3)).toEqual([4, 3, 3]);
 });
 
 test('places: fewer than balancers: one for each', () => {
-  expect(sharePlaces(1, 3)).toEqual([1, 1, 1]);
+  expect(splitRequestLimit(1, 3)).toEqual([1, 1, 1]);
 });

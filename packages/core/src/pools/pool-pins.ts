@@ -1,16 +1,16 @@
 import type { SipKey } from '../siphash.ts';
-import { clueKey, createFinder, type FindClues } from './clues.ts';
-import { Company } from './company.ts';
+import { type AffinityKeyExtractor, affinityDigest, createKeyExtractor } from './clues.ts';
+import { NewClientGroups } from './company.ts';
 import { idsInHeaders, isState } from './detected-ids.ts';
-import { connectionClue, connectionOf } from './engine-io.ts';
+import { connectionAffinityKey, connectionOf } from './engine-io.ts';
 import { InsertedCookie } from './inserted-cookie.ts';
 import type { PinTable } from './pin-table.ts';
 import type { PoolPlan, UpstreamPlan } from './pool.ts';
 import { PoolVersions } from './pool-versions.ts';
-import type { Visit } from './visit.ts';
+import type { AffinityRequest } from './visit.ts';
 
 /** What all balancers of a cluster have in common. */
-export interface PinCommon {
+export interface AffinitySettings {
   readonly rankKey: SipKey;
   /** The first signs cookies, all verify. */
   readonly macKeys: readonly SipKey[];
@@ -19,13 +19,13 @@ export interface PinCommon {
 }
 
 /** One pool's stickiness at work: what all its visitors have in common. */
-export interface PoolPins extends PinCommon {
+export interface PoolPins extends AffinitySettings {
   readonly plan: PoolPlan;
   readonly versions: PoolVersions;
   readonly table: PinTable;
-  readonly company: Company;
+  readonly clientGroup: NewClientGroups;
   readonly inserted: readonly InsertedCookie[];
-  readonly finders: readonly FindClues[];
+  readonly finders: readonly AffinityKeyExtractor[];
   /** Names the upstream that a link has taken somebody to, whatever else he shows. Every pool has one. */
   readonly link: InsertedCookie;
 }
@@ -45,14 +45,15 @@ export interface FreshKey {
  * The keys of what a request shows and an answer that has just gone out by another balancer may have told its client: a connection by long
  * polling, and ids in headers. Cookies of ours need no news.
  */
-export function freshKeys({ plan, rankKey, balancers }: PoolPins, visit: Visit): readonly FreshKey[] {
+export function freshKeys({ plan, rankKey, balancers }: PoolPins, visit: AffinityRequest): readonly FreshKey[] {
   if (balancers === 1) return [];
   const connection = connectionOf(visit.target);
-  if (connection !== null) return [{ key: connectionClue(rankKey, plan.name, connection).key, ms: connectionNewsMs }];
+  if (connection !== null)
+    return [{ key: connectionAffinityKey(rankKey, plan.name, connection).key, ms: connectionNewsMs }];
   if (!plan.stickiness.some(({ kind }) => kind === 'detect')) return [];
   return idsInHeaders(visit)
     .filter(({ id }) => !isState(id))
-    .map(({ id }) => ({ key: clueKey(rankKey, plan.name, 'detect', id), ms: newsMs }));
+    .map(({ id }) => ({ key: affinityDigest(rankKey, plan.name, 'detect', id), ms: newsMs }));
 }
 
 /** Until the browser ends: whoever has followed a link goes back by another one. */
@@ -61,7 +62,7 @@ const linkMethod = { kind: 'insert', cookie: 'limpet-link', lifeMs: null, isSlid
 /** `table`: one for all pools of a balancer. It outlives a change of the pools. `former`: upstreams that the pool had before. */
 export function createPoolPins(
   plan: PoolPlan,
-  common: PinCommon,
+  common: AffinitySettings,
   table: PinTable,
   former: readonly UpstreamPlan[] = [],
 ): PoolPins {
@@ -70,11 +71,11 @@ export function createPoolPins(
   const named = { name: plan.name, upstreams: [...former, ...plan.upstreams] };
   const inserted: InsertedCookie[] = [];
   const finders = plan.stickiness.map((method) => {
-    if (method.kind !== 'insert') return createFinder(method, plan, versions, rankKey, table);
+    if (method.kind !== 'insert') return createKeyExtractor(method, plan, versions, rankKey, table);
     const cookie = new InsertedCookie(method, named, rankKey, macKeys);
     inserted.push(cookie);
     return cookie.find;
   });
   const link = new InsertedCookie(linkMethod, named, rankKey, macKeys, 'link');
-  return { ...common, plan, versions, table, company: new Company(rankKey), inserted, finders, link };
+  return { ...common, plan, versions, table, clientGroup: new NewClientGroups(rankKey), inserted, finders, link };
 }

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { decidePoolNext, type PoolAttempted } from './pool-retry.ts';
+import { decidePoolRetry, type PoolRetryInput } from './pool-retry.ts';
 
-const attempted = (fields: Partial<PoolAttempted>): PoolAttempted => ({
+const attempted = (fields: Partial<PoolRetryInput>): PoolRetryInput => ({
   method: 'GET',
   replayable: true,
   end: { kind: 'unsent' },
@@ -14,41 +14,41 @@ const attempted = (fields: Partial<PoolAttempted>): PoolAttempted => ({
 const broken = { kind: 'broken', back: 'nothing', out: false } as const;
 
 test('retry in a pool: no connection: any method goes to another upstream, then behind pauses, then 503', () => {
-  const post = (unsent: number) => decidePoolNext(attempted({ method: 'POST', unsent }));
+  const post = (unsent: number) => decidePoolRetry(attempted({ method: 'POST', unsent }));
   expect(post(1)).toEqual({ kind: 'again', prior: null, pause: false });
   expect(post(2)).toEqual({ kind: 'again', prior: null, pause: true });
   expect(post(7)).toEqual({ kind: 'again', prior: null, pause: true });
-  expect(post(8)).toEqual({ kind: 'answer', outcome: 'not-executed', status: 503 });
+  expect(post(8)).toEqual({ kind: 'respond', outcome: 'not-executed', status: 503 });
 });
 
 test('retry in a pool: a connection breaks under a request: a GET is sent once more, a POST never', () => {
-  expect(decidePoolNext(attempted({ end: broken, runs: 1 }))).toEqual({
+  expect(decidePoolRetry(attempted({ end: broken, runs: 1 }))).toEqual({
     kind: 'again',
     prior: 'nothing',
     pause: false,
   });
-  const second = decidePoolNext(attempted({ end: broken, runs: 2, prior: 'nothing' }));
-  expect(second).toEqual({ kind: 'answer', outcome: 'unknown', status: 502 });
-  const post = decidePoolNext(attempted({ method: 'POST', end: broken, runs: 1 }));
-  expect(post).toEqual({ kind: 'answer', outcome: 'unknown', status: 502 });
+  const second = decidePoolRetry(attempted({ end: broken, runs: 2, prior: 'nothing' }));
+  expect(second).toEqual({ kind: 'respond', outcome: 'unknown', status: 502 });
+  const post = decidePoolRetry(attempted({ method: 'POST', end: broken, runs: 1 }));
+  expect(post).toEqual({ kind: 'respond', outcome: 'unknown', status: 502 });
 });
 
 test('retry in a pool: a head came back before it broke: the client learns that it was carried out', () => {
   const end = { ...broken, back: 'head' } as const;
-  const post = decidePoolNext(attempted({ method: 'POST', end, runs: 1 }));
-  expect(post).toEqual({ kind: 'answer', outcome: 'executed', status: 502 });
+  const post = decidePoolRetry(attempted({ method: 'POST', end, runs: 1 }));
+  expect(post).toEqual({ kind: 'respond', outcome: 'executed', status: 502 });
 });
 
 test('retry in a pool: a PUT broke off, and nobody else can be reached: never said to be unexecuted', () => {
-  const put = decidePoolNext(attempted({ method: 'PUT', runs: 1, unsent: 8, prior: 'nothing' }));
-  expect(put).toEqual({ kind: 'answer', outcome: 'unknown', status: 502 });
+  const put = decidePoolRetry(attempted({ method: 'PUT', runs: 1, unsent: 8, prior: 'nothing' }));
+  expect(put).toEqual({ kind: 'respond', outcome: 'unknown', status: 502 });
 });
 
 test('retry in a pool: part of the answer is out: cut; the body is gone: not again; late: 504', () => {
-  expect(decidePoolNext(attempted({ end: { ...broken, out: true }, runs: 1 }))).toEqual({ kind: 'cut' });
-  expect(decidePoolNext(attempted({ end: broken, runs: 1, replayable: false }))).toMatchObject({ kind: 'answer' });
-  const late = decidePoolNext(attempted({ end: { kind: 'late' }, runs: 1 }));
-  expect(late).toEqual({ kind: 'answer', outcome: 'unknown', status: 504 });
-  const odd = decidePoolNext(attempted({ end: { kind: 'malformed' }, runs: 1 }));
-  expect(odd).toEqual({ kind: 'answer', outcome: 'unknown', status: 502 });
+  expect(decidePoolRetry(attempted({ end: { ...broken, out: true }, runs: 1 }))).toEqual({ kind: 'cut' });
+  expect(decidePoolRetry(attempted({ end: broken, runs: 1, replayable: false }))).toMatchObject({ kind: 'respond' });
+  const late = decidePoolRetry(attempted({ end: { kind: 'late' }, runs: 1 }));
+  expect(late).toEqual({ kind: 'respond', outcome: 'unknown', status: 504 });
+  const odd = decidePoolRetry(attempted({ end: { kind: 'malformed' }, runs: 1 }));
+  expect(odd).toEqual({ kind: 'respond', outcome: 'unknown', status: 502 });
 });

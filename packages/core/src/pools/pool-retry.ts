@@ -1,5 +1,5 @@
 import type { Outcome } from '../headers.ts';
-import { decideOutcome, isHarmless, isIdempotent, type Prior } from '../retry.ts';
+import { decideOutcome, isHarmless, isIdempotent, type PriorResponse } from '../retry.ts';
 import { unreachable } from '../unreachable.ts';
 
 /**
@@ -21,7 +21,7 @@ export type PoolAttemptEnd =
   /** What came back is no HTTP, or can be read in two ways. */
   | { readonly kind: 'malformed' };
 
-export interface PoolAttempted {
+export interface PoolRetryInput {
   readonly method: string;
   /** The whole body is at hand. */
   readonly replayable: boolean;
@@ -33,36 +33,36 @@ export interface PoolAttempted {
   /** Addresses in the pool that it could be sent to. */
   readonly addresses: number;
   /** What earlier attempts have brought back; null when certainly nothing has run before this one. */
-  readonly prior: Prior | null;
+  readonly prior: PriorResponse | null;
 }
 
-export type PoolNext =
+export type PoolRetryDecision =
   /** Part of an answer is out: end it so that the client sees that it is incomplete. */
   | { readonly kind: 'cut' }
   /** `pause`: every address has been tried, and only time can help. */
-  | { readonly kind: 'again'; readonly prior: Prior | null; readonly pause: boolean }
-  | { readonly kind: 'answer'; readonly outcome: Outcome; readonly status: 502 | 503 | 504 };
+  | { readonly kind: 'again'; readonly prior: PriorResponse | null; readonly pause: boolean }
+  | { readonly kind: 'respond'; readonly outcome: Outcome; readonly status: 502 | 503 | 504 };
 
-export function decidePoolNext(attempted: PoolAttempted): PoolNext {
+export function decidePoolRetry(attempted: PoolRetryInput): PoolRetryDecision {
   const { end, method, replayable, prior, runs, unsent, addresses } = attempted;
   switch (end.kind) {
     case 'unsent': {
       const isHopeless = !replayable || unsent >= poolUnsentMax;
       // An earlier attempt may still run somewhere: nobody has seen it end.
       if (isHopeless)
-        return { kind: 'answer', ...decideOutcome(prior, isHarmless({ method, mayRun: prior !== null })) };
+        return { kind: 'respond', ...decideOutcome(prior, isHarmless({ method, mayRun: prior !== null })) };
       return { kind: 'again', prior, pause: unsent >= addresses };
     }
     case 'broken': {
       if (end.out) return { kind: 'cut' };
-      const seen: Prior = end.back === 'nothing' && prior !== 'head' ? 'nothing' : 'head';
+      const seen: PriorResponse = end.back === 'nothing' && prior !== 'head' ? 'nothing' : 'head';
       if (replayable && isIdempotent(method) && runs < poolRunsMax) return { kind: 'again', prior: seen, pause: false };
-      return { kind: 'answer', ...decideOutcome(seen, false) };
+      return { kind: 'respond', ...decideOutcome(seen, false) };
     }
     case 'late':
-      return { kind: 'answer', outcome: 'unknown', status: 504 };
+      return { kind: 'respond', outcome: 'unknown', status: 504 };
     case 'malformed':
-      return { kind: 'answer', ...decideOutcome(prior ?? 'nothing', false) };
+      return { kind: 'respond', ...decideOutcome(prior ?? 'nothing', false) };
     default:
       return unreachable(end);
   }

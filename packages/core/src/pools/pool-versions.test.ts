@@ -133,7 +133,7 @@ test('versions of a pool: a new user names one, by header or cookie: he gets it,
   // They look alike and come together: that is no reason to take one for the other.
   const [first, second] = [site.send(other), site.send(named)];
   expect([versionAt(first.to), versionAt(second.to)]).toEqual(['main', 'v2']);
-  second.answer();
+  second.respond();
   for (const cookie of named.cookies(site.nowMs).split('; ')) other.take(cookie, site.nowMs);
   expect(site.visit(other)).toBe(second.to);
   const byCookie = new Browser('192.0.2.1', { 'user-agent': 'b' });
@@ -143,13 +143,13 @@ test('versions of a pool: a new user names one, by header or cookie: he gets it,
 
 test('versions of a pool: none of one can take its users: the other does, and the choice says so', () => {
   const site = open([insert], { versions: sharing(100) });
-  const [user = new Browser(), newcomer = new Browser(), late = new Browser()] = browsers(3);
+  const [user = new Browser(), newClient = new Browser(), late = new Browser()] = browsers(3);
   expect(versionAt(site.visit(user))).toBe('v2');
   for (const name of ['c1', 'c2']) site.set(name, { health: 'down' });
-  expect(site.send(newcomer).choice).toMatchObject({ by: 'load', broken: null, strayedFrom: 'v2' });
+  expect(site.send(newClient).choice).toMatchObject({ by: 'load', broken: null, strayedFrom: 'v2' });
   const moved = site.send(user);
   expect(moved.choice).toMatchObject({ by: 'moved', broken: { why: 'down' }, strayedFrom: 'v2' });
-  moved.answer();
+  moved.respond();
   site.reload({ versions: sharing(0) });
   for (const name of ['n1', 'n2', 'n3']) site.set(name, { health: 'down' });
   site.set('c2', { health: 'up' });

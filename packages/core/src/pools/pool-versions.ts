@@ -1,13 +1,13 @@
 import { chooseVersion, noVersionRules, type VersionRules } from '../versions.ts';
 import { mainVersion, type PoolPlan, type UpstreamPlan } from './pool.ts';
-import type { Visit } from './visit.ts';
+import type { AffinityRequest } from './visit.ts';
 
-interface Named {
+interface NamedUpstream {
   readonly name: string;
 }
 
 /** The version that somebody new is to see. */
-export interface Wanted {
+export interface WantedVersion {
   readonly version: string;
   /** His request names it. Else it was drawn, and he may as well be with others who came with him. */
   readonly isNamed: boolean;
@@ -32,7 +32,7 @@ export class PoolVersions {
   }
 
   /** `there`: those whom newcomers may be given to. A version without any of them is none. `draw`: in [0, 1). */
-  choose({ header }: Pick<Visit, 'header'>, there: readonly Named[], draw: number): Wanted {
+  choose({ header }: Pick<AffinityRequest, 'header'>, there: readonly NamedUpstream[], draw: number): WantedVersion {
     const isKnown = (version: string): boolean => there.some(({ name }) => this.of(name) === version);
     const choice = chooseVersion(this.#rules, header, isKnown, draw);
     return choice === null
@@ -41,7 +41,7 @@ export class PoolVersions {
   }
 
   /** Those of `open` who take a user of this version: its own; without any the main one's, and without those whoever is left. */
-  takers<Upstream extends Named>(version: string, open: readonly Upstream[]): readonly Upstream[] {
+  takers<Upstream extends NamedUpstream>(version: string, open: readonly Upstream[]): readonly Upstream[] {
     for (const first of [version, mainVersion]) {
       const own = open.filter(({ name }) => this.of(name) === first);
       if (own.length > 0) return own;

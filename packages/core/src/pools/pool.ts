@@ -127,7 +127,7 @@ export interface UpstreamState {
 }
 
 /** Users that one report names. Above it some are counted a second later, or not at all. */
-export const usersToldMax = 10_000;
+export const usersReportedMax = 10_000;
 
 /** What one balancer has seen of an upstream since it last said so. */
 export interface UpstreamReport {
@@ -149,6 +149,6 @@ export interface UpstreamReport {
   readonly failedInRow: number;
   /** Requests that belong there and were sent elsewhere, or nowhere: stickiness was broken. */
   readonly moved: number;
-  /** Who was served there: a hash of 32 bits for each, once, `usersToldMax` at most. A drain is over when they have gone. */
+  /** Who was served there: a hash of 32 bits for each, once, `usersReportedMax` at most. A drain is over when they have gone. */
   readonly users: readonly number[];
 }

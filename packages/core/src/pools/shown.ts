@@ -1,14 +1,17 @@
 import { readCookie } from '../cookie.ts';
 import type { Stickiness } from './pool.ts';
-import type { Visit } from './visit.ts';
+import type { AffinityRequest } from './visit.ts';
 
-type Method<Kind extends Stickiness['kind']> = Extract<Stickiness, { readonly kind: Kind }>;
+type StickinessOf<Kind extends Stickiness['kind']> = Extract<Stickiness, { readonly kind: Kind }>;
 
 /**
  * Session ids that may name a route: of the cookie, then of the path parameter. Tomcat too prefers the cookie. There may be
  * several, one for each path an app was seen at.
  */
-export const shownRoutes = ({ cookie, parameter }: Method<'route'>, visit: Visit): readonly string[] => [
+export const routesFromRequest = (
+  { cookie, parameter }: StickinessOf<'route'>,
+  visit: AffinityRequest,
+): readonly string[] => [
   ...readCookie(visit.header('cookie'), cookie).map(unquoted),
   ...(parameter === null ? [] : readParameter(visit.target, parameter)),
 ];
@@ -20,13 +23,16 @@ export function routeOf(id: string, separator: string): string | null {
 }
 
 /** Ids as an answer may have given them out. */
-export const shownIds = ({ cookie, header }: Method<'learn'>, visit: Visit): readonly string[] => [
+export const sessionIdsFromRequest = (
+  { cookie, header }: StickinessOf<'learn'>,
+  visit: AffinityRequest,
+): readonly string[] => [
   ...(cookie === null ? [] : readCookie(visit.header('cookie'), cookie)).filter((id) => id !== ''),
   ...given(header === null ? undefined : visit.header(header.toLowerCase())),
 ];
 
 /** The value that is hashed, null when the request does not have it. */
-export function shownValue({ of, name }: Method<'hash'>, visit: Visit): string | null {
+export function hashValueFromRequest({ of, name }: StickinessOf<'hash'>, visit: AffinityRequest): string | null {
   switch (of) {
     case 'cookie':
       return readCookie(visit.header('cookie'), name)[0] ?? null;

@@ -1,11 +1,17 @@
 import { sipKey } from '../siphash.ts';
 import { followPoolLink } from './follow-link.ts';
 import { PinTable } from './pin-table.ts';
-import { Visitor } from './pins.ts';
+import { AffinityResolver } from './pins.ts';
 import type { PoolPlan, Stickiness, UpstreamPlan } from './pool.ts';
 import { createPoolPins, type PoolPins } from './pool-pins.ts';
 import { tagOf } from './tag.ts';
-import type { Candidate, CandidateAddress, Choice, Visit, VisitAnswer } from './visit.ts';
+import type {
+  AffinityRequest,
+  AffinityResponse,
+  CandidateAddress,
+  UpstreamCandidate,
+  UpstreamChoice,
+} from './visit.ts';
 
 export const seconds = 1000;
 export const minutes = 60 * seconds;
@@ -17,7 +23,7 @@ export const keys = {
 };
 
 /** What the program behind an upstream puts into its answer to a request with these cookies. */
-export type App = (upstream: string, cookie: string) => Partial<VisitAnswer>;
+export type App = (upstream: string, cookie: string) => Partial<AffinityResponse>;
 
 const nothing: App = () => ({});
 
@@ -54,16 +60,16 @@ export class Browser {
 }
 
 /** A request whose answer has not come yet. */
-export interface Sent {
+export interface PendingRequest {
   /** Where it went; null when nobody took it. */
   readonly to: string | null;
   /** Which of its addresses. */
   readonly at: CandidateAddress | null;
-  readonly choice: Choice;
+  readonly choice: UpstreamChoice;
   /** What he is counted by there. */
   readonly user: number | null;
   /** Lets the answer come. Gives back the Set-Cookie lines that Limpet added. */
-  readonly answer: () => readonly string[];
+  readonly respond: () => readonly string[];
 }
 
 /** An address that nobody is busy at. */
@@ -75,7 +81,7 @@ export class Site {
   plan: PoolPlan;
   #former: readonly UpstreamPlan[] = [];
   readonly #app: App;
-  readonly #upstreams = new Map<string, Candidate>();
+  readonly #upstreams = new Map<string, UpstreamCandidate>();
   readonly #supervisor = new PinTable();
   readonly #balancers: PoolPins[] = [];
   /** As they are told. */
@@ -140,12 +146,12 @@ export class Site {
     this.#balancers.shift();
   }
 
-  set(upstream: string, change: Partial<Candidate>): void {
+  set(upstream: string, change: Partial<UpstreamCandidate>): void {
     const known = this.#upstreams.get(upstream);
     if (known !== undefined) this.#upstreams.set(upstream, { ...known, ...change });
   }
 
-  upstream(name: string): Candidate {
+  upstream(name: string): UpstreamCandidate {
     const known = this.#upstreams.get(name);
     if (known === undefined) throw new Error(`there is no upstream ${name}`);
     return known;
@@ -154,36 +160,40 @@ export class Site {
   remove = (upstream: string): boolean => this.#upstreams.delete(upstream);
 
   /** Sends a request to one of the balancers. `dead`: upstreams of which nobody knows yet that they do not answer. */
-  send(browser: Browser, target = '/', { by = 0, dead = [] }: { by?: number; dead?: readonly string[] } = {}): Sent {
+  send(
+    browser: Browser,
+    target = '/',
+    { by = 0, dead = [] }: { by?: number; dead?: readonly string[] } = {},
+  ): PendingRequest {
     const pins = this.#balancers[by];
     if (pins === undefined) throw new Error(`there is no balancer ${by}`);
     const visit = this.#visitOf(browser, target);
     const cookie = visit.header('cookie') ?? '';
-    const visitor = new Visitor(pins, visit, this.nowMs);
+    const resolver = new AffinityResolver(pins, visit, this.nowMs);
     const tried = new Set<CandidateAddress>();
-    const choose = () => visitor.choose([...this.#upstreams.values()], tried, this.#moment());
+    const choose = () => resolver.choose([...this.#upstreams.values()], tried, this.#moment());
     let choice = choose();
     while (choice.kind === 'upstream' && dead.includes(choice.name)) {
       tried.add(choice.address);
       choice = choose();
     }
     const to = choice.kind === 'upstream' ? choice.name : null;
-    const answer = () => {
+    const respond = () => {
       if (to === null) return [];
       const own = { setCookies: [], header: () => undefined, ...this.#app(to, cookie) };
-      const added = visitor.answered(own, this.#moment());
+      const added = resolver.answered(own, this.#moment());
       for (const line of [...own.setCookies, ...added]) browser.take(line, this.nowMs);
       this.#spread();
       return added;
     };
     const at = choice.kind === 'upstream' ? choice.address : null;
-    return { to, at, choice, user: visitor.user, answer };
+    return { to, at, choice, user: resolver.user, respond };
   }
 
   /** Sends a request and lets its answer come: the upstream that gave it. */
   visit(browser: Browser, target = '/', options: { by?: number; dead?: readonly string[] } = {}): string | null {
     const sent = this.send(browser, target, options);
-    sent.answer();
+    sent.respond();
     return sent.to;
   }
 
@@ -200,7 +210,7 @@ export class Site {
     return lines !== null;
   }
 
-  #visitOf({ address, isSecure, ...browser }: Browser, target: string): Visit {
+  #visitOf({ address, isSecure, ...browser }: Browser, target: string): AffinityRequest {
     const cookie = browser.cookies(this.nowMs);
     const fields: { readonly [name: string]: string } = { ...browser.fields, ...(cookie === '' ? {} : { cookie }) };
     return { target, address, isSecure, header: (name) => fields[name] };

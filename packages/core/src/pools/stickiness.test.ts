@@ -52,7 +52,7 @@ describe.each(methods)('stickiness by %s', (_, stickiness, app) => {
     const sent = site.send(browser, '/', { dead: [home] });
     expect(others(home)).toContain(sent.to);
     expect(sent.choice.broken).toMatchObject({ from: home, why: 'failed' });
-    sent.answer();
+    sent.respond();
     site.set(home, { health: 'down' });
     expect(site.visit(browser)).toBe(sent.to);
     site.set(home, { health: 'up' });
@@ -107,12 +107,12 @@ describe.each(methods)('stickiness by %s', (_, stickiness, app) => {
     site.set('shop', { addresses: [a, b, c] });
     const browser = new Browser();
     const first = site.send(browser);
-    first.answer();
+    first.respond();
     for (let visit = 0; visit < 5; visit++) expect(site.send(browser).at).toBe(first.at);
     site.set('shop', { addresses: [a, b, c, d].filter((address) => address !== first.at) });
     const moved = site.send(browser);
     expect(moved.choice).toMatchObject({ name: 'shop', broken: { from: 'shop', why: 'gone' } });
-    moved.answer();
+    moved.respond();
     site.set('shop', { addresses: [d, c, b, a] });
     for (let visit = 0; visit < 5; visit++)
       expect(site.send(browser)).toMatchObject({ at: moved.at, choice: { broken: null } });
@@ -136,7 +136,7 @@ describe.each(methods)('stickiness by %s', (_, stickiness, app) => {
       const browser = new Browser(`198.51.100.${user}`);
       const sent = Array.from({ length: 6 }, (__, request) => site.send(browser, `/${request}`));
       expect(new Set(sent.map(({ to }) => to)).size).toBe(1);
-      for (const { answer } of sent) answer();
+      for (const { respond } of sent) respond();
       expect(site.visit(browser)).toBe(sent[0]?.to);
     }
   });
@@ -152,7 +152,7 @@ describe.each(methods)('stickiness by %s', (_, stickiness, app) => {
       const [first] = sent;
       expect(new Set(sent.map(({ to }) => to)).size).toBe(1);
       begun.set(first?.to ?? null, (begun.get(first?.to ?? null) ?? 0) + 1);
-      for (const { answer } of sent) answer();
+      for (const { respond } of sent) respond();
       expect(site.visit(browser, '/', { by: 1 })).toBe(first?.to);
     }
     expect([...begun.keys()].sort()).toEqual(['n1', 'n2', 'n3']);

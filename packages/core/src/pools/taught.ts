@@ -1,21 +1,21 @@
 import type { Stickiness } from './pool.ts';
-import type { VisitAnswer } from './visit.ts';
+import type { AffinityResponse } from './visit.ts';
 
 /** The session ids that an answer gives out by this method. */
-export function taughtIds(
+export function sessionIdsFromResponse(
   method: Extract<Stickiness, { readonly kind: 'learn' | 'route' }>,
-  answer: VisitAnswer,
+  response: AffinityResponse,
   nowMs: number,
 ): readonly string[] {
   const { cookie } = method;
   const header = method.kind === 'learn' ? method.header : null;
-  const named = header === null ? undefined : answer.header(header.toLowerCase());
-  const ids = cookiesSet(answer, nowMs).flatMap(({ name, value }) => (name === cookie ? value : []));
+  const named = header === null ? undefined : response.header(header.toLowerCase());
+  const ids = cookiesSet(response, nowMs).flatMap(({ name, value }) => (name === cookie ? value : []));
   return [...ids, named ?? ''].filter((id) => id !== '');
 }
 
 /** What an answer has cookies for, without those that it takes away. */
-export const cookiesSet = ({ setCookies }: VisitAnswer, nowMs: number): readonly SetCookie[] =>
+export const cookiesSet = ({ setCookies }: AffinityResponse, nowMs: number): readonly SetCookie[] =>
   setCookies.flatMap((line) => readSetCookie(line, nowMs) ?? []);
 
 interface SetCookie {

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { etaOfDrain, modeOfDrain } from './upstream-drain.ts';
-import { idleMsOf, sessionIdleMs, UserBook } from './user-book.ts';
+import { ActiveUsers, idleMsOf, sessionIdleMs } from './user-book.ts';
 
 describe('user book', () => {
   test('a user who comes again: counted once, and from then on', () => {
-    const book = new UserBook(1_000, 0);
+    const book = new ActiveUsers(1_000, 0);
     book.note([1, 2, 1], 0);
     book.note([2], 600);
     expect(book.count(999)).toBe(2);
@@ -13,7 +13,7 @@ describe('user book', () => {
   });
 
   test('more than it remembers: the longest away are forgotten', () => {
-    const book = new UserBook(1_000, 0, 2);
+    const book = new ActiveUsers(1_000, 0, 2);
     book.note([1], 0);
     book.note([2, 3], 500);
     expect(book.count(500)).toBe(2);
@@ -21,7 +21,7 @@ describe('user book', () => {
   });
 
   test('it knows everybody once it has counted for as long as a session lasts', () => {
-    const book = new UserBook(1_000, 500);
+    const book = new ActiveUsers(1_000, 500);
     expect([book.isWhole(1_499), book.isWhole(1_500)]).toEqual([false, true]);
     book.note([1], 1_500);
     book.restart(1_600);

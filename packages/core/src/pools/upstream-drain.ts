@@ -10,7 +10,7 @@ export interface UpstreamDrain {
 }
 
 /** What an upstream still has. */
-export interface UpstreamRest {
+export interface RemainingLoad {
   readonly users: number;
   /** False: somebody may come back who has not been seen yet. */
   readonly isWhole: boolean;
@@ -18,7 +18,7 @@ export interface UpstreamRest {
 }
 
 /** `off` when its users have gone or their time is over: from then on nobody is sent there, whatever his cookie says. */
-export function modeOfDrain({ untilMs }: UpstreamDrain, rest: UpstreamRest, nowMs: number): UpstreamMode {
+export function modeOfDrain({ untilMs }: UpstreamDrain, rest: RemainingLoad, nowMs: number): UpstreamMode {
   const isEmpty = rest.isWhole && rest.users === 0 && rest.inFlight === 0;
   return isEmpty || nowMs >= untilMs ? 'off' : 'drain';
 }

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { connectRhythm } from './address-health.ts';
-import { failuresMax, firstOutMs, outMsMax, windowMs } from './ejection.ts';
+import { connectSchedule } from './address-health.ts';
+import { baseEjectionMs, ejectionMsMax, failuresMax, windowMs } from './ejection.ts';
 import type { HealthCheck } from './pool.ts';
 import { type UpstreamHealthEffect, type UpstreamHealthEvent, UpstreamHealthMachine } from './upstream-health.ts';
 
@@ -158,7 +158,7 @@ describe('upstream health: checks', () => {
     pool.wait(500);
     expect(pool.look('n1')).toBe('down 1');
     pool.sick.clear();
-    pool.wait(connectRhythm.everyMs);
+    pool.wait(connectSchedule.everyMs);
     expect(pool.look('n1')).toBe('up 1');
     const asked = pool.checks.length;
     pool.wait(10_000);
@@ -221,9 +221,9 @@ describe('upstream health: failed requests', () => {
     pool.see('n1', failing);
     expect(pool.look('n1')).toBe('up 0');
     expect(pool.said).toMatchObject([
-      { kind: 'ejected', upstream: 'n1', why: '5 of the last 5 requests failed', forMs: firstOutMs },
+      { kind: 'ejected', upstream: 'n1', why: '5 of the last 5 requests failed', forMs: baseEjectionMs },
     ]);
-    pool.wait(firstOutMs);
+    pool.wait(baseEjectionMs);
     expect(pool.look('n1')).toBe('up 1');
     expect(pool.kinds).toEqual(['ejected n1', 'readmitted n1']);
   });
@@ -248,7 +248,7 @@ describe('upstream health: failed requests', () => {
       return forMs / 1_000;
     };
     expect(Array.from({ length: 7 }, putOut)).toEqual([10, 20, 40, 80, 160, 300, 300]);
-    pool.wait(outMsMax);
+    pool.wait(ejectionMsMax);
     expect(putOut()).toBe(10);
   });
 

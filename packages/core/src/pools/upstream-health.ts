@@ -2,17 +2,25 @@ import { unreachable } from '../unreachable.ts';
 import {
   type AddressHealth,
   afterCheck,
-  afterDoubt,
-  type CheckRhythm,
-  connectRhythm,
+  afterConnectFailure,
+  type CheckSchedule,
+  connectSchedule,
   isDue,
   newAddress,
 } from './address-health.ts';
-import { type Conduct, countAnswers, deservesEjection, eject, isEjected, newConduct, outMsOf } from './ejection.ts';
+import {
+  countResponses,
+  eject,
+  ejectionMsOf,
+  isEjected,
+  isOutlier,
+  newOutlierStats,
+  type OutlierStats,
+} from './ejection.ts';
 import type { PoolPlan, UpstreamMode, UpstreamReport, UpstreamState } from './pool.ts';
 
 /** So much of its weight counts when a slow start begins; then it rises in steps of this size. */
-export const warmthStep = 0.1;
+export const slowStartStep = 0.1;
 
 /** What was seen or is wanted of an upstream. */
 export type UpstreamHealthEvent =
@@ -45,7 +53,7 @@ export type UpstreamHealthEffect =
   | { readonly kind: 'ejected'; readonly upstream: string; readonly why: string; readonly forMs: number }
   | { readonly kind: 'readmitted'; readonly upstream: string };
 
-interface Watched {
+interface WatchedUpstream {
   readonly name: string;
   readonly weight: number;
   mode: UpstreamMode;
@@ -54,7 +62,7 @@ interface Watched {
   /** Why it has none. */
   unresolved: string | null;
   isUp: boolean;
-  conduct: Conduct;
+  outlierStats: OutlierStats;
   isOut: boolean;
   /** When its slow start began. */
   coldSinceMs: number;
@@ -70,14 +78,14 @@ interface Watched {
  */
 export class UpstreamHealthMachine {
   readonly #plan: Pick<PoolPlan, 'name' | 'slowStartMs'>;
-  readonly #rhythm: CheckRhythm;
+  readonly #rhythm: CheckSchedule;
   readonly #random: () => number;
-  #upstreams: ReadonlyMap<string, Watched>;
+  #upstreams: ReadonlyMap<string, WatchedUpstream>;
 
   /** `random` gives 0 to 1. */
   constructor(plan: Pick<PoolPlan, 'name' | 'upstreams' | 'check' | 'slowStartMs'>, random: () => number) {
     this.#plan = plan;
-    this.#rhythm = plan.check === null ? connectRhythm : { ...plan.check, isSteady: true };
+    this.#rhythm = plan.check === null ? connectSchedule : { ...plan.check, isSteady: true };
     this.#random = random;
     // Whoever is there from the beginning is as cold as all others.
     this.#upstreams = watched(plan.upstreams, new Map(), Number.NEGATIVE_INFINITY);
@@ -85,7 +93,7 @@ export class UpstreamHealthMachine {
 
   /** Every name was looked up and every address has had a first check, where there are checks. */
   get isKnown(): boolean {
-    const isKnown = ({ addresses }: Watched) =>
+    const isKnown = ({ addresses }: WatchedUpstream) =>
       addresses !== null && [...addresses.values()].every((address) => address.isKnown);
     return [...this.#upstreams.values()].every(isKnown);
   }
@@ -141,7 +149,7 @@ export class UpstreamHealthMachine {
     }));
   }
 
-  #resolve(upstream: Watched, found: Resolution, nowMs: number): readonly UpstreamHealthEffect[] {
+  #resolve(upstream: WatchedUpstream, found: Resolution, nowMs: number): readonly UpstreamHealthEffect[] {
     const before = upstream.addresses;
     if ('why' in found) {
       // Names fail for a while more often than programs move: checks tell whether anybody is still there.
@@ -156,43 +164,48 @@ export class UpstreamHealthMachine {
     return [...this.#judge(upstream, nowMs), ...this.#checks(upstream, nowMs)];
   }
 
-  #observe(upstream: Watched, seen: Observation, nowMs: number): readonly UpstreamHealthEffect[] {
+  #observe(upstream: WatchedUpstream, seen: Observation, nowMs: number): readonly UpstreamHealthEffect[] {
     if (seen.refused > 0) {
       // Nobody says which of its addresses it was.
       for (const [address, health] of upstream.addresses ?? []) {
-        upstream.addresses?.set(address, afterDoubt(health, nowMs));
+        upstream.addresses?.set(address, afterConnectFailure(health, nowMs));
       }
     }
-    upstream.conduct = countAnswers(upstream.conduct, seen.served, seen.errors + seen.broken + seen.late, nowMs);
-    const { served, failed } = upstream.conduct;
+    upstream.outlierStats = countResponses(
+      upstream.outlierStats,
+      seen.served,
+      seen.errors + seen.broken + seen.late,
+      nowMs,
+    );
+    const { served, failed } = upstream.outlierStats;
     const checks = this.#checks(upstream, nowMs);
-    if (upstream.isOut || !upstream.isUp || !deservesEjection(upstream.conduct) || !this.#isSpare(upstream)) {
+    if (upstream.isOut || !upstream.isUp || !isOutlier(upstream.outlierStats) || !this.#isSpare(upstream)) {
       return checks;
     }
-    upstream.conduct = eject(upstream.conduct, nowMs);
+    upstream.outlierStats = eject(upstream.outlierStats, nowMs);
     upstream.isOut = true;
     upstream.why = `${failed} of the last ${served + failed} requests failed`;
-    const forMs = outMsOf(upstream.conduct);
+    const forMs = ejectionMsOf(upstream.outlierStats);
     return [...checks, { kind: 'ejected', upstream: upstream.name, why: upstream.why, forMs }];
   }
 
   /** Others can take its newcomers, and not half of the pool is out. */
-  #isSpare(upstream: Watched): boolean {
+  #isSpare(upstream: WatchedUpstream): boolean {
     const all = [...this.#upstreams.values()];
     const isRoom = 2 * (all.filter(({ isOut }) => isOut).length + 1) <= all.length;
     return isRoom && all.some((other) => other !== upstream && isWelcoming(other));
   }
 
-  #tick(upstream: Watched, nowMs: number): readonly UpstreamHealthEffect[] {
+  #tick(upstream: WatchedUpstream, nowMs: number): readonly UpstreamHealthEffect[] {
     const checks = this.#checks(upstream, nowMs);
-    if (!upstream.isOut || isEjected(upstream.conduct, nowMs)) return checks;
+    if (!upstream.isOut || isEjected(upstream.outlierStats, nowMs)) return checks;
     upstream.isOut = false;
     upstream.why = null;
     upstream.coldSinceMs = nowMs;
     return [...checks, { kind: 'readmitted', upstream: upstream.name }];
   }
 
-  #checks(upstream: Watched, nowMs: number): readonly UpstreamHealthEffect[] {
+  #checks(upstream: WatchedUpstream, nowMs: number): readonly UpstreamHealthEffect[] {
     const due = [...(upstream.addresses ?? [])].filter(([, health]) => isDue(health, nowMs));
     return due.map(([address, health]) => {
       upstream.addresses?.set(address, { ...health, askedAtMs: nowMs });
@@ -201,7 +214,7 @@ export class UpstreamHealthMachine {
   }
 
   /** One address that serves is enough. */
-  #judge(upstream: Watched, nowMs: number): readonly UpstreamHealthEffect[] {
+  #judge(upstream: WatchedUpstream, nowMs: number): readonly UpstreamHealthEffect[] {
     const addresses = [...(upstream.addresses?.values() ?? [])];
     const isUp = addresses.some((address) => address.isUp);
     if (isUp === upstream.isUp) return [];
@@ -217,43 +230,43 @@ export class UpstreamHealthMachine {
     return [{ kind: 'down', upstream: upstream.name, why: upstream.why }];
   }
 
-  #warmthOf({ coldSinceMs }: Watched, nowMs: number): number {
+  #warmthOf({ coldSinceMs }: WatchedUpstream, nowMs: number): number {
     const { slowStartMs } = this.#plan;
     const elapsedMs = nowMs - coldSinceMs;
     if (elapsedMs >= slowStartMs) return 1;
     // In steps: balancers are told of each change.
-    return Math.min(1, (1 + Math.floor(elapsedMs / (slowStartMs * warmthStep))) * warmthStep);
+    return Math.min(1, (1 + Math.floor(elapsedMs / (slowStartMs * slowStartStep))) * slowStartStep);
   }
 }
 
 const watched = (
   upstreams: PoolPlan['upstreams'],
-  known: ReadonlyMap<string, Watched>,
+  known: ReadonlyMap<string, WatchedUpstream>,
   coldSinceMs: number,
-): ReadonlyMap<string, Watched> =>
+): ReadonlyMap<string, WatchedUpstream> =>
   new Map(
     upstreams.map(({ name, weight }) => [name, { ...(known.get(name) ?? newUpstream(name, coldSinceMs)), weight }]),
   );
 
-const newUpstream = (name: string, coldSinceMs: number): Omit<Watched, 'weight'> => ({
+const newUpstream = (name: string, coldSinceMs: number): Omit<WatchedUpstream, 'weight'> => ({
   ...{
     name,
     mode: 'serve',
     addresses: null,
     unresolved: null,
     isUp: true,
-    conduct: newConduct,
+    outlierStats: newOutlierStats,
     isOut: false,
     why: null,
   },
   coldSinceMs,
 });
 
-const isWelcoming = ({ mode, isUp, isOut, weight }: Watched): boolean =>
+const isWelcoming = ({ mode, isUp, isOut, weight }: WatchedUpstream): boolean =>
   mode === 'serve' && isUp && !isOut && weight > 0;
 
 /** Of an upstream that is down all of them: whoever tries it as a last resort needs one. */
-function usableOf({ addresses, isUp }: Watched): readonly string[] {
+function usableOf({ addresses, isUp }: WatchedUpstream): readonly string[] {
   const all = [...(addresses ?? [])];
   return all.filter(([, health]) => health.isUp || !isUp).map(([address]) => address);
 }

@@ -12,7 +12,7 @@ export function idleMsOf({ stickiness }: Pick<PoolPlan, 'stickiness'>): number {
 }
 
 /** Who an upstream has served lately. A user who has been away for `idleMs` counts as gone: his session there has ended. */
-export class UserBook {
+export class ActiveUsers {
   #sinceMs: number;
   readonly #idleMs: number;
   readonly #max: number;

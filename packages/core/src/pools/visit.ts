@@ -2,7 +2,7 @@ import type { Memo } from './memo.ts';
 import type { Stickiness, UpstreamMode, UpstreamState } from './pool.ts';
 
 /** What a request shows of who sends it. */
-export interface Visit {
+export interface AffinityRequest {
   /** Path and query as they were received. */
   readonly target: string;
   /** The client's own address, without zone and IPv6 mapping; behind trusted proxies what they say. */
@@ -16,7 +16,7 @@ export interface Visit {
 }
 
 /** What an answer shows of whom it is for. */
-export interface VisitAnswer {
+export interface AffinityResponse {
   readonly setCookies: readonly string[];
   readonly header: (name: string) => string | undefined;
 }
@@ -30,13 +30,13 @@ export interface CandidateAddress {
 }
 
 /** Where somebody is sent, or belongs: an upstream, and the tag of one of its addresses. */
-export interface Spot {
+export interface EndpointRef {
   readonly name: string;
   readonly address: number;
 }
 
 /** An upstream as a balancer sees it at the moment of a choice. */
-export interface Candidate {
+export interface UpstreamCandidate {
   readonly name: string;
   readonly weight: number;
   readonly mode: UpstreamMode;
@@ -56,41 +56,41 @@ export interface Candidate {
  * `failed`: this very request was sent there, and no answer came. `gone`: the pool has no such upstream any more, or that no such address.
  * `restarted`: another process runs there by now.
  */
-export type BreakReason = 'down' | 'drain' | 'off' | 'full' | 'failed' | 'gone' | 'restarted';
+export type AffinityMissReason = 'down' | 'drain' | 'off' | 'full' | 'failed' | 'gone' | 'restarted';
 
 /**
  * What names the upstream of a request. `link`: a travel link that the user has followed. `connection`: the request is part of
  * a connection by long polling.
  */
-export type ShownBy = Stickiness['kind'] | 'link' | 'connection';
+export type AffinitySource = Stickiness['kind'] | 'link' | 'connection';
 
 /** Stickiness that was broken: what the log says. */
-export interface Break {
-  readonly by: ShownBy;
+export interface AffinityMiss {
+  readonly by: AffinitySource;
   /** The upstream that the client was pinned to. */
   readonly from: string;
-  readonly why: BreakReason;
+  readonly why: AffinityMissReason;
 }
 
 /**
  * Where a request goes, and why. `load`: it is pinned nowhere, and this one has its turn. `company`: another
  * request of the same new client is on its way there. `moved`: the one it is pinned to cannot take it.
  */
-export type Choice =
+export type UpstreamChoice =
   | {
       readonly kind: 'upstream';
       readonly name: string;
       readonly address: CandidateAddress;
-      readonly by: ShownBy | 'load' | 'company' | 'moved';
-      readonly broken: Break | null;
+      readonly by: AffinitySource | 'load' | 'group' | 'moved';
+      readonly broken: AffinityMiss | null;
       /** The version that he belongs to or was to see, when none of its upstreams can take him; else null. */
       readonly strayedFrom: string | null;
     }
   /** No upstream may take it. */
-  | { readonly kind: 'none'; readonly broken: Break | null };
+  | { readonly kind: 'none'; readonly broken: AffinityMiss | null };
 
 /** What a choice depends on besides the request. */
-export interface Moment {
+export interface ChoiceInputs {
   readonly nowMs: number;
   /** Three random numbers in [0, 1). */
   readonly draws: readonly [number, number, number];

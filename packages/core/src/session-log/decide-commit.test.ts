@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import type { KeyName, RequestId, SessionId } from '../ids.ts';
-import type { Commit, KeptAnswer, Mark } from '../messages.ts';
+import type { Commit, StoredResponse, VersionStamp } from '../messages.ts';
 import { applyCommit, emptyRecord } from '../record.ts';
 import { decideCommit, goesOnFrom, logKeptFrom, takenBy } from './decide-commit.ts';
 
 const requestOf = (digit: string) => digit.repeat(32) as RequestId;
-const markOf = (version: number, by = 'n1.1'): Mark => ({ version, view: { term: 1, number: 1 }, by });
+const markOf = (version: number, by = 'n1.1'): VersionStamp => ({ version, view: { term: 1, number: 1 }, by });
 const commitOf = (request: string, more: Partial<Commit> = {}): Commit => ({
   request: requestOf(request),
   ordinal: 1,
@@ -19,7 +19,7 @@ const commitOf = (request: string, more: Partial<Commit> = {}): Commit => ({
   at: 1_000,
   ...more,
 });
-const keptOf = (request: string, key = 'k'): KeptAnswer => ({
+const keptOf = (request: string, key = 'k'): StoredResponse => ({
   key: key.repeat(22) as KeyName,
   print: 'p',
   request: requestOf(request),

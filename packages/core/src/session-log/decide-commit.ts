@@ -1,6 +1,6 @@
 import type { RequestId } from '../ids.ts';
-import { findRival } from '../kept.ts';
-import type { Commit, Mark } from '../messages.ts';
+import { findKeyConflict } from '../kept.ts';
+import type { Commit, VersionStamp } from '../messages.ts';
 import { sameMark, type WorkingRecord } from '../record.ts';
 
 /** What becomes of a commit at the home of its session. */
@@ -20,7 +20,7 @@ export function decideCommit(record: WorkingRecord, old: WorkingRecord | null, c
     return { kind: 'made', answer: earlier.answer, version: earlier.version };
   }
   if (record.deleted) return { kind: 'gone' };
-  const rival = findRival(record.kept, commit) ?? (old === null ? null : findRival(old.kept, commit));
+  const rival = findKeyConflict(record.kept, commit) ?? (old === null ? null : findKeyConflict(old.kept, commit));
   if (rival !== null) return { kind: 'rival', answer: rival.answer };
   if (old === null || old.kept.size === 0) return { kind: 'make', commit };
   return { kind: 'make', commit: { ...commit, kept: [...old.kept.values(), ...commit.kept] } };
@@ -43,12 +43,12 @@ export function logKeptFrom(record: WorkingRecord, running: Iterable<RequestId>,
 }
 
 /** Versions that a session has taken, one behind the other, of requests that run at one former home. */
-export interface Taken {
+export interface ForwardedVersions {
   /** The address of that member. */
   readonly by: string;
   /** The version that they had there when the session moved. */
-  readonly base: Mark;
-  readonly last: Mark;
+  readonly base: VersionStamp;
+  readonly last: VersionStamp;
 }
 
 /**
@@ -56,12 +56,21 @@ export interface Taken {
  * from an earlier one, when all that was made since came from the same member, whose requests see each other's changes. Any other commit in
  * between would be overwritten by whole attributes that lack it.
  */
-export const goesOnFrom = (mark: Mark, taken: Taken | null, from: string, base: Mark): boolean =>
-  sameMark(base, mark) || (isOf(taken, from, mark) && base.version >= taken.base.version);
+export const goesOnFrom = (
+  mark: VersionStamp,
+  taken: ForwardedVersions | null,
+  from: string,
+  base: VersionStamp,
+): boolean => sameMark(base, mark) || (isOf(taken, from, mark) && base.version >= taken.base.version);
 
 /** After a change of `from` on `base` has made the version `made` out of `mark`. */
-export const takenBy = (mark: Mark, taken: Taken | null, from: string, base: Mark, made: Mark): Taken =>
-  isOf(taken, from, mark) ? { ...taken, last: made } : { by: from, base, last: made };
+export const takenBy = (
+  mark: VersionStamp,
+  taken: ForwardedVersions | null,
+  from: string,
+  base: VersionStamp,
+  made: VersionStamp,
+): ForwardedVersions => (isOf(taken, from, mark) ? { ...taken, last: made } : { by: from, base, last: made });
 
-const isOf = (taken: Taken | null, from: string, mark: Mark): taken is Taken =>
+const isOf = (taken: ForwardedVersions | null, from: string, mark: VersionStamp): taken is ForwardedVersions =>
   taken?.by === from && sameMark(taken.last, mark);

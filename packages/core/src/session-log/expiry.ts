@@ -1,7 +1,7 @@
 import { type Lifetimes, logKeptMs, tombstoneKeptMs, touchGraceMs } from '../lifetimes.ts';
 
 /** What the index of the session log says of a session's life. Times are Unix milliseconds. */
-export interface IndexedLife {
+export interface IndexedLifetime {
   readonly isDeleted: boolean;
   readonly touchedAt: number;
   readonly expiresAt: number;
@@ -18,7 +18,7 @@ export type Expiry = 'keep' | 'end' | 'forget';
 export const tombstonesMax = 100_000;
 
 /** `tombstones`: how many the log with the session's newest record has. */
-export function decideExpiry(life: IndexedLife, tombstones: number, lifetimes: Lifetimes, nowMs: number): Expiry {
+export function decideExpiry(life: IndexedLifetime, tombstones: number, lifetimes: Lifetimes, nowMs: number): Expiry {
   const { isDeleted, touchedAt, expiresAt, lifeSeconds, formerLifeSeconds } = life;
   const retryMs = logKeptMs(lifetimes);
   if (nowMs > expiresAt + retryMs) return 'forget';

@@ -1,7 +1,7 @@
 import type { Refusal } from '@limpet/supervisor';
 
 /** What the admin port said: its answer, or why there is none. */
-export type Answer<T> =
+export type ApiResult<T> =
   | { readonly ok: true; readonly body: T }
   | { readonly ok: false; readonly needsToken: boolean; readonly why: string };
 
@@ -12,13 +12,13 @@ const answerMs = 30_000;
  * Asks for what everybody may see. With a `token` it is refused unless that is the right one; without, no answer holds a
  * whole session id, which this page has no use for.
  */
-export const ask = <T>(path: string, token?: string): Promise<Answer<T>> => request(path, {}, token);
+export const apiGet = <T>(path: string, token?: string): Promise<ApiResult<T>> => request(path, {}, token);
 
 /** Asks the cluster to do something. */
-export const tell = (path: string, body: object, token: string): Promise<Answer<unknown>> =>
+export const apiPost = (path: string, body: object, token: string): Promise<ApiResult<unknown>> =>
   request(path, { method: 'POST', body: JSON.stringify(body), headers: { 'content-type': 'application/json' } }, token);
 
-async function request<T>(path: string, options: RequestInit, token?: string): Promise<Answer<T>> {
+async function request<T>(path: string, options: RequestInit, token?: string): Promise<ApiResult<T>> {
   const headers = new Headers(options.headers);
   if (token !== undefined) headers.set('authorization', `Bearer ${token}`);
   try {

@@ -1,15 +1,15 @@
 import type { FollowedSession } from '@limpet/supervisor';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { listOf } from '../look/format.ts';
-import { ask } from './ask.ts';
+import { apiGet } from './ask.ts';
 
 /** One session, and where it has been since it is followed. */
-export interface Followed {
+export interface TrackedSession {
   /** As it is shown: never the id, which would open the session. */
   readonly name: string;
   readonly now: FollowedSession | null;
   /** Why it is not found, once that is more than a moment in a failover. */
-  readonly trouble: string | null;
+  readonly problem: string | null;
   readonly misses: number;
   readonly moves: readonly { readonly at: number; readonly text: string }[];
 }
@@ -19,8 +19,8 @@ const movesMax = 30;
 const missesMax = 5;
 
 /** Asks where `name` is each second, and at once when `view` steps. */
-export function useFollowed(name: string | null, view: string): Followed | null {
-  const [followed, setFollowed] = useState<Followed | null>(null);
+export function useFollowed(name: string | null, view: string): TrackedSession | null {
+  const [followed, setFollowed] = useState<TrackedSession | null>(null);
   const wanted = useRef(name);
   wanted.current = name;
   const [asked, shown] = [useRef(0), useRef(0)];
@@ -28,17 +28,17 @@ export function useFollowed(name: string | null, view: string): Followed | null 
     if (name === null) return setFollowed(null);
     const look = async (): Promise<void> => {
       const turn = ++asked.current;
-      const answer = await ask<FollowedSession>(`/api/sessions/${encodeURIComponent(name)}`);
+      const answer = await apiGet<FollowedSession>(`/api/sessions/${encodeURIComponent(name)}`);
       // An answer that was asked for before the view stepped still counts, unless a later one was quicker.
       if (wanted.current !== name || turn < shown.current) return;
       shown.current = turn;
       setFollowed((before) => {
-        const known = before ?? { name: '…', now: null, trouble: null, misses: 0, moves: [] };
+        const known = before ?? { name: '…', now: null, problem: null, misses: 0, moves: [] };
         if (answer.ok) {
           return {
             name: answer.body.hash,
             now: answer.body,
-            trouble: null,
+            problem: null,
             misses: 0,
             moves: withMove(known, answer.body),
           };
@@ -46,7 +46,7 @@ export function useFollowed(name: string | null, view: string): Followed | null 
         const misses = known.misses + 1;
         return known.now !== null && misses < missesMax
           ? { ...known, misses }
-          : { ...known, misses, now: null, trouble: answer.why };
+          : { ...known, misses, now: null, problem: answer.why };
       });
     };
     void look();
@@ -56,7 +56,7 @@ export function useFollowed(name: string | null, view: string): Followed | null 
   return followed;
 }
 
-function withMove({ now, moves }: Followed, next: FollowedSession): Followed['moves'] {
+function withMove({ now, moves }: TrackedSession, next: FollowedSession): TrackedSession['moves'] {
   const text =
     next.primary === null
       ? 'nobody holds it'

@@ -1,9 +1,9 @@
 import type { Happening, History, HistoryPoint, Snapshot, Timeline } from '@limpet/supervisor';
-import { ask } from './ask.ts';
+import { apiGet } from './ask.ts';
 import { withDeath } from './death.ts';
 
 /** What the page knows of the cluster, and since when. */
-export interface Live {
+export interface LiveState {
   readonly link: 'connecting' | 'live' | 'lost';
   readonly snapshot: Snapshot | null;
   /** The oldest first. */
@@ -20,11 +20,11 @@ const pointsMax = 600;
 const pointMs = 1_000;
 
 /** Follows the cluster for as long as the page is open, and connects again whenever that ends. */
-export function follow(changed: (live: Live) => void): void {
-  let live: Live = { link: 'connecting', snapshot: null, happenings: [], points: [] };
+export function follow(changed: (live: LiveState) => void): void {
+  let live: LiveState = { link: 'connecting', snapshot: null, happenings: [], points: [] };
   let source: EventSource | null = null;
   let silence = 0;
-  const set = (part: Partial<Live>): void => {
+  const set = (part: Partial<LiveState>): void => {
     live = { ...live, ...part };
     changed(live);
   };
@@ -47,7 +47,7 @@ export function follow(changed: (live: Live) => void): void {
     });
     // What happened while nobody listened. Also after a new supervisor, whose numbers begin anew.
     own.addEventListener('open', async () => {
-      const [past, history] = await Promise.all([ask<Timeline>('/api/timeline'), ask<History>('/api/history')]);
+      const [past, history] = await Promise.all([apiGet<Timeline>('/api/timeline'), apiGet<History>('/api/history')]);
       if (source !== own) return;
       if (past.ok) set({ happenings: past.body.happenings.slice(-happeningsMax) });
       if (history.ok) set({ points: history.body.points.slice(-pointsMax) });

@@ -13,4 +13,4 @@ export function useWidth<T extends Element>(initial: number): [{ current: T | nu
   return [element, width];
 }
 
-export const wantsStillness = (): boolean => matchMedia('(prefers-reduced-motion: reduce)').matches;
+export const prefersReducedMotion = (): boolean => matchMedia('(prefers-reduced-motion: reduce)').matches;

@@ -1,14 +1,14 @@
 import { useEffect, useRef } from 'preact/hooks';
-import { wantsStillness } from '../look/use.ts';
+import { prefersReducedMotion } from '../look/use.ts';
 import { chord, type Geometry } from './geometry.ts';
-import type { Move } from './node-state.ts';
+import type { SessionMove } from './node-state.ts';
 
 const flightMs = 720;
 const spreadMs = 260;
 const dotsMax = 22;
 
 /** Sessions on their way: from a node that died to their buddies, and home again when it is back. Nothing moves otherwise. */
-export function Flights({ moves, geometry }: { moves: readonly Move[]; geometry: Geometry }) {
+export function MoveAnimations({ moves, geometry }: { moves: readonly SessionMove[]; geometry: Geometry }) {
   const group = useRef<SVGGElement>(null);
   /** Whether each move was over when it was last looked at. */
   const seen = useRef<ReadonlyMap<string, boolean> | null>(null);
@@ -16,7 +16,7 @@ export function Flights({ moves, geometry }: { moves: readonly Move[]; geometry:
   useEffect(() => {
     const before = seen.current;
     seen.current = new Map(moves.map(({ home, host, isOver }) => [`${home} ${host}`, isOver]));
-    if (before === null || group.current === null || wantsStillness()) return;
+    if (before === null || group.current === null || prefersReducedMotion()) return;
     for (const { home, host, sessions, isOver } of moves) {
       const wasOver = before.get(`${home} ${host}`);
       if (wasOver === isOver) continue;

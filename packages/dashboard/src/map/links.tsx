@@ -1,6 +1,6 @@
 import type { Pair } from '@limpet/supervisor';
 import { type Chord, chord, type Geometry, type Point } from './geometry.ts';
-import type { Move } from './node-state.ts';
+import type { SessionMove } from './node-state.ts';
 
 /** In pixels. */
 const widest = 10;
@@ -46,7 +46,7 @@ export function ChosenLinks({ node, pairs, geometry }: { node: string; pairs: re
 }
 
 /** Where the sessions of a dead node went on. */
-export function MoveLinks({ moves, geometry }: { moves: readonly Move[]; geometry: Geometry }) {
+export function MoveLinks({ moves, geometry }: { moves: readonly SessionMove[]; geometry: Geometry }) {
   return (
     <g>
       {moves.map(({ home, host, sessions, isOver }) => {

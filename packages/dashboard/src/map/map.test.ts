@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { deathOf, nodeOf, snapshotOf } from '../../testing/snapshots.ts';
 import { type DotScale, dotPath, dotsFor, scaleOf } from './dots.ts';
 import { layOut } from './geometry.ts';
-import { guestsAt, movesIn, stateOf } from './node-state.ts';
+import { movesIn, stateOf, takenOverAt } from './node-state.ts';
 
 const names = (count: number): readonly string[] => Array.from({ length: count }, (_, at) => `n${at + 1}`);
 
@@ -35,7 +35,7 @@ test('map: a node that died: dark until it serves again, its sessions shown wher
   const death = deathOf('n2', { took: { n1: 20, n3: 10 } });
   const dead = { ...away, status: { ...away.status, lastDeaths: [death] } };
   expect(nodes.map((node) => stateOf(node, dead.status))).toEqual(['serving', 'reviving', 'serving']);
-  expect(nodes.map(({ id }) => guestsAt(id, movesIn(dead)))).toEqual([20, 0, 10]);
+  expect(nodes.map(({ id }) => takenOverAt(id, movesIn(dead)))).toEqual([20, 0, 10]);
 
   const home = snapshotOf([nodeOf('n1'), nodeOf('n2'), nodeOf('n3')]);
   const back = { ...home.status, lastDeaths: [{ ...death, backAfterMs: 900 }] };

@@ -3,12 +3,12 @@ import { useMemo, useRef } from 'preact/hooks';
 import { formatCount } from '../look/format.ts';
 import { useWidth } from '../look/use.ts';
 import { type DotScale, scaleOf } from './dots.ts';
-import { Flights } from './flights.tsx';
+import { MoveAnimations } from './flights.tsx';
 import { FollowedMarks } from './followed-marks.tsx';
 import { layOut } from './geometry.ts';
 import { ChosenLinks, CopyLinks, MoveLinks } from './links.tsx';
 import { NodeDisc } from './node-disc.tsx';
-import { guestsAt, movesIn, stateOf, wordOf } from './node-state.ts';
+import { labelOf, movesIn, stateOf, takenOverAt } from './node-state.ts';
 
 interface MapProps {
   readonly snapshot: Snapshot;
@@ -46,7 +46,7 @@ export function ClusterMap({ snapshot, chosen, choose, followed }: MapProps) {
         )}
         {status.nodes.map((node) => {
           const place = geometry.places.get(node.id);
-          const guests = Math.min(guestsAt(node.id, moves), node.sessions.primary);
+          const guests = Math.min(takenOverAt(node.id, moves), node.sessions.primary);
           return (
             <g key={node.id} transform={`translate(${place?.x} ${place?.y})`}>
               <NodeDisc
@@ -60,14 +60,14 @@ export function ClusterMap({ snapshot, chosen, choose, followed }: MapProps) {
             </g>
           );
         })}
-        <Flights moves={moves} geometry={geometry} />
+        <MoveAnimations moves={moves} geometry={geometry} />
       </svg>
       <Balancers snapshot={snapshot} />
       <ViewNumber view={status.view} left={centre.x} top={centre.y} />
       {status.nodes.map((node) => {
         const place = geometry.places.get(node.id);
         const state = stateOf(node, status);
-        const what = state === 'serving' ? formatCount(node.sessions.primary) : wordOf[state];
+        const what = state === 'serving' ? formatCount(node.sessions.primary) : labelOf[state];
         return (
           <button
             key={node.id}

@@ -23,7 +23,7 @@ export function stateOf(node: NodeStatus, { ring, lastDeaths }: Status): NodeSta
   return ring.includes(node.id) ? 'serving' : 'joining';
 }
 
-export const wordOf: Readonly<Record<NodeState, string>> = {
+export const labelOf: Readonly<Record<NodeState, string>> = {
   serving: 'serving',
   joining: 'joining',
   starting: 'starting',
@@ -40,7 +40,7 @@ const isAway = (id: string, deaths: Status['lastDeaths']): boolean =>
   deaths.findLast(({ node }) => node === id)?.backAfterMs === null;
 
 /** So many sessions of `home` went on at `host`. */
-export interface Move {
+export interface SessionMove {
   readonly home: string;
   readonly host: string;
   readonly sessions: number;
@@ -52,7 +52,7 @@ export interface Move {
 const traceMs = 5_000;
 
 /** What deaths have moved, now and a moment ago. Read from the reports, so that a page that is opened in between shows it as well. */
-export function movesIn({ at: now, status }: Pick<Snapshot, 'at' | 'status'>): readonly Move[] {
+export function movesIn({ at: now, status }: Pick<Snapshot, 'at' | 'status'>): readonly SessionMove[] {
   return status.nodes.flatMap(({ id: home }) => {
     const death = status.lastDeaths.findLast(({ node }) => node === home);
     if (death === undefined) return [];
@@ -65,5 +65,5 @@ export function movesIn({ at: now, status }: Pick<Snapshot, 'at' | 'status'>): r
 }
 
 /** Sessions that a node serves for those who are away. */
-export const guestsAt = (host: string, moves: readonly Move[]): number =>
+export const takenOverAt = (host: string, moves: readonly SessionMove[]): number =>
   moves.reduce((sum, move) => (move.host === host && !move.isOver ? sum + move.sessions : sum), 0);

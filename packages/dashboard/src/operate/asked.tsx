@@ -1,12 +1,12 @@
 import type { Snapshot } from '@limpet/supervisor';
 import { useState } from 'preact/hooks';
-import { type Deed, foresee, foreseeScale } from './consequences.ts';
-import { WishDialog } from './dialog.tsx';
+import { type NodeAction, previewAction, previewScale } from './consequences.ts';
+import { ConfirmDialog } from './dialog.tsx';
 
 /** What somebody has pressed a button for and not yet confirmed. */
-export type Asked = { readonly deed: Deed; readonly node: string } | { readonly deed: 'scale' };
+export type PendingAction = { readonly action: NodeAction; readonly node: string } | { readonly action: 'scale' };
 
-interface AskedProps {
+interface ActionDialogProps {
   readonly snapshot: Snapshot;
   readonly sent: (refusal?: string) => void;
   readonly close: () => void;
@@ -14,15 +14,15 @@ interface AskedProps {
 
 const nodesMax = 256;
 
-export function AskedDialog({ asked, snapshot, sent, close }: AskedProps & { asked: Asked }) {
-  if (asked.deed === 'scale') return <ScaleDialog snapshot={snapshot} sent={sent} close={close} />;
-  const { deed, node } = asked;
+export function ActionDialog({ asked, snapshot, sent, close }: ActionDialogProps & { asked: PendingAction }) {
+  if (asked.action === 'scale') return <ScaleDialog snapshot={snapshot} sent={sent} close={close} />;
+  const { action, node } = asked;
   return (
-    <WishDialog
-      consequences={foresee(deed, node, snapshot)}
-      button={`${deed[0]?.toUpperCase()}${deed.slice(1)} ${node}`}
-      isGrave={deed === 'kill'}
-      wish={{ path: `/api/nodes/${node}/${deed}`, body: {} }}
+    <ConfirmDialog
+      consequences={previewAction(action, node, snapshot)}
+      button={`${action[0]?.toUpperCase()}${action.slice(1)} ${node}`}
+      isGrave={action === 'kill'}
+      request={{ path: `/api/nodes/${node}/${action}`, body: {} }}
       runDir={snapshot.status.runDir}
       sent={sent}
       close={close}
@@ -30,14 +30,14 @@ export function AskedDialog({ asked, snapshot, sent, close }: AskedProps & { ask
   );
 }
 
-function ScaleDialog({ snapshot, sent, close }: AskedProps) {
+function ScaleDialog({ snapshot, sent, close }: ActionDialogProps) {
   const [nodes, setNodes] = useState(snapshot.status.nodes.length);
   return (
-    <WishDialog
-      consequences={foreseeScale(nodes, snapshot)}
+    <ConfirmDialog
+      consequences={previewScale(nodes, snapshot)}
       button={`Run ${nodes} node${nodes === 1 ? '' : 's'}`}
       isGrave={false}
-      wish={{ path: '/api/scale', body: { nodes } }}
+      request={{ path: '/api/scale', body: { nodes } }}
       runDir={snapshot.status.runDir}
       sent={sent}
       close={close}
@@ -53,6 +53,6 @@ function ScaleDialog({ snapshot, sent, close }: AskedProps) {
           onInput={({ currentTarget }) => setNodes(Math.max(1, Math.min(nodesMax, currentTarget.valueAsNumber || 1)))}
         />
       </label>
-    </WishDialog>
+    </ConfirmDialog>
   );
 }

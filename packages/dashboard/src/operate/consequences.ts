@@ -2,10 +2,10 @@ import type { Headroom, NodeStatus, Snapshot, Status } from '@limpet/supervisor'
 import { countOf, formatShare, listOf } from '../look/format.ts';
 
 /** What can be done to one node. */
-export type Deed = 'kill' | 'pause' | 'resume' | 'drain' | 'undrain' | 'restart';
+export type NodeAction = 'kill' | 'pause' | 'resume' | 'drain' | 'undrain' | 'restart';
 
 /** What a person reads before saying yes. */
-export interface Consequences {
+export interface ActionPreview {
   readonly title: string;
   readonly says: readonly string[];
   /** What may go wrong, where something may. */
@@ -19,29 +19,29 @@ export const fullShare = 0.85;
 export const losesSessions = ({ store, copies }: Status): boolean =>
   store === 'memory' || (store === 'buddy' && copies === 1);
 
-export function foresee(deed: Deed, id: string, snapshot: Snapshot): Consequences {
+export function previewAction(action: NodeAction, id: string, snapshot: Snapshot): ActionPreview {
   const node = snapshot.status.nodes.find((one) => one.id === id);
-  const title = `${deed[0]?.toUpperCase()}${deed.slice(1)} ${id}?`;
+  const title = `${action[0]?.toUpperCase()}${action.slice(1)} ${id}?`;
   if (node === undefined) return { title, says: [`${id} is not there any more.`], warning: null };
-  const heirs = heirsOf(id, snapshot);
-  return { title, says: saysOf(deed, node, heirs), warning: warningOf(deed, node, snapshot) };
+  const successors = successorsOf(id, snapshot);
+  return { title, says: saysOf(action, node, successors), warning: warningOf(action, node, snapshot) };
 }
 
-type Heirs = readonly { readonly node: string; readonly sessions: number }[];
+type Successors = readonly { readonly node: string; readonly sessions: number }[];
 
-const heirsOf = (id: string, { pairs }: Snapshot): Heirs =>
+const successorsOf = (id: string, { pairs }: Snapshot): Successors =>
   pairs
     .filter(({ primary, sessions }) => primary === id && sessions > 0)
     .map(({ buddy, sessions }) => ({ node: buddy, sessions }))
     .sort((a, b) => a.node.localeCompare(b.node, 'en', { numeric: true }));
 
-function saysOf(deed: Deed, { id, sessions }: NodeStatus, heirs: Heirs): readonly string[] {
+function saysOf(action: NodeAction, { id, sessions }: NodeStatus, successors: Successors): readonly string[] {
   const held = `${id} serves ${countOf(sessions.primary, 'session')}.`;
-  const names = listOf(heirs.map(({ node }) => node));
-  const shares = listOf(heirs.map(({ sessions: share }) => String(share)));
-  const take = heirs.length === 1 ? 'takes them over' : `take over about ${shares} of them`;
-  const goOn = heirs.length === 0 ? 'They have no buddy.' : `${names} ${take}.`;
-  switch (deed) {
+  const names = listOf(successors.map(({ node }) => node));
+  const shares = listOf(successors.map(({ sessions: share }) => String(share)));
+  const take = successors.length === 1 ? 'takes them over' : `take over about ${shares} of them`;
+  const goOn = successors.length === 0 ? 'They have no buddy.' : `${names} ${take}.`;
+  switch (action) {
     case 'kill':
       return [`${held} ${goOn}`, `A new ${id} starts at once and gets its users back.`];
     case 'pause':
@@ -63,9 +63,9 @@ function saysOf(deed: Deed, { id, sessions }: NodeStatus, heirs: Heirs): readonl
   }
 }
 
-function warningOf(deed: Deed, node: NodeStatus, { status, headroom }: Snapshot): string | null {
-  if (deed === 'undrain' || deed === 'resume') return null;
-  if (losesSessions(status) && node.sessions.primary > 0 && (deed === 'kill' || deed === 'pause')) {
+function warningOf(action: NodeAction, node: NodeStatus, { status, headroom }: Snapshot): string | null {
+  if (action === 'undrain' || action === 'resume') return null;
+  if (losesSessions(status) && node.sessions.primary > 0 && (action === 'kill' || action === 'pause')) {
     return `${countOf(node.sessions.primary, 'session')} would be lost: there is no buddy.`;
   }
   if (status.ring.length === 1 && status.ring[0] === node.id) return 'It is the only node that serves.';
@@ -82,7 +82,7 @@ export function fullestOf(headroom: Headroom | undefined): { readonly node: stri
 }
 
 /** What another number of nodes means. */
-export function foreseeScale(wanted: number, { status }: Snapshot): Consequences {
+export function previewScale(wanted: number, { status }: Snapshot): ActionPreview {
   const present = status.nodes.length;
   const title = 'How many nodes?';
   const sessions = status.nodes.reduce((sum, node) => sum + node.sessions.primary, 0);

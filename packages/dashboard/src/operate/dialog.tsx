@@ -1,22 +1,22 @@
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { type Answer, ask, tell } from '../live/ask.ts';
+import { type ApiResult, apiGet, apiPost } from '../live/ask.ts';
 import { forgetToken, keepToken, token } from '../live/token.ts';
-import type { Consequences } from './consequences.ts';
+import type { ActionPreview } from './consequences.ts';
 
 /** After so long without a refusal the wish is taken: the answer to a kill comes when all is over, and the page shows it happen. */
 const refusalMs = 120;
 
-interface Wish {
+interface ActionRequest {
   readonly path: string;
   readonly body: object;
 }
 
 interface DialogProps {
-  readonly consequences: Consequences;
+  readonly consequences: ActionPreview;
   readonly button: string;
   readonly isGrave: boolean;
-  readonly wish: Wish;
+  readonly request: ActionRequest;
   /** Where the token is, for who has none. */
   readonly runDir: string;
   /** The wish was sent; again with the reason, when it is refused after the dialog has gone. */
@@ -26,7 +26,7 @@ interface DialogProps {
 }
 
 /** Says what will happen, and does it when told so. */
-export function WishDialog({ consequences, button, isGrave, wish, runDir, sent, close, children }: DialogProps) {
+export function ConfirmDialog({ consequences, button, isGrave, request, runDir, sent, close, children }: DialogProps) {
   const dialog = useRef<HTMLDialogElement>(null);
   const [refusal, setRefusal] = useState<string | null>(null);
   const [asksToken, setAsksToken] = useState(token() === null);
@@ -38,7 +38,7 @@ export function WishDialog({ consequences, button, isGrave, wish, runDir, sent, 
     const typed = new FormData(event.currentTarget as HTMLFormElement).get('token');
     setIsSending(true);
     const refused = typeof typed === 'string' ? await signIn(typed) : null;
-    const answer = refused ?? tell(wish.path, wish.body, token() ?? '');
+    const answer = refused ?? apiPost(request.path, request.body, token() ?? '');
     const early = await Promise.race([answer, new Promise<null>((resolve) => setTimeout(resolve, refusalMs, null))]);
     setIsSending(false);
     if (early !== null && !early.ok) return refuse(early);
@@ -50,7 +50,7 @@ export function WishDialog({ consequences, button, isGrave, wish, runDir, sent, 
     if (late.needsToken) forgetToken();
     sent(late.why);
   };
-  const refuse = (answer: Answer<unknown> & { readonly ok: false }): void => {
+  const refuse = (answer: ApiResult<unknown> & { readonly ok: false }): void => {
     if (answer.needsToken) forgetToken();
     setAsksToken(answer.needsToken);
     setRefusal(answer.needsToken ? 'This is not the token of this cluster.' : answer.why);
@@ -85,8 +85,8 @@ export function WishDialog({ consequences, button, isGrave, wish, runDir, sent, 
 }
 
 /** Keeps the token when it is the right one; else the refusal. */
-async function signIn(typed: string): Promise<(Answer<unknown> & { readonly ok: false }) | null> {
-  const answer = await ask('/api/status', typed.trim());
+async function signIn(typed: string): Promise<(ApiResult<unknown> & { readonly ok: false }) | null> {
+  const answer = await apiGet('/api/status', typed.trim());
   if (!answer.ok) return answer;
   keepToken(typed);
   return null;

@@ -1,20 +1,20 @@
 import type { NodeStatus } from '@limpet/supervisor';
-import type { Deed } from './consequences.ts';
+import type { NodeAction } from './consequences.ts';
 
-export type Operate = (deed: Deed, node: string) => void;
+export type ActionHandler = (action: NodeAction, node: string) => void;
 
 /** What can be done to this node now. */
-export function NodeButtons({ node, operate }: { node: NodeStatus; operate: Operate }) {
+export function NodeButtons({ node, operate }: { node: NodeStatus; operate: ActionHandler }) {
   const runs = node.health !== 'dead';
-  const deeds: readonly Deed[] =
+  const actions: readonly NodeAction[] =
     node.mode === 'drain'
       ? ['undrain']
       : [...(runs ? (['kill', node.paused ? 'resume' : 'pause'] as const) : []), 'restart', 'drain'];
   return (
     <span class="deeds">
-      {deeds.map((deed) => (
-        <button key={deed} type="button" class={`deed ${deed}`} onClick={() => operate(deed, node.id)}>
-          {deed}
+      {actions.map((action) => (
+        <button key={action} type="button" class={`deed ${action}`} onClick={() => operate(action, node.id)}>
+          {action}
           <span class="unseen"> {node.id}</span>
         </button>
       ))}

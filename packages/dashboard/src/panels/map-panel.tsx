@@ -2,21 +2,21 @@ import type { FollowedSession, Snapshot } from '@limpet/supervisor';
 import { useState } from 'preact/hooks';
 import { countOf, listOf } from '../look/format.ts';
 import { ClusterMap } from '../map/map.tsx';
-import { stateOf, wordOf } from '../map/node-state.ts';
-import { NodeButtons, type Operate } from '../operate/node-buttons.tsx';
+import { labelOf, stateOf } from '../map/node-state.ts';
+import { type ActionHandler, NodeButtons } from '../operate/node-buttons.tsx';
 
 interface MapPanelProps {
   readonly snapshot: Snapshot;
   readonly followed: FollowedSession | null;
   readonly leave: () => void;
-  readonly operate: Operate;
+  readonly operate: ActionHandler;
 }
 
 /** The map, and below it either what its signs mean or the chosen node. */
 export function MapPanel({ snapshot, followed, leave, operate }: MapPanelProps) {
   const [chosen, choose] = useState<string | null>(null);
   const node = snapshot.status.nodes.find(({ id }) => id === chosen);
-  const heirs = snapshot.pairs.filter(({ primary, sessions }) => primary === chosen && sessions > 0);
+  const successors = snapshot.pairs.filter(({ primary, sessions }) => primary === chosen && sessions > 0);
   return (
     <section class="card map-panel" aria-label="Nodes and sessions">
       <ClusterMap snapshot={snapshot} chosen={node?.id ?? null} choose={choose} followed={followed} />
@@ -25,8 +25,8 @@ export function MapPanel({ snapshot, followed, leave, operate }: MapPanelProps) 
       ) : (
         <div class="chosen-node">
           <p>
-            <b>{node.id}</b> {wordOf[stateOf(node, snapshot.status)]}, {countOf(node.sessions.primary, 'session')}
-            {heirs.length > 0 && `, backed by ${listOf(heirs.map(({ buddy }) => buddy))}`}
+            <b>{node.id}</b> {labelOf[stateOf(node, snapshot.status)]}, {countOf(node.sessions.primary, 'session')}
+            {successors.length > 0 && `, backed by ${listOf(successors.map(({ buddy }) => buddy))}`}
           </p>
           <NodeButtons node={node} operate={operate} />
         </div>

@@ -1,12 +1,12 @@
 import type { Snapshot, Status } from '@limpet/supervisor';
-import type { Live } from '../live/stream.ts';
+import type { LiveState } from '../live/stream.ts';
 import { countOf } from '../look/format.ts';
 import type { Theme } from '../look/theme.ts';
 import { losesSessions } from '../operate/consequences.ts';
 
 interface MastheadProps {
   readonly snapshot: Snapshot | null;
-  readonly link: Live['link'];
+  readonly link: LiveState['link'];
   readonly theme: Theme;
   readonly turnTheme: () => void;
 }

@@ -1,11 +1,11 @@
 import type { NodeStatus, Snapshot, Status } from '@limpet/supervisor';
 import { formatBytes, formatCount, formatMs, formatShare } from '../look/format.ts';
-import { stateOf, wordOf } from '../map/node-state.ts';
-import { NodeButtons, type Operate } from '../operate/node-buttons.tsx';
+import { labelOf, stateOf } from '../map/node-state.ts';
+import { type ActionHandler, NodeButtons } from '../operate/node-buttons.tsx';
 
 interface TableProps {
   readonly snapshot: Snapshot;
-  readonly operate: Operate;
+  readonly operate: ActionHandler;
   readonly scale: () => void;
 }
 
@@ -59,7 +59,7 @@ function SessionLog({ log }: { log: Status['sessionLog'] }) {
   );
 }
 
-function Row({ node, snapshot, operate }: { node: NodeStatus; snapshot: Snapshot; operate: Operate }) {
+function Row({ node, snapshot, operate }: { node: NodeStatus; snapshot: Snapshot; operate: ActionHandler }) {
   const figures = snapshot.nodes[node.id];
   const state = stateOf(node, snapshot.status);
   const latency = figures?.latencyMs ?? null;
@@ -78,7 +78,7 @@ function Row({ node, snapshot, operate }: { node: NodeStatus; snapshot: Snapshot
   return (
     <tr class={state}>
       <th scope="row">
-        <b>{node.id}</b> <span class={`state ${state}`}>{wordOf[state]}</span>
+        <b>{node.id}</b> <span class={`state ${state}`}>{labelOf[state]}</span>
         {node.reason !== null && <small>{node.reason}</small>}
       </th>
       {cells.map(([name, value]) => (

@@ -1,13 +1,13 @@
-import type { FollowedSession, HeaviestAnswer, ShownSession } from '@limpet/supervisor';
+import type { FollowedSession, HeaviestResult, ShownSession } from '@limpet/supervisor';
 import { useEffect, useState } from 'preact/hooks';
-import { ask } from '../live/ask.ts';
-import type { Followed } from '../live/follow-session.ts';
+import { apiGet } from '../live/ask.ts';
+import type { TrackedSession } from '../live/follow-session.ts';
 import { countOf, formatBytes, formatTime, listOf } from '../look/format.ts';
 
 const lookMs = 5_000;
 
 interface SessionsProps {
-  readonly followed: Followed | null;
+  readonly followed: TrackedSession | null;
   readonly followSession: (name: string | null) => void;
 }
 
@@ -64,12 +64,12 @@ function Choice({ followSession }: Pick<SessionsProps, 'followSession'>) {
   );
 }
 
-function Path({ followed, leave }: { followed: Followed; leave: () => void }) {
-  const { now, moves, trouble } = followed;
+function Path({ followed, leave }: { followed: TrackedSession; leave: () => void }) {
+  const { now, moves, problem } = followed;
   return (
     <>
       {now === null ? (
-        <p class={trouble === null ? 'soft' : 'warning'}>{trouble ?? 'Looking for it …'}</p>
+        <p class={problem === null ? 'soft' : 'warning'}>{problem ?? 'Looking for it …'}</p>
       ) : (
         <Place now={now} />
       )}
@@ -112,7 +112,7 @@ function useHeaviest(): readonly ShownSession[] {
   useEffect(() => {
     const look = async (): Promise<void> => {
       if (document.hidden) return;
-      const answer = await ask<HeaviestAnswer>('/api/sessions?top=5');
+      const answer = await apiGet<HeaviestResult>('/api/sessions?top=5');
       if (answer.ok) setSessions(answer.body.sessions);
     };
     void look();

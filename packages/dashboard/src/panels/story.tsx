@@ -2,7 +2,7 @@ import type { DeathReport, Status } from '@limpet/supervisor';
 import { countOf, formatMs, formatTime } from '../look/format.ts';
 
 /** The newest failover, told while it happens. */
-export function Story({ status, kill }: { status: Status; kill: (node: string) => void }) {
+export function FailoverPanel({ status, kill }: { status: Status; kill: (node: string) => void }) {
   const death = status.lastDeaths.at(-1);
   return (
     <section class="card story" aria-labelledby="story">

@@ -1,22 +1,22 @@
-import type { Effect, Happening } from './history.ts';
+import type { CounterEffect, RequestResult } from './history.ts';
 
 /** A response as both clients of the load command see it. Header names in lower case. */
-export interface Answer {
+export interface LoadResponse {
   readonly status: number;
   readonly body: string;
   readonly outcome: string | null;
 }
 
 /** What an answer to a request for the counter says about the session. */
-export function classifyAnswer(effect: Effect, answer: Answer): Happening {
-  if (answer.status >= 200 && answer.status < 300) return readCounter(effect, answer.body);
-  if (answer.outcome === 'not-executed') return { kind: 'refused' };
-  if (answer.outcome === 'executed') return { kind: 'ran', effect };
-  if (answer.outcome !== null || answer.status >= 500) return { kind: 'uncertain', effect };
+export function classifyResponse(effect: CounterEffect, response: LoadResponse): RequestResult {
+  if (response.status >= 200 && response.status < 300) return readCounter(effect, response.body);
+  if (response.outcome === 'not-executed') return { kind: 'refused' };
+  if (response.outcome === 'executed') return { kind: 'ran', effect };
+  if (response.outcome !== null || response.status >= 500) return { kind: 'uncertain', effect };
   return { kind: 'refused' };
 }
 
-function readCounter(effect: Effect, body: string): Happening {
+function readCounter(effect: CounterEffect, body: string): RequestResult {
   const read = parse(body);
   if (typeof read !== 'object' || read === null) return { kind: 'uncertain', effect };
   const { marker, counter, node } = read as Record<string, unknown>;

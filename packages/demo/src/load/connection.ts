@@ -1,16 +1,16 @@
 import type { EventEmitter } from 'node:events';
 import type { Client, Request } from 'autocannon';
-import type { Effect } from './history.ts';
+import type { CounterEffect } from './history.ts';
 import type { Latency } from './latency.ts';
-import type { Visitor } from './visitor.ts';
+import type { LoadUser } from './visitor.ts';
 
 /** The part of autocannon's client that outlives a reconnection although it belongs to the old connection. */
-interface Leftovers {
+interface ClientInternals {
   readonly parser?: { reinitialize?(type: string): void };
   readonly pipelinedRequests?: { clear?(): void };
 }
 
-const paths: Readonly<Record<Effect, Pick<Request, 'method' | 'path'>>> = {
+const paths: Readonly<Record<CounterEffect, Pick<Request, 'method' | 'path'>>> = {
   add: { method: 'POST', path: '/api/counter' },
   read: { method: 'GET', path: '/api/counter' },
 };
@@ -22,9 +22,9 @@ const paths: Readonly<Record<Effect, Pick<Request, 'method' | 'path'>>> = {
  * answer to the one before was given to `onResponse` (as `pipelining` is 1). So a single request that is set up
  * anew each time is a closed loop per connection, and, as no session belongs to two connections, per session.
  */
-export function driveConnection(client: Client, visitors: readonly Visitor[], latency: Latency) {
+export function driveConnection(client: Client, visitors: readonly LoadUser[], latency: Latency) {
   let turn = -1;
-  let underWay: { readonly visitor: Visitor; readonly since: number } | null = null;
+  let underWay: { readonly visitor: LoadUser; readonly since: number } | null = null;
   let refused = false;
 
   /** The connection ended, or autocannon gave up waiting, before an answer came. */
@@ -32,7 +32,7 @@ export function driveConnection(client: Client, visitors: readonly Visitor[], la
     if (!underWay) return;
     underWay.visitor.unanswered(!refused);
     underWay = null;
-    const { parser, pipelinedRequests } = client as Leftovers;
+    const { parser, pipelinedRequests } = client as ClientInternals;
     parser?.reinitialize?.('RESPONSE');
     pipelinedRequests?.clear?.();
   }

@@ -1,34 +1,34 @@
 import { expect, test } from 'vitest';
-import { emptyHistory, type Finding, type Happening, stepHistory } from './history.ts';
+import { emptyHistory, type Finding, type RequestResult, stepHistory } from './history.ts';
 
 /** Findings of a recorded history. */
-function check(happenings: readonly Happening[]): readonly Finding[] {
+function check(results: readonly RequestResult[]): readonly Finding[] {
   let history = emptyHistory;
-  return happenings.flatMap((happening) => {
-    const step = stepHistory(history, happening);
+  return results.flatMap((result) => {
+    const step = stepHistory(history, result);
     history = step.history;
     return step.findings;
   });
 }
 
-const add = (counter: number, node = 'n1', marker: string | null = 'm'): Happening => ({
+const add = (counter: number, node = 'n1', marker: string | null = 'm'): RequestResult => ({
   kind: 'answered',
   effect: 'add',
   marker,
   counter,
   node,
 });
-const read = (counter: number, node = 'n1', marker: string | null = 'm'): Happening => ({
+const read = (counter: number, node = 'n1', marker: string | null = 'm'): RequestResult => ({
   kind: 'answered',
   effect: 'read',
   marker,
   counter,
   node,
 });
-const unknown: Happening = { kind: 'uncertain', effect: 'add' };
-const unknownRead: Happening = { kind: 'uncertain', effect: 'read' };
-const ran: Happening = { kind: 'ran', effect: 'add' };
-const refused: Happening = { kind: 'refused' };
+const unknown: RequestResult = { kind: 'uncertain', effect: 'add' };
+const unknownRead: RequestResult = { kind: 'uncertain', effect: 'read' };
+const ran: RequestResult = { kind: 'ran', effect: 'add' };
+const refused: RequestResult = { kind: 'refused' };
 
 test('history: every addition answered in turn: nothing found', () => {
   expect(check([add(1), add(2), read(2), add(3), read(3)])).toEqual([]);

@@ -4,21 +4,21 @@
  * which its requests can have happened; this knows a least and a most, whatever a session goes through and however long.
  */
 
-export type Effect = 'add' | 'read';
+export type CounterEffect = 'add' | 'read';
 
 /** How one request of the session ended. */
-export type Happening =
+export type RequestResult =
   | {
       readonly kind: 'answered';
-      readonly effect: Effect;
+      readonly effect: CounterEffect;
       readonly marker: string | null;
       readonly counter: number;
       readonly node: string | null;
     }
   /** It may have run or not. */
-  | { readonly kind: 'uncertain'; readonly effect: Effect }
+  | { readonly kind: 'uncertain'; readonly effect: CounterEffect }
   /** It ran, its answer is lost. */
-  | { readonly kind: 'ran'; readonly effect: Effect }
+  | { readonly kind: 'ran'; readonly effect: CounterEffect }
   /** Certain that nothing ran. */
   | { readonly kind: 'refused' };
 
@@ -29,7 +29,7 @@ export type Finding =
   /** Additions that nobody asked for. */
   | { readonly kind: 'doubled'; readonly adds: number };
 
-export interface History {
+export interface CounterHistory {
   /** Of the session that answered last; null before the first answer. */
   readonly marker: string | null;
   /** The counter is at least this: seen or acknowledged. */
@@ -43,32 +43,35 @@ export interface History {
   readonly node: string | null;
 }
 
-export interface Step {
-  readonly history: History;
+export interface HistoryStep {
+  readonly history: CounterHistory;
   readonly findings: readonly Finding[];
 }
 
-export const emptyHistory: History = { marker: null, least: 0, most: 0, node: null };
+export const emptyHistory: CounterHistory = { marker: null, least: 0, most: 0, node: null };
 
-/** The history after `happening`, and what is wrong or worth counting in it. */
-export function stepHistory(history: History, happening: Happening): Step {
-  switch (happening.kind) {
+/** The history after `result`, and what is wrong or worth counting in it. */
+export function stepHistory(history: CounterHistory, result: RequestResult): HistoryStep {
+  switch (result.kind) {
     case 'refused':
       return { history, findings: [] };
     case 'uncertain':
-      return { history: happening.effect === 'add' ? { ...history, most: history.most + 1 } : history, findings: [] };
+      return { history: result.effect === 'add' ? { ...history, most: history.most + 1 } : history, findings: [] };
     case 'ran': {
       const { least, most } = history;
-      const after = happening.effect === 'add' ? { ...history, least: least + 1, most: most + 1 } : history;
+      const after = result.effect === 'add' ? { ...history, least: least + 1, most: most + 1 } : history;
       return { history: after, findings: [] };
     }
     case 'answered':
-      return stepAnswered(history, happening);
+      return stepAnswered(history, result);
   }
 }
 
-function stepAnswered(history: History, answer: Extract<Happening, { readonly kind: 'answered' }>): Step {
-  const { marker, counter, node } = answer;
+function stepAnswered(
+  history: CounterHistory,
+  response: Extract<RequestResult, { readonly kind: 'answered' }>,
+): HistoryStep {
+  const { marker, counter, node } = response;
   const moved: readonly Finding[] =
     history.node !== null && node !== null && node !== history.node
       ? [{ kind: 'moved', from: history.node, to: node }]
@@ -77,7 +80,7 @@ function stepAnswered(history: History, answer: Extract<Happening, { readonly ki
     const lost: Finding = { kind: 'lost', adds: history.least, session: true };
     return { history: { marker, least: counter, most: counter, node }, findings: [...moved, lost] };
   }
-  const added = answer.effect === 'add' ? 1 : 0;
+  const added = response.effect === 'add' ? 1 : 0;
   const least = history.least + added;
   const most = history.most + added;
   const wrong = judge(counter, least, most);

@@ -1,5 +1,5 @@
 import type { LoadResult } from './run.ts';
-import { isWhole, type Tally } from './tally.ts';
+import { isIntact, type LoadCounters } from './tally.ts';
 
 const whole = (value: number): string => Math.round(value).toLocaleString('en');
 
@@ -29,12 +29,12 @@ export function formatReport(result: LoadResult): string {
   ].join('\n');
 }
 
-function formatVerdict(tally: Readonly<Tally>): string {
-  if (isWhole(tally)) return 'every session holds what was acknowledged';
-  const isWrong = tally.lost > 0 || tally.lostSessions > 0 || tally.doubled > 0;
+function formatVerdict(counters: Readonly<LoadCounters>): string {
+  if (isIntact(counters)) return 'every session holds what was acknowledged';
+  const isWrong = counters.lost > 0 || counters.lostSessions > 0 || counters.doubled > 0;
   return isWrong ? 'NOT every session holds what was acknowledged' : 'NOT every session could be checked';
 }
 
 /** The result as one JSON object. */
 export const formatJson = ({ tally, ...result }: LoadResult): string =>
-  JSON.stringify({ ok: isWhole(tally), ...result, ...tally });
+  JSON.stringify({ ok: isIntact(tally), ...result, ...tally });

@@ -3,7 +3,7 @@ import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { formatReport } from './report.ts';
 import { runLoad } from './run.ts';
-import { isWhole } from './tally.ts';
+import { isIntact } from './tally.ts';
 
 type Session = { readonly marker: string | null; counter: number };
 
@@ -104,7 +104,7 @@ test('load: no addition ever answered: not whole, as nothing could be checked', 
     }),
   );
   expect(result.tally).toMatchObject({ lost: 0, doubled: 0, checked: 0, unchecked: 7 });
-  expect(isWhole(result.tally)).toBe(false);
+  expect(isIntact(result.tally)).toBe(false);
   expect(formatReport(result)).toContain('NOT every session could be checked');
 });
 

@@ -2,11 +2,11 @@ import autocannon from 'autocannon';
 import { driveConnection } from './connection.ts';
 import { Latency } from './latency.ts';
 import type { LoadOptions } from './options.ts';
-import { newTally, type Tally } from './tally.ts';
-import { Visitor } from './visitor.ts';
+import { type LoadCounters, newCounters } from './tally.ts';
+import { LoadUser } from './visitor.ts';
 
 /** autocannon's wait for one answer; above the 10 s that Limpet itself may add. */
-const answerWaitSeconds = 15;
+const responseWaitSeconds = 15;
 /** With nobody listening autocannon reconnects at once: this ends such a run. */
 const errorsMax = 2_000;
 /** How long the last look at all sessions may take. */
@@ -19,7 +19,7 @@ export interface LoadResult {
   readonly seconds: number;
   readonly requestsPerSecond: number;
   readonly latencyMs: { readonly p50: number; readonly p99: number };
-  readonly tally: Readonly<Tally>;
+  readonly tally: Readonly<LoadCounters>;
 }
 
 /**
@@ -31,9 +31,9 @@ export async function runLoad(
   url: string,
   onStop: (stop: () => void) => void = () => {},
 ): Promise<LoadResult> {
-  const tally = newTally();
+  const tally = newCounters();
   const latency = new Latency();
-  const visitors = Array.from({ length: options.sessions }, () => new Visitor(tally));
+  const visitors = Array.from({ length: options.sessions }, () => new LoadUser(tally));
   const connections = Math.min(options.connections, options.sessions);
   const drivers: ReturnType<typeof driveConnection>[] = [];
 
@@ -45,7 +45,7 @@ export async function runLoad(
         connections,
         pipelining: 1,
         duration: options.duration,
-        timeout: answerWaitSeconds,
+        timeout: responseWaitSeconds,
         maxOverallRequests: Math.max(options.requests, connections),
         bailout: errorsMax,
         sampleInt: 250,
@@ -76,13 +76,18 @@ export async function runLoad(
 }
 
 /** One look at each session after the run: what was acknowledged to its last request must still be there. */
-async function lookAtAll(visitors: readonly Visitor[], width: number, url: string, tally: Tally): Promise<void> {
+async function lookAtAll(
+  visitors: readonly LoadUser[],
+  width: number,
+  url: string,
+  counters: LoadCounters,
+): Promise<void> {
   const until = AbortSignal.timeout(checkMs);
   const waiting = visitors.filter((visitor) => visitor.wasAsked);
   const takeTurns = async (): Promise<void> => {
     for (let visitor = waiting.pop(); visitor; visitor = waiting.pop()) {
-      if (visitor.isKnown && (await look(visitor, url, until))) tally.checked += 1;
-      else tally.unchecked += 1;
+      if (visitor.isKnown && (await look(visitor, url, until))) counters.checked += 1;
+      else counters.unchecked += 1;
     }
   };
   await Promise.all(Array.from({ length: width }, takeTurns));
@@ -91,7 +96,7 @@ async function lookAtAll(visitors: readonly Visitor[], width: number, url: strin
 const triesMax = 5;
 const pauseMs = 200;
 
-async function look(visitor: Visitor, url: string, until: AbortSignal): Promise<boolean> {
+async function look(visitor: LoadUser, url: string, until: AbortSignal): Promise<boolean> {
   for (let tries = 0; tries < triesMax && !until.aborted; tries += 1) {
     visitor.askLast();
     try {

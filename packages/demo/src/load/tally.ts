@@ -1,7 +1,7 @@
 import type { Finding } from './history.ts';
 
 /** What a run has counted. */
-export interface Tally {
+export interface LoadCounters {
   requests: number;
   /** Without any answer. */
   errors: number;
@@ -19,7 +19,7 @@ export interface Tally {
   unchecked: number;
 }
 
-export const newTally = (): Tally => ({
+export const newCounters = (): LoadCounters => ({
   requests: 0,
   errors: 0,
   non2xx: 0,
@@ -33,13 +33,13 @@ export const newTally = (): Tally => ({
 });
 
 /** Adds a session's findings. */
-export function countFindings(tally: Tally, findings: readonly Finding[]): void {
+export function countFindings(counters: LoadCounters, findings: readonly Finding[]): void {
   for (const finding of findings) {
-    if (finding.kind === 'moved') tally.moved += 1;
-    else if (finding.kind === 'doubled') tally.doubled += finding.adds;
+    if (finding.kind === 'moved') counters.moved += 1;
+    else if (finding.kind === 'doubled') counters.doubled += finding.adds;
     else {
-      tally.lost += finding.adds;
-      if (finding.session) tally.lostSessions += 1;
+      counters.lost += finding.adds;
+      if (finding.session) counters.lostSessions += 1;
     }
   }
 }
@@ -48,5 +48,9 @@ export function countFindings(tally: Tally, findings: readonly Finding[]): void 
  * Whether every session that was asked holds what was acknowledged, once and no more. A run that could check nothing has
  * not shown that nothing is lost.
  */
-export const isWhole = (tally: Tally): boolean =>
-  tally.lost === 0 && tally.lostSessions === 0 && tally.doubled === 0 && tally.unchecked === 0 && tally.checked > 0;
+export const isIntact = (counters: LoadCounters): boolean =>
+  counters.lost === 0 &&
+  counters.lostSessions === 0 &&
+  counters.doubled === 0 &&
+  counters.unchecked === 0 &&
+  counters.checked > 0;

@@ -1,21 +1,21 @@
-import type { Answer } from './classify.ts';
-import { classifyAnswer } from './classify.ts';
-import { type Effect, emptyHistory, type History, stepHistory } from './history.ts';
-import { countFindings, type Tally } from './tally.ts';
+import type { LoadResponse } from './classify.ts';
+import { classifyResponse } from './classify.ts';
+import { type CounterEffect, type CounterHistory, emptyHistory, stepHistory } from './history.ts';
+import { countFindings, type LoadCounters } from './tally.ts';
 
 /** Every so many requests of a session one only looks. */
 const readEvery = 5;
 
 /** One session of the load: its cookie, its history, and the request it has under way. */
-export class Visitor {
-  readonly #tally: Tally;
-  #history: History = emptyHistory;
+export class LoadUser {
+  readonly #counters: LoadCounters;
+  #history: CounterHistory = emptyHistory;
   #cookies: ReadonlyMap<string, string> = new Map();
   #asked = 0;
-  #effect: Effect = 'add';
+  #effect: CounterEffect = 'add';
 
-  constructor(tally: Tally) {
-    this.#tally = tally;
+  constructor(counters: LoadCounters) {
+    this.#counters = counters;
   }
 
   /** The `Cookie` header, null before the first answer. */
@@ -34,9 +34,9 @@ export class Visitor {
   }
 
   /** Begins the next request of the load and says what it is: most of them add. */
-  ask(): Effect {
+  ask(): CounterEffect {
     this.#asked += 1;
-    this.#tally.requests += 1;
+    this.#counters.requests += 1;
     this.#effect = this.#asked % readEvery === 0 ? 'read' : 'add';
     return this.#effect;
   }
@@ -47,28 +47,28 @@ export class Visitor {
   }
 
   /** Takes the answer, and returns whether it was one about the counter. */
-  answered(answer: Answer, setCookies: readonly string[]): boolean {
+  answered(response: LoadResponse, setCookies: readonly string[]): boolean {
     this.#keep(setCookies);
-    if (answer.status < 200 || answer.status > 299) this.#tally.non2xx += 1;
-    const happening = classifyAnswer(this.#effect, answer);
-    if (happening.kind === 'uncertain') this.#tally.uncertain += 1;
-    const { history, findings } = stepHistory(this.#history, happening);
+    if (response.status < 200 || response.status > 299) this.#counters.non2xx += 1;
+    const result = classifyResponse(this.#effect, response);
+    if (result.kind === 'uncertain') this.#counters.uncertain += 1;
+    const { history, findings } = stepHistory(this.#history, result);
     this.#history = history;
-    countFindings(this.#tally, findings);
-    return happening.kind === 'answered';
+    countFindings(this.#counters, findings);
+    return result.kind === 'answered';
   }
 
   /** No answer came. `sent`: whether the request may have reached anybody. */
   unanswered(sent: boolean): void {
-    this.#tally.errors += 1;
+    this.#counters.errors += 1;
     if (!sent) return;
-    this.#tally.uncertain += 1;
+    this.#counters.uncertain += 1;
     this.#mayHaveRun();
   }
 
   /** The load ended before the answer came: it may have run, but nobody waited, so it counts nowhere. */
   abandoned(): void {
-    this.#tally.requests -= 1;
+    this.#counters.requests -= 1;
     this.#mayHaveRun();
   }
 

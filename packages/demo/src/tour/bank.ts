@@ -11,7 +11,7 @@ const readyMs = 60_000;
 const commandMs = 90_000;
 
 /** What `limpet kill --json` says of a death, as far as the tour tells it. */
-export interface Death {
+export interface KillReport {
   readonly sessions: number | null;
   readonly took: Readonly<Record<string, number>>;
   readonly detectedMs: number | null;
@@ -20,12 +20,12 @@ export interface Death {
   readonly backAfterMs: number | null;
 }
 
-interface Status {
+interface TourStatus {
   readonly nodes: readonly { readonly id: string; readonly pid: number | null }[];
 }
 
 /** The demo app on four nodes, started and led by the commands that everybody has. */
-export class Bank {
+export class TourCluster {
   readonly #folder = mkdtempSync(join(tmpdir(), 'limpet-tour-'));
   readonly #output: string[] = [];
   #supervisor: ChildProcess | null = null;
@@ -68,7 +68,7 @@ export class Bank {
 
   /** The process that runs the node now. */
   async pidOf(node: string): Promise<number> {
-    const { nodes } = await this.command<Status>('status');
+    const { nodes } = await this.command<TourStatus>('status');
     const pid = nodes.find(({ id }) => id === node)?.pid;
     if (!pid) throw new Error(`${node} has no process`);
     return pid;

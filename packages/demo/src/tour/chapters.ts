@@ -1,13 +1,13 @@
 import { randomUUID } from 'node:crypto';
 import { type LoadResult, runLoad } from '../load/run.ts';
-import { isWhole } from '../load/tally.ts';
-import type { Bank, Death } from './bank.ts';
-import type { Customer, Facts, Looks } from './customer.ts';
-import { type Stage, time } from './stage.ts';
+import { isIntact } from '../load/tally.ts';
+import type { KillReport, TourCluster } from './bank.ts';
+import type { BankResponse, Customer, PollResults } from './customer.ts';
+import { type TourOutput, time } from './stage.ts';
 
 export interface Tour {
-  readonly stage: Stage;
-  readonly bank: Bank;
+  readonly stage: TourOutput;
+  readonly bank: TourCluster;
   readonly customer: Customer;
 }
 
@@ -21,7 +21,7 @@ const whole = (value: number): string => value.toLocaleString('en');
 const money = (cents: number): string => (cents / 100).toLocaleString('en', { minimumFractionDigits: 2 });
 
 /** Signs in and looks twice: the price of a cold node. Gives the balance that all later chapters compare with. */
-export async function meet({ stage, customer }: Tour): Promise<Facts> {
+export async function meet({ stage, customer }: Tour): Promise<BankResponse> {
   await stage.chapter('A customer signs in');
   await customer.signIn();
   const cold = await customer.balance();
@@ -33,14 +33,14 @@ export async function meet({ stage, customer }: Tour): Promise<Facts> {
   return warm;
 }
 
-/** Has `deed` happen while a hundred others, and the customer, use the bank. */
-async function underLoad<T>({ bank, customer }: Tour, deed: () => Promise<T>) {
+/** Has `action` happen while a hundred others, and the customer, use the bank. */
+async function underLoad<T>({ bank, customer }: Tour, action: () => Promise<T>) {
   let stop = (): void => {};
   const options = { ...crowd, duration: loadSecondsMax, requests: 5_000_000, url: null, runDir: '', json: false };
   const load = runLoad(options, bank.url, (end) => {
     stop = end;
   });
-  const work = new Promise((resolve) => setTimeout(resolve, warmUpMs)).then(deed);
+  const work = new Promise((resolve) => setTimeout(resolve, warmUpMs)).then(action);
   try {
     const looks = await customer.lookWhile(work);
     stop();
@@ -50,7 +50,11 @@ async function underLoad<T>({ bank, customer }: Tour, deed: () => Promise<T>) {
   }
 }
 
-function tellLooks({ stage }: Tour, { answers, failures, slowestMs, last, way }: Looks, before: Facts): void {
+function tellLooks(
+  { stage }: Tour,
+  { answers, failures, slowestMs, last, way }: PollResults,
+  before: BankResponse,
+): void {
   const clicks = `The customer clicked ${whole(answers + failures.length)} times meanwhile`;
   stage.claim(
     failures.length === 0,
@@ -65,7 +69,7 @@ function tellLooks({ stage }: Tour, { answers, failures, slowestMs, last, way }:
 function tellOthers({ stage }: Tour, { tally }: LoadResult, mayBeUncertain: boolean): void {
   const { requests, uncertain, lost, doubled, errors, non2xx } = tally;
   const made = `${whole(crowd.sessions)} others made ${whole(requests)} requests`;
-  stage.claim(isWhole(tally), `${made}: no change was lost, none was made twice.`, `lost ${lost}, doubled ${doubled}`);
+  stage.claim(isIntact(tally), `${made}: no change was lost, none was made twice.`, `lost ${lost}, doubled ${doubled}`);
   if (mayBeUncertain) {
     if (uncertain > 0)
       stage.say(`  ${uncertain} of them were told that nobody can know whether they ran: they are not run again.`);
@@ -79,7 +83,7 @@ export async function killUnderLoad(tour: Tour): Promise<void> {
   const before = await customer.balance();
   const { node } = before;
   stage.say(`${crowd.sessions} others use the bank, too. ${node}, which has the customer's session, gets SIGKILL.`);
-  const { done, looks, others } = await underLoad(tour, () => bank.command<Death>('kill', node));
+  const { done, looks, others } = await underLoad(tour, () => bank.command<KillReport>('kill', node));
   const took = Object.entries(done.took).map(([survivor, sessions]) => `${survivor} ${sessions}`);
   stage.figure('the death is noticed', time(done.detectedMs));
   const promotedMs = done.detectedMs === null ? null : done.detectedMs + done.publishedMs;

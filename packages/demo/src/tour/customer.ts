@@ -1,5 +1,5 @@
 /** What every answer of the bank says to somebody signed in. */
-export interface Facts {
+export interface BankResponse {
   readonly node: string;
   readonly buddy: string | null;
   readonly warm: boolean;
@@ -7,11 +7,11 @@ export interface Facts {
   readonly balanceCents: number;
 }
 
-export interface Looks {
+export interface PollResults {
   readonly answers: number;
   readonly failures: readonly string[];
   readonly slowestMs: number;
-  readonly last: Facts | null;
+  readonly last: BankResponse | null;
   /** The nodes that answered, one after the other. */
   readonly way: readonly string[];
 }
@@ -34,17 +34,17 @@ export class Customer {
     if (!response.ok) throw new Error(`signing in: ${response.status} ${await response.text()}`);
   }
 
-  async balance(): Promise<Facts> {
+  async balance(): Promise<BankResponse> {
     const response = await this.#send('/api/balance');
     if (!response.ok) throw new Error(`${response.status} ${await response.text()}`);
-    return (await response.json()) as Facts;
+    return (await response.json()) as BankResponse;
   }
 
   /** Repeated under its key until the bank has said what came of it; gives how often it was sent. */
   async transfer(cents: number, key: string): Promise<number> {
     for (let tries = 1; tries <= triesMax; tries += 1) {
-      const wish = { payee: 'Corner Bakery', amount: (cents / 100).toFixed(2) };
-      const response = await this.#send('/api/transfer', wish, { 'idempotency-key': key }).catch(() => null);
+      const request = { payee: 'Corner Bakery', amount: (cents / 100).toFixed(2) };
+      const response = await this.#send('/api/transfer', request, { 'idempotency-key': key }).catch(() => null);
       await response?.arrayBuffer();
       if (response?.ok) return tries;
       await pause(clickMs);
@@ -53,7 +53,7 @@ export class Customer {
   }
 
   /** Looks at the balance again and again until `work` is over. */
-  async lookWhile(work: Promise<unknown>): Promise<Looks> {
+  async lookWhile(work: Promise<unknown>): Promise<PollResults> {
     let isOver = false;
     const end = (): void => {
       isOver = true;
@@ -61,7 +61,7 @@ export class Customer {
     work.then(end, end);
     const failures: string[] = [];
     const way: string[] = [];
-    let [answers, slowestMs, last] = [0, 0, null as Facts | null];
+    let [answers, slowestMs, last] = [0, 0, null as BankResponse | null];
     do {
       const from = performance.now();
       try {

@@ -6,7 +6,7 @@ const nameWidth = 30;
 const valueWidth = 10;
 
 /** Where the tour is told: plain lines that a pipe takes as well, and a claim counts only when it holds. */
-export class Stage {
+export class TourOutput {
   readonly #isTerminal = process.stdout.isTTY === true;
   readonly #isColoured = this.#isTerminal && !process.env.NO_COLOR && process.env.TERM !== 'dumb';
   #chapters = 0;

@@ -7,10 +7,10 @@ import { AppWatch } from './watch-app.ts';
 const lookMs = 1_000;
 const mib = 1024 ** 2;
 
-type Wanted = Pick<Settings, 'watch' | 'watchIgnore' | 'maxMemory' | 'runDir'>;
+type AutoRestartSettings = Pick<Settings, 'watch' | 'watchIgnore' | 'maxMemory' | 'runDir'>;
 
 /** Watches over a cluster that serves, as the settings ask for it, until it stops. `say`: for people. */
-export class Attendance {
+export class AutoRestart {
   readonly #cluster: Cluster;
   readonly #appFile: string;
   readonly #say: (message: string) => void;
@@ -26,7 +26,7 @@ export class Attendance {
   }
 
   /** Begins anew where that is something else than before: what is known of earlier restarts is forgotten then. */
-  follow({ watch, watchIgnore, maxMemory, runDir }: Wanted): void {
+  follow({ watch, watchIgnore, maxMemory, runDir }: AutoRestartSettings): void {
     const wanted = JSON.stringify([watch, watchIgnore, maxMemory]);
     if (wanted === this.#followed) return;
     this.#followed = wanted;

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { MemoryLimit, restMs } from './memory-limit.ts';
+import { cooldownMs, MemoryLimit } from './memory-limit.ts';
 
 const nodes = (...sizes: readonly number[]) =>
   sizes.map((memoryBytes, index) => ({
@@ -28,5 +28,5 @@ test('memory limit: above it again soon: left alone and said once; much later: r
     { kind: 'restart', node: 'n1', bytes: 130 },
     { kind: 'spare', node: 'n1', bytes: 130, sinceMs: 3_000 },
   ]);
-  expect(look(2_000 + restMs)).toEqual({ kind: 'restart', node: 'n1', bytes: 130 });
+  expect(look(2_000 + cooldownMs)).toEqual({ kind: 'restart', node: 'n1', bytes: 130 });
 });

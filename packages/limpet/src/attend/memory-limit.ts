@@ -3,9 +3,9 @@ import type { NodeStatus, Status } from '@limpet/supervisor';
 /** So many looks in a row: what a collection gives back a second later is no leak. */
 const looksMin = 3;
 /** A node that needs as much again so soon needs it always: starting it anew again and again would help nobody. */
-export const restMs = 600_000;
+export const cooldownMs = 600_000;
 
-type Seen = Pick<NodeStatus, 'id' | 'incarnation' | 'health' | 'mode' | 'leaving' | 'memoryBytes'>;
+type NodeMemory = Pick<NodeStatus, 'id' | 'incarnation' | 'health' | 'mode' | 'leaving' | 'memoryBytes'>;
 
 export type MemoryStep =
   | { readonly kind: 'restart'; readonly node: string; readonly bytes: number }
@@ -24,7 +24,7 @@ export class MemoryLimit {
   }
 
   /** One look. `isQuiet`: nobody joins, leaves or is started anew, and the view is settled. */
-  step(nodes: readonly Seen[], isQuiet: boolean, nowMs: number): MemoryStep | null {
+  step(nodes: readonly NodeMemory[], isQuiet: boolean, nowMs: number): MemoryStep | null {
     for (const node of nodes) {
       const isOver = node.health === 'alive' && node.mode === 'ready' && node.memoryBytes > this.#maxBytes;
       this.#looks.set(node.id, isOver && !node.leaving ? (this.#looks.get(node.id) ?? 0) + 1 : 0);
@@ -33,7 +33,7 @@ export class MemoryLimit {
     const over = nodes.filter(({ id }) => (this.#looks.get(id) ?? 0) >= looksMin);
     for (const { id: node, incarnation, memoryBytes: bytes } of over.sort((a, b) => b.memoryBytes - a.memoryBytes)) {
       const sinceMs = nowMs - (this.#restartedAt.get(node) ?? Number.NEGATIVE_INFINITY);
-      if (sinceMs >= restMs) {
+      if (sinceMs >= cooldownMs) {
         this.#restartedAt.set(node, nowMs);
         this.#looks.set(node, 0);
         return { kind: 'restart', node, bytes };

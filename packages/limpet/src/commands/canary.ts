@@ -1,17 +1,17 @@
 import { LimpetError } from '@limpet/core';
 import type { Status, VersionStatus } from '@limpet/supervisor';
-import { type Call, type Command, clientOptions, type ExitCode, findRunDir, jsonFlag } from '../command.ts';
+import { type Command, clientOptions, type ExitCode, findRunDir, type Invocation, jsonFlag } from '../command.ts';
 import { readFlag } from '../flag-values.ts';
 import { formatVersions } from '../format-versions.ts';
 import { duration, whole } from '../option-readers.ts';
-import { readPlace } from '../place.ts';
+import { readDestination } from '../place.ts';
 import { formatPoolVersions } from '../pools/format-pools.ts';
 import { readPercent, readVersion, recallOf, versionFlags } from '../version-flags.ts';
-import { follow } from '../wish.ts';
+import { runToCompletion } from '../wish.ts';
 
 const sharePercent = 5;
 
-async function start(call: Call, [file]: readonly string[]): Promise<ExitCode> {
+async function start(call: Invocation, [file]: readonly string[]): Promise<ExitCode> {
   const fresh = readVersion(call, file, null);
   const share = readPercent(call, '--share', sharePercent);
   const made = (await ask(call, 'canary', {
@@ -19,7 +19,7 @@ async function start(call: Call, [file]: readonly string[]): Promise<ExitCode> {
     share,
     nodes: readFlag(call, '--nodes', whole(1, 256), 1),
   })) as VersionStatus;
-  return follow(call, {
+  return runToCompletion(call, {
     isDone: ({ ring, settled }) => settled && made.nodes.every((node) => ring.includes(node)),
     describe: () => `${made.name} starts on ${made.nodes.join(' ')}`,
     failure: (status) => recallOf(status, made.name),
@@ -27,7 +27,7 @@ async function start(call: Call, [file]: readonly string[]): Promise<ExitCode> {
   });
 }
 
-async function share(call: Call, [version = '', percent = '']: readonly string[]): Promise<ExitCode> {
+async function share(call: Invocation, [version = '', percent = '']: readonly string[]): Promise<ExitCode> {
   const value = whole(0, 100).read(percent, call.folder);
   if (value === undefined) throw usage(`"${percent}" is no share: ${whole(0, 100).allowed}`);
   await ask(call, 'share', { version, share: value });
@@ -35,14 +35,14 @@ async function share(call: Call, [version = '', percent = '']: readonly string[]
   return 0;
 }
 
-async function recall(call: Call, [version = '']: readonly string[]): Promise<ExitCode> {
+async function recall(call: Invocation, [version = '']: readonly string[]): Promise<ExitCode> {
   const upstreams = await ask(call, 'recall', { version });
   if (Array.isArray(upstreams)) {
     const names = upstreams.join(' ');
     call.screen.out(`${version} is taken back: nobody is sent to ${names} until limpet undrain`);
     return 0;
   }
-  return follow(call, {
+  return runToCompletion(call, {
     isDone: ({ versions }) => versions.every(({ name }) => name !== version),
     describe: ({ rollout }) =>
       rollout === null ? `the nodes of ${version} end` : `its users go back to ${rollout.to}`,
@@ -50,15 +50,15 @@ async function recall(call: Call, [version = '']: readonly string[]): Promise<Ex
   });
 }
 
-async function link(call: Call): Promise<ExitCode> {
+async function link(call: Invocation): Promise<ExitCode> {
   const forMs = readFlag(call, '--ttl', duration(1_000, 30 * 24 * 3_600_000), 3_600_000);
-  const { path } = (await ask(call, 'link', { to: readPlace(call), forMs })) as { readonly path: string };
+  const { path } = (await ask(call, 'link', { to: readDestination(call), forMs })) as { readonly path: string };
   const { url } = (await ask(call, 'status', null)) as Status;
   call.screen.out(call.flags.has('--json') ? JSON.stringify({ url: url + path }) : url + path);
   return 0;
 }
 
-async function list(call: Call): Promise<ExitCode> {
+async function list(call: Invocation): Promise<ExitCode> {
   const status = (await ask(call, 'status', null)) as Status;
   const { versions, rollout, exceptions } = status;
   const pools = status.pools.map(({ name, versions }) => ({ name, versions }));
@@ -70,7 +70,7 @@ async function list(call: Call): Promise<ExitCode> {
 }
 
 /** What stands behind `limpet canary`, with how many words it takes. */
-const deeds = {
+const actions = {
   start: { run: start, words: 1, usage: 'start <file>' },
   share: { run: share, words: 2, usage: 'share <version> <percent>' },
   recall: { run: recall, words: 1, usage: 'recall <version>' },
@@ -112,15 +112,15 @@ export const canary: Command = {
   ],
   async run(call) {
     const [name = '', ...words] = call.words;
-    const deed = Object.hasOwn(deeds, name) ? deeds[name as keyof typeof deeds] : undefined;
-    if (deed === undefined) throw usage(`limpet canary does not know "${name}": start, share, recall, link or list`);
-    if (words.length !== deed.words) throw usage(`it is limpet canary ${deed.usage}`);
-    return deed.run(call, words);
+    const action = Object.hasOwn(actions, name) ? actions[name as keyof typeof actions] : undefined;
+    if (action === undefined) throw usage(`limpet canary does not know "${name}": start, share, recall, link or list`);
+    if (words.length !== action.words) throw usage(`it is limpet canary ${action.usage}`);
+    return action.run(call, words);
   },
 };
 
 async function ask(
-  call: Call,
+  call: Invocation,
   question: 'canary' | 'share' | 'recall' | 'link' | 'status',
   body: unknown,
 ): Promise<unknown> {

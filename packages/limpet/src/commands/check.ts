@@ -1,13 +1,13 @@
-import { chooseCopy, ownCopy } from '../app-copy.ts';
+import { chooseInstallation, ownInstallation } from '../app-copy.ts';
 import { resolveAppFile } from '../app-file.ts';
 import { type Command, jsonFlag } from '../command.ts';
 import { findStartProblems } from '../find-start-problems.ts';
 import { formatTable } from '../format-table.ts';
 import { optionNames, type Settings } from '../options.ts';
-import { findIdleFlags } from '../pools/find-idle-flags.ts';
+import { findUnusedFlags } from '../pools/find-idle-flags.ts';
 import { findAppProblems, planPools } from '../pools/plan-pools.ts';
 import { poolOptionNames } from '../pools/pool-options.ts';
-import type { Part } from '../reader.ts';
+import type { NestedValue } from '../reader.ts';
 import { loadSettings, refuseProblems } from '../resolve-options.ts';
 
 export const check: Command = {
@@ -28,9 +28,9 @@ export const check: Command = {
     const resolved = await loadSettings(call);
     const { settings, origins, parts, file } = resolved;
     if (call.words[0] !== undefined)
-      refuseProblems([...findAppProblems(settings), ...findIdleFlags(settings, origins, true)]);
+      refuseProblems([...findAppProblems(settings), ...findUnusedFlags(settings, origins, true)]);
     const app = call.words[0] === undefined ? null : resolveAppFile(call.words[0], call.folder);
-    const note = app === null ? null : chooseCopy(app.file, ownCopy()).note;
+    const note = app === null ? null : chooseInstallation(app.file, ownInstallation()).note;
     refuseProblems(await findStartProblems(resolved));
     if (call.flags.has('--json')) {
       const found = { app: app?.file ?? null, configFile: file?.path ?? null, pools: planPools(settings) };
@@ -51,7 +51,7 @@ export const check: Command = {
 };
 
 /** Pool by pool what it says itself, and what counts for it because it says nothing else. */
-const poolParts = ({ pools }: Settings, parts: readonly Part[]): readonly Part[] =>
+const poolParts = ({ pools }: Settings, parts: readonly NestedValue[]): readonly NestedValue[] =>
   pools.flatMap((pool) => [
     ...parts.filter(({ path }) => path[0] === 'pools' && path[1] === pool.name),
     ...poolOptionNames

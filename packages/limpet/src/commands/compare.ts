@@ -2,13 +2,13 @@ import { writeFileSync } from 'node:fs';
 import { basename, dirname, extname, join, resolve } from 'node:path';
 import { didYouMean } from '@limpet/core';
 import { resolveAppFile } from '../app-file.ts';
-import type { Call, Command } from '../command.ts';
-import { type Contestant, type RowName, rowNames } from '../compare/contestant.ts';
+import type { Command, Invocation } from '../command.ts';
+import { type BenchmarkSetup, type RowName, rowNames } from '../compare/contestant.ts';
 import type { ComparePlan } from '../compare/run.ts';
 import { describeNumbers, passOn, readNumber, readPaths, readReportFile } from '../flag-values.ts';
 import { interruption } from '../interruption.ts';
 import type { OptionName } from '../options.ts';
-import { ownFiles } from '../own-files.ts';
+import { packageFiles } from '../own-files.ts';
 import { loadSettings } from '../resolve-options.ts';
 
 /** Options of `limpet start` that every row with Limpet gets. */
@@ -89,22 +89,22 @@ export const compare: Command = {
     const { nodes } = (await loadSettings({ ...call, problems }, passedOn)).settings;
     const [word] = call.words;
     if (word !== undefined) resolveAppFile(word, call.folder);
-    const { ownStores } = await import('../compare/store-contestants.ts');
-    const { usualContestants } = await import('../compare/usual-contestants.ts');
-    const app = word === undefined ? ownFiles.drillApp : resolve(call.folder, word);
+    const { storeSetups } = await import('../compare/store-contestants.ts');
+    const { baselineSetups } = await import('../compare/usual-contestants.ts');
+    const app = word === undefined ? packageFiles.drillApp : resolve(call.folder, word);
     const all = [
-      ...(await ownStores({ app, appArguments: call.rest, flags: passOn(call, passedOn) })),
-      ...usualContestants({ nodes, folder: call.folder, app: word ?? null }),
+      ...(await storeSetups({ app, appArguments: call.rest, flags: passOn(call, passedOn) })),
+      ...baselineSetups({ nodes, folder: call.folder, app: word ?? null }),
     ];
-    const contestants = all.filter(({ name }) => only.includes(name));
-    return await runAndTell(call, file, contestants, { ...asked, nodes });
+    const setups = all.filter(({ name }) => only.includes(name));
+    return await runAndTell(call, file, setups, { ...asked, nodes });
   },
 };
 
 async function runAndTell(
-  call: Call,
+  call: Invocation,
   file: string | null,
-  contestants: readonly Contestant[],
+  setups: readonly BenchmarkSetup[],
   plan: ComparePlan,
 ): Promise<0 | 1> {
   const { describeMachine } = await import('../compare/machine.ts');
@@ -116,7 +116,7 @@ async function runAndTell(
     if (!isJson) call.screen.err(line);
   };
   const machine = describeMachine();
-  const rows = await compareAll(contestants, plan, tell, interrupted);
+  const rows = await compareAll(setups, plan, tell, interrupted);
   const report = { command: spell(call), machine, plan, rows };
   if (file !== null) {
     const picture = `${basename(file, extname(file))}.svg`;
@@ -125,7 +125,7 @@ async function runAndTell(
   }
   call.screen.page(isJson ? JSON.stringify(report) : formatReport(report));
   // What was asked for and could not be measured is no success; what this machine does not have is said.
-  const isWhole = rows.every(({ steady }, at) => steady !== null || contestants[at]?.missing !== null);
+  const isWhole = rows.every(({ steady }, at) => steady !== null || setups[at]?.missing !== null);
   return isWhole && rows.some(({ steady }) => steady !== null) && !interrupted.aborted ? 0 : 1;
 }
 
@@ -144,7 +144,7 @@ function readRows(written: string | null, problems: string[]): readonly RowName[
 }
 
 /** The command as it was given. */
-function spell({ words, flags, rest }: Call): string {
+function spell({ words, flags, rest }: Invocation): string {
   const quote = (text: string): string => (/^[\w./:=,-]+$/.test(text) ? text : `"${text}"`);
   const given = [...flags].flatMap(([flag, values]) =>
     values.flatMap((value) => (value === '' ? [flag] : [flag, value])),

@@ -1,7 +1,7 @@
 import { pipeline } from 'node:stream/promises';
 import { StringDecoder } from 'node:string_decoder';
 import { internalPrefix } from '@limpet/core';
-import { type Call, type Command, clientOptions, findRunDir } from '../command.ts';
+import { type Command, clientOptions, findRunDir, type Invocation } from '../command.ts';
 import { printableLines } from '../screen.ts';
 import { readNode } from '../wish.ts';
 
@@ -57,7 +57,7 @@ async function* forTerminal(pieces: AsyncIterable<Buffer>): AsyncGenerator<strin
   for await (const piece of pieces) yield printableLines(decoder.write(piece));
 }
 
-function readHeaders(call: Call, problems: string[]): [string, string][] {
+function readHeaders(call: Invocation, problems: string[]): [string, string][] {
   const headers = (call.flags.get('-H') ?? []).flatMap((line): [string, string][] => {
     const [, name = '', value = ''] =
       /^([!#$%&'*+\-.^_`|~0-9A-Za-z]+):[ \t]*([\t\x20-\x7e\x80-\xff]*)$/.exec(line) ?? [];

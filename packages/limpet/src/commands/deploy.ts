@@ -3,7 +3,7 @@ import { type Command, clientOptions, findRunDir, jsonFlag } from '../command.ts
 import { readFlag } from '../flag-values.ts';
 import { duration, whole } from '../option-readers.ts';
 import { readVersion, recallOf, versionFlags } from '../version-flags.ts';
-import { describeMove, follow } from '../wish.ts';
+import { describeMove, runToCompletion } from '../wish.ts';
 
 /** A program that fails one request in twenty is not what anybody wanted to deploy. */
 const errorsMaxDefault = 5;
@@ -43,7 +43,7 @@ export const deploy: Command = {
     const nodes = readFlag<number | null>(call, '--nodes', whole(1, 256), null);
     const { askCluster } = await import('@limpet/supervisor');
     const made = (await askCluster(await findRunDir(call), 'deploy', { ...fresh, nodes, overMs })) as VersionStatus;
-    return follow(call, {
+    return runToCompletion(call, {
       isDone: ({ versions, rollout }) => rollout === null && versions[0]?.name === made.name,
       describe: (status) => {
         const { rollout, ring } = status;

@@ -3,7 +3,7 @@ import { readFlag } from '../flag-values.ts';
 import { duration } from '../option-readers.ts';
 import { findUpstream, readTarget } from '../pools/find-upstream.ts';
 import { describeDrain } from '../pools/format-pools.ts';
-import { describeLeaving, follow } from '../wish.ts';
+import { describeLeaving, runToCompletion } from '../wish.ts';
 
 const within = duration(0, 7 * 24 * 3_600_000);
 
@@ -36,7 +36,7 @@ export const drain: Command = {
   ],
   async run(call) {
     const node = await readTarget(call);
-    return follow(call, {
+    return runToCompletion(call, {
       question: 'drain',
       body: { node, withinMs: readFlag<number | null>(call, '--within', within, null) },
       isDone: (status) => {

@@ -2,15 +2,15 @@ import { writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { didYouMean } from '@limpet/core';
 import { resolveAppFile } from '../app-file.ts';
-import type { Call, Command } from '../command.ts';
+import type { Command, Invocation } from '../command.ts';
 import { type FaultKind, faultKinds, faultMeanings } from '../drill/fault-kinds.ts';
-import { idleMsFor, type Lives } from '../drill/roster.ts';
+import { idleMsFor, type SessionTimeouts } from '../drill/roster.ts';
 import { describeNumbers, passOn, readNumber, readPaths, readReportFile } from '../flag-values.ts';
 import { interruption } from '../interruption.ts';
 import { flagOf, type OptionName, type Settings } from '../options.ts';
-import { ownFiles } from '../own-files.ts';
+import { packageFiles } from '../own-files.ts';
 import { formatDuration } from '../quantities.ts';
-import { loadSettings, type Origin, refuseProblems } from '../resolve-options.ts';
+import { loadSettings, type OptionOrigin, refuseProblems } from '../resolve-options.ts';
 
 /** Options of `limpet start` that a drill passes on. */
 const passedOn: readonly OptionName[] = [
@@ -71,7 +71,7 @@ const numbers = {
   },
 } as const;
 
-type NumberFlag = keyof typeof numbers;
+type NumberFlagName = keyof typeof numbers;
 
 const kindsText = faultKinds.map((kind) => `${kind} (${faultMeanings[kind]})`).join(', ');
 
@@ -115,7 +115,7 @@ export const drill: Command = {
   ],
   async run(call) {
     const problems = [...call.problems];
-    const number = (flag: NumberFlag): number => readNumber(call, flag, numbers[flag], problems);
+    const number = (flag: NumberFlagName): number => readNumber(call, flag, numbers[flag], problems);
     const isDouble = call.flags.has('--double');
     const asked = isDouble ? (['double'] as const) : readKinds(call.flags.get('--only')?.[0] ?? null, problems);
     const paths = readPaths(call, problems);
@@ -132,11 +132,11 @@ export const drill: Command = {
     };
     const report = readReportFile(call, problems);
     const { settings, origins } = await loadSettings({ ...call, problems }, passedOn);
-    const lives = planLives(settings, origins.idle, idleMsFor(plan));
+    const lives = planTimeouts(settings, origins.idle, idleMsFor(plan));
     const [word] = call.words;
     const heap = planHeap(asked, settings.nodeArgs, word === undefined);
     const faults = heap.kind === 'unlimited' ? asked.filter((kind) => kind !== 'memory') : asked;
-    const app = word === undefined ? ownFiles.drillApp : resolve(call.folder, word);
+    const app = word === undefined ? packageFiles.drillApp : resolve(call.folder, word);
     if (word !== undefined) resolveAppFile(word, call.folder);
     return await runAndTell(call, report, {
       ...plan,
@@ -174,7 +174,7 @@ function planHeap(
  * How long sessions live: what ended is remembered for about their idle limit, and copied after every death, so the drill's cluster has a
  * short one unless somebody has set another. Throws LIMPET_OPTIONS when the drill would not ask its sessions often enough.
  */
-function planLives({ idle, absolute, deadline }: Settings, origin: Origin, leastMs: number): Lives {
+function planTimeouts({ idle, absolute, deadline }: Settings, origin: OptionOrigin, leastMs: number): SessionTimeouts {
   const idleMs = origin === 'default' ? Math.min(leastMs, absolute) : idle;
   const tooShort = (
     [
@@ -187,7 +187,11 @@ function planLives({ idle, absolute, deadline }: Settings, origin: Origin, least
   return { idleMs, absoluteMs: absolute, deadlineMs: deadline };
 }
 
-async function runAndTell(call: Call, file: string | null, plan: import('../drill/run.ts').DrillPlan): Promise<0 | 1> {
+async function runAndTell(
+  call: Invocation,
+  file: string | null,
+  plan: import('../drill/run.ts').DrillPlan,
+): Promise<0 | 1> {
   const { runDrill } = await import('../drill/run.ts');
   const { describeDrill } = await import('../drill/figures.ts');
   const { formatMarkdown, formatProgress, formatReport } = await import('../drill/report.ts');

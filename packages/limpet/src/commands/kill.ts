@@ -1,7 +1,7 @@
 import { constants } from 'node:os';
 import { didYouMean, parseNodeId } from '@limpet/core';
 import type { DeathReport } from '@limpet/supervisor';
-import { type Call, type Command, clientOptions, findRunDir, jsonFlag, waitFor } from '../command.ts';
+import { type Command, clientOptions, findRunDir, type Invocation, jsonFlag, waitFor } from '../command.ts';
 import { formatKill } from '../format-death.ts';
 
 export const kill: Command = {
@@ -38,7 +38,7 @@ export const kill: Command = {
 };
 
 /** `KILL`, `SIGKILL`, `kill`: SIGKILL. */
-function readSignal(call: Call, problems: string[]): string {
+function readSignal(call: Invocation, problems: string[]): string {
   const written = call.flags.get('--signal')?.[0] ?? 'KILL';
   const name = `SIG${written.toUpperCase().replace(/^SIG/, '')}`;
   const known = Object.keys(constants.signals);

@@ -1,6 +1,6 @@
 import { didYouMean, LimpetError } from '@limpet/core';
 import { formatOutput } from '../cluster-log.ts';
-import { type Call, type Command, clientOptions, findRunDir } from '../command.ts';
+import { type Command, clientOptions, findRunDir, type Invocation } from '../command.ts';
 
 /** How often the files are looked at. */
 const lookMs = 100;
@@ -28,13 +28,13 @@ export const logs: Command = {
   async run(call) {
     const lines = readLines(call);
     const runDir = await findRunDir(call);
-    const { listLogs, WrittenLog } = await import('@limpet/supervisor');
+    const { listLogs, OutputLogReader } = await import('@limpet/supervisor');
     const names = choose(call.words[0], listLogs(runDir), runDir);
     const files = names.map((name) => {
       const isAlone = name === call.words[0];
       const print = (line: string): void =>
         isAlone ? call.screen.out(line) : call.screen.out('', formatOutput(name, line, call.screen));
-      return new WrittenLog(runDir, name, lines, print);
+      return new OutputLogReader(runDir, name, lines, print);
     });
     while (call.flags.has('-f')) {
       await new Promise((resolve) => setTimeout(resolve, lookMs));
@@ -45,7 +45,7 @@ export const logs: Command = {
   },
 };
 
-function readLines({ flags, problems }: Call): number {
+function readLines({ flags, problems }: Invocation): number {
   const text = flags.get('--lines')?.[0] ?? String(linesUsual);
   const wrong =
     /^\d{1,5}$/.test(text) && Number(text) <= linesMax

@@ -1,7 +1,7 @@
 import { type Command, clientOptions, findRunDir, jsonFlag } from '../command.ts';
-import { readPlace } from '../place.ts';
-import { readSecretWord } from '../secret-word.ts';
-import { follow } from '../wish.ts';
+import { readDestination } from '../place.ts';
+import { readSecretArgument } from '../secret-word.ts';
+import { runToCompletion } from '../wish.ts';
 
 export const move: Command = {
   name: 'move',
@@ -18,11 +18,11 @@ export const move: Command = {
     ['limpet move - --to home < cookie.txt', 'back to where arithmetic puts him'],
   ],
   async run(call) {
-    const to = readPlace(call);
-    const session = await readSecretWord(call);
+    const to = readDestination(call);
+    const session = await readSecretArgument(call);
     const { askCluster } = await import('@limpet/supervisor');
     await askCluster(await findRunDir(call), 'put', { session, to });
-    return follow(call, {
+    return runToCompletion(call, {
       isDone: ({ settled, next }) => settled && next === null,
       describe: () => 'his sessions go first, then he',
       done: to.kind === 'home' ? 'he is where he would be without it' : `he is on ${to.name}`,

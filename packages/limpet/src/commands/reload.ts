@@ -1,4 +1,4 @@
-import type { Difference } from '@limpet/supervisor';
+import type { OptionDifference } from '@limpet/supervisor';
 import { type Command, clientOptions, findRunDir, jsonFlag } from '../command.ts';
 import { formatReload } from '../format-adoption.ts';
 
@@ -19,7 +19,7 @@ export const reload: Command = {
   async run(call) {
     const runDir = await findRunDir(call);
     const { askCluster } = await import('@limpet/supervisor');
-    const differences = (await askCluster(runDir, 'reload', null)) as readonly Difference[];
+    const differences = (await askCluster(runDir, 'reload', null)) as readonly OptionDifference[];
     if (call.flags.has('--json')) call.screen.out(JSON.stringify({ differences }));
     else for (const line of formatReload(differences)) call.screen.out(line);
     return 0;

@@ -1,6 +1,6 @@
 import { LimpetError } from '@limpet/core';
 import { type Command, clientOptions, jsonFlag } from '../command.ts';
-import { describeMove, follow, readNode } from '../wish.ts';
+import { describeMove, readNode, runToCompletion } from '../wish.ts';
 
 export const restart: Command = {
   name: 'restart',
@@ -23,7 +23,7 @@ export const restart: Command = {
     }
     const node = isRolling ? null : readNode(call);
     const isLeft = (restarts: readonly string[]) => (node === null ? restarts.length > 0 : restarts.includes(node));
-    return follow(call, {
+    return runToCompletion(call, {
       question: 'restart',
       body: node === null ? null : { node },
       // One that was down is not among those to be restarted: it is just started.

@@ -1,6 +1,6 @@
 import { LimpetError } from '@limpet/core';
 import { type Command, clientOptions, jsonFlag } from '../command.ts';
-import { describeMove, follow } from '../wish.ts';
+import { describeMove, runToCompletion } from '../wish.ts';
 
 export const scale: Command = {
   name: 'scale',
@@ -22,7 +22,7 @@ export const scale: Command = {
     if (nodes < 1 || nodes > 256) {
       throw new LimpetError('LIMPET_USAGE', { problem: `"${word}" is no number of nodes: 1 to 256` });
     }
-    return follow(call, {
+    return runToCompletion(call, {
       question: 'scale',
       body: { nodes },
       isDone: (status) =>

@@ -3,7 +3,7 @@ import { type Command, clientOptions, findRunDir, jsonFlag } from '../command.ts
 import { ago } from '../format-ago.ts';
 import { count } from '../format-banner.ts';
 import { formatBytes } from '../format-sessions.ts';
-import { readSecretWord } from '../secret-word.ts';
+import { readSecretArgument } from '../secret-word.ts';
 
 export const session: Command = {
   name: 'session',
@@ -29,7 +29,7 @@ export const session: Command = {
       call.screen.out(isJson ? JSON.stringify(made) : made.cookie);
       return 0;
     }
-    const name = await readSecretWord(call);
+    const name = await readSecretArgument(call);
     const { id: _, ...found } = (await askCluster(runDir, 'find', { name })) as FollowedSession;
     for (const line of isJson ? [JSON.stringify(found)] : formatSession(found)) call.screen.out(line);
     return 0;

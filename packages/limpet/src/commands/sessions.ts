@@ -1,4 +1,4 @@
-import type { HeaviestAnswer, Status } from '@limpet/supervisor';
+import type { HeaviestResult, Status } from '@limpet/supervisor';
 import { type Command, clientOptions, findRunDir, jsonFlag } from '../command.ts';
 import { formatHeaviest, formatSessionLog, formatSessions } from '../format-sessions.ts';
 
@@ -32,7 +32,7 @@ export const sessions: Command = {
     const { nodes, sessionLog } = (await askCluster(runDir, 'status', null)) as Status;
     const log = formatSessionLog(sessionLog);
     if (call.flags.has('--top')) {
-      const found = (await askCluster(runDir, 'sessions', { ids: call.flags.has('--ids') })) as HeaviestAnswer;
+      const found = (await askCluster(runDir, 'sessions', { ids: call.flags.has('--ids') })) as HeaviestResult;
       for (const line of asJson ? [JSON.stringify({ ...found, sessionLog })] : [...formatHeaviest(found), ...log])
         call.screen.out(line);
       return 0;

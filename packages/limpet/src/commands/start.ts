@@ -1,19 +1,19 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { LimpetError } from '@limpet/core';
-import { ownCopy } from '../app-copy.ts';
+import { ownInstallation } from '../app-copy.ts';
 import { resolveAppFile } from '../app-file.ts';
-import { Attendance } from '../attend/attend.ts';
+import { AutoRestart } from '../attend/attend.ts';
 import { type ClusterLog, openPrettyLog, type StartFacts } from '../cluster-log.ts';
-import type { Call, Command, ExitCode } from '../command.ts';
-import { takeDoor } from '../drill/door.ts';
+import type { Command, ExitCode, Invocation } from '../command.ts';
+import { takeEndpoint } from '../drill/door.ts';
 import { readEnvFiles } from '../env-file.ts';
-import { restrain } from '../event-level.ts';
-import { planTries } from '../format-banner.ts';
+import { filterByLevel } from '../event-level.ts';
+import { suggestCommands } from '../format-banner.ts';
 import { LineWriter } from '../line-writer.ts';
 import { optionNames, type Settings } from '../options.ts';
-import { openPlanner, type StartPlanner, type Wanted, withoutKnown } from '../plan-start.ts';
-import { findIdleFlags } from '../pools/find-idle-flags.ts';
+import { openPlanner, type StartPlanner, type StartRequest, withoutKnown } from '../plan-start.ts';
+import { findUnusedFlags } from '../pools/find-idle-flags.ts';
 import { findAppProblems, planPools } from '../pools/plan-pools.ts';
 import { loadSettings, refuseProblems } from '../resolve-options.ts';
 import { type ClusterCalls, runCluster } from '../run-cluster.ts';
@@ -40,9 +40,9 @@ export const start: Command = {
   ],
   async run(call) {
     const wanted = await readWanted(call);
-    const door = takeDoor(process.env);
-    const planner = await openPlanner(wanted, { args: call.rest, folder: call.folder, drillDoor: door });
-    const log = await openLog(call, wanted, ownCopy().version);
+    const endpoint = takeEndpoint(process.env);
+    const planner = await openPlanner(wanted, { args: call.rest, folder: call.folder, drillEndpoint: endpoint });
+    const log = await openLog(call, wanted, ownInstallation().version);
     if (planner.note !== null) log.note(planner.note);
     return await startAndWait(call, wanted, planner, log);
   },
@@ -51,23 +51,28 @@ export const start: Command = {
 const nothing =
   'limpet start needs a file: limpet start <file> [options]; or programs that run already: limpet start --upstream n1=http://127.0.0.1:8081';
 
-async function readWanted(call: Call): Promise<Wanted> {
+async function readWanted(call: Invocation): Promise<StartRequest> {
   const { settings, origins } = await loadSettings(call);
   const [file] = call.words;
   if (file === undefined && planPools(settings).length === 0)
     throw new LimpetError('LIMPET_USAGE', { problem: nothing });
   refuseProblems([
     ...(file === undefined ? [] : findAppProblems(settings)),
-    ...findIdleFlags(settings, origins, file !== undefined),
+    ...findUnusedFlags(settings, origins, file !== undefined),
   ]);
   const app = file === undefined ? null : resolveAppFile(file, call.folder);
   return { settings, origins, app, env: withoutKnown(await readEnvFiles(settings.envFile), call.environment) };
 }
 
-async function startAndWait(call: Call, wanted: Wanted, planner: StartPlanner, log: ClusterLog): Promise<ExitCode> {
+async function startAndWait(
+  call: Invocation,
+  wanted: StartRequest,
+  planner: StartPlanner,
+  log: ClusterLog,
+): Promise<ExitCode> {
   const { startCluster } = await import('@limpet/supervisor');
   let newest = wanted;
-  let attendance: Attendance | null = null;
+  let autoRestart: AutoRestart | null = null;
   const readAgain = async () => {
     newest = await readWanted(call);
     return planner.plan(newest);
@@ -77,20 +82,20 @@ async function startAndWait(call: Call, wanted: Wanted, planner: StartPlanner, l
     start: (onEvent, signal) => startCluster(planner.plan(wanted), onEvent, signal, readAgain),
     attend(cluster, say) {
       if (wanted.app === null) return;
-      attendance = new Attendance(cluster, wanted.app.file, say);
-      attendance.follow(wanted.settings);
+      autoRestart = new AutoRestart(cluster, wanted.app.file, say);
+      autoRestart.follow(wanted.settings);
     },
-    reloaded: () => attendance?.follow(newest.settings),
+    reloaded: () => autoRestart?.follow(newest.settings),
   };
   return await runCluster(calls, log);
 }
 
-async function openLog(call: Call, { settings, app }: Wanted, version: string): Promise<ClusterLog> {
+async function openLog(call: Invocation, { settings, app }: StartRequest, version: string): Promise<ClusterLog> {
   const { balancers, store, copies } = settings;
   const nodes = app === null ? 0 : settings.nodes;
   const upstreams = planPools(settings).flatMap((pool) => pool.upstreams).length;
   const usual = settings.runDir === resolve(call.folder, '.limpet');
-  const tries = planTries({
+  const tries = suggestCommands({
     environment: call.environment,
     scripts: scriptsOf(call.environment.npm_package_json),
     runDir: usual ? null : settings.runDir,
@@ -99,12 +104,12 @@ async function openLog(call: Call, { settings, app }: Wanted, version: string): 
   const writer = new LineWriter(1);
   const facts: StartFacts = { version, upstreams, balancers, store: String(store), copies, tries };
   const kind = settings.log ?? (call.screen.isTerminal ? 'pretty' : 'json');
-  return restrain(await openFor(kind, call, settings, writer, facts), settings.logLevel);
+  return filterByLevel(await openFor(kind, call, settings, writer, facts), settings.logLevel);
 }
 
 async function openFor(
   kind: 'pretty' | 'json',
-  call: Call,
+  call: Invocation,
   settings: Settings,
   writer: LineWriter,
   facts: StartFacts,

@@ -1,7 +1,7 @@
 import { LimpetError } from '@limpet/core';
 import type { Status } from '@limpet/supervisor';
 import { type Command, clientOptions, findRunDir, jsonFlag } from '../command.ts';
-import { formatLeft, formatStatus } from '../format-status.ts';
+import { formatStatus, formatUnsupervised } from '../format-status.ts';
 import { formatError } from '../screen.ts';
 
 export const status: Command = {
@@ -20,7 +20,7 @@ export const status: Command = {
   ],
   async run(call) {
     const runDir = await findRunDir(call);
-    const { askCluster, describeLeft, signedUrl } = await import('@limpet/supervisor');
+    const { askCluster, describeUnsupervised, signedUrl } = await import('@limpet/supervisor');
     try {
       const found = (await askCluster(runDir, 'status', null)) as Status;
       if (call.flags.has('--json')) call.screen.out(JSON.stringify(found));
@@ -32,10 +32,10 @@ export const status: Command = {
     } catch (error) {
       if (!(error instanceof LimpetError) || error.code !== 'LIMPET_UNSUPERVISED') throw error;
       const { code, message } = error;
-      const left = describeLeft(runDir);
+      const left = describeUnsupervised(runDir);
       if (call.flags.has('--json')) call.screen.out(JSON.stringify({ ...left, error: { code, message } }));
       else {
-        for (const line of formatLeft(left)) call.screen.out(line);
+        for (const line of formatUnsupervised(left)) call.screen.out(line);
         call.screen.err('', formatError(error, call.screen));
       }
       return 1;

@@ -1,8 +1,8 @@
 import { LimpetError } from '@limpet/core';
 import type { ClusterEvent, SaveOutcome } from '@limpet/supervisor';
-import { type Call, type Command, clientOptions, findRunDir, jsonFlag, waitFor } from '../command.ts';
+import { type Command, clientOptions, findRunDir, type Invocation, jsonFlag, waitFor } from '../command.ts';
 import { count } from '../format-banner.ts';
-import { formatKept, formatKeptIn } from '../format-kept.ts';
+import { formatPersistence, formatSavedIn } from '../format-kept.ts';
 
 export const stop: Command = {
   name: 'stop',
@@ -34,7 +34,7 @@ export const stop: Command = {
       const isGone = error instanceof LimpetError && ['LIMPET_NO_CLUSTER', 'LIMPET_UNSUPERVISED'].includes(error.code);
       if (!isGone) throw error;
       const tell = (event: ClusterEvent) =>
-        call.screen.err(`limpet: ${event.kind === 'warning' ? event.message : formatKept(event)}`);
+        call.screen.err(`limpet: ${event.kind === 'warning' ? event.message : formatPersistence(event)}`);
       ({ orphans, saved } = await stopOrphans(runDir, tell));
       if (orphans.length === 0 && saved !== null) tell({ kind: 'sessions-saved', ...saved });
       if (orphans.length === 0) throw error;
@@ -45,7 +45,7 @@ export const stop: Command = {
 
 /** Prints the outcome and returns the exit code. */
 function report(
-  { flags, screen }: Call,
+  { flags, screen }: Invocation,
   orphans: readonly { readonly name: string }[],
   saved: SaveOutcome | null,
 ): 0 | 1 {
@@ -56,7 +56,7 @@ function report(
     screen.out(orphans.length === 0 ? 'stopped' : formatOrphans(orphans));
     const what = unsaved === 0 ? 'the sessions' : count(unsaved, 'session');
     const lost = keptIn === undefined ? ` and ${unsaved === 1 ? 'is' : 'are'} lost` : '';
-    if (hasFailed) screen.err(`limpet: ${what} could not be saved${lost}: ${why}${formatKeptIn(keptIn)}`);
+    if (hasFailed) screen.err(`limpet: ${what} could not be saved${lost}: ${why}${formatSavedIn(keptIn)}`);
   }
   return hasFailed ? 1 : 0;
 }

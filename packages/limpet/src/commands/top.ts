@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LimpetError } from '@limpet/core';
-import type { Happening, Question, Snapshot, Status } from '@limpet/supervisor';
+import type { Happening, Query, Snapshot, Status } from '@limpet/supervisor';
 import { type Command, clientOptions, findRunDir } from '../command.ts';
 import { count } from '../format-banner.ts';
 import type { Screen } from '../screen.ts';
@@ -30,7 +30,7 @@ export const top: Command = {
   async run(call) {
     const runDir = await findRunDir(call);
     const { askCluster } = await import('@limpet/supervisor');
-    const ask = (question: Question, body: unknown) => askCluster(runDir, question, body);
+    const ask = (question: Query, body: unknown) => askCluster(runDir, question, body);
     const first = (await ask('status', null)) as Status;
     if (!process.stdin.isTTY || !process.stdout.isTTY) {
       throw new LimpetError('LIMPET_USAGE', {
@@ -42,16 +42,16 @@ export const top: Command = {
   },
 };
 
-type Ask = (question: Question, body: unknown) => Promise<unknown>;
+type SendQuery = (question: Query, body: unknown) => Promise<unknown>;
 
 /** What a key does to the chosen node once it is confirmed. */
-interface Deed {
-  readonly question: Question;
+interface KeyAction {
+  readonly question: Query;
   readonly words: string;
 }
 
 class Top {
-  readonly #ask: Ask;
+  readonly #ask: SendQuery;
   readonly #screen: Screen;
   readonly #terminal = new Terminal();
   readonly #over = new AbortController();
@@ -59,10 +59,10 @@ class Top {
   #figures: Snapshot['nodes'] = {};
   #happenings: readonly Happening[] = [];
   #chosen: string;
-  #asked: Deed | null = null;
+  #asked: KeyAction | null = null;
   #notice: string | null = null;
 
-  constructor(ask: Ask, first: Status, screen: Screen) {
+  constructor(ask: SendQuery, first: Status, screen: Screen) {
     this.#ask = ask;
     this.#status = first;
     this.#screen = screen;
@@ -128,7 +128,7 @@ class Top {
     if (asked !== null) {
       if (key === 'y') void this.#do(asked);
     } else if (key === '\x1b[A' || key === '\x1b[B') this.#move(key === '\x1b[A' ? -1 : 1);
-    else this.#asked = this.#deedOf(key);
+    else this.#asked = this.#actionOf(key);
     this.#draw();
   }
 
@@ -138,7 +138,7 @@ class Top {
     this.#chosen = ids[Math.min(ids.length - 1, Math.max(0, at))] ?? this.#chosen;
   }
 
-  #deedOf(key: string): Deed | null {
+  #actionOf(key: string): KeyAction | null {
     const node = this.#status.nodes.find(({ id }) => id === this.#chosen);
     if (node === undefined) return null;
     const { id, paused, mode, sessions } = node;
@@ -161,7 +161,7 @@ class Top {
     }
   }
 
-  async #do({ question }: Deed): Promise<void> {
+  async #do({ question }: KeyAction): Promise<void> {
     try {
       await this.#ask(question, { node: this.#chosen });
     } catch (error) {

@@ -1,6 +1,6 @@
 import { type Command, clientOptions, jsonFlag } from '../command.ts';
 import { findUpstream, readTarget } from '../pools/find-upstream.ts';
-import { describeMove, follow } from '../wish.ts';
+import { describeMove, runToCompletion } from '../wish.ts';
 
 export const undrain: Command = {
   name: 'undrain',
@@ -15,7 +15,7 @@ export const undrain: Command = {
   examples: [['limpet undrain n2', 'after limpet drain n2']],
   async run(call) {
     const node = await readTarget(call);
-    return follow(call, {
+    return runToCompletion(call, {
       question: 'undrain',
       body: { node },
       isDone: (status) => {

@@ -1,6 +1,6 @@
 import { LimpetError } from '@limpet/core';
 import { type Command, clientOptions, jsonFlag } from '../command.ts';
-import { follow, readNode } from '../wish.ts';
+import { readNode, runToCompletion } from '../wish.ts';
 
 export const weight: Command = {
   name: 'weight',
@@ -21,7 +21,7 @@ export const weight: Command = {
     const [, written = ''] = call.words;
     const value = /^\d{1,3}(\.\d{1,3})?$/.test(written) ? Number(written) : 0;
     if (value <= 0) throw new LimpetError('LIMPET_USAGE', { problem: `"${written}" is no weight: a number above 0` });
-    return follow(call, {
+    return runToCompletion(call, {
       question: 'weigh',
       body: { node, weight: value },
       isDone: ({ settled, next }) => settled && next === null,

@@ -1,9 +1,9 @@
-import type { WhyAnswer } from '@limpet/supervisor';
+import type { WhyResult } from '@limpet/supervisor';
 import { expect, test } from 'vitest';
 import { formatSession } from './session.ts';
 import { formatWhy } from './why.ts';
 
-const answer: WhyAnswer = {
+const answer: WhyResult = {
   ...{ hash: '629011ec', secret: 1, secrets: 1, view: { term: 9, number: 1 }, primary: 'n3', movesTo: null },
   ranks: [
     { node: 'n3', role: 'primary' },
@@ -26,7 +26,7 @@ test('why: who has it, its buddy, how old it is', () => {
 });
 
 test('why: what has brought it there beside the hash', () => {
-  const lineFor = (reason: WhyAnswer['reason']) => formatWhy({ ...answer, reason }).at(-2);
+  const lineFor = (reason: WhyResult['reason']) => formatWhy({ ...answer, reason }).at(-2);
   expect(lineFor({ kind: 'put', place: 'n3', since: Date.now() - 90_000 })).toBe(
     'its user was put on n3 1 min ago, by limpet move, a link or --rebalance',
   );

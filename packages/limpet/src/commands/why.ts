@@ -1,10 +1,10 @@
-import type { WhyAnswer } from '@limpet/supervisor';
+import type { WhyResult } from '@limpet/supervisor';
 import { type Command, clientOptions, findRunDir, jsonFlag } from '../command.ts';
 import { ago } from '../format-ago.ts';
 import { count } from '../format-banner.ts';
 import { formatBytes } from '../format-sessions.ts';
 import { formatTable } from '../format-table.ts';
-import { readSecretWord } from '../secret-word.ts';
+import { readSecretArgument } from '../secret-word.ts';
 
 export const why: Command = {
   name: 'why',
@@ -23,15 +23,15 @@ export const why: Command = {
   async run(call) {
     const runDir = await findRunDir(call);
     const { askCluster } = await import('@limpet/supervisor');
-    const id = await readSecretWord(call);
-    const found = (await askCluster(runDir, 'why', { id })) as WhyAnswer;
+    const id = await readSecretArgument(call);
+    const found = (await askCluster(runDir, 'why', { id })) as WhyResult;
     for (const line of call.flags.has('--json') ? [JSON.stringify(found)] : formatWhy(found)) call.screen.out(line);
     return 0;
   },
 };
 
 /** Lines of `limpet why`. */
-export function formatWhy({ hash, secret, secrets, view, ranks, primary, held, reason }: WhyAnswer): readonly string[] {
+export function formatWhy({ hash, secret, secrets, view, ranks, primary, held, reason }: WhyResult): readonly string[] {
   const signed = secrets === 1 ? 'signed by this cluster' : `signed with secret ${secret} of ${secrets}`;
   const where = view === null ? 'there is no view yet' : `ranked in view ${view.term}.${view.number}`;
   const home = ranks[0]?.node ?? null;
@@ -54,7 +54,7 @@ export function formatWhy({ hash, secret, secrets, view, ranks, primary, held, r
   ];
 }
 
-function formatReason(reason: NonNullable<WhyAnswer['reason']>): string {
+function formatReason(reason: NonNullable<WhyResult['reason']>): string {
   switch (reason.kind) {
     case 'put':
       return `its user was put on ${reason.place} ${ago(reason.since)}, by limpet move, a link or --rebalance`;

@@ -1,5 +1,5 @@
 /** A colour of the bars, for light and dark pages, and what it stands for. */
-interface Kind {
+interface BarSeries {
   readonly name: string;
   readonly light: string;
   readonly dark: string;
@@ -15,7 +15,7 @@ interface Bar {
 
 export interface Panel {
   readonly title: string;
-  readonly kinds: readonly Kind[];
+  readonly kinds: readonly BarSeries[];
   readonly bars: readonly Bar[];
 }
 

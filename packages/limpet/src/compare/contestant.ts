@@ -1,17 +1,17 @@
 /** What a process of a contestant does. The client that makes the load is nobody's. */
 export const roles = ['balancer', 'nodes', 'store', 'supervisor'] as const;
-export type Role = (typeof roles)[number];
+export type ProcessRole = (typeof roles)[number];
 
 export interface RunningProcess {
-  readonly role: Role;
+  readonly role: ProcessRole;
   readonly pid: number;
 }
 
 /** A way to run the app with its sessions, started and ready. */
-export interface Standing {
+export interface RunningSetup {
   readonly url: string;
   /** The path under which its nodes answer what the comparison asks. */
-  readonly door: string;
+  readonly endpoint: string;
   processes(): Promise<readonly RunningProcess[]>;
   /** Ends the node with this number, counted round, by SIGKILL. Resolves once it is back. */
   killNode(number: number): Promise<void>;
@@ -33,7 +33,7 @@ export const rowNames = [
 export type RowName = (typeof rowNames)[number];
 
 /** One row of the comparison. */
-export interface Contestant {
+export interface BenchmarkSetup {
   readonly name: RowName;
   /** What it is, in a sentence. */
   readonly means: string;
@@ -41,5 +41,5 @@ export interface Contestant {
   readonly hasSessions: boolean;
   /** What it lacks here and how to get it; null: nothing. */
   readonly missing: string | null;
-  start(): Promise<Standing>;
+  start(): Promise<RunningSetup>;
 }

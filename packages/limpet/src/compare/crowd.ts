@@ -1,12 +1,12 @@
-import { Client } from '../drill/client.ts';
+import { DrillClient } from '../drill/client.ts';
 import { Outages } from '../drill/outages.ts';
-import { Roster } from '../drill/roster.ts';
-import type { Tally } from '../drill/tally.ts';
-import type { Standing } from './contestant.ts';
-import { Count } from './count.ts';
-import { type Field, SessionUser, Stranger, type User } from './user.ts';
+import { SessionRegistry } from '../drill/roster.ts';
+import type { DrillCounters } from '../drill/tally.ts';
+import type { RunningSetup } from './contestant.ts';
+import { PhaseCounters } from './count.ts';
+import { AnonymousUser, SessionUser, type SimulatedUser, type UserContext } from './user.ts';
 
-export interface CrowdPlan {
+export interface UserPoolPlan {
   readonly sessions: number;
   /** Each sends its next request when the last one is answered. */
   readonly connections: number;
@@ -25,29 +25,29 @@ const lookMs = 20;
 const lives = { idleMs: 1_800_000, absoluteMs: 43_200_000, deadlineMs: 10_000 };
 
 /** A closed loop of users over a few connections, counted by phases. */
-export class Crowd {
-  readonly #client: Client;
-  readonly #field: Field & { count: Count };
+export class UserPool {
+  readonly #client: DrillClient;
+  readonly #field: UserContext & { count: PhaseCounters };
   /** One for each connection: the users that it serves in turn. */
-  readonly #lanes: readonly (readonly User[])[];
+  readonly #lanes: readonly (readonly SimulatedUser[])[];
   /** How often each lane has served all of its users. */
   readonly #rounds: number[];
   #loops: readonly Promise<void>[] = [];
   #ending: Promise<void> | null = null;
 
-  constructor({ url, door }: Standing, hasSessions: boolean, plan: CrowdPlan) {
+  constructor({ url, endpoint }: RunningSetup, hasSessions: boolean, plan: UserPoolPlan) {
     const { sessions, connections, dataMs, paths } = plan;
-    this.#client = new Client(url, connections);
+    this.#client = new DrillClient(url, connections);
     const field = {
-      ...{ client: this.#client, door, dataMs, paths, count: new Count() },
-      ...{ outages: new Outages(), roster: new Roster(sessions, lives) },
-      get tally(): Tally {
-        return this.count.tally;
+      ...{ client: this.#client, endpoint, dataMs, paths, count: new PhaseCounters() },
+      ...{ outages: new Outages(), registry: new SessionRegistry(sessions, lives) },
+      get counters(): DrillCounters {
+        return this.count.counters;
       },
     };
     this.#field = field;
     const users = Array.from({ length: sessions }, (_, at) =>
-      hasSessions ? new SessionUser(field, at) : new Stranger(field, at),
+      hasSessions ? new SessionUser(field, at) : new AnonymousUser(field, at),
     );
     const width = Math.min(connections, sessions);
     this.#lanes = Array.from({ length: width }, (_, lane) => users.filter((_, at) => at % width === lane));
@@ -55,7 +55,7 @@ export class Crowd {
   }
 
   /** Of the phase that is on. */
-  get count(): Count {
+  get count(): PhaseCounters {
     return this.#field.count;
   }
 
@@ -77,8 +77,8 @@ export class Crowd {
   }
 
   /** From now on another count; what was under way counts where it began. */
-  nextPhase(): Count {
-    this.#field.count = new Count();
+  nextPhase(): PhaseCounters {
+    this.#field.count = new PhaseCounters();
     return this.#field.count;
   }
 

@@ -1,14 +1,14 @@
 import { formatMarkdownTable, formatTable } from '../format-table.ts';
 import { drawPanels } from './chart.ts';
 import type { Machine } from './machine.ts';
-import type { ComparePlan, Row } from './run.ts';
+import type { ComparePlan, CompareRow } from './run.ts';
 
-export interface Report {
+export interface CompareReport {
   /** As it would be given again. */
   readonly command: string;
   readonly machine: Machine;
   readonly plan: ComparePlan;
-  readonly rows: readonly Row[];
+  readonly rows: readonly CompareRow[];
 }
 
 const whole = (value: number): string => Math.round(value).toLocaleString('en');
@@ -24,7 +24,7 @@ interface Table {
   readonly rows: readonly (readonly string[])[];
 }
 
-const steadyTable = ({ rows }: Report): Table => ({
+const steadyTable = ({ rows }: CompareReport): Table => ({
   head: ['', 'requests/s', 'p50 ms', 'p99 ms', 'CPU µs/request', 'balancer', 'nodes', 'store', 'MB', 'warm', 'failed'],
   rows: rows.flatMap(({ name, steady }) => {
     if (steady === null) return [];
@@ -36,7 +36,7 @@ const steadyTable = ({ rows }: Report): Table => ({
   }),
 });
 
-const killsTable = ({ rows }: Report): Table => ({
+const killsTable = ({ rows }: CompareReport): Table => ({
   head: ['', 'kills', 'requests', 'failed', 'longest ms', 'lost sessions', 'lost writes', 'warm'],
   rows: rows.flatMap(({ name, hasSessions, killed }) => {
     if (killed === null) return [];
@@ -49,11 +49,11 @@ const killsTable = ({ rows }: Report): Table => ({
 /** Requests that every process has to have served before its code is compiled: with fewer, what is written in JavaScript looks too dear. */
 export const warmRequests = 7_500;
 
-const coldRows = ({ rows, plan }: Report): readonly Row[] =>
+const coldRows = ({ rows, plan }: CompareReport): readonly CompareRow[] =>
   rows.filter(({ steady }) => steady !== null && steady.requestsBefore < warmRequests * plan.nodes);
 
 /** What a reader must know before believing a figure. */
-function warnings(report: Report): readonly string[] {
+function warnings(report: CompareReport): readonly string[] {
   const { machine, rows } = report;
   const cold = coldRows(report);
   const wrong = rows.filter(({ killed }) => (killed?.wrong ?? 0) > 0);
@@ -77,7 +77,7 @@ function warnings(report: Report): readonly string[] {
 }
 
 /** For a terminal. */
-export function formatReport(report: Report): string {
+export function formatReport(report: CompareReport): string {
   const print = (title: string, { head, rows }: Table): readonly string[] =>
     rows.length === 0 ? [] : [title, ...formatTable(head, rows), ''];
   return [
@@ -88,7 +88,7 @@ export function formatReport(report: Report): string {
 }
 
 /** For a file; `picture` is the name of the chart beside it. */
-export function formatMarkdown(report: Report, picture: string): string {
+export function formatMarkdown(report: CompareReport, picture: string): string {
   const { command, machine, plan, rows } = report;
   const print = (table: Table): string => formatMarkdownTable(table.head, table.rows);
   const notes = warnings(report).map((warning) => `- ${warning}\n`);
@@ -131,7 +131,7 @@ const [nodes, balancer, store, supervisor] = [
 ] as const;
 const lost = { name: 'lost', light: '#b5432f', dark: '#e0705c' };
 
-export function drawReport(report: Report): string {
+export function drawReport(report: CompareReport): string {
   const { rows, plan } = report;
   // A picture is seen without its page.
   const when = coldRows(report).length > 0 ? ', before all code was compiled' : '';

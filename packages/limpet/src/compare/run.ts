@@ -1,9 +1,9 @@
-import { type Contestant, type Role, roles, type Standing } from './contestant.ts';
-import type { Count } from './count.ts';
-import { Crowd, type CrowdPlan } from './crowd.ts';
-import { readUse, type Use } from './use.ts';
+import { type BenchmarkSetup, type ProcessRole, type RunningSetup, roles } from './contestant.ts';
+import type { PhaseCounters } from './count.ts';
+import { UserPool, type UserPoolPlan } from './crowd.ts';
+import { readUsage, type UsageByRole } from './use.ts';
 
-export interface ComparePlan extends CrowdPlan {
+export interface ComparePlan extends UserPoolPlan {
   /** For all rows together, about. */
   readonly seconds: number;
   /** Nodes killed under each row, one after the other. */
@@ -12,7 +12,7 @@ export interface ComparePlan extends CrowdPlan {
   readonly nodes: number;
 }
 
-interface Steady {
+interface SteadyResult {
   /** Answers before the measurement began. */
   readonly requestsBefore: number;
   readonly requests: number;
@@ -23,11 +23,11 @@ interface Steady {
   /** Of the looks at pages that need data, those that had it in the session. */
   readonly warmShare: number;
   /** Microseconds of processor time per request; null: not known on this system. */
-  readonly cpuUs: Readonly<Record<Role, number>> | null;
-  readonly memoryBytes: Readonly<Record<Role, number>> | null;
+  readonly cpuUs: Readonly<Record<ProcessRole, number>> | null;
+  readonly memoryBytes: Readonly<Record<ProcessRole, number>> | null;
 }
 
-interface Killed {
+interface KillResult {
   readonly kills: number;
   readonly requests: number;
   readonly failed: number;
@@ -39,11 +39,11 @@ interface Killed {
   readonly warmShare: number;
 }
 
-export interface Row extends Pick<Contestant, 'name' | 'means' | 'hasSessions'> {
+export interface CompareRow extends Pick<BenchmarkSetup, 'name' | 'means' | 'hasSessions'> {
   /** Why it was not measured; null: it was. */
   readonly leftOut: string | null;
-  readonly steady: Steady | null;
-  readonly killed: Killed | null;
+  readonly steady: SteadyResult | null;
+  readonly killed: KillResult | null;
 }
 
 /** Of the time of a row, from its start: the measurement begins, and the kills. Of what is left then, kills take this share. */
@@ -55,17 +55,17 @@ const overtime = 1.25;
 
 /** Measures one after the other. What cannot start or fails is left out and says why. An aborted `signal` ends it before the next phase. */
 export async function compareAll(
-  contestants: readonly Contestant[],
+  setups: readonly BenchmarkSetup[],
   plan: ComparePlan,
   tell: (line: string) => void,
   signal: AbortSignal,
-): Promise<readonly Row[]> {
-  let left = contestants.filter(({ missing }) => missing === null).length;
+): Promise<readonly CompareRow[]> {
+  let left = setups.filter(({ missing }) => missing === null).length;
   const fairMs = (plan.seconds * 1_000) / left;
   const beganAt = performance.now();
-  const rows: Row[] = [];
-  for (const contestant of contestants) {
-    const { name, means, hasSessions, missing } = contestant;
+  const rows: CompareRow[] = [];
+  for (const setup of setups) {
+    const { name, means, hasSessions, missing } = setup;
     const about = { name, means, hasSessions, steady: null, killed: null };
     if (signal.aborted) rows.push({ ...about, leftOut: 'interrupted' });
     else if (missing !== null) rows.push({ ...about, leftOut: missing });
@@ -76,7 +76,7 @@ export async function compareAll(
       const rowMs = Math.min(fairMs, (beganAt + plan.seconds * 1_000 - performance.now()) / left);
       left -= 1;
       try {
-        const measured = await measure(contestant, plan, rowMs, (what) => tell(`${name}: ${what}`), signal);
+        const measured = await measure(setup, plan, rowMs, (what) => tell(`${name}: ${what}`), signal);
         rows.push({ ...about, ...measured, leftOut: null });
       } catch (error) {
         rows.push({ ...about, leftOut: error instanceof Error ? error.message : String(error) });
@@ -89,55 +89,57 @@ export async function compareAll(
 }
 
 async function measure(
-  { start, hasSessions }: Contestant,
+  { start, hasSessions }: BenchmarkSetup,
   plan: ComparePlan,
   rowMs: number,
   tell: (what: string) => void,
   signal: AbortSignal,
-): Promise<{ readonly steady: Steady; readonly killed: Killed }> {
+): Promise<{ readonly steady: SteadyResult; readonly killed: KillResult }> {
   tell('starts');
   const beganAt = performance.now();
   const until = (share: number): number => rowMs * share - (performance.now() - beganAt);
   const standing = await start();
-  const crowd = new Crowd(standing, hasSessions, plan);
+  const userPool = new UserPool(standing, hasSessions, plan);
   try {
-    crowd.start();
-    await Promise.all([crowd.settled(), sleep(until(shares.warm), signal)]);
-    const requestsBefore = crowd.count.tally.requests;
+    userPool.start();
+    await Promise.all([userPool.settled(), sleep(until(shares.warm), signal)]);
+    const requestsBefore = userPool.count.counters.requests;
     const steady = {
       requestsBefore,
-      ...(await measureSteady(standing, crowd, Math.max(steadyMsLeast, until(shares.steady)), signal)),
+      ...(await measureSteady(standing, userPool, Math.max(steadyMsLeast, until(shares.steady)), signal)),
     };
     tell(`${steady.perSecond.toFixed(0)} requests/s, p99 ${steady.p99Ms.toFixed(0)} ms; now ${plan.kills} kills`);
-    const killed = await measureKills(standing, crowd, plan.kills, until(1) * shares.kills, signal);
+    const killed = await measureKills(standing, userPool, plan.kills, until(1) * shares.kills, signal);
     tell(`${killed.lostSessions} sessions and ${killed.lostWrites} writes lost, ${killed.failed} requests failed`);
     return { steady, killed };
   } finally {
-    await crowd.end();
+    await userPool.end();
     await standing.stop();
   }
 }
 
 async function measureSteady(
-  standing: Standing,
-  crowd: Crowd,
+  standing: RunningSetup,
+  userPool: UserPool,
   ms: number,
   signal: AbortSignal,
-): Promise<Omit<Steady, 'requestsBefore'>> {
+): Promise<Omit<SteadyResult, 'requestsBefore'>> {
   const processes = await standing.processes();
-  const before = readUse(processes);
-  const count = crowd.nextPhase();
+  const before = readUsage(processes);
+  const count = userPool.nextPhase();
   await sleep(ms, signal);
-  const after = readUse(processes);
-  const { seconds, tally, failed } = count;
-  const times = tally.latency.summary();
+  const after = readUsage(processes);
+  const { seconds, counters, failed } = count;
+  const times = counters.latency.summary();
   const answered = times?.count ?? 0;
-  const of = (pick: (role: Role, before: Use, after: Use) => number): Record<Role, number> | null =>
+  const of = (
+    pick: (role: ProcessRole, before: UsageByRole, after: UsageByRole) => number,
+  ): Record<ProcessRole, number> | null =>
     before &&
     after &&
-    (Object.fromEntries(roles.map((role) => [role, pick(role, before, after)])) as Record<Role, number>);
+    (Object.fromEntries(roles.map((role) => [role, pick(role, before, after)])) as Record<ProcessRole, number>);
   return {
-    requests: tally.requests,
+    requests: counters.requests,
     perSecond: answered / seconds,
     p50Ms: times?.p50 ?? Number.NaN,
     p99Ms: times?.p99 ?? Number.NaN,
@@ -149,13 +151,13 @@ async function measureSteady(
 }
 
 async function measureKills(
-  standing: Standing,
-  crowd: Crowd,
+  standing: RunningSetup,
+  userPool: UserPool,
   kills: number,
   ms: number,
   signal: AbortSignal,
-): Promise<Killed> {
-  const count = crowd.nextPhase();
+): Promise<KillResult> {
+  const count = userPool.nextPhase();
   let made = 0;
   for (; made < kills && !signal.aborted; made += 1) {
     const from = performance.now();
@@ -163,21 +165,21 @@ async function measureKills(
     // The next one comes when everything is whole again, and not at once.
     await sleep(Math.max(0, ms / kills - (performance.now() - from)), signal);
   }
-  await crowd.end();
-  const { tally, failed, lostWrites, wrong } = count;
+  await userPool.end();
+  const { counters, failed, lostWrites, wrong } = count;
   return {
     kills: made,
-    requests: tally.requests,
+    requests: counters.requests,
     failed,
-    longestMs: tally.latency.summary()?.max ?? Number.NaN,
-    lostSessions: tally.lostSessions,
+    longestMs: counters.latency.summary()?.max ?? Number.NaN,
+    lostSessions: counters.lostSessions,
     lostWrites,
     wrong,
     warmShare: warmShareOf(count),
   };
 }
 
-const warmShareOf = ({ tally: { warm, cold } }: Count): number => warm / Math.max(1, warm + cold);
+const warmShareOf = ({ counters: { warm, cold } }: PhaseCounters): number => warm / Math.max(1, warm + cold);
 
 /** Ends early when `signal` is aborted. */
 function sleep(ms: number, signal: AbortSignal): Promise<void> {

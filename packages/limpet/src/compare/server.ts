@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { LimpetError } from '@limpet/core';
 
 /** A program that serves beside the nodes: a store or a proxy, in a folder of its own that goes with it. */
-export interface Server {
+export interface AuxiliaryServer {
   readonly port: number;
   readonly pid: number;
   readonly folder: string;
@@ -28,13 +28,13 @@ export const missingProgram = (program: string, versionFlag = '--version'): stri
 export async function startServer(
   program: string,
   argumentsOf: (port: number, folder: string) => readonly string[],
-): Promise<Server> {
+): Promise<AuxiliaryServer> {
   const folder = mkdtempSync(join(tmpdir(), 'limpet-compare-'));
   const port = await freePort();
   // Ctrl-C is the comparison's, which then ends it.
   const child = spawn(program, argumentsOf(port, folder), { cwd: folder, stdio: 'ignore', detached: true });
   const stop = async (): Promise<void> => {
-    await end(child, 'SIGTERM');
+    await stopProcess(child, 'SIGTERM');
     rmSync(folder, { recursive: true, force: true });
   };
   const endsAt = performance.now() + listensMs;
@@ -47,7 +47,7 @@ export async function startServer(
 }
 
 /** Sends the signal and waits for the end. */
-export async function end(child: ChildProcess, signal: NodeJS.Signals): Promise<void> {
+export async function stopProcess(child: ChildProcess, signal: NodeJS.Signals): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return;
   const ended = once(child, 'exit');
   child.kill(signal);
@@ -74,14 +74,14 @@ async function listens(port: number): Promise<boolean> {
 }
 
 /** The Unix socket of a Redis that `startRedis` has started, which its neighbours may use, too. */
-export const redisSocket = ({ folder }: Server): string => join(folder, 'redis.sock');
+export const redisSocket = ({ folder }: AuxiliaryServer): string => join(folder, 'redis.sock');
 
 /** A Redis that keeps nothing on disk. */
-export const startRedis = (): Promise<Server> =>
+export const startRedis = (): Promise<AuxiliaryServer> =>
   startServer('redis-server', (port, folder) => [
     ...['--port', String(port), '--bind', '127.0.0.1', '--dir', folder, '--save', '', '--appendonly', 'no'],
     ...['--unixsocket', join(folder, 'redis.sock')],
   ]);
 
-export const startMemcached = (): Promise<Server> =>
+export const startMemcached = (): Promise<AuxiliaryServer> =>
   startServer('memcached', (port) => ['-l', '127.0.0.1', '-p', String(port), '-U', '0', '-u', 'nobody', '-t', '1']);

@@ -1,9 +1,9 @@
 import { LimpetError, parseStore, type Store } from '@limpet/core';
 import { loadStores } from '@limpet/session';
 import { DrillCluster } from '../drill/cluster.ts';
-import { drawDoor } from '../drill/door.ts';
-import type { Contestant, RunningProcess, Standing } from './contestant.ts';
-import { missingProgram, type Server, startMemcached, startRedis } from './server.ts';
+import { randomEndpoint } from '../drill/door.ts';
+import type { BenchmarkSetup, RunningProcess, RunningSetup } from './contestant.ts';
+import { type AuxiliaryServer, missingProgram, startMemcached, startRedis } from './server.ts';
 
 export interface AppPlan {
   readonly app: string;
@@ -13,9 +13,9 @@ export interface AppPlan {
 }
 
 /** The app under `limpet start --store …`, with the server that the store needs. */
-async function startWithStore(plan: AppPlan, store: string, server: Server | null): Promise<Standing> {
-  const door = drawDoor();
-  const cluster = new DrillCluster({ ...plan, flags: [...plan.flags, '--store', store], door });
+async function startWithStore(plan: AppPlan, store: string, server: AuxiliaryServer | null): Promise<RunningSetup> {
+  const endpoint = randomEndpoint();
+  const cluster = new DrillCluster({ ...plan, flags: [...plan.flags, '--store', store], endpoint });
   const stop = async (): Promise<void> => {
     await cluster.stop();
     await server?.stop();
@@ -29,7 +29,7 @@ async function startWithStore(plan: AppPlan, store: string, server: Server | nul
   const beside: readonly RunningProcess[] = server === null ? [] : [{ role: 'store', pid: server.pid }];
   return {
     url: cluster.url,
-    door,
+    endpoint,
     async processes() {
       const { supervisor, balancers, nodes } = await cluster.status();
       const of = (role: RunningProcess['role'], all: readonly { readonly pid: number | null }[]) =>
@@ -48,7 +48,7 @@ async function startWithStore(plan: AppPlan, store: string, server: Server | nul
 }
 
 /** Every store of Limpet, and none. */
-export const ownStores = async (plan: AppPlan): Promise<readonly Contestant[]> => [
+export const storeSetups = async (plan: AppPlan): Promise<readonly BenchmarkSetup[]> => [
   {
     name: 'no session',
     means: 'Limpet without sessions: every click asks the data layer',

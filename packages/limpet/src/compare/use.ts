@@ -1,34 +1,34 @@
 import { readFileSync } from 'node:fs';
-import { type Role, type RunningProcess, roles } from './contestant.ts';
+import { type ProcessRole, type RunningProcess, roles } from './contestant.ts';
 
 /** Milliseconds of processor time so far, and bytes of memory, of all processes of a role. */
-interface RoleUse {
+interface RoleUsage {
   readonly cpuMs: number;
   readonly memoryBytes: number;
 }
 
-export type Use = Readonly<Record<Role, RoleUse>>;
+export type UsageByRole = Readonly<Record<ProcessRole, RoleUsage>>;
 
 /** Of a clock tick in /proc, on every Linux that Node runs on. */
 const tickMs = 10;
 
 /** What the processes have taken; null where there is no /proc. */
-export function readUse(processes: readonly RunningProcess[]): Use | null {
+export function readUsage(processes: readonly RunningProcess[]): UsageByRole | null {
   try {
-    const sum = (role: Role): RoleUse =>
+    const sum = (role: ProcessRole): RoleUsage =>
       processes
         .filter((one) => one.role === role)
         .map(({ pid }) => useOf(pid))
         .reduce((a, b) => ({ cpuMs: a.cpuMs + b.cpuMs, memoryBytes: a.memoryBytes + b.memoryBytes }), nothing);
-    return Object.fromEntries(roles.map((role) => [role, sum(role)])) as Use;
+    return Object.fromEntries(roles.map((role) => [role, sum(role)])) as UsageByRole;
   } catch {
     return null;
   }
 }
 
-const nothing: RoleUse = { cpuMs: 0, memoryBytes: 0 };
+const nothing: RoleUsage = { cpuMs: 0, memoryBytes: 0 };
 
-function useOf(pid: number): RoleUse {
+function useOf(pid: number): RoleUsage {
   const stat = readFileSync(`/proc/${pid}/stat`, 'latin1');
   // The name of the process, in parentheses, may hold anything: fields are counted behind it.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');

@@ -1,11 +1,11 @@
-import { Jar } from '../drill/jar.ts';
-import { askPage } from '../drill/reader.ts';
-import { type Ground, Visit } from '../drill/visit.ts';
-import type { Count } from './count.ts';
+import { CookieJar } from '../drill/jar.ts';
+import { fetchPage } from '../drill/reader.ts';
+import { type DrillContext, DrillSession } from '../drill/visit.ts';
+import type { PhaseCounters } from './count.ts';
 
 /** What all users share: the ground of a drill, with the counts of the phase. */
-export interface Field extends Ground {
-  readonly count: Count;
+export interface UserContext extends DrillContext {
+  readonly count: PhaseCounters;
   /** Milliseconds to the data that a page needs and the session does not have. */
   readonly dataMs: number;
   /** Pages of the app that are asked for besides. */
@@ -13,7 +13,7 @@ export interface Field extends Ground {
 }
 
 /** Somebody who clicks, one request after the other. Each resolves to whether it was answered. */
-export interface User {
+export interface SimulatedUser {
   click(): Promise<boolean>;
   /** The last one: it changes nothing. */
   look(): Promise<boolean>;
@@ -23,20 +23,20 @@ export interface User {
 const writeEvery = 5;
 
 /** The page of the app that is next, or none of it but one that needs data. */
-const pathOf = ({ paths }: Field, clicks: number): string | undefined => paths[clicks % (paths.length + 1)];
+const pathOf = ({ paths }: UserContext, clicks: number): string | undefined => paths[clicks % (paths.length + 1)];
 
 /** Signs in, looks at pages and writes; when the session is gone, signs in again. */
-export class SessionUser implements User {
-  readonly #field: Field;
+export class SessionUser implements SimulatedUser {
+  readonly #field: UserContext;
   readonly #name: string;
-  #visit: Visit | null = null;
+  #visit: DrillSession | null = null;
   #visits = 0;
   #clicks: number;
   /** Writes that the session has shown. */
   #writes = 0;
 
   /** `number`: no two have the same, so that not all of them do the same at a time. */
-  constructor(field: Field, number: number) {
+  constructor(field: UserContext, number: number) {
     this.#field = field;
     this.#name = `u${number}`;
     this.#clicks = number;
@@ -56,7 +56,7 @@ export class SessionUser implements User {
 
   async #signIn(): Promise<boolean> {
     this.#visits += 1;
-    const visit = new Visit(this.#field, `${this.#name}v${this.#visits}`, Number.POSITIVE_INFINITY);
+    const visit = new DrillSession(this.#field, `${this.#name}v${this.#visits}`, Number.POSITIVE_INFINITY);
     await visit.login();
     if (visit.isOver) return false;
     this.#visit = visit;
@@ -64,7 +64,7 @@ export class SessionUser implements User {
     return true;
   }
 
-  async #ask(visit: Visit, isWrite: boolean): Promise<boolean> {
+  async #ask(visit: DrillSession, isWrite: boolean): Promise<boolean> {
     const { dataMs, count } = this.#field;
     const ending = await (isWrite ? visit.do({ kind: 'add' }) : visit.do({ kind: 'read' }, { dataMs }));
     if (ending.kind !== 'answered') return false;
@@ -78,24 +78,24 @@ export class SessionUser implements User {
 }
 
 /** Nothing is known of this one: every click asks the data layer. */
-export class Stranger implements User {
-  readonly #field: Field;
+export class AnonymousUser implements SimulatedUser {
+  readonly #field: UserContext;
   #clicks: number;
 
-  constructor(field: Field, number: number) {
+  constructor(field: UserContext, number: number) {
     this.#field = field;
     this.#clicks = number;
   }
 
   async click(): Promise<boolean> {
     this.#clicks += 1;
-    const { door, dataMs, tally } = this.#field;
+    const { endpoint, dataMs, counters } = this.#field;
     const path = pathOf(this.#field, this.#clicks);
     // A jar of its own: what it is given is thrown away.
-    const ms = await askPage(this.#field, path ?? `/${door}/data?data=${dataMs}`, new Jar());
+    const ms = await fetchPage(this.#field, path ?? `/${endpoint}/data?data=${dataMs}`, new CookieJar());
     if (ms === null) return false;
-    tally.latency.add(ms);
-    if (path === undefined) tally.cold += 1;
+    counters.latency.add(ms);
+    if (path === undefined) counters.cold += 1;
     return true;
   }
 

@@ -3,15 +3,15 @@ import { once } from 'node:events';
 import { rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import { drawDoor } from '../drill/door.ts';
-import { ownFiles } from '../own-files.ts';
-import type { Contestant, Standing } from './contestant.ts';
+import { randomEndpoint } from '../drill/door.ts';
+import { packageFiles } from '../own-files.ts';
+import type { BenchmarkSetup, RunningSetup } from './contestant.ts';
 import { keptOpen, nginxArguments, nginxFile } from './nginx-file.ts';
-import { end, missingProgram, redisSocket, type Server, startRedis, startServer } from './server.ts';
+import { type AuxiliaryServer, missingProgram, redisSocket, startRedis, startServer, stopProcess } from './server.ts';
 import { childrenOf } from './use.ts';
-import { planVariable, type UsualNodePlan } from './usual-plan.ts';
+import { type BaselineNodePlan, planVariable } from './usual-plan.ts';
 
-export interface UsualPlan {
+export interface BaselinePlan {
   readonly nodes: number;
   /** Where express-session, connect-redis and redis are looked for. */
   readonly folder: string;
@@ -20,7 +20,7 @@ export interface UsualPlan {
 }
 
 /** What many apps run today, for those who wonder whether to leave it. */
-export function usualContestants(plan: UsualPlan): readonly Contestant[] {
+export function baselineSetups(plan: BaselinePlan): readonly BenchmarkSetup[] {
   const own =
     plan.app === null ? null : `${plan.app} has the sessions of Limpet; compare without a file shows this row`;
   const nginx = missingProgram('nginx', '-v');
@@ -63,16 +63,25 @@ function missingLibrary(folder: string, names: readonly string[]): string | null
   return missing.length === 0 ? null : `not in this project: npm install ${missing.join(' ')}`;
 }
 
-async function startUsual({ nodes: count, folder }: UsualPlan, redis: Server | null): Promise<Standing> {
-  const door = drawDoor();
+async function startUsual(
+  { nodes: count, folder }: BaselinePlan,
+  redis: AuxiliaryServer | null,
+): Promise<RunningSetup> {
+  const endpoint = randomEndpoint();
   const names = Array.from({ length: count }, (_, at) => `n${at + 1}`);
   const nodes: ChildProcess[] = [];
   const startNode = async (at: number): Promise<void> => {
     const socket = join(nginx.folder, `${names[at]}.sock`);
     rmSync(socket, { force: true });
     const url = redis === null ? null : `unix://${redisSocket(redis)}`;
-    const plan: UsualNodePlan = { socket, door, name: names[at] ?? '', redis: url, libraries: librariesOf(folder) };
-    const child = fork(ownFiles.usualNode, {
+    const plan: BaselineNodePlan = {
+      socket,
+      endpoint,
+      name: names[at] ?? '',
+      redis: url,
+      libraries: librariesOf(folder),
+    };
+    const child = fork(packageFiles.usualNode, {
       env: { ...process.env, [planVariable]: JSON.stringify(plan) },
       detached: true,
     });
@@ -84,7 +93,7 @@ async function startUsual({ nodes: count, folder }: UsualPlan, redis: Server | n
     return nginxArguments('nginx.conf');
   });
   const stop = async (): Promise<void> => {
-    await Promise.all(nodes.map((node) => end(node, 'SIGKILL')));
+    await Promise.all(nodes.map((node) => stopProcess(node, 'SIGKILL')));
     await nginx.stop();
     await redis?.stop();
   };
@@ -96,7 +105,7 @@ async function startUsual({ nodes: count, folder }: UsualPlan, redis: Server | n
   }
   return {
     url: `http://127.0.0.1:${nginx.port}`,
-    door,
+    endpoint,
     async processes() {
       return [
         ...[nginx.pid, ...childrenOf(nginx.pid)].map((pid) => ({ role: 'balancer', pid }) as const),
@@ -107,7 +116,7 @@ async function startUsual({ nodes: count, folder }: UsualPlan, redis: Server | n
     async killNode(number) {
       const at = number % nodes.length;
       const node = nodes[at];
-      if (node !== undefined) await end(node, 'SIGKILL');
+      if (node !== undefined) await stopProcess(node, 'SIGKILL');
       await startNode(at);
     },
     stop,

@@ -2,8 +2,8 @@ import { randomBytes } from 'node:crypto';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { createRequire } from 'node:module';
 import type { SessionMiddleware } from '@limpet/session';
-import { DrillDoor } from '@limpet/worker/drill-door';
-import { planVariable, type UsualNodePlan } from './usual-plan.ts';
+import { DrillEndpoint } from '@limpet/worker/drill-door';
+import { type BaselineNodePlan, planVariable } from './usual-plan.ts';
 
 // A node as many apps have it today: a process behind nginx with express-session. It answers what the comparison asks by the same code as
 // a node of Limpet; only the sessions are others.
@@ -14,7 +14,7 @@ interface Libraries {
   readonly redis: { createClient(options: object): { connect(): Promise<object> } };
 }
 
-const { socket, door, name, redis, libraries } = JSON.parse(process.env[planVariable] ?? '{}') as UsualNodePlan;
+const { socket, endpoint, name, redis, libraries } = JSON.parse(process.env[planVariable] ?? '{}') as BaselineNodePlan;
 const load = createRequire(libraries) as <K extends keyof Libraries>(library: K) => Libraries[K];
 
 async function openStore(url: string): Promise<object> {
@@ -24,7 +24,7 @@ async function openStore(url: string): Promise<object> {
 
 // The door's name is a secret that all nodes have: each must know the others' cookies.
 const withSession = load('express-session')({
-  ...{ secret: door, resave: false, saveUninitialized: false, name: 'JSESSIONID' },
+  ...{ secret: endpoint, resave: false, saveUninitialized: false, name: 'JSESSIONID' },
   // As Tomcat does it: nginx reads from the id which node has the session.
   genid: () => `${name}-${randomBytes(16).toString('hex')}`,
   ...(redis !== null && { store: await openStore(redis) }),
@@ -35,7 +35,7 @@ const front = {
   request: (_req: IncomingMessage, _res: ServerResponse, proceed: () => void) => proceed(),
   upgrade: () => {},
 };
-const operations = new DrillDoor(front, door, name, withSession);
+const operations = new DrillEndpoint(front, endpoint, name, withSession);
 const server = createServer({ keepAliveTimeout: 0 }, (req, res) =>
   operations.request(req, res, () => res.end('limpet compare\n')),
 );

@@ -1,7 +1,7 @@
 /** What the comparison tells each node behind nginx. */
-export interface UsualNodePlan {
+export interface BaselineNodePlan {
   readonly socket: string;
-  readonly door: string;
+  readonly endpoint: string;
   readonly name: string;
   /** URL of the Redis; null: the MemoryStore. */
   readonly redis: string | null;

@@ -1,4 +1,4 @@
-import { formatState, listMax, type Operation, type State } from './model.ts';
+import { formatState, listMax, type ModelState, type Operation } from './model.ts';
 
 /** What an impossible answer means to the person whose session it is. */
 export type AnomalyKind =
@@ -26,7 +26,7 @@ export interface Anomaly {
 }
 
 /** Names what is wrong with an answer. `expected`: every answer that would have been possible. */
-export function classifyAnomaly(operation: Operation, expected: readonly State[], shown: State): Anomaly {
+export function classifyAnomaly(operation: Operation, expected: readonly ModelState[], shown: ModelState): Anomaly {
   const possible = [...new Set(expected.map(formatState))].slice(0, 4).join(' or ');
   const text = `${operation.kind} showed ${formatState(shown)}, possible was ${possible}`;
   const held = expected.filter((state) => state !== null);

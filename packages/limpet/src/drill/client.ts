@@ -19,7 +19,7 @@ export type Reply =
   | { readonly kind: 'cut' }
   | { readonly kind: 'late' };
 
-export interface Asked {
+export interface DrillRequest {
   readonly method: 'GET' | 'POST';
   readonly path: string;
   readonly cookie: string | null;
@@ -30,7 +30,7 @@ export interface Asked {
 export const answerMs = 30_000;
 
 /** A client with connections that stay open, as a browser's do. */
-export class Client {
+export class DrillClient {
   readonly #agent: Agent;
   readonly #host: string;
   readonly #port: number;
@@ -45,7 +45,7 @@ export class Client {
   }
 
   /** Never rejects. */
-  async ask(asked: Asked): Promise<Reply> {
+  async ask(asked: DrillRequest): Promise<Reply> {
     const open = { at: performance.now() };
     this.#open.add(open);
     const reply = await this.#exchange(asked);
@@ -59,7 +59,7 @@ export class Client {
     return oldest !== undefined && oldest.at < before;
   }
 
-  #exchange({ method, path, cookie, key }: Asked): Promise<Reply> {
+  #exchange({ method, path, cookie, key }: DrillRequest): Promise<Reply> {
     return new Promise((resolve) => {
       const headers: Record<string, string> = { accept: 'application/json' };
       if (cookie !== null) headers.cookie = cookie;
@@ -67,7 +67,7 @@ export class Client {
       if (method === 'POST') headers['content-length'] = '0';
       const outgoing = request(
         { host: this.#host, port: this.#port, method, path, headers, agent: this.#agent, timeout: answerMs },
-        (incoming) => readAnswer(incoming, resolve),
+        (incoming) => readResponse(incoming, resolve),
       );
       let isLate = false;
       outgoing.once('timeout', () => {
@@ -89,7 +89,7 @@ export class Client {
 const readSeconds = (text: string | undefined): number | null =>
   text !== undefined && /^[0-9]{1,4}$/.test(text) ? Number(text) : null;
 
-function readAnswer(incoming: IncomingMessage, resolve: (reply: Reply) => void): void {
+function readResponse(incoming: IncomingMessage, resolve: (reply: Reply) => void): void {
   let text = '';
   incoming.setEncoding('utf8');
   incoming.on('data', (piece: string) => {

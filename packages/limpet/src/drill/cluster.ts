@@ -4,15 +4,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { LimpetError } from '@limpet/core';
 import { askCluster, type Status, stopOrphans } from '@limpet/supervisor';
-import { ownFiles } from '../own-files.ts';
-import { doorVariable } from './door.ts';
+import { packageFiles } from '../own-files.ts';
+import { endpointVariable } from './door.ts';
 
 export interface ClusterPlan {
   readonly app: string;
   /** Further flags of `limpet start`. */
   readonly flags: readonly string[];
   readonly appArguments: readonly string[];
-  readonly door: string;
+  readonly endpoint: string;
 }
 
 const readyMs = 60_000;
@@ -51,14 +51,14 @@ export class DrillCluster {
 
   /** Starts the supervisor: with the whole cluster the first time, later one that takes over what is there. */
   async start(): Promise<Status> {
-    const { app, flags, appArguments, door } = this.#plan;
+    const { app, flags, appArguments, endpoint } = this.#plan;
     const log = openSync(join(this.#folder, 'supervisor.log'), 'a', 0o600);
     const places = ['--port', '0', '--admin-port', '0', '--run-dir', this.runDir, '--log', 'json'];
     const tail = appArguments.length > 0 ? ['--', ...appArguments] : [];
-    const child = spawn(process.execPath, [ownFiles.command, 'start', app, ...flags, ...places, ...tail], {
+    const child = spawn(process.execPath, [packageFiles.command, 'start', app, ...flags, ...places, ...tail], {
       // A group of its own: Ctrl-C is the drill's, which then ends the cluster.
       detached: true,
-      env: { ...process.env, [doorVariable]: door },
+      env: { ...process.env, [endpointVariable]: endpoint },
       stdio: ['ignore', log, log],
     });
     closeSync(log);
@@ -150,8 +150,11 @@ export const hasCommand = async (name: string): Promise<boolean> => (await run([
 
 function run(args: readonly string[]): Promise<{ readonly code: number; readonly text: string }> {
   return new Promise((resolve) => {
-    const child = execFile(process.execPath, [ownFiles.command, ...args], { timeout: commandMs }, (_, stdout, stderr) =>
-      resolve({ code: child.exitCode ?? 1, text: `${stdout}${stderr}`.slice(-tailBytes) }),
+    const child = execFile(
+      process.execPath,
+      [packageFiles.command, ...args],
+      { timeout: commandMs },
+      (_, stdout, stderr) => resolve({ code: child.exitCode ?? 1, text: `${stdout}${stderr}`.slice(-tailBytes) }),
     );
   });
 }

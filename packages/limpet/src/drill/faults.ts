@@ -4,22 +4,22 @@ import type { DeathReport, NodeStatus, Status } from '@limpet/supervisor';
 import { answerMs } from './client.ts';
 import type { DrillCluster } from './cluster.ts';
 import { type FaultKind, faultCommands } from './fault-kinds.ts';
-import type { Load } from './load.ts';
-import type { NodeLives } from './node-lives.ts';
+import type { DrillLoad } from './load.ts';
+import type { NodeUptimes } from './node-lives.ts';
 import type { Outage, Outages } from './outages.ts';
 import type { Random } from './random.ts';
-import { type Ground, Visit } from './visit.ts';
+import { type DrillContext, DrillSession } from './visit.ts';
 
 /** Where a fault is made. */
-export interface Scene {
+export interface FaultContext {
   readonly cluster: DrillCluster;
-  readonly load: Load;
-  readonly ground: Ground;
+  readonly load: DrillLoad;
+  readonly context: DrillContext;
   readonly outages: Outages;
   readonly random: Random;
   /** The nodes that were hit last. */
   readonly recent: string[];
-  readonly lives: NodeLives;
+  readonly lives: NodeUptimes;
 }
 
 /** One fault and what came of it. Times are milliseconds. */
@@ -41,7 +41,7 @@ export interface FaultRecord {
 }
 
 /** The most sessions that there were after any of the faults. */
-export const countedMost = (faults: readonly FaultRecord[]): number =>
+export const countedMax = (faults: readonly FaultRecord[]): number =>
   faults.reduce((most, { sessions }) => Math.max(most, sessions), 0);
 
 /** A death as the cluster tells it, with what only the drill knows. */
@@ -66,20 +66,20 @@ const restedShare = 0.8;
 const firstSuccessMsMax = 5_000;
 
 /** Makes the fault, waits until the cluster is settled again, and tells what came of it. */
-export async function makeFault(kind: FaultKind, scene: Scene): Promise<FaultRecord> {
-  const before = await scene.cluster.status();
-  scene.ground.tally.begin(kind);
+export async function injectFault(kind: FaultKind, faultContext: FaultContext): Promise<FaultRecord> {
+  const before = await faultContext.cluster.status();
+  faultContext.context.counters.begin(kind);
   const began = performance.now();
   const wallBegan = Date.now();
-  const done = await perform(kind, scene, before);
-  const after = await scene.cluster.settled(done.gone);
+  const done = await perform(kind, faultContext, before);
+  const after = await faultContext.cluster.settled(done.gone);
   if (done.outage !== null) await waitForSuccess(done.outage);
   const now = performance.now();
   const settledMs = done.signalAt === null ? now - began : Date.now() - done.signalAt;
-  scene.lives.seen(after.nodes, now - settledMs, now);
+  faultContext.lives.seen(after.nodes, now - settledMs, now);
   // Nothing that a fault excuses is excused while this waits.
-  scene.outages.end();
-  await waitForAnswers(scene, now);
+  faultContext.outages.end();
+  await waitForResponses(faultContext, now);
   const reports = after.lastDeaths
     .filter(({ at }) => at >= wallBegan - 1)
     .map((report) => ({ report, detectedMs: done.signalAt === null ? null : report.at - done.signalAt }));
@@ -105,12 +105,12 @@ async function waitForSuccess(outage: Outage): Promise<void> {
  * Whoever was on a node when a request ended it takes his turn when the cluster is whole. In the next such fault he would be among the
  * suspects for a second time, and be refused although he has done nothing (P21).
  */
-async function waitForAnswers({ ground }: Scene, before: number): Promise<void> {
+async function waitForResponses({ context }: FaultContext, before: number): Promise<void> {
   const endsAt = performance.now() + answerMs;
-  while (ground.client.isOwed(before) && performance.now() < endsAt) await sleep(lookMs);
+  while (context.client.isOwed(before) && performance.now() < endsAt) await sleep(lookMs);
 }
 
-interface Done {
+interface InjectedFault {
   readonly victims: readonly string[];
   /** Processes that must be gone before the cluster counts as settled. */
   readonly gone: readonly number[];
@@ -121,32 +121,32 @@ interface Done {
   readonly otherKills: number;
 }
 
-function perform(kind: FaultKind, scene: Scene, status: Status): Promise<Done> {
+function perform(kind: FaultKind, faultContext: FaultContext, status: Status): Promise<InjectedFault> {
   switch (kind) {
     case 'kill':
-      return kill(scene, status, 1);
+      return kill(faultContext, status, 1);
     case 'double':
-      return kill(scene, status, 2);
+      return kill(faultContext, status, 2);
     case 'crash':
-      return crash(scene, status, ['exit?', 'throw?', 'abort?']);
+      return crash(faultContext, status, ['exit?', 'throw?', 'abort?']);
     case 'memory':
-      return crash(scene, status, ['memory?']);
+      return crash(faultContext, status, ['memory?']);
     case 'block':
-      return block(scene);
+      return block(faultContext);
     case 'pause':
-      return pause(scene, status);
+      return pause(faultContext, status);
     case 'hang':
-      return hang(scene, status);
+      return hang(faultContext, status);
     case 'balancer':
-      return killBalancer(scene, status);
+      return killBalancer(faultContext, status);
     case 'supervisor':
-      return killSupervisor(scene, status);
+      return killSupervisor(faultContext, status);
     case 'rolling':
-      return operate(scene, [['restart', '--rolling']], []);
+      return operate(faultContext, [['restart', '--rolling']], []);
     case 'scale': {
       const { length } = status.nodes;
       return operate(
-        scene,
+        faultContext,
         [
           ['scale', String(length + 1)],
           ['scale', String(length)],
@@ -155,10 +155,10 @@ function perform(kind: FaultKind, scene: Scene, status: Status): Promise<Done> {
       );
     }
     case 'drain': {
-      const [victim] = drawNodes(scene, status, 1);
+      const [victim] = drawNodes(faultContext, status, 1);
       const id = victim?.id ?? '';
       return operate(
-        scene,
+        faultContext,
         [
           ['drain', id],
           ['undrain', id],
@@ -167,13 +167,13 @@ function perform(kind: FaultKind, scene: Scene, status: Status): Promise<Done> {
       );
     }
     case 'move':
-      return move(scene, status);
+      return move(faultContext, status);
     case 'canary': {
       const name = 'canary';
       return operate(
-        scene,
+        faultContext,
         [
-          ['canary', 'start', scene.cluster.app, '--name', name, '--share', '20'],
+          ['canary', 'start', faultContext.cluster.app, '--name', name, '--share', '20'],
           ['canary', 'recall', name],
         ],
         [],
@@ -187,60 +187,61 @@ function perform(kind: FaultKind, scene: Scene, status: Status): Promise<Done> {
 const addressOf = ({ id, incarnation }: NodeStatus): string => `${id}.${incarnation}`;
 const nodeOf = (status: Status, id: string): NodeStatus | undefined => status.nodes.find((node) => node.id === id);
 
-type Running = NodeStatus & { readonly pid: number };
+type RunningNode = NodeStatus & { readonly pid: number };
 
 /**
  * Draws nodes that run. Mostly not those hit last: a node that has died young several times is started again with a delay of up to 5 s, and the drill
  * would wait for little else.
  */
-function drawNodes({ random, recent }: Scene, { nodes }: Status, count: number): readonly Running[] {
-  const running = nodes.filter((node): node is Running => node.pid !== null);
+function drawNodes({ random, recent }: FaultContext, { nodes }: Status, count: number): readonly RunningNode[] {
+  const running = nodes.filter((node): node is RunningNode => node.pid !== null);
   const rested = running.filter(({ id }) => !recent.includes(id));
   const left = rested.length >= count && random.isBelow(restedShare) ? rested : running;
-  const drawn: Running[] = [];
+  const drawn: RunningNode[] = [];
   while (drawn.length < count && left.length > 0) drawn.push(...left.splice(random.whole(0, left.length - 1), 1));
   recent.push(...drawn.map(({ id }) => id));
   while (recent.length > running.length / 2) recent.shift();
   return drawn;
 }
 
-async function kill(scene: Scene, status: Status, count: number): Promise<Done> {
-  const victims = drawNodes(scene, status, count);
+async function kill(faultContext: FaultContext, status: Status, count: number): Promise<InjectedFault> {
+  const victims = drawNodes(faultContext, status, count);
   const addresses = victims.map(addressOf);
   const ids = victims.map(({ id }) => id);
-  await sleep(scene.lives.restMs(ids, performance.now()));
-  const outage = scene.outages.begin(addresses, performance.now());
+  await sleep(faultContext.lives.restMs(ids, performance.now()));
+  const outage = faultContext.outages.begin(addresses, performance.now());
   const signalAt = Date.now();
   for (const { pid } of victims) process.kill(pid, 'SIGKILL');
-  scene.load.nudge(addresses, nudged);
+  faultContext.load.nudge(addresses, nudged);
   return { victims: addresses, gone: victims.map(({ pid }) => pid), outage, signalAt, otherKills: 0 };
 }
 
 /** Somebody who is signed in only so that it is known which node the fault hits. */
-async function signIn({ ground }: Scene): Promise<Visit> {
-  while (!ground.roster.hasRoom(performance.now())) await sleep(lookMs);
-  const visit = new Visit(ground, `x${randomBytes(6).toString('hex')}`, 1);
+async function signIn({ context }: FaultContext): Promise<DrillSession> {
+  while (!context.registry.hasRoom(performance.now())) await sleep(lookMs);
+  const visit = new DrillSession(context, `x${randomBytes(6).toString('hex')}`, 1);
   await visit.login();
   return visit;
 }
 
 /** The path is another one each time: a route that ended a node is refused for a while. */
-function askForFault({ ground }: Scene, visit: Visit, name: string) {
-  const path = `/${ground.door}/${name.replace('?', `/${randomBytes(6).toString('hex')}?`)}`;
-  return ground.client.ask({ method: 'GET', path, cookie: visit.cookie });
+function askForFault({ context }: FaultContext, visit: DrillSession, name: string) {
+  const path = `/${context.endpoint}/${name.replace('?', `/${randomBytes(6).toString('hex')}?`)}`;
+  return context.client.ask({ method: 'GET', path, cookie: visit.cookie });
 }
 
-async function crash(scene: Scene, status: Status, ways: readonly string[]): Promise<Done> {
-  const visit = await signIn(scene);
+async function crash(faultContext: FaultContext, status: Status, ways: readonly string[]): Promise<InjectedFault> {
+  const visit = await signIn(faultContext);
   const victims = visit.by === null ? [] : [visit.by];
-  const outage = scene.outages.begin(victims, performance.now());
-  const way = scene.random.pick(ways) ?? 'exit?';
-  const answer = askForFault(scene, visit, way);
-  scene.load.nudge(victims, nudged);
-  const reply = await answer;
-  if (!visit.isOver) scene.load.retireSuspect(visit);
+  const outage = faultContext.outages.begin(victims, performance.now());
+  const way = faultContext.random.pick(ways) ?? 'exit?';
+  const response = askForFault(faultContext, visit, way);
+  faultContext.load.nudge(victims, nudged);
+  const reply = await response;
+  if (!visit.isOver) faultContext.load.retireSuspect(visit);
   // Every way to say that it was not done, or that nobody knows, is right; that it worked is not.
-  if (reply.kind !== 'answer' || reply.outcome === null) scene.ground.tally.note(`${way} ${JSON.stringify(reply)}`);
+  if (reply.kind !== 'answer' || reply.outcome === null)
+    faultContext.context.counters.note(`${way} ${JSON.stringify(reply)}`);
   const wasRun = reply.kind !== 'answer' || reply.outcome !== 'not-executed';
   const gone = status.nodes
     .filter((node) => wasRun && victims.includes(addressOf(node)))
@@ -248,43 +249,45 @@ async function crash(scene: Scene, status: Status, ways: readonly string[]): Pro
   return { victims, gone, outage, signalAt: null, otherKills: 0 };
 }
 
-async function block(scene: Scene): Promise<Done> {
-  const visit = await signIn(scene);
-  const ms = scene.random.whole(blockMs.least, blockMs.most);
-  const reply = await askForFault(scene, visit, `block?ms=${ms}`);
+async function block(faultContext: FaultContext): Promise<InjectedFault> {
+  const visit = await signIn(faultContext);
+  const ms = faultContext.random.whole(blockMs.least, blockMs.most);
+  const reply = await askForFault(faultContext, visit, `block?ms=${ms}`);
   if (reply.kind !== 'answer' || reply.status !== 200) {
-    scene.ground.tally.failedIdempotent += 1;
-    scene.ground.tally.note(`block for ${ms} ms: ${JSON.stringify(reply)}`);
+    faultContext.context.counters.failedIdempotent += 1;
+    faultContext.context.counters.note(`block for ${ms} ms: ${JSON.stringify(reply)}`);
   }
   if (!visit.isOver) await visit.logout();
   return { victims: visit.by === null ? [] : [visit.by], gone: [], outage: null, signalAt: null, otherKills: 0 };
 }
 
-async function pause(scene: Scene, status: Status): Promise<Done> {
-  const victims = drawNodes(scene, status, 1);
+async function pause(faultContext: FaultContext, status: Status): Promise<InjectedFault> {
+  const victims = drawNodes(faultContext, status, 1);
   const addresses = victims.map(addressOf);
   for (const { pid } of victims) process.kill(pid, 'SIGSTOP');
-  await sleep(scene.random.whole(pauseMs.least, pauseMs.most));
+  await sleep(faultContext.random.whole(pauseMs.least, pauseMs.most));
   // A pause that the cluster may not end: whoever is gone was taken for dead.
   for (const { pid } of victims) process.kill(pid, 'SIGCONT');
   return { victims: addresses, gone: [], outage: null, signalAt: null, otherKills: 0 };
 }
 
-async function hang(scene: Scene, status: Status): Promise<Done> {
-  const victims = drawNodes(scene, status, 1);
+async function hang(faultContext: FaultContext, status: Status): Promise<InjectedFault> {
+  const victims = drawNodes(faultContext, status, 1);
   const addresses = victims.map(addressOf);
-  const outage = scene.outages.begin(addresses, performance.now());
+  const outage = faultContext.outages.begin(addresses, performance.now());
   for (const { pid } of victims) process.kill(pid, 'SIGSTOP');
-  scene.load.nudge(addresses, nudged);
+  faultContext.load.nudge(addresses, nudged);
   const endsAt = performance.now() + hangMs;
   const isThere = async (): Promise<boolean> => {
-    const { nodes } = await scene.cluster.status();
+    const { nodes } = await faultContext.cluster.status();
     return victims.some(({ pid }) => nodes.some((node) => node.pid === pid));
   };
   while (performance.now() < endsAt && (await isThere())) await sleep(lookMs);
   if (await isThere()) {
     for (const { id } of victims) {
-      scene.ground.tally.note(`${id} is still there after ${hangMs / 1000} s: ${scene.cluster.lastWordOn(id)}`);
+      faultContext.context.counters.note(
+        `${id} is still there after ${hangMs / 1000} s: ${faultContext.cluster.lastWordOn(id)}`,
+      );
     }
   }
   for (const { pid } of victims) continueIfThere(pid);
@@ -299,37 +302,37 @@ function continueIfThere(pid: number): void {
   }
 }
 
-async function killBalancer(scene: Scene, { balancers }: Status): Promise<Done> {
-  const victim = scene.random.pick(balancers.filter(({ pid }) => pid !== null));
+async function killBalancer(faultContext: FaultContext, { balancers }: Status): Promise<InjectedFault> {
+  const victim = faultContext.random.pick(balancers.filter(({ pid }) => pid !== null));
   const pid = victim?.pid ?? null;
   if (victim === null || pid === null) return { victims: [], gone: [], outage: null, signalAt: null, otherKills: 0 };
-  const outage = scene.outages.beginAtBalancer(performance.now());
+  const outage = faultContext.outages.beginAtBalancer(performance.now());
   process.kill(pid, 'SIGKILL');
   return { victims: [victim.id], gone: [pid], outage, signalAt: null, otherKills: 1 };
 }
 
 /** Traffic goes on without a supervisor; a worker that dies meanwhile is missed by its users until the next one is there. */
-async function killSupervisor(scene: Scene, status: Status): Promise<Done> {
-  await scene.cluster.killSupervisor();
-  const victims = scene.random.isBelow(0.5) ? drawNodes(scene, status, 1) : [];
+async function killSupervisor(faultContext: FaultContext, status: Status): Promise<InjectedFault> {
+  await faultContext.cluster.killSupervisor();
+  const victims = faultContext.random.isBelow(0.5) ? drawNodes(faultContext, status, 1) : [];
   const addresses = victims.map(addressOf);
-  await sleep(scene.random.whole(alone.least, alone.most));
-  const outage = scene.outages.begin(victims.length === 0 ? null : addresses, performance.now());
+  await sleep(faultContext.random.whole(alone.least, alone.most));
+  const outage = faultContext.outages.begin(victims.length === 0 ? null : addresses, performance.now());
   for (const { pid } of victims) process.kill(pid, 'SIGKILL');
-  scene.load.nudge(addresses, nudged);
-  await scene.cluster.start();
+  faultContext.load.nudge(addresses, nudged);
+  await faultContext.cluster.start();
   return { victims: addresses, gone: victims.map(({ pid }) => pid), outage, signalAt: null, otherKills: 1 };
 }
 
 /** He has to be where he was put, with all that he had: the second is checked like every answer. Rejects with LIMPET_DRILL. */
-async function move(scene: Scene, status: Status): Promise<Done> {
-  const visit = await signIn(scene);
-  const [target] = drawNodes(scene, status, 1);
+async function move(faultContext: FaultContext, status: Status): Promise<InjectedFault> {
+  const visit = await signIn(faultContext);
+  const [target] = drawNodes(faultContext, status, 1);
   const { cookie } = visit;
   if (target === undefined || cookie === null) {
     return { victims: [], gone: [], outage: null, signalAt: null, otherKills: 0 };
   }
-  await scene.cluster.command(['move', cookie, '--to', target.id]);
+  await faultContext.cluster.command(['move', cookie, '--to', target.id]);
   await visit.do({ kind: 'read' });
   if (visit.by !== addressOf(target)) {
     throw new LimpetError('LIMPET_DRILL', { why: `a user was put on ${target.id}, and ${visit.by} answers him` });
@@ -340,10 +343,10 @@ async function move(scene: Scene, status: Status): Promise<Done> {
 
 /** What an operator does by a command, one after the other. Rejects with LIMPET_DRILL when one fails. */
 async function operate(
-  { cluster }: Scene,
+  { cluster }: FaultContext,
   commands: readonly (readonly string[])[],
   victims: readonly string[],
-): Promise<Done> {
+): Promise<InjectedFault> {
   for (const command of commands) await cluster.command(command);
   return { victims, gone: [], outage: null, signalAt: null, otherKills: 0 };
 }

@@ -1,15 +1,15 @@
 import { cpus } from 'node:os';
 import { type FaultKind, faultKinds } from './fault-kinds.ts';
-import { countedMost } from './faults.ts';
+import { countedMax } from './faults.ts';
 import { type DrillResult, isPassed } from './run.ts';
-import { Samples, type Times } from './samples.ts';
+import { type Percentiles, Samples } from './samples.ts';
 
 interface FaultFigures {
   readonly kind: FaultKind;
   readonly faults: number;
   readonly kills: number;
-  readonly firstSuccess: Times | null;
-  readonly settled: Times | null;
+  readonly firstSuccess: Percentiles | null;
+  readonly settled: Percentiles | null;
   /** Writes that were not acknowledged from this fault to the next: of unknown end, run without an answer, refused. */
   readonly unacknowledged: Readonly<Record<'unknown' | 'ran' | 'refused', number>>;
 }
@@ -17,20 +17,20 @@ interface FaultFigures {
 /** Where the time of a worker's death goes, as the cluster and the machine's clock tell it. */
 interface DeathFigures {
   /** From the signal to the proof. */
-  readonly detected: Times | null;
+  readonly detected: Percentiles | null;
   /** From the proof until the next view was on disk and sent. */
-  readonly published: Times | null;
+  readonly published: Percentiles | null;
   /** Of that, writing the view to disk with its two fsyncs. */
-  readonly disk: Times | null;
+  readonly disk: Percentiles | null;
   /** From the proof until the cluster's own probe was served. */
-  readonly probe: Times | null;
+  readonly probe: Percentiles | null;
   /** Until the view was settled: every session was in the log of its primary. */
-  readonly copies: Times | null;
+  readonly copies: Percentiles | null;
   /** Until the node was back. */
-  readonly back: Times | null;
+  readonly back: Percentiles | null;
 }
 
-/** The sessions of the drill: see `Roster`. */
+/** The sessions of the drill: see `SessionRegistry`. */
 interface SessionFigures {
   readonly made: number;
   readonly ended: number;
@@ -42,7 +42,7 @@ interface SessionFigures {
   readonly countedMost: number;
 }
 
-export interface Report {
+export interface DrillReport {
   readonly passed: boolean;
   readonly seed: number;
   readonly machine: { readonly node: string; readonly processors: number; readonly platform: string };
@@ -60,7 +60,7 @@ export interface Report {
   readonly requestsWanted: number;
   readonly requests: number;
   readonly requestsPerSecond: number;
-  readonly latencyMs: Times | null;
+  readonly latencyMs: Percentiles | null;
   readonly failedIdempotent: number;
   readonly lostWrites: number;
   readonly doubledEffects: number;
@@ -77,7 +77,7 @@ export interface Report {
   readonly cameBack: number;
   readonly checked: number;
   readonly sessions: SessionFigures;
-  readonly firstSuccessMs: Times | null;
+  readonly firstSuccessMs: Percentiles | null;
   readonly faults: readonly FaultFigures[];
   readonly deaths: DeathFigures;
   /** How the workers ended that died, and how often. */
@@ -91,18 +91,18 @@ export interface Report {
   readonly evidence: readonly unknown[];
 }
 
-const timesOf = (values: readonly (number | null)[]): Times | null => {
+const timesOf = (values: readonly (number | null)[]): Percentiles | null => {
   const samples = new Samples();
   for (const value of values) if (value !== null) samples.add(value);
   return samples.summary();
 };
 
 /** The figures of a drill. */
-export function describeDrill(result: DrillResult): Report {
-  const { plan, tally, roster, faults, seconds, kills, nodes, balancers, copies } = result;
-  const { made, ended, left, aliveMost, heldMost, heldMax } = roster;
+export function describeDrill(result: DrillResult): DrillReport {
+  const { plan, counters, registry, faults, seconds, kills, nodes, balancers, copies } = result;
+  const { made, ended, left, aliveMost, heldMost, heldMax } = registry;
   const reports = faults.flatMap((fault) => fault.reports);
-  const { notes, evidence, latency, unacknowledged, isWhole: _, ...counts } = tally;
+  const { notes, evidence, latency, unacknowledged, isWhole: _, ...counts } = counters;
   const workers = faults.filter(({ kind }) => kind === 'kill' || kind === 'double');
   return {
     passed: isPassed(result),
@@ -114,12 +114,12 @@ export function describeDrill(result: DrillResult): Report {
     kills,
     killsWanted: plan.kills,
     requestsWanted: plan.requests,
-    requestsPerSecond: tally.requests / seconds,
+    requestsPerSecond: counters.requests / seconds,
     latencyMs: latency.summary(),
     ...counts,
     sessions: {
       ...{ made, ended, left, aliveMost, heldMost, heldMax },
-      countedMost: countedMost(faults),
+      countedMost: countedMax(faults),
     },
     firstSuccessMs: timesOf(workers.map(({ firstSuccessMs }) => firstSuccessMs)),
     faults: faultKinds.flatMap((kind) => describeKind(kind, result)),
@@ -146,7 +146,7 @@ function countEndings(how: readonly string[]): Readonly<Record<string, number>> 
   return counts;
 }
 
-function describeKind(kind: FaultKind, { faults, tally }: DrillResult): readonly FaultFigures[] {
+function describeKind(kind: FaultKind, { faults, counters }: DrillResult): readonly FaultFigures[] {
   const own = faults.filter((fault) => fault.kind === kind);
   if (own.length === 0) return [];
   return [
@@ -156,7 +156,7 @@ function describeKind(kind: FaultKind, { faults, tally }: DrillResult): readonly
       kills: own.reduce((sum, { kills }) => sum + kills, 0),
       firstSuccess: timesOf(own.map(({ firstSuccessMs }) => firstSuccessMs)),
       settled: timesOf(own.map(({ settledMs }) => settledMs)),
-      unacknowledged: tally.unacknowledged.get(kind) ?? { unknown: 0, ran: 0, refused: 0 },
+      unacknowledged: counters.unacknowledged.get(kind) ?? { unknown: 0, ran: 0, refused: 0 },
     },
   ];
 }

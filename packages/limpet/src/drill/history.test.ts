@@ -2,11 +2,11 @@ import { readdirSync, readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { AnomalyKind } from './anomaly.ts';
-import { checkHistory, type Entry, type History } from './history.ts';
-import { applyOperation, formatState, listMax, type Operation, type State } from './model.ts';
+import { checkHistory, type HistoryEntry, type SessionHistory } from './history.ts';
+import { applyOperation, formatState, listMax, type ModelState, type Operation } from './model.ts';
 
 const folder = new URL('./histories/', import.meta.url);
-const stored = (kind: 'good' | 'bad'): readonly (readonly [string, History])[] =>
+const stored = (kind: 'good' | 'bad'): readonly (readonly [string, SessionHistory])[] =>
   readdirSync(new URL(`${kind}/`, folder)).map((name) => [
     name.replace('.json', ''),
     JSON.parse(readFileSync(new URL(`${kind}/${name}`, folder), 'utf8')),
@@ -48,7 +48,7 @@ describe('stored histories', () => {
   });
 });
 
-const initial: State = { user: 'ann', counter: 0, list: [] };
+const initial: ModelState = { user: 'ann', counter: 0, list: [] };
 const operations: readonly Operation[] = [
   { kind: 'add' },
   { kind: 'append', value: 'x' },
@@ -87,9 +87,9 @@ const plans = fc.array(
 );
 
 /** The history that a perfect server makes of the plans. */
-function play(planned: readonly Plan[]): History {
-  let state: State = initial;
-  const shown = new Map<Plan, State>();
+function play(planned: readonly Plan[]): SessionHistory {
+  let state: ModelState = initial;
+  const shown = new Map<Plan, ModelState>();
   const effectAt = ({ from, takes, at, fate }: Plan): number =>
     from + takes * at + (fate === 'unknown, ran late' ? 30 : 0);
   for (const plan of [...planned].sort((a, b) => effectAt(a) - effectAt(b))) {
@@ -98,7 +98,7 @@ function play(planned: readonly Plan[]): History {
     state = effect.after;
     shown.set(plan, effect.shown);
   }
-  const entries = planned.map((plan): Entry => {
+  const entries = planned.map((plan): HistoryEntry => {
     const { operation, from, takes, fate } = plan;
     const entry = { operation, invokedAt: from, endedAt: from + takes };
     if (fate === 'answered') return { ...entry, ending: { kind: 'answered', shown: shown.get(plan) ?? null } };
@@ -108,8 +108,8 @@ function play(planned: readonly Plan[]): History {
 }
 
 /** The definition itself: is there any order, of all that ran and any of the unknown, that respects time and explains every answer? */
-function isLinearizable({ initial: begin, entries }: History): boolean {
-  const explain = (state: State, left: readonly Entry[]): boolean => {
+function isLinearizable({ initial: begin, entries }: SessionHistory): boolean {
+  const explain = (state: ModelState, left: readonly HistoryEntry[]): boolean => {
     if (left.every(({ ending }) => ending.kind === 'unknown' || ending.kind === 'refused')) return true;
     return left.some((entry) => {
       const { ending, operation } = entry;
@@ -140,14 +140,14 @@ describe('any history', () => {
     const spoilt = fc.tuple(
       plans,
       fc.nat(),
-      fc.constantFrom<State>(null, initial, { ...initial, counter: 1 }, { ...initial, list: ['x'] }),
+      fc.constantFrom<ModelState>(null, initial, { ...initial, counter: 1 }, { ...initial, list: ['x'] }),
     );
     let rejected = 0;
     fc.assert(
       fc.property(spoilt, ([planned, at, shown]) => {
         const history = play(planned);
         const entries = history.entries.map(
-          (entry, index): Entry =>
+          (entry, index): HistoryEntry =>
             index === at % Math.max(1, planned.length) ? { ...entry, ending: { kind: 'answered', shown } } : entry,
         );
         const isGood = isLinearizable({ ...history, entries });
@@ -162,7 +162,7 @@ describe('any history', () => {
   test('with many requests at once and of unknown end: the search is bounded, and says when it gave up', () => {
     const entries = Array.from(
       { length: 12 },
-      (_, index): Entry => ({
+      (_, index): HistoryEntry => ({
         operation: { kind: 'append', value: `v${index}` },
         invokedAt: index,
         endedAt: 100,
@@ -170,14 +170,14 @@ describe('any history', () => {
       }),
     );
     const read = { operation: { kind: 'read' }, invokedAt: 200, endedAt: 201 } as const;
-    const impossible: Entry = { ...read, ending: { kind: 'answered', shown: { ...initial, list: ['nobody'] } } };
+    const impossible: HistoryEntry = { ...read, ending: { kind: 'answered', shown: { ...initial, list: ['nobody'] } } };
     expect(checkHistory({ initial, entries: [...entries, impossible] }).map(({ kind }) => kind)).toEqual(['undecided']);
   });
 });
 
 describe('a list that is full', () => {
   const list = Array.from({ length: listMax }, (_, at) => `v${at}`);
-  const full: State = { user: 'ann', counter: 0, list };
+  const full: ModelState = { user: 'ann', counter: 0, list };
   const shows = (shown: readonly string[]) =>
     checkHistory({
       initial: full,

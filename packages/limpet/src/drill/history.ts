@@ -1,10 +1,10 @@
 import type { Anomaly } from './anomaly.ts';
 import { Linearizer } from './linearizer.ts';
-import type { Operation, State } from './model.ts';
+import type { ModelState, Operation } from './model.ts';
 
 /** How one request of a session ended. */
-export type Ending =
-  | { readonly kind: 'answered'; readonly shown: State }
+export type OperationResult =
+  | { readonly kind: 'answered'; readonly shown: ModelState }
   /** It ran, its answer is lost. */
   | { readonly kind: 'ran' }
   /** It may have run or not, or may still run. */
@@ -13,24 +13,24 @@ export type Ending =
   | { readonly kind: 'refused' };
 
 /** One request of a session as its client saw it. Times are milliseconds on one clock. */
-export interface Entry {
+export interface HistoryEntry {
   readonly operation: Operation;
   readonly invokedAt: number;
   /** When its end was known. */
   readonly endedAt: number;
-  readonly ending: Ending;
+  readonly ending: OperationResult;
 }
 
 /** All requests of one session, which began as `initial` (null: not there). */
-export interface History {
-  readonly initial: State;
-  readonly entries: readonly Entry[];
+export interface SessionHistory {
+  readonly initial: ModelState;
+  readonly entries: readonly HistoryEntry[];
 }
 
 /** Everything that cannot be in the history of one session, in the order of the answers that showed it. */
-export function checkHistory({ initial, entries }: History): readonly Anomaly[] {
+export function checkHistory({ initial, entries }: SessionHistory): readonly Anomaly[] {
   const linearizer = new Linearizer(initial);
-  const numbers = new Map<Entry, number>();
+  const numbers = new Map<HistoryEntry, number>();
   const anomalies: Anomaly[] = [];
   // At equal times the invocation goes first: overlapping allows more, so a doubt never becomes an alarm.
   const moments = entries
@@ -52,7 +52,7 @@ export function checkHistory({ initial, entries }: History): readonly Anomaly[] 
 }
 
 /** Tells the linearizer how the operation ended. */
-export function endOperation(linearizer: Linearizer, id: number, ending: Ending): Anomaly | null {
+export function endOperation(linearizer: Linearizer, id: number, ending: OperationResult): Anomaly | null {
   switch (ending.kind) {
     case 'answered':
       return linearizer.returned(id, ending.shown);

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { Jar } from './jar.ts';
+import { CookieJar } from './jar.ts';
 
 test('jar: a user keeps what was set last under each name, and no more than twenty', () => {
-  const jar = new Jar();
+  const jar = new CookieJar();
   expect(jar.header).toBeNull();
   jar.take(['a=1', 'b=2']);
   jar.take(['a=3']);

@@ -2,7 +2,7 @@
 const cookiesMax = 20;
 
 /** What a user of the app has been given, so that every page is asked for by someone known and makes no further session. */
-export class Jar {
+export class CookieJar {
   readonly #pairs = new Map<string, string>();
 
   take(cookies: readonly string[]): void {

@@ -1,13 +1,13 @@
 import { assert } from '@limpet/core';
 import { type Anomaly, classifyAnomaly } from './anomaly.ts';
-import { applyOperation, formatState, isRead, type Operation, type State } from './model.ts';
+import { applyOperation, formatState, isRead, type ModelState, type Operation } from './model.ts';
 
 /** Orders of events looked at for one answer. Above it the search is given up, and said so. */
 const configurationsMax = 4_096;
 
 /** One way in which everything so far can have happened. */
 interface Configuration {
-  readonly state: State;
+  readonly state: ModelState;
   /** Operations under way, or of unknown end, that have taken effect: what each must show if it ever answers. */
   readonly done: ReadonlyMap<number, string>;
 }
@@ -28,7 +28,7 @@ export class Linearizer {
   readonly #unknown = new Set<number>();
   #next = 0;
 
-  constructor(initial: State = null) {
+  constructor(initial: ModelState = null) {
     this.#configurations = [{ state: initial, done: new Map() }];
   }
 
@@ -45,7 +45,7 @@ export class Linearizer {
   }
 
   /** It was answered, and showed `shown`. Null: that can be; else what is wrong. The history goes on from what was shown. */
-  returned(id: number, shown: State): Anomaly | null {
+  returned(id: number, shown: ModelState): Anomaly | null {
     return this.#settle(id, formatState(shown), shown);
   }
 
@@ -83,7 +83,7 @@ export class Linearizer {
     this.#forgetSettled();
   }
 
-  #settle(id: number, wanted: string | null, shown: State): Anomaly | null {
+  #settle(id: number, wanted: string | null, shown: ModelState): Anomaly | null {
     const operation = this.#take(id);
     const search = this.#search(id, operation, wanted);
     this.#open.delete(id);
@@ -105,7 +105,7 @@ export class Linearizer {
   #search(id: number, operation: Operation, wanted: string | null): Search {
     const found = new Map<string, Configuration>();
     const seen = new Set<string>();
-    const expected: State[] = [];
+    const expected: ModelState[] = [];
     const stack = [...this.#configurations];
     for (let from = stack.pop(); from !== undefined; from = stack.pop()) {
       const early = from.done.get(id);
@@ -150,7 +150,7 @@ export class Linearizer {
 
 type Search =
   | { readonly kind: 'found'; readonly configurations: readonly Configuration[] }
-  | { readonly kind: 'impossible'; readonly expected: readonly State[] }
+  | { readonly kind: 'impossible'; readonly expected: readonly ModelState[] }
   | { readonly kind: 'given up' };
 
 const formatConfiguration = ({ state, done }: Configuration): string =>

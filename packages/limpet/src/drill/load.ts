@@ -1,11 +1,11 @@
 import { suspicionMs } from '@limpet/core';
-import { Jar } from './jar.ts';
+import { CookieJar } from './jar.ts';
 import type { Operation } from './model.ts';
 import type { Random } from './random.ts';
-import { askPage } from './reader.ts';
-import { type Ground, type Manner, Visit } from './visit.ts';
+import { fetchPage } from './reader.ts';
+import { type DrillContext, DrillSession, type OperationOptions } from './visit.ts';
 
-export interface LoadOptions {
+export interface DrillLoadOptions {
   readonly sessions: number;
   readonly connections: number;
   /** Requests per second over all connections; each waits for its answer before the next. */
@@ -31,23 +31,23 @@ const slowMs = 60;
 const suspicionMarginMs = 5_000;
 
 /** A closed loop of clients, each connection with sessions of its own. */
-export class Load {
-  readonly #ground: Ground;
-  readonly #options: LoadOptions;
+export class DrillLoad {
+  readonly #context: DrillContext;
+  readonly #options: DrillLoadOptions;
   readonly #random: Random;
   /** One for each connection: the sessions that it serves in turn. */
-  readonly #lanes: readonly (Visit | null)[][];
+  readonly #lanes: readonly (DrillSession | null)[][];
   /** Those that ended last, as many as there are at a time; the oldest first. */
-  readonly #departed: Visit[] = [];
+  readonly #departed: DrillSession[] = [];
   /** To be signed out later, the first due first. */
-  readonly #waiting: { readonly visit: Visit; readonly dueAt: number }[] = [];
+  readonly #waiting: { readonly visit: DrillSession; readonly dueAt: number }[] = [];
   #loops: readonly Promise<void>[] = [];
   #ended = false;
   #users = 0;
   #values = 0;
 
-  constructor(ground: Ground, options: LoadOptions, random: Random) {
-    this.#ground = ground;
+  constructor(context: DrillContext, options: DrillLoadOptions, random: Random) {
+    this.#context = context;
     this.#options = options;
     this.#random = random;
     const width = Math.min(options.connections, options.sessions);
@@ -57,8 +57,8 @@ export class Load {
   }
 
   /** The sessions that are signed in. */
-  get #visits(): readonly Visit[] {
-    return this.#lanes.flat().filter((visit) => visit !== null && !visit.isOver) as Visit[];
+  get #visits(): readonly DrillSession[] {
+    return this.#lanes.flat().filter((visit) => visit !== null && !visit.isOver) as DrillSession[];
   }
 
   start(): void {
@@ -77,7 +77,7 @@ export class Load {
   }
 
   /** Signs out whoever has ended workers, when the cluster does not refuse that session any more. */
-  retireSuspect(visit: Visit): void {
+  retireSuspect(visit: DrillSession): void {
     this.#waiting.push({ visit, dueAt: performance.now() + suspicionMs + suspicionMarginMs });
   }
 
@@ -95,11 +95,11 @@ export class Load {
     await Promise.all(Array.from({ length: this.#options.connections }, look));
   }
 
-  async #run(lane: (Visit | null)[]): Promise<void> {
+  async #run(lane: (DrillSession | null)[]): Promise<void> {
     const { rate, connections, paths } = this.#options;
     // A turn is one request, or two at once.
     const everyMs = (connections * 1000 * (1 + pairShare)) / rate;
-    const jar = new Jar();
+    const jar = new CookieJar();
     let dueAt = performance.now() + this.#random.next() * everyMs;
     for (let turn = 0; !this.#ended; turn = (turn + 1) % lane.length) {
       const waitMs = dueAt - performance.now();
@@ -107,7 +107,7 @@ export class Load {
       // Who was held up does not catch up: that would be a burst nobody asked for.
       dueAt = Math.max(dueAt + everyMs, performance.now());
       if (paths.length > 0 && this.#random.isBelow(pathShare))
-        await askPage(this.#ground, this.#random.pick(paths) ?? '/', jar);
+        await fetchPage(this.#context, this.#random.pick(paths) ?? '/', jar);
       else if (this.#random.isBelow(lookBackShare)) await this.#random.pick(this.#departed)?.do({ kind: 'read' });
       else if ((this.#waiting[0]?.dueAt ?? Number.POSITIVE_INFINITY) <= performance.now()) await this.#retireNext();
       else await this.#turn(lane, turn);
@@ -120,13 +120,13 @@ export class Load {
     else visit?.giveUp();
   }
 
-  async #turn(lane: (Visit | null)[], turn: number): Promise<void> {
+  async #turn(lane: (DrillSession | null)[], turn: number): Promise<void> {
     const visit = lane[turn] ?? null;
     if (visit === null || visit.isOver) {
-      if (!this.#ground.roster.hasRoom(performance.now())) return;
+      if (!this.#context.registry.hasRoom(performance.now())) return;
       this.#users += 1;
       const length = this.#random.whole(requestsPerVisit.least, requestsPerVisit.most);
-      const fresh = new Visit(this.#ground, `u${this.#users}`, length);
+      const fresh = new DrillSession(this.#context, `u${this.#users}`, length);
       await fresh.login();
       lane[turn] = fresh;
       return;
@@ -138,18 +138,18 @@ export class Load {
   }
 
   /** It must end, or may. */
-  #isToEnd(visit: Visit): boolean {
+  #isToEnd(visit: DrillSession): boolean {
     if (visit.isSpoilt || visit.isOld || visit.undecided > undecidedMax) return true;
-    return visit.isLong && this.#ground.roster.isRoomy(performance.now());
+    return visit.isLong && this.#context.registry.isRoomy(performance.now());
   }
 
-  async #retire(visit: Visit): Promise<void> {
+  async #retire(visit: DrillSession): Promise<void> {
     if (!(await visit.logout())) return;
     this.#departed.push(visit);
     if (this.#departed.length > this.#options.sessions) this.#departed.shift();
   }
 
-  async #request(visit: Visit): Promise<void> {
+  async #request(visit: DrillSession): Promise<void> {
     const operation = this.#draw();
     await visit.do(operation, this.#manner(operation));
   }
@@ -164,7 +164,7 @@ export class Load {
     return { kind: 'add' };
   }
 
-  #manner(operation: Operation): Manner {
+  #manner(operation: Operation): OperationOptions {
     if (operation.kind === 'read') return {};
     if (this.#random.isBelow(slowShare)) return { ms: this.#random.whole(2, slowMs) };
     if (!this.#random.isBelow(keyedShare)) return {};

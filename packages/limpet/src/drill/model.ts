@@ -4,7 +4,7 @@ import { unreachable } from '@limpet/core';
 export const listMax = 16;
 
 /** What one session of the drill holds. */
-interface Content {
+interface ModelContent {
   /** Who signed in: no two sessions of a drill have the same. */
   readonly user: string;
   readonly counter: number;
@@ -12,7 +12,7 @@ interface Content {
 }
 
 /** A session; null: there is none, not yet or not any more. */
-export type State = Content | null;
+export type ModelState = ModelContent | null;
 
 /** One request of a session, as its client means it. */
 export type Operation =
@@ -27,14 +27,14 @@ export type Operation =
   | { readonly kind: 'logout' };
 
 /** What an operation does to a session, and what its answer shows of it. */
-export interface Effect {
-  readonly after: State;
+export interface OperationEffect {
+  readonly after: ModelState;
   /** The session behind the operation; for `logout` the one it ended. */
-  readonly shown: State;
+  readonly shown: ModelState;
 }
 
 /** The whole specification: a session is a register with these operations, each of them atomic. */
-export function applyOperation(state: State, operation: Operation): Effect {
+export function applyOperation(state: ModelState, operation: Operation): OperationEffect {
   switch (operation.kind) {
     case 'login':
       return show({ user: operation.user, counter: 0, list: [] });
@@ -51,10 +51,10 @@ export function applyOperation(state: State, operation: Operation): Effect {
   }
 }
 
-const show = (state: State): Effect => ({ after: state, shown: state });
+const show = (state: ModelState): OperationEffect => ({ after: state, shown: state });
 
 /** Equal texts mean equal sessions. */
-export const formatState = (state: State): string =>
+export const formatState = (state: ModelState): string =>
   state === null ? 'none' : `${state.user} ${state.counter} [${state.list.join(' ')}]`;
 
 /** Whether the operation leaves everything as it is. */

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
-import { NodeLives } from './node-lives.ts';
+import { NodeUptimes } from './node-lives.ts';
 
 const n1 = (incarnation: number) => [{ id: 'n1', incarnation }];
 
 test('a node that has died young once may do so again only after five seconds', () => {
-  const lives = new NodeLives();
+  const lives = new NodeUptimes();
   lives.seen(n1(1), 0, 1_000);
   expect(lives.restMs(['n1'], 1_100)).toBe(0);
   lives.seen(n1(2), 1_100, 2_000);
@@ -16,7 +16,7 @@ test('a node that has died young once may do so again only after five seconds', 
 });
 
 test('a node that has died old: nothing is waited for', () => {
-  const lives = new NodeLives();
+  const lives = new NodeUptimes();
   lives.seen(n1(1), 0, 1_000);
   lives.seen(n1(2), 1_100, 2_000);
   lives.seen(n1(3), 7_000, 8_000);

@@ -1,11 +1,11 @@
-import { type Asked, answerMs, type Client, type Reply } from './client.ts';
-import type { Jar } from './jar.ts';
+import { answerMs, type DrillClient, type DrillRequest, type Reply } from './client.ts';
+import type { CookieJar } from './jar.ts';
 import type { Outages } from './outages.ts';
-import type { Tally } from './tally.ts';
+import type { DrillCounters } from './tally.ts';
 
-export interface ReaderGround {
-  readonly client: Client;
-  readonly tally: Tally;
+export interface ReaderContext {
+  readonly client: DrillClient;
+  readonly counters: DrillCounters;
   readonly outages: Outages;
 }
 
@@ -15,18 +15,18 @@ const readTries = 4;
 const againMs = 10;
 
 /** Asks for something that changes nothing: again when the connection has ended with its balancer, and when told to come back. */
-export async function askAsReader({ client, tally, outages }: ReaderGround, asked: Asked): Promise<Reply> {
+export async function sendRead({ client, counters, outages }: ReaderContext, asked: DrillRequest): Promise<Reply> {
   const endsAt = performance.now() + answerMs;
   for (let round = 1; ; round += 1) {
     const reply = await client.ask(asked);
     const backMs = comesBackMs(reply);
     if (backMs !== null && round < readTries && performance.now() + backMs < endsAt) {
-      tally.cameBack += 1;
+      counters.cameBack += 1;
       await sleep(backMs);
       continue;
     }
     if (reply.kind !== 'cut' || !outages.isBalancerDown) return reply;
-    tally.cutByBalancer += 1;
+    counters.cutByBalancer += 1;
     if (round === readTries) return reply;
     await sleep(againMs);
   }
@@ -36,24 +36,24 @@ export async function askAsReader({ client, tally, outages }: ReaderGround, aske
  * Asks for a page of the app, with the cookies that somebody was given before. Milliseconds until its answer; null: the app has not answered, which
  * is counted.
  */
-export async function askPage(ground: ReaderGround, path: string, jar: Jar): Promise<number | null> {
-  ground.tally.requests += 1;
+export async function fetchPage(context: ReaderContext, path: string, jar: CookieJar): Promise<number | null> {
+  context.counters.requests += 1;
   const from = performance.now();
-  const reply = await askAsReader(ground, { method: 'GET', path, cookie: jar.header });
+  const reply = await sendRead(context, { method: 'GET', path, cookie: jar.header });
   if (reply.kind === 'answer') jar.take(reply.cookies);
   if (reply.kind === 'answer' && reply.status < 500 && reply.outcome === null) return performance.now() - from;
-  countFailure(ground, `GET ${path}`, reply);
+  countFailure(context, `GET ${path}`, reply);
   return null;
 }
 
 /** A reader has not got what it asked for. */
-export function countFailure({ tally, outages }: ReaderGround, what: string, reply: Reply): void {
+export function countFailure({ counters, outages }: ReaderContext, what: string, reply: Reply): void {
   if (outages.isDouble && reply.kind === 'answer' && reply.status === 502 && reply.outcome === 'unknown') {
-    tally.metTwoDeaths += 1;
+    counters.metTwoDeaths += 1;
     return;
   }
-  tally.failedIdempotent += 1;
-  tally.note(`${what}: ${formatReply(reply)}`);
+  counters.failedIdempotent += 1;
+  counters.note(`${what}: ${formatReply(reply)}`);
 }
 
 export const formatReply = (reply: Reply): string =>

@@ -1,18 +1,18 @@
 import { formatMarkdownTable } from '../format-table.ts';
 import { faultMeanings } from './fault-kinds.ts';
 import type { FaultRecord } from './faults.ts';
-import type { Report } from './figures.ts';
+import type { DrillReport } from './figures.ts';
 import type { DrillResult } from './run.ts';
-import type { Times } from './samples.ts';
+import type { Percentiles } from './samples.ts';
 
 const whole = (value: number): string => Math.round(value).toLocaleString('en');
 const ms = (value: number): string => (value < 10 ? value.toFixed(1) : whole(value));
-const times = (value: Times | null): readonly string[] =>
+const times = (value: Percentiles | null): readonly string[] =>
   value === null ? ['–', '–', '–'] : [ms(value.p50), ms(value.p99), ms(value.max)];
 
-type Row = readonly string[];
+type TableRow = readonly string[];
 
-const zeroRows = (report: Report): readonly Row[] => [
+const zeroRows = (report: DrillReport): readonly TableRow[] => [
   ['failed idempotent requests', whole(report.failedIdempotent)],
   ['lost acknowledged writes', whole(report.lostWrites)],
   ['doubled effects', whole(report.doubledEffects)],
@@ -21,7 +21,7 @@ const zeroRows = (report: Report): readonly Row[] => [
   ['answers that could not be checked', whole(report.undecided)],
 ];
 
-const countRows = (report: Report): readonly Row[] => [
+const countRows = (report: DrillReport): readonly TableRow[] => [
   ['requests', whole(report.requests)],
   ['requests per second', whole(report.requestsPerSecond)],
   ['acknowledged writes', whole(report.acknowledged)],
@@ -41,7 +41,7 @@ const countRows = (report: Report): readonly Row[] => [
   ['GETs told to come back: 503, Retry-After', whole(report.cameBack)],
 ];
 
-const faultRows = (report: Report): readonly Row[] =>
+const faultRows = (report: DrillReport): readonly TableRow[] =>
   report.faults.map(({ kind, faults, kills, firstSuccess, settled, unacknowledged }) => [
     faultMeanings[kind],
     whole(faults),
@@ -52,7 +52,7 @@ const faultRows = (report: Report): readonly Row[] =>
     whole(unacknowledged.ran),
   ]);
 
-const deathRows = ({ deaths }: Report): readonly Row[] =>
+const deathRows = ({ deaths }: DrillReport): readonly TableRow[] =>
   (
     [
       ['signal to proof of death', deaths.detected],
@@ -64,7 +64,7 @@ const deathRows = ({ deaths }: Report): readonly Row[] =>
     ] as const
   ).map(([name, value]) => [name, ...times(value)]);
 
-function verdict(report: Report): string {
+function verdict(report: DrillReport): string {
   if (report.trouble !== null) return `the drill could not be finished: ${report.trouble}`;
   const { kills, killsWanted, requests, requestsWanted } = report;
   if (killsWanted !== null && kills < killsWanted)
@@ -79,15 +79,15 @@ function verdict(report: Report): string {
   return `passed: each zero rests on ${whole(report.kills)} kills${most}`;
 }
 
-const about = ({ cluster, load, seconds, seed, machine }: Report): string =>
+const about = ({ cluster, load, seconds, seed, machine }: DrillReport): string =>
   `${cluster.nodes} nodes, ${cluster.balancers} balancers, ${cluster.copies} copies; ${load.sessions} sessions over ${load.connections} connections, at most ${load.rate} requests/s; ${seconds.toFixed(0)} s; seed ${seed}; Node ${machine.node}, ${machine.processors} processors, ${machine.platform}`;
 
-const endingLine = ({ endings }: Report): string => {
+const endingLine = ({ endings }: DrillReport): string => {
   const parts = Object.entries(endings).sort(([, a], [, b]) => b - a);
   return `how the workers ended: ${parts.map(([how, count]) => `${how} ${whole(count)}`).join(' · ') || 'none did'}`;
 };
 
-const memoryLine = ({ memoryBytes, sessions }: Report): string =>
+const memoryLine = ({ memoryBytes, sessions }: DrillReport): string =>
   `the drill itself needed ${whole(memoryBytes / 1_048_576)} MiB at most, for ${whole(sessions.made)} sessions and their histories`;
 
 const faultHead = [
@@ -104,8 +104,8 @@ const faultHead = [
 const deathHead = ['of every worker that died, ms', 'p50', 'p99', 'max'];
 
 /** For people, on a terminal. */
-export function formatReport(report: Report): string {
-  const block = (rows: readonly Row[]): readonly string[] => {
+export function formatReport(report: DrillReport): string {
+  const block = (rows: readonly TableRow[]): readonly string[] => {
     const widths = (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => (row[column] ?? '').length)));
     return rows.map(
       (row) =>
@@ -131,7 +131,7 @@ export function formatReport(report: Report): string {
 }
 
 /** For `docs/`. */
-export function formatMarkdown(report: Report): string {
+export function formatMarkdown(report: DrillReport): string {
   const notes = report.notes.length > 0 ? `\nNotes:\n\n${report.notes.map((note) => `- ${note}`).join('\n')}\n` : '';
   return `# Failure drill
 
@@ -153,11 +153,15 @@ ${notes}`;
 
 /** One line after a fault. */
 export const formatProgress = (
-  { tally, kills, seconds }: Pick<DrillResult, 'tally' | 'kills' | 'seconds'>,
+  { counters, kills, seconds }: Pick<DrillResult, 'counters' | 'kills' | 'seconds'>,
   last: FaultRecord,
 ): string => {
   const first = last.firstSuccessMs === null ? '' : ` · first success ${ms(last.firstSuccessMs)} ms`;
   const bad =
-    tally.failedIdempotent + tally.lostWrites + tally.doubledEffects + tally.lostSessions + tally.otherAnomalies;
-  return `${seconds.toFixed(0).padStart(4)} s · ${whole(kills)} kills · ${whole(tally.requests)} requests · ${bad === 0 ? 'nothing lost' : `${bad} WRONG`} · ${last.kind} ${last.victims.join(' ')}${first} · settled ${ms(last.settledMs)} ms`;
+    counters.failedIdempotent +
+    counters.lostWrites +
+    counters.doubledEffects +
+    counters.lostSessions +
+    counters.otherAnomalies;
+  return `${seconds.toFixed(0).padStart(4)} s · ${whole(kills)} kills · ${whole(counters.requests)} requests · ${bad === 0 ? 'nothing lost' : `${bad} WRONG`} · ${last.kind} ${last.victims.join(' ')}${first} · settled ${ms(last.settledMs)} ms`;
 };

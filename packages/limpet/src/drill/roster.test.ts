@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { idleMsFor, Roster } from './roster.ts';
+import { idleMsFor, SessionRegistry } from './roster.ts';
 
 const lives = { idleMs: 120_000, absoluteMs: 3_600_000, deadlineMs: 10_000 };
 /** An idle limit of two minutes, twice its grace, and the margin of the copies. */
@@ -7,58 +7,58 @@ const rememberedMs = 120_000 + 2 * 5_000 + 60_000;
 
 describe('roster: sessions of a drill', () => {
   test('signed in: alive; signed out: remembered until no copy can bring it back', () => {
-    const roster = new Roster(10, lives);
-    roster.began(0);
-    expect([roster.alive(1), roster.held(1)]).toEqual([1, 1]);
-    roster.hasEnded(1_000);
-    expect([roster.alive(1_000), roster.held(1_000)]).toEqual([0, 1]);
-    expect(roster.held(1_000 + rememberedMs - 1)).toBe(1);
-    expect(roster.held(1_000 + rememberedMs)).toBe(0);
-    expect([roster.made, roster.ended, roster.aliveMost, roster.heldMost]).toEqual([1, 1, 1, 1]);
+    const registry = new SessionRegistry(10, lives);
+    registry.began(0);
+    expect([registry.alive(1), registry.held(1)]).toEqual([1, 1]);
+    registry.hasEnded(1_000);
+    expect([registry.alive(1_000), registry.held(1_000)]).toEqual([0, 1]);
+    expect(registry.held(1_000 + rememberedMs - 1)).toBe(1);
+    expect(registry.held(1_000 + rememberedMs)).toBe(0);
+    expect([registry.made, registry.ended, registry.aliveMost, registry.heldMost]).toEqual([1, 1, 1, 1]);
   });
 
   test('left: alive until its idle limit and its tombstone are over', () => {
-    const roster = new Roster(10, lives);
-    roster.began(0);
-    roster.isLeft(0);
-    expect(roster.alive(120_000 + rememberedMs - 1)).toBe(1);
-    expect(roster.held(120_000 + rememberedMs)).toBe(0);
-    expect(roster.left).toBe(1);
+    const registry = new SessionRegistry(10, lives);
+    registry.began(0);
+    registry.isLeft(0);
+    expect(registry.alive(120_000 + rememberedMs - 1)).toBe(1);
+    expect(registry.held(120_000 + rememberedMs)).toBe(0);
+    expect(registry.left).toBe(1);
   });
 
   test('refused at the door: it never was', () => {
-    const roster = new Roster(10, lives);
-    roster.began(0);
-    roster.neverWas();
-    expect([roster.made, roster.held(0)]).toEqual([0, 0]);
+    const registry = new SessionRegistry(10, lives);
+    registry.began(0);
+    registry.neverWas();
+    expect([registry.made, registry.held(0)]).toEqual([0, 0]);
   });
 
   test('many that come and go: never more than four for each, and room again when the ended are forgotten', () => {
-    const roster = new Roster(10, lives);
+    const registry = new SessionRegistry(10, lives);
     let isIn = false;
     for (let now = 0; now < 10_000_000; now += 500) {
-      if (isIn) roster.hasEnded(now);
-      isIn = roster.hasRoom(now);
-      if (isIn) roster.began(now);
+      if (isIn) registry.hasEnded(now);
+      isIn = registry.hasRoom(now);
+      if (isIn) registry.began(now);
     }
-    expect(roster.heldMost).toBe(40);
-    expect(roster.made).toBeGreaterThan(1_000);
+    expect(registry.heldMost).toBe(40);
+    expect(registry.made).toBeGreaterThan(1_000);
   });
 
   test('three quarters full: nobody ends a session who need not, who must still can', () => {
-    const roster = new Roster(10, lives);
-    for (let made = 0; made < 29; made += 1) roster.began(0);
-    expect(roster.isRoomy(0)).toBe(true);
-    roster.began(0);
-    expect([roster.isRoomy(0), roster.hasRoom(0)]).toEqual([false, true]);
+    const registry = new SessionRegistry(10, lives);
+    for (let made = 0; made < 29; made += 1) registry.began(0);
+    expect(registry.isRoomy(0)).toBe(true);
+    registry.began(0);
+    expect([registry.isRoomy(0), registry.hasRoom(0)]).toEqual([false, true]);
   });
 
   test('not asked for most of its idle limit, or near the end of its longest life: not surely there', () => {
-    const roster = new Roster(10, lives);
-    expect(roster.isSurelyThere(0, 0, 95_000)).toBe(true);
-    expect(roster.isSurelyThere(0, 0, 96_000)).toBe(false);
-    expect(roster.isSurelyThere(2_879_000, 0, 2_880_000)).toBe(false);
-    expect([roster.isOld(0, 1_440_000), roster.isOld(0, 1_440_001)]).toEqual([false, true]);
+    const registry = new SessionRegistry(10, lives);
+    expect(registry.isSurelyThere(0, 0, 95_000)).toBe(true);
+    expect(registry.isSurelyThere(0, 0, 96_000)).toBe(false);
+    expect(registry.isSurelyThere(2_879_000, 0, 2_880_000)).toBe(false);
+    expect([registry.isOld(0, 1_440_000), registry.isOld(0, 1_440_001)]).toEqual([false, true]);
   });
 });
 

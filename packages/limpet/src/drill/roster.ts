@@ -1,7 +1,7 @@
 import { endedMarginMs, type Lifetimes, tombstoneKeptMs } from '@limpet/core';
 
 /** How long sessions live in the cluster under the drill, in milliseconds. */
-export interface Lives extends Lifetimes {
+export interface SessionTimeouts extends Lifetimes {
   /** Longest life of a session, whatever is asked of it. */
   readonly absoluteMs: number;
 }
@@ -26,8 +26,8 @@ export const idleMsFor = (plan: { readonly sessions: number; readonly rate: numb
  * session that has ended, until its idle limit is over. So their number is bounded, however long the drill goes on.
  * Times are milliseconds on the clock of `performance.now()`.
  */
-export class Roster {
-  readonly lives: Lives;
+export class SessionRegistry {
+  readonly lives: SessionTimeouts;
   /** The cluster has so many sessions of the drill to keep at most. */
   readonly heldMax: number;
   made = 0;
@@ -42,7 +42,7 @@ export class Roster {
   readonly #leftUntil: number[] = [];
   readonly #rememberedUntil: number[] = [];
 
-  constructor(sessions: number, lives: Lives) {
+  constructor(sessions: number, lives: SessionTimeouts) {
     this.lives = lives;
     this.heldMax = heldPerSession * sessions;
   }

@@ -1,15 +1,15 @@
 import { LimpetError } from '@limpet/core';
-import { Client } from './client.ts';
+import { DrillClient } from './client.ts';
 import { DrillCluster, hasCommand } from './cluster.ts';
-import { drawDoor } from './door.ts';
+import { randomEndpoint } from './door.ts';
 import { type FaultKind, faultCommands, faultWeights } from './fault-kinds.ts';
-import { countedMost, type FaultRecord, makeFault, type Scene } from './faults.ts';
-import { Load } from './load.ts';
-import { NodeLives } from './node-lives.ts';
+import { countedMax, type FaultContext, type FaultRecord, injectFault } from './faults.ts';
+import { DrillLoad } from './load.ts';
+import { NodeUptimes } from './node-lives.ts';
 import { Outages } from './outages.ts';
 import { Random } from './random.ts';
-import { type Lives, Roster } from './roster.ts';
-import { Tally } from './tally.ts';
+import { SessionRegistry, type SessionTimeouts } from './roster.ts';
+import { DrillCounters } from './tally.ts';
 
 export interface DrillPlan {
   readonly app: string;
@@ -28,7 +28,7 @@ export interface DrillPlan {
   readonly rate: number;
   readonly paths: readonly string[];
   /** As the flags tell the cluster. */
-  readonly lives: Lives;
+  readonly lives: SessionTimeouts;
   readonly faults: readonly FaultKind[];
   /** Which fault is not made and why, for the report; null: all that were asked for. */
   readonly unmade: string | null;
@@ -36,8 +36,8 @@ export interface DrillPlan {
 
 export interface DrillResult {
   readonly plan: DrillPlan;
-  readonly tally: Tally;
-  readonly roster: Roster;
+  readonly counters: DrillCounters;
+  readonly registry: SessionRegistry;
   readonly faults: readonly FaultRecord[];
   readonly seconds: number;
   readonly kills: number;
@@ -48,9 +48,9 @@ export interface DrillResult {
   readonly trouble: string | null;
 }
 
-export interface Watcher {
+export interface DrillObserver {
   /** After every fault. */
-  progress(result: Pick<DrillResult, 'tally' | 'kills' | 'seconds'>, last: FaultRecord): void;
+  progress(result: Pick<DrillResult, 'counters' | 'kills' | 'seconds'>, last: FaultRecord): void;
 }
 
 /** Load between the start and the first fault, and after the last one, in milliseconds. */
@@ -62,20 +62,20 @@ const betweenMs = { least: 20, most: 150 } as const;
  * Starts a cluster, loads it, hurts it, and checks every answer meanwhile. An aborted `signal` ends it early, with its result. Whatever
  * happens, no process of the cluster is left.
  */
-export async function runDrill(plan: DrillPlan, watcher: Watcher, signal: AbortSignal): Promise<DrillResult> {
+export async function runDrill(plan: DrillPlan, watcher: DrillObserver, signal: AbortSignal): Promise<DrillResult> {
   const random = new Random(plan.seed);
-  const door = drawDoor();
-  const cluster = new DrillCluster({ ...plan, door });
+  const endpoint = randomEndpoint();
+  const cluster = new DrillCluster({ ...plan, endpoint });
   const missing = await findMissing(plan.faults);
   try {
     const { nodes, balancers, copies } = await cluster.start();
-    const tally = new Tally();
+    const counters = new DrillCounters();
     const outages = new Outages();
-    const client = new Client(cluster.url, plan.connections + 2);
-    const roster = new Roster(plan.sessions, plan.lives);
-    const ground = { client, door, tally, outages, roster };
+    const client = new DrillClient(cluster.url, plan.connections + 2);
+    const registry = new SessionRegistry(plan.sessions, plan.lives);
+    const context = { client, endpoint, counters, outages, registry };
     // Its own dice: how many the load throws depends on the clock, and the faults are to be the same for a seed.
-    const load = new Load(ground, plan, new Random(plan.seed + 1));
+    const load = new DrillLoad(context, plan, new Random(plan.seed + 1));
     const faults: FaultRecord[] = [];
     const beganAt = performance.now();
     const secondsOf = (): number => (performance.now() - beganAt) / 1000;
@@ -85,18 +85,26 @@ export async function runDrill(plan: DrillPlan, watcher: Watcher, signal: AbortS
     try {
       await load.full();
       await sleep(calmMs);
-      const scene: Scene = { cluster, load, ground, outages, random, recent: [], lives: new NodeLives() };
+      const faultContext: FaultContext = {
+        cluster,
+        load,
+        context,
+        outages,
+        random,
+        recent: [],
+        lives: new NodeUptimes(),
+      };
       const weights = plan.faults
         .filter((kind) => !missing.includes(kind))
         .map((kind) => [kind, Math.max(1, faultWeights[kind])] as const);
       const isDone = (): boolean =>
-        killsOf() >= (plan.kills ?? Number.POSITIVE_INFINITY) && tally.requests >= plan.requests;
+        killsOf() >= (plan.kills ?? Number.POSITIVE_INFINITY) && counters.requests >= plan.requests;
       while (!signal.aborted && secondsOf() < plan.seconds && !isDone()) {
         const kind = random.weighed(weights);
         if (kind === null) throw new LimpetError('LIMPET_DRILL', { why: 'none of the faults asked for can be made' });
-        const record = await makeFault(kind, scene);
+        const record = await injectFault(kind, faultContext);
         faults.push(record);
-        watcher.progress({ tally, kills: killsOf(), seconds: secondsOf() }, record);
+        watcher.progress({ counters, kills: killsOf(), seconds: secondsOf() }, record);
         await sleep(random.whole(betweenMs.least, betweenMs.most));
       }
       await sleep(calmMs);
@@ -105,13 +113,13 @@ export async function runDrill(plan: DrillPlan, watcher: Watcher, signal: AbortS
     }
     await load.end();
     client.close();
-    if (missing.length > 0) tally.note(`not made, for want of the command: ${missing.join(', ')}`);
-    const most = countedMost(faults);
-    if (most > roster.heldMax)
-      tally.note(`the cluster has counted ${most} sessions, the drill keeps ${roster.heldMax} at most`);
-    if (plan.unmade !== null) tally.note(plan.unmade);
+    if (missing.length > 0) counters.note(`not made, for want of the command: ${missing.join(', ')}`);
+    const most = countedMax(faults);
+    if (most > registry.heldMax)
+      counters.note(`the cluster has counted ${most} sessions, the drill keeps ${registry.heldMax} at most`);
+    if (plan.unmade !== null) counters.note(plan.unmade);
     const counts = { nodes: nodes.length, balancers: balancers.length, copies };
-    return { plan, tally, roster, faults, seconds: secondsOf(), kills: killsOf(), ...counts, trouble };
+    return { plan, counters, registry, faults, seconds: secondsOf(), kills: killsOf(), ...counts, trouble };
   } finally {
     await cluster.stop();
   }
@@ -128,7 +136,7 @@ async function findMissing(faults: readonly FaultKind[]): Promise<readonly Fault
 }
 
 /** Whether it has shown what it was to show: nothing lost, doubled or failed, and as many kills and requests as were asked for. */
-export const isPassed = ({ tally, trouble, kills, plan }: DrillResult): boolean =>
-  tally.isWhole && trouble === null && kills >= (plan.kills ?? 0) && tally.requests >= plan.requests;
+export const isPassed = ({ counters, trouble, kills, plan }: DrillResult): boolean =>
+  counters.isWhole && trouble === null && kills >= (plan.kills ?? 0) && counters.requests >= plan.requests;
 
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));

@@ -18,7 +18,7 @@ export class Samples {
     }
   }
 
-  summary(): Times | null {
+  summary(): Percentiles | null {
     if (this.#count === 0) return null;
     const sorted = [...this.#kept].sort((a, b) => a - b);
     const quantile = (share: number): number =>
@@ -27,7 +27,7 @@ export class Samples {
   }
 }
 
-export interface Times {
+export interface Percentiles {
   readonly count: number;
   readonly p50: number;
   readonly p99: number;

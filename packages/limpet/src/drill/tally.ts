@@ -1,7 +1,7 @@
 import { unreachable } from '@limpet/core';
 import type { Anomaly } from './anomaly.ts';
 import type { FaultKind } from './fault-kinds.ts';
-import type { Ending, Entry } from './history.ts';
+import type { HistoryEntry, OperationResult } from './history.ts';
 import { Samples } from './samples.ts';
 
 /** Notes and proofs kept; the counts go on. */
@@ -12,11 +12,11 @@ const evidenceMax = 20;
 export interface Evidence {
   readonly anomaly: Anomaly;
   readonly user: string;
-  readonly entries: readonly Entry[];
+  readonly entries: readonly HistoryEntry[];
 }
 
 /** What the clients of a drill have seen. */
-export class Tally {
+export class DrillCounters {
   requests = 0;
   /** GETs that did not get their answer, whatever a browser would have tried. */
   failedIdempotent = 0;
@@ -61,7 +61,7 @@ export class Tally {
   }
 
   /** A write has ended. */
-  wrote({ kind }: Ending): void {
+  wrote({ kind }: OperationResult): void {
     if (kind === 'answered') {
       this.acknowledged += 1;
       return;
@@ -78,7 +78,7 @@ export class Tally {
     if (this.notes.length < notesMax) this.notes.push(this.#fault === 'none' ? text : `after ${this.#fault}: ${text}`);
   }
 
-  add(anomaly: Anomaly, user: string, entries: readonly Entry[]): void {
+  add(anomaly: Anomaly, user: string, entries: readonly HistoryEntry[]): void {
     if (this.evidence.length < evidenceMax) this.evidence.push({ anomaly, user, entries });
     switch (anomaly.kind) {
       case 'lost':

@@ -1,23 +1,26 @@
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
-import { Client } from './client.ts';
+import { DrillClient } from './client.ts';
 import { Outages } from './outages.ts';
-import { Roster } from './roster.ts';
-import { Tally } from './tally.ts';
-import { Visit } from './visit.ts';
+import { SessionRegistry } from './roster.ts';
+import { DrillCounters } from './tally.ts';
+import { DrillSession } from './visit.ts';
 
 const lives = { idleMs: 120_000, absoluteMs: 3_600_000, deadlineMs: 10_000 };
 
 let server: Server;
-let client: Client;
+let client: DrillClient;
 afterEach(() => {
   client.close();
   server.close();
 });
 
 /** A visitor of something that answers reads with 503 so many times before it serves one. */
-async function visitor(refusals: number, retryAfter: string | null): Promise<{ visit: Visit; tally: Tally }> {
+async function visitor(
+  refusals: number,
+  retryAfter: string | null,
+): Promise<{ visit: DrillSession; counters: DrillCounters }> {
   let left = refusals;
   server = createServer((request, response) => {
     request.resume();
@@ -31,24 +34,24 @@ async function visitor(refusals: number, retryAfter: string | null): Promise<{ v
     response.end(JSON.stringify({ shown: { user: 'u1', counter: 0, list: [] }, by: 'n1.1' }));
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  client = new Client(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, 2);
-  const tally = new Tally();
-  const roster = new Roster(4, lives);
-  const visit = new Visit({ client, door: 'door', tally, outages: new Outages(), roster }, 'u1', 1);
+  client = new DrillClient(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, 2);
+  const counters = new DrillCounters();
+  const registry = new SessionRegistry(4, lives);
+  const visit = new DrillSession({ client, endpoint: 'door', counters, outages: new Outages(), registry }, 'u1', 1);
   await visit.login();
-  return { visit, tally };
+  return { visit, counters };
 }
 
 test('a GET told to come back: it does, each time is counted, and it has not failed', async () => {
-  const { visit, tally } = await visitor(3, '0');
+  const { visit, counters } = await visitor(3, '0');
   expect((await visit.do({ kind: 'read' })).kind).toBe('answered');
-  expect([tally.cameBack, tally.failedIdempotent, tally.evidence]).toEqual([3, 0, []]);
+  expect([counters.cameBack, counters.failedIdempotent, counters.evidence]).toEqual([3, 0, []]);
 });
 
 test('a GET told to come back once more than a reader tries: it has failed', async () => {
-  const { visit, tally } = await visitor(4, '0');
+  const { visit, counters } = await visitor(4, '0');
   await visit.do({ kind: 'read' });
-  expect([tally.cameBack, tally.failedIdempotent]).toEqual([3, 1]);
+  expect([counters.cameBack, counters.failedIdempotent]).toEqual([3, 1]);
 });
 
 test('a request without an answer: it is owed one, and no more when it has come', async () => {
@@ -57,19 +60,19 @@ test('a request without an answer: it is owed one, and no more when it has come'
     response.end('{}');
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  client = new Client(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, 2);
+  client = new DrillClient(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, 2);
   const before = performance.now();
-  const answer = client.ask({ method: 'GET', path: '/', cookie: null });
+  const response = client.ask({ method: 'GET', path: '/', cookie: null });
   expect([client.isOwed(before), client.isOwed(Number.POSITIVE_INFINITY)]).toEqual([false, true]);
-  await answer;
+  await response;
   expect(client.isOwed(Number.POSITIVE_INFINITY)).toBe(false);
 });
 
 test('a GET refused without a time, or with one beyond its own: it has failed at once', async () => {
   for (const retryAfter of [null, '31', 'soon']) {
-    const { visit, tally } = await visitor(1, retryAfter);
+    const { visit, counters } = await visitor(1, retryAfter);
     await visit.do({ kind: 'read' });
-    expect([tally.cameBack, tally.failedIdempotent]).toEqual([0, 1]);
+    expect([counters.cameBack, counters.failedIdempotent]).toEqual([0, 1]);
     client.close();
     server.close();
   }
@@ -99,58 +102,58 @@ async function leaver(...logouts: readonly Served[]) {
     response.writeHead(status).end(JSON.stringify({ shown, by: 'n1.1' }));
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  client = new Client(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, 2);
-  const [tally, roster] = [new Tally(), new Roster(4, lives)];
-  const visit = new Visit({ client, door: 'door', tally, outages: new Outages(), roster }, 'u1', 1);
+  client = new DrillClient(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, 2);
+  const [counters, registry] = [new DrillCounters(), new SessionRegistry(4, lives)];
+  const visit = new DrillSession({ client, endpoint: 'door', counters, outages: new Outages(), registry }, 'u1', 1);
   await visit.login();
-  return { visit, tally, roster, logouts: () => next };
+  return { visit, counters, registry, logouts: () => next };
 }
 
 test('a session signed out: looked at before and behind it, and counted as ended', async () => {
-  const { visit, tally, roster } = await leaver([200, null, false]);
-  expect(roster.alive(performance.now())).toBe(1);
+  const { visit, counters, registry } = await leaver([200, null, false]);
+  expect(registry.alive(performance.now())).toBe(1);
   expect(await visit.logout()).toBe(true);
-  expect([tally.checked, tally.evidence, visit.isOver]).toEqual([4, [], true]);
-  expect([roster.made, roster.ended, roster.left, roster.alive(performance.now())]).toEqual([1, 1, 0, 0]);
+  expect([counters.checked, counters.evidence, visit.isOver]).toEqual([4, [], true]);
+  expect([registry.made, registry.ended, registry.left, registry.alive(performance.now())]).toEqual([1, 1, 0, 0]);
 });
 
 test('a sign-out of unknown end: it is made again while the session is there', async () => {
-  const { visit, tally, roster, logouts } = await leaver([504, 'unknown', true], [200, null, false]);
+  const { visit, counters, registry, logouts } = await leaver([504, 'unknown', true], [200, null, false]);
   expect(await visit.logout()).toBe(true);
-  expect([logouts(), tally.unknown, tally.evidence, roster.ended]).toEqual([2, 1, [], 1]);
+  expect([logouts(), counters.unknown, counters.evidence, registry.ended]).toEqual([2, 1, [], 1]);
 });
 
 test('a sign-out of unknown end behind which the session is gone: that was it', async () => {
-  const { visit, tally, logouts } = await leaver([504, 'unknown', false]);
+  const { visit, counters, logouts } = await leaver([504, 'unknown', false]);
   expect(await visit.logout()).toBe(true);
-  expect([logouts(), tally.evidence]).toEqual([1, []]);
+  expect([logouts(), counters.evidence]).toEqual([1, []]);
 });
 
 test('sign-outs that never have a known end: the session is left, and counts as alive', async () => {
-  const { visit, tally, roster, logouts } = await leaver([504, 'unknown', true]);
+  const { visit, counters, registry, logouts } = await leaver([504, 'unknown', true]);
   expect(await visit.logout()).toBe(false);
-  expect([logouts(), tally.evidence]).toEqual([5, []]);
-  expect([roster.ended, roster.left, roster.alive(performance.now())]).toEqual([0, 1, 1]);
+  expect([logouts(), counters.evidence]).toEqual([5, []]);
+  expect([registry.ended, registry.left, registry.alive(performance.now())]).toEqual([0, 1, 1]);
 });
 
 test('a session that is there behind a sign-out that was answered: it has risen again', async () => {
-  const { visit, tally } = await leaver([200, null, true], [200, null, false]);
+  const { visit, counters } = await leaver([200, null, true], [200, null, false]);
   await visit.logout();
-  expect(tally.evidence.map(({ anomaly }) => anomaly.kind)).toEqual(['resurrected']);
-  expect(tally.isWhole).toBe(false);
+  expect(counters.evidence.map(({ anomaly }) => anomaly.kind)).toEqual(['resurrected']);
+  expect(counters.isWhole).toBe(false);
 });
 
 test('a session that is looked at again after it has ended, and is there: it has risen again', async () => {
-  const { visit, tally } = await leaver([200, null, false], [200, null, true]);
+  const { visit, counters } = await leaver([200, null, false], [200, null, true]);
   expect(await visit.logout()).toBe(true);
   await client.ask({ method: 'POST', path: '/door/logout?', cookie: null });
   expect(await visit.isGone()).toBe(false);
-  expect(tally.evidence.map(({ anomaly }) => anomaly.kind)).toEqual(['resurrected']);
+  expect(counters.evidence.map(({ anomaly }) => anomaly.kind)).toEqual(['resurrected']);
 });
 
 test('a session that may have ended by itself: what it shows cannot be checked, so the drill has not passed', async () => {
-  const { visit, tally, roster } = await leaver([200, null, false]);
-  expect(tally.isWhole).toBe(true);
+  const { visit, counters, registry } = await leaver([200, null, false]);
+  expect(counters.isWhole).toBe(true);
   visit.giveUp();
-  expect([tally.isWhole, tally.undecided, roster.left]).toEqual([false, 1, 1]);
+  expect([counters.isWhole, counters.undecided, registry.left]).toEqual([false, 1, 1]);
 });

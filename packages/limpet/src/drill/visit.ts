@@ -1,16 +1,16 @@
 import type { Reply } from './client.ts';
-import { type Ending, type Entry, endOperation } from './history.ts';
-import { Jar } from './jar.ts';
+import { endOperation, type HistoryEntry, type OperationResult } from './history.ts';
+import { CookieJar } from './jar.ts';
 import { Linearizer } from './linearizer.ts';
-import { listMax, type Operation, type State } from './model.ts';
-import { askAsReader, askPage, countFailure, formatReply, type ReaderGround } from './reader.ts';
-import type { Roster } from './roster.ts';
+import { listMax, type ModelState, type Operation } from './model.ts';
+import { countFailure, fetchPage, formatReply, type ReaderContext, sendRead } from './reader.ts';
+import type { SessionRegistry } from './roster.ts';
 
 /** What all sessions of a drill share. */
-export interface Ground extends ReaderGround {
+export interface DrillContext extends ReaderContext {
   /** The path under which the operations stand. */
-  readonly door: string;
-  readonly roster: Roster;
+  readonly endpoint: string;
+  readonly registry: SessionRegistry;
 }
 
 /** Requests of a session kept to show how an impossible answer came about. */
@@ -22,7 +22,7 @@ const logoutTries = 5;
 /** Between two tries. */
 const againMs = 100;
 
-export interface Manner {
+export interface OperationOptions {
   /** Milliseconds that the handler takes. */
   readonly ms?: number;
   /** Sent under this Idempotency-Key, again and again until its answer is known. */
@@ -32,13 +32,13 @@ export interface Manner {
 }
 
 /** One session from its login to its logout: every request of it, sent, recorded and checked. */
-export class Visit {
+export class DrillSession {
   readonly user: string;
-  readonly #ground: Ground;
+  readonly #context: DrillContext;
   readonly #length: number;
   readonly #linearizer = new Linearizer();
-  readonly #entries: Entry[] = [];
-  readonly #jar = new Jar();
+  readonly #entries: HistoryEntry[] = [];
+  readonly #jar = new CookieJar();
   /** The incarnation that answered last. */
   #by: string | null = null;
   #requests = 0;
@@ -49,8 +49,8 @@ export class Visit {
   #isOver = false;
 
   /** `length`: requests after which it may end. */
-  constructor(ground: Ground, user: string, length: number) {
-    this.#ground = ground;
+  constructor(context: DrillContext, user: string, length: number) {
+    this.#context = context;
     this.user = user;
     this.#length = length;
   }
@@ -79,12 +79,12 @@ export class Visit {
 
   /** So long in use that it is to be signed out before its longest life ends it. */
   get isOld(): boolean {
-    return this.#ground.roster.isOld(this.#begunAt, performance.now());
+    return this.#context.registry.isOld(this.#begunAt, performance.now());
   }
 
   /** It was used so lately that it must be there. */
   get isSurelyThere(): boolean {
-    return this.#ground.roster.isSurelyThere(this.#usedAt, this.#begunAt, performance.now());
+    return this.#context.registry.isSurelyThere(this.#usedAt, this.#begunAt, performance.now());
   }
 
   /** Writes of unknown end that no answer has settled. */
@@ -93,15 +93,15 @@ export class Visit {
   }
 
   async login(): Promise<void> {
-    const { roster } = this.#ground;
+    const { registry } = this.#context;
     this.#begunAt = performance.now();
     this.#usedAt = this.#begunAt;
-    roster.began(this.#begunAt);
+    registry.began(this.#begunAt);
     const ending = await this.do({ kind: 'login', user: this.user });
     if (ending.kind === 'answered' && this.cookie !== null) return;
     this.#isOver = true;
-    if (ending.kind === 'refused') roster.neverWas();
-    else roster.isLeft(performance.now());
+    if (ending.kind === 'refused') registry.neverWas();
+    else registry.isLeft(performance.now());
   }
 
   /**
@@ -109,18 +109,18 @@ export class Visit {
    * not known. Tells whether the session was seen to be gone.
    */
   async logout(): Promise<boolean> {
-    const { roster } = this.#ground;
+    const { registry } = this.#context;
     this.#isOver = true;
     await this.do({ kind: 'read' });
     for (let round = 1; round <= logoutTries; round += 1) {
       if (round > 1) await sleep(againMs * round);
       await this.do({ kind: 'logout' });
       if (await this.isGone()) {
-        roster.hasEnded(performance.now());
+        registry.hasEnded(performance.now());
         return true;
       }
     }
-    roster.isLeft(performance.now());
+    registry.isLeft(performance.now());
     return false;
   }
 
@@ -132,92 +132,92 @@ export class Visit {
 
   /** It was not asked for so long that it may have ended by itself: whatever it showed now, nothing would be known by it. */
   giveUp(): void {
-    const { roster, tally } = this.#ground;
+    const { registry, counters } = this.#context;
     this.#isOver = true;
-    tally.undecided += 1;
-    tally.note(`${this.user} was not asked for ${Math.round((performance.now() - this.#usedAt) / 1_000)} s`);
-    roster.isLeft(performance.now());
+    counters.undecided += 1;
+    counters.note(`${this.user} was not asked for ${Math.round((performance.now() - this.#usedAt) / 1_000)} s`);
+    registry.isLeft(performance.now());
   }
 
   /** Asks for a page of the app in this session, which tells nothing of it. Resolves to whether the app has answered. */
   async page(path: string): Promise<boolean> {
-    const ms = await askPage(this.#ground, path, this.#jar);
-    if (ms !== null) this.#ground.tally.latency.add(ms);
+    const ms = await fetchPage(this.#context, path, this.#jar);
+    if (ms !== null) this.#context.counters.latency.add(ms);
     return ms !== null;
   }
 
   /** Sends one request of this session and waits for its end. */
-  async do(operation: Operation, manner: Manner = {}): Promise<Ending> {
-    const { tally, outages } = this.#ground;
+  async do(operation: Operation, manner: OperationOptions = {}): Promise<OperationResult> {
+    const { counters, outages } = this.#context;
     const id = this.#linearizer.invoke(operation);
     const invokedAt = performance.now();
     const before = this.#by;
     this.#requests += 1;
-    tally.requests += 1;
-    if (manner.key !== undefined) tally.keyed += 1;
+    counters.requests += 1;
+    if (manner.key !== undefined) counters.keyed += 1;
     const reply = await this.#ask(operation, manner);
     const endedAt = performance.now();
-    const answer = readReply(reply);
-    if (answer.by !== null) {
-      this.#by = answer.by;
+    const response = readReply(reply);
+    if (response.by !== null) {
+      this.#by = response.by;
       this.#usedAt = Math.max(this.#usedAt, invokedAt);
-      outages.served(before, answer.by, invokedAt, endedAt);
-      tally.latency.add(endedAt - invokedAt - (manner.ms ?? 0));
+      outages.served(before, response.by, invokedAt, endedAt);
+      counters.latency.add(endedAt - invokedAt - (manner.ms ?? 0));
     }
-    if (answer.isWarm !== null) tally[answer.isWarm ? 'warm' : 'cold'] += 1;
+    if (response.isWarm !== null) counters[response.isWarm ? 'warm' : 'cold'] += 1;
     // Who signs out keeps the old cookie, to see that it was the end.
     if (reply.kind === 'answer' && !this.#isOver) this.#jar.take(reply.cookies);
-    this.#count(operation, reply, answer.ending);
-    this.#check(id, { operation, invokedAt, endedAt, ending: answer.ending });
-    return answer.ending;
+    this.#count(operation, reply, response.ending);
+    this.#check(id, { operation, invokedAt, endedAt, ending: response.ending });
+    return response.ending;
   }
 
-  async #ask(operation: Operation, manner: Manner): Promise<Reply> {
+  async #ask(operation: Operation, manner: OperationOptions): Promise<Reply> {
     const isRead = operation.kind === 'read';
     const { key, ms, dataMs } = manner;
     const more = `${ms === undefined ? '' : `&ms=${ms}`}${dataMs === undefined ? '' : `&data=${dataMs}`}`;
-    const path = `/${this.#ground.door}/${pathOf(operation)}${more}`;
+    const path = `/${this.#context.endpoint}/${pathOf(operation)}${more}`;
     const asked = {
       method: isRead ? 'GET' : 'POST',
       path,
       cookie: this.cookie,
       ...(key !== undefined && { key }),
     } as const;
-    if (isRead) return await askAsReader(this.#ground, asked);
-    const { client, tally, outages } = this.#ground;
+    if (isRead) return await sendRead(this.#context, asked);
+    const { client, counters, outages } = this.#context;
     const tries = key === undefined ? 1 : keyedTries;
     for (let round = 1; ; round += 1) {
       const reply = await client.ask(asked);
-      if (reply.kind === 'cut' && outages.isBalancerDown) tally.cutByBalancer += 1;
+      if (reply.kind === 'cut' && outages.isBalancerDown) counters.cutByBalancer += 1;
       else if (!isUnsettled(reply)) return reply;
       if (round === tries) return reply;
       await sleep(againMs * round);
     }
   }
 
-  #count(operation: Operation, reply: Reply, ending: Ending): void {
-    const { tally, outages } = this.#ground;
+  #count(operation: Operation, reply: Reply, ending: OperationResult): void {
+    const { counters, outages } = this.#context;
     if (operation.kind === 'read') {
       if (ending.kind !== 'answered')
-        countFailure(this.#ground, this.#isOver ? 'read behind a sign-out' : 'read', reply);
+        countFailure(this.#context, this.#isOver ? 'read behind a sign-out' : 'read', reply);
       return;
     }
-    tally.wrote(ending);
+    counters.wrote(ending);
     const isExpected =
       reply.kind === 'answer'
         ? reply.status === 200 || reply.outcome !== null
         : reply.kind === 'cut' && outages.isBalancerDown;
-    if (!isExpected) tally.note(`${operation.kind}: ${formatReply(reply)}`);
+    if (!isExpected) counters.note(`${operation.kind}: ${formatReply(reply)}`);
   }
 
-  #check(id: number, entry: Entry): void {
-    const { tally } = this.#ground;
+  #check(id: number, entry: HistoryEntry): void {
+    const { counters } = this.#context;
     this.#entries.push(entry);
     if (this.#entries.length > entriesKept) this.#entries.shift();
-    if (entry.ending.kind === 'answered') tally.checked += 1;
+    if (entry.ending.kind === 'answered') counters.checked += 1;
     const anomaly = endOperation(this.#linearizer, id, entry.ending);
     if (anomaly === null) return;
-    tally.add(anomaly, this.user, [...this.#entries]);
+    counters.add(anomaly, this.user, [...this.#entries]);
     this.#isSpoilt = true;
   }
 }
@@ -237,14 +237,14 @@ function pathOf(operation: Operation): string {
 }
 
 /** What the door answers. */
-interface Shown {
-  readonly shown: State;
+interface EndpointResponse {
+  readonly shown: ModelState;
   readonly by: string;
   readonly isWarm?: boolean;
 }
 
 interface ReadReply {
-  readonly ending: Ending;
+  readonly ending: OperationResult;
   /** The incarnation that says it. */
   readonly by: string | null;
   /** Whether the page had its data in the session; null: it needs none. */
@@ -261,7 +261,7 @@ function readReply(reply: Reply): ReadReply {
       return { ending: { kind: 'unknown' }, by: null, isWarm: null };
     case 'answer': {
       if (reply.status === 200) {
-        const { shown, by, isWarm = null } = JSON.parse(reply.text) as Shown;
+        const { shown, by, isWarm = null } = JSON.parse(reply.text) as EndpointResponse;
         return { ending: { kind: 'answered', shown }, by, isWarm };
       }
       const kind = reply.outcome === 'not-executed' ? 'refused' : reply.outcome === 'executed' ? 'ran' : 'unknown';

@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest';
 import { resolveOptions } from '../resolve-options.ts';
-import { findIdleFlags } from './find-idle-flags.ts';
+import { findUnusedFlags } from './find-idle-flags.ts';
 
 const problems = (flags: Readonly<Record<string, string>>, hasApp: boolean, pools?: object): readonly string[] => {
   const given = new Map(Object.entries(flags).map(([flag, value]) => [flag, [value]]));
   const file = { path: '/a/limpet.config.json', folder: '/a', values: { pools } };
   const { settings, origins, problems } = resolveOptions({ flags: given, environment: {}, file, folder: '/a' });
   expect(problems).toEqual([]);
-  return findIdleFlags(settings, origins, hasApp);
+  return findUnusedFlags(settings, origins, hasApp);
 };
 
 test('flags about upstreams: an app follows how users are held; what is about foreign programs is refused', () => {

@@ -1,5 +1,5 @@
 import { flagOf, type Settings } from '../options.ts';
-import type { Resolved } from '../resolve-options.ts';
+import type { ResolvedOptions } from '../resolve-options.ts';
 import { type PoolSettings, poolOptionNames } from './pool-options.ts';
 
 /** What the nodes of an app follow, too. */
@@ -9,7 +9,11 @@ const ofNodes: ReadonlySet<keyof PoolSettings> = new Set(['stickiness', 'failbac
  * Flags about upstreams that nothing would follow: there are none, or every pool says something else itself. In a configuration file they
  * may be for another start.
  */
-export function findIdleFlags(settings: Settings, origins: Resolved['origins'], hasApp: boolean): readonly string[] {
+export function findUnusedFlags(
+  settings: Settings,
+  origins: ResolvedOptions['origins'],
+  hasApp: boolean,
+): readonly string[] {
   const { upstream, pools } = settings;
   return poolOptionNames
     .filter((name) => name !== 'upstream' && origins[name] === 'flag')

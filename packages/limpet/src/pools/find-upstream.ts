@@ -1,9 +1,9 @@
 import { LimpetError, parseNodeId } from '@limpet/core';
 import type { Status, UpstreamStatus } from '@limpet/supervisor';
-import { type Call, findRunDir } from '../command.ts';
+import { findRunDir, type Invocation } from '../command.ts';
 
 /** The node, or the program behind a pool, that the command's first word names: `n1`, `shop`, `shop/n1`. */
-export async function readTarget(call: Call): Promise<string> {
+export async function readTarget(call: Invocation): Promise<string> {
   const [word = ''] = call.words;
   if (parseNodeId(word) !== null) return word;
   // Only the cluster knows how the programs behind its pools are called.

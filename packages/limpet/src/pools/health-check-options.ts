@@ -1,7 +1,7 @@
 import type { HealthCheck } from '@limpet/core';
 import { shape } from '../fields.ts';
 import { duration, readSwitch, text, textOf, whole } from '../option-readers.ts';
-import type { Reader } from '../reader.ts';
+import type { OptionReader } from '../reader.ts';
 
 interface HealthCheckFields {
   readonly path: string;
@@ -15,7 +15,7 @@ interface HealthCheckFields {
 
 const codes = /^[1-5]\d\d(?:-[1-5]\d\d)?$/;
 
-const status: Reader<string> = {
+const status: OptionReader<string> = {
   ...text('<codes>', 'a status code or a range of them, such as 200 or 200-399', codes),
   schema: { type: ['string', 'integer'], pattern: codes.source, minimum: 100, maximum: 599 },
   read(written) {
@@ -80,7 +80,7 @@ export const healthCheckShape = shape<HealthCheckFields, HealthCheck>({
 
 const isOff = (written: unknown): boolean => readSwitch(written) === false;
 
-export const healthCheck: Reader<HealthCheck | 'off'> = {
+export const healthCheck: OptionReader<HealthCheck | 'off'> = {
   placeholder: '<path>',
   unit: null,
   allowed,

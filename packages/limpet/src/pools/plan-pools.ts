@@ -1,19 +1,19 @@
 import { defaultPool, type PoolPlan } from '@limpet/core';
 import { findVersionProblems } from './find-version-problems.ts';
 import type { PoolSettings } from './pool-options.ts';
-import type { WrittenPool } from './pools-reader.ts';
+import type { PoolConfig } from './pools-reader.ts';
 
-type Settings = PoolSettings & { readonly pools: readonly WrittenPool[] };
+type PoolsInput = PoolSettings & { readonly pools: readonly PoolConfig[] };
 
 /** All pools of foreign programs, in the order in which they were written; none: Limpet runs an app. */
-export function planPools(settings: Settings): readonly PoolPlan[] {
+export function planPools(settings: PoolsInput): readonly PoolPlan[] {
   const pools = settings.pools.map((pool) => plan(pool, settings));
   if (settings.upstream.length === 0) return pools;
-  const all: WrittenPool = { ...settings, name: defaultPool, hosts: [], paths: [] };
+  const all: PoolConfig = { ...settings, name: defaultPool, hosts: [], paths: [] };
   return [...pools, plan(all, settings)];
 }
 
-function plan(pool: WrittenPool, all: PoolSettings): PoolPlan {
+function plan(pool: PoolConfig, all: PoolSettings): PoolPlan {
   const check = pool.healthCheck ?? all.healthCheck;
   const versions = pool.versions ?? all.versions;
   return {
@@ -32,7 +32,7 @@ function plan(pool: WrittenPool, all: PoolSettings): PoolPlan {
 }
 
 /** Pools with one name, those that nothing would reach, as another has the same host and path already, and versions that would not hold. */
-export function findPoolProblems(settings: Settings): readonly string[] {
+export function findPoolProblems(settings: PoolsInput): readonly string[] {
   const problems: string[] = [];
   if (settings.upstream.length > 0 && settings.pools.some(({ name }) => name === defaultPool))
     problems.push(`pools has one called ${defaultPool}, and so is the one of upstream: give upstream a name in pools`);
@@ -48,7 +48,7 @@ export function findPoolProblems(settings: Settings): readonly string[] {
 }
 
 /** An app gets what no pool takes, and there must be something left for it. */
-export function findAppProblems(settings: Settings): readonly string[] {
+export function findAppProblems(settings: PoolsInput): readonly string[] {
   const greedy = planPools(settings).find(
     ({ hosts, paths }) => hosts.length === 0 && placesOf([], paths).includes(all),
   );

@@ -2,12 +2,12 @@ import { type Fallback, type Field, type Fields, isRecord, readFields, schemaOf,
 import { parseJson } from '../json-text.ts';
 import { nameValues } from '../key-names.ts';
 import { choice, list } from '../option-readers.ts';
-import type { Inside, Part, Problem, Reader } from '../reader.ts';
+import type { NestedResult, NestedValue, OptionReader, Problem } from '../reader.ts';
 import { type PoolSettings, poolOptions } from './pool-options.ts';
 import { type PoolPreset, poolPresetNames, poolPresets } from './presets.ts';
 
 /** A pool as it was written; null: as for all pools. */
-export type WrittenPool = { readonly [K in keyof PoolSettings]: PoolSettings[K] | null } & {
+export type PoolConfig = { readonly [K in keyof PoolSettings]: PoolSettings[K] | null } & {
   readonly name: string;
   readonly hosts: readonly string[];
   readonly paths: readonly string[];
@@ -61,13 +61,13 @@ const poolFields: Fields<OwnFields & PoolSettings> = {
   upstream: { ...inherited.upstream, isRequired: true },
 };
 
-interface Pools extends Inside {
-  readonly pools: readonly WrittenPool[];
+interface ParsedPools extends NestedResult {
+  readonly pools: readonly PoolConfig[];
 }
 
-const refuse = (says: string): Pools => ({ pools: [], parts: [], problems: [{ path: [], says }] });
+const refuse = (says: string): ParsedPools => ({ pools: [], parts: [], problems: [{ path: [], says }] });
 
-function readPools(written: unknown, folder: string): Pools {
+function readPools(written: unknown, folder: string): ParsedPools {
   let named = written;
   try {
     if (typeof written === 'string') named = parseJson(written).value;
@@ -76,9 +76,9 @@ function readPools(written: unknown, folder: string): Pools {
     return refuse(` is ${show(written)}: ${allowed}; ${why}`);
   }
   if (!isRecord(named)) return refuse(` is ${show(written)}: ${allowed}`);
-  const pools: WrittenPool[] = [];
+  const pools: PoolConfig[] = [];
   const problems: Problem[] = [];
-  const parts: Part[] = [];
+  const parts: NestedValue[] = [];
   for (const [name, value] of Object.entries(named)) {
     if (!namePattern.test(name) || !isRecord(value)) {
       const says = isRecord(value)
@@ -103,7 +103,7 @@ function presetOf(written: Readonly<Record<string, unknown>>): readonly Fallback
   return name === undefined ? [] : [{ origin: `preset ${name}`, values: poolPresets[name] }];
 }
 
-export const pools: Reader<readonly WrittenPool[]> = {
+export const pools: OptionReader<readonly PoolConfig[]> = {
   placeholder: '<json>',
   unit: null,
   allowed,

@@ -2,7 +2,7 @@ import { didYouMean, type Stickiness } from '@limpet/core';
 import { expandLine, isRecord, show, under } from '../fields.ts';
 import { nameOf, nameValues } from '../key-names.ts';
 import { textOf } from '../option-readers.ts';
-import type { Inside, Part, Problem, Reader, Schema } from '../reader.ts';
+import type { NestedResult, NestedValue, OptionReader, Problem, Schema } from '../reader.ts';
 import { type StickinessKind, stickinessKinds } from './stickiness-kinds.ts';
 
 /** A request is held against each of them in turn. */
@@ -11,16 +11,16 @@ const kinds: Readonly<Record<string, StickinessKind>> = stickinessKinds;
 const names = Object.keys(kinds);
 const allowed = `none, or one or more of ${names.join(', ')}, the first that knows an upstream decides: route,insert or "learn;cookie=PHPSESSID"`;
 
-interface Ways extends Inside {
+interface ParsedStickiness extends NestedResult {
   readonly plans: readonly Stickiness[];
 }
 
 /** Ways in order of preference, each an object with its `kind`, or its line. */
-function readWays(written: unknown, folder: string): Ways {
+function readWays(written: unknown, folder: string): ParsedStickiness {
   const ways: readonly unknown[] = typeof written === 'string' ? written.split(',') : [written].flat();
   const plans: Stickiness[] = [];
   const problems: Problem[] = [];
-  const parts: Part[] = [];
+  const parts: NestedValue[] = [];
   for (const way of ways) {
     if (way === 'none' && ways.length === 1) break;
     const written = (isRecord(way) ? way : expandLine(way, 'kind')) ?? {};
@@ -61,7 +61,7 @@ const one: Schema = {
   ],
 };
 
-export const stickiness: Reader<readonly Stickiness[]> = {
+export const stickiness: OptionReader<readonly Stickiness[]> = {
   placeholder: `<none|${names.join('|')}>`,
   unit: null,
   allowed,

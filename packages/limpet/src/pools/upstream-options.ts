@@ -1,7 +1,7 @@
 import { mainVersion, type UpstreamPlan } from '@limpet/core';
 import { isRecord, shape, show, under } from '../fields.ts';
 import { textOf, whole } from '../option-readers.ts';
-import type { Inside, Part, Problem, Reader } from '../reader.ts';
+import type { NestedResult, NestedValue, OptionReader, Problem } from '../reader.ts';
 import { versionName } from './version-options.ts';
 
 /** As in a configuration file, under the upstream's name. */
@@ -18,7 +18,7 @@ const upstreamsMax = 1_000;
 const namePattern = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 const example = 'an upstream such as n1=http://127.0.0.1:8081 or "n1=https://10.0.0.5;weight=2"';
 
-const address: Reader<string> = {
+const address: OptionReader<string> = {
   placeholder: '<url>',
   unit: null,
   repeatable: false,
@@ -74,16 +74,16 @@ export const upstreamShape = shape<UpstreamFields, Omit<UpstreamPlan, 'name'>>({
   }),
 });
 
-interface Upstreams extends Inside {
+interface ParsedUpstreams extends NestedResult {
   readonly plans: readonly UpstreamPlan[];
 }
 
 /** Upstreams by name, each an object, or its line. */
-function readUpstreams(written: unknown, folder: string): Upstreams {
+function readUpstreams(written: unknown, folder: string): ParsedUpstreams {
   const named = isRecord(written) ? Object.entries(written) : readLines(written);
   const plans: UpstreamPlan[] = [];
   const problems: Problem[] = [];
-  const parts: Part[] = [];
+  const parts: NestedValue[] = [];
   const names = new Set<string>();
   for (const [name, value] of named) {
     if (!namePattern.test(name)) {
@@ -116,7 +116,7 @@ function readLines(written: unknown): readonly (readonly [string, unknown])[] {
 }
 
 /** Programs that Limpet did not start, by name. */
-export const upstreams: Reader<readonly UpstreamPlan[]> = {
+export const upstreams: OptionReader<readonly UpstreamPlan[]> = {
   placeholder: '<name=url>',
   unit: null,
   allowed: `${example}, each with its own name`,

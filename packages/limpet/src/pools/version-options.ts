@@ -1,7 +1,7 @@
 import { isVersionName, type Shares, type VersionRules, versionNamePattern } from '@limpet/core';
 import { isRecord, shape, show } from '../fields.ts';
 import { text, whole } from '../option-readers.ts';
-import type { Inside, Part, Problem, Reader } from '../reader.ts';
+import type { NestedResult, NestedValue, OptionReader, Problem } from '../reader.ts';
 
 interface VersionFields {
   readonly shares: Shares;
@@ -19,13 +19,13 @@ export const versionName = text(
   versionNamePattern,
 );
 
-interface Read extends Inside {
+interface ParsedShares extends NestedResult {
   readonly shares: Shares;
 }
 
-function readShares(written: unknown, folder: string): Read {
+function readShares(written: unknown, folder: string): ParsedShares {
   const problems: Problem[] = [];
-  const parts: Part[] = [];
+  const parts: NestedValue[] = [];
   const shares: Record<string, number> = {};
   for (const [name, given] of isRecord(written) ? Object.entries(written) : readLine(written)) {
     const share = percent.read(typeof given === 'string' ? given.replace(/\s*%\s*$/, '') : given, folder);
@@ -52,7 +52,7 @@ function readLine(written: unknown): readonly (readonly [string, unknown])[] {
   });
 }
 
-const shares: Reader<Shares> = {
+const shares: OptionReader<Shares> = {
   placeholder: '<version=percent>',
   unit: null,
   allowed,
@@ -96,7 +96,7 @@ export const versionsShape = shape<VersionFields, VersionRules>({
   plan: ({ header, ...same }) => ({ ...same, header: header?.toLowerCase() ?? null }),
 });
 
-export const versions: Reader<VersionRules> = {
+export const versions: OptionReader<VersionRules> = {
   placeholder: '<version=percent>',
   unit: null,
   allowed: 'shares such as v2=5, or "v2=5;header=X-Version;cookie=version"',

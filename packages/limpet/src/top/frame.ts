@@ -5,10 +5,10 @@ import { ms } from '../format-death.ts';
 import { formatPools } from '../pools/format-pools.ts';
 import type { Screen } from '../screen.ts';
 
-type Style = Parameters<Screen['paint']>[0];
+type SpanStyle = Parameters<Screen['paint']>[0];
 /** Text, and how it is painted. */
-type Piece = readonly [text: string, style?: Style | undefined];
-type Line = readonly Piece[];
+type Span = readonly [text: string, style?: SpanStyle | undefined];
+type FrameLine = readonly Span[];
 
 export interface TopState {
   readonly status: Status;
@@ -21,7 +21,7 @@ export interface TopState {
   readonly notice: string | null;
 }
 
-const healthStyles: { readonly [health in NodeStatus['health']]: Style } = {
+const healthStyles: { readonly [health in NodeStatus['health']]: SpanStyle } = {
   alive: 'green',
   starting: 'cyan',
   suspect: 'yellow',
@@ -39,19 +39,19 @@ export function formatTop(state: TopState, columns: number, rows: number, paint:
   const room = Math.max(0, rows - 2);
   const nodes = status.nodes.length === 0 ? [] : formatNodes(state, columns);
   // Each begins with a blank line, which the head has already brought where there are no nodes.
-  const pools = formatPools(status.pools).map((line): Line => [[line]]);
+  const pools = formatPools(status.pools).map((line): FrameLine => [[line]]);
   const top = [...formatHead(status), ...nodes, ...(nodes.length === 0 ? pools.slice(1) : pools)].slice(0, room);
   const events = happenings.slice(-Math.max(1, room - top.length - 1)).map(formatHappening);
-  const middle: readonly Line[] = [...top, [], ...events].slice(0, room);
-  const blank = Array.from({ length: room - middle.length }, (): Line => []);
-  const foot: Line = notice === null ? [[keys, 'dim']] : [[notice, 'bold']];
+  const middle: readonly FrameLine[] = [...top, [], ...events].slice(0, room);
+  const blank = Array.from({ length: room - middle.length }, (): FrameLine => []);
+  const foot: FrameLine = notice === null ? [[keys, 'dim']] : [[notice, 'bold']];
   return [...middle, ...blank, [], foot].slice(-rows).map((line) => fit(line, columns, paint));
 }
 
-function formatHead({ url, view, settled, nodes, balancers, supervisor }: Status): readonly Line[] {
+function formatHead({ url, view, settled, nodes, balancers, supervisor }: Status): readonly FrameLine[] {
   const sessions = nodes.reduce((sum, node) => sum + node.sessions.primary, 0);
   const living = balancers.filter(({ health }) => health === 'alive').length;
-  const state: Piece = settled ? ['settled', 'green'] : ['sessions are moving', 'yellow'];
+  const state: Span = settled ? ['settled', 'green'] : ['sessions are moving', 'yellow'];
   return [
     nodes.length === 0
       ? [['limpet', 'bold'], [`  ${url}`]]
@@ -72,14 +72,14 @@ function formatUptime(ms: number): string {
   return minutes < 120 ? `${minutes} min` : `${Math.floor(minutes / 60)} h`;
 }
 
-function formatNodes({ status, figures, chosen }: TopState, columns: number): readonly Line[] {
+function formatNodes({ status, figures, chosen }: TopState, columns: number): readonly FrameLine[] {
   const title = '   node  health    mode      sessions   buddy  req/s      p99    cpu   memory';
   const most = Math.max(1, ...status.nodes.map(({ sessions }) => sessions.primary));
   const room = Math.min(barMax, columns - title.length - 3);
   const width = room < barMin ? 0 : room;
   return [
     [[title, 'dim']],
-    ...status.nodes.map((node): Line => {
+    ...status.nodes.map((node): FrameLine => {
       const { id, health, sessions, mode, paused, leaving } = node;
       const shownMode = paused ? 'paused' : leaving ? 'leaving' : mode;
       return [
@@ -108,13 +108,13 @@ function formatFigures(figures: Snapshot['nodes'][string] | undefined): string {
 
 const bad: ReadonlySet<Happening['kind']> = new Set(['death', 'balancer', 'health', 'warning']);
 
-const formatHappening = ({ at, text, kind }: Happening): Line => [
+const formatHappening = ({ at, text, kind }: Happening): FrameLine => [
   [`${new Date(at).toTimeString().slice(0, 8)}  `, 'dim'],
   [text, bad.has(kind) ? 'yellow' : undefined],
 ];
 
 /** Cut at the terminal's edge: a longer line would take two, and push the first off the screen. */
-function fit(line: Line, columns: number, paint: Screen['paint']): string {
+function fit(line: FrameLine, columns: number, paint: Screen['paint']): string {
   let left = columns;
   return line
     .map(([text, style]) => {

@@ -4,7 +4,7 @@ export const connectMs = 2_000;
 export const silentMs = 8_000;
 
 /** Asks servers whether they are there, each one question at a time, and tells of those that stay silent. */
-export class Calls {
+export class LivenessProbes {
   readonly #open = new Map<string, Promise<unknown>>();
 
   /**

@@ -1,32 +1,32 @@
 import type { SessionId } from '@limpet/core';
 
 /** A session's parts by the names they are stored under (stored-record.ts). */
-export type Fields = ReadonlyMap<string, Uint8Array>;
+export type StoredFields = ReadonlyMap<string, Uint8Array>;
 
 /** A session as a repository has it: one version, whole. */
-export interface Stored {
+export interface StoredVersion {
   /** Names this version; no two are named alike. */
   readonly mark: string;
-  readonly fields: Fields;
+  readonly fields: StoredFields;
   /** Last use that was noted with it, in milliseconds since the epoch; undefined: the repository keeps count itself, so it is in use. */
   readonly touchedAt?: number | undefined;
 }
 
 /** A session that ends in the same write as another begins. What is left of it: nothing but these. */
-export interface Burial {
+export interface ReplacedSession {
   readonly id: SessionId;
   readonly mark: string;
-  readonly set: Fields;
+  readonly set: StoredFields;
   /** Milliseconds since the epoch. */
   readonly endsAt: number;
 }
 
 /** One version made out of another. */
-export interface Write {
+export interface VersionWrite {
   /** The version that it was made of; null: there must be none. */
   readonly from: string | null;
   readonly mark: string;
-  readonly set: Fields;
+  readonly set: StoredFields;
   readonly remove: ReadonlySet<string>;
   /** `set` is all of it: attributes that are there and not in it go. */
   readonly isWhole: boolean;
@@ -34,7 +34,7 @@ export interface Write {
   readonly touchedAt: number;
   /** When the repository forgets it, in milliseconds since the epoch. */
   readonly endsAt: number;
-  readonly bury: Burial | null;
+  readonly bury: ReplacedSession | null;
 }
 
 /** Hears of what others do, in the order of the answers on the same connection. */
@@ -62,11 +62,11 @@ export interface RepositoryClient {
   readonly usedEveryMs: number;
   /** What the repository calls the session: what `changed` names. */
   nameOf(id: SessionId): string;
-  load(id: SessionId): Promise<Stored | null>;
+  load(id: SessionId): Promise<StoredVersion | null>;
   /** All of it or nothing. `conflict`: the version there is another than `from`. `too-large`: more than its servers take. A write that is sent twice is `done` twice. */
-  write(id: SessionId, write: Write): Promise<'done' | 'conflict' | 'too-large'>;
+  write(id: SessionId, write: VersionWrite): Promise<'done' | 'conflict' | 'too-large'>;
   /** Moves the end of a session that has not changed otherwise; gives the version there is. */
-  extend(id: SessionId, endsAt: number, set: Fields, touchedAt: number): Promise<string | null>;
+  extend(id: SessionId, endsAt: number, set: StoredFields, touchedAt: number): Promise<string | null>;
   /** Resolves when the repository answers at all. */
   ping(): Promise<unknown>;
   /** Ends every session whose attribute, stored under this name, matches; gives what it calls them. Others hear of it, this process does not. */

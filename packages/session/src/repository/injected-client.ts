@@ -2,7 +2,7 @@ import type { EventEmitter } from 'node:events';
 import { pathToFileURL } from 'node:url';
 import { LimpetError } from '@limpet/core';
 import { afterHandshake } from './redis-client.ts';
-import type { ConnectRedis, RedisConnection, RedisListener, RedisWord } from './redis-repository.ts';
+import type { ConnectRedis, RedisArgument, RedisConnection, RedisListener } from './redis-repository.ts';
 import { scan } from './redis-scan.ts';
 import { reasonOf } from './server-error.ts';
 
@@ -10,7 +10,7 @@ import { reasonOf } from './server-error.ts';
 interface IoClient extends EventEmitter {
   readonly options?: { readonly keyPrefix?: string; readonly db?: number };
   sendCommand(command: unknown): unknown;
-  callBuffer(command: string, ...words: RedisWord[]): Promise<unknown>;
+  callBuffer(command: string, ...words: RedisArgument[]): Promise<unknown>;
   nodes?(role: 'master'): readonly IoClient[];
   disconnect(reconnect?: boolean): void;
 }
@@ -20,7 +20,7 @@ interface NodeClient extends EventEmitter {
   readonly isReady: boolean;
   readonly isOpen: boolean;
   connect(): Promise<unknown>;
-  sendCommand(words: readonly RedisWord[], options?: object): Promise<unknown>;
+  sendCommand(words: readonly RedisArgument[], options?: object): Promise<unknown>;
   destroy(): void;
 }
 
@@ -43,7 +43,7 @@ export async function loadInjected(file: string): Promise<ConnectRedis> {
 }
 
 /** iovalkey and older versions of ioredis find the keys of a command, and so its master in a Cluster, only by its lower-case name. */
-async function call(client: IoClient, [command = '', ...words]: readonly RedisWord[]): Promise<unknown> {
+async function call(client: IoClient, [command = '', ...words]: readonly RedisArgument[]): Promise<unknown> {
   const reply = await client.callBuffer(String(command).toLowerCase(), ...words);
   // Under that name they also turn a hash into an object.
   return command === 'HGETALL' && !Array.isArray(reply) ? Object.entries(reply as object).flat() : reply;

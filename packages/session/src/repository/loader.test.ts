@@ -5,8 +5,8 @@ import { Loader, type LoaderOptions } from './loader.ts';
 test('loader: two requests wait for the same session, and the repository is silent: each has an error of its own', async () => {
   const options = {
     client: { nameOf: (id: string) => id, load: () => Promise.reject(new Error('not connected')) },
-    pulse: { listen: (question: Promise<unknown>) => question },
-    patienceMs: 0,
+    health: { listen: (question: Promise<unknown>) => question },
+    timeoutMs: 0,
     epoch: () => 0,
     silent: () => new LimpetError('LIMPET_DEADLINE', { ms: 0, what: 'the repository of sessions is silent' }),
   };

@@ -1,16 +1,16 @@
 import { LimpetError, type SessionId } from '@limpet/core';
-import type { RepositoryClient, Stored } from './contract.ts';
-import type { NearSessions } from './near-sessions.ts';
-import type { Pulse } from './pulse.ts';
+import type { RepositoryClient, StoredVersion } from './contract.ts';
+import type { SessionCache } from './near-sessions.ts';
+import type { StoreHealth } from './pulse.ts';
 import { Rejection } from './server-error.ts';
-import type { StoredSession } from './stored-session.ts';
+import type { CachedSession } from './stored-session.ts';
 import type { Writer } from './writer.ts';
 
 export interface LoaderOptions {
   readonly client: RepositoryClient;
-  readonly pulse: Pulse;
-  readonly patienceMs: number;
-  readonly near: NearSessions;
+  readonly health: StoreHealth;
+  readonly timeoutMs: number;
+  readonly near: SessionCache;
   readonly writer: Writer;
   /** How many losses of connection have been seen. */
   readonly epoch: () => number;
@@ -19,10 +19,10 @@ export interface LoaderOptions {
   readonly missing: (id: SessionId) => void;
 }
 
-interface Load {
+interface PendingLoad {
   /** Something has changed that the answer may not show. */
   isOutrun: boolean;
-  readonly found: Promise<StoredSession | null>;
+  readonly found: Promise<CachedSession | null>;
 }
 
 /** Between two questions after a lost connection, in milliseconds. */
@@ -31,7 +31,7 @@ const againMs = 50;
 /** Brings sessions from the repository into memory. Who asks for the same one meanwhile waits for the same answer. */
 export class Loader {
   readonly #options: LoaderOptions;
-  readonly #loads = new Map<string, Load>();
+  readonly #loads = new Map<string, PendingLoad>();
 
   constructor(options: LoaderOptions) {
     this.#options = options;
@@ -43,13 +43,13 @@ export class Loader {
     if (load !== undefined) load.isOutrun = true;
   }
 
-  load(id: SessionId): Promise<StoredSession | null> {
+  load(id: SessionId): Promise<CachedSession | null> {
     const { client, near, writer, epoch, missing } = this.#options;
     const name = client.nameOf(id);
     const known = this.#loads.get(name);
     if (known !== undefined && !known.isOutrun) return this.#share(known.found);
     const from = epoch();
-    const load: Load = {
+    const load: PendingLoad = {
       isOutrun: false,
       found: this.#ask(id).then((stored) => {
         if (this.#loads.get(name) === load) this.#loads.delete(name);
@@ -73,7 +73,7 @@ export class Loader {
   }
 
   /** With an error of its own for each request: one that the app does not catch refuses the request that it belongs to. */
-  #share(found: Load['found']): Load['found'] {
+  #share(found: PendingLoad['found']): PendingLoad['found'] {
     return found.catch((error: unknown) => {
       throw error instanceof LimpetError ? this.#options.silent() : error;
     });
@@ -83,7 +83,7 @@ export class Loader {
    * What is being written here finds out by itself what has become of the session. A write that was under way before anyone asked may
    * have been the older one, the next one is not.
    */
-  async #written(session: StoredSession): Promise<StoredSession | null> {
+  async #written(session: CachedSession): Promise<CachedSession | null> {
     await session.safety;
     if (!session.isUnwritten) return this.load(session.id);
     await session.safety;
@@ -91,12 +91,12 @@ export class Loader {
   }
 
   /** A connection that is lost is soon there again: so it is asked anew for as long as anyone waits. */
-  async #ask(id: SessionId): Promise<Stored | null> {
-    const { client, pulse, patienceMs, silent } = this.#options;
-    const untilMs = performance.now() + patienceMs;
+  async #ask(id: SessionId): Promise<StoredVersion | null> {
+    const { client, health, timeoutMs, silent } = this.#options;
+    const untilMs = performance.now() + timeoutMs;
     for (;;) {
       try {
-        return await pulse.listen(client.load(id));
+        return await health.listen(client.load(id));
       } catch (error) {
         if (error instanceof Rejection) throw error;
         if (performance.now() > untilMs) throw silent();

@@ -1,6 +1,6 @@
 import { connect, type Socket } from 'node:net';
 import type { RepositoryHost } from '@limpet/core';
-import { Calls, connectMs, silentMs } from './calls.ts';
+import { connectMs, LivenessProbes, silentMs } from './calls.ts';
 
 /** What a server has said to one command: its last line, and the item before it if there was one. */
 export interface MemcachedReply {
@@ -10,7 +10,7 @@ export interface MemcachedReply {
   readonly unique: string;
 }
 
-interface Question {
+interface PendingCommand {
   readonly resolve: (reply: MemcachedReply) => void;
   readonly reject: (error: Error) => void;
 }
@@ -26,14 +26,14 @@ export class MemcachedConnection {
   readonly #host: RepositoryHost;
   readonly #trouble: (why: string) => void;
   #socket: Socket | null = null;
-  #questions: Question[] = [];
+  #questions: PendingCommand[] = [];
   #isClosed = false;
   #received: Buffer[] = [];
   #receivedBytes = 0;
   /** So many bytes are wanted before it is worth looking. */
   #wantedBytes = 0;
   #item: Pick<MemcachedReply, 'value' | 'unique'> = noItem;
-  readonly #calls = new Calls();
+  readonly #calls = new LivenessProbes();
 
   constructor(host: RepositoryHost, trouble: (why: string) => void) {
     this.#host = host;
@@ -74,9 +74,9 @@ export class MemcachedConnection {
   #connect(): void {
     const socket = connect({ ...this.#host, noDelay: true, keepAlive: true }).unref();
     let why = 'the connection was closed';
-    const patience = setTimeout(() => socket.destroy(new Error('it cannot be reached')), connectMs).unref();
+    const timeouts = setTimeout(() => socket.destroy(new Error('it cannot be reached')), connectMs).unref();
     socket.on('connect', () => {
-      clearTimeout(patience);
+      clearTimeout(timeouts);
       this.#socket = socket;
     });
     socket.on('data', (piece) => this.#take(piece, socket));
@@ -84,7 +84,7 @@ export class MemcachedConnection {
       why = message;
     });
     socket.on('close', () => {
-      clearTimeout(patience);
+      clearTimeout(timeouts);
       this.#socket = null;
       this.#received = [];
       this.#receivedBytes = 0;

@@ -80,7 +80,7 @@ describe.skipIf(!hasProgram('memcached'))('memcached', () => {
   });
 
   test('memcached: one server of three dies: its sessions are refused until it is back, and written again from memory', async () => {
-    const a = await openAnother({ patienceMs: 800 });
+    const a = await openAnother({ timeoutMs: 800 });
     const ids = await Promise.all(Array.from({ length: 60 }, (_, n) => begin(a, { n })));
     const [server] = servers;
     server?.signal('SIGKILL');

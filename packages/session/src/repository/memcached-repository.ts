@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { deserialize } from 'node:v8';
 import { LimpetError, type RepositoryHost, type SessionId } from '@limpet/core';
 import { serialize } from '../v8-format.ts';
-import type { Burial, Fields, RepositoryClient, Stored, Write } from './contract.ts';
+import type { ReplacedSession, RepositoryClient, StoredFields, StoredVersion, VersionWrite } from './contract.ts';
 import { MemcachedConnection, type MemcachedReply } from './memcached-connection.ts';
 import { classifyError } from './server-error.ts';
 import { isOfLiving } from './stored-record.ts';
@@ -17,7 +17,7 @@ const spareMs = 2_000;
 const prefix = 'limpet:';
 
 interface Item {
-  readonly stored: Stored;
+  readonly stored: StoredVersion;
   readonly unique: string;
 }
 
@@ -45,11 +45,11 @@ export class MemcachedRepository implements RepositoryClient {
     return prefix + createHash('sha256').update(id).digest('base64url');
   }
 
-  async load(id: SessionId): Promise<Stored | null> {
+  async load(id: SessionId): Promise<StoredVersion | null> {
     return (await this.#look(this.nameOf(id)))?.stored ?? null;
   }
 
-  async write(id: SessionId, write: Write): Promise<'done' | 'conflict' | 'too-large'> {
+  async write(id: SessionId, write: VersionWrite): Promise<'done' | 'conflict' | 'too-large'> {
     const key = this.nameOf(id);
     const made = await this.#change(key, write.endsAt, (there) => {
       if (there?.mark === write.mark) return 'done';
@@ -65,7 +65,7 @@ export class MemcachedRepository implements RepositoryClient {
     return made;
   }
 
-  async extend(id: SessionId, endsAt: number, set: Fields, touchedAt: number): Promise<string | null> {
+  async extend(id: SessionId, endsAt: number, set: StoredFields, touchedAt: number): Promise<string | null> {
     let mark: string | null = null;
     await this.#change(this.nameOf(id), endsAt, (there) => {
       mark = there?.mark ?? null;
@@ -93,7 +93,7 @@ export class MemcachedRepository implements RepositoryClient {
   async #change(
     key: string,
     endsAt: number,
-    make: (there: Stored | null) => Stored | 'done' | 'conflict',
+    make: (there: StoredVersion | null) => StoredVersion | 'done' | 'conflict',
   ): Promise<'done' | 'conflict' | 'too-large'> {
     for (let tries = 0; tries < triesMax; tries += 1) {
       const item = await this.#look(key);
@@ -108,7 +108,7 @@ export class MemcachedRepository implements RepositoryClient {
   }
 
   /** Not with `set`: when that runs out of memory, memcached deletes the item. */
-  async #bury({ id, mark, set, endsAt }: Burial): Promise<void> {
+  async #bury({ id, mark, set, endsAt }: ReplacedSession): Promise<void> {
     const made = await this.#change(this.nameOf(id), endsAt, () => ({ mark, fields: set }));
     if (made !== 'done') throw new Error(made);
   }
@@ -134,7 +134,7 @@ export class MemcachedRepository implements RepositoryClient {
     verb: string,
     key: string,
     endsAt: number,
-    { mark, touchedAt, fields }: Stored,
+    { mark, touchedAt, fields }: StoredVersion,
     unique = '',
   ): Promise<MemcachedReply> {
     const data = serialize([mark, touchedAt, [...fields].flat()]);

@@ -1,7 +1,7 @@
 import type { SessionId } from '@limpet/core';
-import type { StoredSession } from './stored-session.ts';
+import type { CachedSession } from './stored-session.ts';
 
-export interface NearLimits {
+export interface SessionCacheLimits {
   readonly sessions: number;
   readonly bytes: number;
 }
@@ -12,14 +12,14 @@ const lookedAtMax = 100;
 const sweptMax = 2_000;
 
 /** The sessions in this process's memory, those used last at the end. Whoever was not used for longest makes room. */
-export class NearSessions {
-  readonly #limits: NearLimits;
-  readonly #byId = new Map<SessionId, StoredSession>();
-  readonly #byName = new Map<string, StoredSession>();
+export class SessionCache {
+  readonly #limits: SessionCacheLimits;
+  readonly #byId = new Map<SessionId, CachedSession>();
+  readonly #byName = new Map<string, CachedSession>();
   #bytes = 0;
   #living = 0;
 
-  constructor(limits: NearLimits) {
+  constructor(limits: SessionCacheLimits) {
     this.#limits = limits;
   }
 
@@ -35,20 +35,20 @@ export class NearSessions {
     return this.#byId.size >= this.#limits.sessions || this.#bytes >= this.#limits.bytes;
   }
 
-  get(id: SessionId): StoredSession | undefined {
+  get(id: SessionId): CachedSession | undefined {
     return this.#byId.get(id);
   }
 
-  named(name: string): StoredSession | undefined {
+  named(name: string): CachedSession | undefined {
     return this.#byName.get(name);
   }
 
-  all(): IterableIterator<StoredSession> {
+  all(): IterableIterator<CachedSession> {
     return this.#byId.values();
   }
 
   /** Takes it in, or notes that it was used or has changed. */
-  put(session: StoredSession): void {
+  put(session: CachedSession): void {
     this.#byId.delete(session.id);
     this.#byId.set(session.id, session);
     this.#byName.set(session.name, session);
@@ -58,7 +58,7 @@ export class NearSessions {
     if (this.isFull) this.#makeRoom();
   }
 
-  drop(session: StoredSession): void {
+  drop(session: CachedSession): void {
     if (!this.#byId.delete(session.id)) return;
     this.#byName.delete(session.name);
     this.#bytes -= session.weight;
@@ -67,7 +67,7 @@ export class NearSessions {
   }
 
   /** Lets go what was not used for so long that it is over: it stands at the beginning, but for sessions with a longer life than others. */
-  dropOver(isOver: (session: StoredSession) => boolean): void {
+  dropOver(isOver: (session: CachedSession) => boolean): void {
     let looked = 0;
     for (const session of this.#byId.values()) {
       if (looked >= sweptMax) return;
@@ -76,7 +76,7 @@ export class NearSessions {
     }
   }
 
-  #count(session: StoredSession, isLiving: boolean): void {
+  #count(session: CachedSession, isLiving: boolean): void {
     if (session.isCounted !== isLiving) this.#living += isLiving ? 1 : -1;
     session.isCounted = isLiving;
   }

@@ -1,7 +1,7 @@
 /** A wait counts turns of this length, in milliseconds. */
 const turnMs = 50;
 
-interface Wait {
+interface PendingTimeout {
   turnsLeft: number;
   readonly late: () => void;
 }
@@ -10,13 +10,13 @@ interface Wait {
  * Waits that end. They count turns of the loop, not time: an app that has blocked the loop for seconds finds the answers
  * that came meanwhile in its sockets, and must not take them for missing.
  */
-export class Patience {
-  readonly #waits = new Set<Wait>();
+export class LoopTimeouts {
+  readonly #waits = new Set<PendingTimeout>();
   readonly #timer = setInterval(() => this.#turn(), turnMs).unref();
 
   /** Calls `late` unless the function returned is called within `ms`. */
   start(ms: number, late: () => void): () => void {
-    const wait: Wait = { turnsLeft: Math.ceil(ms / turnMs), late };
+    const wait: PendingTimeout = { turnsLeft: Math.ceil(ms / turnMs), late };
     this.#waits.add(wait);
     return () => void this.#waits.delete(wait);
   }

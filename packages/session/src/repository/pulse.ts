@@ -1,13 +1,13 @@
-import type { Patience } from './patience.ts';
+import type { LoopTimeouts } from './patience.ts';
 import { Rejection } from './server-error.ts';
 
 /** How often the repository is asked whether it is there, in milliseconds. */
 const askEveryMs = 250;
 
 /** Whether the repository answers, from all that it is asked, and from a question of its own now and then. */
-export class Pulse {
-  readonly #patience: Patience;
-  readonly #patienceMs: number;
+export class StoreHealth {
+  readonly #timeouts: LoopTimeouts;
+  readonly #timeoutMs: number;
   readonly #turned: (isSilent: boolean) => void;
   readonly #timer: NodeJS.Timeout;
   #isSilent = false;
@@ -19,13 +19,13 @@ export class Pulse {
 
   /** `turned`: it has gone silent, or answers again. */
   constructor(
-    patience: Patience,
-    patienceMs: number,
+    timeouts: LoopTimeouts,
+    timeoutMs: number,
     ping: () => Promise<unknown>,
     turned: (isSilent: boolean) => void,
   ) {
-    this.#patience = patience;
-    this.#patienceMs = patienceMs;
+    this.#timeouts = timeouts;
+    this.#timeoutMs = timeoutMs;
     this.#turned = turned;
     this.#timer = setInterval(() => this.#ask(ping), askEveryMs).unref();
   }
@@ -58,7 +58,7 @@ export class Pulse {
   }
 
   #wait(): void {
-    this.#heard ??= this.#patience.start(this.#patienceMs, () => this.#turn(true));
+    this.#heard ??= this.#timeouts.start(this.#timeoutMs, () => this.#turn(true));
   }
 
   stop(): void {

@@ -1,8 +1,8 @@
 import { type EventEmitter, once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { RepositoryPlace } from '@limpet/core';
+import type { RepositoryAddress } from '@limpet/core';
 import { connectMs, silentMs } from './calls.ts';
-import type { RedisListener, RedisWord } from './redis-repository.ts';
+import type { RedisArgument, RedisListener } from './redis-repository.ts';
 import { reasonOf } from './server-error.ts';
 
 /** The longest pause between two tries to connect, in milliseconds. */
@@ -15,10 +15,10 @@ const trackingRefusal = /^(?:ERR|NOPERM) .*(?:tracking|['`]client['`])|^ERR (?:u
 
 export type RedisLibrary = typeof import('@redis/client');
 
-export type Shared = ReturnType<typeof optionsOf>;
+export type CommonClientOptions = ReturnType<typeof optionsOf>;
 
 /** What all kinds of clients are made with. */
-export function optionsOf(library: RedisLibrary, place: RepositoryPlace, listener: RedisListener) {
+export function optionsOf(library: RedisLibrary, place: RepositoryAddress, listener: RedisListener) {
   const { invalidations } = listener;
   let isTrackingRefused = false;
   // Made for the library's own cache: it turns tracking on at every connection, and is told of every change and loss.
@@ -26,7 +26,7 @@ export function optionsOf(library: RedisLibrary, place: RepositoryPlace, listene
     override trackingOn(): string[] {
       return isTrackingRefused ? ['PING'] : ['CLIENT', 'TRACKING', 'ON', 'NOLOOP'];
     }
-    override invalidate(key: RedisWord | null): void {
+    override invalidate(key: RedisArgument | null): void {
       if (key === null) invalidations.flushed();
       else invalidations.changed(String(key));
     }
@@ -106,7 +106,7 @@ export function stayConnected(
 /** Wraps `send` so that it waits for the handshake of a node-redis client, and fails with the error of that handshake. */
 export function afterHandshake(
   client: EventEmitter & { readonly isReady: boolean },
-  send: (words: RedisWord[]) => Promise<unknown>,
+  send: (words: RedisArgument[]) => Promise<unknown>,
 ): typeof send {
   let ready: Promise<unknown> | null = null;
   return (words) => {

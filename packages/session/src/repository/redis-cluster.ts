@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { RepositoryPlace } from '@limpet/core';
-import { Calls, connectMs } from './calls.ts';
-import { type RedisLibrary, reconnectMsMax, type Shared, stayConnected } from './redis-client.ts';
+import type { RepositoryAddress } from '@limpet/core';
+import { connectMs, LivenessProbes } from './calls.ts';
+import { type CommonClientOptions, type RedisLibrary, reconnectMsMax, stayConnected } from './redis-client.ts';
 import type { RedisConnection } from './redis-repository.ts';
 import { scan } from './redis-scan.ts';
 
@@ -11,8 +11,8 @@ const refreshMs = 300;
 /** Connects to a Cluster by node-redis: each session is at the master of its slot. */
 export function connectCluster(
   library: RedisLibrary,
-  { hosts }: RepositoryPlace,
-  { socket, client: defaults, clientSideCache, replies, report }: Shared,
+  { hosts }: RepositoryAddress,
+  { socket, client: defaults, clientSideCache, replies, report }: CommonClientOptions,
 ): RedisConnection {
   const client = library.createCluster({
     // These are asked for the slots alone, and one that is silent must not be waited for.
@@ -51,7 +51,7 @@ export function connectCluster(
     if (!reached.has(addressOf(node))) void lookForSuccessor(addressOf(node));
   });
 
-  const calls = new Calls();
+  const calls = new LivenessProbes();
   return {
     tracking: {
       isCluster: true,

@@ -1,6 +1,12 @@
-import { LimpetError, type RepositoryPlace } from '@limpet/core';
-import { Calls, silentMs } from './calls.ts';
-import { afterHandshake, optionsOf, type RedisLibrary, type Shared, stayConnected } from './redis-client.ts';
+import { LimpetError, type RepositoryAddress } from '@limpet/core';
+import { LivenessProbes, silentMs } from './calls.ts';
+import {
+  afterHandshake,
+  type CommonClientOptions,
+  optionsOf,
+  type RedisLibrary,
+  stayConnected,
+} from './redis-client.ts';
 import { connectCluster } from './redis-cluster.ts';
 import type { ConnectRedis, RedisConnection } from './redis-repository.ts';
 import { scan } from './redis-scan.ts';
@@ -16,7 +22,7 @@ export function assertLibrary(): void {
 }
 
 /** Loads node-redis, to connect to one server, a Cluster, or the master that Sentinels know. */
-export async function loadRedis(place: RepositoryPlace): Promise<ConnectRedis> {
+export async function loadRedis(place: RepositoryAddress): Promise<ConnectRedis> {
   const library = await import('@redis/client');
   return (listener) => {
     const shared = optionsOf(library, place, listener);
@@ -29,13 +35,13 @@ export async function loadRedis(place: RepositoryPlace): Promise<ConnectRedis> {
 
 function connectServer(
   library: RedisLibrary,
-  { hosts, database }: RepositoryPlace,
-  { socket, client: options, clientSideCache, replies, report }: Shared,
+  { hosts, database }: RepositoryAddress,
+  { socket, client: options, clientSideCache, replies, report }: CommonClientOptions,
 ): RedisConnection {
   const client = library.createClient({ ...options, database, clientSideCache, socket: { ...socket, ...hosts[0] } });
   const { renew, close } = stayConnected(client, report);
   const send = afterHandshake(client, (words) => client.sendCommand(words, replies));
-  const calls = new Calls();
+  const calls = new LivenessProbes();
   return {
     tracking: { isCluster: false, servers: () => [['', send]] },
     reconnect: renew,
@@ -50,15 +56,15 @@ const loginRefused =
   'a Sentinel or the master refuses the login; for Sentinels with their own, add &sentinelUsername= and &sentinelPassword= to the URL';
 
 /** A Sentinel without a password accepts any password for its default user, but no other user name. */
-function sentinelLoginOf({ sentinelLogin, username, password }: RepositoryPlace): object {
+function sentinelLoginOf({ sentinelLogin, username, password }: RepositoryAddress): object {
   return sentinelLogin ?? ((username ?? 'default') === 'default' && password !== null ? { password } : {});
 }
 
 function connectSentinels(
   library: RedisLibrary,
-  place: RepositoryPlace,
+  place: RepositoryAddress,
   name: string,
-  { socket, client: options, clientSideCache, replies, report }: Shared,
+  { socket, client: options, clientSideCache, replies, report }: CommonClientOptions,
 ): RedisConnection {
   const { hosts, database } = place;
   const client = library.createSentinel({
@@ -74,7 +80,7 @@ function connectSentinels(
     const [code] = /\b(?:NOAUTH|WRONGPASS)\b/.exec(reasonOf(error)) ?? [];
     report(code === undefined ? error : `${code} ${loginRefused}`);
   });
-  const calls = new Calls();
+  const calls = new LivenessProbes();
   return {
     tracking: { isCluster: false, servers: () => [['', (words) => client.sendCommand(false, words, replies)]] },
     send: (_, isReadonly, words) => client.sendCommand(isReadonly, words, replies),

@@ -243,7 +243,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
     });
 
     test('fail: Redis stands still: refused within a second, and what was under way is there when it goes on', async () => {
-      const a = await openAnother({ patienceMs: 800 });
+      const a = await openAnother({ timeoutMs: 800 });
       const id = await begin(a, { n: 1 });
       const request = nextRequest();
       const held = await a.open(id, request);
@@ -268,7 +268,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
     });
 
     test('serve-from-memory: Redis stands still: served, new ones too, and written when it goes on', async () => {
-      const a = await openAnother({ trouble: 'serve-from-memory', patienceMs: 800 });
+      const a = await openAnother({ trouble: 'serve-from-memory', timeoutMs: 800 });
       const id = await begin(a, { n: 1 });
       redis.signal('SIGSTOP');
       const from = performance.now();

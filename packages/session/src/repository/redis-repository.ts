@@ -1,12 +1,12 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { placementOf, type SessionId } from '@limpet/core';
-import type { Fields, RepositoryClient, RepositoryListener, Stored, Write } from './contract.ts';
+import type { RepositoryClient, RepositoryListener, StoredFields, StoredVersion, VersionWrite } from './contract.ts';
 import { Invalidations, type Markers } from './redis-invalidations.ts';
 import { endScript, extendScript, type Script, writeScript } from './redis-scripts.ts';
 import type { SendToServer } from './redis-tracking.ts';
 import { classifyError, Rejection } from './server-error.ts';
 
-export type RedisWord = string | Buffer;
+export type RedisArgument = string | Buffer;
 
 /** A connection to Redis, whichever library it is of. Texts of replies are Buffers, a hash is a flat list. */
 export interface RedisConnection {
@@ -15,7 +15,7 @@ export interface RedisConnection {
   /** Replaces the connection, so that its address is resolved again. Absent where the library finds the master itself. */
   reconnect?(): void;
   /** Sends a command about `key`, which says where it goes in a Cluster. */
-  send(key: string, isReadonly: boolean, words: RedisWord[]): Promise<unknown>;
+  send(key: string, isReadonly: boolean, words: RedisArgument[]): Promise<unknown>;
   ping(): Promise<unknown>;
   /** All keys that begin so, from every master. */
   keys(prefix: string): AsyncIterable<readonly string[]>;
@@ -40,8 +40,8 @@ const lookedAtOnce = 100;
 
 const word = (value: Uint8Array): Buffer => Buffer.from(value.buffer, value.byteOffset, value.byteLength);
 
-function wordsOf(fields: Fields): RedisWord[] {
-  const words: RedisWord[] = [];
+function wordsOf(fields: StoredFields): RedisArgument[] {
+  const words: RedisArgument[] = [];
   for (const [field, value] of fields) words.push(field, word(value));
   return words;
 }
@@ -81,7 +81,7 @@ export class RedisRepository implements RepositoryClient {
     return `${prefix}{${placement}}${digest}`;
   }
 
-  async load(id: SessionId): Promise<Stored | null> {
+  async load(id: SessionId): Promise<StoredVersion | null> {
     const key = this.nameOf(id);
     const flat = (await this.#read(key, ['HGETALL', key])) as readonly Buffer[];
     const { pendingFlush } = this.#invalidations;
@@ -97,16 +97,16 @@ export class RedisRepository implements RepositoryClient {
     return mark === null ? null : { mark, fields };
   }
 
-  async write(id: SessionId, write: Write): Promise<'done' | 'conflict'> {
+  async write(id: SessionId, write: VersionWrite): Promise<'done' | 'conflict'> {
     const { from, mark, set, remove, isWhole, endsAt, bury } = write;
     const keys = [this.nameOf(id), ...(bury === null ? [] : [this.nameOf(bury.id)])];
     const words = [from ?? '', mark, String(endsAt), isWhole ? '1' : '0', String(remove.size), ...remove];
-    const buried = bury === null ? [] : [bury.mark, String(bury.endsAt), ...wordsOf(bury.set)];
-    const reply = await this.#run(writeScript, keys, [...words, String(set.size), ...wordsOf(set), ...buried]);
+    const replaced = bury === null ? [] : [bury.mark, String(bury.endsAt), ...wordsOf(bury.set)];
+    const reply = await this.#run(writeScript, keys, [...words, String(set.size), ...wordsOf(set), ...replaced]);
     return reply === 1 ? 'done' : 'conflict';
   }
 
-  async extend(id: SessionId, endsAt: number, set: Fields): Promise<string | null> {
+  async extend(id: SessionId, endsAt: number, set: StoredFields): Promise<string | null> {
     const reply = await this.#run(extendScript, [this.nameOf(id)], [String(endsAt), ...wordsOf(set)]);
     return reply === null || reply === undefined ? null : String(reply);
   }
@@ -145,7 +145,7 @@ export class RedisRepository implements RepositoryClient {
     throw error;
   };
 
-  #read(key: string, words: RedisWord[]): Promise<unknown> {
+  #read(key: string, words: RedisArgument[]): Promise<unknown> {
     return this.#redis.send(key, true, words).catch(this.#fail);
   }
 
@@ -172,7 +172,7 @@ export class RedisRepository implements RepositoryClient {
   }
 
   /** After READONLY the script runs once more on a new connection: the DNS name or the proxy may lead to the new master by now. */
-  async #run(script: Script, keys: readonly string[], words: readonly RedisWord[]): Promise<unknown> {
+  async #run(script: Script, keys: readonly string[], words: readonly RedisArgument[]): Promise<unknown> {
     try {
       return await this.#runOnce(script, keys, words);
     } catch (error) {
@@ -184,7 +184,7 @@ export class RedisRepository implements RepositoryClient {
     }
   }
 
-  async #runOnce(script: Script, keys: readonly string[], words: readonly RedisWord[]): Promise<unknown> {
+  async #runOnce(script: Script, keys: readonly string[], words: readonly RedisArgument[]): Promise<unknown> {
     if (this.#reconnecting !== null) await this.#reconnecting;
     const reply = this.#evaluate(script, keys, words);
     this.#inFlight.add(reply);
@@ -206,7 +206,7 @@ export class RedisRepository implements RepositoryClient {
   }
 
   /** By the script's name; a server that does not know it, new or restarted, gets the text. */
-  async #evaluate({ sha, text }: Script, keys: readonly string[], words: readonly RedisWord[]): Promise<unknown> {
+  async #evaluate({ sha, text }: Script, keys: readonly string[], words: readonly RedisArgument[]): Promise<unknown> {
     const [key = ''] = keys;
     const rest = [String(keys.length), ...keys, ...words];
     try {

@@ -1,44 +1,44 @@
 import {
-  dropAnswer,
+  dropResponse,
   type Encoded,
   emptyRecord,
-  findKept,
-  findRival,
+  findKeyConflict,
+  findStoredResponse,
   type KeyName,
   LimpetError,
-  type LogEntry,
-  type RepositoryTally,
+  type RepositoryCounters,
   type RequestId,
+  type RequestLogEntry,
   type SessionId,
   type StoreTrouble,
   storeRejections,
   tombstoneKeptMs,
   type WorkingRecord,
 } from '@limpet/core';
-import type { CommitInput, Engine, Held, Recalled, Verdict } from '../engine.ts';
-import { UnheldIds } from '../unheld-ids.ts';
+import type { CommitInput, Engine, RecordedRequest, SessionHandle, Verdict } from '../engine.ts';
+import { MissingSessionCounter } from '../unheld-ids.ts';
 import type { RepositoryClient } from './contract.ts';
 import { Loader } from './loader.ts';
-import { type NearLimits, NearSessions } from './near-sessions.ts';
-import { Patience } from './patience.ts';
-import { Pulse } from './pulse.ts';
+import { SessionCache, type SessionCacheLimits } from './near-sessions.ts';
+import { LoopTimeouts } from './patience.ts';
+import { StoreHealth } from './pulse.ts';
 import { Rejection } from './server-error.ts';
 import { attributeField } from './stored-record.ts';
-import { StoredSession } from './stored-session.ts';
-import { Trouble } from './trouble.ts';
-import { Uses } from './uses.ts';
-import { Versions, type VersionsOptions } from './versions.ts';
+import { CachedSession } from './stored-session.ts';
+import { StoreErrors } from './trouble.ts';
+import { ExpiryRefresher } from './uses.ts';
+import { VersionBuilder, type VersionBuilderOptions } from './versions.ts';
 import { Writer } from './writer.ts';
 
-export interface RepositoryEngineOptions extends VersionsOptions {
-  readonly mint: (kin: SessionId | null) => SessionId;
+export interface RepositoryEngineOptions extends VersionBuilderOptions {
+  readonly mint: (sibling: SessionId | null) => SessionId;
   readonly parse: (text: string) => SessionId | null;
   readonly absoluteMs: number;
   /** Of what this process keeps in its own memory. */
-  readonly near: NearLimits;
+  readonly near: SessionCacheLimits;
   readonly trouble: StoreTrouble;
   /** How long one question to the repository is waited for, in milliseconds: a request asks twice at most, for its session and with its commit. */
-  readonly patienceMs?: number;
+  readonly timeoutMs?: number;
   /** Milliseconds since the epoch. */
   readonly now?: () => number;
   /** What an operator should know. */
@@ -46,7 +46,7 @@ export interface RepositoryEngineOptions extends VersionsOptions {
 }
 
 /** Twice this and what the app takes is under 2 s. */
-const patienceMsDefault = 800;
+const timeoutMsDefault = 800;
 const sweepEveryMs = 1_000;
 const gone: Verdict = { kind: 'gone' };
 
@@ -58,15 +58,15 @@ export class RepositoryEngine implements Engine {
   readonly #options: RepositoryEngineOptions;
   readonly #client: RepositoryClient;
   readonly #now: () => number;
-  readonly #patienceMs: number;
-  readonly #near: NearSessions;
-  readonly #versions: Versions;
-  readonly #patience = new Patience();
-  readonly #pulse: Pulse;
+  readonly #timeoutMs: number;
+  readonly #near: SessionCache;
+  readonly #versions: VersionBuilder;
+  readonly #timeouts = new LoopTimeouts();
+  readonly #health: StoreHealth;
   readonly #writer: Writer;
-  readonly #uses: Uses;
-  readonly #trouble: Trouble;
-  readonly #unheld = new UnheldIds();
+  readonly #uses: ExpiryRefresher;
+  readonly #trouble: StoreErrors;
+  readonly #unheld = new MissingSessionCounter();
   #refused = 0;
   readonly #sweep: NodeJS.Timeout;
   readonly doubt?: (id: SessionId) => void;
@@ -79,22 +79,22 @@ export class RepositoryEngine implements Engine {
     this.#options = options;
     this.#client = client;
     this.#now = options.now ?? Date.now;
-    this.#patienceMs = options.patienceMs ?? patienceMsDefault;
-    this.#near = new NearSessions(options.near);
-    this.#versions = new Versions(options);
-    this.#trouble = new Trouble(options.tell);
-    this.#pulse = new Pulse(
-      this.#patience,
-      this.#patienceMs,
+    this.#timeoutMs = options.timeoutMs ?? timeoutMsDefault;
+    this.#near = new SessionCache(options.near);
+    this.#versions = new VersionBuilder(options);
+    this.#trouble = new StoreErrors(options.tell);
+    this.#health = new StoreHealth(
+      this.#timeouts,
+      this.#timeoutMs,
       () => client.ping(),
       (isSilent) => (isSilent ? this.#trouble.silent(options.trouble) : options.tell('the repository answers again')),
     );
-    const shared = { client, pulse: this.#pulse, now: this.#now, versions: this.#versions };
+    const shared = { client, health: this.#health, now: this.#now, versions: this.#versions };
     this.#writer = new Writer({
       ...{
         ...shared,
-        patience: this.#patience,
-        patienceMs: this.#patienceMs,
+        timeouts: this.#timeouts,
+        timeoutMs: this.#timeoutMs,
         tell: options.tell,
         trouble: this.#trouble,
       },
@@ -103,12 +103,12 @@ export class RepositoryEngine implements Engine {
       spared: (id) => this.#spare(id),
     });
     this.#loader = new Loader({
-      ...{ ...shared, patienceMs: this.#patienceMs, near: this.#near, writer: this.#writer },
+      ...{ ...shared, timeoutMs: this.#timeoutMs, near: this.#near, writer: this.#writer },
       epoch: () => this.#epoch,
       silent: () => this.#notLoaded(),
       missing: (id) => this.#unheld.note(id),
     });
-    this.#uses = new Uses({ ...shared, idleMs: options.idleMs });
+    this.#uses = new ExpiryRefresher({ ...shared, idleMs: options.idleMs });
     if (client.isTracking) this.doubt = (id) => this.#outrun(client.nameOf(id));
     this.#sweep = setInterval(() => this.#near.dropOver((session) => this.#isForgotten(session)), sweepEveryMs).unref();
   }
@@ -119,7 +119,7 @@ export class RepositoryEngine implements Engine {
   }
 
   /** What went wrong at the repository, as far as it was noticed here. */
-  get troubles(): RepositoryTally {
+  get troubles(): RepositoryCounters {
     return this.#trouble.read();
   }
 
@@ -139,7 +139,7 @@ export class RepositoryEngine implements Engine {
   }
 
   /** Sessions in memory that live. */
-  *held(): IterableIterator<StoredSession> {
+  *held(): IterableIterator<CachedSession> {
     for (const session of this.#near.all()) if (!session.deleted) yield session;
   }
 
@@ -151,7 +151,7 @@ export class RepositoryEngine implements Engine {
   }
 
   /** What is in memory of it, and what is being loaded, may be old. */
-  #outrun(name: string): StoredSession | undefined {
+  #outrun(name: string): CachedSession | undefined {
     this.#loader.outrun(name);
     const session = this.#near.named(name);
     if (session !== undefined) session.epoch = -1;
@@ -175,30 +175,30 @@ export class RepositoryEngine implements Engine {
 
   // ——— Engine ———
 
-  mint(kin: SessionId | null): SessionId {
-    return this.#options.mint(kin);
+  mint(sibling: SessionId | null): SessionId {
+    return this.#options.mint(sibling);
   }
 
   parse(text: string): SessionId | null {
     return this.#options.parse(text);
   }
 
-  open(id: SessionId, request: RequestId, waitMs?: number): Held | null | Promise<Held | null> {
+  open(id: SessionId, request: RequestId, waitMs?: number): SessionHandle | null | Promise<SessionHandle | null> {
     const found = this.#reach(id, request, waitMs);
     return found instanceof Promise ? found.then(living) : living(found);
   }
 
-  create(id: SessionId, request: RequestId): Held {
+  create(id: SessionId, request: RequestId): SessionHandle {
     const record = emptyRecord(id);
     record.createdAt = Math.floor(this.#now());
     record.expiresAt = record.createdAt + this.#options.absoluteMs;
-    const session = new StoredSession(record, this.#client.nameOf(id));
+    const session = new CachedSession(record, this.#client.nameOf(id));
     session.running.set(request, false);
     return session;
   }
 
-  commit(held: Held, request: RequestId, input: CommitInput): Verdict | Promise<Verdict> {
-    const session = held as StoredSession;
+  commit(held: SessionHandle, request: RequestId, input: CommitInput): Verdict | Promise<Verdict> {
+    const session = held as CachedSession;
     const { record } = session;
     const at = Math.floor(this.#now());
     const aborted = session.aborted?.get(request);
@@ -213,8 +213,9 @@ export class RepositoryEngine implements Engine {
       return { kind: 'full' };
     }
     const commit = this.#versions.commitOf(session, request, input, at);
-    const old = input.bury === null ? null : this.#toBury(input.bury);
-    const rival = findRival(record.kept, commit) ?? (old === null ? null : findRival(old.record.kept, commit));
+    const old = input.bury === null ? null : this.#toReplace(input.bury);
+    const rival =
+      findKeyConflict(record.kept, commit) ?? (old === null ? null : findKeyConflict(old.record.kept, commit));
     if (rival !== null) return { kind: 'duplicate', answer: rival.answer };
     if (isNew) session.epoch = this.#epoch;
     this.#versions.apply(session, commit, old);
@@ -226,23 +227,23 @@ export class RepositoryEngine implements Engine {
     return safety;
   }
 
-  safe(held: Held, request: RequestId): Verdict | Promise<Verdict> {
-    const session = held as StoredSession;
+  safe(held: SessionHandle, request: RequestId): Verdict | Promise<Verdict> {
+    const session = held as CachedSession;
     const { safety } = session;
     const own = (verdict: Verdict): Verdict => session.aborted?.get(request) ?? verdict;
     return safety instanceof Promise ? safety.then(own) : own(safety);
   }
 
-  logged(held: Held, request: RequestId): LogEntry | null {
-    return (held as StoredSession).record.log.get(request) ?? null;
+  logged(held: SessionHandle, request: RequestId): RequestLogEntry | null {
+    return (held as CachedSession).record.log.get(request) ?? null;
   }
 
-  async recall(id: SessionId, request: RequestId, key: KeyName | null): Promise<Recalled> {
+  async recall(id: SessionId, request: RequestId, key: KeyName | null): Promise<RecordedRequest> {
     try {
       const session = await this.#reach(id, request);
       if (session === null) return { entry: null, kept: null };
       const entry = session.record.log.get(request) ?? null;
-      const kept = key === null ? null : findKept(session.record.kept, key, this.#now());
+      const kept = key === null ? null : findStoredResponse(session.record.kept, key, this.#now());
       if (entry === null && kept === null) return { entry, kept };
       if ((await session.safety).kind !== 'safe') throw this.#notLoaded();
       return { entry, kept };
@@ -251,16 +252,16 @@ export class RepositoryEngine implements Engine {
     }
   }
 
-  delivered(held: Held, request: RequestId): void {
-    const session = held as StoredSession;
+  delivered(held: SessionHandle, request: RequestId): void {
+    const session = held as CachedSession;
     if (session.record.log.get(request)?.answer == null) return;
-    dropAnswer(session.record, request);
+    dropResponse(session.record, request);
     session.delivered.add(request);
     this.#uses.note(session);
   }
 
-  touch(held: Held): void {
-    const session = held as StoredSession;
+  touch(held: SessionHandle): void {
+    const session = held as CachedSession;
     session.record.touchedAt = this.#now();
     this.#uses.note(session);
   }
@@ -285,7 +286,7 @@ export class RepositoryEngine implements Engine {
 
   /** Resolves when everything is written, or the time is over; gives how many sessions are not. */
   async settle(limitMs: number): Promise<number> {
-    const unwritten = (): readonly StoredSession[] => [...this.#near.all()].filter((session) => session.isUnwritten);
+    const unwritten = (): readonly CachedSession[] => [...this.#near.all()].filter((session) => session.isUnwritten);
     this.#uses.tellAll();
     const untilMs = performance.now() + limitMs;
     while (unwritten().length > 0 && performance.now() < untilMs)
@@ -297,8 +298,8 @@ export class RepositoryEngine implements Engine {
     this.#uses.stop();
     clearInterval(this.#sweep);
     this.#writer.stop();
-    this.#pulse.stop();
-    this.#patience.stop();
+    this.#health.stop();
+    this.#timeouts.stop();
     await this.#client.close();
   }
 
@@ -309,10 +310,10 @@ export class RepositoryEngine implements Engine {
     id: SessionId,
     request: RequestId,
     waitMs = Number.POSITIVE_INFINITY,
-  ): StoredSession | null | Promise<StoredSession | null> {
+  ): CachedSession | null | Promise<CachedSession | null> {
     const near = this.#near.get(id);
     const isServing = this.#options.trouble === 'serve-from-memory';
-    const { isSilent } = this.#pulse;
+    const { isSilent } = this.#health;
     const isNewest = near?.epoch === this.#epoch && this.#client.isTracking;
     if (near !== undefined && (isSilent ? isServing : isNewest)) return this.#enter(near, request);
     if (isSilent) {
@@ -321,7 +322,7 @@ export class RepositoryEngine implements Engine {
     }
     const asking = `${id} ${request}`;
     this.#opening.add(asking);
-    const late = (): StoredSession => {
+    const late = (): CachedSession => {
       if (near === undefined || !isServing) throw this.#notLoaded();
       return near;
     };
@@ -330,7 +331,7 @@ export class RepositoryEngine implements Engine {
       if (near !== undefined && isServing) return near;
       throw new LimpetError(storeRejections[error.reason], {}, error);
     });
-    return this.#patience.within(Math.min(waitMs, this.#patienceMs), loaded, late).then(
+    return this.#timeouts.within(Math.min(waitMs, this.#timeoutMs), loaded, late).then(
       (session) => {
         // Who has left meanwhile has been closed already.
         if (session === null || !this.#opening.delete(asking)) return session;
@@ -343,7 +344,7 @@ export class RepositoryEngine implements Engine {
     );
   }
 
-  #enter(session: StoredSession, request: RequestId): StoredSession | null {
+  #enter(session: CachedSession, request: RequestId): CachedSession | null {
     if (this.#isOver(session)) {
       this.#near.drop(session);
       return null;
@@ -352,7 +353,7 @@ export class RepositoryEngine implements Engine {
     return session;
   }
 
-  #isOver({ record, running }: StoredSession): boolean {
+  #isOver({ record, running }: CachedSession): boolean {
     const now = this.#now();
     return (
       now >= record.expiresAt ||
@@ -361,7 +362,7 @@ export class RepositoryEngine implements Engine {
   }
 
   /** The repository has let it go by now. */
-  #isForgotten(session: StoredSession): boolean {
+  #isForgotten(session: CachedSession): boolean {
     const isUsed = session.running.size > 0 || session.isUnwritten;
     return !isUsed && this.#now() >= this.#versions.endOf(session);
   }
@@ -369,23 +370,23 @@ export class RepositoryEngine implements Engine {
   #spare(id: SessionId): void {
     const session = this.#near.get(id);
     if (session === undefined) return;
-    session.buriedBy = null;
+    session.replacedBy = null;
     this.#near.drop(session);
   }
 
   /** The session as it is here; one that is not leaves a tombstone all the same. */
-  #toBury(id: SessionId): StoredSession {
-    return this.#near.get(id) ?? new StoredSession(emptyRecord(id), this.#client.nameOf(id));
+  #toReplace(id: SessionId): CachedSession {
+    return this.#near.get(id) ?? new CachedSession(emptyRecord(id), this.#client.nameOf(id));
   }
 
   #notLoaded(): LimpetError {
-    return new LimpetError('LIMPET_DEADLINE', { ms: this.#patienceMs, what: 'the repository of sessions is silent' });
+    return new LimpetError('LIMPET_DEADLINE', { ms: this.#timeoutMs, what: 'the repository of sessions is silent' });
   }
 }
 
 const isUnsaved = ({ kind }: Verdict): boolean => kind === 'unknown' || kind === 'rejected';
 
-const living = (session: StoredSession | null): StoredSession | null | Promise<null> => {
+const living = (session: CachedSession | null): CachedSession | null | Promise<null> => {
   if (session === null || !session.deleted) return session;
   // That a session has ended is told once its end is written: else it could come back before the user's eyes.
   const { safety } = session;

@@ -10,16 +10,16 @@ import {
   sipKey,
 } from '@limpet/core';
 import { decode, encode } from '../codec.ts';
-import type { CommitInput, Held, Verdict } from '../engine.ts';
+import type { CommitInput, SessionHandle, Verdict } from '../engine.ts';
 import { nextRequest } from '../engine-compliance.test-suite.ts';
 import { openRepository, type RepositoryEngine, type RepositoryEngineOptions } from './open.ts';
 
 const key = sipKey(randomBytes(16));
 export const lifetimes = { idleMs: 60_000, absoluteMs: 300_000, keyLifeMs: 40_000, deadlineMs: 2_000 };
 
-const mint = (kin: SessionId | null): SessionId =>
+const mint = (sibling: SessionId | null): SessionId =>
   formatSessionId(
-    { arm: 0, placement: kin === null ? randomBytes(5) : placementOf(kin), random: randomBytes(16) },
+    { arm: 0, placement: sibling === null ? randomBytes(5) : placementOf(sibling), random: randomBytes(16) },
     key,
   );
 
@@ -39,7 +39,7 @@ export async function openNode(url: string, options: Partial<RepositoryEngineOpt
       tell: () => {},
     },
     // A busy machine is no failure; who measures the wait says so.
-    patienceMs: 10_000,
+    timeoutMs: 10_000,
     ...{ near: { sessions: 1_000, bytes: 10_000_000 }, ...lifetimes },
     ...options,
   });
@@ -56,7 +56,7 @@ export const inputOf = (values: Values, more: Partial<CommitInput> = {}): Commit
   ...more,
 });
 
-export const valuesOf = (held: Held | null): unknown =>
+export const valuesOf = (held: SessionHandle | null): unknown =>
   held === null ? null : Object.fromEntries([...held.attributes].map(([name, bytes]) => [name, decode(bytes)]));
 
 /** A new session with these values. */

@@ -1,15 +1,15 @@
 import {
-  type KeptAnswer,
-  type LogEntry,
-  type Mark,
   parseKeyName,
   parseRequestId,
+  type RequestLogEntry,
   type SessionId,
   type SessionRecord,
+  type StoredResponse,
+  type VersionStamp,
   type WorkingRecord,
   workingRecord,
 } from '@limpet/core';
-import type { Stored } from './contract.ts';
+import type { StoredVersion } from './contract.ts';
 
 /*
  * The fields of a stored session: `head`; an attribute under its name as a JSON string, so that every name has one spelling and
@@ -32,9 +32,9 @@ const empty = new Uint8Array();
 const newline = 10;
 
 /** `3 n1.x7 1`: the version and who made it, a writer that never makes two of one name. */
-export const formatMark = ({ version, by }: Mark): string => `${version} ${by}`;
+export const formatMark = ({ version, by }: VersionStamp): string => `${version} ${by}`;
 
-export function parseMark(text: string): Mark {
+export function parseMark(text: string): VersionStamp {
   const [version, by = ''] = text.split(' ');
   return { version: Number(version), view: noView, by };
 }
@@ -56,10 +56,10 @@ function readAnswer(bytes: Uint8Array): { readonly words: readonly string[]; rea
 export const encodeHead = ({ createdAt, expiresAt, deleted }: WorkingRecord): Uint8Array =>
   text([createdAt, expiresAt, deleted ? 'ended' : 'lives']);
 
-export const encodeEntry = ({ state, version, commits, at, answer }: LogEntry): Uint8Array =>
+export const encodeEntry = ({ state, version, commits, at, answer }: RequestLogEntry): Uint8Array =>
   withAnswer([state, version, commits, at], answer);
 
-export const encodeKept = ({ print, request, state, until, answer }: KeptAnswer): Uint8Array =>
+export const encodeKept = ({ print, request, state, until, answer }: StoredResponse): Uint8Array =>
   withAnswer([print, request, state, until], answer);
 
 /** Whether both tell of the same commit; its answer may have been dropped meanwhile. */
@@ -76,11 +76,11 @@ export function encodeRecord(record: WorkingRecord): Map<string, Uint8Array> {
 }
 
 /** The record that a repository has given. `touchedAt`: its use is news of now. */
-export function decodeRecord(id: SessionId, { mark, fields }: Stored, touchedAt: number): WorkingRecord {
+export function decodeRecord(id: SessionId, { mark, fields }: StoredVersion, touchedAt: number): WorkingRecord {
   const [createdAt, expiresAt, state] = readAnswer(fields.get(headField) ?? empty).words;
   const attributes = new Map<string, Uint8Array>();
-  const log: LogEntry[] = [];
-  const kept: KeptAnswer[] = [];
+  const log: RequestLogEntry[] = [];
+  const kept: StoredResponse[] = [];
   for (const [field, value] of fields) {
     if (field.startsWith('"')) attributes.set(JSON.parse(field), value);
     else if (field.startsWith('r')) log.push(...decodeEntry(field.slice(1), value));
@@ -95,7 +95,7 @@ export function decodeRecord(id: SessionId, { mark, fields }: Stored, touchedAt:
   return workingRecord(record);
 }
 
-function decodeEntry(name: string, value: Uint8Array): readonly LogEntry[] {
+function decodeEntry(name: string, value: Uint8Array): readonly RequestLogEntry[] {
   const request = parseRequestId(name);
   const { words, answer } = readAnswer(value);
   const [state, version, commits, at] = words;
@@ -103,7 +103,7 @@ function decodeEntry(name: string, value: Uint8Array): readonly LogEntry[] {
   return [{ request, state, version: Number(version), commits: Number(commits), at: Number(at), answer }];
 }
 
-function decodeKept(name: string, value: Uint8Array): readonly KeptAnswer[] {
+function decodeKept(name: string, value: Uint8Array): readonly StoredResponse[] {
   const key = parseKeyName(name);
   const { words, answer } = readAnswer(value);
   const [print = '', by = '', state, until] = words;

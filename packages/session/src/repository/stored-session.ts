@@ -1,6 +1,6 @@
-import type { KeptAnswer, KeyName, RequestId, SessionRecord, WorkingRecord } from '@limpet/core';
+import type { KeyName, RequestId, SessionRecord, StoredResponse, WorkingRecord } from '@limpet/core';
 import type { Verdict } from '../engine.ts';
-import { HeldRecord } from '../held-record.ts';
+import { RecordHandle } from '../held-record.ts';
 import {
   attributeField,
   encodeEntry,
@@ -10,7 +10,7 @@ import {
   keyField,
   requestField,
 } from './stored-record.ts';
-import { Unwritten } from './unwritten.ts';
+import { PendingChanges } from './unwritten.ts';
 
 const safe: Verdict = { kind: 'safe' };
 
@@ -21,7 +21,7 @@ function snapshotOf(record: WorkingRecord): SessionRecord {
 }
 
 /** A session that a repository has, as this process holds it: one object for all its requests, whatever comes from there. */
-export class StoredSession extends HeldRecord {
+export class CachedSession extends RecordHandle {
   readonly name: string;
   /** The version that the repository has, as far as is known here; null: none yet. */
   stored: string | null = null;
@@ -36,17 +36,17 @@ export class StoredSession extends HeldRecord {
   /** Answers that have left, and that the repository need not keep. */
   readonly delivered = new Set<RequestId>();
   /** On its way to the repository. */
-  flight: Unwritten | null = null;
+  flight: PendingChanges | null = null;
   /** To go next. */
-  waiting: Unwritten | null = null;
+  waiting: PendingChanges | null = null;
   /** The write of another session that has ended this one. */
-  buriedBy: Unwritten | null = null;
+  replacedBy: PendingChanges | null = null;
   /** As counted in the memory that sessions take here. */
   weight = 0;
   isCounted = false;
   /** What the repository has of the log and of the kept answers, or is being sent. */
   #logged = new Set<RequestId>();
-  #kept = new Map<KeyName, KeptAnswer>();
+  #kept = new Map<KeyName, StoredResponse>();
 
   constructor(record: WorkingRecord, name: string) {
     super(record);
@@ -54,12 +54,12 @@ export class StoredSession extends HeldRecord {
   }
 
   get isUnwritten(): boolean {
-    return this.flight !== null || this.waiting !== null || this.buriedBy !== null;
+    return this.flight !== null || this.waiting !== null || this.replacedBy !== null;
   }
 
   /** What everything committed so far waits for. */
   get safety(): Verdict | Promise<Verdict> {
-    return (this.waiting ?? this.flight ?? this.buriedBy)?.verdict ?? safe;
+    return (this.waiting ?? this.flight ?? this.replacedBy)?.verdict ?? safe;
   }
 
   /** The repository has this version, and nothing here differs from it. */
@@ -71,8 +71,8 @@ export class StoredSession extends HeldRecord {
   }
 
   /** The changes to be written next. */
-  get next(): Unwritten {
-    this.waiting ??= new Unwritten(snapshotOf(this.record));
+  get next(): PendingChanges {
+    this.waiting ??= new PendingChanges(snapshotOf(this.record));
     return this.waiting;
   }
 

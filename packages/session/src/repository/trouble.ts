@@ -1,4 +1,4 @@
-import type { RepositoryTally, StoreTrouble } from '@limpet/core';
+import type { RepositoryCounters, StoreTrouble } from '@limpet/core';
 
 const consequences: { readonly [T in StoreTrouble]: string } = {
   fail: 'requests with a session are refused until it does',
@@ -6,12 +6,12 @@ const consequences: { readonly [T in StoreTrouble]: string } = {
 };
 
 /** Counts what a process has met at its repository, and tells the operator of it. */
-export class Trouble {
+export class StoreErrors {
   readonly #tell: (text: string) => void;
   #refused = 0;
   #restored = 0;
   #lost = 0;
-  #lastError: RepositoryTally['lastError'];
+  #lastError: RepositoryCounters['lastError'];
 
   constructor(tell: (text: string) => void) {
     this.#tell = tell;
@@ -44,7 +44,7 @@ export class Trouble {
     this.#tell(`a change is lost that was answered as saved: ${why}`);
   }
 
-  read(): RepositoryTally {
+  read(): RepositoryCounters {
     return {
       refused: this.#refused,
       restored: this.#restored,

@@ -1,9 +1,9 @@
 import type { Encoded, SessionRecord } from '@limpet/core';
 import type { Verdict } from '../engine.ts';
-import type { Burial } from './contract.ts';
+import type { ReplacedSession } from './contract.ts';
 
 /** What commits have made of a session and the repository does not have yet: written as one version, so all of it or nothing. */
-export class Unwritten {
+export class PendingChanges {
   /** The session without these changes. A rollback cannot load it: a server that rejects writes may also have lost data. */
   readonly base: SessionRecord;
   readonly set = new Map<string, Uint8Array>();
@@ -12,7 +12,7 @@ export class Unwritten {
   readonly before = new Map<string, Encoded | undefined>();
   /** Everything is written, not only `set`: the session ends, or the repository has lost it. */
   isWhole = false;
-  bury: Burial | null = null;
+  bury: ReplacedSession | null = null;
   /** Called when the repository has it. */
   written: () => void = () => {};
   /** Somebody counts the time that its requests wait. */

@@ -1,31 +1,31 @@
 import type { RepositoryClient } from './contract.ts';
-import type { Pulse } from './pulse.ts';
-import type { StoredSession } from './stored-session.ts';
-import type { Versions } from './versions.ts';
+import type { StoreHealth } from './pulse.ts';
+import type { CachedSession } from './stored-session.ts';
+import type { VersionBuilder } from './versions.ts';
 
-export interface UsesOptions {
+export interface ExpiryRefresherOptions {
   readonly client: RepositoryClient;
-  readonly pulse: Pulse;
+  readonly health: StoreHealth;
   readonly idleMs: number;
   readonly now: () => number;
-  readonly versions: Versions;
+  readonly versions: VersionBuilder;
 }
 
 /**
  * Moves the ends of the sessions that are being used, which no answer waits for. The repository then forgets a session to the
  * millisecond when it has not been used for its idle limit.
  */
-export class Uses {
-  readonly #options: UsesOptions;
-  readonly #used = new Set<StoredSession>();
+export class ExpiryRefresher {
+  readonly #options: ExpiryRefresherOptions;
+  readonly #used = new Set<CachedSession>();
   readonly #timer: NodeJS.Timeout;
 
-  constructor(options: UsesOptions) {
+  constructor(options: ExpiryRefresherOptions) {
     this.#options = options;
     this.#timer = setInterval(() => this.tellAll(), Math.min(options.client.usedEveryMs, options.idleMs / 4)).unref();
   }
 
-  note(session: StoredSession): void {
+  note(session: CachedSession): void {
     this.#used.add(session);
     // Else the repository would forget it before it is told.
     const { client, now } = this.#options;
@@ -33,7 +33,7 @@ export class Uses {
   }
 
   tellAll(): void {
-    if (this.#options.pulse.isSilent) return;
+    if (this.#options.health.isSilent) return;
     for (const session of this.#used) this.#tell(session);
   }
 
@@ -42,14 +42,14 @@ export class Uses {
   }
 
   /** What is being written brings its own end; what it does not bring is told after it. */
-  #tell(session: StoredSession): void {
+  #tell(session: CachedSession): void {
     if (session.isUnwritten) return;
     this.#used.delete(session);
     if (session.stored === null || session.deleted) return;
-    const { client, pulse, versions } = this.#options;
+    const { client, health, versions } = this.#options;
     const before = session.endsAt;
     session.endsAt = versions.endOf(session);
-    pulse.listen(client.extend(session.id, session.endsAt, session.takeDelivered(), session.record.touchedAt)).then(
+    health.listen(client.extend(session.id, session.endsAt, session.takeDelivered(), session.record.touchedAt)).then(
       (mark) => {
         if (mark !== session.stored && !session.isUnwritten) session.epoch = -1;
       },

@@ -1,9 +1,9 @@
-import { bury, type SessionId, workingRecord } from '@limpet/core';
+import { markDeleted, type SessionId, workingRecord } from '@limpet/core';
 import { isSameEncoding } from '../codec.ts';
 import { unknown, type Verdict } from '../engine.ts';
-import type { RepositoryClient, Stored, Write } from './contract.ts';
-import type { Patience } from './patience.ts';
-import type { Pulse } from './pulse.ts';
+import type { RepositoryClient, StoredVersion, VersionWrite } from './contract.ts';
+import type { LoopTimeouts } from './patience.ts';
+import type { StoreHealth } from './pulse.ts';
 import { Rejection } from './server-error.ts';
 import {
   attributeField,
@@ -14,26 +14,26 @@ import {
   isSameEntry,
   parseMark,
 } from './stored-record.ts';
-import { StoredSession } from './stored-session.ts';
-import type { Trouble } from './trouble.ts';
-import type { Unwritten } from './unwritten.ts';
-import type { Versions } from './versions.ts';
+import { CachedSession } from './stored-session.ts';
+import type { StoreErrors } from './trouble.ts';
+import type { PendingChanges } from './unwritten.ts';
+import type { VersionBuilder } from './versions.ts';
 
 export interface WriterOptions {
   readonly client: RepositoryClient;
-  readonly pulse: Pulse;
-  readonly patience: Patience;
+  readonly health: StoreHealth;
+  readonly timeouts: LoopTimeouts;
   /** A commit is waited for so long, in milliseconds. */
-  readonly patienceMs: number;
+  readonly timeoutMs: number;
   /** What takes longer is answered as if it were written. */
   readonly isPromising: boolean;
   readonly now: () => number;
-  readonly versions: Versions;
+  readonly versions: VersionBuilder;
   /** Its size or its place may have changed. */
-  readonly written: (session: StoredSession) => void;
+  readonly written: (session: CachedSession) => void;
   /** A session that was to end with the beginning of another one, which is refused: it is as the repository has it. */
   readonly spared: (id: SessionId) => void;
-  readonly trouble: Trouble;
+  readonly trouble: StoreErrors;
   readonly tell: (text: string) => void;
 }
 
@@ -56,7 +56,7 @@ export class Writer {
   }
 
   /** Sends in this very step, unless a write is under way. */
-  send(session: StoredSession): void {
+  send(session: CachedSession): void {
     const { waiting } = session;
     if (waiting !== null && !waiting.isAwaited) this.#await(waiting, session.flight?.isPromised === true);
     if (session.flight === null) void this.#writeAll(session);
@@ -70,7 +70,7 @@ export class Writer {
    * Makes what the repository has given the session here; null: there is none. What is older there than here, or missing, was
    * lost by it, by a restart or a change of masters, and is written anew. An end is never undone.
    */
-  adopt(near: StoredSession | null, id: SessionId, name: string, stored: Stored | null): StoredSession | null {
+  adopt(near: CachedSession | null, id: SessionId, name: string, stored: StoredVersion | null): CachedSession | null {
     const now = this.#options.now();
     if (near !== null && near.stored !== null) {
       const isBehind = stored !== null && (near.deleted || parseMark(stored.mark).version < near.mark.version);
@@ -94,13 +94,13 @@ export class Writer {
     // So near its end every use is noted at once (uses.ts).
     const isExact = record.lifeMs !== null && record.lifeMs <= 2 * graceMs;
     if (isExact && stored.touchedAt !== undefined) record.touchedAt = Math.min(now, stored.touchedAt);
-    const session = near ?? new StoredSession(record, name);
+    const session = near ?? new CachedSession(record, name);
     session.take(record, stored.mark);
     session.endsAt = this.#options.versions.endOf(session);
     return session;
   }
 
-  #restore(session: StoredSession, stored: Stored | null): void {
+  #restore(session: CachedSession, stored: StoredVersion | null): void {
     session.next.written = () => this.#options.trouble.restored();
     session.stored = stored?.mark ?? null;
     session.next.isWhole = true;
@@ -108,20 +108,20 @@ export class Writer {
   }
 
   /** Its requests wait so long, whatever becomes of it. */
-  #await(unwritten: Unwritten, isBlocked: boolean): void {
-    const { patience, patienceMs, isPromising, pulse } = this.#options;
+  #await(unwritten: PendingChanges, isBlocked: boolean): void {
+    const { timeouts, timeoutMs, isPromising, health } = this.#options;
     unwritten.isAwaited = true;
-    if (isPromising && (pulse.isSilent || isBlocked)) this.#endWait(unwritten);
-    else void unwritten.verdict.then(patience.start(patienceMs, () => this.#endWait(unwritten)));
+    if (isPromising && (health.isSilent || isBlocked)) this.#endWait(unwritten);
+    else void unwritten.verdict.then(timeouts.start(timeoutMs, () => this.#endWait(unwritten)));
   }
 
-  #endWait(unwritten: Unwritten): void {
+  #endWait(unwritten: PendingChanges): void {
     const { isPromising } = this.#options;
     unwritten.isPromised = isPromising;
     unwritten.settle(isPromising ? safe : { kind: 'unknown', why: 'deadline' });
   }
 
-  async #writeAll(session: StoredSession): Promise<void> {
+  async #writeAll(session: CachedSession): Promise<void> {
     while (session.waiting !== null && !this.#isStopped) {
       const flight = session.waiting;
       session.flight = flight;
@@ -133,17 +133,17 @@ export class Writer {
     }
   }
 
-  async #write(session: StoredSession, flight: Unwritten): Promise<Verdict> {
-    const { client, pulse, versions } = this.#options;
+  async #write(session: CachedSession, flight: PendingChanges): Promise<Verdict> {
+    const { client, health, versions } = this.#options;
     // After a merge the version here may be one that is written already.
     if (formatMark(session.mark) === session.stored) session.record.mark = versions.next(session.mark.version);
     let write = this.#writeOf(session, flight);
     let mayBeWritten = false;
     while (!this.#isStopped) {
       try {
-        const made = await pulse.listen(client.write(session.id, write));
+        const made = await health.listen(client.write(session.id, write));
         if (made === 'too-large') return this.#refuseTooLarge(session, flight);
-        const stored = made === 'done' ? null : await pulse.listen(client.load(session.id));
+        const stored = made === 'done' ? null : await health.listen(client.load(session.id));
         // Or it was written before, its answer was lost, and somebody else has gone on from there.
         const isOutrun = made === 'conflict' && stored !== null && isIn(stored, flight);
         if (made === 'done' || isOutrun) {
@@ -167,7 +167,7 @@ export class Writer {
     return { kind: 'unknown', why: 'deadline' };
   }
 
-  #writeOf(session: StoredSession, flight: Unwritten): Write {
+  #writeOf(session: CachedSession, flight: PendingChanges): VersionWrite {
     const { isWhole, bury } = flight;
     return {
       from: session.stored,
@@ -181,17 +181,17 @@ export class Writer {
     };
   }
 
-  #serveFromMemory({ waiting }: StoredSession, flight: Unwritten): void {
+  #serveFromMemory({ waiting }: CachedSession, flight: PendingChanges): void {
     this.#endWait(flight);
     if (waiting !== null) this.#endWait(waiting);
   }
 
-  #refuseTooLarge(session: StoredSession, flight: Unwritten): Verdict {
+  #refuseTooLarge(session: CachedSession, flight: PendingChanges): Verdict {
     this.#options.tell('a session is larger than the servers of the repository take: its change is refused');
     return this.#rollBack(session, flight, { kind: 'too-large' });
   }
 
-  #reject(session: StoredSession, flight: Unwritten, verdict: Verdict): Verdict {
+  #reject(session: CachedSession, flight: PendingChanges, verdict: Verdict): Verdict {
     // Only lost data was being restored: the session can be read, and its next use tries again.
     if (flight.set.size === 0 && session.waiting === null) return this.#rollBack(session, flight, safe);
     const saved = new Set(flight.base.log.map(({ request }) => request));
@@ -202,19 +202,19 @@ export class Writer {
   }
 
   /** Discards `flight` and all later commits. The next request compares the session with the repository. */
-  #rollBack(session: StoredSession, flight: Unwritten, verdict: Verdict): Verdict {
+  #rollBack(session: CachedSession, flight: PendingChanges, verdict: Verdict): Verdict {
     const { base } = flight;
     for (const refused of [flight, session.waiting]) if (refused?.bury) this.#options.spared(refused.bury.id);
     session.waiting?.settle(verdict);
     session.waiting = null;
     session.epoch = -1;
-    if (base.mark.version === 0) bury(session.record);
+    if (base.mark.version === 0) markDeleted(session.record);
     else session.take(workingRecord(base), formatMark(base.mark));
     return verdict;
   }
 
   /** Another version is there than the one that was changed here. Null: the change can be written on top of it. */
-  #merge(session: StoredSession, flight: Unwritten, stored: Stored | null): Verdict | null {
+  #merge(session: CachedSession, flight: PendingChanges, stored: StoredVersion | null): Verdict | null {
     const isBehind = stored !== null && parseMark(stored.mark).version < versionOf(session.stored);
     if (stored === null || (isBehind && !isEnded(stored))) {
       session.stored = stored?.mark ?? null;
@@ -256,11 +256,11 @@ const isSame = (a: Uint8Array | undefined, b: Uint8Array | undefined): boolean =
   a === undefined || b === undefined ? a === b : isSameEncoding(a, b);
 
 /** Whether what is there is made of this write: the log has the requests of it. */
-const isIn = ({ fields }: Stored, { set }: Unwritten): boolean => {
+const isIn = ({ fields }: StoredVersion, { set }: PendingChanges): boolean => {
   const entries = [...set].filter(([field]) => isOfLog(field));
   return entries.length > 0 && entries.every(([field, entry]) => isSameEntry(fields.get(field), entry));
 };
 
 const versionOf = (mark: string | null): number => (mark === null ? 0 : parseMark(mark).version);
 
-const isEnded = ({ fields }: Stored): boolean => Buffer.from(fields.get('head') ?? []).includes('ended');
+const isEnded = ({ fields }: StoredVersion): boolean => Buffer.from(fields.get('head') ?? []).includes('ended');

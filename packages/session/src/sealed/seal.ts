@@ -4,7 +4,7 @@ import { type Encoded, parseSessionId, type SessionId, type SipKey, sipKey } fro
 import { serialize } from '../v8-format.ts';
 
 /** What a sealed cookie holds of a session. */
-export interface Contents {
+export interface SealedContents {
   readonly id: SessionId;
   readonly version: number;
   /** Milliseconds since the epoch. */
@@ -40,7 +40,7 @@ export class Seal {
     this.#cookieName = cookieName;
   }
 
-  seal({ id, version, createdAt, expiresAt, touchedAt, attributes }: Contents): string {
+  seal({ id, version, createdAt, expiresAt, touchedAt, attributes }: SealedContents): string {
     const [secret] = this.#secrets;
     if (secret === undefined) throw new Error('broken invariant: there is a key to seal with');
     const nonce = randomBytes(idAt - nonceAt);
@@ -51,7 +51,7 @@ export class Seal {
   }
 
   /** Null for everything that none of the keys has sealed for this cookie. */
-  open(text: string): Contents | null {
+  open(text: string): SealedContents | null {
     const bytes = Buffer.from(text, 'base64url');
     if (bytes[0] !== format || bytes.length < bodyAt + tagBytes) return null;
     const id = parseSessionId(bytes.subarray(idAt, bodyAt).toString('base64url'), this.#macKeys);
@@ -79,9 +79,9 @@ export class Seal {
 const keyOf = (secret: Uint8Array, id: SessionId): Buffer =>
   createHmac('sha256', secret).update(`limpet sealed session ${id}`).digest();
 
-type Written = readonly [number, number, number, number, readonly (string | Encoded)[]];
+type SealedTuple = readonly [number, number, number, number, readonly (string | Encoded)[]];
 
-function contentsOf(id: SessionId, written: Written): Contents {
+function contentsOf(id: SessionId, written: SealedTuple): SealedContents {
   const [version, createdAt, expiresAt, touchedAt, flat] = written;
   const attributes = new Map<string, Encoded>();
   for (let at = 0; at + 1 < flat.length; at += 2)

@@ -1,16 +1,16 @@
 import { randomBytes } from 'node:crypto';
 import { formatSessionId, placementOf, type RequestId, type SessionId, sipKey } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
-import type { CommitInput, Engine, Held, Verdict } from '../engine.ts';
+import type { CommitInput, Engine, SessionHandle, Verdict } from '../engine.ts';
 import { describeEngine, nextRequest } from '../engine-compliance.test-suite.ts';
 import { inputOf, valuesOf } from '../repository/repository-harness.test-suite.ts';
 import { SealedEngine, type SealedEngineOptions } from './sealed-engine.ts';
 
 const secret = randomBytes(16);
 const [idleMs, absoluteMs, keyLifeMs] = [60_000, 300_000, 40_000];
-const mint = (kin: SessionId | null): SessionId =>
+const mint = (sibling: SessionId | null): SessionId =>
   formatSessionId(
-    { arm: 0, placement: kin === null ? randomBytes(5) : placementOf(kin), random: randomBytes(16) },
+    { arm: 0, placement: sibling === null ? randomBytes(5) : placementOf(sibling), random: randomBytes(16) },
     sipKey(secret),
   );
 
@@ -21,55 +21,55 @@ const open = (options: Partial<SealedEngineOptions> = {}): SealedEngine =>
 class Browser implements Engine {
   readonly cookies = new Map<SessionId, string>();
   readonly #engine: SealedEngine;
-  readonly #held = new Map<RequestId, Held>();
+  readonly #held = new Map<RequestId, SessionHandle>();
 
   constructor(engine: SealedEngine) {
     this.#engine = engine;
   }
 
-  mint(kin: SessionId | null): SessionId {
-    return this.#engine.mint(kin);
+  mint(sibling: SessionId | null): SessionId {
+    return this.#engine.mint(sibling);
   }
   parse(text: string): SessionId | null {
     return this.#engine.parse(text);
   }
-  open(id: SessionId, request: RequestId): Held | null {
+  open(id: SessionId, request: RequestId): SessionHandle | null {
     const cookie = this.cookies.get(id);
     const held = cookie === undefined || this.parse(cookie) === null ? null : this.#engine.open(id, request);
     if (held !== null) this.#held.set(request, held);
     return held;
   }
-  create(id: SessionId, request: RequestId): Held {
+  create(id: SessionId, request: RequestId): SessionHandle {
     return this.#engine.create(id, request);
   }
-  commit(held: Held, request: RequestId, input: CommitInput): Verdict {
+  commit(held: SessionHandle, request: RequestId, input: CommitInput): Verdict {
     const verdict = this.#engine.commit(held, request, input);
     if (input.bury !== null) this.cookies.delete(input.bury);
-    this.#answer(held);
+    this.#respond(held);
     return verdict;
   }
   safe(): Verdict {
     return this.#engine.safe();
   }
-  logged(held: Held, request: RequestId) {
+  logged(held: SessionHandle, request: RequestId) {
     return this.#engine.logged(held, request);
   }
   recall() {
     return this.#engine.recall();
   }
-  delivered(held: Held, request: RequestId): void {
+  delivered(held: SessionHandle, request: RequestId): void {
     this.#engine.delivered(held, request);
   }
-  touch(held: Held): void {
+  touch(held: SessionHandle): void {
     this.#engine.touch(held);
   }
   close(id: SessionId, request: RequestId): void {
     const held = this.#held.get(request);
-    if (held !== undefined) this.#answer(held);
+    if (held !== undefined) this.#respond(held);
     this.#engine.close(id, request);
   }
 
-  #answer(held: Held): void {
+  #respond(held: SessionHandle): void {
     const request = nextRequest();
     const cookie = held.deleted ? null : this.#engine.sealer.seal(held, request, true);
     this.#engine.close(held.id, request);
@@ -132,7 +132,7 @@ describe('sealed', () => {
 
   test('sealed: for another cookie name, or under a key that was taken away: does not open', () => {
     const older = randomBytes(16);
-    const cookie = cookieOf(open({ secrets: [older], mint: mintBy(older) }), { n: 1 });
+    const cookie = cookieOf(open({ secrets: [older], mint: generateIdBy(older) }), { n: 1 });
     expect(read(open({ secrets: [older], cookieName: 'OTHER' }), cookie)).toBeNull();
     expect(read(open({ secrets: [secret, older] }), cookie)).toEqual({ n: 1 });
     expect(read(open({ secrets: [secret] }), cookie)).toBeNull();
@@ -159,7 +159,7 @@ describe('sealed', () => {
   });
 });
 
-const mintBy =
+const generateIdBy =
   (key: Uint8Array) =>
   (_: SessionId | null): SessionId =>
     formatSessionId({ arm: 0, placement: randomBytes(5), random: randomBytes(16) }, sipKey(key));

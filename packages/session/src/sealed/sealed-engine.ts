@@ -1,24 +1,24 @@
 import {
   applyCommit,
   bounds,
-  dropAnswer,
+  dropResponse,
   emptyRecord,
   LimpetError,
-  type LogEntry,
   type RequestId,
+  type RequestLogEntry,
   type SessionId,
   type WorkingRecord,
   workingRecord,
 } from '@limpet/core';
-import type { CommitInput, Engine, Held, Recalled, Sealer, Verdict } from '../engine.ts';
-import { HeldRecord } from '../held-record.ts';
-import { type Contents, Seal } from './seal.ts';
+import type { CommitInput, Engine, RecordedRequest, Sealer, SessionHandle, Verdict } from '../engine.ts';
+import { RecordHandle } from '../held-record.ts';
+import { Seal, type SealedContents } from './seal.ts';
 
 export interface SealedEngineOptions {
   /** The first seals, all open. */
   readonly secrets: readonly Uint8Array[];
   readonly cookieName: string;
-  readonly mint: (kin: SessionId | null) => SessionId;
+  readonly mint: (sibling: SessionId | null) => SessionId;
   readonly idleMs: number;
   readonly absoluteMs: number;
   /** Milliseconds since the epoch. */
@@ -35,7 +35,7 @@ const gone: Verdict = { kind: 'gone' };
 const noView = { term: 0, number: 0 } as const;
 
 /** A session while requests run on it: afterwards the client alone has it. */
-class SealedSession extends HeldRecord {
+class SealedSession extends RecordHandle {
   /** Cookies that hold it in some version. */
   readonly texts = new Set<string>();
   /** True: the answer's cookie is made, so nothing that is changed now would be in it. */
@@ -44,7 +44,7 @@ class SealedSession extends HeldRecord {
   sealedAt = 0;
 }
 
-function recordOf({ version, ...contents }: Contents): WorkingRecord {
+function recordOf({ version, ...contents }: SealedContents): WorkingRecord {
   const mark = { version, view: noView, by: 'cookie' };
   return workingRecord({ ...contents, mark, deleted: false, log: [], kept: [] });
 }
@@ -73,8 +73,8 @@ export class SealedEngine implements Engine {
     this.#now = options.now ?? Date.now;
   }
 
-  mint(kin: SessionId | null): SessionId {
-    return this.#options.mint(kin);
+  mint(sibling: SessionId | null): SessionId {
+    return this.#options.mint(sibling);
   }
 
   /** The id of the session in a sealed cookie. `open` gives that session when it is called next. */
@@ -90,7 +90,7 @@ export class SealedEngine implements Engine {
     return known?.id ?? contents?.id ?? null;
   }
 
-  open(id: SessionId, request: RequestId): Held | null {
+  open(id: SessionId, request: RequestId): SessionHandle | null {
     const session = this.#arrived;
     this.#arrived = null;
     if (session === null || session.id !== id || session.deleted || this.#isOver(session)) return null;
@@ -100,7 +100,7 @@ export class SealedEngine implements Engine {
     return session;
   }
 
-  create(id: SessionId, request: RequestId): Held {
+  create(id: SessionId, request: RequestId): SessionHandle {
     const record = emptyRecord(id);
     record.createdAt = Math.floor(this.#now());
     record.expiresAt = record.createdAt + this.#options.absoluteMs;
@@ -110,7 +110,7 @@ export class SealedEngine implements Engine {
     return session;
   }
 
-  commit(held: Held, request: RequestId, { keyed: _, carries, ...input }: CommitInput): Verdict {
+  commit(held: SessionHandle, request: RequestId, { keyed: _, carries, ...input }: CommitInput): Verdict {
     const session = held as SealedSession;
     const { record } = session;
     const at = Math.floor(this.#now());
@@ -131,20 +131,20 @@ export class SealedEngine implements Engine {
     return safe;
   }
 
-  logged(held: Held, request: RequestId): LogEntry | null {
+  logged(held: SessionHandle, request: RequestId): RequestLogEntry | null {
     return (held as SealedSession).record.log.get(request) ?? null;
   }
 
   /** Nothing is remembered of requests: what is repeated counts as a request without a session does. */
-  recall(): Recalled {
+  recall(): RecordedRequest {
     return { entry: null, kept: null };
   }
 
-  delivered(held: Held, request: RequestId): void {
-    dropAnswer((held as SealedSession).record, request);
+  delivered(held: SessionHandle, request: RequestId): void {
+    dropResponse((held as SealedSession).record, request);
   }
 
-  touch(held: Held): void {
+  touch(held: SessionHandle): void {
     (held as SealedSession).record.touchedAt = Math.floor(this.#now());
   }
 

@@ -1,32 +1,32 @@
 import { LimpetError } from '@limpet/core';
-import type { Answers } from '../answers.ts';
+import type { QueryHandler } from '../answers.ts';
 import type { Cluster } from '../cluster.ts';
-import type { Figures } from '../figures.ts';
+import type { ClusterTotals } from '../figures.ts';
 import type { Audience } from '../reason.ts';
 import type { NodeStatus, Status, Tight } from '../status.ts';
 import type { ViewLoop } from '../view-loop.ts';
-import type { Call } from './call.ts';
+import type { AdminRequest } from './call.ts';
 import { findTightest, planHeadroom } from './headroom.ts';
 import { estimatePairs } from './pairs.ts';
 import { Rates, readEveryMs } from './rates.ts';
-import type { Timeline } from './timeline.ts';
+import type { TimelineRecorder } from './timeline.ts';
 import type { FollowedSession, Headroom, HistoryPoint, Snapshot } from './types.ts';
 
-export interface BoardParts {
-  readonly timeline: Timeline;
-  readonly figures: Figures;
-  readonly answers: Pick<Answers, 'ask'>;
+export interface AdminDataParts {
+  readonly timeline: TimelineRecorder;
+  readonly figures: ClusterTotals;
+  readonly queryHandler: Pick<QueryHandler, 'ask'>;
   readonly cluster: Pick<Cluster, 'status'>;
   readonly loop: Pick<ViewLoop, 'view'>;
 }
 
 /** What the admin port shows, and whom it asks. */
-export class Board {
-  readonly #parts: BoardParts;
+export class AdminData {
+  readonly #parts: AdminDataParts;
   readonly #rates: Rates;
   readonly #timer: NodeJS.Timeout;
 
-  constructor(parts: BoardParts) {
+  constructor(parts: AdminDataParts) {
     this.#parts = parts;
     this.#rates = new Rates(parts.figures);
     this.#timer = setInterval(() => this.#look(), readEveryMs).unref();
@@ -38,7 +38,7 @@ export class Board {
     this.#rates.read({ nodes: nodes.map(({ id }) => id), balancers: balancers.map(({ id }) => id) });
   }
 
-  get timeline(): Timeline {
+  get timeline(): TimelineRecorder {
     return this.#parts.timeline;
   }
 
@@ -66,17 +66,17 @@ export class Board {
 
   /** The same as the commands ask. */
   async ask(question: string, body: unknown): Promise<unknown> {
-    return this.#parts.answers.ask(question, body);
+    return this.#parts.queryHandler.ask(question, body);
   }
 
-  heaviest({ query, isTrusted }: Call): Promise<unknown> {
+  heaviest({ query, isTrusted }: AdminRequest): Promise<unknown> {
     const ids = query.get('ids') === 'true';
     if (ids && !isTrusted) throw new LimpetError('LIMPET_ADMIN_TOKEN');
     return this.ask('sessions', { count: Number(query.get('top') ?? Number.NaN), ids });
   }
 
   /** Its whole id is shown to who has shown the token. */
-  async session({ names, isTrusted }: Call): Promise<unknown> {
+  async session({ names, isTrusted }: AdminRequest): Promise<unknown> {
     const { id, ...shown } = Object(await this.ask('find', names)) as FollowedSession;
     return isTrusted ? { id, ...shown } : shown;
   }

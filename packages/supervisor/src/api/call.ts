@@ -1,5 +1,5 @@
 /** One request, after it has been let in. */
-export interface Call {
+export interface AdminRequest {
   readonly query: URLSearchParams;
   /** What stands in the places of the path. */
   readonly names: Readonly<Record<string, string>>;

@@ -1,18 +1,18 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { LimpetError } from '@limpet/core';
 import { readPageFile } from '../page-files.ts';
-import type { Board } from './board.ts';
+import type { AdminData } from './board.ts';
 import { EventStream } from './event-stream.ts';
 import { isOwnHost, isSameSite } from './origin.ts';
 import { readBody } from './request-body.ts';
 import { findRoute } from './routes.ts';
 import type { Token } from './token.ts';
 
-export interface DeskParts {
+export interface AdminRequestHandlerParts {
   /** The name that the port may be asked by, besides addresses and loopback names. */
   readonly host: string;
   readonly token: Token;
-  readonly board: Board;
+  readonly adminData: AdminData;
   /** Where the page's files are. */
   readonly dashboard: URL;
 }
@@ -20,13 +20,13 @@ export interface DeskParts {
 const eventsPath = '/api/events';
 
 /** Lets requests in, or not, and has them answered. */
-export class Desk {
-  readonly #parts: DeskParts;
+export class AdminRequestHandler {
+  readonly #parts: AdminRequestHandlerParts;
   readonly #events: EventStream;
 
-  constructor(parts: DeskParts) {
+  constructor(parts: AdminRequestHandlerParts) {
     this.#parts = parts;
-    this.#events = new EventStream(parts.board.timeline, () => parts.board.snapshot());
+    this.#events = new EventStream(parts.adminData.timeline, () => parts.adminData.snapshot());
   }
 
   close(): void {
@@ -49,7 +49,7 @@ export class Desk {
   async #answer(req: IncomingMessage, res: ServerResponse): Promise<void> {
     const { headers } = req;
     const { pathname: path, searchParams: query } = targetOf(req.url);
-    const { host, board } = this.#parts;
+    const { host, adminData } = this.#parts;
     if (!isOwnHost(headers.host, host)) throw new LimpetError('LIMPET_ADMIN_HOST', { host: headers.host ?? '' });
     const found = findRoute(path);
     if (found === null && !path.startsWith('/api/')) return this.#page(path, req, res);
@@ -64,7 +64,7 @@ export class Desk {
     allow(req, res, route.method === 'GET' ? readMethods : ['POST']);
     if (route.needsToken && !isTrusted) throw new LimpetError('LIMPET_ADMIN_TOKEN');
     const body = route.method === 'POST' ? await readBody(req) : null;
-    const given = await route.answer(board, { query, names, body, isTrusted });
+    const given = await route.answer(adminData, { query, names, body, isTrusted });
     if (route.type === undefined) sendJson(res, route.code, given);
     else send(res, route.code, { 'content-type': route.type }, String(given));
   }

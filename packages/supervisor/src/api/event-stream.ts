@@ -1,6 +1,6 @@
 import type { ServerResponse } from 'node:http';
 import { LimpetError } from '@limpet/core';
-import type { Timeline } from './timeline.ts';
+import type { TimelineRecorder } from './timeline.ts';
 import type { Happening, Snapshot } from './types.ts';
 
 const clientsMax = 50;
@@ -12,7 +12,7 @@ const waitingBytesMax = 1_048_576;
 /** The same for one that has not read anything for so long. */
 const stalledMsMax = 15_000;
 
-interface Client {
+interface StreamClient {
   readonly res: ServerResponse;
   /** On the monotonic clock; null: it reads. */
   stalledSince: number | null;
@@ -20,14 +20,14 @@ interface Client {
 
 /** GET /api/events: snapshots and happenings as server-sent events (HTML, 9.2). While nobody watches nothing is computed. */
 export class EventStream {
-  readonly #timeline: Timeline;
+  readonly #timeline: TimelineRecorder;
   readonly #look: () => Snapshot;
-  readonly #clients = new Set<Client>();
+  readonly #clients = new Set<StreamClient>();
   #timer: NodeJS.Timeout | null = null;
   #soon: NodeJS.Timeout | null = null;
   #unwatch: () => void = () => {};
 
-  constructor(timeline: Timeline, look: () => Snapshot) {
+  constructor(timeline: TimelineRecorder, look: () => Snapshot) {
     this.#timeline = timeline;
     this.#look = look;
   }
@@ -35,7 +35,7 @@ export class EventStream {
   /** `after`: the last happening that the client knows; null: it wants new ones only. Throws LIMPET_ADMIN_BUSY. */
   open(res: ServerResponse, after: number | null): void {
     if (this.#clients.size >= clientsMax) throw new LimpetError('LIMPET_ADMIN_BUSY', { max: clientsMax });
-    const client: Client = { res, stalledSince: null };
+    const client: StreamClient = { res, stalledSince: null };
     res.writeHead(200, { 'content-type': 'text/event-stream; charset=utf-8' });
     res.on('drain', () => {
       client.stalledSince = null;
@@ -56,7 +56,7 @@ export class EventStream {
     });
   }
 
-  #left(client: Client): void {
+  #left(client: StreamClient): void {
     if (this.#clients.delete(client) && this.#clients.size === 0) this.close();
   }
 
@@ -78,7 +78,7 @@ export class EventStream {
     }
   }
 
-  #write(client: Client, frame: string): void {
+  #write(client: StreamClient, frame: string): void {
     if (!client.res.write(frame)) client.stalledSince ??= performance.now();
     if (client.res.writableLength > waitingBytesMax) client.res.destroy();
   }

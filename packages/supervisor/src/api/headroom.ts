@@ -7,7 +7,7 @@ const survivorsMax = 16;
 const tightCpu = 0.85;
 
 /** What a node carries now. */
-export interface Carried {
+export interface CurrentLoad {
   readonly id: string;
   readonly cpu: number;
   /** That it is primary of. */
@@ -20,7 +20,7 @@ export interface Carried {
  * For each node, what the others would carry if it died now. Its users go to their buddies, with their sessions and requests.
  * Without buddies the requests are spread evenly, and the sessions end.
  */
-export function planHeadroom(nodes: readonly Carried[], pairs: readonly Pair[]): readonly Headroom[] {
+export function planHeadroom(nodes: readonly CurrentLoad[], pairs: readonly Pair[]): readonly Headroom[] {
   if (nodes.length < 2) return [];
   return nodes.map((dead) => {
     const others = nodes.filter(({ id }) => id !== dead.id);

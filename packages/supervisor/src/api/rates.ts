@@ -1,4 +1,4 @@
-import type { Figures, ProcessUse } from '../figures.ts';
+import type { ClusterTotals, CurrentUsage } from '../figures.ts';
 import { type NodeTraffic, quantile, round } from '../node-traffic.ts';
 import type { BalancerFigures, HistoryPoint, NodeFigures } from './types.ts';
 
@@ -8,16 +8,16 @@ export const readEveryMs = 1_000;
 const windowReadings = 2;
 const pointsMax = 600;
 
-interface Reading {
+interface RateSample {
   /** On the monotonic clock. */
   readonly at: number;
   readonly traffic: ReadonlyMap<string, NodeTraffic>;
   readonly requests: ReadonlyMap<string, number>;
-  readonly uses: ReadonlyMap<string, ProcessUse | null>;
+  readonly uses: ReadonlyMap<string, CurrentUsage | null>;
 }
 
 /** The processes that there are now. */
-export interface Names {
+export interface ProcessNames {
   readonly nodes: readonly string[];
   readonly balancers: readonly string[];
 }
@@ -28,13 +28,13 @@ const idle: NodeFigures = {
 
 /** Turns running totals into rates, once a second (`readEveryMs`), and keeps the last ten minutes of them. */
 export class Rates {
-  readonly #figures: Figures;
-  readonly #readings: Reading[] = [];
+  readonly #figures: ClusterTotals;
+  readonly #readings: RateSample[] = [];
   readonly #points: HistoryPoint[] = [];
   nodes: Readonly<Record<string, NodeFigures>> = {};
   balancers: Readonly<Record<string, BalancerFigures>> = {};
 
-  constructor(figures: Figures) {
+  constructor(figures: ClusterTotals) {
     this.#figures = figures;
   }
 
@@ -43,8 +43,8 @@ export class Rates {
     return this.#points;
   }
 
-  read({ nodes, balancers }: Names): void {
-    const now: Reading = {
+  read({ nodes, balancers }: ProcessNames): void {
+    const now: RateSample = {
       at: performance.now(),
       traffic: new Map(nodes.map((node) => [node, this.#figures.nodeTraffic(node)])),
       requests: new Map(balancers.map((name) => [name, this.#figures.balancerRequests(name)])),
@@ -61,7 +61,7 @@ export class Rates {
   }
 }
 
-function nodeFigures(node: string, before: Reading, now: Reading): NodeFigures {
+function nodeFigures(node: string, before: RateSample, now: RateSample): NodeFigures {
   const [was, is] = [before.traffic.get(node), now.traffic.get(node)];
   const use = { ...useOf(node, before, now), loopLagMs: round(now.uses.get(node)?.loopLagMs ?? 0) };
   if (was === undefined || is === undefined) return { ...idle, ...use };
@@ -77,12 +77,16 @@ function nodeFigures(node: string, before: Reading, now: Reading): NodeFigures {
   };
 }
 
-function balancerFigures(name: string, before: Reading, now: Reading): BalancerFigures {
+function balancerFigures(name: string, before: RateSample, now: RateSample): BalancerFigures {
   const requests = (now.requests.get(name) ?? 0) - (before.requests.get(name) ?? 0);
   return { requestsPerSecond: round((1_000 * requests) / (now.at - before.at)), ...useOf(name, before, now) };
 }
 
-function useOf(name: string, before: Reading, now: Reading): { readonly cpu: number; readonly memoryBytes: number } {
+function useOf(
+  name: string,
+  before: RateSample,
+  now: RateSample,
+): { readonly cpu: number; readonly memoryBytes: number } {
   const [was, is] = [before.uses.get(name), now.uses.get(name)];
   if (was === undefined || was === null || is === undefined || is === null) {
     return { cpu: 0, memoryBytes: is?.memoryBytes ?? 0 };

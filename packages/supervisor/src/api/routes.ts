@@ -1,7 +1,7 @@
-import type { Board } from './board.ts';
-import type { Call } from './call.ts';
+import type { AdminData } from './board.ts';
+import type { AdminRequest } from './call.ts';
 
-export interface Route {
+export interface AdminRoute {
   readonly method: 'GET' | 'POST';
   /** `{node}` stands for one segment. */
   readonly path: string;
@@ -11,42 +11,42 @@ export interface Route {
   /** Of text that is sent as it is; without it, what `answer` gives is sent as JSON. */
   readonly type?: string;
   /** Throws or rejects with a LimpetError, whose status is the answer's. */
-  answer(board: Board, call: Call): unknown;
+  answer(adminData: AdminData, call: AdminRequest): unknown;
 }
 
-const see = (path: string, answer: Route['answer']): Route => ({
+const see = (path: string, answer: AdminRoute['answer']): AdminRoute => ({
   ...{ method: 'GET', path, needsToken: false, code: 200, answer },
 });
 
 /** The status tells how far a wish is: it has only been taken when this answers. */
-const wish = (path: string, question: string, bodyOf: (call: Call) => unknown): Route => ({
+const setDesired = (path: string, question: string, bodyOf: (call: AdminRequest) => unknown): AdminRoute => ({
   ...{ method: 'POST', path, needsToken: true, code: 202 },
-  async answer(board, call) {
-    await board.ask(question, bodyOf(call));
-    return board.status('text');
+  async answer(adminData, call) {
+    await adminData.ask(question, bodyOf(call));
+    return adminData.status('text');
   },
 });
 
 const nodeActions = ['pause', 'resume', 'undrain', 'restart'] as const;
 
 /** What there is besides the page and the events. docs/openapi.json describes each; a test compares. */
-export const routes: readonly Route[] = [
+export const routes: readonly AdminRoute[] = [
   see('/livez', () => ({ live: true })),
-  see('/readyz', (board) => board.ready()),
-  { ...see('/metrics', (board) => board.metrics()), type: 'text/plain; version=0.0.4; charset=utf-8' },
-  see('/api/status', (board, { isTrusted }) => board.status(isTrusted ? 'text' : 'open')),
-  see('/api/timeline', (board) => ({ happenings: board.timeline.all })),
-  see('/api/history', (board) => ({ points: board.history })),
-  see('/api/sessions', (board, call) => board.heaviest(call)),
-  see('/api/sessions/{name}', (board, call) => board.session(call)),
-  ...nodeActions.map((action) => wish(`/api/nodes/{node}/${action}`, action, ({ names }) => names)),
-  wish('/api/nodes/{node}/drain', 'drain', ({ names, body }) => ({ ...Object(body), ...names })),
+  see('/readyz', (adminData) => adminData.ready()),
+  { ...see('/metrics', (adminData) => adminData.metrics()), type: 'text/plain; version=0.0.4; charset=utf-8' },
+  see('/api/status', (adminData, { isTrusted }) => adminData.status(isTrusted ? 'text' : 'open')),
+  see('/api/timeline', (adminData) => ({ happenings: adminData.timeline.all })),
+  see('/api/history', (adminData) => ({ points: adminData.history })),
+  see('/api/sessions', (adminData, call) => adminData.heaviest(call)),
+  see('/api/sessions/{name}', (adminData, call) => adminData.session(call)),
+  ...nodeActions.map((action) => setDesired(`/api/nodes/{node}/${action}`, action, ({ names }) => names)),
+  setDesired('/api/nodes/{node}/drain', 'drain', ({ names, body }) => ({ ...Object(body), ...names })),
   {
     ...{ method: 'POST', path: '/api/nodes/{node}/kill', needsToken: true, code: 200 },
-    answer: (board, { names, body }) => board.ask('kill', { ...Object(body), ...names }),
+    answer: (adminData, { names, body }) => adminData.ask('kill', { ...Object(body), ...names }),
   },
-  wish('/api/restart', 'restart', () => null),
-  wish('/api/scale', 'scale', ({ body }) => body),
+  setDesired('/api/restart', 'restart', () => null),
+  setDesired('/api/scale', 'scale', ({ body }) => body),
 ];
 
 const patterns = routes.map((route) => ({
@@ -55,7 +55,7 @@ const patterns = routes.map((route) => ({
 }));
 
 /** What answers a path: there is one method for each. */
-export function findRoute(path: string): { readonly route: Route; readonly names: Call['names'] } | null {
+export function findRoute(path: string): { readonly route: AdminRoute; readonly names: AdminRequest['names'] } | null {
   for (const { route, pattern } of patterns) {
     const match = pattern.exec(path);
     if (match === null) continue;

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
-import { Timeline } from './timeline.ts';
+import { TimelineRecorder } from './timeline.ts';
 
-const textsOf = (timeline: Timeline) => timeline.all.map(({ text }) => text);
+const textsOf = (timeline: TimelineRecorder) => timeline.all.map(({ text }) => text);
 
 test('timeline: a later supervisor: its numbers are above those of the one before', () => {
-  const [former, later] = [new Timeline(1_000), new Timeline(9_000)];
+  const [former, later] = [new TimelineRecorder(1_000), new TimelineRecorder(9_000)];
   for (let at = 0; at < 600; at += 1) former.event({ kind: 'warning', message: `${at}` });
   later.event({ kind: 'warning', message: 'fresh' });
   const lastSeen = former.all.at(-1)?.id ?? 0;
@@ -12,7 +12,7 @@ test('timeline: a later supervisor: its numbers are above those of the one befor
 });
 
 test('timeline: a view: stands after the death that has led to it', async () => {
-  const timeline = new Timeline(0);
+  const timeline = new TimelineRecorder(0);
   timeline.view({ term: 1, number: 8, ring: ['n1', 'n3'] } as never);
   timeline.event({ kind: 'balancer-died', balancer: 'b1', how: 'SIGKILL' });
   await Promise.resolve();

@@ -6,7 +6,7 @@ import type { Happening, HappeningKind } from './types.ts';
 const happeningsMax = 500;
 
 /** What has happened in the cluster, for those who watch it and those who come back to it. */
-export class Timeline {
+export class TimelineRecorder {
   readonly #all: Happening[] = [];
   readonly #watchers = new Set<(happening: Happening) => void>();
   /** Begins with the clock: a page that has seen the ids of an earlier supervisor finds all of this one's to be newer. */
@@ -55,11 +55,11 @@ export class Timeline {
   }
 }
 
-type Told = Omit<Happening, 'id' | 'at'>;
+type TimelineInput = Omit<Happening, 'id' | 'at'>;
 
-type Change = (ClusterEvent & { readonly kind: 'operation' })['change'];
+type OperationChange = (ClusterEvent & { readonly kind: 'operation' })['change'];
 
-const kindOf: { readonly [change in Change]: HappeningKind } = {
+const kindOf: { readonly [change in OperationChange]: HappeningKind } = {
   drain: 'drain',
   undrain: 'drain',
   drained: 'drain',
@@ -73,8 +73,8 @@ const kindOf: { readonly [change in Change]: HappeningKind } = {
 };
 
 /** Null: nothing that a timeline should show. */
-function happeningOf(event: ClusterEvent): Told | null {
-  const warning = (node: string | null, text: string): Told => ({ kind: 'warning', node, text });
+function happeningOf(event: ClusterEvent): TimelineInput | null {
+  const warning = (node: string | null, text: string): TimelineInput => ({ kind: 'warning', node, text });
   switch (event.kind) {
     case 'died': {
       const { report } = event;
@@ -140,6 +140,6 @@ function describeRecovery({ node, lost, servedAfterMs, copiesAfterMs, backAfterM
     ...after('takeover complete', copiesAfterMs),
     ...after('back', backAfterMs),
   ];
-  const losses = lost === null || lost === 0 ? [] : [`${sessionsOf(lost)} lost`];
-  return `${node}: ${[...losses, ...times].join(', ') || 'nothing more is known'}`;
+  const failoverHandler = lost === null || lost === 0 ? [] : [`${sessionsOf(lost)} lost`];
+  return `${node}: ${[...failoverHandler, ...times].join(', ') || 'nothing more is known'}`;
 }

@@ -11,13 +11,13 @@ const tellEveryMs = 60_000;
 /** What an operator shows to change things over the admin port. */
 export class Token {
   readonly #digest: Buffer;
-  readonly #trouble: (message: string) => void;
+  readonly #warn: (message: string) => void;
   #wrong = 0;
   #toldAt = Number.NEGATIVE_INFINITY;
 
-  constructor(value: string, trouble: (message: string) => void) {
+  constructor(value: string, warn: (message: string) => void) {
     this.#digest = digestOf(value);
-    this.#trouble = trouble;
+    this.#warn = warn;
   }
 
   /** `header`: the request's Authorization. The digests have one length and say nothing of how much of a guess was right. */
@@ -34,7 +34,7 @@ export class Token {
     const now = performance.now();
     if (now - this.#toldAt < tellEveryMs) return;
     this.#toldAt = now;
-    this.#trouble(
+    this.#warn(
       `the admin port has refused ${this.#wrong} wrong ${this.#wrong === 1 ? 'token' : 'tokens'}, the last from ${from}`,
     );
     this.#wrong = 0;

@@ -1,6 +1,6 @@
 import { connect, isIPv6, type LookupFunction } from 'node:net';
 import { type HealthCheck, isGoodStatus } from '@limpet/core';
-import { isOutOfFiles, type Trust } from '@limpet/transport';
+import { isOutOfFiles, type TlsTrust } from '@limpet/transport';
 import type { Client, Dispatcher } from 'undici';
 import { splitAddress } from './host-addresses.ts';
 
@@ -12,7 +12,7 @@ export interface CheckedUpstream {
   readonly url: string;
   /** Where the connection goes. */
   readonly address: string;
-  readonly trust: Trust;
+  readonly trust: TlsTrust;
 }
 
 /** What a check has failed by. `isLate`: nothing came in time, which may be the fault of this machine. */

@@ -1,6 +1,6 @@
 import { formatUpstream, mainVersion, noVersionRules, type PoolPlan } from '@limpet/core';
 import type { TrafficFigures } from '../node-traffic.ts';
-import { addTallies, type VersionFigures, versionFiguresOf } from '../version-book.ts';
+import { addVersionCounters, type VersionFigures, versionFiguresOf } from '../version-book.ts';
 
 /** What some upstreams of a pool run, with the requests that these have answered since the supervisor began. */
 export interface PoolVersionStatus extends VersionFigures {
@@ -28,7 +28,9 @@ export function describeVersions(
   if (upstreams.every(({ version }) => version === upstreams[0]?.version)) return [];
   return [...names].map((name) => {
     const own = upstreams.filter(({ version }) => version === name);
-    const total = own.map((one) => figures.nodeTraffic(formatUpstream(pool, one.name))).reduce(addTallies, noRequests);
+    const total = own
+      .map((one) => figures.nodeTraffic(formatUpstream(pool, one.name)))
+      .reduce(addVersionCounters, noRequests);
     return {
       name,
       share: name === mainVersion ? null : (shares[name] ?? 0),

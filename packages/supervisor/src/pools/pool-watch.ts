@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import {
-  connectRhythm,
+  connectSchedule,
   lagMsMax,
   type PoolPlan,
   type UpstreamHealthEffect,
@@ -8,7 +8,7 @@ import {
   UpstreamHealthMachine,
   type UpstreamPlan,
 } from '@limpet/core';
-import { type Trust, trustOf } from '@limpet/transport';
+import { type TlsTrust, trustOf } from '@limpet/transport';
 import { type CheckFailure, checkConnection, checkUpstream } from './check-upstream.ts';
 import type { Resolve } from './host-addresses.ts';
 
@@ -23,7 +23,7 @@ export type HealthChange = Exclude<UpstreamHealthEffect, { readonly kind: 'check
 /** Runs the health machine of one pool: names and checks in, changes out. It holds no rules. */
 export class PoolWatch {
   readonly machine: UpstreamHealthMachine;
-  readonly #trust: Trust;
+  readonly #trust: TlsTrust;
   readonly #resolve: Resolve;
   readonly #changed: (change: HealthChange) => void;
   readonly #timer: NodeJS.Timeout;
@@ -98,7 +98,7 @@ export class PoolWatch {
     const url = upstreams.find(({ name }) => name === upstream)?.url;
     // It has left the pool meanwhile, and nobody waits for the result.
     if (url === undefined) return null;
-    if (check === null) return checkConnection(address, connectRhythm.timeoutMs);
+    if (check === null) return checkConnection(address, connectSchedule.timeoutMs);
     return checkUpstream({ url, address, trust: this.#trust }, check);
   }
 }

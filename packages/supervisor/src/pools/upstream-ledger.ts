@@ -1,20 +1,20 @@
-import { type UpstreamReport, UserBook } from '@limpet/core';
+import { ActiveUsers, type UpstreamReport } from '@limpet/core';
 
 /** Requests by what came of them, since the supervisor began. */
-export type Outcomes = { readonly [outcome in Outcome]: number };
-type Outcome = 'served' | 'errors' | 'refused' | 'broken' | 'late';
+export type Outcomes = { readonly [outcome in OutcomeName]: number };
+type OutcomeName = 'served' | 'errors' | 'refused' | 'broken' | 'late';
 
 const none: Outcomes = { served: 0, errors: 0, refused: 0, broken: 0, late: 0 };
 
 /** What all balancers have told of one upstream. */
-export class UpstreamLedger {
-  readonly users: UserBook;
+export class UpstreamTotals {
+  readonly users: ActiveUsers;
   #outcomes = none;
   #moved = 0;
   readonly #inFlight = new Map<string, number>();
 
   constructor(idleMs: number) {
-    this.users = new UserBook(idleMs, performance.now());
+    this.users = new ActiveUsers(idleMs, performance.now());
   }
 
   take(balancer: string, report: UpstreamReport): void {

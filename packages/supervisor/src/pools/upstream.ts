@@ -1,5 +1,5 @@
 import type { PoolWatch } from './pool-watch.ts';
-import type { UpstreamLedger } from './upstream-ledger.ts';
+import type { UpstreamTotals } from './upstream-ledger.ts';
 
 /** One upstream in its pool, with all that this process knows of it. */
 export interface Upstream {
@@ -8,5 +8,5 @@ export interface Upstream {
   readonly name: string;
   readonly version: string;
   readonly requestsMax: number | null;
-  readonly ledger: UpstreamLedger;
+  readonly ledger: UpstreamTotals;
 }

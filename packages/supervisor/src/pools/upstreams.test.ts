@@ -6,9 +6,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { FromSupervisor, PoolPlan, UpstreamReport, UpstreamState } from '@limpet/core';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import type { Peer } from '../control.ts';
+import type { ControlPeer } from '../control.ts';
 import type { ClusterEvent } from '../events.ts';
-import { FigureBook } from '../figures.ts';
+import { ClusterMetrics } from '../figures.ts';
 import { type Resolve, resolveHost } from './host-addresses.ts';
 import { Upstreams } from './upstreams.ts';
 
@@ -58,7 +58,7 @@ async function planVersions(): Promise<PoolPlan> {
 }
 
 /** Of balancers that have counted nothing. */
-const figures = new FigureBook(expect.fail);
+const figures = new ClusterMetrics(expect.fail);
 
 /** Balancers that keep what they are told, and what is said to people. */
 function open(pools: readonly PoolPlan[], balancers = 1, resolve: Resolve = resolveHost) {
@@ -67,7 +67,7 @@ function open(pools: readonly PoolPlan[], balancers = 1, resolve: Resolve = reso
     if (message.kind === 'upstreams') told[index] = message.states;
   };
   const peers = told.map(
-    (_, index): Peer => ({
+    (_, index): ControlPeer => ({
       ...{ role: 'balancer', name: `b${index + 1}`, incarnation: 1, seen: null, isProven: true },
       send: send(index),
     }),
@@ -81,7 +81,7 @@ function open(pools: readonly PoolPlan[], balancers = 1, resolve: Resolve = reso
     path: join(folder, 'drains.json'),
     control: { of: () => peers },
     emit,
-    trouble: expect.fail,
+    warn: expect.fail,
   };
   const upstreams = new Upstreams(parts);
   opened.push(upstreams);
@@ -196,7 +196,7 @@ describe('upstreams', () => {
     const { look, options, upstreams } = open([plan]);
     await until(look, 'n1 up serve, n2 up serve, n3 up serve');
     upstreams.report({ name: 'b1' }, [{ ...seen, name: 'n3', served: 9, users: [1, 2] }]);
-    const counted = new FigureBook(expect.fail);
+    const counted = new ClusterMetrics(expect.fail);
     const tally = { inFlight: 0, tunnels: 0, retries: 0, failovers: 0, latency: { counts: [0, 10], sum: 15 } };
     const codes = [
       [200, 4, 4],

@@ -3,12 +3,12 @@ import {
   LimpetError,
   mainVersion,
   type PoolPlan,
-  sharePlaces,
+  splitRequestLimit,
   type UpstreamMode,
   type UpstreamReport,
   type UpstreamState,
 } from '@limpet/core';
-import type { Control, Peer } from '../control.ts';
+import type { ControlPeer, ControlServer } from '../control.ts';
 import type { ClusterEvent } from '../events.ts';
 import type { TrafficFigures } from '../node-traffic.ts';
 import type { ClusterOptions } from '../options.ts';
@@ -19,7 +19,7 @@ import { describeUpstream, type PoolStatus } from './pool-status.ts';
 import { describeVersions } from './pool-version-status.ts';
 import { type HealthChange, PoolWatch } from './pool-watch.ts';
 import type { Upstream } from './upstream.ts';
-import { UpstreamLedger } from './upstream-ledger.ts';
+import { UpstreamTotals } from './upstream-ledger.ts';
 
 /** How often is looked at what is due, in milliseconds. */
 const tickMs = 100;
@@ -31,9 +31,9 @@ export interface UpstreamsParts {
   readonly options: Pick<ClusterOptions, 'pools'>;
   /** Where drains are kept on disk. */
   readonly path: string;
-  readonly control: Pick<Control, 'of'>;
+  readonly control: Pick<ControlServer, 'of'>;
   readonly emit: (event: ClusterEvent) => void;
-  readonly trouble: (why: string) => void;
+  readonly warn: (why: string) => void;
   /** As this machine does when absent. */
   readonly resolve?: Resolve;
 }
@@ -55,7 +55,7 @@ export class Upstreams {
   constructor(parts: UpstreamsParts) {
     this.#parts = parts;
     this.#resolve = parts.resolve ?? resolveHost;
-    this.#drains = new Drains(parts.path, parts.trouble);
+    this.#drains = new Drains(parts.path, parts.warn);
     this.follow();
   }
 
@@ -76,7 +76,7 @@ export class Upstreams {
       const { name: pool, upstreams } = watch.plan;
       return upstreams.map(({ name, requestsMax, version = mainVersion }) => {
         const ledger = known.find((one) => one.pool === pool && one.name === name)?.ledger;
-        return { watch, pool, name, version, requestsMax, ledger: ledger ?? new UpstreamLedger(idleMsOf(watch.plan)) };
+        return { watch, pool, name, version, requestsMax, ledger: ledger ?? new UpstreamTotals(idleMsOf(watch.plan)) };
       });
     });
     this.#followedAtMs = performance.now();
@@ -113,7 +113,7 @@ export class Upstreams {
     const balancers = this.#parts.control.of('balancer');
     const states = this.#states();
     this.#told = JSON.stringify(states);
-    const shares = this.#all.map(({ requestsMax }) => requestsMax && sharePlaces(requestsMax, balancers.length));
+    const shares = this.#all.map(({ requestsMax }) => requestsMax && splitRequestLimit(requestsMax, balancers.length));
     for (const [index, balancer] of balancers.entries()) {
       const placesAt = (at: number): number | null => (shares[at] ? (shares[at][index] ?? null) : null);
       balancer.send({ kind: 'upstreams', states: states.map((state, at) => ({ ...state, places: placesAt(at) })) });
@@ -121,7 +121,7 @@ export class Upstreams {
   }
 
   /** What a balancer has seen. */
-  report({ name: balancer }: Pick<Peer, 'name'>, reports: readonly UpstreamReport[]): void {
+  report({ name: balancer }: Pick<ControlPeer, 'name'>, reports: readonly UpstreamReport[]): void {
     for (const report of reports) {
       const upstream = this.#all.find(({ pool, name }) => pool === report.pool && name === report.name);
       upstream?.ledger.take(balancer, report);

@@ -4,11 +4,11 @@ import { clockZeroNow } from '@limpet/transport';
 import type { SaveOutcome } from '../events.ts';
 import type { ClusterOptions } from '../options.ts';
 import type { RunDirectory } from '../run-directory.ts';
-import { Views } from '../views.ts';
+import { ViewHistory } from '../views.ts';
 import { isSaved } from './left-log.ts';
 import {
   claimLogFolder,
-  type LogSettings,
+  type LogFolderSettings,
   logsIn,
   ownerFileIn,
   removeAbandoned,
@@ -18,7 +18,7 @@ import { sharedMemory } from './placement.ts';
 import { saveLog } from './save.ts';
 import { removeSavedFiles } from './saved-files.ts';
 
-export interface CurrentLogParts extends Pick<LogSettings, 'clockZeroMs' | 'loaded'> {
+export interface CurrentLogParts extends Pick<LogFolderSettings, 'clockZeroMs' | 'loaded'> {
   readonly path: string;
   readonly run: RunDirectory;
   readonly options: ClusterOptions;
@@ -46,7 +46,7 @@ export class CurrentLog {
     return logsIn(this.path);
   }
 
-  get #settings(): LogSettings {
+  get #settings(): LogFolderSettings {
     const { idleMs, deadlineMs, keepSessions, sessionLog = null, sessionSyncMs = 0 } = this.#options;
     const survivesReboot = sessionLog !== null || sessionSyncMs > 0;
     return {
@@ -80,7 +80,7 @@ export class CurrentLog {
   }
 
   #isSaved(): boolean {
-    return isSaved({ path: this.path, loaded: this.#loaded }, this.#run, new Views(this.#run.views).newest);
+    return isSaved({ path: this.path, loaded: this.#loaded }, this.#run, new ViewHistory(this.#run.views).newest);
   }
 
   /** After the workers have ended. `expected`: the sessions that they last reported. Null: there was nothing to save. */

@@ -18,7 +18,7 @@ import { inspectSaved, savedNameOf, setAside, whyUnknown } from './saved-files.t
  * The log folder at `path`, whose workers have all ended, if it has the last state of the sessions and no saved file does. Otherwise
  * returns null, and the folder is deleted or set aside. `newest`: the newest view on disk.
  */
-export function takeLeftLog(
+export function takeOrphanedLog(
   path: string | null,
   run: RunDirectory,
   newest: View | null,

@@ -12,7 +12,7 @@ import type { ClusterEvent } from '../events.ts';
 import { namesIn, readJson } from '../files.ts';
 import type { ClusterOptions } from '../options.ts';
 import { openRunDirectory } from '../run-directory.ts';
-import { Views } from '../views.ts';
+import { ViewHistory } from '../views.ts';
 import type { CurrentLog } from './current-log.ts';
 import { loadSessions } from './load.ts';
 import { ownerFileIn } from './log-folder.ts';
@@ -37,14 +37,14 @@ function load(changes: Partial<ClusterOptions> = {}, name = 'run') {
     options,
     run,
     keys: { macKeys: [key] },
-    newest: new Views(run.views).newest,
+    newest: new ViewHistory(run.views).newest,
     emit,
     signal: undefined,
   });
 }
 
 function publishView(name = 'run', more = {}): void {
-  const views = new Views(at(name, 'views.json'));
+  const views = new ViewHistory(at(name, 'views.json'));
   views.persist({ term: views.term + 1, number: 1, ...more } as View, [], true);
 }
 

@@ -14,7 +14,7 @@ import type { Keys } from '../keys.ts';
 import { type ClusterOptions, hasSessionLog } from '../options.ts';
 import type { RunDirectory } from '../run-directory.ts';
 import { CurrentLog } from './current-log.ts';
-import { takeLeftLog } from './left-log.ts';
+import { takeOrphanedLog } from './left-log.ts';
 import {
   type LogFolder,
   logsIn,
@@ -24,7 +24,7 @@ import {
   removeLogFolder,
   writeCurrent,
 } from './log-folder.ts';
-import { decidePlacement, freeSharedMemory, sharedMemory } from './placement.ts';
+import { decideLogLocation, freeSharedMemory, sharedMemory } from './placement.ts';
 import { saveLog } from './save.ts';
 import { findSavedFiles, removeSavedFiles, type SavedFile, setAside } from './saved-files.ts';
 
@@ -39,12 +39,12 @@ export interface LoadParts {
 }
 
 /** Where the last state of the sessions is: in the logs of a cluster that was not stopped, or else in saved files. */
-interface Source {
+interface LoadSource {
   readonly left: LogFolder | null;
   readonly files: readonly SavedFile[];
 }
 
-interface Loaded extends CopyReport {
+interface LoadSummary extends CopyReport {
   readonly missing: number;
   readonly damaged: readonly { readonly path: string; readonly why: string }[];
 }
@@ -66,13 +66,13 @@ export async function loadSessions(
   return { log: null, term };
 }
 
-async function findSource({ options, run, newest, emit }: LoadParts): Promise<Source> {
+async function findSource({ options, run, newest, emit }: LoadParts): Promise<LoadSource> {
   const current = readCurrent(run);
   removeAbandoned(
     [sharedMemory, run.saved, options.sessionLog ?? run.saved, ...(current === null ? [] : [dirname(current)])],
     run,
   );
-  const left = takeLeftLog(current, run, newest, emit);
+  const left = takeOrphanedLog(current, run, newest, emit);
   if (left !== null) {
     removeSavedFiles(run.saved, left.loaded);
     if (options.keepSessions && hasSessionLog(options)) return { left, files: [] };
@@ -92,13 +92,13 @@ async function findSource({ options, run, newest, emit }: LoadParts): Promise<So
   return { left: null, files };
 }
 
-async function openLog(source: Source, parts: LoadParts): Promise<CurrentLog> {
+async function openLog(source: LoadSource, parts: LoadParts): Promise<CurrentLog> {
   const { options, run, emit, signal } = parts;
   const { left, files } = source;
   const begin = performance.now();
   // The left logs are deleted before the workers need their room.
   const loadBytes = left === null ? sumOf(files, 'bytes') : bytesOfLogs(logsIn(left.path)) / 2;
-  const { directory, warning } = decidePlacement(options, {
+  const { directory, warning } = decideLogLocation(options, {
     fallback: run.saved,
     freeBytes: freeSharedMemory(),
     loadBytes,
@@ -113,7 +113,7 @@ async function openLog(source: Source, parts: LoadParts): Promise<CurrentLog> {
     clockZeroMs: clockZeroNow() + aheadMs,
     loaded: files.map((file) => basename(file.path)),
   });
-  let loaded: Loaded;
+  let loaded: LoadSummary;
   try {
     log.claim();
     loaded = await copy(source, logsIn(path), filterOf(parts, left, aheadMs), signal);
@@ -137,7 +137,12 @@ function filterOf({ options, keys }: LoadParts, left: LogFolder | null, aheadMs:
   return { idleMs, deadlineMs: options.deadlineMs, nowMs: Date.now() + aheadMs, macKeys: keys.macKeys.map(sipKey) };
 }
 
-async function copy({ left, files }: Source, to: string, filter: SessionFilter, signal?: AbortSignal): Promise<Loaded> {
+async function copy(
+  { left, files }: LoadSource,
+  to: string,
+  filter: SessionFilter,
+  signal?: AbortSignal,
+): Promise<LoadSummary> {
   const missingOf = ({ sessions, expired, unverified }: CopyReport): number =>
     Math.max(0, sumOf(files, 'sessions') - sessions - expired - unverified);
   const saved = files.find(({ isLog }) => isLog);
@@ -159,7 +164,7 @@ async function copy({ left, files }: Source, to: string, filter: SessionFilter, 
   return { ...copied, missing, damaged: why === null ? [] : [{ path, why }] };
 }
 
-function report({ left, files }: Source, loaded: Loaded, ms: number, emit: LoadParts['emit']): void {
+function report({ left, files }: LoadSource, loaded: LoadSummary, ms: number, emit: LoadParts['emit']): void {
   const { sessions, expired, unverified, missing, damaged } = loaded;
   for (const { path, why } of damaged) {
     if (left === null) emit(setAside(path, 'damaged', why, null));

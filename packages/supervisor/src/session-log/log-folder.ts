@@ -17,7 +17,7 @@ import { isPrivateFolder, type RunDirectory, runDirectoryAt } from '../run-direc
 const namePattern = /^limpet-log-[0-9a-f]{16}$/;
 
 /** What is needed to save or load the logs when their supervisor is gone. */
-export interface LogSettings extends Lifetimes {
+export interface LogFolderSettings extends Lifetimes {
   readonly keepsSessions: boolean;
   /** The operator has asked for a log on disk, and accepts that its last changes may be missing after a power cut. */
   readonly survivesReboot: boolean;
@@ -27,7 +27,7 @@ export interface LogSettings extends Lifetimes {
 }
 
 /** The content of `owner.json`. */
-interface Owner extends LogSettings {
+interface Owner extends LogFolderSettings {
   readonly format: number;
   readonly runDir: string;
   readonly container: string | null;
@@ -50,13 +50,13 @@ export const newLogPath = (directory: string): string =>
   join(directory, `limpet-log-${randomBytes(8).toString('hex')}`);
 
 /** Makes the folder if it is missing, and records this process as its supervisor. Throws when it cannot. */
-export function claimLogFolder(path: string, run: RunDirectory, settings: LogSettings): void {
+export function claimLogFolder(path: string, run: RunDirectory, settings: LogFolderSettings): void {
   mkdirSync(logsIn(path), { recursive: true, mode: 0o700 });
   if (!isPrivateFolder(lstatSync(path))) throw new Error(`${path} is not a private folder of this user`);
   replaceFile(ownerFileIn(path), `${JSON.stringify(ownerOf(run, settings))}\n`, true);
 }
 
-const ownerOf = (run: RunDirectory, settings: LogSettings): Owner => ({
+const ownerOf = (run: RunDirectory, settings: LogFolderSettings): Owner => ({
   ...settings,
   format: logFormat,
   runDir: run.path,

@@ -1,10 +1,10 @@
 import type { LogStats } from '@limpet/core';
 import { expect, test } from 'vitest';
-import type { Slot } from '../slot.ts';
+import type { NodeSlot } from '../slot.ts';
 import { LogWatch } from './log-watch.ts';
 
 const well: LogStats = { bytes: 100, liveBytes: 40, damaged: 0, refused: 0, error: null };
-const slotsOf = (...logs: readonly LogStats[]) => logs.map((log) => ({ life: { stats: { log } } }) as Slot);
+const slotsOf = (...logs: readonly LogStats[]) => logs.map((log) => ({ life: { stats: { log } } }) as NodeSlot);
 
 test('log watch: full at two nodes, on and off: one warning; the status has it while it lasts, and keeps the count', () => {
   const told: string[] = [];

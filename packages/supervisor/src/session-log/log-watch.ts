@@ -1,5 +1,5 @@
 import type { LogStats } from '@limpet/core';
-import type { Slot } from '../slot.ts';
+import type { NodeSlot } from '../slot.ts';
 
 /** An error that comes back within so many milliseconds is not reported again: a nearly full log fails and recovers often. */
 const quietMs = 10 * 60_000;
@@ -43,7 +43,7 @@ export class LogWatch {
     this.#damaged = Math.max(this.#damaged, damaged);
   }
 
-  status(slots: readonly Pick<Slot, 'life'>[]): SessionLogStatus {
+  status(slots: readonly Pick<NodeSlot, 'life'>[]): SessionLogStatus {
     const logs = slots.flatMap(({ life }) => life?.stats.log ?? []);
     const [error] = logs.flatMap((log) => log.error ?? []);
     return {

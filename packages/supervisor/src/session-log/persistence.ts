@@ -3,11 +3,11 @@ import type { ClusterParts } from '../cluster-parts.ts';
 import type { SaveOutcome } from '../events.ts';
 import { reasonOf } from '../files.ts';
 import { Flush, type Unflushed } from '../flush.ts';
-import type { Slot } from '../slot.ts';
+import type { NodeSlot } from '../slot.ts';
 import { readCurrent, writeCurrent } from './log-folder.ts';
 import { LogWatch } from './log-watch.ts';
 
-type PersistenceParts = Pick<ClusterParts, 'options' | 'run' | 'places' | 'control'>;
+type PersistenceParts = Pick<ClusterParts, 'options' | 'run' | 'environment' | 'control'>;
 
 /** What a running supervisor does to keep the sessions, whatever the store. */
 export class SessionPersistence {
@@ -21,53 +21,53 @@ export class SessionPersistence {
 
   constructor(parts: PersistenceParts) {
     this.#parts = parts;
-    const { sessionLog, trouble } = parts.places;
-    this.watch = sessionLog && new LogWatch(sessionLog.logs, trouble);
+    const { sessionLog, warn } = parts.environment;
+    this.watch = sessionLog && new LogWatch(sessionLog.logs, warn);
   }
 
   /** After a takeover: records this supervisor and its options with the log. */
   record(): void {
     const {
       run,
-      places: { sessionLog, trouble },
+      environment: { sessionLog, warn },
     } = this.#parts;
     if (sessionLog === null) return;
     try {
       if (readCurrent(run) !== sessionLog.path) writeCurrent(run, sessionLog.path);
       sessionLog.claim();
     } catch (error) {
-      trouble(`the settings of the session log ${sessionLog.path} cannot be written: ${reasonOf(error)}`);
+      warn(`the settings of the session log ${sessionLog.path} cannot be written: ${reasonOf(error)}`);
     }
   }
 
   /** Notes how many sessions the workers have, before they end. */
-  #count(slots: readonly Slot[]): void {
+  #count(slots: readonly NodeSlot[]): void {
     const reported = slots.reduce((sum, { life }) => sum + (life?.stats.primary ?? 0), 0);
     this.#expected = Math.max(this.#expected, reported);
   }
 
   /** After the balancers have ended, and before the workers do. */
-  async prepare(slots: readonly Slot[]): Promise<void> {
-    const { control, options, places } = this.#parts;
+  async prepare(slots: readonly NodeSlot[]): Promise<void> {
+    const { control, options, environment } = this.#parts;
     const hasRepository = options.store instanceof Repository;
     this.#unflushed = await this.flush.run(slots, control, hasRepository);
     this.#count(slots);
     for (const node of hasRepository ? this.flush.silent : []) {
-      places.trouble(
+      environment.warn(
         `${node} did not answer at the stop: changes that it had not written to ${options.store} are lost`,
       );
     }
   }
 
   /** Interrupts or prevents the save. The logs stay for the next start. */
-  abort(slots: readonly Slot[]): void {
+  abort(slots: readonly NodeSlot[]): void {
     this.#count(slots);
     this.#aborted.abort(new Error('it was ended at once'));
   }
 
   /** After the workers have ended. Null: there is nothing to report. */
   async save(): Promise<SaveOutcome | null> {
-    const { sessionLog } = this.#parts.places;
+    const { sessionLog } = this.#parts.environment;
     const outcome =
       sessionLog === null
         ? { sessions: 0, ms: 0, ...this.#unflushed }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { decidePlacement } from './placement.ts';
+import { decideLogLocation } from './placement.ts';
 
 const mib = 1024 ** 2;
 
@@ -13,7 +13,7 @@ test.each([
   ['--keep-sessions off with little', { keepSessions: false }, 64, 0, '/dev/shm', 'off the disk'],
 ])('placement: %s', (_, options, free, load, directory, warning) => {
   const facts = { fallback: '/run', freeBytes: free && free * mib, loadBytes: load * mib };
-  expect(decidePlacement({ keepSessions: true, ...options }, facts)).toEqual({
+  expect(decideLogLocation({ keepSessions: true, ...options }, facts)).toEqual({
     directory,
     warning: warning && expect.stringContaining(warning),
   });

@@ -8,13 +8,13 @@ const freeBytesMin = 256 * mib;
 /** The loaded log, the workers' copies of it, and outdated records until they are compacted. */
 const growthFactor = 3;
 
-export interface Placement {
+export interface LogLocation {
   readonly directory: string;
   /** What the operator should know about it; null: nothing. */
   readonly warning: string | null;
 }
 
-export interface PlacementFacts {
+export interface LogLocationFacts {
   /** The folder in the run directory that takes the log otherwise. */
   readonly fallback: string;
   /** In shared memory; null where there is none. */
@@ -24,17 +24,17 @@ export interface PlacementFacts {
 }
 
 /** Chooses the directory for the session log. */
-export function decidePlacement(
+export function decideLogLocation(
   {
     sessionLog = null,
     sessionSyncMs = 0,
     keepSessions,
   }: Pick<ClusterOptions, 'sessionLog' | 'sessionSyncMs' | 'keepSessions'>,
-  { fallback, freeBytes, loadBytes }: PlacementFacts,
-): Placement {
+  { fallback, freeBytes, loadBytes }: LogLocationFacts,
+): LogLocation {
   // Syncing shared memory would keep nothing.
   if (sessionLog !== null || sessionSyncMs > 0) return { directory: sessionLog ?? fallback, warning: null };
-  const inRunDirectory = (why: string): Placement => ({
+  const inRunDirectory = (why: string): LogLocation => ({
     directory: fallback,
     warning: `the session log is in ${fallback}, because ${why}; --session-log <dir> chooses the place`,
   });

@@ -4,7 +4,7 @@ import { bytesOfLogs, copyLogs, logFormat } from '@limpet/transport';
 import type { SaveOutcome } from '../events.ts';
 import { namesIn, reasonOf, replaceFile, syncFolder, syncTree } from '../files.ts';
 import type { RunDirectory } from '../run-directory.ts';
-import { Views } from '../views.ts';
+import { ViewHistory } from '../views.ts';
 import { type LogFolder, logsIn, removeLogFolder } from './log-folder.ts';
 import { type Manifest, manifestIn, removeSavedFiles, savedNameOf } from './saved-files.ts';
 
@@ -34,7 +34,7 @@ export async function saveLog(
     sessions = report.sessions;
     if (report.error !== null) throw new Error(report.error);
     if (namesIn(logsIn(draft)).length > 0) {
-      const { term = 0, number = 0 } = new Views(run.views).newest ?? {};
+      const { term = 0, number = 0 } = new ViewHistory(run.views).newest ?? {};
       const bytes = bytesOfLogs(logsIn(draft));
       const manifest: Manifest = {
         view: { term, number },

@@ -1,13 +1,13 @@
 import {
+  idleTimeoutAttribute,
   type Lifetimes,
-  lifeAttribute,
   parseSessionId,
-  readLife,
+  readIdleTimeout,
   type SessionRecord,
   type SipKey,
   touchGraceMs,
 } from '@limpet/core';
-import type { Entry } from './entries.ts';
+import type { RecordInput } from './entries.ts';
 import { SessionLog } from './session-log.ts';
 
 /** Has a hyphen, so workers take it for a retired log. */
@@ -54,7 +54,7 @@ export class CompactedLog {
     }
   }
 
-  #write(entry: Entry): void {
+  #write(entry: RecordInput): void {
     if (this.#error === null && !this.#log.write([entry], true)) this.#error = this.#log.why ?? 'there is no room';
   }
 
@@ -69,6 +69,6 @@ export class CompactedLog {
 }
 
 function isExpired({ attributes, deleted, expiresAt, touchedAt }: SessionRecord, filter: SessionFilter): boolean {
-  const idleMs = touchGraceMs(filter) + (readLife(attributes.get(lifeAttribute)) ?? filter.idleMs);
+  const idleMs = touchGraceMs(filter) + (readIdleTimeout(attributes.get(idleTimeoutAttribute)) ?? filter.idleMs);
   return filter.nowMs > expiresAt || (!deleted && filter.nowMs - touchedAt > idleMs);
 }

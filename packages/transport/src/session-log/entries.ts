@@ -2,21 +2,21 @@ import {
   assert,
   bytesOfAll,
   type Encoded,
-  lifeAttribute,
+  idleTimeoutAttribute,
   readIdBytes,
-  readLife,
+  readIdleTimeout,
   type SessionId,
   type SessionRecord,
   type WorkingRecord,
 } from '@limpet/core';
 import type { ByteWriter } from './byte-writer.ts';
 import { type Note, writeNote } from './notes.ts';
-import { idBytes, nowhere, type RecordHead, recordKinds, toSeconds } from './record-head.ts';
+import { idBytes, noPosition, type RecordHead, recordKinds, toSeconds } from './record-head.ts';
 import { type LoggedChange, writeChange, writeWhole } from './session-body.ts';
 import type { IndexEntry } from './session-index.ts';
 
 /** What a record is made from. */
-export type Entry =
+export type RecordInput =
   /** The next version of a session whose version before is in the own log, or its first. `bytes`: of all attributes that it has then. */
   | { readonly kind: 'change'; readonly id: SessionId; readonly change: LoggedChange; readonly bytes: number }
   /** A whole session. One that is in another log is taken over by this, under the next epoch. `epoch`: for a copy that keeps its own. */
@@ -26,7 +26,7 @@ export type Entry =
   | { readonly kind: 'note'; readonly note: Note };
 
 /** The session that the record is of; null: of none. */
-export function idOf(entry: Entry): SessionId | null {
+export function idOf(entry: RecordInput): SessionId | null {
   if (entry.kind === 'whole') return entry.record.id;
   return entry.kind === 'change' ? entry.id : null;
 }
@@ -41,7 +41,7 @@ export function rawId(id: SessionId): Uint8Array {
   return raw;
 }
 
-export function writeBody(to: ByteWriter, entry: Entry): void {
+export function writeBody(to: ByteWriter, entry: RecordInput): void {
   if (entry.kind === 'change') writeChange(to, entry.change);
   else if (entry.kind === 'whole') writeWhole(to, entry.record);
   else if (entry.kind === 'note') writeNote(to, entry.note);
@@ -56,7 +56,7 @@ export function writeBody(to: ByteWriter, entry: Entry): void {
 
 /** `before`: the newest record of the session so far. `isTakeover`: that record is in another log. */
 export function headOf(
-  entry: Entry,
+  entry: RecordInput,
   segment: number,
   length: number,
   before: IndexEntry | null,
@@ -73,7 +73,7 @@ export function headOf(
     touchedAt: commit.at,
     expiresAt: commit.create?.expiresAt ?? before?.expiresAt ?? 0,
     version: mark.version,
-    previous: before ?? nowhere,
+    previous: before ?? noPosition,
     base: before?.base ?? segment,
     chain: (before?.chain ?? 0) + length,
     bytes: commit.destroy ? 0 : entry.bytes,
@@ -83,7 +83,7 @@ export function headOf(
 }
 
 function headOfWhole(
-  { record, epoch }: Entry & { readonly kind: 'whole' },
+  { record, epoch }: RecordInput & { readonly kind: 'whole' },
   segment: number,
   length: number,
   before: IndexEntry | null,
@@ -98,7 +98,7 @@ function headOfWhole(
     touchedAt: record.touchedAt,
     expiresAt: record.expiresAt,
     version: record.mark.version,
-    previous: nowhere,
+    previous: noPosition,
     base: segment,
     chain: length,
     bytes: bytesOfAll(record.attributes),
@@ -114,7 +114,7 @@ const noSession: RecordHead = {
   touchedAt: 0,
   expiresAt: 0,
   version: 0,
-  previous: nowhere,
+  previous: noPosition,
   base: 0,
   chain: 0,
   bytes: 0,
@@ -124,12 +124,12 @@ const noSession: RecordHead = {
 
 /** The idle limit that these attributes give their session, in whole seconds; null when they say nothing of it. */
 function lifeIn(attributes: ReadonlyMap<string, Encoded>): number | null {
-  const encoded = attributes.get(lifeAttribute);
-  return encoded === undefined ? null : toSeconds(readLife(encoded) ?? 0);
+  const encoded = attributes.get(idleTimeoutAttribute);
+  return encoded === undefined ? null : toSeconds(readIdleTimeout(encoded) ?? 0);
 }
 
 /** About what a session takes when it is written whole. One in use remembers thousands of requests. */
-export function weigh({ bytes, answerBytes, log, kept }: WorkingRecord): number {
+export function estimateBytes({ bytes, answerBytes, log, kept }: WorkingRecord): number {
   let keptBytes = 0;
   for (const { answer } of kept.values()) keptBytes += 128 + (answer?.length ?? 0);
   return bytes + answerBytes + 64 * log.size + keptBytes;

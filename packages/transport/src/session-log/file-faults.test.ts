@@ -4,14 +4,14 @@ import { emptyRecord, snapshot } from '@limpet/core';
 import { expect, test, vi } from 'vitest';
 import { rawId } from './entries.ts';
 import { type LogFiles, nodeFiles } from './log-files.ts';
-import { LogMember, logFolder, nextId } from './members.test-suite.ts';
+import { logFolder, nextId, TestLogOwner } from './members.test-suite.ts';
 import { segmentName } from './segment.ts';
 
 const view = { term: 1, number: 1 };
 const firstSegment = (folder: string): string => join(folder, 'n1.1', segmentName(1));
 
-function readerOf(folder: string): LogMember {
-  const reader = new LogMember(folder, 'n9.1');
+function readerOf(folder: string): TestLogOwner {
+  const reader = new TestLogOwner(folder, 'n9.1');
   reader.followAll();
   return reader;
 }
@@ -28,7 +28,7 @@ const withoutDescriptors = (isOut: () => boolean): LogFiles => ({
 test('session log: a write of two records is torn in the second: neither counts', () => {
   const folder = logFolder();
   const ids = [nextId(), nextId()];
-  new LogMember(folder, 'n1.1').log.write(ids.map((id) => ({ kind: 'whole', record: snapshot(emptyRecord(id)) })));
+  new TestLogOwner(folder, 'n1.1').log.write(ids.map((id) => ({ kind: 'whole', record: snapshot(emptyRecord(id)) })));
   expect(readerOf(folder).log.size).toBe(2);
   truncateSync(firstSegment(folder), statSync(firstSegment(folder)).size - 1);
   expect(readerOf(folder).log.size).toBe(0);
@@ -36,7 +36,7 @@ test('session log: a write of two records is torn in the second: neither counts'
 
 test('session log: a power cut takes the end of one segment and leaves the next: the session has its last readable version', () => {
   const [folder, id] = [logFolder(), nextId()];
-  const writer = new LogMember(folder, 'n1.1', 1_000);
+  const writer = new TestLogOwner(folder, 'n1.1', 1_000);
   writer.set(id, { n: 'synced' });
   const { size } = statSync(firstSegment(folder));
   for (let n = 0; n < 6; n += 1) writer.set(id, { n: String(n) });
@@ -49,8 +49,8 @@ test('session log: out of file descriptors: a writer goes on, and a reader does 
   let isOut = false;
   const files = withoutDescriptors(() => isOut);
   const [writer, reader] = [
-    new LogMember(folder, 'n1.1', 500, { files }),
-    new LogMember(folder, 'n2.1', 500, { files }),
+    new TestLogOwner(folder, 'n1.1', 500, { files }),
+    new TestLogOwner(folder, 'n2.1', 500, { files }),
   ];
   writer.set(id, { n: '0' });
   isOut = true;
@@ -63,7 +63,7 @@ test('session log: out of file descriptors: a writer goes on, and a reader does 
 
 test('session log: its folder is deleted: a follower keeps the sessions, and the state returns when all are rewritten', () => {
   const [folder, ids] = [logFolder(), Array.from({ length: 20 }, nextId)];
-  const writer = new LogMember(folder, 'n1.1', 2_000);
+  const writer = new TestLogOwner(folder, 'n1.1', 2_000);
   writer.log.publish({ released: view });
   for (const id of ids) writer.set(id, { n: '1' });
   const follower = readerOf(folder);
@@ -81,7 +81,7 @@ test('session log: its folder is deleted: a follower keeps the sessions, and the
 
 test('session log: a follower was stopped while a tombstone came and went: the session does not return', () => {
   const [folder, id, other] = [logFolder(), nextId(), nextId()];
-  const writer = new LogMember(folder, 'n1.1', 1_000);
+  const writer = new TestLogOwner(folder, 'n1.1', 1_000);
   const fill = () => Array.from({ length: 40 }, () => writer.set(other, { n: 'x'.repeat(500) }));
   writer.set(id, { user: 'ann' });
   const follower = readerOf(folder);
@@ -96,7 +96,7 @@ test('session log: a follower was stopped while a tombstone came and went: the s
 
 test('session log: synced: compaction deletes a segment only after the sync of what replaces it', async () => {
   const [folder, id] = [logFolder(), nextId()];
-  const writer = new LogMember(folder, 'n1.1', 1_000, { isSynced: true });
+  const writer = new TestLogOwner(folder, 'n1.1', 1_000, { isSynced: true });
   for (let n = 0; n < 40; n += 1) writer.set(id, { n: 'x'.repeat(500) });
   writer.compactAll();
   expect(readdirSync(join(folder, 'n1.1'))).toContain(segmentName(1));

@@ -3,7 +3,7 @@ import { truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import {
   formatSessionId,
-  lifeAttribute,
+  idleTimeoutAttribute,
   type SavedSession,
   type SessionId,
   type SessionRecord,
@@ -12,7 +12,7 @@ import {
 import { expect, test } from 'vitest';
 import { sessionFileOf } from '../session-file.test-suite.ts';
 import { importSavedSessions } from './import-saved.ts';
-import { LogMember, logFolder } from './members.test-suite.ts';
+import { logFolder, TestLogOwner } from './members.test-suite.ts';
 
 const macKeys = [sipKey(randomBytes(16))];
 const idOf = (key = macKeys[0]) =>
@@ -49,7 +49,7 @@ test('sessions saved by an earlier version: in the log, each by its newest recor
   ];
   const report = await importSavedSessions(paths, folder, filter);
   expect(report).toEqual({ sessions: 2, unverified: 1, expired: 0, damaged: [], error: null });
-  const reader = new LogMember(folder, 'n1.1');
+  const reader = new TestLogOwner(folder, 'n1.1');
   reader.followAll();
   // A newer view is right before a higher version.
   expect([plain, moved, ended].map((id) => reader.get(id))).toEqual([{ n: '4' }, { n: '6' }, null]);
@@ -77,13 +77,13 @@ test('limits go on while the cluster is down: idle and absolute ones end a sessi
   const path = written(files, 'n1.1.app.sessions', [
     saved(idle, 1),
     saved(over, 1, { touchedAt: 19_000, expiresAt: 19_500 }),
-    saved(remembered, 1, { attributes: new Map([[lifeAttribute, Buffer.from('60000')]]) }),
+    saved(remembered, 1, { attributes: new Map([[idleTimeoutAttribute, Buffer.from('60000')]]) }),
   ]);
   expect(await importSavedSessions([path], folder, { ...filter, nowMs: 20_000 })).toMatchObject({
     sessions: 1,
     expired: 2,
   });
-  const reader = new LogMember(folder, 'n1.1');
+  const reader = new TestLogOwner(folder, 'n1.1');
   reader.followAll();
   expect([idle, over, remembered].map((id) => reader.get(id) !== null)).toEqual([false, false, true]);
 });

@@ -8,7 +8,7 @@ export interface ImportReport extends CopyReport {
 }
 
 /** One record of a session, without its content: the files may be larger than the heap. */
-interface Candidate {
+interface ImportCandidate {
   readonly path: string;
   readonly custody: ViewNumber;
   readonly version: number;
@@ -22,7 +22,7 @@ export async function importSavedSessions(
   to: string,
   filter: SessionFilter,
 ): Promise<ImportReport> {
-  const newest = new Map<string, Candidate>();
+  const newest = new Map<string, ImportCandidate>();
   const damaged = new Map<string, string>();
   for (const path of paths) {
     const { why } = await readSessionFile(path, (id, read) => {
@@ -53,13 +53,13 @@ export async function importSavedSessions(
   return { ...target.report, damaged: [...damaged].map(([path, why]) => ({ path, why })) };
 }
 
-function candidateOf(path: string, { custody, record }: SavedSession): Candidate {
+function candidateOf(path: string, { custody, record }: SavedSession): ImportCandidate {
   const { mark, deleted, createdAt, touchedAt = createdAt } = record;
   return { path, custody, version: mark.version, deleted, touchedAt };
 }
 
 /** The later view wins, then the higher version, then a tombstone. Uses have no version, so the later one counts in any case. */
-function choose(one: Candidate, other: Candidate = one): Candidate {
+function choose(one: ImportCandidate, other: ImportCandidate = one): ImportCandidate {
   const order = compareViews(one.custody, other.custody) || one.version - other.version || Number(one.deleted);
   return { ...(order > 0 ? one : other), touchedAt: Math.max(one.touchedAt, other.touchedAt) };
 }

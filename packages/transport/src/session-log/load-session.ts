@@ -1,6 +1,21 @@
-import { applyCommit, type Bounds, emptyRecord, type SessionId, type WorkingRecord, workingRecord } from '@limpet/core';
+import {
+  applyCommit,
+  emptyRecord,
+  type RequestLogBounds,
+  type SessionId,
+  type WorkingRecord,
+  workingRecord,
+} from '@limpet/core';
 import { ByteReader } from './byte-reader.ts';
-import { idAt, idBytes, isSound, type Place, parseRecordHead, recordHeadBytes, recordKinds } from './record-head.ts';
+import {
+  idAt,
+  idBytes,
+  isIntact,
+  parseRecordHead,
+  type RecordPosition,
+  recordHeadBytes,
+  recordKinds,
+} from './record-head.ts';
 import type { Segments } from './segments.ts';
 import { type LoggedChange, readChange, readWhole } from './session-body.ts';
 
@@ -12,13 +27,18 @@ export const idOfRecord = (record: Buffer): SessionId =>
  * Makes a session out of its newest record and those that this one goes on from, by the same function that made it: equal changes, equal
  * sessions. Null when one of them is not what was written.
  */
-export function loadSession(segments: Segments, id: SessionId, newest: Place, bounds: Bounds): WorkingRecord | null {
+export function loadSession(
+  segments: Segments,
+  id: SessionId,
+  newest: RecordPosition,
+  bounds: RequestLogBounds,
+): WorkingRecord | null {
   const changes: LoggedChange[] = [];
   let record: WorkingRecord | null = null;
   try {
     for (let place = newest; record === null; ) {
       const bytes = segments.read(place);
-      if (bytes === null || !isSound(bytes) || idOfRecord(bytes) !== id) return null;
+      if (bytes === null || !isIntact(bytes) || idOfRecord(bytes) !== id) return null;
       const { kind, previous } = parseRecordHead(bytes);
       const body = new ByteReader(bytes, recordHeadBytes);
       if (kind === recordKinds.whole) record = workingRecord(readWhole(body, id));

@@ -1,4 +1,4 @@
-import { bytesAfter, isSound, lengthOfRecord, recordHeadBytes } from './record-head.ts';
+import { bytesAfter, isIntact, lengthOfRecord, recordHeadBytes } from './record-head.ts';
 import { segmentHeadBytes } from './segment.ts';
 import type { Segment, Segments } from './segments.ts';
 
@@ -106,7 +106,7 @@ function recordAt({ sync }: Segment, at: number, available: number): Buffer | nu
   const length = at + recordHeadBytes > available ? null : lengthOfRecord(chunk, at, sync);
   if (length === null || at + length > available) return null;
   const record = chunk.subarray(at, at + length);
-  return isSound(record) ? record : null;
+  return isIntact(record) ? record : null;
 }
 
 /** Where the first sound record of the chunk begins; -1 when there is none. */

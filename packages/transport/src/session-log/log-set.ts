@@ -8,16 +8,16 @@ import { kindOf, recordHeadBytes, recordKinds } from './record-head.ts';
 import { Segments } from './segments.ts';
 
 /** A note, and the name of the log that it was read in. */
-export interface LogNews {
+export interface ReceivedNote {
   readonly log: string;
   readonly note: Note;
 }
 
 /** The result of one pass over the logs of the other workers. */
-export interface Followed {
+export interface FollowResult {
   /** Every log that existed at the start of the pass has been read to its end. */
   readonly isAtEnd: boolean;
-  readonly news: readonly LogNews[];
+  readonly news: readonly ReceivedNote[];
   /** By name, of the logs that were read to their ends. */
   readonly states: ReadonlyMap<string, LogState>;
 }
@@ -41,7 +41,7 @@ export interface FollowedLog {
   isTorn: boolean;
 }
 
-type Learn = (log: FollowedLog, record: Buffer, segment: number, offset: number) => void;
+type RecordHandler = (log: FollowedLog, record: Buffer, segment: number, offset: number) => void;
 
 /** Whether the log is from an earlier run of the cluster. Only its sessions count. */
 export const isRetiredLog = (name: string): boolean => name.includes('-');
@@ -83,8 +83,8 @@ export class LogSet {
   }
 
   /** Reads about `bytesMax` of each log. `learn` is given all records but notes. */
-  follow(bytesMax: number, isQuick: boolean, learn: Learn): Followed {
-    const followed = { isAtEnd: true, news: [] as LogNews[], states: new Map<string, LogState>() };
+  follow(bytesMax: number, isQuick: boolean, learn: RecordHandler): FollowResult {
+    const followed = { isAtEnd: true, news: [] as ReceivedNote[], states: new Map<string, LogState>() };
     const attempt = (act: () => boolean): void => {
       try {
         if (act()) return;
@@ -127,7 +127,7 @@ export class LogSet {
     for (const { segments } of this.#logs.values()) segments.closeBelow(Number.POSITIVE_INFINITY);
   }
 
-  #readNote(log: string, record: Buffer, news: LogNews[]): void {
+  #readNote(log: string, record: Buffer, news: ReceivedNote[]): void {
     try {
       news.push({ log, note: readNote(new ByteReader(record, recordHeadBytes)) });
     } catch {

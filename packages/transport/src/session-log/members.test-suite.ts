@@ -6,10 +6,10 @@ import {
   type Commit,
   emptyRecord,
   formatSessionId,
-  type Mark,
   type RequestId,
   type SessionId,
   sipKey,
+  type VersionStamp,
   type ViewNumber,
   type WorkingRecord,
 } from '@limpet/core';
@@ -40,7 +40,7 @@ export function logFolder(): string {
 }
 
 /** A member as far as its log goes: it has the sessions that it has written. */
-export class LogMember {
+export class TestLogOwner {
   readonly log: SessionLog;
   readonly #by: string;
   view: ViewNumber = { term: 1, number: 1 };
@@ -56,7 +56,7 @@ export class LogMember {
     const found = this.log.find(id);
     const record = this.log.load(id) ?? emptyRecord(id);
     if (found !== null && !this.log.isOwn(found)) this.log.write([{ kind: 'whole', record: wholeOf(record) }]);
-    const mark: Mark = { version: record.mark.version + 1, view: this.view, by: this.#by };
+    const mark: VersionStamp = { version: record.mark.version + 1, view: this.view, by: this.#by };
     const set = new Map(Object.entries(values).map(([name, value]) => [name, encoder.encode(value)]));
     const create = record.mark.version === 0 ? { createdAt: at, expiresAt: at + 1_000_000 } : null;
     const plain = { ordinal: 1, destroy: false, carries: [], answer: null, kept: [], bury: null };

@@ -1,4 +1,4 @@
-import type { Commit, CommitName, Encoded, Mark, RequestId, SessionId, ViewNumber } from '@limpet/core';
+import type { Commit, CommitName, Encoded, RequestId, SessionId, VersionStamp, ViewNumber } from '@limpet/core';
 import type { ByteReader } from './byte-reader.ts';
 import type { ByteWriter } from './byte-writer.ts';
 import { readCommit, readMark, readView, writeCommit, writeMark, writeView } from './session-body.ts';
@@ -35,9 +35,9 @@ export type Note =
       /** The change before it, if that is not settled yet. This one builds on it. */
       readonly follows: CommitName | null;
       /** The version that the change was made on. */
-      readonly base: Mark;
+      readonly base: VersionStamp;
       /** The same of the session that `commit.bury` ends. */
-      readonly buriedBase: Mark | null;
+      readonly replacedBase: VersionStamp | null;
     }
   /** The result of a `forward` of the member with this address. */
   | {
@@ -46,7 +46,7 @@ export type Note =
       readonly sequence: number;
       readonly verdict: 'safe' | 'refused' | 'gone';
       /** The version that it has made. */
-      readonly mark: Mark | null;
+      readonly mark: VersionStamp | null;
     };
 
 /** In files by their place here: what is added goes to the end. */
@@ -84,7 +84,7 @@ export function writeNote(to: ByteWriter, note: Note): void {
       writeCommit(to, note.commit);
       writeFollows(to, note.follows);
       writeMark(to, note.base);
-      writeMarkOrNull(to, note.buriedBase);
+      writeMarkOrNull(to, note.replacedBase);
       return;
     case 'settled':
       to.text(note.to);
@@ -117,7 +117,7 @@ export function readNote(from: ByteReader): Note {
         follows:
           from.byte() === 0 ? null : { request: from.text() as RequestId, ordinal: from.count(), at: from.number() },
         base: readMark(from),
-        buriedBase: readMarkOrNull(from),
+        replacedBase: readMarkOrNull(from),
       };
     }
     case 'settled': {
@@ -137,9 +137,9 @@ function writeFollows(to: ByteWriter, follows: CommitName | null): void {
   to.number(follows.at);
 }
 
-function writeMarkOrNull(to: ByteWriter, mark: Mark | null): void {
+function writeMarkOrNull(to: ByteWriter, mark: VersionStamp | null): void {
   to.byte(mark === null ? 0 : 1);
   if (mark !== null) writeMark(to, mark);
 }
 
-const readMarkOrNull = (from: ByteReader): Mark | null => (from.byte() === 0 ? null : readMark(from));
+const readMarkOrNull = (from: ByteReader): VersionStamp | null => (from.byte() === 0 ? null : readMark(from));

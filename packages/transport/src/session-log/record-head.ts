@@ -43,7 +43,7 @@ const afterAt = 104;
 export interface RecordHead extends SessionSummary {
   readonly kind: RecordKind;
   /** Where the record is that a change is to be applied to; length 0: nowhere. */
-  readonly previous: Place;
+  readonly previous: RecordPosition;
 }
 
 /** What the head of a record, and the index, say of a session. */
@@ -72,13 +72,13 @@ export interface SessionSummary {
 }
 
 /** Where a record is in its log. */
-export interface Place {
+export interface RecordPosition {
   readonly segment: number;
   readonly offset: number;
   readonly length: number;
 }
 
-export const nowhere: Place = { segment: 0, offset: 0, length: 0 };
+export const noPosition: RecordPosition = { segment: 0, offset: 0, length: 0 };
 
 /** Whole seconds, as 32 bits hold them. */
 export const toSeconds = (ms: number): number => Math.min(Math.ceil(ms / 1_000), 2 ** 32 - 1);
@@ -127,7 +127,7 @@ export function lengthOfRecord(buffer: Buffer, at: number, sync: number): number
 }
 
 /** Whether a whole record is what was written. */
-export const isSound = (record: Buffer): boolean => record.readUInt32LE(sumAt) === sumOf(record);
+export const isIntact = (record: Buffer): boolean => record.readUInt32LE(sumAt) === sumOf(record);
 
 export const kindOf = (record: Buffer): RecordKind => record[kindAt] as RecordKind;
 

@@ -1,6 +1,6 @@
 import { dirname, join } from 'node:path';
 import { type LogFiles, syncPath, unlessMissing } from './log-files.ts';
-import type { Place } from './record-head.ts';
+import type { RecordPosition } from './record-head.ts';
 import { parseSegmentHead, parseSegmentName, segmentHeadBytes, segmentName } from './segment.ts';
 
 /** An open segment. It stays readable when its file is deleted. */
@@ -65,7 +65,7 @@ export class Segments {
   }
 
   /** The bytes of a record, valid until the next call on any log; null when they are not there. */
-  read({ segment, offset, length }: Place): Buffer | null {
+  read({ segment, offset, length }: RecordPosition): Buffer | null {
     const file = this.#open.get(segment)?.file;
     if (file === undefined) return null;
     if (length > record.length) record = Buffer.allocUnsafeSlow(2 * length);

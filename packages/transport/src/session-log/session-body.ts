@@ -1,13 +1,13 @@
 import type {
   Commit,
   Encoded,
-  KeptAnswer,
   KeyName,
-  LogEntry,
-  Mark,
   RequestId,
+  RequestLogEntry,
   SessionId,
   SessionRecord,
+  StoredResponse,
+  VersionStamp,
   ViewNumber,
 } from '@limpet/core';
 import type { ByteReader } from './byte-reader.ts';
@@ -17,7 +17,7 @@ import type { ByteWriter } from './byte-writer.ts';
 
 /** A commit, with what a reader needs besides to make the same version out of it. */
 export interface LoggedChange {
-  readonly mark: Mark;
+  readonly mark: VersionStamp;
   readonly commit: Commit;
   /** Requests logged before that are forgotten. */
   readonly keptFrom: number;
@@ -43,7 +43,7 @@ export function writeCommit(to: ByteWriter, commit: Commit): void {
   writeAttributes(to, commit.change.set);
   writeTexts(to, commit.change.remove);
   writeTexts(to, commit.carries);
-  writeAnswer(to, commit.answer);
+  writeResponse(to, commit.answer);
   writeKept(to, commit.kept);
   to.byte(commit.create === null ? 0 : 1);
   if (commit.create !== null) {
@@ -61,7 +61,7 @@ export function readCommit(from: ByteReader): Commit {
   const set = readAttributes(from);
   const remove = from.list(() => from.text());
   const carries = from.list(() => from.text() as RequestId);
-  const answer = readAnswer(from);
+  const answer = readResponse(from);
   const kept = readKept(from);
   const create = from.byte() === 0 ? null : { createdAt: from.number(), expiresAt: from.number() };
   const bury = from.text();
@@ -93,7 +93,7 @@ export function writeWhole(to: ByteWriter, record: SessionRecord): void {
     to.count(entry.version);
     to.count(entry.commits);
     to.number(entry.at);
-    writeAnswer(to, entry.answer);
+    writeResponse(to, entry.answer);
   }
   writeKept(to, record.kept);
 }
@@ -103,23 +103,27 @@ export function readWhole(from: ByteReader, id: SessionId): SessionRecord {
   const deleted = from.byte() === 1;
   const [createdAt, expiresAt, touchedAt] = [from.number(), from.number(), from.number()];
   const attributes = readAttributes(from);
-  const log = from.list((): LogEntry => {
+  const log = from.list((): RequestLogEntry => {
     const request = from.text() as RequestId;
     const state = from.byte() === 1 ? 'committed' : 'carried';
     const [version, commits, at] = [from.count(), from.count(), from.number()];
-    return { request, state, version, commits, answer: readAnswer(from), at };
+    return { request, state, version, commits, answer: readResponse(from), at };
   });
   const kept = readKept(from);
   return { id, mark, attributes, deleted, createdAt, expiresAt, touchedAt, log, kept };
 }
 
-export function writeMark(to: ByteWriter, { version, view, by }: Mark): void {
+export function writeMark(to: ByteWriter, { version, view, by }: VersionStamp): void {
   to.count(version);
   writeView(to, view);
   to.text(by);
 }
 
-export const readMark = (from: ByteReader): Mark => ({ version: from.count(), view: readView(from), by: from.text() });
+export const readMark = (from: ByteReader): VersionStamp => ({
+  version: from.count(),
+  view: readView(from),
+  by: from.text(),
+});
 
 export function writeView(to: ByteWriter, { term, number }: ViewNumber): void {
   to.number(term);
@@ -144,14 +148,14 @@ function writeTexts(to: ByteWriter, texts: readonly string[]): void {
   for (const text of texts) to.text(text);
 }
 
-function writeAnswer(to: ByteWriter, answer: Uint8Array | null): void {
-  to.byte(answer === null ? 0 : 1);
-  if (answer !== null) to.bytes(answer);
+function writeResponse(to: ByteWriter, response: Uint8Array | null): void {
+  to.byte(response === null ? 0 : 1);
+  if (response !== null) to.bytes(response);
 }
 
-const readAnswer = (from: ByteReader): Uint8Array | null => (from.byte() === 0 ? null : from.bytes());
+const readResponse = (from: ByteReader): Uint8Array | null => (from.byte() === 0 ? null : from.bytes());
 
-function writeKept(to: ByteWriter, kept: readonly KeptAnswer[]): void {
+function writeKept(to: ByteWriter, kept: readonly StoredResponse[]): void {
   to.count(kept.length);
   for (const entry of kept) {
     to.text(entry.key);
@@ -159,13 +163,13 @@ function writeKept(to: ByteWriter, kept: readonly KeptAnswer[]): void {
     to.text(entry.request);
     to.byte(entry.state === 'committed' ? 1 : 0);
     to.number(entry.until);
-    writeAnswer(to, entry.answer);
+    writeResponse(to, entry.answer);
   }
 }
 
-const readKept = (from: ByteReader): KeptAnswer[] =>
-  from.list((): KeptAnswer => {
+const readKept = (from: ByteReader): StoredResponse[] =>
+  from.list((): StoredResponse => {
     const [key, print, request] = [from.text() as KeyName, from.text(), from.text() as RequestId];
     const state = from.byte() === 1 ? 'committed' : 'carried';
-    return { key, print, request, state, until: from.number(), answer: readAnswer(from) };
+    return { key, print, request, state, until: from.number(), answer: readResponse(from) };
   });

@@ -1,7 +1,7 @@
-import { type Place, type SessionSummary, toSeconds } from './record-head.ts';
+import { type RecordPosition, type SessionSummary, toSeconds } from './record-head.ts';
 
 /** Where the newest record of a session is, and what is known without reading it. */
-export interface IndexEntry extends Place, SessionSummary {
+export interface IndexEntry extends RecordPosition, SessionSummary {
   /** The number that this process has given to the log. From 1. */
   readonly log: number;
 }
@@ -66,7 +66,7 @@ export class SessionIndex {
   set(
     id: Uint8Array,
     at: number,
-    entry: Pick<IndexEntry, keyof Place | 'log' | 'touchedAt'>,
+    entry: Pick<IndexEntry, keyof RecordPosition | 'log' | 'touchedAt'>,
     summary: SessionSummary,
   ): void {
     const number = this.#take(id, at);

@@ -2,7 +2,7 @@ import { appendFileSync, openSync, readdirSync, readFileSync, truncateSync, writ
 import { join } from 'node:path';
 import type { KeyName, RequestId, SessionId } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
-import { LogMember, logFolder, nextId, wholeOf } from './members.test-suite.ts';
+import { logFolder, nextId, TestLogOwner, wholeOf } from './members.test-suite.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const segmentsOf = (folder: string, name: string): readonly string[] =>
@@ -13,7 +13,7 @@ const segmentsOf = (folder: string, name: string): readonly string[] =>
 describe('session log: what a member has written', () => {
   test('every field of a session: another member reads what the writer has', () => {
     const folder = logFolder();
-    const [writer, reader] = [new LogMember(folder, 'n1.1'), new LogMember(folder, 'n2.1')];
+    const [writer, reader] = [new TestLogOwner(folder, 'n1.1'), new TestLogOwner(folder, 'n2.1')];
     const [id, carried] = [nextId(), '9'.repeat(32) as RequestId];
     writer.set(id, { plain: 'a', 'Größe €': 'ü'.repeat(100), ['x'.padEnd(60, 'y')]: '' });
     const kept = { key: 'k'.repeat(22) as KeyName, print: 'p'.repeat(22), request: carried, until: 5_000 } as const;
@@ -34,7 +34,7 @@ describe('session log: what a member has written', () => {
 
   test('several records in one write, notes and uses: read in their order', () => {
     const folder = logFolder();
-    const [writer, reader] = [new LogMember(folder, 'n1.1'), new LogMember(folder, 'n2.1')];
+    const [writer, reader] = [new TestLogOwner(folder, 'n1.1'), new TestLogOwner(folder, 'n2.1')];
     const id = nextId();
     writer.set(id, { n: '1' });
     const view = { term: 1_800_000_000, number: 7 };
@@ -57,7 +57,7 @@ describe('session log: what a member has written', () => {
 
   test('a session larger than what is read at a time: read whole', () => {
     const folder = logFolder();
-    const [writer, reader] = [new LogMember(folder, 'n1.1'), new LogMember(folder, 'n2.1')];
+    const [writer, reader] = [new TestLogOwner(folder, 'n1.1'), new TestLogOwner(folder, 'n2.1')];
     const [large, small] = [nextId(), nextId()];
     const value = 'x'.repeat(1_000_000);
     writer.set(large, { value });
@@ -70,13 +70,13 @@ describe('session log: what a member has written', () => {
 describe('session log: a log with damage', () => {
   function written(): { readonly folder: string; readonly ids: readonly SessionId[]; readonly file: string } {
     const folder = logFolder();
-    const writer = new LogMember(folder, 'n1.1');
+    const writer = new TestLogOwner(folder, 'n1.1');
     const ids = Array.from({ length: 20 }, nextId);
     for (const [at, id] of ids.entries()) writer.set(id, { n: String(at) });
     return { folder, ids, file: segmentsOf(folder, 'n1.1')[0] ?? '' };
   }
   const readBy = (folder: string, ids: readonly SessionId[]) => {
-    const reader = new LogMember(folder, 'n9.1');
+    const reader = new TestLogOwner(folder, 'n9.1');
     reader.followAll();
     reader.log.tidy(() => true);
     return { found: ids.filter((id) => reader.get(id) !== null).length, damaged: reader.log.damaged };
@@ -108,7 +108,7 @@ describe('session log: a log with damage', () => {
     const { folder, ids, file } = written();
     const whole = readFileSync(file);
     truncateSync(file, whole.length - 100);
-    const reader = new LogMember(folder, 'n9.1');
+    const reader = new TestLogOwner(folder, 'n9.1');
     reader.followAll();
     appendFileSync(file, whole.subarray(whole.length - 100));
     reader.followAll();
@@ -117,7 +117,7 @@ describe('session log: a log with damage', () => {
 
   test('the head of a segment is damaged: its records are read all the same', () => {
     const folder = logFolder();
-    const writer = new LogMember(folder, 'n1.1', 2_000);
+    const writer = new TestLogOwner(folder, 'n1.1', 2_000);
     const ids = Array.from({ length: 30 }, nextId);
     for (const id of ids) writer.set(id, { n: '1' });
     const [first = ''] = segmentsOf(folder, 'n1.1');
@@ -129,8 +129,8 @@ describe('session log: a log with damage', () => {
 describe('session log: compaction', () => {
   test('many changes of some sessions beside idle ones: the log stays small, and whoever reads it has everything', () => {
     const folder = logFolder();
-    const writer = new LogMember(folder, 'n1.1', 20_000);
-    const follower = new LogMember(folder, 'n2.1');
+    const writer = new TestLogOwner(folder, 'n1.1', 20_000);
+    const follower = new TestLogOwner(folder, 'n2.1');
     const ids = Array.from({ length: 300 }, nextId);
     const expected = new Map<SessionId, Readonly<Record<string, string>>>();
     for (const id of ids) writer.set(id, { idle: 'x'.repeat(50) });
@@ -144,7 +144,7 @@ describe('session log: compaction', () => {
     const { log, live } = writer.log.sizes;
     expect(log).toBeLessThan(2 * live + 60_000);
     for (const id of ids) expected.set(id, writer.get(id) ?? {});
-    const late = new LogMember(folder, 'n3.1');
+    const late = new TestLogOwner(folder, 'n3.1');
     for (const reader of [follower, late]) {
       reader.followAll();
       expect(new Map(ids.map((id) => [id, reader.get(id)]))).toEqual(expected);
@@ -154,8 +154,8 @@ describe('session log: compaction', () => {
 
   test('a session that another member has gone on with: what its former home writes anew is not taken for newer', () => {
     const folder = logFolder();
-    const former = new LogMember(folder, 'n1.1', 2_000);
-    const home = new LogMember(folder, 'n2.1');
+    const former = new TestLogOwner(folder, 'n1.1', 2_000);
+    const home = new TestLogOwner(folder, 'n2.1');
     const id = nextId();
     former.set(id, { n: '1' });
     home.followAll();
@@ -164,7 +164,7 @@ describe('session log: compaction', () => {
     const other = nextId();
     for (let n = 0; n < 50; n += 1) former.set(other, { n: 'x'.repeat(200) });
     former.compactAll();
-    const late = new LogMember(folder, 'n3.1');
+    const late = new TestLogOwner(folder, 'n3.1');
     for (const reader of [former, home, late]) {
       reader.followAll();
       expect(reader.get(id)).toEqual({ n: '2' });

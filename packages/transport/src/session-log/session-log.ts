@@ -1,8 +1,8 @@
 import {
   assert,
-  type Bounds,
   bounds as boundsDefault,
   forgetRequests,
+  type RequestLogBounds,
   type SessionId,
   snapshot,
   touch,
@@ -11,11 +11,11 @@ import {
 import { ByteReader } from './byte-reader.ts';
 import { ByteWriter } from './byte-writer.ts';
 import { Compaction } from './compaction.ts';
-import { type Entry, headOf, idOf, rawId, weigh, writeBody } from './entries.ts';
+import { estimateBytes, headOf, idOf, type RecordInput, rawId, writeBody } from './entries.ts';
 import { FreeSpace } from './free-space.ts';
 import { idOfRecord, loadSession } from './load-session.ts';
 import { type LogFiles, nodeFiles, reasonOf } from './log-files.ts';
-import { type Followed, type FollowedLog, LogSet } from './log-set.ts';
+import { type FollowedLog, type FollowResult, LogSet } from './log-set.ts';
 import type { LogState } from './log-state.ts';
 import { LogWriter } from './log-writer.ts';
 import { idAt, parseRecordHead, type RecordHead, recordHeadBytes, recordKinds, sealRecord } from './record-head.ts';
@@ -26,7 +26,7 @@ export interface SessionLogOptions {
   readonly folder: string;
   /** Names the log of this process: no other process has ever had it. */
   readonly name: string;
-  readonly bounds?: Bounds;
+  readonly bounds?: RequestLogBounds;
   /** How large a segment becomes at least, in bytes. */
   readonly segmentBytesMin?: number;
   /** The logs must survive a power cut: no file is deleted before the records that replace it are on disk. */
@@ -44,7 +44,7 @@ const chainBytesMin = 4 * 1024;
  * outlives the process.
  */
 export class SessionLog {
-  readonly #bounds: Bounds;
+  readonly #bounds: RequestLogBounds;
   readonly #isSynced: boolean;
   readonly #index = new SessionIndex();
   readonly #logs: LogSet;
@@ -143,7 +143,7 @@ export class SessionLog {
    * Appends all entries, or none and gives false. `usesReserve`: for records that free space or end a session, which are written as long
    * as any space is left.
    */
-  write(entries: readonly Entry[], usesReserve = false): boolean {
+  write(entries: readonly RecordInput[], usesReserve = false): boolean {
     const bytes = this.#bytes;
     bytes.clear();
     const ends: number[] = [];
@@ -189,7 +189,7 @@ export class SessionLog {
   /** Writes the session whole when too many records are needed to read it. A failure does no harm. */
   shorten(record: WorkingRecord): void {
     const chain = this.#index.chainOf(rawId(record.id));
-    if (chain < chainBytesMin || chain < chainBytesMin + 2 * weigh(record)) return;
+    if (chain < chainBytesMin || chain < chainBytesMin + 2 * estimateBytes(record)) return;
     this.write([{ kind: 'whole', record: snapshot(record) }]);
   }
 
@@ -228,7 +228,7 @@ export class SessionLog {
    * Reads about `bytesMax` of each other log. A quick pass reads no states and may miss a new file: it keeps the index fresh, and no
    * takeover may rely on it.
    */
-  follow(bytesMax: number, isQuick = false): Followed {
+  follow(bytesMax: number, isQuick = false): FollowResult {
     return this.#logs.follow(bytesMax, isQuick, (log, record, segment, offset) =>
       this.#learn(log, record, parseRecordHead(record), segment, offset),
     );

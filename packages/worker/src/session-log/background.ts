@@ -1,7 +1,7 @@
 import { logKeptMs, numberOf, type Ownership, type View } from '@limpet/core';
 import { every, isRetiredLog } from '@limpet/transport';
 import type { EndAll } from './end-all.ts';
-import type { FormerSessions } from './former-sessions.ts';
+import type { HandedOverSessions } from './former-sessions.ts';
 import type { Handovers } from './handovers.ts';
 import type { HomeSessions } from './home-sessions.ts';
 import type { Housekeeping } from './housekeeping.ts';
@@ -19,16 +19,16 @@ import {
   turnMs,
   turnSoonMs,
 } from './turns.ts';
-import type { Waits } from './waits.ts';
+import type { LogWaiters } from './waits.ts';
 
 export interface BackgroundParts {
   readonly ownership: Ownership;
   readonly sessions: HomeSessions;
-  readonly formers: FormerSessions;
+  readonly formers: HandedOverSessions;
   readonly handovers: Handovers;
   readonly housekeeping: Housekeeping;
   readonly notes: NoteExchange;
-  readonly waits: Waits;
+  readonly waits: LogWaiters;
   readonly endAll: EndAll;
 }
 

@@ -8,12 +8,12 @@ import {
   type SessionId,
   type ViewNumber,
 } from '@limpet/core';
-import { drawRequestId, type Engine, matcherOf } from '@limpet/session';
-import type { LogNews, Note } from '@limpet/transport';
+import { type Engine, matcherOf, randomRequestId } from '@limpet/session';
+import type { Note, ReceivedNote } from '@limpet/transport';
 import { eachInSlices, type SessionSource } from '../session-source.ts';
 
-type Question = Note & { readonly kind: 'end-all' };
-type Ended = Pick<Note & { readonly kind: 'ended-all' }, 'sessions' | 'isWhole'>;
+type EndAllRequest = Note & { readonly kind: 'end-all' };
+type EndAllResult = Pick<Note & { readonly kind: 'ended-all' }, 'sessions' | 'isWhole'>;
 
 export interface EndAllOptions {
   readonly address: string;
@@ -27,7 +27,7 @@ export interface EndAllOptions {
 
 /** The pause before the next attempt, in milliseconds. */
 const againMs = 20;
-const incomplete: Ended = { sessions: 0, isWhole: false };
+const incomplete: EndAllResult = { sessions: 0, isWhole: false };
 const nothing = { change: { set: new Map(), remove: [] }, carries: [], answer: null, keyed: null, bury: null };
 
 /**
@@ -37,7 +37,7 @@ const nothing = { change: { set: new Map(), remove: [] }, carries: [], answer: n
 export class EndAll {
   readonly #options: EndAllOptions;
   /** By sequence number and address. */
-  readonly #asked = new Map<string, (ended: Ended) => void>();
+  readonly #asked = new Map<string, (ended: EndAllResult) => void>();
   /** For each search under way: the sessions that got a new id meanwhile, and may be in a part of the index that it has passed. */
   readonly #renewed = new Set<SessionId[]>();
   #sequence = 0;
@@ -59,7 +59,7 @@ export class EndAll {
     for (const ids of this.#renewed) ids.push(id);
   }
 
-  hear({ log, note }: LogNews): void {
+  hear({ log, note }: ReceivedNote): void {
     const { address, ownership, say } = this.#options;
     if (note.kind === 'ended-all' && note.to === address) this.#asked.get(`${note.sequence} ${log}`)?.(note);
     if (note.kind !== 'end-all' || !ownership.isMember) return;
@@ -92,11 +92,11 @@ export class EndAll {
     throw new LimpetError('LIMPET_DEADLINE', { ms: deadlineMs, what });
   }
 
-  #answerOf(address: string, question: Question, untilMs: number): Promise<Ended> {
+  #answerOf(address: string, question: EndAllRequest, untilMs: number): Promise<EndAllResult> {
     if (address === this.#options.address) return this.#endHere(question);
     const name = `${question.sequence} ${address}`;
     return new Promise((resolve) => {
-      const answer = (ended: Ended): void => {
+      const answer = (ended: EndAllResult): void => {
         clearTimeout(timer);
         this.#asked.delete(name);
         resolve(ended);
@@ -106,7 +106,7 @@ export class EndAll {
     });
   }
 
-  async #endHere({ view, attribute, value }: Question): Promise<Ended> {
+  async #endHere({ view, attribute, value }: EndAllRequest): Promise<EndAllResult> {
     if (!this.#knowsAllIn(view)) return incomplete;
     const { survey } = this.#options;
     const matches = matcherOf(value);
@@ -133,7 +133,7 @@ export class EndAll {
 
   /** False when the session had ended already. Rejects when it could not be ended. */
   async #end(id: SessionId): Promise<boolean> {
-    const [{ engine }, request] = [this.#options, drawRequestId()];
+    const [{ engine }, request] = [this.#options, randomRequestId()];
     try {
       const held = await engine.open(id, request);
       if (held === null) return false;

@@ -1,12 +1,12 @@
 import {
   applyCommit,
-  type Bounds,
-  bury,
   type Commit,
   type CommitName,
-  type Mark,
+  markDeleted,
   type RequestId,
+  type RequestLogBounds,
   type SessionId,
+  type VersionStamp,
   type ViewNumber,
   type WorkingRecord,
 } from '@limpet/core';
@@ -14,22 +14,22 @@ import type { Verdict } from '@limpet/session';
 import type { Note } from '@limpet/transport';
 import { handoverMs } from './handovers.ts';
 
-interface Pending {
+interface ForwardedCommit {
   readonly commit: Commit;
-  readonly buriedBase: Mark | null;
+  readonly replacedBase: VersionStamp | null;
   readonly follows: CommitName | null;
   readonly settle: (verdict: Verdict) => void;
   readonly untilMs: number;
 }
 
-interface Former {
+interface HandedOverSession {
   readonly record: WorkingRecord;
   /** What the next change is made on, as the home knows it. */
-  base: Mark;
+  base: VersionStamp;
   /** The member that is home now, as an address; null: nobody. */
   home: string | null;
   readonly running: Set<RequestId>;
-  readonly pending: Map<number, Pending>;
+  readonly pending: Map<number, ForwardedCommit>;
   /** Milliseconds since the epoch. */
   readonly since: number;
   sentAtMs: number;
@@ -39,13 +39,13 @@ interface Former {
   isCut: boolean;
 }
 
-export interface FormerSessionsOptions {
+export interface HandedOverSessionsOptions {
   /** The address of the session's home in the present view. */
   readonly homeOf: (id: SessionId) => string | null;
   /** Into the own log, or to this member itself when it is the home again. */
   readonly say: (note: Note, home: string | null) => void;
   readonly view: () => ViewNumber;
-  readonly bounds: Bounds;
+  readonly bounds: RequestLogBounds;
   readonly deadlineMs: number;
   readonly now: () => number;
 }
@@ -59,12 +59,12 @@ const handedOver: Verdict = { kind: 'unknown', why: 'handed-over' };
  * Sessions whose home is elsewhere, with requests that began here. Their changes go to the home by way of the log, and only the home makes
  * versions out of them.
  */
-export class FormerSessions {
-  readonly #options: FormerSessionsOptions;
-  readonly #sessions = new Map<SessionId, Former>();
+export class HandedOverSessions {
+  readonly #options: HandedOverSessionsOptions;
+  readonly #sessions = new Map<SessionId, HandedOverSession>();
   #sequence = 0;
 
-  constructor(options: FormerSessionsOptions) {
+  constructor(options: HandedOverSessionsOptions) {
     this.#options = options;
   }
 
@@ -123,17 +123,17 @@ export class FormerSessions {
     const { record, pending } = former;
     // The next change of a request of this session is made on top of this one.
     applyCommit(record, record.mark, commit, 0, this.#options.bounds);
-    const buried = commit.bury === null ? undefined : this.#sessions.get(commit.bury);
+    const replaced = commit.bury === null ? undefined : this.#sessions.get(commit.bury);
     const verdict = new Promise<Verdict>((settle) => {
       this.#sequence += 1;
       const untilMs = this.#options.now() + this.#options.deadlineMs;
       const follows = [...pending.values()].at(-1)?.commit ?? null;
-      pending.set(this.#sequence, { commit, follows, settle, untilMs, buriedBase: buried?.base ?? null });
+      pending.set(this.#sequence, { commit, follows, settle, untilMs, replacedBase: replaced?.base ?? null });
       this.#send(id, former, this.#sequence);
     });
-    if (buried !== undefined) {
-      bury(buried.record);
-      buried.burial ??= verdict;
+    if (replaced !== undefined) {
+      markDeleted(replaced.record);
+      replaced.burial ??= verdict;
     }
     return verdict;
   }
@@ -198,25 +198,25 @@ export class FormerSessions {
     }
   }
 
-  #send(id: SessionId, former: Former, sequence: number): void {
+  #send(id: SessionId, former: HandedOverSession, sequence: number): void {
     const pending = former.pending.get(sequence);
     if (pending === undefined || former.home === null) return;
-    const { commit, follows, buriedBase } = pending;
+    const { commit, follows, replacedBase } = pending;
     former.sentAtMs = this.#options.now();
     const view = this.#options.view();
     this.#options.say(
-      { kind: 'forward', id, view, sequence, commit, follows, base: former.base, buriedBase },
+      { kind: 'forward', id, view, sequence, commit, follows, base: former.base, replacedBase },
       former.home,
     );
   }
 
-  #cut(former: Former, verdict: Verdict): void {
+  #cut(former: HandedOverSession, verdict: Verdict): void {
     former.isCut = true;
     for (const { settle } of former.pending.values()) settle(verdict);
     former.pending.clear();
   }
 
-  #forget(id: SessionId, { pending, running }: Former): void {
+  #forget(id: SessionId, { pending, running }: HandedOverSession): void {
     if (pending.size === 0 && running.size === 0) this.#sessions.delete(id);
   }
 }

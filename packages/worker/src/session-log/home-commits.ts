@@ -1,17 +1,17 @@
 import {
   applyCommit,
-  type Bounds,
-  bury,
-  buryUnder,
   bytesAdded,
   type Commit,
   type CommitDecision,
   decideCommit,
   logKeptFrom,
-  type Mark,
+  markDeleted,
+  markReplaced,
   numberOf,
+  type RequestLogBounds,
   snapshot,
   touch,
+  type VersionStamp,
   type View,
   type WorkingRecord,
   workingRecord,
@@ -22,7 +22,7 @@ import type { LiveSession } from './live-sessions.ts';
 /** The result of a commit. */
 export type CommitOutcome =
   | Exclude<CommitDecision, { readonly kind: 'make' }>
-  | { readonly kind: 'new'; readonly mark: Mark }
+  | { readonly kind: 'new'; readonly mark: VersionStamp }
   /** The log has no room: nothing has changed. */
   | { readonly kind: 'unwritable' };
 
@@ -33,14 +33,14 @@ export const lostBy = 'lost';
 export class HomeCommits {
   readonly #log: SessionLog;
   readonly #address: string;
-  readonly #bounds: Bounds;
+  readonly #bounds: RequestLogBounds;
   readonly #logKeptMs: number;
   readonly #adopted: (log: string) => void;
 
   constructor(options: {
     readonly log: SessionLog;
     readonly address: string;
-    readonly bounds: Bounds;
+    readonly bounds: RequestLogBounds;
     readonly logKeptMs: number;
     /** A live session was copied from this log. */
     readonly adopted: (log: string) => void;
@@ -52,7 +52,7 @@ export class HomeCommits {
     this.#logKeptMs = options.logKeptMs;
   }
 
-  /** `old`: the session that `commit.bury` names. */
+  /** `old`: the session that `commit.markDeleted` names. */
   make(session: LiveSession, old: LiveSession | null, commit: Commit, view: View): CommitOutcome {
     const { record, running } = session;
     const decision = decideCommit(record, old?.record ?? null, commit);
@@ -60,9 +60,9 @@ export class HomeCommits {
     const { commit: made } = decision;
     const mark = this.#next(record, view);
     const keptFrom = logKeptFrom(record, running, made.at, this.#logKeptMs);
-    const buried = old === null ? null : this.#next(old.record, view);
-    const grave = old === null || buried === null ? null : workingRecord(snapshot(old.record));
-    if (grave !== null && buried !== null) buryUnder(grave, buried, made, keptFrom, this.#bounds);
+    const replaced = old === null ? null : this.#next(old.record, view);
+    const grave = old === null || replaced === null ? null : workingRecord(snapshot(old.record));
+    if (grave !== null && replaced !== null) markReplaced(grave, replaced, made, keptFrom, this.#bounds);
     if (!made.destroy && !this.adopt(session)) return { kind: 'unwritable' };
     const bytes = record.bytes + bytesAdded(record.attributes, made.change);
     // A log-out does not copy its session first: that could use up the reserve of a full log.
@@ -75,7 +75,7 @@ export class HomeCommits {
     applyCommit(record, mark, made, keptFrom, this.#bounds);
     session.isAdopted = true;
     session.loggedUseAt = record.touchedAt;
-    if (old !== null && buried !== null) buryUnder(old.record, buried, made, keptFrom, this.#bounds);
+    if (old !== null && replaced !== null) markReplaced(old.record, replaced, made, keptFrom, this.#bounds);
     this.#log.shorten(record);
     return { kind: 'new', mark };
   }
@@ -97,20 +97,20 @@ export class HomeCommits {
   end(session: LiveSession, view: View, at: number, by = this.#address): void {
     const { record } = session;
     record.mark = { ...this.#next(record, view), by };
-    bury(record);
+    markDeleted(record);
     record.kept.clear();
     touch(record, at);
     session.isAdopted = false;
     this.adopt(session, true);
   }
 
-  #resultOf(record: WorkingRecord, mark: Mark, commit: Commit, keptFrom: number) {
+  #resultOf(record: WorkingRecord, mark: VersionStamp, commit: Commit, keptFrom: number) {
     const copy = workingRecord(snapshot(record));
     applyCommit(copy, mark, commit, keptFrom, this.#bounds);
     return snapshot(copy);
   }
 
-  #next = ({ mark }: WorkingRecord, view: View): Mark => ({
+  #next = ({ mark }: WorkingRecord, view: View): VersionStamp => ({
     version: mark.version + 1,
     view: numberOf(view),
     by: this.#address,

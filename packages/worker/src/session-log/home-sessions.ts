@@ -204,7 +204,7 @@ export class HomeSessions {
   /** The result of a change from the session's former home; null when it is another's to settle, undefined when it must wait. */
   forwarded(
     from: string,
-    { id, view, sequence, commit, follows, base, buriedBase }: Forward,
+    { id, view, sequence, commit, follows, base, replacedBase }: Forward,
   ): Settled | null | undefined {
     const { ownership } = this.#options;
     if (ownership.view === null || compareViews(view, ownership.view) > 0) return undefined;
@@ -222,12 +222,12 @@ export class HomeSessions {
       const isNewest = record.log.get(commit.request)?.version === record.mark.version;
       return { ...settled, verdict: 'safe', mark: isNewest ? record.mark : null };
     }
-    const mayBury = old === null || goesOnFrom(old.record.mark, old.taken, from, buriedBase ?? noMark);
+    const mayReplace = old === null || goesOnFrom(old.record.mark, old.taken, from, replacedBase ?? noMark);
     const isInOrder = follows === null || hasCommit(record, follows);
     // A request that has begun here has not seen the change, and would overwrite it.
     const isUnused = session.running.length === 0;
     // The session has gone on without it, or lacks the change that it builds on.
-    if (!(isUnused && isInOrder && mayBury && goesOnFrom(record.mark, taken, from, base)))
+    if (!(isUnused && isInOrder && mayReplace && goesOnFrom(record.mark, taken, from, base)))
       return { ...settled, verdict: 'refused', mark: null };
     const before = record.mark;
     const outcome = this.commit(session, old, commit);

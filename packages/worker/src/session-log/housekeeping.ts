@@ -21,7 +21,7 @@ export interface HousekeepingOptions extends Lifetimes {
 }
 
 /** What one round through the index has found. */
-interface Census {
+interface SweepCounts {
   readonly view: View;
   /** It began when every session of this worker was known, so it misses none. */
   readonly isComplete: boolean;
@@ -50,8 +50,8 @@ export const placementOfKey = (key: Uint8Array): SessionId => Buffer.from(key).t
  */
 export class Housekeeping {
   readonly #options: HousekeepingOptions;
-  #round: Census | null = null;
-  #last: Census | null = null;
+  #round: SweepCounts | null = null;
+  #last: SweepCounts | null = null;
   /** The next table of the index; null after the last. */
   #table: number | null = null;
   readonly #keys: Uint8Array[] = [];
@@ -93,8 +93,8 @@ export class Housekeeping {
     return (isClear && this.done !== view) || expired > looksPerTurn / 10;
   }
 
-  #roundOf(view: View, isClear: boolean): Census | null {
-    const isCurrent = (census: Census | null) => census?.view === view && census.isComplete === isClear;
+  #roundOf(view: View, isClear: boolean): SweepCounts | null {
+    const isCurrent = (census: SweepCounts | null) => census?.view === view && census.isComplete === isClear;
     if (isCurrent(this.#round)) return this.#round;
     const isCounted = isCurrent(this.#last);
     if (isCounted && this.#options.now() < this.#restUntilMs) return null;
@@ -105,7 +105,7 @@ export class Housekeeping {
     return this.#round;
   }
 
-  #finish(round: Census): false {
+  #finish(round: SweepCounts): false {
     const { view, isComplete, adopts, unadopted } = round;
     this.#round = null;
     this.#last = round;
@@ -120,7 +120,7 @@ export class Housekeeping {
   }
 
   /** Gives the cost, in looks. */
-  #look(round: Census, key: Uint8Array): number {
+  #look(round: SweepCounts, key: Uint8Array): number {
     const { log, self, rank, now } = this.#options;
     const entry = log.findByKey(key);
     if (entry === null) return 1;
@@ -134,7 +134,7 @@ export class Housekeeping {
     return 1;
   }
 
-  #lookAtOwn(round: Census, key: Uint8Array, found: IndexEntry): number {
+  #lookAtOwn(round: SweepCounts, key: Uint8Array, found: IndexEntry): number {
     const { log, sessions, now } = this.#options;
     const expiry = this.#expiryOf(found, now());
     const isToAdopt = round.adopts && !log.isOwn(found);

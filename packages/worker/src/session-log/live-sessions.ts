@@ -1,4 +1,4 @@
-import type { RequestId, SessionId, Taken, View, WorkingRecord } from '@limpet/core';
+import type { ForwardedVersions, RequestId, SessionId, View, WorkingRecord } from '@limpet/core';
 
 /** A session in use: one object for all requests on it. */
 export interface LiveSession {
@@ -8,7 +8,7 @@ export interface LiveSession {
   seen: View | null;
   /** Whether its newest record is in the own log. */
   isAdopted: boolean;
-  taken: Taken | null;
+  taken: ForwardedVersions | null;
   /** The last use that the log has. */
   loggedUseAt: number;
   /** The idle limit is so much longer: a former home may have died before it wrote the last use. */

@@ -1,4 +1,4 @@
-import type { Bounds, NodeId, Rank, SessionId, SessionLimits, View } from '@limpet/core';
+import type { NodeId, Rank, RequestLogBounds, SessionId, SessionLimits, View } from '@limpet/core';
 import type { SessionLog } from '@limpet/transport';
 
 export interface LogEngineOptions {
@@ -7,7 +7,7 @@ export interface LogEngineOptions {
   /** With the address of this member as its name. */
   readonly log: SessionLog;
   readonly rank: Rank;
-  readonly mint: (kin: SessionId | null) => SessionId;
+  readonly mint: (sibling: SessionId | null) => SessionId;
   readonly parse: (text: string) => SessionId | null;
   /** Longest wait that Limpet may add to one request, in milliseconds. */
   readonly deadlineMs: number;
@@ -18,7 +18,7 @@ export interface LogEngineOptions {
   /** Milliseconds since the epoch on a clock that never goes back. */
   readonly now: () => number;
   readonly limits?: SessionLimits;
-  readonly bounds?: Bounds;
+  readonly bounds?: RequestLogBounds;
   /** Repeated while true: this worker has taken over its sessions of the view. */
   readonly done: (view: View) => void;
   /** Calls `act` every `ms` until the result is called; the shared timer of the process when absent. */

@@ -2,38 +2,38 @@ import {
   bounds as boundsDefault,
   bytesOfAll,
   type Commit,
-  dropAnswer,
+  dropResponse,
   type Encoded,
-  findKept,
+  findStoredResponse,
   formatAddress,
   hasRoom,
   type KeyName,
-  keptBy,
-  type LogEntry,
   type LogStats,
   logKeptMs,
   numberOf,
   Ownership,
   type RequestId,
+  type RequestLogEntry,
   type SessionId,
   sessionLimitsDefault,
+  storedResponsesOf,
   type View,
+  type WorkerCounters,
   type WorkingRecord,
-  type WorkTally,
 } from '@limpet/core';
 import {
   type CommitInput,
   type Engine,
-  type Held,
-  type Recalled,
-  UnheldIds,
+  EngineCounters,
+  MissingSessionCounter,
+  type RecordedRequest,
+  type SessionHandle,
   type Verdict,
-  Work,
 } from '@limpet/session';
 import type { SessionLog } from '@limpet/transport';
 import { Background } from './background.ts';
 import { EndAll } from './end-all.ts';
-import { FormerSessions } from './former-sessions.ts';
+import { HandedOverSessions } from './former-sessions.ts';
 import { Handovers } from './handovers.ts';
 import { type CommitOutcome, HomeCommits, lostBy } from './home-commits.ts';
 import { HomeSessions } from './home-sessions.ts';
@@ -41,15 +41,15 @@ import { Housekeeping } from './housekeeping.ts';
 import { beginRequest, endRequest, type LiveSession } from './live-sessions.ts';
 import type { LogEngineOptions } from './log-engine-options.ts';
 import { NoteExchange } from './note-exchange.ts';
-import { SessionSurvey } from './session-survey.ts';
-import { Waits } from './waits.ts';
+import { SessionScanner } from './session-survey.ts';
+import { LogWaiters } from './waits.ts';
 
 /** So many ids are drawn at most, to find one that waits for no other worker. */
-const mintsMax = 8;
+const generatorsMax = 8;
 /** For so many workers that have ended it is remembered how many of their sessions were taken over. */
 const tookMax = 32;
 
-interface Opening {
+interface PendingOpen {
   readonly id: SessionId;
   readonly request: RequestId;
   /** Its client has left. It will not be closed again, so it must not count as running: its session would never be idle. */
@@ -69,20 +69,20 @@ export class LogEngine implements Engine {
   readonly #log: SessionLog;
   readonly #ownership: Ownership;
   readonly #sessions: HomeSessions;
-  readonly #formers: FormerSessions;
+  readonly #formers: HandedOverSessions;
   readonly #housekeeping: Housekeeping;
-  readonly #waits: Waits;
-  readonly #unheld = new UnheldIds();
-  readonly #work = new Work();
+  readonly #waits: LogWaiters;
+  readonly #unheld = new MissingSessionCounter();
+  readonly #work = new EngineCounters();
   /** Commits made so far by each request that runs here. */
   readonly #ordinals = new Map<RequestId, number>();
   /** Requests that wait for their session. */
-  readonly #openings = new Map<RequestId, Opening>();
+  readonly #openings = new Map<RequestId, PendingOpen>();
   readonly #endAll: EndAll;
   readonly #background: Background;
   readonly #took = new Map<string, number>();
   #unwritable = 0;
-  readonly survey: SessionSurvey;
+  readonly survey: SessionScanner;
 
   constructor(options: LogEngineOptions) {
     const { node: id, incarnation, rank, log, now, deadlineMs, idleMs, bounds = boundsDefault } = options;
@@ -90,7 +90,7 @@ export class LogEngine implements Engine {
     this.#options = options;
     this.#address = formatAddress(self);
     this.#log = log;
-    this.#waits = new Waits(now, deadlineMs);
+    this.#waits = new LogWaiters(now, deadlineMs);
     const [address, ownership, handovers] = [this.#address, new Ownership({ self, rank }), new Handovers()];
     const notes = new NoteExchange({ address, log, handovers, now });
     const say: NoteExchange['say'] = (note, to) => {
@@ -98,7 +98,7 @@ export class LogEngine implements Engine {
       this.#background.soon();
     };
     const homeOf = (session: SessionId) => ownership.homeOf(session);
-    const formers = new FormerSessions({ homeOf, say, view: () => numberOf(this.#view), bounds, deadlineMs, now });
+    const formers = new HandedOverSessions({ homeOf, say, view: () => numberOf(this.#view), bounds, deadlineMs, now });
     const adopted = (name: string) => this.#countTaken(name);
     const sessions = new HomeSessions({
       ...{ idleMs, deadlineMs, ownership, log, now },
@@ -108,7 +108,7 @@ export class LogEngine implements Engine {
       renewed: (session) => this.#endAll.renewed(session),
     });
     const housekeeping = new Housekeeping({ idleMs, deadlineMs, self: id, rank, log, sessions, now });
-    const survey = new SessionSurvey({ log, rank, ownership, sessions });
+    const survey = new SessionScanner({ log, rank, ownership, sessions });
     const endAll = new EndAll({ address, engine: this, survey, ownership, say, deadlineMs, now });
     this.#ownership = ownership;
     this.#sessions = sessions;
@@ -141,7 +141,7 @@ export class LogEngine implements Engine {
     return this.#unheld.count;
   }
 
-  get work(): WorkTally {
+  get work(): WorkerCounters {
     return this.#work.read();
   }
 
@@ -189,12 +189,13 @@ export class LogEngine implements Engine {
 
   // ——— Engine ———
 
-  mint(kin: SessionId | null): SessionId {
+  mint(sibling: SessionId | null): SessionId {
     // A session that has ended keeps its user on this node, but only while its home is here.
-    if (kin !== null && (this.isPrimary(kin) || this.#formers.isLive(kin))) return this.#options.mint(kin);
-    for (let mints = 1; ; mints += 1) {
+    if (sibling !== null && (this.isPrimary(sibling) || this.#formers.isLive(sibling)))
+      return this.#options.mint(sibling);
+    for (let generators = 1; ; generators += 1) {
       const id = this.#options.mint(null);
-      if (this.#ownership.isClear || mints === mintsMax || this.#ownership.may(id) !== 'wait') return id;
+      if (this.#ownership.isClear || generators === generatorsMax || this.#ownership.may(id) !== 'wait') return id;
     }
   }
 
@@ -202,7 +203,11 @@ export class LogEngine implements Engine {
     return this.#options.parse(text);
   }
 
-  open(id: SessionId, request: RequestId, waitMs = this.#options.deadlineMs): Held | null | Promise<Held | null> {
+  open(
+    id: SessionId,
+    request: RequestId,
+    waitMs = this.#options.deadlineMs,
+  ): SessionHandle | null | Promise<SessionHandle | null> {
     const opening = { id, request, isClosed: false };
     const held = this.#whenKnown(id, waitMs, (session) => this.#opened(opening, session));
     if (!(held instanceof Promise)) return held;
@@ -210,7 +215,7 @@ export class LogEngine implements Engine {
     return held.finally(() => this.#openings.get(request) === opening && this.#openings.delete(request));
   }
 
-  create(id: SessionId, request: RequestId): Held {
+  create(id: SessionId, request: RequestId): SessionHandle {
     const session = this.#sessions.create(id);
     beginRequest(session, request);
     if (this.#ownership.may(id) === 'yes') return session.record;
@@ -220,7 +225,7 @@ export class LogEngine implements Engine {
     return session.record;
   }
 
-  commit(held: Held, request: RequestId, input: CommitInput): Verdict | Promise<Verdict> {
+  commit(held: SessionHandle, request: RequestId, input: CommitInput): Verdict | Promise<Verdict> {
     const record = held as WorkingRecord;
     const commit = this.#commitOf(record, request, input);
     if (this.#formers.has(record.id, request)) return this.#forward(record.id, commit);
@@ -228,7 +233,7 @@ export class LogEngine implements Engine {
     if (session === null) return handedOver;
     const isNew = commit.create !== null && input.bury === null;
     if (isNew && !this.#hasRoom(bytesOfAll(input.change.set))) return this.#work.full();
-    const old = this.#buriedBy(input.bury);
+    const old = this.#replacedBy(input.bury);
     // If the old session was at another home since the request opened it, the request has outdated data.
     if (old === undefined || old?.running.includes(request) === false) return handedOver;
     const outcome = this.#sessions.commit(session, old, commit);
@@ -236,28 +241,28 @@ export class LogEngine implements Engine {
     return this.#verdictOf(outcome);
   }
 
-  safe(held: Held, request: RequestId): Verdict | Promise<Verdict> {
+  safe(held: SessionHandle, request: RequestId): Verdict | Promise<Verdict> {
     // What a session at home here shows is in the log.
     return this.#formers.has(held.id, request) ? this.#formers.safe(held.id) : safe;
   }
 
-  logged(held: Held, request: RequestId): LogEntry | null {
+  logged(held: SessionHandle, request: RequestId): RequestLogEntry | null {
     return (held as WorkingRecord).log.get(request) ?? null;
   }
 
-  recall(id: SessionId, request: RequestId, key: KeyName | null): Recalled | Promise<Recalled> {
+  recall(id: SessionId, request: RequestId, key: KeyName | null): RecordedRequest | Promise<RecordedRequest> {
     return this.#whenKnown(id, this.#options.deadlineMs, (session) => {
       if (session === null) return { entry: null, kept: null };
-      const kept = key === null ? null : findKept(session.record.kept, key, this.#options.now());
+      const kept = key === null ? null : findStoredResponse(session.record.kept, key, this.#options.now());
       return { entry: session.record.log.get(request) ?? null, kept };
     });
   }
 
-  delivered(held: Held, request: RequestId): void {
-    dropAnswer(held as WorkingRecord, request);
+  delivered(held: SessionHandle, request: RequestId): void {
+    dropResponse(held as WorkingRecord, request);
   }
 
-  touch(held: Held): void {
+  touch(held: SessionHandle): void {
     const session = this.#sessions.of(held as WorkingRecord);
     if (session !== null) this.#sessions.use(session);
   }
@@ -295,7 +300,7 @@ export class LogEngine implements Engine {
     return verdict;
   }
 
-  #opened({ id, request, isClosed }: Opening, session: LiveSession | null): Held | null {
+  #opened({ id, request, isClosed }: PendingOpen, session: LiveSession | null): SessionHandle | null {
     if (session !== null) this.#sessions.endIfOver(session);
     if (session === null || session.record.deleted) {
       if (session === null || session.record.mark.by === lostBy) this.#unheld.note(id);
@@ -313,13 +318,13 @@ export class LogEngine implements Engine {
     const at = Math.floor(this.#options.now());
     const create = record.mark.version === 0 ? { createdAt: at, expiresAt: at + this.#options.absoluteMs } : null;
     const until = Math.min(at + this.#options.keyLifeMs, create?.expiresAt ?? record.expiresAt);
-    const kept = keptBy({ request, keyed, answer }, carries, until);
+    const kept = storedResponsesOf({ request, keyed, answer }, carries, until);
     const named = carries.map(({ request: carried }) => carried);
     return { request, ordinal, change, destroy, carries: named, answer, kept, create, bury, at };
   }
 
   /** Null when there is nothing to bury; undefined when it is not here. */
-  #buriedBy(id: SessionId | null): LiveSession | null | undefined {
+  #replacedBy(id: SessionId | null): LiveSession | null | undefined {
     if (id === null || this.#sessions.unborn.has(id)) return null;
     try {
       return this.#sessions.take(id);

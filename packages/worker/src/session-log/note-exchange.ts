@@ -1,5 +1,5 @@
-import type { LogNews, Note, SessionLog } from '@limpet/transport';
-import type { FormerSessions } from './former-sessions.ts';
+import type { Note, ReceivedNote, SessionLog } from '@limpet/transport';
+import type { HandedOverSessions } from './former-sessions.ts';
 import type { Handovers } from './handovers.ts';
 import type { HomeSessions } from './home-sessions.ts';
 
@@ -19,7 +19,7 @@ export class NoteExchange {
   /** Notes that the log had no room for yet, in their order. */
   #unsaid: readonly Note[] = [];
   /** Changes from former homes, in their order: this member may be one itself. */
-  #forwards: readonly LogNews[] = [];
+  #forwards: readonly ReceivedNote[] = [];
 
   constructor(options: NoteExchangeOptions) {
     this.#options = options;
@@ -43,7 +43,7 @@ export class NoteExchange {
     this.#unsaid = this.#options.log.write(entries, true) ? [] : this.#unsaid.slice(-unsaidMax);
   }
 
-  hear(news: LogNews): void {
+  hear(news: ReceivedNote): void {
     const { handovers, address, now } = this.#options;
     const { log, note } = news;
     if (note.kind === 'forward' || (note.kind === 'settled' && note.to === address)) {
@@ -56,10 +56,10 @@ export class NoteExchange {
   }
 
   /** Makes the changes of requests at former homes, and tells the requests here what has become of theirs. */
-  settle(sessions: HomeSessions, formers: FormerSessions): void {
+  settle(sessions: HomeSessions, formers: HandedOverSessions): void {
     const waiting = this.#forwards;
     this.#forwards = [];
-    const early: LogNews[] = [];
+    const early: ReceivedNote[] = [];
     for (const news of waiting) {
       const { log, note } = news;
       if (note.kind === 'settled') formers.settled(note);

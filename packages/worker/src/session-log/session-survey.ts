@@ -4,7 +4,7 @@ import type { SessionSource } from '../session-source.ts';
 import type { HomeSessions } from './home-sessions.ts';
 import { placementOfKey } from './housekeeping.ts';
 
-export interface SessionSurveyOptions {
+export interface SessionScannerOptions {
   readonly log: SessionLog;
   readonly rank: Rank;
   readonly ownership: Ownership;
@@ -12,10 +12,10 @@ export interface SessionSurveyOptions {
 }
 
 /** Reads the sessions whose home is here, without counting as a use of them. */
-export class SessionSurvey implements SessionSource {
-  readonly #options: SessionSurveyOptions;
+export class SessionScanner implements SessionSource {
+  readonly #options: SessionScannerOptions;
 
-  constructor(options: SessionSurveyOptions) {
+  constructor(options: SessionScannerOptions) {
     this.#options = options;
   }
 

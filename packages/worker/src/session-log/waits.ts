@@ -1,6 +1,6 @@
 import { LimpetError } from '@limpet/core';
 
-interface Wait {
+interface LogWaiter {
   readonly untilMs: number;
   /** True when the wait is over: it has told its caller. */
   readonly look: () => boolean;
@@ -8,8 +8,8 @@ interface Wait {
 }
 
 /** Requests that wait until something is known here. `look` is called after the logs were read. */
-export class Waits {
-  readonly #waits = new Set<Wait>();
+export class LogWaiters {
+  readonly #waits = new Set<LogWaiter>();
   readonly #now: () => number;
   readonly #deadlineMs: number;
 
