@@ -28,7 +28,7 @@ const started = {
   cli: 'limpet/dist/cli.js',
   'balancer-main': 'balancer/dist/balancer-main.js',
   'drill-app': 'limpet/dist/drill/app.js',
-  'usual-node': 'limpet/dist/compare/usual-node.js',
+  'baseline-node': 'limpet/dist/compare/baseline-node.js',
 };
 /** What apps import. */
 const { exports } = JSON.parse(readFileSync(join(face, 'package.json'), 'utf8'));

@@ -8,8 +8,8 @@ import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import httpProxy from 'http-proxy';
-import { RecordingUpstream } from '../test/http/recording-upstream.ts';
-import { RawClient } from '../test/http/rig.ts';
+import { RecordingUpstream } from '../test/http/rig/recording-upstream.ts';
+import { RawClient } from '../test/http/rig/rig.ts';
 
 /** The proxies that `npm run conformance -- --against` sends its inputs through, each in front of an upstream of its own. */
 

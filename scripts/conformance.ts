@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { corpus, describeVerdict, type Row } from '../test/http/corpus.ts';
-import { methodsWithFramings, namedInConnection } from '../test/http/mutations.ts';
-import { respondWithTarget } from '../test/http/recording-upstream.ts';
-import { RawClient, Rig } from '../test/http/rig.ts';
-import { type ReadRequest, readRequests, tokensOf, valuesOf } from '../test/http/strict-reader.ts';
+import { corpus, describeVerdict, type Row } from '../test/http/parsing/corpus.ts';
+import { methodsWithFramings, namedInConnection } from '../test/http/parsing/mutations.ts';
+import { respondWithTarget } from '../test/http/rig/recording-upstream.ts';
+import { RawClient, Rig } from '../test/http/rig/rig.ts';
+import { type ReadRequest, readRequests, tokensOf, valuesOf } from '../test/http/rig/strict-reader.ts';
 import { type Contender, peerNames, startPeer } from './conformance-peers.ts';
 
 /**

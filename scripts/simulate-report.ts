@@ -1,6 +1,6 @@
 import { drawPanels } from '../packages/limpet/src/compare/chart.ts';
 import type { Machine } from '../packages/limpet/src/compare/machine.ts';
-import { formatTable } from '../packages/limpet/src/format-table.ts';
+import { formatTable } from '../packages/limpet/src/terminal/format-table.ts';
 import { expectMost } from '../test/placement/chance.ts';
 import type { Costs } from '../test/placement/costs.ts';
 import type { Movement, Spread } from '../test/placement/spread.ts';
@@ -194,9 +194,9 @@ ${table(largeTable)}
 ${table(costTable)}
 
 _Home_ is asked for every request, _again_ when the same session had one shortly before (from 16 nodes on the answer is remembered), _home and copy_ for every write, _new id_ when a session begins: ids are drawn until one has its home at the node that draws. The _snapshot_ is all that a balancer
-routes by, in its memory, with 256 KB for what it remembers; _exceptions_ are users who were put on a node or a version ([why they are there](decisions/0114-who-is-put-somewhere-stands-in-the-view.md)).
+routes by, in its memory, with 256 KB for what it remembers; _exceptions_ are users who were put on a node or a version ([why they are there](../decisions/0114-who-is-put-somewhere-stands-in-the-view.md)).
 
-A table of all sessions would take ${whole(result.tableEntryBytes)} bytes for each of them, in every balancer: ${whole(result.tableEntryBytes)} MB for a million. [Why there is none](why-no-session-table.md).
+A table of all sessions would take ${whole(result.tableEntryBytes)} bytes for each of them, in every balancer: ${whole(result.tableEntryBytes)} MB for a million. [Why there is none](../why-no-session-table.md).
 
 ## Until all copies are there again
 
@@ -204,6 +204,6 @@ When a node dies, its sessions and those it had copies of have one copy left. Wi
 
 ${table(copyTable)}
 
-The more nodes there are, the less each has to send: every survivor takes part. What Limpet needs beyond the link's time is [measured](guarantees.md).
+The more nodes there are, the less each has to send: every survivor takes part. What Limpet needs beyond the link's time is [measured](../guarantees.md).
 `;
 }

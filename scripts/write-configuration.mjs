@@ -2,19 +2,19 @@
 // test/house/configuration-page.test.ts compares.
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { lifecycleOptions } from '../packages/limpet/dist/app-life-options.js';
-import { clientLimitOptions } from '../packages/limpet/dist/client-limit-options.js';
-import { configSchema } from '../packages/limpet/dist/config-schema.js';
-import { logOptions } from '../packages/limpet/dist/log-options.js';
-import { environmentOf, flagOf, options } from '../packages/limpet/dist/options.js';
-import { healthCheckShape } from '../packages/limpet/dist/pools/health-check-options.js';
-import { poolOptions } from '../packages/limpet/dist/pools/pool-options.js';
-import { ownFields } from '../packages/limpet/dist/pools/pools-reader.js';
-import { stickinessKinds } from '../packages/limpet/dist/pools/stickiness-kinds.js';
-import { upstreamShape } from '../packages/limpet/dist/pools/upstream-options.js';
-import { versionsShape } from '../packages/limpet/dist/pools/version-options.js';
-import { presetValues } from '../packages/limpet/dist/presets.js';
-import { sessionLimitOptions } from '../packages/limpet/dist/session-limit-options.js';
+import { clientLimitOptions } from '../packages/limpet/dist/options/client-limit-options.js';
+import { configSchema } from '../packages/limpet/dist/options/config-schema.js';
+import { lifecycleOptions } from '../packages/limpet/dist/options/lifecycle-options.js';
+import { logOptions } from '../packages/limpet/dist/options/log-options.js';
+import { environmentOf, flagOf, options } from '../packages/limpet/dist/options/options.js';
+import { presetValues } from '../packages/limpet/dist/options/presets.js';
+import { sessionLimitOptions } from '../packages/limpet/dist/options/session-limit-options.js';
+import { healthCheckShape } from '../packages/limpet/dist/options/upstreams/health-check-options.js';
+import { poolOptions } from '../packages/limpet/dist/options/upstreams/pool-options.js';
+import { ownFields } from '../packages/limpet/dist/options/upstreams/pools-reader.js';
+import { stickinessKinds } from '../packages/limpet/dist/options/upstreams/stickiness-kinds.js';
+import { upstreamShape } from '../packages/limpet/dist/options/upstreams/upstream-options.js';
+import { versionsShape } from '../packages/limpet/dist/options/upstreams/version-options.js';
 
 const parts = [lifecycleOptions, clientLimitOptions, sessionLimitOptions, logOptions, poolOptions];
 const isApart = (name) => name === 'pools' || parts.some((part) => Object.hasOwn(part, name));

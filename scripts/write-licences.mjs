@@ -1,4 +1,4 @@
-// Writes docs/licences.md from package-lock.json; test/house/licences-page.test.ts compares.
+// Writes docs/reports/licences.md from package-lock.json; test/house/licences-page.test.ts compares.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 
@@ -39,7 +39,7 @@ export function licencesPage(packages) {
   );
   return `# Licences
 
-Limpet is under the [MIT licence](../LICENSE). With it come these ${rows.length} packages; the page is written by \`npm run docs:licences\`, and a test
+Limpet is under the [MIT licence](../../LICENSE). With it come these ${rows.length} packages; the page is written by \`npm run docs:licences\`, and a test
 compares it and refuses a licence that asks for more than to be named.
 
 | package | licence |
@@ -52,4 +52,4 @@ What the dashboard is built from, Preact and a typeface (OFL-1.1) among it, has 
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url))
-  writeFileSync(fileOf('docs/licences.md'), licencesPage(readLock()));
+  writeFileSync(fileOf('docs/reports/licences.md'), licencesPage(readLock()));

@@ -1,8 +1,8 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { AccessLog } from '../../packages/balancer/dist/access-log.js';
-import { Traffic } from '../../packages/balancer/dist/traffic.js';
+import { AccessLog } from '../../packages/balancer/dist/telemetry/access-log.js';
+import { Traffic } from '../../packages/balancer/dist/telemetry/traffic.js';
 import { printTable } from './cluster.mjs';
 
 const rounds = 3;

@@ -18,7 +18,7 @@ const writes = /^(writev|write(Buffer|Utf8String|Latin1String|AsciiString))$/;
 /** The modules joined in a file of the bundle, each with the line it begins at. */
 const modulesIn = new Map();
 
-/** `core/crowd` for a frame in that module, null for one outside of Limpet. */
+/** `core/placement/rank` for a frame in that module, null for one outside of Limpet. */
 function moduleOf({ url, lineNumber }) {
   if (!url.includes('/packages/limpet/bundle/')) return null;
   if (!modulesIn.has(url)) {

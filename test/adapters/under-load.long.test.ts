@@ -1,8 +1,8 @@
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { CounterCheck } from '../support/checker.ts';
 import { Client } from '../support/client.ts';
 import { startCluster } from '../support/cluster.ts';
+import { CounterCheck } from '../support/load/checker.ts';
 
 const app = fileURLToPath(new URL('../apps/saving.mjs', import.meta.url));
 

@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { type Backend, endBackends } from '../support/backends/backend.ts';
 import { hasJetty, hasTomcat, startJetties, startTomcats } from '../support/backends/java.ts';
-import { kept, lost, startInFront, throughADeath, withCookies, withoutCookies } from '../support/backends/visitors.ts';
+import { kept, lost, startInFront, throughADeath, withCookies, withoutCookies } from '../support/backends/users.ts';
 
 const names = ['n1', 'n2'];
 

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { hasProgram } from '../../packages/session/testing/server.ts';
 import { type Backend, endBackends } from '../support/backends/backend.ts';
 import { startDjangos, startNodeApps, startPhps } from '../support/backends/scripts.ts';
-import { kept, lost, throughADeath, withCookies } from '../support/backends/visitors.ts';
+import { kept, lost, throughADeath, withCookies } from '../support/backends/users.ts';
 import { keptConnections } from '../support/client.ts';
 import { endClusters, startClusterForFile, temporaryFolder } from '../support/cluster.ts';
 

@@ -2,7 +2,7 @@ import { io, type Socket } from 'socket.io-client';
 import { afterEach, expect, onTestFailed, test } from 'vitest';
 import { endBackends } from '../support/backends/backend.ts';
 import { startNodeApps } from '../support/backends/scripts.ts';
-import { startInFront } from '../support/backends/visitors.ts';
+import { startInFront } from '../support/backends/users.ts';
 
 const sockets: Socket[] = [];
 afterEach(async () => {

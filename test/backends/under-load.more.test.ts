@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from 'vitest';
 import { endBackends } from '../support/backends/backend.ts';
 import { startNodeApps } from '../support/backends/scripts.ts';
-import { newClientAt, startInFront, withCookies } from '../support/backends/visitors.ts';
+import { newClientAt, startInFront, withCookies } from '../support/backends/users.ts';
 import { Client } from '../support/client.ts';
 import { waitUntil } from '../support/wait-until.ts';
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { CounterCheck } from '../support/checker.ts';
 import type { TestResponse } from '../support/client.ts';
+import { CounterCheck } from '../support/load/checker.ts';
 
 const respond = (status: number, count: number | null, outcome: string | null = null): TestResponse => ({
   status,

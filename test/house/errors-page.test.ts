@@ -11,7 +11,7 @@ test('errors: the page lists the whole table: run `npm run docs:errors` after ch
 });
 
 test('errors: every code is used: nothing in the table is dead', () => {
-  const sources = listSources().filter((file) => !file.endsWith('packages/core/src/errors.ts'));
+  const sources = listSources().filter((file) => !file.endsWith('packages/core/src/errors/errors.ts'));
   const text = sources.map((file) => readFileSync(file, 'utf8')).join('\n');
   expect(Object.keys(errorTable).filter((code) => !text.includes(code))).toEqual([]);
 });

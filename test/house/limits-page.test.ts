@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { clientLimitOptions } from '../../packages/limpet/src/client-limit-options.ts';
+import { clientLimitOptions } from '../../packages/limpet/src/options/client-limit-options.ts';
 
 /** docs/http.md names the tests that meet each limit of clients exactly and exceed it by one. */
 

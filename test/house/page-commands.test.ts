@@ -2,10 +2,10 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { readCommandLine } from '../../packages/limpet/src/cli.ts';
-import { resolveOptions } from '../../packages/limpet/src/resolve-options.ts';
+import { resolveOptions } from '../../packages/limpet/src/options/resolve-options.ts';
 import { parseOptions } from '../sim/options.ts';
-import { commandBlocks, inlineCommands, splitCommands } from '../support/page-commands.ts';
-import { ranElsewhere, ranNowhere } from '../support/page-commands-elsewhere.ts';
+import { commandBlocks, inlineCommands, splitCommands } from '../support/docs/page-commands.ts';
+import { ranElsewhere, ranNowhere } from '../support/docs/page-commands-elsewhere.ts';
 import { repositoryRoot } from './tree.ts';
 
 const read = (path: string): string => readFileSync(join(repositoryRoot, path), 'utf8');
@@ -64,7 +64,7 @@ test('commands on pages: a wrong one is told', () => {
   expect(wrong.map((line) => problemsOfLine(line).length)).toEqual([1, 1, 1, 1]);
 });
 
-test('commands on pages: what test/page-commands.more.test.ts leaves out is run where the list says, or has a reason', () => {
+test('commands on pages: what test/install/page-commands.more.test.ts leaves out is run where the list says, or has a reason', () => {
   const listed = [...Object.keys(ranElsewhere), ...Object.keys(ranNowhere)];
   expect(listed.filter((command) => !lines.includes(command))).toEqual([]);
   const unproven = Object.entries(ranElsewhere).filter(

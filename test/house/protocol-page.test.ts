@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { invariants } from '../sim/invariants.ts';
+import { invariants } from '../sim/checkers/invariants.ts';
 import { rules } from '../sim/mutants/mutant.ts';
 import { mutants } from '../sim/mutants/table.ts';
 import { repositoryRoot } from './tree.ts';
@@ -15,13 +15,13 @@ test('protocol: the page has exactly the rules that the mutants break', () => {
 });
 
 test('protocol: every mutant is listed as caught', () => {
-  const caught = read('mutants.md')
+  const caught = read('reports/mutants.md')
     .split('\n')
     .filter((row) => /\| \d+ \|$/.test(row));
   expect(caught.map((row) => row.split(' | ')[1])).toEqual(mutants.map(({ name }) => name));
 });
 
 test('protocol: the report of the simulation has every invariant', () => {
-  const page = read('simulation.md');
+  const page = read('reports/simulation.md');
   expect(Object.entries(invariants).filter(([name, text]) => !page.includes(`| ${name} | ${text} |`))).toEqual([]);
 });

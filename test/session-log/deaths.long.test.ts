@@ -7,7 +7,7 @@ import { Client } from '../support/client.ts';
 import { endClusters, type SpawnedCluster, startClusterForFile, temporaryFolder } from '../support/cluster.ts';
 import { runLimpet } from '../support/command.ts';
 import { killAtOnce } from '../support/double-failure.ts';
-import { createUsers, readOnce, startLoad } from '../support/load.ts';
+import { createUsers, readOnce, startLoad } from '../support/load/load.ts';
 import { killAll } from '../support/processes.ts';
 import { waitUntil } from '../support/wait-until.ts';
 

@@ -1,5 +1,5 @@
 import { nodeIdAt } from '@limpet/core';
-import { describeEngine } from '../../packages/session/src/engine-compliance.test-suite.ts';
+import { describeEngine } from '../../packages/session/src/engine/engine-compliance.test-suite.ts';
 import { LogMembers } from './members.ts';
 
 const [n1, n2, n3] = [nodeIdAt(1), nodeIdAt(2), nodeIdAt(3)];

@@ -14,8 +14,8 @@ import {
   type View,
 } from '@limpet/core';
 import { SessionLog } from '@limpet/transport';
-import { createSessionIdGenerator } from '../../packages/worker/src/mint.ts';
 import { LogEngine } from '../../packages/worker/src/session-log/log-engine.ts';
+import { createSessionIdGenerator } from '../../packages/worker/src/store/session-id-generator.ts';
 
 const key = sipKey(randomBytes(16));
 export const rank = createRank(key);

@@ -1,5 +1,5 @@
-import { installVirtualHost } from './host.ts';
-import { addResult, emptyTotals } from './tally.ts';
+import { installVirtualHost } from './machine/host.ts';
+import { addResult, emptyTotals } from './totals.ts';
 
 /*
  * One job: plays every `step`th seed from `first`, and tells its parent what came of it. The clock and the dice of this

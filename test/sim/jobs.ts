@@ -1,6 +1,6 @@
 import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { addTotals, emptyTotals, type SeedTotals } from './tally.ts';
+import { addTotals, emptyTotals, type SeedTotals } from './totals.ts';
 
 export interface SeedBatch {
   readonly first: number;

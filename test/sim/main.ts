@@ -1,9 +1,9 @@
-import { findEmptyCells } from './coverage.ts';
+import { findEmptyCells } from './faults/coverage.ts';
 import { playSeeds } from './jobs.ts';
 import { tryMutants } from './mutants/all.ts';
 import { help, type Options, parseOptions } from './options.ts';
 import { writeReport } from './report.ts';
-import type { Failure, SeedTotals } from './tally.ts';
+import type { Failure, SeedTotals } from './totals.ts';
 
 /** How often a long run says how far it is, in milliseconds. */
 const progressMs = 10_000;

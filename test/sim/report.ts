@@ -1,10 +1,10 @@
 import { writeFileSync } from 'node:fs';
 import { availableParallelism, cpus, totalmem } from 'node:os';
-import { cellOf, moments } from './coverage.ts';
-import { faults } from './faults.ts';
-import { invariants } from './invariants.ts';
+import { invariants } from './checkers/invariants.ts';
+import { cellOf, moments } from './faults/coverage.ts';
+import { faults } from './faults/faults.ts';
 import type { Options } from './options.ts';
-import type { SeedTotals } from './tally.ts';
+import type { SeedTotals } from './totals.ts';
 
 const machine = (): string =>
   `${cpus()[0]?.model ?? 'unknown processor'}, ${availableParallelism()} processors, ${Math.round(totalmem() / 2 ** 30)} GiB, Node ${process.version}, ${process.platform}`;
@@ -33,7 +33,7 @@ export function writeReport(path: string, options: Options, tally: SeedTotals, s
   const counts = Object.entries(tally.counts).sort(([a], [b]) => (a < b ? -1 : 1));
   const text = `# Simulation: ${tally.seeds} seeds
 
-The [simulator](../test/sim/README.md) runs the code of [the protocol](protocol.md) as a whole cluster with random faults. This page is the \`--report\` of:
+The [simulator](../../test/sim/README.md) runs the code of [the protocol](../protocol.md) as a whole cluster with random faults. This page is the \`--report\` of:
 
 \`npm run sim -- --seed ${seed} --seeds ${seeds} --ticks ${ticks} --jobs ${jobs}\`
 

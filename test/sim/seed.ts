@@ -1,11 +1,11 @@
 import { defaultPlacementRules, hasMember, isSamePlacementRules } from '@limpet/core';
-import { Tab } from './client.ts';
-import { Rng } from './dice.ts';
-import { FaultInjector } from './faults.ts';
-import { enterWorld } from './host.ts';
-import type { Invariant } from './invariants.ts';
-import { drawSettings, never, type SimSettings } from './settings.ts';
-import { World } from './world.ts';
+import type { Invariant } from './checkers/invariants.ts';
+import { Tab } from './cluster/client.ts';
+import { drawSettings, never, type SimSettings } from './cluster/settings.ts';
+import { World } from './cluster/world.ts';
+import { FaultInjector } from './faults/faults.ts';
+import { enterWorld } from './machine/host.ts';
+import { Rng } from './machine/rng.ts';
 
 export interface SeedResult {
   readonly seed: number;

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { hasProgram, startMemcached } from '../../packages/session/testing/server.ts';
 import { startCluster } from '../support/cluster.ts';
-import { createUsers, startLoad } from '../support/load.ts';
+import { createUsers, startLoad } from '../support/load/load.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 describe.skipIf(!hasProgram('memcached'))('store memcached', () => {

@@ -1,8 +1,8 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { hasProgram, startMemcached, startRedis, type TestServer } from '../../packages/session/testing/server.ts';
-import { totalsOf } from '../support/checker.ts';
 import { startCluster, temporaryFolder } from '../support/cluster.ts';
-import { createUsers, type User, writeOnce } from '../support/load.ts';
+import { totalsOf } from '../support/load/checker.ts';
+import { createUsers, type User, writeOnce } from '../support/load/load.ts';
 import { killAll } from '../support/processes.ts';
 
 const servers: TestServer[] = [];

@@ -1,7 +1,7 @@
 import type { SessionId } from '@limpet/core';
 import { afterEach, describe, expect, test } from 'vitest';
-import { nextRequest } from '../../packages/session/src/engine-compliance.test-suite.ts';
-import type { RepositoryEngine } from '../../packages/session/src/repository/open.ts';
+import { nextRequest } from '../../packages/session/src/engine/engine-compliance.test-suite.ts';
+import type { RepositoryEngine } from '../../packages/session/src/open-repository.ts';
 import {
   begin,
   inputOf,

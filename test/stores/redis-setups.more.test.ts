@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { hasNoLoopInScripts } from '../../packages/session/src/repository/redis-tracking.ts';
+import { hasNoLoopInScripts } from '../../packages/session/src/redis/redis-tracking.ts';
 import { begin, read, until, write } from '../../packages/session/src/repository/repository-harness.test-suite.ts';
 import { ask } from '../../packages/session/testing/redis-groups.ts';
 import {

@@ -5,7 +5,7 @@ import { describe, expect, test } from 'vitest';
 import { hasProgram, startRedisOverTls } from '../../packages/session/testing/server.ts';
 import { fetchOnce } from '../support/client.ts';
 import { startCluster } from '../support/cluster.ts';
-import { createUsers, startLoad } from '../support/load.ts';
+import { createUsers, startLoad } from '../support/load/load.ts';
 import { startedWith } from '../support/processes.ts';
 import type { StatusJson } from '../support/status.ts';
 import { waitUntil } from '../support/wait-until.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { nextRequest } from '../../packages/session/src/engine-compliance.test-suite.ts';
+import { nextRequest } from '../../packages/session/src/engine/engine-compliance.test-suite.ts';
 import {
   begin,
   inputOf,
@@ -11,7 +11,7 @@ import { ask } from '../../packages/session/testing/redis-groups.ts';
 import { hasProgram, startMemcached, startRedis } from '../../packages/session/testing/server.ts';
 import { startSlowLink } from '../../packages/session/testing/slow-link.ts';
 import { startCluster } from '../support/cluster.ts';
-import { createUsers } from '../support/load.ts';
+import { createUsers } from '../support/load/load.ts';
 import { forTest, openLogged, urlOf, writeClientModule } from './servers.ts';
 
 describe.skipIf(!hasProgram('redis-server'))('redis rejects writes', () => {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { Client } from '../support/client.ts';
 import { startCluster } from '../support/cluster.ts';
-import { createUsers, startLoad } from '../support/load.ts';
+import { createUsers, startLoad } from '../support/load/load.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 test('store sealed: any node serves any request, one is killed under load: nothing that was acknowledged is lost', async () => {

@@ -6,7 +6,7 @@ import { hasProgram, startRedis } from '../../packages/session/testing/server.ts
 import { startSlowLink } from '../../packages/session/testing/slow-link.ts';
 import { Client, type RequestOptions, type TestResponse } from '../support/client.ts';
 import { type SpawnedCluster, startCluster, temporaryFolder } from '../support/cluster.ts';
-import { createUsers, startLoad } from '../support/load.ts';
+import { createUsers, startLoad } from '../support/load/load.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 /** A browser whose every request may come to another cluster, as behind a load balancer that knows nothing of sessions. */

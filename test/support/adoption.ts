@@ -1,6 +1,6 @@
 import { expect } from 'vitest';
 import { type SpawnedCluster, type SpawnedClusterOptions, startCluster } from './cluster.ts';
-import { readOnce, type User, writeOnce } from './load.ts';
+import { readOnce, type User, writeOnce } from './load/load.ts';
 import { isRunning } from './processes.ts';
 import { waitUntil } from './wait-until.ts';
 

@@ -1,5 +1,5 @@
 import type { SpawnedCluster } from './cluster.ts';
-import type { User } from './load.ts';
+import type { User } from './load/load.ts';
 import { waitUntil } from './wait-until.ts';
 
 /** How long nothing may have changed for a count of what a death takes with it to be called exact, in milliseconds. */

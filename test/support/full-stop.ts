@@ -2,7 +2,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { Client } from './client.ts';
 import type { LogLine, SpawnedCluster } from './cluster.ts';
-import type { User } from './load.ts';
+import type { User } from './load/load.ts';
 import { killAll } from './processes.ts';
 import { waitUntil } from './wait-until.ts';
 

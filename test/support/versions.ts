@@ -1,5 +1,5 @@
 import type { SpawnedCluster } from './cluster.ts';
-import type { User } from './load.ts';
+import type { User } from './load/load.ts';
 import { waitUntil } from './wait-until.ts';
 
 /** The version that each of them sees now, in their order. */

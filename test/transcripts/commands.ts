@@ -1,6 +1,6 @@
-import { kinds, methodOf } from '../sim/client.ts';
-import type { RequestKind } from '../sim/wire.ts';
-import { nodeOf, ScriptedCluster } from './story.ts';
+import { kinds, methodOf } from '../sim/cluster/client.ts';
+import type { RequestKind } from '../sim/cluster/wire.ts';
+import { nodeOf, ScriptedCluster } from './scripted-cluster.ts';
 
 type ScriptCommand = readonly [pattern: RegExp, act: (story: ScriptedCluster, ...words: string[]) => unknown];
 

@@ -1,9 +1,9 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { installVirtualHost } from '../sim/host.ts';
+import { installVirtualHost } from '../sim/machine/host.ts';
 import { begin, run } from './commands.ts';
 import { type Block, formatScript, parseScript } from './script.ts';
-import type { ScriptedCluster } from './story.ts';
+import type { ScriptedCluster } from './scripted-cluster.ts';
 
 const folder = new URL('./', import.meta.url);
 const isWriting = process.env['LIMPET_TRANSCRIPTS'] === 'write';

@@ -1,6 +1,6 @@
 import { setFlagsFromString } from 'node:v8';
-import { PortHolder } from './holder.ts';
-import { type BalancerIdentity, parseIdentity } from './run.ts';
+import { type BalancerIdentity, parseIdentity } from './identity.ts';
+import { PortHolder } from './port-holder.ts';
 
 /** The entry of a balancer process, or of the port's holder: `LIMPET_RUN` says who it is, descriptor 3 is the listening socket. */
 

@@ -20,13 +20,10 @@ import {
   socketPath,
   watchUsage,
 } from '@limpet/transport';
-import { AccessLog } from './access-log.ts';
-import { BodyBufferLimit } from './body-room.ts';
-import { type BalancerSettings, ClusterState } from './cluster.ts';
-import { ConnectionBudget } from './connection-budget.ts';
-import type { BalancerContext } from './context.ts';
-import { HttpListener } from './front.ts';
-import { CrashQuarantine, RetryBudget } from './lane.ts';
+import { Tls } from './connection/tls.ts';
+import { BodyBufferLimit } from './limits/body-buffer-limit.ts';
+import { CrashQuarantine, RetryBudget } from './limits/concurrency-queue.ts';
+import { ConnectionBudget } from './limits/connection-budget.ts';
 import {
   bodyBufferBytesMax,
   orphanGraceMs,
@@ -35,18 +32,21 @@ import {
   statsMs,
   trafficMs,
   tunnelsMax,
-} from './limits.ts';
-import type { Logger } from './log.ts';
-import { OrphanTimer } from './orphanage.ts';
-import { OpenCounter, Semaphore } from './places.ts';
+} from './limits/limits.ts';
+import { OpenCounter, Semaphore } from './limits/semaphore.ts';
+import { HttpListener } from './listener/http-listener.ts';
+import type { Logger } from './log/log.ts';
+import { OrphanTimer } from './orphan-timer.ts';
 import { Pools } from './pools/pools.ts';
-import { probe } from './probe.ts';
-import { SessionRequests } from './session-requests.ts';
+import type { BalancerContext } from './proxy/context.ts';
+import { probe } from './proxy/probe.ts';
+import { SessionRequests } from './proxy/session-requests.ts';
 import { spawnSibling } from './spawn.ts';
-import { Tls } from './tls.ts';
-import { Traffic } from './traffic.ts';
-import { type NodeConnections, NodeConnectionTable } from './upstreams.ts';
-import { UserLoads } from './user-load.ts';
+import { type BalancerSettings, ClusterState } from './state/cluster-state.ts';
+import { AccessLog } from './telemetry/access-log.ts';
+import { Traffic } from './telemetry/traffic.ts';
+import { UserLoads } from './telemetry/user-load.ts';
+import { type NodeConnections, NodeConnectionTable } from './upstream/node-connections.ts';
 
 export interface BalancerOptions {
   readonly name: string;

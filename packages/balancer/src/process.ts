@@ -1,8 +1,8 @@
 import { release } from '@limpet/core';
 import { Balancer } from './balancer.ts';
-import { orphanGraceMs } from './limits.ts';
-import { createLog } from './log.ts';
-import type { BalancerIdentity } from './run.ts';
+import type { BalancerIdentity } from './identity.ts';
+import { orphanGraceMs } from './limits/limits.ts';
+import { createLog } from './log/log.ts';
 import { listenFd, redirectFd } from './spawn.ts';
 
 /** A client's or worker's connection that ended badly where nobody listened harms nobody else. */

@@ -20,7 +20,7 @@ import {
 } from '@limpet/core';
 import { type Link, listen, Verifier } from '@limpet/transport';
 import { Balancer, type BalancerOptions } from '../src/balancer.ts';
-import type { Logger } from '../src/log.ts';
+import type { Logger } from '../src/log/log.ts';
 
 /** The other two sides of a balancer, real on their sockets: a supervisor that says what a test tells it to, and workers. */
 

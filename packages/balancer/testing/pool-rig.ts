@@ -2,7 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { ServerOptions } from 'node:https';
 import type { PoolPlan } from '@limpet/core';
 import { TestCluster, type TestClusterOptions } from './harness.ts';
-import { TestUpstream } from './program.ts';
+import { TestUpstream } from './test-upstream.ts';
 
 /** Programs and balancers in front of them, all ended together. */
 export class PoolRig {

@@ -1,8 +1,8 @@
 import { render } from 'preact';
-import './look/style.css';
-import './look/map.css';
-import './look/panels.css';
-import { needsRedraw } from './live/news.ts';
+import './style/style.css';
+import './style/map.css';
+import './style/panels.css';
+import { needsRedraw } from './live/needs-redraw.ts';
 import { follow, type LiveState } from './live/stream.ts';
 import { takeTokenFromAddress } from './live/token.ts';
 import { Page } from './page.tsx';

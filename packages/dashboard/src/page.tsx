@@ -1,23 +1,23 @@
 import type { Snapshot } from '@limpet/supervisor';
 import { useState } from 'preact/hooks';
+import { ActionDialog, type PendingAction } from './actions/action-dialog.tsx';
+import type { NodeAction } from './actions/preview.ts';
 import { Charts } from './charts/charts.tsx';
-import { apiPost } from './live/ask.ts';
+import { apiPost } from './live/api.ts';
 import { useFollowed } from './live/follow-session.ts';
 import type { LiveState } from './live/stream.ts';
 import { token } from './live/token.ts';
-import { type Theme, useTheme } from './look/theme.ts';
-import { prefersReducedMotion } from './look/use.ts';
-import { ActionDialog, type PendingAction } from './operate/asked.tsx';
-import type { NodeAction } from './operate/consequences.ts';
+import { LostLink, NoCluster, NoNode } from './panels/disconnected.tsx';
+import { FailoverPanel } from './panels/failover.tsx';
 import { HeadroomPanel } from './panels/headroom.tsx';
-import { LostLink, NoCluster, NoNode } from './panels/lost.tsx';
 import { MapPanel } from './panels/map-panel.tsx';
 import { Masthead } from './panels/masthead.tsx';
 import { NodeTable } from './panels/node-table.tsx';
 import { SessionsPanel } from './panels/sessions.tsx';
-import { FailoverPanel } from './panels/story.tsx';
 import { Timeline } from './panels/timeline.tsx';
 import { UpstreamTable } from './panels/upstream-table.tsx';
+import { prefersReducedMotion } from './style/hooks.ts';
+import { type Theme, useTheme } from './style/theme.ts';
 
 /** What was asked for further down is seen there, and why it was refused above it. */
 const showMap = (): void => window.scrollTo({ top: 0, behavior: prefersReducedMotion() ? 'instant' : 'smooth' });

@@ -3,8 +3,8 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { createApp } from './create-app.ts';
-import { ledgerDelayMs, openLedger } from './ledger.ts';
+import { ledgerDelayMs, openLedger } from './bank/ledger.ts';
+import { createApp } from './web/create-app.ts';
 
 let url = '';
 let close: () => Promise<unknown> = async () => {};

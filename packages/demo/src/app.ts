@@ -1,4 +1,4 @@
-import { createApp } from './create-app.ts';
+import { createApp } from './web/create-app.ts';
 
 const port = Number(process.env.PORT ?? 3000);
 const server = createApp().listen(port, '127.0.0.1', (error) => {

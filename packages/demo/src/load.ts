@@ -1,8 +1,8 @@
 #!/usr/bin/env node
+import { isIntact } from './load/counters.ts';
 import { loadHelp, readOptions } from './load/options.ts';
 import { formatJson, formatReport } from './load/report.ts';
 import { runLoad } from './load/run.ts';
-import { isIntact } from './load/tally.ts';
 import { findTarget, refuseTarget } from './load/target.ts';
 
 async function main(): Promise<number> {

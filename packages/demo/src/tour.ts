@@ -1,8 +1,8 @@
 #!/usr/bin/env node
-import { TourCluster } from './tour/bank.ts';
 import { drainUnderLoad, killUnderLoad, meet, restartAll, transferWhileDying } from './tour/chapters.ts';
+import { TourCluster } from './tour/cluster.ts';
 import { Customer } from './tour/customer.ts';
-import { TourOutput, time } from './tour/stage.ts';
+import { TourOutput, time } from './tour/output.ts';
 
 /** `npm run tour`: a cluster, a customer, and what happens when nodes end, told while it happens. */
 async function main(stage: TourOutput, bank: TourCluster): Promise<void> {

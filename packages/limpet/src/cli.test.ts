@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { commands } from './cli.ts';
-import { formatCommandHelp } from './help.ts';
-import { environmentOf, flagOf, optionNames, options } from './options.ts';
+import { formatCommandHelp } from './command-line/help.ts';
+import { environmentOf, flagOf, optionNames, options } from './options/options.ts';
 
 const bin = fileURLToPath(new URL('../bin/limpet.js', import.meta.url));
 const built = existsSync(fileURLToPath(new URL('../dist/cli.js', import.meta.url)));

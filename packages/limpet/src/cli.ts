@@ -1,8 +1,6 @@
 import { didYouMean, type ErrorCode, LimpetError } from '@limpet/core';
-import { ownInstallation } from './app-copy.ts';
-import { type FlagKind, parseArguments } from './arguments.ts';
-import { assertPlatform } from './assert-platform.ts';
-import type { Command, ExitCode, Invocation } from './command.ts';
+import type { Command, ExitCode, Invocation } from './command-line/command.ts';
+import { formatCommandHelp, formatHelp } from './command-line/help.ts';
 import { canary } from './commands/canary.ts';
 import { check } from './commands/check.ts';
 import { compare } from './commands/compare.ts';
@@ -28,10 +26,12 @@ import { top } from './commands/top.ts';
 import { undrain } from './commands/undrain.ts';
 import { weight } from './commands/weight.ts';
 import { why } from './commands/why.ts';
-import { formatCommandHelp, formatHelp } from './help.ts';
-import { flagOf, options } from './options.ts';
-import type { OptionReader } from './reader.ts';
-import { formatError, openScreen, printableLines, type Screen } from './screen.ts';
+import { flagOf, options } from './options/options.ts';
+import { type FlagKind, parseArguments } from './parsing/arguments.ts';
+import type { OptionReader } from './parsing/reader.ts';
+import { assertPlatform } from './start/assert-platform.ts';
+import { ownInstallation } from './start/installation.ts';
+import { formatError, openScreen, printableLines, type Screen } from './terminal/screen.ts';
 
 export const commands: readonly Command[] = [
   start,

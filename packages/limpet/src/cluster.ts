@@ -4,14 +4,14 @@
  */
 import type { Repository } from '@limpet/core';
 import type { Cluster, ClusterEvent } from '@limpet/supervisor';
-import { resolveAppFile } from './app-file.ts';
-import { assertPlatform } from './assert-platform.ts';
-import { AutoRestart } from './attend/attend.ts';
-import { readEnvFiles } from './env-file.ts';
-import type { Settings } from './options.ts';
-import { openPlanner, type StartRequest, withoutKnown } from './plan-start.ts';
-import { findAppProblems, planPools } from './pools/plan-pools.ts';
-import { refuseProblems, resolveOptions } from './resolve-options.ts';
+import { AutoRestart } from './auto-restart/auto-restart.ts';
+import { readEnvFiles } from './options/env-file.ts';
+import type { Settings } from './options/options.ts';
+import { refuseProblems, resolveOptions } from './options/resolve-options.ts';
+import { findAppProblems, planPools } from './options/upstreams/plan-pools.ts';
+import { resolveAppFile } from './start/app-file.ts';
+import { assertPlatform } from './start/assert-platform.ts';
+import { openPlanner, type StartRequest, withoutKnown } from './start/plan-start.ts';
 
 export type { ClusterEvent, DeathReport, Status } from '@limpet/supervisor';
 

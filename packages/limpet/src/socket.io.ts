@@ -5,7 +5,7 @@
  */
 import { peersNow } from '@limpet/session';
 import type { ClusterAdapter } from 'socket.io-adapter';
-import { adapterOver, type NamespaceLike } from './socket-adapter.ts';
+import { adapterOver, type NamespaceLike } from './messaging/socket-adapter.ts';
 
 /**
  * What `io.emit`, rooms, `fetchSockets`, `serverSideEmit` and the like do reaches the sockets of every node. At most once: a

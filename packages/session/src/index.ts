@@ -1,31 +1,31 @@
-export { decode, encode } from './codec.ts';
-export type * from './context.ts';
-export { runtimeSymbol } from './context.ts';
-export { currentExchange, exchangeChannel, followExchanges } from './current-exchange.ts';
-export type * from './engine.ts';
-export { enterSession } from './enter-session.ts';
-export { lock } from './lock.ts';
-export { noteBegun, type SessionMiddleware, session } from './middleware.ts';
-export type { SessionOptions } from './options.ts';
-export { refuseUncaught } from './own-errors.ts';
-export type { RepositoryEngine, RepositoryEngineOptions } from './repository/open.ts';
-export { RequestSession } from './request-session.ts';
-export type { SchemaOptions } from './schema.ts';
-export { type CookieOptions, ResponseCookie, type SameSite, type SessionCookie } from './session-cookie.ts';
-export { SessionStore, type StoreCallback } from './session-store.ts';
-export { matcherOf, sessions } from './sessions.ts';
+export { decode, encode } from './codec/codec.ts';
+export { type CookieOptions, ResponseCookie, type SameSite, type SessionCookie } from './cookie/session-cookie.ts';
+export type * from './engine/engine.ts';
+export { EngineCounters } from './engine/engine-counters.ts';
+export { MissingSessionCounter } from './engine/missing-sessions.ts';
+export { refuseUncaught } from './engine/request-errors.ts';
+export { unloadedBy, warnFailed } from './engine/verdict.ts';
+export { enterSession } from './middleware/enter-session.ts';
+export { lock } from './middleware/lock.ts';
+export { noteBegun, type SessionMiddleware, session } from './middleware/middleware.ts';
+export type { SessionOptions } from './middleware/options.ts';
+export { SessionStore, type StoreCallback } from './middleware/session-store.ts';
+export { matcherOf, sessions } from './middleware/sessions.ts';
+export type { StoredSession } from './middleware/store-request.ts';
+export { withSession } from './middleware/with-session.ts';
+export type { RepositoryEngine, RepositoryEngineOptions } from './open-repository.ts';
+export { RequestSession } from './request/request-session.ts';
+export type { SchemaOptions } from './request/schema.ts';
+export type { Session, SessionCallback, SessionData, SessionMethods } from './request/types.ts';
+export type * from './runtime/context.ts';
+export { runtimeSymbol } from './runtime/context.ts';
+export { currentExchange, exchangeChannel, followExchanges } from './runtime/current-exchange.ts';
 export {
   cookieName,
   peersNow,
   randomRequestId,
-} from './standalone.ts';
-export type { StoredSession } from './store-request.ts';
-export type { Session, SessionCallback, SessionData, SessionMethods } from './types.ts';
-export { MissingSessionCounter } from './unheld-ids.ts';
-export { unloadedBy, warnFailed } from './verdict.ts';
-export { contract, loadedFrom, version } from './version.ts';
-export { withSession } from './with-session.ts';
-export { EngineCounters } from './work.ts';
+} from './runtime/standalone.ts';
+export { contract, loadedFrom, version } from './runtime/version.ts';
 
 /** The engines of sessions that are not in the nodes' memory: loaded where they are asked for, since each file costs every start. */
 export const loadStores = () => import('./stores.ts');

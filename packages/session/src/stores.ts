@@ -1,2 +1,2 @@
-export { assertStore, openRepository } from './repository/open.ts';
+export { assertStore, openRepository } from './open-repository.ts';
 export { SealedEngine } from './sealed/sealed-engine.ts';

@@ -1,16 +1,16 @@
-import type { TimelineRecorder } from './api/timeline.ts';
-import type { ControlServer } from './control.ts';
-import type { ClusterEvent } from './events.ts';
-import type { Keys } from './keys.ts';
-import type { OrphanedCluster } from './left-processes.ts';
-import type { Lock } from './lock.ts';
-import type { ClusterOptions } from './options.ts';
-import type { ProcessEnvironment } from './places.ts';
-import type { PublicPort } from './port.ts';
-import type { OptionDifference, RecordedOptions } from './recorded-options.ts';
-import type { RunDirectory } from './run-directory.ts';
-import type { ViewHistory } from './views.ts';
-import type { DesiredStateFile } from './wishes.ts';
+import type { TimelineRecorder } from './admin/timeline.ts';
+import type { ControlServer } from './control/control-server.ts';
+import type { ClusterEvent } from './events/events.ts';
+import type { ViewHistory } from './membership/view-history.ts';
+import type { DesiredStateFile } from './operations/desired-state.ts';
+import type { OrphanedCluster } from './run-directory/find-orphans.ts';
+import type { Lock } from './run-directory/lock.ts';
+import type { ProcessEnvironment } from './run-directory/process-environment.ts';
+import type { RunDirectory } from './run-directory/run-directory.ts';
+import type { Keys } from './settings/keys.ts';
+import type { ClusterOptions } from './settings/options.ts';
+import type { OptionDifference, RecordedOptions } from './settings/recorded-options.ts';
+import type { PublicPort } from './workers/public-port.ts';
 
 /** What a cluster is made of before it runs. */
 export interface ClusterParts {

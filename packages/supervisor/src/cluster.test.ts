@@ -8,13 +8,13 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { clientLimitsDefault, sessionLimitsDefault } from '@limpet/core';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { askCluster } from './ask.ts';
-import type { Cluster } from './cluster.ts';
-import type { ClusterEvent } from './events.ts';
-import type { ClusterOptions } from './options.ts';
-import { stopOrphans } from './orphans.ts';
-import { startTimeOf } from './proc.ts';
+import { askCluster } from './client/ask-cluster.ts';
+import type { ClusterEvent } from './events/events.ts';
+import { startTimeOf } from './process/proc.ts';
+import type { ClusterOptions } from './settings/options.ts';
 import { startCluster } from './start.ts';
+import type { Cluster } from './status/cluster.ts';
+import { stopOrphans } from './takeover/stop-orphans.ts';
 
 const fixture = (name: string) => new URL(`../fixtures/${name}`, import.meta.url);
 

@@ -9,9 +9,9 @@ import {
   type View,
 } from '@limpet/core';
 import { afterEach, expect, test } from 'vitest';
-import { deriveKeys } from './keys.ts';
 import { Rebalancer } from './rebalancer.ts';
-import type { NodeSlot } from './slot.ts';
+import { deriveKeys } from './settings/keys.ts';
+import type { NodeSlot } from './workers/slot.ts';
 
 const keys = deriveKeys(['a secret that is long enough for this']);
 const ring = [1, 2, 3].map(nodeIdAt);

@@ -1,12 +1,12 @@
 import { createRank, homeOfFamily, overridesMax, type SessionFamily, sipKey, type UserLoad } from '@limpet/core';
-import type { ClusterEvent } from './events.ts';
-import type { ClusterTotals } from './figures.ts';
-import type { Keys } from './keys.ts';
-import type { ClusterOptions } from './options.ts';
-import { busyCpu, type NodeLoad, planRebalance } from './plan-relief.ts';
-import type { NodeSlot } from './slot.ts';
-import type { Versions } from './versions.ts';
-import type { ViewLoop } from './view-loop.ts';
+import type { ClusterEvent } from './events/events.ts';
+import type { ViewLoop } from './membership/view-loop.ts';
+import { busyCpu, type NodeLoad, planRebalance } from './operations/plan-rebalance.ts';
+import type { Versions } from './operations/versions.ts';
+import type { Keys } from './settings/keys.ts';
+import type { ClusterOptions } from './settings/options.ts';
+import type { ClusterTotals } from './status/cluster-metrics.ts';
+import type { NodeSlot } from './workers/slot.ts';
 
 const lookMs = 1_000;
 /** Nodes tell what they use when it suits them, a busy one late: over so many looks that is small. */

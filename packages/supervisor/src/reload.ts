@@ -1,19 +1,19 @@
 import { LimpetError } from '@limpet/core';
 import { trustOf } from '@limpet/transport';
+import { reasonOf } from './base/files.ts';
 import type { ClusterParts } from './cluster-parts.ts';
-import { reasonOf } from './files.ts';
-import { type Keys, loadKeys } from './keys.ts';
-import type { Operations } from './operations.ts';
-import type { Upstreams } from './pools/upstreams.ts';
+import type { ClusterRecords } from './cluster-records.ts';
+import type { MessageDispatcher } from './message-dispatcher.ts';
+import type { Operations } from './operations/operations.ts';
+import { type Keys, loadKeys } from './settings/keys.ts';
 import {
   compareRecorded,
   keepAgreed,
   type OptionDifference,
   type RecordedOptions,
   recordOptions,
-} from './recorded-options.ts';
-import type { ClusterRecords } from './records.ts';
-import type { MessageDispatcher } from './reports.ts';
+} from './settings/recorded-options.ts';
+import type { Upstreams } from './upstreams/upstreams.ts';
 
 export interface ReloadParts
   extends Pick<ClusterParts, 'options' | 'keys' | 'run' | 'readAgain' | 'onEvent' | 'environment'> {

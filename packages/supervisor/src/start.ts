@@ -1,35 +1,35 @@
 import { existsSync } from 'node:fs';
 import { LimpetError, planClientConnections } from '@limpet/core';
 import { Certificates, clockZeroNow, readOpenFilesMax, trustOf } from '@limpet/transport';
-import { TimelineRecorder } from './api/timeline.ts';
-import type { Cluster } from './cluster.ts';
+import { TimelineRecorder } from './admin/timeline.ts';
+import { reasonOf } from './base/files.ts';
 import type { ClusterParts } from './cluster-parts.ts';
 import { ClusterRun } from './cluster-run.ts';
-import { ControlServer } from './control.ts';
-import type { ClusterEvent } from './events.ts';
-import { reasonOf } from './files.ts';
-import { loadKeys } from './keys.ts';
-import { findOrphans, type OrphanedCluster } from './left-processes.ts';
-import { bindPorts } from './listener.ts';
-import { lockRunDirectory } from './lock.ts';
-import { type ClusterOptions, hasSessionLog } from './options.ts';
-import { ProcessEnvironment } from './places.ts';
-import { PublicPort } from './port.ts';
-import { startTimeOf } from './proc.ts';
-import { namesOf } from './process-table.ts';
-import { compareOptions, recordOptions } from './recorded-options.ts';
+import { ControlServer } from './control/control-server.ts';
+import type { ClusterEvent } from './events/events.ts';
+import { ViewHistory } from './membership/view-history.ts';
+import { DesiredStateFile, initialDesiredState, readDesiredState } from './operations/desired-state.ts';
+import { startTimeOf } from './process/proc.ts';
+import { namesOf } from './process/process-table.ts';
+import { findOrphans, type OrphanedCluster } from './run-directory/find-orphans.ts';
+import { lockRunDirectory } from './run-directory/lock.ts';
+import { ProcessEnvironment } from './run-directory/process-environment.ts';
 import {
   assertCompatible,
   openRunDirectory,
   openSocketsFolder,
   type RunDirectory,
   readClusterFile,
-} from './run-directory.ts';
+} from './run-directory/run-directory.ts';
 import { CurrentLog } from './session-log/current-log.ts';
 import { type LoadParts, loadSessions } from './session-log/load.ts';
 import { readCurrent, readLogFolder, startsWithLogs } from './session-log/log-folder.ts';
-import { ViewHistory } from './views.ts';
-import { DesiredStateFile, initialDesiredState, readDesiredState } from './wishes.ts';
+import { loadKeys } from './settings/keys.ts';
+import { type ClusterOptions, hasSessionLog } from './settings/options.ts';
+import { compareOptions, recordOptions } from './settings/recorded-options.ts';
+import type { Cluster } from './status/cluster.ts';
+import { bindPorts } from './workers/bind-port.ts';
+import { PublicPort } from './workers/public-port.ts';
 
 /**
  * Starts a cluster and resolves when it serves requests, or when it was stopped before that. Rejects with a LimpetError, leaving nothing behind, when the

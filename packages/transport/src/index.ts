@@ -1,21 +1,22 @@
-export { Certificates, stampOf, tlsVersionMin } from './certificates.ts';
-export { clockZeroNow, clusterClock } from './cluster-clock.ts';
-export { dial } from './dial.ts';
-export { every } from './every.ts';
-export { decodePayload, encodeFrame, encodePayload, FrameReader } from './frame.ts';
-export type { Link, LinkHandlers } from './link.ts';
-export { type LinkListener, listen } from './listen.ts';
-export { isOutOfFiles, readOpenFilesMax } from './open-files.ts';
-export { watchUsage } from './process-use.ts';
-export { availableProcessors } from './processors.ts';
-export { Prover, peerNameOf, Verifier } from './proof.ts';
-export { readPieces } from './read-into.ts';
+export { decodePayload, encodeFrame, encodePayload, FrameReader } from './encoding/frame.ts';
+export { dial } from './link/dial.ts';
+export type { Link, LinkHandlers } from './link/link.ts';
+export { type LinkListener, listen } from './link/listen.ts';
+export { Prover, peerNameOf, Verifier } from './link/proof.ts';
+export { readPieces } from './link/read-into.ts';
+export { socketPath } from './link/socket-path.ts';
+export { clockZeroNow, clusterClock } from './process/cluster-clock.ts';
+export { every } from './process/every.ts';
+export { isOutOfFiles, readOpenFilesMax } from './process/open-files.ts';
+export { watchUsage } from './process/process-usage.ts';
+export { availableProcessors } from './process/processors.ts';
+export { writeLog } from './process/write-log.ts';
 export {
   headerBytes as sessionFileHeaderBytes,
   isSessionFileName,
   type ParsedHeader,
   parseHeader as parseSessionFileHeader,
-} from './session-file.ts';
+} from './session-file/session-file.ts';
 export type { CopyReport, SessionFilter } from './session-log/compacted-log.ts';
 export { bytesOfLogs, copyLogs } from './session-log/copy-logs.ts';
 export { importSavedSessions } from './session-log/import-saved.ts';
@@ -25,6 +26,5 @@ export type { Note } from './session-log/notes.ts';
 export { logFormat } from './session-log/segment.ts';
 export type { IndexEntry } from './session-log/session-index.ts';
 export { SessionLog, type SessionLogOptions } from './session-log/session-log.ts';
-export { socketPath } from './socket-path.ts';
-export { type TlsTrust, trustOf } from './trust.ts';
-export { writeLog } from './write-log.ts';
+export { Certificates, stampOf, tlsVersionMin } from './tls/certificates.ts';
+export { type TlsTrust, trustOf } from './tls/trust.ts';

@@ -5,7 +5,7 @@
  */
 import { setFlagsFromString } from 'node:v8';
 import { isMainThread } from 'node:worker_threads';
-import { takeIdentity } from './run.ts';
+import { takeIdentity } from './control/identity.ts';
 
 const run = isMainThread ? takeIdentity(process.env) : null;
 if (run !== null) {

@@ -1,10 +1,10 @@
 import { url as inspectorUrl } from 'node:inspector';
 import { beatMs, numberOf, type View } from '@limpet/core';
 import { every, watchUsage } from '@limpet/transport';
-import type { ControlClient } from './control.ts';
-import type { RunningRequests } from './running.ts';
-import type { StoreOptions, WorkerStore } from './store.ts';
-import type { ViewFeed } from './view-feed.ts';
+import type { RunningRequests } from './admission/running-requests.ts';
+import type { ControlClient } from './control/control-client.ts';
+import type { ViewFeed } from './control/view-feed.ts';
+import type { StoreOptions, WorkerStore } from './store/store.ts';
 
 /** How often statistics are sent, in milliseconds. While sessions move they go with every heartbeat, for the progress of commands. */
 const statsEveryMs = 500;

@@ -1,8 +1,8 @@
 import type { Server } from 'node:http';
-import type { AppRequestHandler } from './admission.ts';
-import type { AppSocketPath } from './app-door.ts';
-import type { RunningRequests } from './running.ts';
-import type { WebSockets } from './websockets.ts';
+import type { AppRequestHandler } from './admission/app-request-handler.ts';
+import type { RunningRequests } from './admission/running-requests.ts';
+import type { WebSockets } from './http/websockets.ts';
+import type { AppSocketPath } from './listen/app-socket.ts';
 
 /** What the app gets for its own end where no supervisor says how long. */
 const ownEndMsDefault = 2_000;

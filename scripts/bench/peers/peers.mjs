@@ -3,10 +3,10 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describeMachine } from '../../../packages/limpet/dist/compare/machine.js';
-import { readUsage } from '../../../packages/limpet/dist/compare/use.js';
-import { setups } from './contestants.mjs';
-import { UserPool } from './crowd.mjs';
+import { readUsage } from '../../../packages/limpet/dist/compare/usage.js';
 import { formatFigures, writeFigures } from './report.mjs';
+import { setups } from './setups.mjs';
+import { UserPool } from './user-pool.mjs';
 import { describeVersions } from './versions.mjs';
 
 const plan = {

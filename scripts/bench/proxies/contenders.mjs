@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { keptOpen, nginxArguments, nginxFile } from '../../../packages/limpet/dist/compare/nginx-file.js';
-import { childrenOf } from '../../../packages/limpet/dist/compare/use.js';
+import { childrenOf } from '../../../packages/limpet/dist/compare/usage.js';
 import { exchange, startCluster } from '../cluster.mjs';
 
 const fileAt = (path) => fileURLToPath(new URL(path, import.meta.url));

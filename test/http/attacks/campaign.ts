@@ -1,4 +1,4 @@
-import { Rng } from '../../sim/dice.ts';
+import { Rng } from '../../sim/machine/rng.ts';
 import { http1Attacks } from './http1-attacks.ts';
 import { http2Attacks } from './http2-attacks.ts';
 import { type Attacks, type Endpoint, Line } from './line.ts';

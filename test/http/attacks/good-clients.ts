@@ -2,7 +2,6 @@ import { Agent } from 'node:http';
 import { connect as connectHttp2, type OutgoingHttpHeaders } from 'node:http2';
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
-import { CounterCheck } from '../../support/checker.ts';
 import {
   Client,
   type ClientTransport,
@@ -10,8 +9,9 @@ import {
   type RequestOptions,
   type TestResponse,
 } from '../../support/client.ts';
-import type { User } from '../../support/load.ts';
-import { responseOf } from '../http2-rig.ts';
+import { CounterCheck } from '../../support/load/checker.ts';
+import type { User } from '../../support/load/load.ts';
+import { responseOf } from '../rig/http2-rig.ts';
 import type { Endpoint } from './line.ts';
 import { textHeader } from './proxy-header.ts';
 

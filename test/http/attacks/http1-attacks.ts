@@ -1,6 +1,6 @@
-import type { Rng } from '../../sim/dice.ts';
-import { cutAnywhere, drawInput } from '../fuzz.ts';
-import { handshake } from '../upgrades.ts';
+import type { Rng } from '../../sim/machine/rng.ts';
+import { cutAnywhere, drawInput } from '../parsing/fuzz.ts';
+import { handshake } from '../rig/upgrades.ts';
 import { type Attacks, type Line, leave, moment, randomBytes } from './line.ts';
 
 /** On HTTP/1: the counter app's pages, asked for by those who do not wait for the end. */

@@ -1,4 +1,4 @@
-import type { Rng } from '../../sim/dice.ts';
+import type { Rng } from '../../sim/machine/rng.ts';
 import {
   block,
   type Field,
@@ -11,7 +11,7 @@ import {
   request,
   types,
   uint32,
-} from '../http2-frames.ts';
+} from '../rig/http2-frames.ts';
 import { type Attack, type Attacks, type Line, leave, moment, randomBytes } from './line.ts';
 
 /** On HTTP/2, frame by frame. */

@@ -1,6 +1,6 @@
 import { connect, type Socket } from 'node:net';
 import { type ConnectionOptions, connect as connectTls } from 'node:tls';
-import type { Rng } from '../../sim/dice.ts';
+import type { Rng } from '../../sim/machine/rng.ts';
 import { spanOf } from '../../support/wait-until.ts';
 import { drawProxyHeader } from './proxy-header.ts';
 

@@ -1,4 +1,4 @@
-import type { Rng } from '../../sim/dice.ts';
+import type { Rng } from '../../sim/machine/rng.ts';
 import { type Attacks, leave, moment, randomBytes } from './line.ts';
 import { addresses, binaryBegin, binaryHeader, drawProxyHeader, textHeader } from './proxy-header.ts';
 

@@ -1,4 +1,4 @@
-import type { Rng } from '../../sim/dice.ts';
+import type { Rng } from '../../sim/machine/rng.ts';
 
 /** Headers of the PROXY protocol (haproxy's proxy-protocol.txt), as a proxy in front sends them. */
 

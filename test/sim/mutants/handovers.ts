@@ -35,7 +35,7 @@ export const handoverMutants: readonly Mutant[] = [
   {
     name: 'the former primary responds without waiting',
     rule: 'handover',
-    file: 'packages/worker/dist/session-log/former-sessions.js',
+    file: 'packages/worker/dist/session-log/handed-over-sessions.js',
     find: 'return verdict;',
     replace: "return { kind: 'safe' };",
     why: 'The new primary may never commit the change.',

@@ -5,7 +5,7 @@ export const memberMutants: readonly Mutant[] = [
   {
     name: 'a proven death changes nothing',
     rule: 'death',
-    file: 'packages/core/dist/membership.js',
+    file: 'packages/core/dist/membership/membership.js',
     find: 'return [this.#publish(rest, deaths), ...this.#move(nowMs)];\n    }\n    #report',
     replace: 'return [...this.#move(nowMs)];\n    }\n    #report',
     why: 'The users of the dead worker are never served again.',
@@ -13,7 +13,7 @@ export const memberMutants: readonly Mutant[] = [
   {
     name: 'a broken connection passes for a death',
     rule: 'death',
-    file: 'packages/balancer/dist/node-router.js',
+    file: 'packages/balancer/dist/proxy/node-router.js',
     find: 'if (!isRemoved) {',
     replace: 'if (isRemoved === null) {',
     why: 'A request runs again while its first attempt may still run.',
@@ -21,7 +21,7 @@ export const memberMutants: readonly Mutant[] = [
   {
     name: 'a stopped worker is never killed',
     rule: 'hang',
-    file: 'packages/core/dist/health.js',
+    file: 'packages/core/dist/membership/health.js',
     find: "return guard === null ? { kind: 'kill', clock, silentMs }",
     replace: "return guard === undefined ? { kind: 'kill', clock, silentMs }",
     why: 'Its users wait for ever.',
@@ -29,7 +29,7 @@ export const memberMutants: readonly Mutant[] = [
   {
     name: 'a worker without a buddy is killed early',
     rule: 'hang',
-    file: 'packages/core/dist/health.js',
+    file: 'packages/core/dist/membership/health.js',
     find: 'silentMs < custodyMs',
     replace: 'false',
     why: 'The supervisor itself ends sessions.',
@@ -37,7 +37,7 @@ export const memberMutants: readonly Mutant[] = [
   {
     name: 'the last member may be killed',
     rule: 'hang',
-    file: 'packages/core/dist/health.js',
+    file: 'packages/core/dist/membership/health.js',
     find: 'if (this.#view?.ring.some((id) => id !== member.node) !== true)',
     replace: 'if (this.#view === null)',
     why: 'No node is left to serve.',
@@ -45,7 +45,7 @@ export const memberMutants: readonly Mutant[] = [
   {
     name: 'a slow machine looks like hanging workers',
     rule: 'hang',
-    file: 'packages/core/dist/health.js',
+    file: 'packages/core/dist/membership/health.js',
     find: 'if (nowMs - this.#calmSinceMs < confirmMs)',
     replace: 'if (nowMs < this.#calmSinceMs)',
     why: 'One after the other is killed.',
@@ -53,7 +53,7 @@ export const memberMutants: readonly Mutant[] = [
   {
     name: 'a drain is a removal',
     rule: 'drain',
-    file: 'packages/core/dist/membership.js',
+    file: 'packages/core/dist/membership/membership.js',
     find: 'return draining(view, move.node);',
     replace: 'return withoutMember(view, move.node);',
     why: 'A living worker is taken for dead, and still commits.',
@@ -61,7 +61,7 @@ export const memberMutants: readonly Mutant[] = [
   {
     name: 'a drained worker ends before the others are done',
     rule: 'drain',
-    file: 'packages/core/dist/membership.js',
+    file: 'packages/core/dist/membership/membership.js',
     find: 'holders.every(',
     replace: 'holders.some(',
     why: 'With one copy its sessions end with it.',
@@ -69,12 +69,12 @@ export const memberMutants: readonly Mutant[] = [
   {
     name: 'the last member may be drained',
     rule: 'drain',
-    file: 'packages/core/dist/membership.js',
+    file: 'packages/core/dist/membership/membership.js',
     find: 'if (serving.includes(node) && others.length === 0)',
     replace: 'if (serving.length === 0)',
     also: [
       {
-        file: 'packages/core/dist/membership.js',
+        file: 'packages/core/dist/membership/membership.js',
         find: 'leaver: view.ring.length > 1 ? this.#firstLeaver() : null,',
         replace: 'leaver: this.#firstLeaver(),',
       },
@@ -84,7 +84,7 @@ export const memberMutants: readonly Mutant[] = [
   {
     name: 'a new supervisor keeps dead members',
     rule: 'supervisor',
-    file: 'packages/core/dist/adoption.js',
+    file: 'packages/core/dist/membership/adoption.js',
     find: 'adopt: this.#newest, dead: this.#deadMembers() }',
     replace: 'adopt: this.#newest, dead: [] }',
     why: 'Their users are never served again.',
@@ -92,7 +92,7 @@ export const memberMutants: readonly Mutant[] = [
   {
     name: 'a new supervisor takes no term of its own',
     rule: 'supervisor',
-    file: 'packages/core/dist/adoption.js',
+    file: 'packages/core/dist/membership/adoption.js',
     find: 'const term = Math.max(this.#term, (this.#newest?.term ?? 0) + 1);',
     replace: 'const term = this.#newest?.term ?? this.#term;',
     why: 'Two views could have the same number.',
@@ -100,7 +100,7 @@ export const memberMutants: readonly Mutant[] = [
   {
     name: 'a new supervisor kills silent members',
     rule: 'supervisor',
-    file: 'packages/core/dist/adoption.js',
+    file: 'packages/core/dist/membership/adoption.js',
     find: 'return !this.#isMember(left);',
     replace: 'return true;',
     why: 'They may only be busy, or be the last ones.',
@@ -108,7 +108,7 @@ export const memberMutants: readonly Mutant[] = [
   {
     name: 'a new supervisor trusts its disk alone',
     rule: 'supervisor',
-    file: 'packages/core/dist/adoption.js',
+    file: 'packages/core/dist/membership/adoption.js',
     find: 'if (event.view === null || !isNewer(event.view, this.#newest))',
     replace: 'if (event.view !== undefined)',
     why: 'A view that was published with a full disk is forgotten.',

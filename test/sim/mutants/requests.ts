@@ -5,7 +5,7 @@ export const requestMutants: readonly Mutant[] = [
   {
     name: 'any worker serves any session',
     rule: 'admission',
-    file: 'packages/worker/dist/admission-rule.js',
+    file: 'packages/worker/dist/admission/admission-rule.js',
     find: 'homeOf(rank, view, session) === node',
     replace: 'true',
     also: [
@@ -20,7 +20,7 @@ export const requestMutants: readonly Mutant[] = [
   {
     name: 'a request that has run is answered 421',
     rule: 'admission',
-    file: 'packages/worker/dist/release-rule.js',
+    file: 'packages/worker/dist/admission/release-rule.js',
     find: "status: verdict.why === 'deadline' ? 504 : 502, verdict: 'unknown'",
     replace: "status: 421, verdict: 'not-executed'",
     why: 'It is sent again as if nothing had happened.',
@@ -28,12 +28,12 @@ export const requestMutants: readonly Mutant[] = [
   {
     name: 'a member that leaves takes new sessions',
     rule: 'admission',
-    file: 'packages/worker/dist/admission-rule.js',
+    file: 'packages/worker/dist/admission/admission-rule.js',
     find: "return acceptsNewSessions(view, node) ? { kind: 'serve' }",
     replace: "return view !== null ? { kind: 'serve' }",
     also: [
       {
-        file: 'packages/core/dist/route.js',
+        file: 'packages/core/dist/routing/route.js',
         find: 'const homes = view.ring.filter((node) => acceptsNewSessions(view, node));',
         replace: 'const homes = Object.keys(view.members);',
       },
@@ -43,7 +43,7 @@ export const requestMutants: readonly Mutant[] = [
   {
     name: 'a balancer stays with the view it began with',
     rule: 'admission',
-    file: 'packages/balancer/dist/cluster.js',
+    file: 'packages/balancer/dist/state/cluster-state.js',
     find: 'if (present !== null && compareViews(view, present) <= 0)',
     replace: 'if (present !== null && view.term <= present.term)',
     why: 'It sends users to dead workers.',
@@ -51,7 +51,7 @@ export const requestMutants: readonly Mutant[] = [
   {
     name: 'a 421 is taken for an attempt that has run',
     rule: 'admission',
-    file: 'packages/core/dist/retry.js',
+    file: 'packages/core/dist/routing/retry.js',
     find: "return attempted.replayable && attempted.reroutes <= reroutesMax\n                ? again(prior, 'refresh')\n                : respond(prior, { isHarmless: isHarmless(attempted) });",
     replace: "return respond('head');",
     why: 'The client is told of an effect that does not exist.',
@@ -59,7 +59,7 @@ export const requestMutants: readonly Mutant[] = [
   {
     name: 'no request log',
     rule: 'retries',
-    file: 'packages/core/dist/record.js',
+    file: 'packages/core/dist/record/record.js',
     find: 'function remember(record, version, commit, keptFrom, limits) {',
     replace: 'function remember() {\n    return;\n}\nfunction rememberNot(record, version, commit, keptFrom) {',
     why: 'A retried request takes effect twice.',
@@ -67,7 +67,7 @@ export const requestMutants: readonly Mutant[] = [
   {
     name: 'a takeover drops the request log',
     rule: 'retries',
-    file: 'packages/core/dist/record.js',
+    file: 'packages/core/dist/record/record.js',
     find: 'for (const entry of log)',
     replace: 'for (const entry of [])',
     why: 'A retry after the next death takes effect twice.',
@@ -75,7 +75,7 @@ export const requestMutants: readonly Mutant[] = [
   {
     name: 'a retried request runs before its log is asked',
     rule: 'retries',
-    file: 'packages/worker/dist/reception.js',
+    file: 'packages/worker/dist/admission/request-admission.js',
     find: "visit.attempt > 1 || turn === 'taken'",
     replace: "turn === 'taken'",
     why: 'A request that must not run twice runs twice.',
@@ -83,7 +83,7 @@ export const requestMutants: readonly Mutant[] = [
   {
     name: 'an attempt that may have run is reported as not executed',
     rule: 'retries',
-    file: 'packages/core/dist/retry.js',
+    file: 'packages/core/dist/routing/retry.js',
     find: 'export function decideOutcome(prior, harmless) {\n    if (prior === null)',
     replace: "export function decideOutcome(prior, harmless) {\n    if (prior !== 'head')",
     why: 'The user repeats an order that was placed.',
@@ -91,7 +91,7 @@ export const requestMutants: readonly Mutant[] = [
   {
     name: 'every request may run again',
     rule: 'retries',
-    file: 'packages/core/dist/retry.js',
+    file: 'packages/core/dist/routing/retry.js',
     find: "if (mayRunAgain(request))\n        return 'run';",
     replace: "if (request !== null)\n        return 'run';",
     why: 'A POST runs again after a death.',
@@ -99,7 +99,7 @@ export const requestMutants: readonly Mutant[] = [
   {
     name: 'a carried request runs again',
     rule: 'retries',
-    file: 'packages/core/dist/retry.js',
+    file: 'packages/core/dist/routing/retry.js',
     find: 'export function decideRetried(entry, request, prior) {\n    if (entry !== null) {',
     replace:
       "export function decideRetried(entry, request, prior) {\n    if (entry !== null && entry.state !== 'carried') {",
@@ -108,7 +108,7 @@ export const requestMutants: readonly Mutant[] = [
   {
     name: 'a committed request runs again',
     rule: 'retries',
-    file: 'packages/core/dist/retry.js',
+    file: 'packages/core/dist/routing/retry.js',
     find: 'export function decideRetried(entry, request, prior) {\n    if (entry !== null) {',
     replace: 'export function decideRetried(entry, request, prior) {\n    if (entry === undefined) {',
     why: 'It takes effect twice.',
@@ -116,7 +116,7 @@ export const requestMutants: readonly Mutant[] = [
   {
     name: 'a retry does not say that it is one',
     rule: 'retries',
-    file: 'packages/balancer/dist/node-router.js',
+    file: 'packages/balancer/dist/proxy/node-router.js',
     find: 'const attempt = prior === null ? 1 : runs + 1;',
     replace: 'const attempt = 1;',
     why: 'The worker runs it as a first attempt.',
@@ -124,7 +124,7 @@ export const requestMutants: readonly Mutant[] = [
   {
     name: 'no request is suspected of a crash',
     rule: 'query of death',
-    file: 'packages/core/dist/retry.js',
+    file: 'packages/core/dist/routing/retry.js',
     find: "if (death.cause === 'killed')",
     replace: 'if (death !== undefined)',
     why: 'A request that has crashed a worker alone crashes the next.',
@@ -132,12 +132,12 @@ export const requestMutants: readonly Mutant[] = [
   {
     name: 'a third worker is risked',
     rule: 'query of death',
-    file: 'packages/core/dist/retry.js',
+    file: 'packages/core/dist/routing/retry.js',
     find: 'export const deathsMax = 2;',
     replace: 'export const deathsMax = 9;',
     also: [
       {
-        file: 'packages/core/dist/retry.js',
+        file: 'packages/core/dist/routing/retry.js',
         find: "if (isSuspect && (end.suspicion === 'alone' || attempted.suspected >= deathsMax)) {",
         replace: 'if (isSuspect && attempted.suspected < 0) {',
       },

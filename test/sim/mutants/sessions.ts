@@ -5,7 +5,7 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'destroying leaves the session as it is',
     rule: 'end',
-    file: 'packages/core/dist/record.js',
+    file: 'packages/core/dist/record/record.js',
     find: 'if (commit.destroy) {\n        markDeleted(record);',
     replace: 'if (commit.destroy) {',
     why: 'A user who has signed out is signed in.',
@@ -13,7 +13,7 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'a tombstone is copied as a session',
     rule: 'end',
-    file: 'packages/core/dist/record.js',
+    file: 'packages/core/dist/record/record.js',
     find: 'attributes: new Map(attributes),\n        deleted,',
     replace: 'attributes: new Map(attributes),\n        deleted: false,',
     why: 'A takeover brings the session back.',
@@ -61,7 +61,7 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'a new id may have any primary',
     rule: 'ids',
-    file: 'packages/worker/dist/mint.js',
+    file: 'packages/worker/dist/store/session-id-generator.js',
     find: 'if (isHome === null || isHome(placement))',
     replace: '',
     why: 'A session moves as soon as it is created.',
@@ -69,7 +69,7 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'a renewed id has another primary',
     rule: 'ids',
-    file: 'packages/worker/dist/mint.js',
+    file: 'packages/worker/dist/store/session-id-generator.js',
     find: 'placement: sibling === null ? drawPlacement() : placementOf(sibling),',
     replace: 'placement: drawPlacement(),',
     why: 'No worker can end the old id and create the new one in one write.',
@@ -77,7 +77,7 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'the old id lives on',
     rule: 'ids',
-    file: 'packages/core/dist/record.js',
+    file: 'packages/core/dist/record/record.js',
     find: 'record.expiresAt = commit.create.expiresAt;\n    markDeleted(record);',
     replace: 'record.expiresAt = commit.create.expiresAt;',
     why: 'An id that may be known to others still opens the session.',
@@ -85,7 +85,7 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'a renewal is not in the log of the old id',
     rule: 'ids',
-    file: 'packages/core/dist/record.js',
+    file: 'packages/core/dist/record/record.js',
     find: 'markDeleted(record);\n    touch(record, commit.at);\n    remember(record, mark.version, commit, keptFrom, limits);',
     replace: 'markDeleted(record);\n    touch(record, commit.at);',
     why: 'Its retry runs again.',
@@ -93,7 +93,7 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'every request has a record of its own',
     rule: 'concurrency',
-    file: 'packages/session/dist/live.js',
+    file: 'packages/session/dist/request/shared-attributes.js',
     find: 'if (held.live instanceof SharedAttributes)\n            return held.live;',
     replace: '',
     why: 'The last request to write undoes the others.',
@@ -101,7 +101,7 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'a commit does not name unfinished requests',
     rule: 'concurrency',
-    file: 'packages/session/dist/live.js',
+    file: 'packages/session/dist/request/shared-attributes.js',
     find: 'carries: this.#unfinished(touches, change)',
     replace: 'carries: []',
     why: 'A request runs again although its change is committed.',
@@ -109,7 +109,7 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'changes in place are not seen',
     rule: 'concurrency',
-    file: 'packages/session/dist/live.js',
+    file: 'packages/session/dist/request/shared-attributes.js',
     find: '!slot.isDirty && !isObject(slot.value)',
     replace: '!slot.isDirty',
     why: 'An element pushed to an array is lost.',
@@ -117,7 +117,7 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'versions are ranked together',
     rule: 'placement',
-    file: 'packages/core/dist/layout.js',
+    file: 'packages/core/dist/placement/placement-ring.js',
     find: 'const groups = [own, main, ring.filter(rest)]',
     replace: 'const groups = [ring]',
     why: 'Users get another version of the app after a death.',
@@ -125,7 +125,7 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'an id does not say which version made it',
     rule: 'placement',
-    file: 'packages/worker/dist/mint.js',
+    file: 'packages/worker/dist/store/session-id-generator.js',
     find: 'arm: sibling === null ? (view()?.members[node]?.arm ?? 0) : armOf(sibling),',
     replace: 'arm: 0,',
     why: 'A canary’s session moves to the main version.',
@@ -133,7 +133,7 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'new ids ignore a shift between versions',
     rule: 'placement',
-    file: 'packages/core/dist/assignment.js',
+    file: 'packages/core/dist/placement/assignment.js',
     find: 'shiftedArm(layout, arm, () => shiftBucketIn(placement)) === arm ?',
     replace: 'true ?',
     why: 'A session starts at a worker that is not its primary.',
@@ -141,7 +141,7 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: 'a version that all have left takes new users',
     rule: 'placement',
-    file: 'packages/core/dist/layout.js',
+    file: 'packages/core/dist/placement/placement-ring.js',
     find: 'if (shift === null || shift.from !== arm || shift.below <= openBelow)',
     replace: 'if (shift !== undefined)',
     why: 'A session starts at a worker that is not its primary.',

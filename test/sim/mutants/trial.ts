@@ -1,5 +1,5 @@
 import { register } from 'node:module';
-import { installVirtualHost } from '../host.ts';
+import { installVirtualHost } from '../machine/host.ts';
 import { editsOf } from './mutant.ts';
 import { root } from './root.ts';
 import { mutants } from './table.ts';

@@ -2,9 +2,9 @@ import type { Server as HttpServer } from 'node:http';
 import type { Socket } from 'node:net';
 import { Server as TlsServer } from 'node:tls';
 import { SwapRemoveSet } from '@limpet/core';
-import type { BalancerContext } from '../context.ts';
-import { idleSlackMs } from '../limits.ts';
-import { lastPipelined } from '../turns.ts';
+import { lastPipelined } from '../http1/pipelining.ts';
+import { idleSlackMs } from '../limits/limits.ts';
+import type { BalancerContext } from '../proxy/context.ts';
 import { ClientConnection, type FastLaneHooks } from './client-connection.ts';
 
 /** What has not come whole within this goes to the careful lane, which has the clocks for slow clients. */

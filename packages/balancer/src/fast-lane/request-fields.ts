@@ -1,9 +1,9 @@
-import { describeClient, forwardedLines, type RemotePeer } from '../forwarded.ts';
-import { formatLines, HeaderLines, splitLines } from '../header-lines.ts';
-import { replayBytesMax } from '../limits.ts';
-import { formatVia, type HeadOptions, isLoop } from '../request-head.ts';
-import { isHost } from '../target.ts';
-import { type LineScanner, unusual } from './line-scanner.ts';
+import { describeClient, forwardedLines, type RemotePeer } from '../http/forwarded.ts';
+import { formatLines, HeaderLines, splitLines } from '../http/header-lines.ts';
+import { type LineScanner, unusual } from '../http/line-scanner.ts';
+import { formatVia, type HeadOptions, isLoop } from '../http/request-head.ts';
+import { isHost } from '../http/target.ts';
+import { replayBytesMax } from '../limits/limits.ts';
 
 /** What the header lines of a request say, whatever its method and target. */
 export interface RequestFields {

@@ -1,9 +1,15 @@
-import type { RemotePeer } from '../forwarded.ts';
-import { splitLines } from '../header-lines.ts';
-import { cachedHeadBytesMax } from '../limits.ts';
-import { buildRequestHead, type Framing, type HeadOptions, type RawHead, type RequestHead } from '../request-head.ts';
-import { spells } from './field-names.ts';
-import { expectText, incomplete, inTarget, LineScanner, skip, unusual } from './line-scanner.ts';
+import { spells } from '../http/field-names.ts';
+import type { RemotePeer } from '../http/forwarded.ts';
+import { splitLines } from '../http/header-lines.ts';
+import { expectText, incomplete, inTarget, LineScanner, skip, unusual } from '../http/line-scanner.ts';
+import {
+  buildRequestHead,
+  type Framing,
+  type HeadOptions,
+  type RawHead,
+  type RequestHead,
+} from '../http/request-head.ts';
+import { cachedHeadBytesMax } from '../limits/limits.ts';
 import { type RequestFields, readBodyLength, readFields } from './request-fields.ts';
 
 /** The head of a request of the fast lane's grammar (docs/http.md), which no two servers could read in two ways. */

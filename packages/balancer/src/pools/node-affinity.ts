@@ -21,14 +21,14 @@ import {
   type RoutingTable,
   type UpstreamCandidate,
 } from '@limpet/core';
-import type { ResponseHead } from '../answer-head.ts';
-import { type BodyChunk, bufferOf } from '../body-piece.ts';
-import type { ClusterState } from '../cluster.ts';
-import type { Logger } from '../log.ts';
-import type { RequestContext } from '../request-context.ts';
-import type { AffinityMissLog } from './broken-pins.ts';
-import { migrationHintLines } from './keep-sessions.ts';
-import { affinityResponseOf, choiceInputsNow } from './visit-of.ts';
+import { type BodyChunk, bufferOf } from '../http/body-chunk.ts';
+import type { ResponseHead } from '../http/response-head.ts';
+import type { Logger } from '../log/log.ts';
+import { affinityResponseOf, choiceInputsNow } from '../state/affinity-request.ts';
+import type { ClusterState } from '../state/cluster-state.ts';
+import type { RequestContext } from '../state/request-context.ts';
+import type { AffinityMissLog } from './affinity-miss-log.ts';
+import { migrationHintLines } from './migration-hint.ts';
 
 /** Nodes that are gone and still known by name: their users are told from new ones. */
 const formerMax = 256;
@@ -41,7 +41,7 @@ export interface NodeSource {
 
 /**
  * Holds users at their node whose session is not Limpet's: the app keeps it in its own memory. They are held as at foreign programs
- * (packages/core/src/pools), with one table of pins for both. A session of Limpet goes before all of that.
+ * (packages/core/src/affinity), with one table of pins for both. A session of Limpet goes before all of that.
  */
 export class NodeAffinity {
   readonly #table: PinTable;

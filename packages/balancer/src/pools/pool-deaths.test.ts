@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from 'vitest';
 import { get, raw } from '../../testing/harness.ts';
 import { PoolRig } from '../../testing/pool-rig.ts';
-import { poolOf } from '../../testing/program.ts';
+import { poolOf } from '../../testing/test-upstream.ts';
 
 const rig = new PoolRig();
 afterEach(() => rig.close());

@@ -2,7 +2,7 @@ import { formatPinLink, type PinTarget, sipKey } from '@limpet/core';
 import { afterEach, expect, test } from 'vitest';
 import { raw } from '../../testing/harness.ts';
 import { PoolRig } from '../../testing/pool-rig.ts';
-import { poolOf } from '../../testing/program.ts';
+import { poolOf } from '../../testing/test-upstream.ts';
 
 const rig = new PoolRig();
 afterEach(() => rig.close());

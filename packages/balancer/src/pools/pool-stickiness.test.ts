@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import type { PoolPlan } from '@limpet/core';
 import { afterEach, expect, test } from 'vitest';
 import { get, raw, TestCluster, type TestClusterOptions, until } from '../../testing/harness.ts';
-import { poolOf, TestUpstream } from '../../testing/program.ts';
+import { poolOf, TestUpstream } from '../../testing/test-upstream.ts';
 
 const clusters: TestCluster[] = [];
 const programs: TestUpstream[] = [];

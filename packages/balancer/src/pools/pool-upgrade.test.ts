@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { afterEach, expect, test } from 'vitest';
 import { until } from '../../testing/harness.ts';
 import { PoolRig } from '../../testing/pool-rig.ts';
-import { poolOf, type TestUpstream } from '../../testing/program.ts';
+import { poolOf, type TestUpstream } from '../../testing/test-upstream.ts';
 
 const rig = new PoolRig();
 const clients: Socket[] = [];

@@ -5,10 +5,10 @@ import {
   type UpstreamReport,
   type UpstreamState,
 } from '@limpet/core';
-import type { ConnectionBudget } from '../connection-budget.ts';
-import type { TlsVerification } from '../far-side.ts';
-import { UpstreamStats } from './sightings.ts';
+import type { ConnectionBudget } from '../limits/connection-budget.ts';
+import type { TlsVerification } from '../upstream/upstream-target.ts';
 import { UpstreamAddress, type UpstreamConnectOptions } from './upstream-address.ts';
+import { UpstreamStats } from './upstream-stats.ts';
 
 /** An upstream of a pool, as this balancer sees it. */
 export class PoolUpstream implements UpstreamCandidate {

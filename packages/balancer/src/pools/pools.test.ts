@@ -4,7 +4,7 @@ import type { UpstreamState } from '@limpet/core';
 import { afterEach, expect, test } from 'vitest';
 import { get, raw, until } from '../../testing/harness.ts';
 import { PoolRig } from '../../testing/pool-rig.ts';
-import { poolOf } from '../../testing/program.ts';
+import { poolOf } from '../../testing/test-upstream.ts';
 
 const rig = new PoolRig();
 afterEach(() => rig.close());

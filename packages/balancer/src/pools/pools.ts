@@ -13,16 +13,16 @@ import {
   type UpstreamReport,
   type UpstreamState,
 } from '@limpet/core';
-import { ConnectionBudget } from '../connection-budget.ts';
-import { reportPauseMs } from '../limits.ts';
-import type { Logger } from '../log.ts';
-import type { RequestContext } from '../request-context.ts';
-import type { RequestHead } from '../request-head.ts';
-import { AffinityMissLog } from './broken-pins.ts';
+import type { RequestHead } from '../http/request-head.ts';
+import { ConnectionBudget } from '../limits/connection-budget.ts';
+import { reportPauseMs } from '../limits/limits.ts';
+import type { Logger } from '../log/log.ts';
+import { choiceInputsNow } from '../state/affinity-request.ts';
+import type { RequestContext } from '../state/request-context.ts';
+import { AffinityMissLog } from './affinity-miss-log.ts';
 import { LatePins } from './late-pins.ts';
 import { NodeAffinity } from './node-affinity.ts';
 import { ServedPool } from './served-pool.ts';
-import { choiceInputsNow } from './visit-of.ts';
 
 /** Who hears of what happens at upstreams. */
 export interface PoolsEvents {

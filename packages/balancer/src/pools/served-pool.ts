@@ -10,10 +10,10 @@ import {
   type UpstreamState,
 } from '@limpet/core';
 import { trustOf } from '@limpet/transport';
-import type { ConnectionBudget } from '../connection-budget.ts';
-import type { TlsVerification } from '../far-side.ts';
-import { poolWaitingMax } from '../limits.ts';
-import type { Logger } from '../log.ts';
+import type { ConnectionBudget } from '../limits/connection-budget.ts';
+import { poolWaitingMax } from '../limits/limits.ts';
+import type { Logger } from '../log/log.ts';
+import type { TlsVerification } from '../upstream/upstream-target.ts';
 import { PoolUpstream } from './pool-upstream.ts';
 
 /** Upstreams of earlier configurations that are remembered. */

@@ -9,7 +9,7 @@ import type { PoolPlan } from '@limpet/core';
 import { afterEach, expect, test } from 'vitest';
 import { get, raw } from '../../testing/harness.ts';
 import { PoolRig } from '../../testing/pool-rig.ts';
-import { poolOf, type TestUpstream } from '../../testing/program.ts';
+import { poolOf, type TestUpstream } from '../../testing/test-upstream.ts';
 
 const rig = new PoolRig();
 afterEach(() => rig.close());

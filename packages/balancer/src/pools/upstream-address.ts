@@ -1,11 +1,7 @@
 import { isIP, isIPv6 } from 'node:net';
 import { type CandidateAddress, tagOf } from '@limpet/core';
 import { buildConnector, Client, type Dispatcher, Pool } from 'undici';
-import { connectWithinBudget } from '../connect-within.ts';
-import type { ConnectionBudget } from '../connection-budget.ts';
-import type { RequestDispatcher, WireRequest } from '../dispatch.ts';
-import type { TlsVerification, UpgradeTarget } from '../far-side.ts';
-import { ConnectionPool, expectsBody } from '../fast-lane/connection-pool.ts';
+import type { ConnectionBudget } from '../limits/connection-budget.ts';
 import {
   announcedIdleMarginMs,
   announcedIdleMsMax,
@@ -15,10 +11,14 @@ import {
   queueMax,
   responseHeadBytesMax,
   responseTimeoutMs,
-} from '../limits.ts';
-import { connectNormalizing } from '../plain-heads.ts';
-import type { RequestContext } from '../request-context.ts';
-import { type DedicatedConnections, dedicatedPool, dedicatedPoolOptions } from '../signed-connections.ts';
+} from '../limits/limits.ts';
+import type { RequestContext } from '../state/request-context.ts';
+import { connectWithinBudget } from '../upstream/connect-within-budget.ts';
+import { ConnectionPool, expectsBody } from '../upstream/connection-pool.ts';
+import { type DedicatedConnections, dedicatedPool, dedicatedPoolOptions } from '../upstream/dedicated-connections.ts';
+import type { RequestDispatcher, WireRequest } from '../upstream/dispatch.ts';
+import { connectNormalizing } from '../upstream/normalize-head.ts';
+import type { TlsVerification, UpgradeTarget } from '../upstream/upstream-target.ts';
 
 /** What all connections to an upstream have in common. */
 export interface UpstreamConnectOptions {

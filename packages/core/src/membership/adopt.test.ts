@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
-import { Membership } from '../membership.ts';
-import type { View } from '../view.ts';
+import type { View } from '../placement/view.ts';
 import {
   basics,
   deathOf,
@@ -15,6 +14,7 @@ import {
   told,
   undrain,
 } from './harness.test-suite.ts';
+import { Membership } from './membership.ts';
 
 const three = [n1, n2, n3];
 const adopting = (adopt: View | null, wanted = three) => new Membership({ ...basics, term: 2, wanted, adopt });

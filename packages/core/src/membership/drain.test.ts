@@ -1,5 +1,4 @@
 import { describe, expect, test } from 'vitest';
-import { Membership, rejoinWaitMs } from '../membership.ts';
 import {
   basics,
   drain,
@@ -16,6 +15,7 @@ import {
   told,
   undrain,
 } from './harness.test-suite.ts';
+import { Membership, rejoinWaitMs } from './membership.ts';
 
 const three = [n1, n2, n3];
 

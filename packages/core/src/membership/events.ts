@@ -1,7 +1,7 @@
-import type { PlacementRules } from '../homing.ts';
-import type { NodeId } from '../ids.ts';
-import type { Death } from '../messages.ts';
-import type { View, ViewNumber } from '../view.ts';
+import type { NodeId } from '../base/ids.ts';
+import type { PlacementRules } from '../placement/placement-rules.ts';
+import type { View, ViewNumber } from '../placement/view.ts';
+import type { Death } from '../protocol/messages.ts';
 
 interface ReadyWorker {
   readonly node: NodeId;

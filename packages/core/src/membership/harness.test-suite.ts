@@ -1,6 +1,6 @@
-import type { NodeId } from '../ids.ts';
-import { nodeIdAt } from '../ids.ts';
-import { Membership, type MembershipEffect, type MembershipOptions } from '../membership.ts';
+import type { NodeId } from '../base/ids.ts';
+import { nodeIdAt } from '../base/ids.ts';
+import { Membership, type MembershipEffect, type MembershipOptions } from './membership.ts';
 
 export const [n1, n2, n3, n4] = [nodeIdAt(1), nodeIdAt(2), nodeIdAt(3), nodeIdAt(4)];
 export const basics = { term: 1, copies: 2, keyId: 7, adopt: null } satisfies Partial<MembershipOptions>;

@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
-import { defaultPlacementRules, type PlacementRules } from '../homing.ts';
-import { Membership } from '../membership.ts';
+import { defaultPlacementRules, type PlacementRules } from '../placement/placement-rules.ts';
 import {
   basics,
   deathOf,
@@ -14,6 +13,7 @@ import {
   settledWith,
   told,
 } from './harness.test-suite.ts';
+import { Membership } from './membership.ts';
 
 const three = [n1, n2, n3];
 const home = (homing: PlacementRules) => ({ kind: 'home', homing }) as const;

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import type { KeyName, RequestId, SessionId } from '../ids.ts';
-import type { Commit, StoredResponse, VersionStamp } from '../messages.ts';
-import { applyCommit, emptyRecord } from '../record.ts';
+import type { KeyName, RequestId, SessionId } from '../base/ids.ts';
+import type { Commit, StoredResponse, VersionStamp } from '../protocol/messages.ts';
+import { applyCommit, emptyRecord } from '../record/record.ts';
 import { decideCommit, goesOnFrom, logKeptFrom, takenBy } from './decide-commit.ts';
 
 const requestOf = (digit: string) => digit.repeat(32) as RequestId;

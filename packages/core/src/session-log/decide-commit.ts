@@ -1,7 +1,7 @@
-import type { RequestId } from '../ids.ts';
-import { findKeyConflict } from '../kept.ts';
-import type { Commit, VersionStamp } from '../messages.ts';
-import { sameMark, type WorkingRecord } from '../record.ts';
+import type { RequestId } from '../base/ids.ts';
+import type { Commit, VersionStamp } from '../protocol/messages.ts';
+import { sameMark, type WorkingRecord } from '../record/record.ts';
+import { findKeyConflict } from '../record/stored-responses.ts';
 
 /** What becomes of a commit at the home of its session. */
 export type CommitDecision =

@@ -1,4 +1,4 @@
-import { type Lifetimes, logKeptMs, tombstoneKeptMs, touchGraceMs } from '../lifetimes.ts';
+import { type Lifetimes, logKeptMs, tombstoneKeptMs, touchGraceMs } from '../record/lifetimes.ts';
 
 /** What the index of the session log says of a session's life. Times are Unix milliseconds. */
 export interface IndexedLifetime {

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
-import { homeOf } from '../assignment.ts';
-import { type NodeId, nodeIdAt, type SessionId } from '../ids.ts';
-import { createRank } from '../rank.ts';
-import { formatSessionId } from '../session-id.ts';
-import { sipKey } from '../siphash.ts';
-import type { View } from '../view.ts';
+import { type NodeId, nodeIdAt, type SessionId } from '../base/ids.ts';
+import { sipKey } from '../base/siphash.ts';
+import { homeOf } from '../placement/assignment.ts';
+import { createRank } from '../placement/rank.ts';
+import { formatSessionId } from '../placement/session-id.ts';
+import type { View } from '../placement/view.ts';
 import { Ownership } from './ownership.ts';
 
 const key = sipKey(new Uint8Array(16));

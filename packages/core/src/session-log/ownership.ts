@@ -1,7 +1,7 @@
-import { homeOf } from '../assignment.ts';
-import type { SessionId } from '../ids.ts';
-import type { Rank } from '../rank.ts';
-import { compareViews, formatAddress, type Member, type View, type ViewNumber } from '../view.ts';
+import type { SessionId } from '../base/ids.ts';
+import { homeOf } from '../placement/assignment.ts';
+import type { Rank } from '../placement/rank.ts';
+import { compareViews, formatAddress, type Member, type View, type ViewNumber } from '../placement/view.ts';
 
 /**
  * Whether this member may serve a session. `no`: its home is elsewhere. `wait`: its home is here, but a former home may have written a

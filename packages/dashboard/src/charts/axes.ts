@@ -1,7 +1,7 @@
 import type { Happening } from '@limpet/supervisor';
 import type uPlot from 'uplot';
-import { formatMs } from '../look/format.ts';
-import { colourOf } from '../look/theme.ts';
+import { formatMs } from '../style/format.ts';
+import { colourOf } from '../style/theme.ts';
 
 /** The charts show so many seconds: a failover is over in one or two. */
 export const spanSeconds = 180;

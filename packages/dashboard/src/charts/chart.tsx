@@ -1,7 +1,7 @@
 import { useEffect, useRef } from 'preact/hooks';
 import uPlot from 'uplot';
 import 'uplot/dist/uPlot.min.css';
-import { useWidth } from '../look/use.ts';
+import { useWidth } from '../style/hooks.ts';
 
 interface ChartProps {
   readonly data: uPlot.AlignedData;

@@ -1,8 +1,8 @@
 import type { Happening, HistoryPoint } from '@limpet/supervisor';
 import { useMemo, useRef } from 'preact/hooks';
 import type uPlot from 'uplot';
-import { formatCount, formatMs } from '../look/format.ts';
-import { colourOf, type Theme } from '../look/theme.ts';
+import { formatCount, formatMs } from '../style/format.ts';
+import { colourOf, type Theme } from '../style/theme.ts';
 import { boldFont, frame, spanSeconds } from './axes.ts';
 import { Chart } from './chart.tsx';
 

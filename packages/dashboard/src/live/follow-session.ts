@@ -1,7 +1,7 @@
 import type { FollowedSession } from '@limpet/supervisor';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { listOf } from '../look/format.ts';
-import { apiGet } from './ask.ts';
+import { listOf } from '../style/format.ts';
+import { apiGet } from './api.ts';
 
 /** One session, and where it has been since it is followed. */
 export interface TrackedSession {

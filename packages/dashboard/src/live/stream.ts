@@ -1,5 +1,5 @@
 import type { Happening, History, HistoryPoint, Snapshot, Timeline } from '@limpet/supervisor';
-import { apiGet } from './ask.ts';
+import { apiGet } from './api.ts';
 import { withDeath } from './death.ts';
 
 /** What the page knows of the cluster, and since when. */

@@ -1,12 +1,12 @@
 import type { FollowedSession, Snapshot } from '@limpet/supervisor';
 import { useMemo, useRef } from 'preact/hooks';
-import { formatCount } from '../look/format.ts';
-import { useWidth } from '../look/use.ts';
+import { formatCount } from '../style/format.ts';
+import { useWidth } from '../style/hooks.ts';
 import { type DotScale, scaleOf } from './dots.ts';
-import { MoveAnimations } from './flights.tsx';
 import { FollowedMarks } from './followed-marks.tsx';
 import { layOut } from './geometry.ts';
 import { ChosenLinks, CopyLinks, MoveLinks } from './links.tsx';
+import { MoveAnimations } from './move-animations.tsx';
 import { NodeDisc } from './node-disc.tsx';
 import { labelOf, movesIn, stateOf, takenOverAt } from './node-state.ts';
 

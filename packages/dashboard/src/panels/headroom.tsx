@@ -1,7 +1,7 @@
 import type { Headroom } from '@limpet/supervisor';
 import { useState } from 'preact/hooks';
-import { countOf, formatBytes, formatShare } from '../look/format.ts';
-import { fullestOf, fullShare } from '../operate/consequences.ts';
+import { fullestOf, fullShare } from '../actions/preview.ts';
+import { countOf, formatBytes, formatShare } from '../style/format.ts';
 
 /** What the others would carry if one node died now; the worst case unless another is chosen. */
 export function HeadroomPanel({ headroom }: { headroom: readonly Headroom[] }) {

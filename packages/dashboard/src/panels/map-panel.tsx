@@ -1,9 +1,9 @@
 import type { FollowedSession, Snapshot } from '@limpet/supervisor';
 import { useState } from 'preact/hooks';
-import { countOf, listOf } from '../look/format.ts';
+import { type ActionHandler, NodeButtons } from '../actions/node-buttons.tsx';
 import { ClusterMap } from '../map/map.tsx';
 import { labelOf, stateOf } from '../map/node-state.ts';
-import { type ActionHandler, NodeButtons } from '../operate/node-buttons.tsx';
+import { countOf, listOf } from '../style/format.ts';
 
 interface MapPanelProps {
   readonly snapshot: Snapshot;

@@ -1,8 +1,8 @@
 import type { Snapshot, Status } from '@limpet/supervisor';
+import { losesSessions } from '../actions/preview.ts';
 import type { LiveState } from '../live/stream.ts';
-import { countOf } from '../look/format.ts';
-import type { Theme } from '../look/theme.ts';
-import { losesSessions } from '../operate/consequences.ts';
+import { countOf } from '../style/format.ts';
+import type { Theme } from '../style/theme.ts';
 
 interface MastheadProps {
   readonly snapshot: Snapshot | null;

@@ -1,7 +1,7 @@
 import type { NodeStatus, Snapshot, Status } from '@limpet/supervisor';
-import { formatBytes, formatCount, formatMs, formatShare } from '../look/format.ts';
+import { type ActionHandler, NodeButtons } from '../actions/node-buttons.tsx';
 import { labelOf, stateOf } from '../map/node-state.ts';
-import { type ActionHandler, NodeButtons } from '../operate/node-buttons.tsx';
+import { formatBytes, formatCount, formatMs, formatShare } from '../style/format.ts';
 
 interface TableProps {
   readonly snapshot: Snapshot;

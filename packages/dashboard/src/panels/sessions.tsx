@@ -1,8 +1,8 @@
 import type { FollowedSession, HeaviestResult, ShownSession } from '@limpet/supervisor';
 import { useEffect, useState } from 'preact/hooks';
-import { apiGet } from '../live/ask.ts';
+import { apiGet } from '../live/api.ts';
 import type { TrackedSession } from '../live/follow-session.ts';
-import { countOf, formatBytes, formatTime, listOf } from '../look/format.ts';
+import { countOf, formatBytes, formatTime, listOf } from '../style/format.ts';
 
 const lookMs = 5_000;
 

@@ -1,6 +1,6 @@
 import type { DeathReport, Happening, HappeningKind } from '@limpet/supervisor';
 import { useMemo } from 'preact/hooks';
-import { formatTime } from '../look/format.ts';
+import { formatTime } from '../style/format.ts';
 
 const shownMax = 60;
 

@@ -1,5 +1,5 @@
 import type { PoolStatus, UpstreamStatus } from '@limpet/supervisor';
-import { formatCount } from '../look/format.ts';
+import { formatCount } from '../style/format.ts';
 
 const columns = ['Upstream', 'Users', 'Running', 'Requests', 'Failed', 'Weight'];
 

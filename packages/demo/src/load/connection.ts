@@ -2,7 +2,7 @@ import type { EventEmitter } from 'node:events';
 import type { Client, Request } from 'autocannon';
 import type { CounterEffect } from './history.ts';
 import type { Latency } from './latency.ts';
-import type { LoadUser } from './visitor.ts';
+import type { LoadUser } from './user.ts';
 
 /** The part of autocannon's client that outlives a reconnection although it belongs to the old connection. */
 interface ClientInternals {

@@ -1,5 +1,5 @@
+import { isIntact, type LoadCounters } from './counters.ts';
 import type { LoadResult } from './run.ts';
-import { isIntact, type LoadCounters } from './tally.ts';
 
 const whole = (value: number): string => Math.round(value).toLocaleString('en');
 

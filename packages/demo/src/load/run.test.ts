@@ -1,9 +1,9 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
+import { isIntact } from './counters.ts';
 import { formatReport } from './report.ts';
 import { runLoad } from './run.ts';
-import { isIntact } from './tally.ts';
 
 type Session = { readonly marker: string | null; counter: number };
 

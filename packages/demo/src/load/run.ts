@@ -1,9 +1,9 @@
 import autocannon from 'autocannon';
 import { driveConnection } from './connection.ts';
+import { type LoadCounters, newCounters } from './counters.ts';
 import { Latency } from './latency.ts';
 import type { LoadOptions } from './options.ts';
-import { type LoadCounters, newCounters } from './tally.ts';
-import { LoadUser } from './visitor.ts';
+import { LoadUser } from './user.ts';
 
 /** autocannon's wait for one answer; above the 10 s that Limpet itself may add. */
 const responseWaitSeconds = 15;

@@ -1,9 +1,9 @@
 import { randomUUID } from 'node:crypto';
+import { isIntact } from '../load/counters.ts';
 import { type LoadResult, runLoad } from '../load/run.ts';
-import { isIntact } from '../load/tally.ts';
-import type { KillReport, TourCluster } from './bank.ts';
+import type { KillReport, TourCluster } from './cluster.ts';
 import type { BankResponse, Customer, PollResults } from './customer.ts';
-import { type TourOutput, time } from './stage.ts';
+import { type TourOutput, time } from './output.ts';
 
 export interface Tour {
   readonly stage: TourOutput;

@@ -1,13 +1,20 @@
 import { LimpetError } from '@limpet/core';
 import type { Status, VersionStatus } from '@limpet/supervisor';
-import { type Command, clientOptions, type ExitCode, findRunDir, type Invocation, jsonFlag } from '../command.ts';
-import { readFlag } from '../flag-values.ts';
-import { formatVersions } from '../format-versions.ts';
-import { duration, whole } from '../option-readers.ts';
-import { readDestination } from '../place.ts';
-import { formatPoolVersions } from '../pools/format-pools.ts';
-import { readPercent, readVersion, recallOf, versionFlags } from '../version-flags.ts';
-import { runToCompletion } from '../wish.ts';
+import {
+  type Command,
+  clientOptions,
+  type ExitCode,
+  findRunDir,
+  type Invocation,
+  jsonFlag,
+} from '../command-line/command.ts';
+import { readDestination } from '../command-line/destination.ts';
+import { readFlag } from '../command-line/flag-values.ts';
+import { runToCompletion } from '../command-line/long-running-command.ts';
+import { readPercent, readVersion, recallOf, versionFlags } from '../command-line/version-flags.ts';
+import { formatPoolVersions } from '../output/format-pools.ts';
+import { formatVersions } from '../output/format-versions.ts';
+import { duration, whole } from '../parsing/option-readers.ts';
 
 const sharePercent = 5;
 

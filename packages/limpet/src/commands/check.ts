@@ -1,14 +1,14 @@
-import { chooseInstallation, ownInstallation } from '../app-copy.ts';
-import { resolveAppFile } from '../app-file.ts';
-import { type Command, jsonFlag } from '../command.ts';
-import { findStartProblems } from '../find-start-problems.ts';
-import { formatTable } from '../format-table.ts';
-import { optionNames, type Settings } from '../options.ts';
-import { findUnusedFlags } from '../pools/find-idle-flags.ts';
-import { findAppProblems, planPools } from '../pools/plan-pools.ts';
-import { poolOptionNames } from '../pools/pool-options.ts';
-import type { NestedValue } from '../reader.ts';
-import { loadSettings, refuseProblems } from '../resolve-options.ts';
+import { type Command, jsonFlag } from '../command-line/command.ts';
+import { findUnusedFlags } from '../options/find-unused-flags.ts';
+import { optionNames, type Settings } from '../options/options.ts';
+import { loadSettings, refuseProblems } from '../options/resolve-options.ts';
+import { findAppProblems, planPools } from '../options/upstreams/plan-pools.ts';
+import { poolOptionNames } from '../options/upstreams/pool-options.ts';
+import type { NestedValue } from '../parsing/reader.ts';
+import { resolveAppFile } from '../start/app-file.ts';
+import { findStartProblems } from '../start/find-start-problems.ts';
+import { chooseInstallation, ownInstallation } from '../start/installation.ts';
+import { formatTable } from '../terminal/format-table.ts';
 
 export const check: Command = {
   name: 'check',

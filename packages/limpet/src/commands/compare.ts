@@ -1,15 +1,15 @@
 import { writeFileSync } from 'node:fs';
 import { basename, dirname, extname, join, resolve } from 'node:path';
 import { didYouMean } from '@limpet/core';
-import { resolveAppFile } from '../app-file.ts';
-import type { Command, Invocation } from '../command.ts';
-import { type BenchmarkSetup, type RowName, rowNames } from '../compare/contestant.ts';
+import type { Command, Invocation } from '../command-line/command.ts';
+import { describeNumbers, passOn, readNumber, readPaths, readReportFile } from '../command-line/flag-values.ts';
+import { interruption } from '../command-line/interruption.ts';
 import type { ComparePlan } from '../compare/run.ts';
-import { describeNumbers, passOn, readNumber, readPaths, readReportFile } from '../flag-values.ts';
-import { interruption } from '../interruption.ts';
-import type { OptionName } from '../options.ts';
-import { packageFiles } from '../own-files.ts';
-import { loadSettings } from '../resolve-options.ts';
+import { type BenchmarkSetup, type RowName, rowNames } from '../compare/setup.ts';
+import type { OptionName } from '../options/options.ts';
+import { loadSettings } from '../options/resolve-options.ts';
+import { packageFiles } from '../package-files.ts';
+import { resolveAppFile } from '../start/app-file.ts';
 
 /** Options of `limpet start` that every row with Limpet gets. */
 const passedOn: readonly OptionName[] = [
@@ -89,8 +89,8 @@ export const compare: Command = {
     const { nodes } = (await loadSettings({ ...call, problems }, passedOn)).settings;
     const [word] = call.words;
     if (word !== undefined) resolveAppFile(word, call.folder);
-    const { storeSetups } = await import('../compare/store-contestants.ts');
-    const { baselineSetups } = await import('../compare/usual-contestants.ts');
+    const { storeSetups } = await import('../compare/store-setups.ts');
+    const { baselineSetups } = await import('../compare/baseline-setups.ts');
     const app = word === undefined ? packageFiles.drillApp : resolve(call.folder, word);
     const all = [
       ...(await storeSetups({ app, appArguments: call.rest, flags: passOn(call, passedOn) })),

@@ -1,6 +1,6 @@
 import { LimpetError } from '@limpet/core';
-import type { Command } from '../command.ts';
-import { formatCompletion } from '../format-completion.ts';
+import type { Command } from '../command-line/command.ts';
+import { formatCompletion } from '../command-line/format-completion.ts';
 
 /** The command that prints what a shell needs to complete all others. `commands`: called when it runs, for they include it. */
 export const completionOf = (commands: () => readonly Command[]): Command => ({

@@ -1,9 +1,9 @@
 import { pipeline } from 'node:stream/promises';
 import { StringDecoder } from 'node:string_decoder';
 import { internalPrefix } from '@limpet/core';
-import { type Command, clientOptions, findRunDir, type Invocation } from '../command.ts';
-import { printableLines } from '../screen.ts';
-import { readNode } from '../wish.ts';
+import { type Command, clientOptions, findRunDir, type Invocation } from '../command-line/command.ts';
+import { readNode } from '../command-line/long-running-command.ts';
+import { printableLines } from '../terminal/screen.ts';
 
 export const curl: Command = {
   name: 'curl',

@@ -1,9 +1,9 @@
 import type { VersionStatus } from '@limpet/supervisor';
-import { type Command, clientOptions, findRunDir, jsonFlag } from '../command.ts';
-import { readFlag } from '../flag-values.ts';
-import { duration, whole } from '../option-readers.ts';
-import { readVersion, recallOf, versionFlags } from '../version-flags.ts';
-import { describeMove, runToCompletion } from '../wish.ts';
+import { type Command, clientOptions, findRunDir, jsonFlag } from '../command-line/command.ts';
+import { readFlag } from '../command-line/flag-values.ts';
+import { describeMove, runToCompletion } from '../command-line/long-running-command.ts';
+import { readVersion, recallOf, versionFlags } from '../command-line/version-flags.ts';
+import { duration, whole } from '../parsing/option-readers.ts';
 
 /** A program that fails one request in twenty is not what anybody wanted to deploy. */
 const errorsMaxDefault = 5;
@@ -34,7 +34,7 @@ export const deploy: Command = {
     jsonFlag,
   ],
   examples: [
-    ['limpet deploy dist/server.js', 'half a minute, with progress'],
+    ['limpet deploy dist/http1/server.js', 'half a minute, with progress'],
     ['limpet deploy new.js --over 10m --errors 1', 'slowly, and back when one request in a hundred fails'],
   ],
   async run(call) {

@@ -1,9 +1,9 @@
-import { type Command, clientOptions, jsonFlag } from '../command.ts';
-import { readFlag } from '../flag-values.ts';
-import { duration } from '../option-readers.ts';
-import { findUpstream, readTarget } from '../pools/find-upstream.ts';
-import { describeDrain } from '../pools/format-pools.ts';
-import { describeLeaving, runToCompletion } from '../wish.ts';
+import { type Command, clientOptions, jsonFlag } from '../command-line/command.ts';
+import { findUpstream, readTarget } from '../command-line/find-upstream.ts';
+import { readFlag } from '../command-line/flag-values.ts';
+import { describeLeaving, runToCompletion } from '../command-line/long-running-command.ts';
+import { describeDrain } from '../output/format-pools.ts';
+import { duration } from '../parsing/option-readers.ts';
 
 const within = duration(0, 7 * 24 * 3_600_000);
 

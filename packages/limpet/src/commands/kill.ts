@@ -1,8 +1,15 @@
 import { constants } from 'node:os';
 import { didYouMean, parseNodeId } from '@limpet/core';
 import type { DeathReport } from '@limpet/supervisor';
-import { type Command, clientOptions, findRunDir, type Invocation, jsonFlag, waitFor } from '../command.ts';
-import { formatKill } from '../format-death.ts';
+import {
+  type Command,
+  clientOptions,
+  findRunDir,
+  type Invocation,
+  jsonFlag,
+  waitFor,
+} from '../command-line/command.ts';
+import { formatKill } from '../output/format-death.ts';
 
 export const kill: Command = {
   name: 'kill',

@@ -1,6 +1,6 @@
 import { didYouMean, LimpetError } from '@limpet/core';
-import { formatOutput } from '../cluster-log.ts';
-import { type Command, clientOptions, findRunDir, type Invocation } from '../command.ts';
+import { type Command, clientOptions, findRunDir, type Invocation } from '../command-line/command.ts';
+import { formatOutput } from '../output/cluster-log.ts';
 
 /** How often the files are looked at. */
 const lookMs = 100;

@@ -1,7 +1,7 @@
-import { type Command, clientOptions, findRunDir, jsonFlag } from '../command.ts';
-import { readDestination } from '../place.ts';
-import { readSecretArgument } from '../secret-word.ts';
-import { runToCompletion } from '../wish.ts';
+import { type Command, clientOptions, findRunDir, jsonFlag } from '../command-line/command.ts';
+import { readDestination } from '../command-line/destination.ts';
+import { runToCompletion } from '../command-line/long-running-command.ts';
+import { readSecretArgument } from '../command-line/secret-argument.ts';
 
 export const move: Command = {
   name: 'move',

@@ -1,6 +1,6 @@
 import type { OptionDifference } from '@limpet/supervisor';
-import { type Command, clientOptions, findRunDir, jsonFlag } from '../command.ts';
-import { formatReload } from '../format-adoption.ts';
+import { type Command, clientOptions, findRunDir, jsonFlag } from '../command-line/command.ts';
+import { formatReload } from '../output/format-adoption.ts';
 
 export const reload: Command = {
   name: 'reload',

@@ -1,5 +1,5 @@
-import { type Command, clientOptions, findRunDir, jsonFlag } from '../command.ts';
-import { readNode } from '../wish.ts';
+import { type Command, clientOptions, findRunDir, jsonFlag } from '../command-line/command.ts';
+import { readNode } from '../command-line/long-running-command.ts';
 
 export const resume: Command = {
   name: 'resume',

@@ -1,6 +1,6 @@
 import { LimpetError } from '@limpet/core';
-import { type Command, clientOptions, jsonFlag } from '../command.ts';
-import { describeMove, runToCompletion } from '../wish.ts';
+import { type Command, clientOptions, jsonFlag } from '../command-line/command.ts';
+import { describeMove, runToCompletion } from '../command-line/long-running-command.ts';
 
 export const scale: Command = {
   name: 'scale',

@@ -1,9 +1,9 @@
 import type { FollowedSession } from '@limpet/supervisor';
-import { type Command, clientOptions, findRunDir, jsonFlag } from '../command.ts';
-import { ago } from '../format-ago.ts';
-import { count } from '../format-banner.ts';
-import { formatBytes } from '../format-sessions.ts';
-import { readSecretArgument } from '../secret-word.ts';
+import { type Command, clientOptions, findRunDir, jsonFlag } from '../command-line/command.ts';
+import { readSecretArgument } from '../command-line/secret-argument.ts';
+import { count } from '../output/format-banner.ts';
+import { formatBytes } from '../output/format-sessions.ts';
+import { ago } from '../terminal/format-ago.ts';
 
 export const session: Command = {
   name: 'session',

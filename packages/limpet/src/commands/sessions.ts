@@ -1,6 +1,6 @@
 import type { HeaviestResult, Status } from '@limpet/supervisor';
-import { type Command, clientOptions, findRunDir, jsonFlag } from '../command.ts';
-import { formatHeaviest, formatSessionLog, formatSessions } from '../format-sessions.ts';
+import { type Command, clientOptions, findRunDir, jsonFlag } from '../command-line/command.ts';
+import { formatHeaviest, formatSessionLog, formatSessions } from '../output/format-sessions.ts';
 
 export const sessions: Command = {
   name: 'sessions',

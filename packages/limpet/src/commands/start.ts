@@ -1,22 +1,22 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { LimpetError } from '@limpet/core';
-import { ownInstallation } from '../app-copy.ts';
-import { resolveAppFile } from '../app-file.ts';
-import { AutoRestart } from '../attend/attend.ts';
-import { type ClusterLog, openPrettyLog, type StartFacts } from '../cluster-log.ts';
-import type { Command, ExitCode, Invocation } from '../command.ts';
-import { takeEndpoint } from '../drill/door.ts';
-import { readEnvFiles } from '../env-file.ts';
-import { filterByLevel } from '../event-level.ts';
-import { suggestCommands } from '../format-banner.ts';
-import { LineWriter } from '../line-writer.ts';
-import { optionNames, type Settings } from '../options.ts';
-import { openPlanner, type StartPlanner, type StartRequest, withoutKnown } from '../plan-start.ts';
-import { findUnusedFlags } from '../pools/find-idle-flags.ts';
-import { findAppProblems, planPools } from '../pools/plan-pools.ts';
-import { loadSettings, refuseProblems } from '../resolve-options.ts';
-import { type ClusterCalls, runCluster } from '../run-cluster.ts';
+import { AutoRestart } from '../auto-restart/auto-restart.ts';
+import type { Command, ExitCode, Invocation } from '../command-line/command.ts';
+import { type ClusterCalls, runCluster } from '../command-line/run-cluster.ts';
+import { takeEndpoint } from '../drill/endpoint.ts';
+import { readEnvFiles } from '../options/env-file.ts';
+import { findUnusedFlags } from '../options/find-unused-flags.ts';
+import { optionNames, type Settings } from '../options/options.ts';
+import { loadSettings, refuseProblems } from '../options/resolve-options.ts';
+import { findAppProblems, planPools } from '../options/upstreams/plan-pools.ts';
+import { type ClusterLog, openPrettyLog, type StartFacts } from '../output/cluster-log.ts';
+import { filterByLevel } from '../output/event-level.ts';
+import { suggestCommands } from '../output/format-banner.ts';
+import { resolveAppFile } from '../start/app-file.ts';
+import { ownInstallation } from '../start/installation.ts';
+import { openPlanner, type StartPlanner, type StartRequest, withoutKnown } from '../start/plan-start.ts';
+import { LineWriter } from '../terminal/line-writer.ts';
 
 export const start: Command = {
   name: 'start',
@@ -114,7 +114,7 @@ async function openFor(
   writer: LineWriter,
   facts: StartFacts,
 ): Promise<ClusterLog> {
-  if (kind === 'json') return (await import('../json-log.ts')).openJsonLog(writer, facts);
+  if (kind === 'json') return (await import('../output/json-log.ts')).openJsonLog(writer, facts);
   const { signedUrl } = await import('@limpet/supervisor');
   // Never into a file: whoever can read that could operate the cluster.
   const adminLink = (url: string): string => (call.screen.isTerminal ? signedUrl(settings.runDir, url) : url);

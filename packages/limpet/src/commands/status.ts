@@ -1,8 +1,8 @@
 import { LimpetError } from '@limpet/core';
 import type { Status } from '@limpet/supervisor';
-import { type Command, clientOptions, findRunDir, jsonFlag } from '../command.ts';
-import { formatStatus, formatUnsupervised } from '../format-status.ts';
-import { formatError } from '../screen.ts';
+import { type Command, clientOptions, findRunDir, jsonFlag } from '../command-line/command.ts';
+import { formatStatus, formatUnsupervised } from '../output/format-status.ts';
+import { formatError } from '../terminal/screen.ts';
 
 export const status: Command = {
   name: 'status',

@@ -1,8 +1,15 @@
 import { LimpetError } from '@limpet/core';
 import type { ClusterEvent, SaveOutcome } from '@limpet/supervisor';
-import { type Command, clientOptions, findRunDir, type Invocation, jsonFlag, waitFor } from '../command.ts';
-import { count } from '../format-banner.ts';
-import { formatPersistence, formatSavedIn } from '../format-kept.ts';
+import {
+  type Command,
+  clientOptions,
+  findRunDir,
+  type Invocation,
+  jsonFlag,
+  waitFor,
+} from '../command-line/command.ts';
+import { count } from '../output/format-banner.ts';
+import { formatPersistence, formatSavedIn } from '../output/format-persistence.ts';
 
 export const stop: Command = {
   name: 'stop',

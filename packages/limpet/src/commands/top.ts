@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LimpetError } from '@limpet/core';
 import type { Happening, Query, Snapshot, Status } from '@limpet/supervisor';
-import { type Command, clientOptions, findRunDir } from '../command.ts';
-import { count } from '../format-banner.ts';
-import type { Screen } from '../screen.ts';
+import { type Command, clientOptions, findRunDir } from '../command-line/command.ts';
+import { count } from '../output/format-banner.ts';
+import type { Screen } from '../terminal/screen.ts';
 import { formatTop } from '../top/frame.ts';
 import { followEvents } from '../top/live-events.ts';
 import { Terminal } from '../top/terminal.ts';

@@ -1,6 +1,6 @@
-import { type Command, clientOptions, jsonFlag } from '../command.ts';
-import { findUpstream, readTarget } from '../pools/find-upstream.ts';
-import { describeMove, runToCompletion } from '../wish.ts';
+import { type Command, clientOptions, jsonFlag } from '../command-line/command.ts';
+import { findUpstream, readTarget } from '../command-line/find-upstream.ts';
+import { describeMove, runToCompletion } from '../command-line/long-running-command.ts';
 
 export const undrain: Command = {
   name: 'undrain',

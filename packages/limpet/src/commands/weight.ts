@@ -1,6 +1,6 @@
 import { LimpetError } from '@limpet/core';
-import { type Command, clientOptions, jsonFlag } from '../command.ts';
-import { readNode, runToCompletion } from '../wish.ts';
+import { type Command, clientOptions, jsonFlag } from '../command-line/command.ts';
+import { readNode, runToCompletion } from '../command-line/long-running-command.ts';
 
 export const weight: Command = {
   name: 'weight',

@@ -1,4 +1,4 @@
-import { formatMarkdownTable, formatTable } from '../format-table.ts';
+import { formatMarkdownTable, formatTable } from '../terminal/format-table.ts';
 import { drawPanels } from './chart.ts';
 import type { Machine } from './machine.ts';
 import type { ComparePlan, CompareRow } from './run.ts';

@@ -1,7 +1,7 @@
-import { type BenchmarkSetup, type ProcessRole, type RunningSetup, roles } from './contestant.ts';
-import type { PhaseCounters } from './count.ts';
-import { UserPool, type UserPoolPlan } from './crowd.ts';
-import { readUsage, type UsageByRole } from './use.ts';
+import type { PhaseCounters } from './counters.ts';
+import { type BenchmarkSetup, type ProcessRole, type RunningSetup, roles } from './setup.ts';
+import { readUsage, type UsageByRole } from './usage.ts';
+import { UserPool, type UserPoolPlan } from './user-pool.ts';
 
 export interface ComparePlan extends UserPoolPlan {
   /** For all rows together, about. */

@@ -1,7 +1,7 @@
-import { CookieJar } from '../drill/jar.ts';
+import { CookieJar } from '../drill/cookie-jar.ts';
 import { fetchPage } from '../drill/reader.ts';
-import { type DrillContext, DrillSession } from '../drill/visit.ts';
-import type { PhaseCounters } from './count.ts';
+import { type DrillContext, DrillSession } from '../drill/session.ts';
+import type { PhaseCounters } from './counters.ts';
 
 /** What all users share: the ground of a drill, with the counts of the phase. */
 export interface UserContext extends DrillContext {

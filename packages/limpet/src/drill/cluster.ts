@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { LimpetError } from '@limpet/core';
 import { askCluster, type Status, stopOrphans } from '@limpet/supervisor';
-import { packageFiles } from '../own-files.ts';
-import { endpointVariable } from './door.ts';
+import { packageFiles } from '../package-files.ts';
+import { endpointVariable } from './endpoint.ts';
 
 export interface ClusterPlan {
   readonly app: string;

@@ -5,10 +5,10 @@ import { answerMs } from './client.ts';
 import type { DrillCluster } from './cluster.ts';
 import { type FaultKind, faultCommands } from './fault-kinds.ts';
 import type { DrillLoad } from './load.ts';
-import type { NodeUptimes } from './node-lives.ts';
+import type { NodeUptimes } from './node-uptimes.ts';
 import type { Outage, Outages } from './outages.ts';
 import type { Random } from './random.ts';
-import { type DrillContext, DrillSession } from './visit.ts';
+import { type DrillContext, DrillSession } from './session.ts';
 
 /** Where a fault is made. */
 export interface FaultContext {

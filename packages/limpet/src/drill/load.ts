@@ -1,9 +1,9 @@
 import { suspicionMs } from '@limpet/core';
-import { CookieJar } from './jar.ts';
+import { CookieJar } from './cookie-jar.ts';
 import type { Operation } from './model.ts';
 import type { Random } from './random.ts';
 import { fetchPage } from './reader.ts';
-import { type DrillContext, DrillSession, type OperationOptions } from './visit.ts';
+import { type DrillContext, DrillSession, type OperationOptions } from './session.ts';
 
 export interface DrillLoadOptions {
   readonly sessions: number;

@@ -1,7 +1,7 @@
 import { answerMs, type DrillClient, type DrillRequest, type Reply } from './client.ts';
-import type { CookieJar } from './jar.ts';
+import type { CookieJar } from './cookie-jar.ts';
+import type { DrillCounters } from './counters.ts';
 import type { Outages } from './outages.ts';
-import type { DrillCounters } from './tally.ts';
 
 export interface ReaderContext {
   readonly client: DrillClient;

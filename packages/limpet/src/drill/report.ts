@@ -1,4 +1,4 @@
-import { formatMarkdownTable } from '../format-table.ts';
+import { formatMarkdownTable } from '../terminal/format-table.ts';
 import { faultMeanings } from './fault-kinds.ts';
 import type { FaultRecord } from './faults.ts';
 import type { DrillReport } from './figures.ts';

@@ -1,15 +1,15 @@
 import { LimpetError } from '@limpet/core';
 import { DrillClient } from './client.ts';
 import { DrillCluster, hasCommand } from './cluster.ts';
-import { randomEndpoint } from './door.ts';
+import { DrillCounters } from './counters.ts';
+import { randomEndpoint } from './endpoint.ts';
 import { type FaultKind, faultCommands, faultWeights } from './fault-kinds.ts';
 import { countedMax, type FaultContext, type FaultRecord, injectFault } from './faults.ts';
 import { DrillLoad } from './load.ts';
-import { NodeUptimes } from './node-lives.ts';
+import { NodeUptimes } from './node-uptimes.ts';
 import { Outages } from './outages.ts';
 import { Random } from './random.ts';
-import { SessionRegistry, type SessionTimeouts } from './roster.ts';
-import { DrillCounters } from './tally.ts';
+import { SessionRegistry, type SessionTimeouts } from './session-registry.ts';
 
 export interface DrillPlan {
   readonly app: string;

@@ -1,9 +1,9 @@
 import { printable } from '@limpet/core';
 import type { Happening, NodeStatus, Snapshot, Status } from '@limpet/supervisor';
-import { count } from '../format-banner.ts';
-import { ms } from '../format-death.ts';
-import { formatPools } from '../pools/format-pools.ts';
-import type { Screen } from '../screen.ts';
+import { count } from '../output/format-banner.ts';
+import { ms } from '../output/format-death.ts';
+import { formatPools } from '../output/format-pools.ts';
+import type { Screen } from '../terminal/screen.ts';
 
 type SpanStyle = Parameters<Screen['paint']>[0];
 /** Text, and how it is painted. */

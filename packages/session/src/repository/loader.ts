@@ -1,9 +1,9 @@
 import { LimpetError, type SessionId } from '@limpet/core';
+import type { CachedSession } from './cached-session.ts';
 import type { RepositoryClient, StoredVersion } from './contract.ts';
-import type { SessionCache } from './near-sessions.ts';
-import type { StoreHealth } from './pulse.ts';
 import { Rejection } from './server-error.ts';
-import type { CachedSession } from './stored-session.ts';
+import type { SessionCache } from './session-cache.ts';
+import type { StoreHealth } from './store-health.ts';
 import type { Writer } from './writer.ts';
 
 export interface LoaderOptions {

@@ -15,19 +15,19 @@ import {
   tombstoneKeptMs,
   type WorkingRecord,
 } from '@limpet/core';
-import type { CommitInput, Engine, RecordedRequest, SessionHandle, Verdict } from '../engine.ts';
-import { MissingSessionCounter } from '../unheld-ids.ts';
+import type { CommitInput, Engine, RecordedRequest, SessionHandle, Verdict } from '../engine/engine.ts';
+import { MissingSessionCounter } from '../engine/missing-sessions.ts';
+import { CachedSession } from './cached-session.ts';
 import type { RepositoryClient } from './contract.ts';
+import { ExpiryRefresher } from './expiry-refresher.ts';
 import { Loader } from './loader.ts';
-import { SessionCache, type SessionCacheLimits } from './near-sessions.ts';
-import { LoopTimeouts } from './patience.ts';
-import { StoreHealth } from './pulse.ts';
+import { LoopTimeouts } from './loop-timeouts.ts';
 import { Rejection } from './server-error.ts';
+import { SessionCache, type SessionCacheLimits } from './session-cache.ts';
+import { StoreErrors } from './store-errors.ts';
+import { StoreHealth } from './store-health.ts';
 import { attributeField } from './stored-record.ts';
-import { CachedSession } from './stored-session.ts';
-import { StoreErrors } from './trouble.ts';
-import { ExpiryRefresher } from './uses.ts';
-import { VersionBuilder, type VersionBuilderOptions } from './versions.ts';
+import { VersionBuilder, type VersionBuilderOptions } from './version-builder.ts';
 import { Writer } from './writer.ts';
 
 export interface RepositoryEngineOptions extends VersionBuilderOptions {

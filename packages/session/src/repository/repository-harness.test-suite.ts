@@ -9,10 +9,10 @@ import {
   type SessionId,
   sipKey,
 } from '@limpet/core';
-import { decode, encode } from '../codec.ts';
-import type { CommitInput, SessionHandle, Verdict } from '../engine.ts';
-import { nextRequest } from '../engine-compliance.test-suite.ts';
-import { openRepository, type RepositoryEngine, type RepositoryEngineOptions } from './open.ts';
+import { decode, encode } from '../codec/codec.ts';
+import type { CommitInput, SessionHandle, Verdict } from '../engine/engine.ts';
+import { nextRequest } from '../engine/engine-compliance.test-suite.ts';
+import { openRepository, type RepositoryEngine, type RepositoryEngineOptions } from '../open-repository.ts';
 
 const key = sipKey(randomBytes(16));
 export const lifetimes = { idleMs: 60_000, absoluteMs: 300_000, keyLifeMs: 40_000, deadlineMs: 2_000 };

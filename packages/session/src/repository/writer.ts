@@ -1,10 +1,13 @@
 import { markDeleted, type SessionId, workingRecord } from '@limpet/core';
-import { isSameEncoding } from '../codec.ts';
-import { unknown, type Verdict } from '../engine.ts';
+import { isSameEncoding } from '../codec/codec.ts';
+import { unknown, type Verdict } from '../engine/engine.ts';
+import { CachedSession } from './cached-session.ts';
 import type { RepositoryClient, StoredVersion, VersionWrite } from './contract.ts';
-import type { LoopTimeouts } from './patience.ts';
-import type { StoreHealth } from './pulse.ts';
+import type { LoopTimeouts } from './loop-timeouts.ts';
+import type { PendingChanges } from './pending-changes.ts';
 import { Rejection } from './server-error.ts';
+import type { StoreErrors } from './store-errors.ts';
+import type { StoreHealth } from './store-health.ts';
 import {
   attributeField,
   decodeRecord,
@@ -14,10 +17,7 @@ import {
   isSameEntry,
   parseMark,
 } from './stored-record.ts';
-import { CachedSession } from './stored-session.ts';
-import type { StoreErrors } from './trouble.ts';
-import type { PendingChanges } from './unwritten.ts';
-import type { VersionBuilder } from './versions.ts';
+import type { VersionBuilder } from './version-builder.ts';
 
 export interface WriterOptions {
   readonly client: RepositoryClient;
@@ -91,7 +91,7 @@ export class Writer {
     const graceMs = this.#options.client.usedEveryMs;
     const touchedAt = stored.touchedAt === undefined ? now : Math.min(now, stored.touchedAt + graceMs);
     const record = decodeRecord(id, stored, touchedAt);
-    // So near its end every use is noted at once (uses.ts).
+    // So near its end every use is noted at once (expiry-refresher.ts).
     const isExact = record.lifeMs !== null && record.lifeMs <= 2 * graceMs;
     if (isExact && stored.touchedAt !== undefined) record.touchedAt = Math.min(now, stored.touchedAt);
     const session = near ?? new CachedSession(record, name);

@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { formatSessionId, placementOf, type RequestId, type SessionId, sipKey } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
-import type { CommitInput, Engine, SessionHandle, Verdict } from '../engine.ts';
-import { describeEngine, nextRequest } from '../engine-compliance.test-suite.ts';
+import type { CommitInput, Engine, SessionHandle, Verdict } from '../engine/engine.ts';
+import { describeEngine, nextRequest } from '../engine/engine-compliance.test-suite.ts';
 import { inputOf, valuesOf } from '../repository/repository-harness.test-suite.ts';
 import { SealedEngine, type SealedEngineOptions } from './sealed-engine.ts';
 

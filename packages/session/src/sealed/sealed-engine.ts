@@ -10,8 +10,8 @@ import {
   type WorkingRecord,
   workingRecord,
 } from '@limpet/core';
-import type { CommitInput, Engine, RecordedRequest, Sealer, SessionHandle, Verdict } from '../engine.ts';
-import { RecordHandle } from '../held-record.ts';
+import type { CommitInput, Engine, RecordedRequest, Sealer, SessionHandle, Verdict } from '../engine/engine.ts';
+import { RecordHandle } from '../engine/record-handle.ts';
 import { Seal, type SealedContents } from './seal.ts';
 
 export interface SealedEngineOptions {

@@ -1,11 +1,10 @@
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { clockZeroNow } from '@limpet/transport';
-import type { SaveOutcome } from '../events.ts';
-import type { ClusterOptions } from '../options.ts';
-import type { RunDirectory } from '../run-directory.ts';
-import { ViewHistory } from '../views.ts';
-import { isSaved } from './left-log.ts';
+import type { SaveOutcome } from '../events/events.ts';
+import { ViewHistory } from '../membership/view-history.ts';
+import type { RunDirectory } from '../run-directory/run-directory.ts';
+import type { ClusterOptions } from '../settings/options.ts';
 import {
   claimLogFolder,
   type LogFolderSettings,
@@ -14,7 +13,8 @@ import {
   removeAbandoned,
   removeLogFolder,
 } from './log-folder.ts';
-import { sharedMemory } from './placement.ts';
+import { sharedMemory } from './log-location.ts';
+import { isSaved } from './orphaned-log.ts';
 import { saveLog } from './save.ts';
 import { removeSavedFiles } from './saved-files.ts';
 

@@ -8,13 +8,12 @@ import {
   importSavedSessions,
   type SessionFilter,
 } from '@limpet/transport';
-import type { ClusterEvent } from '../events.ts';
-import { reasonOf, syncFolder, syncTree } from '../files.ts';
-import type { Keys } from '../keys.ts';
-import { type ClusterOptions, hasSessionLog } from '../options.ts';
-import type { RunDirectory } from '../run-directory.ts';
+import { reasonOf, syncFolder, syncTree } from '../base/files.ts';
+import type { ClusterEvent } from '../events/events.ts';
+import type { RunDirectory } from '../run-directory/run-directory.ts';
+import type { Keys } from '../settings/keys.ts';
+import { type ClusterOptions, hasSessionLog } from '../settings/options.ts';
 import { CurrentLog } from './current-log.ts';
-import { takeOrphanedLog } from './left-log.ts';
 import {
   type LogFolder,
   logsIn,
@@ -24,7 +23,8 @@ import {
   removeLogFolder,
   writeCurrent,
 } from './log-folder.ts';
-import { decideLogLocation, freeSharedMemory, sharedMemory } from './placement.ts';
+import { decideLogLocation, freeSharedMemory, sharedMemory } from './log-location.ts';
+import { takeOrphanedLog } from './orphaned-log.ts';
 import { saveLog } from './save.ts';
 import { findSavedFiles, removeSavedFiles, type SavedFile, setAside } from './saved-files.ts';
 

@@ -4,10 +4,10 @@ import { hostname } from 'node:os';
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import type { Lifetimes } from '@limpet/core';
 import { clockZeroNow, isRetiredLog, logFormat } from '@limpet/transport';
-import { namesIn, readJson, replaceFile } from '../files.ts';
-import { sessionLogsInUse } from '../left-processes.ts';
-import { bootId, isSupervised, startTimeOf } from '../proc.ts';
-import { isPrivateFolder, type RunDirectory, runDirectoryAt } from '../run-directory.ts';
+import { namesIn, readJson, replaceFile } from '../base/files.ts';
+import { bootId, isSupervised, startTimeOf } from '../process/proc.ts';
+import { sessionLogsInUse } from '../run-directory/find-orphans.ts';
+import { isPrivateFolder, type RunDirectory, runDirectoryAt } from '../run-directory/run-directory.ts';
 
 /*
  * Each start makes a log folder with a random name. It holds `owner.json`, and `logs/` with one log for each worker.

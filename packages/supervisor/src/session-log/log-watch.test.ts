@@ -1,6 +1,6 @@
 import type { LogStats } from '@limpet/core';
 import { expect, test } from 'vitest';
-import type { NodeSlot } from '../slot.ts';
+import type { NodeSlot } from '../workers/slot.ts';
 import { LogWatch } from './log-watch.ts';
 
 const well: LogStats = { bytes: 100, liveBytes: 40, damaged: 0, refused: 0, error: null };

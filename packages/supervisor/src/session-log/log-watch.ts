@@ -1,5 +1,5 @@
 import type { LogStats } from '@limpet/core';
-import type { NodeSlot } from '../slot.ts';
+import type { NodeSlot } from '../workers/slot.ts';
 
 /** An error that comes back within so many milliseconds is not reported again: a nearly full log fails and recovers often. */
 const quietMs = 10 * 60_000;

@@ -10,7 +10,7 @@ import {
   sipKey,
 } from '@limpet/core';
 import { expect, test } from 'vitest';
-import { sessionFileOf } from '../session-file.test-suite.ts';
+import { sessionFileOf } from '../session-file/session-file.test-suite.ts';
 import { importSavedSessions } from './import-saved.ts';
 import { logFolder, TestLogOwner } from './members.test-suite.ts';
 

@@ -1,5 +1,5 @@
 import { compareViews, type SavedSession, type ViewNumber, whyNotSaved } from '@limpet/core';
-import { readSessionFile } from '../session-file-reader.ts';
+import { readSessionFile } from '../session-file/session-file-reader.ts';
 import { CompactedLog, type CopyReport, type SessionFilter } from './compacted-log.ts';
 
 export interface ImportReport extends CopyReport {

@@ -1,12 +1,5 @@
 import { logKeptMs, numberOf, type Ownership, type View } from '@limpet/core';
 import { every, isRetiredLog } from '@limpet/transport';
-import type { EndAll } from './end-all.ts';
-import type { HandedOverSessions } from './former-sessions.ts';
-import type { Handovers } from './handovers.ts';
-import type { HomeSessions } from './home-sessions.ts';
-import type { Housekeeping } from './housekeeping.ts';
-import type { LogEngineOptions } from './log-engine-options.ts';
-import type { NoteExchange } from './note-exchange.ts';
 import {
   backOffShare,
   compactBacklogShare,
@@ -18,8 +11,15 @@ import {
   turnBusyMs,
   turnMs,
   turnSoonMs,
-} from './turns.ts';
-import type { LogWaiters } from './waits.ts';
+} from './background-limits.ts';
+import type { EndAll } from './end-all.ts';
+import type { HandedOverSessions } from './handed-over-sessions.ts';
+import type { Handovers } from './handovers.ts';
+import type { HomeSessions } from './home-sessions.ts';
+import type { Housekeeping } from './housekeeping.ts';
+import type { LogEngineOptions } from './log-engine-options.ts';
+import type { LogWaiters } from './log-waiters.ts';
+import type { NoteExchange } from './note-exchange.ts';
 
 export interface BackgroundParts {
   readonly ownership: Ownership;

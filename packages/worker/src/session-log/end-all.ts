@@ -10,7 +10,7 @@ import {
 } from '@limpet/core';
 import { type Engine, matcherOf, randomRequestId } from '@limpet/session';
 import type { Note, ReceivedNote } from '@limpet/transport';
-import { eachInSlices, type SessionSource } from '../session-source.ts';
+import { eachInSlices, type SessionSource } from './session-source.ts';
 
 type EndAllRequest = Note & { readonly kind: 'end-all' };
 type EndAllResult = Pick<Note & { readonly kind: 'ended-all' }, 'sessions' | 'isWhole'>;

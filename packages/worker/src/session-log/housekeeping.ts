@@ -9,8 +9,8 @@ import {
   type View,
 } from '@limpet/core';
 import type { IndexEntry, SessionLog } from '@limpet/transport';
+import { looksPerTurn } from './background-limits.ts';
 import type { HomeSessions } from './home-sessions.ts';
-import { looksPerTurn } from './turns.ts';
 
 export interface HousekeepingOptions extends Lifetimes {
   readonly self: NodeId;

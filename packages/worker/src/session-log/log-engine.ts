@@ -33,16 +33,16 @@ import {
 import type { SessionLog } from '@limpet/transport';
 import { Background } from './background.ts';
 import { EndAll } from './end-all.ts';
-import { HandedOverSessions } from './former-sessions.ts';
+import { HandedOverSessions } from './handed-over-sessions.ts';
 import { Handovers } from './handovers.ts';
 import { type CommitOutcome, HomeCommits, lostBy } from './home-commits.ts';
 import { HomeSessions } from './home-sessions.ts';
 import { Housekeeping } from './housekeeping.ts';
 import { beginRequest, endRequest, type LiveSession } from './live-sessions.ts';
 import type { LogEngineOptions } from './log-engine-options.ts';
+import { LogWaiters } from './log-waiters.ts';
 import { NoteExchange } from './note-exchange.ts';
-import { SessionScanner } from './session-survey.ts';
-import { LogWaiters } from './waits.ts';
+import { SessionScanner } from './session-scanner.ts';
 
 /** So many ids are drawn at most, to find one that waits for no other worker. */
 const generatorsMax = 8;

@@ -1,5 +1,5 @@
 import type { Note, ReceivedNote, SessionLog } from '@limpet/transport';
-import type { HandedOverSessions } from './former-sessions.ts';
+import type { HandedOverSessions } from './handed-over-sessions.ts';
 import type { Handovers } from './handovers.ts';
 import type { HomeSessions } from './home-sessions.ts';
 

@@ -1,0 +1,118 @@
+import { randomBytes } from 'node:crypto';
+import { copyFileSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { connect, type SecureVersion } from 'node:tls';
+import { fileURLToPath } from 'node:url';
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { TestCluster, until } from '../../testing/harness.ts';
+
+const fixture = (name: string): string =>
+  fileURLToPath(new URL(`../../../../test/fixtures/tls/${name}`, import.meta.url));
+const pair = (name: string) => ({ cert: fixture(`${name}.cert.pem`), key: fixture(`${name}.key.pem`) });
+
+let clusters: TestCluster[] = [];
+let folder = '';
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'limpet-tickets-'));
+});
+afterEach(async () => {
+  for (const cluster of clusters.splice(0)) await cluster.close();
+  rmSync(folder, { recursive: true, force: true });
+});
+
+/** A balancer of its own supervisor, which gives it this key. */
+async function start(ticketKey: Uint8Array, tls = [pair('one'), pair('two')]): Promise<TestCluster & { port: number }> {
+  const cluster = new TestCluster({ nodes: 1, welcome: { tls, ticketKey } });
+  clusters = [...clusters, cluster];
+  return Object.assign(cluster, { port: await cluster.start() });
+}
+
+interface Visit {
+  readonly session: Buffer;
+  readonly isReused: boolean;
+}
+
+interface Client {
+  readonly version?: SecureVersion;
+  readonly servername?: string;
+}
+
+/** One connection with one request, and the ticket that came with it. */
+function visit(
+  port: number,
+  { version = 'TLSv1.3', servername = 'one.example' }: Client,
+  session?: Buffer,
+): Promise<Visit> {
+  return new Promise((resolve, reject) => {
+    const versions = { minVersion: version, maxVersion: version };
+    const old = session === undefined ? {} : { session };
+    const socket = connect({ port, host: '127.0.0.1', rejectUnauthorized: false, servername, ...versions, ...old });
+    let latest = session ?? Buffer.alloc(0);
+    socket.on('session', (ticket) => {
+      latest = ticket;
+    });
+    socket.once('error', reject);
+    socket.resume();
+    socket.once('close', () => resolve({ session: latest, isReused }));
+    let isReused = false;
+    socket.once('secureConnect', () => {
+      isReused = socket.isSessionReused();
+      socket.end('GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n');
+    });
+  });
+}
+
+describe.each<Client>([
+  { version: 'TLSv1.2', servername: 'one.example' },
+  { version: 'TLSv1.3', servername: 'one.example' },
+  { version: 'TLSv1.2', servername: 'two.example' },
+  { version: 'TLSv1.3', servername: 'two.example' },
+  { version: 'TLSv1.3', servername: 'elsewhere.example' },
+])('tickets: $version, $servername', (client) => {
+  test('of one balancer: resumed at another with the same key, not at one with another key', async () => {
+    const key = randomBytes(48);
+    const [one, two, stranger] = [await start(key), await start(key), await start(randomBytes(48))];
+    const { session, isReused } = await visit(one.port, client);
+    expect(isReused).toBe(false);
+    expect((await visit(one.port, client, session)).isReused).toBe(true);
+    expect((await visit(two.port, client, session)).isReused).toBe(true);
+    expect((await visit(stranger.port, client, session)).isReused).toBe(false);
+  });
+
+  test('the key is replaced: older ones mean a full handshake, new ones are resumed everywhere', async () => {
+    const key = randomBytes(48);
+    const [one, two] = [await start(key), await start(key)];
+    const before = await visit(one.port, client);
+    const fresh = randomBytes(48);
+    for (const cluster of [one, two]) cluster.tell({ kind: 'ticket-key', key: fresh });
+    let after = await visit(one.port, client, before.session);
+    while (after.isReused) after = await visit(one.port, client, before.session);
+    // The other one has been told, too, and may hear it a moment later.
+    let again = await visit(two.port, client, after.session);
+    while (!again.isReused) again = await visit(two.port, client, after.session);
+    expect((await visit(two.port, client, before.session)).isReused).toBe(false);
+  });
+});
+
+test('tickets: the certificate is renewed: those from before are resumed', async () => {
+  const files = { cert: join(folder, 'site.cert.pem'), key: join(folder, 'site.key.pem') };
+  const use = (name: string) => {
+    copyFileSync(fixture(`${name}.key.pem`), files.key);
+    copyFileSync(fixture(`${name}.cert.pem`), files.cert);
+  };
+  use('one');
+  const warnings: string[] = [];
+  const log = { warn: (_: object, text?: string) => warnings.push(text ?? ''), error: () => {} };
+  const cluster = new TestCluster({
+    nodes: 1,
+    log: log as never,
+    welcome: { tls: [files], ticketKey: randomBytes(48) },
+  });
+  clusters = [...clusters, cluster];
+  const port = await cluster.start();
+  const { session } = await visit(port, {});
+  use('renewed');
+  await until(() => warnings.includes('new certificates are in use'));
+  expect((await visit(port, {}, session)).isReused).toBe(true);
+});

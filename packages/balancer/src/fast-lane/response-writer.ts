@@ -1,0 +1,148 @@
+import { STATUS_CODES } from 'node:http';
+import type { Socket } from 'node:net';
+import { type BodyChunk, bufferOf, textBytesMax } from '../http/body-chunk.ts';
+import type { Downstream } from '../http/downstream.ts';
+import { formatLines, HeaderLines } from '../http/header-lines.ts';
+import type { ResponseHead } from '../http/response-head.ts';
+
+/** Joined with their head into one write; larger pieces are not worth the copy. */
+const joinedBytesMax = 64 * 1024;
+
+/**
+ * The answer to one request, written as node:http would write it: the same lines in the same order, for a client that
+ * speaks HTTP/1.1 and has sent its whole request.
+ */
+export class ResponseWriter implements Downstream {
+  isGone = false;
+  onGone: (() => void) | null = null;
+  onDrain: (() => void) | null = null;
+  /** The connection ends with this answer. */
+  isLast: boolean;
+  /** All of it has been given to the connection. */
+  isWritten = false;
+  status = 0;
+  sinceMs = 0;
+  bytes = 0;
+  readonly #socket: Socket;
+  readonly #isHead: boolean;
+  readonly #keptMs: number;
+  /** A head that waits for what comes behind it. */
+  #waiting = '';
+  #isChunked = false;
+
+  constructor(
+    socket: Socket,
+    { method, isLast }: { readonly method: string; readonly isLast: boolean },
+    keptMs: number,
+  ) {
+    this.#socket = socket;
+    this.#isHead = method === 'HEAD';
+    this.isLast = isLast;
+    this.#keptMs = keptMs;
+  }
+
+  get connection(): Socket {
+    return this.#socket;
+  }
+
+  interim(status: number, lines: readonly string[]): void {
+    this.#socket.write(`${statusLine(status, '')}${formatLines(lines)}\r\n`, 'latin1');
+  }
+
+  head(status: number, statusText: string, lines: readonly string[], isUntilClose = false): void {
+    this.#begin(status, statusText, HeaderLines.ofList(lines), isUntilClose);
+  }
+
+  whole({ status, statusText, fields }: ResponseHead, body: readonly BodyChunk[]): void {
+    this.#begin(status, statusText, fields, false);
+    for (const piece of body) {
+      if (typeof piece !== 'string' || this.#isChunked) this.write(bufferOf(piece));
+      else if (!this.isGone) {
+        this.bytes += piece.length;
+        this.#waiting += piece;
+      }
+    }
+    this.end();
+  }
+
+  #begin(status: number, statusText: string, lines: HeaderLines, isUntilClose: boolean): void {
+    this.status = status;
+    this.sinceMs = performance.now();
+    const hasBody = !this.#isHead && status !== 204 && status !== 304;
+    this.isLast ||= isUntilClose;
+    this.#isChunked = hasBody && !isUntilClose && !lines.has('content-length');
+    const date = lines.has('date') ? '' : `Date: ${new Date().toUTCString()}\r\n`;
+    const coding = this.#isChunked ? 'Transfer-Encoding: chunked\r\n' : '';
+    const end = this.isLast ? 'Connection: close\r\n' : keptLines(this.#keptMs);
+    this.#waiting = `${statusLine(status, statusText)}${lines.text}${end}${date}${coding}\r\n`;
+  }
+
+  flush(): void {
+    // A turn later: a body that came with the head goes out in one piece with it.
+    setImmediate(() => this.#writeHead());
+  }
+
+  write(chunk: Buffer): boolean {
+    if (this.isGone || chunk.length === 0) return true;
+    this.bytes += chunk.length;
+    if (!this.#isChunked) return this.#join(chunk);
+    const size = `${chunk.length.toString(16)}\r\n`;
+    this.#waiting += size;
+    if (chunk.length < textBytesMax) {
+      const text = `${this.#waiting}${chunk.toString('latin1')}\r\n`;
+      this.#waiting = '';
+      return this.#socket.write(text, 'latin1');
+    }
+    this.#join(chunk);
+    return this.#socket.write('\r\n', 'latin1');
+  }
+
+  end(): void {
+    if (this.#isChunked) this.#waiting += '0\r\n\r\n';
+    this.#writeHead();
+    this.isWritten = true;
+  }
+
+  cut(): void {
+    this.#socket.destroy();
+  }
+
+  #writeHead(): void {
+    if (this.#waiting === '' || this.isGone) return;
+    this.#socket.write(this.#waiting, 'latin1');
+    this.#waiting = '';
+  }
+
+  /** Writes what waits and the chunk, in one piece where that is cheaper. */
+  #join(chunk: Buffer): boolean {
+    const head = this.#waiting;
+    this.#waiting = '';
+    if (head === '') return this.#socket.write(chunk);
+    if (chunk.length > joinedBytesMax) {
+      this.#socket.write(head, 'latin1');
+      return this.#socket.write(chunk);
+    }
+    const bytes = Buffer.allocUnsafe(head.length + chunk.length);
+    bytes.write(head, 'latin1');
+    chunk.copy(bytes, head.length);
+    return this.#socket.write(bytes);
+  }
+}
+
+function statusLine(status: number, text: string): string {
+  if (status === 200 && text === 'OK') return 'HTTP/1.1 200 OK\r\n';
+  return `HTTP/1.1 ${status} ${text === '' ? (STATUS_CODES[status] ?? 'unknown') : text}\r\n`;
+}
+
+let kept = { ms: -1, lines: '' };
+
+/** The lines that tell a client how long its connection stays open. */
+function keptLines(ms: number): string {
+  if (ms === kept.ms) return kept.lines;
+  const seconds = Math.floor(ms / 1000);
+  kept = {
+    ms,
+    lines: ['Connection: keep-alive\r\n', seconds > 0 ? `Keep-Alive: timeout=${seconds}\r\n` : ''].join(''),
+  };
+  return kept.lines;
+}

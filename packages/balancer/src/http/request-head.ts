@@ -1,0 +1,309 @@
+import { METHODS } from 'node:http';
+import { type ClientLimits, type ErrorCode, idempotencyKeyHeader, isSafe, parseKeyHeader } from '@limpet/core';
+import type { ReportedLimit } from '../log/limit-warnings.ts';
+import type { TrustedProxies } from './addresses.ts';
+import {
+  connectionTokens,
+  isChunked,
+  isForwarded,
+  isHopByHop,
+  isInternal,
+  isProtected,
+  isRelayedFromProxy,
+  isUnderscoreAlias,
+  noValues,
+  withValue,
+} from './fields.ts';
+import { describeClient, forwardedLines } from './forwarded.ts';
+import { HeaderLines } from './header-lines.ts';
+import { isHost, parseTarget } from './target.ts';
+
+/** What a head is built from: the fields of an IncomingMessage that are read, and nothing parsed by anyone else. */
+export interface RawHead {
+  readonly method: string;
+  readonly url: string;
+  readonly httpVersion: string;
+  readonly rawHeaders: readonly string[];
+  /** Whether a body follows: its fields say so in HTTP/1; in HTTP/2 the head has ended the request, or left it open. */
+  readonly body: 'by-fields' | 'ended' | 'open';
+  readonly address: string;
+  /** Of the other end of the connection; absent when it has gone. */
+  readonly port?: number | undefined;
+  /** Came over TLS. */
+  readonly isSecure: boolean;
+}
+
+/** How the body is framed: none, a length, or chunks. */
+export type Framing =
+  | { readonly kind: 'none' }
+  | { readonly kind: 'length'; readonly bytes: number }
+  | { readonly kind: 'chunked' };
+
+/** A request as it goes upstream, but for the internal headers and the framing line, which each attempt adds. */
+export interface RequestHead {
+  readonly kind: 'head';
+  readonly method: string;
+  readonly path: string;
+  readonly host: string;
+  /** Without Host, framing, hop-by-hop and internal fields. */
+  readonly lines: HeaderLines;
+  readonly framing: Framing;
+  /** Whose request it is, as nodes are told. */
+  readonly client: string;
+  readonly cookie: string | undefined;
+  readonly sessionHeader: string | undefined;
+  readonly accept: string;
+  /** The Idempotency-Key; null without one, and for methods that change nothing. */
+  readonly key: string | null;
+  /** The protocols of an Upgrade that Connection confirms, lower case; none without one. */
+  readonly upgrade: readonly string[];
+  /** The client wants the connection to end with the answer. Node's parser does not see it in "close\t". */
+  readonly isLast: boolean;
+}
+
+/** A request that goes no further. `options`: one about the server itself, or whose last hop is here; answered here. */
+export type RefusedRequest =
+  | {
+      readonly kind: 'refused';
+      readonly code: ErrorCode;
+      readonly what: string;
+      /** The limit that it is above. */
+      readonly limit?: ReportedLimit;
+    }
+  | { readonly kind: 'options' };
+
+export interface HeadOptions {
+  /** The header that may carry a session id, lower case. */
+  readonly headerName: string | null;
+  readonly trust: TrustedProxies;
+  readonly clientLimits: Pick<ClientLimits, 'headBytes' | 'headerLines' | 'cookieBytes' | 'targetBytes'>;
+  /** This cluster's name in Via. */
+  readonly pseudonym: string;
+}
+
+/** RTSP's are not among them, though Node's parser knows those, too. */
+export const httpMethods: ReadonlySet<string> = new Set(METHODS);
+
+const refused = (code: ErrorCode, what = ''): RefusedRequest => ({ kind: 'refused', code, what });
+const above = (limit: ReportedLimit, code: ErrorCode = 'LIMPET_HEADERS_TOO_LARGE'): RefusedRequest => ({
+  ...{ kind: 'refused', code, what: '' },
+  limit,
+});
+const bad = (what: string): RefusedRequest => refused('LIMPET_BAD_REQUEST', what);
+
+/** The values of the lines that decide something, by name, as they came. */
+interface SeenHeaders {
+  hosts: string[];
+  lengths: string[];
+  codings: string[];
+  connection: string[];
+  upgrade: string[];
+  cookies: string[];
+  sessionHeader: string | undefined;
+  accept: string;
+  keys: string[];
+  via: string[];
+  forwards: string[];
+  claimed: { for: string[]; proto: string[]; host: string[] };
+}
+
+/**
+ * Builds the upstream head from scratch out of the raw lines: nothing passes through unread, and every field the parser
+ * and a worker could understand differently is refused or written anew (RFC 9110 §7.6, RFC 9112 §3, §6, §11.2).
+ */
+export function buildRequestHead(raw: RawHead, options: HeadOptions): RequestHead | RefusedRequest {
+  const { headBytes, headerLines, cookieBytes, targetBytes } = options.clientLimits;
+  if (raw.rawHeaders.length > 2 * headerLines) return above('headerLines');
+  if (raw.url.length > targetBytes) return above('targetBytes', 'LIMPET_TARGET_TOO_LONG');
+  if (bytesOf(raw) > headBytes) return above('headBytes');
+  // llhttp takes HTTP/0.9 and HTTP/2.0 request lines for requests: they have no framing that could be trusted.
+  if (raw.body === 'by-fields' && raw.httpVersion !== '1.1' && raw.httpVersion !== '1.0')
+    return refused('LIMPET_HTTP_VERSION');
+  // It takes RTSP for HTTP, too, and does not say so; only by the methods that HTTP has not can it be seen.
+  if (raw.body === 'by-fields' && !httpMethods.has(raw.method)) return bad('a method of another protocol');
+  // TRACE shows a page's script the cookies it may not read; CONNECT would make this an open tunnel.
+  if (raw.method === 'CONNECT' || raw.method === 'TRACE') return refused('LIMPET_METHOD', raw.method);
+  const target = parseTarget(raw.method, raw.url);
+  if (target.kind === 'bad') return bad(target.why);
+
+  const seen = readFields(raw.rawHeaders, options.headerName);
+  const cookie = seen.cookies.length > 0 ? seen.cookies.join('; ') : undefined;
+  if (cookie !== undefined && cookie.length > cookieBytes) return above('cookieBytes');
+  const named = seen.connection.flatMap(connectionTokens);
+  if (named.some((name) => isProtected(name) || name === options.headerName))
+    return bad('Connection names a field that is not its own');
+  const host = decideHost(raw.httpVersion, seen.hosts, target.kind === 'origin' ? target.authority : null);
+  if (host === null) return bad('exactly one valid Host is needed');
+  const framing = decideFraming(raw, seen);
+  if (typeof framing === 'string') return bad(framing);
+  // Not 400: the request is sound, and whoever runs the app must hear that it sends to itself (RFC 9110 §7.6.3).
+  if (isLoop(seen.via, options.pseudonym)) return refused('LIMPET_LOOP');
+  const forwards = raw.method === 'OPTIONS' ? decideForwards(seen.forwards) : null;
+  if (forwards === 'malformed') return bad('the Max-Forwards');
+  if (target.kind === 'asterisk' || forwards === 0) return { kind: 'options' };
+  const key = isSafe(raw.method) ? null : parseKeyHeader(seen.keys);
+  if (key?.kind === 'malformed') return refused('LIMPET_KEY_MALFORMED', key.why);
+
+  return {
+    kind: 'head',
+    method: raw.method,
+    path: target.path,
+    host,
+    lines: HeaderLines.ofList(buildLines(raw, host, seen, new Set(named), forwards, options)),
+    framing,
+    client: describeClient(raw, seen.claimed, options.trust),
+    cookie,
+    sessionHeader: seen.sessionHeader,
+    accept: seen.accept,
+    key: key?.kind === 'key' ? key.text : null,
+    upgrade: named.includes('upgrade') ? seen.upgrade : [],
+    isLast: named.includes('close'),
+  };
+}
+
+/** Request line, header lines and the empty one, each with its end; blanks around values do not count, which Node has taken off. */
+function bytesOf({ method, url, rawHeaders }: RawHead): number {
+  // `METHOD target HTTP/1.1`, two characters of line end behind it, and the last two of the head.
+  let bytes = method.length + url.length + 10 + 4;
+  for (let at = 0; at + 1 < rawHeaders.length; at += 2) {
+    bytes += (rawHeaders[at]?.length ?? 0) + (rawHeaders[at + 1]?.length ?? 0) + 3;
+  }
+  return bytes;
+}
+
+function readFields(rawHeaders: readonly string[], sessionHeader: string | null): SeenHeaders {
+  const seen: SeenHeaders = {
+    hosts: noValues,
+    lengths: noValues,
+    codings: noValues,
+    connection: noValues,
+    upgrade: noValues,
+    cookies: noValues,
+    sessionHeader: undefined,
+    accept: '',
+    keys: noValues,
+    via: noValues,
+    forwards: noValues,
+    claimed: { for: noValues, proto: noValues, host: noValues },
+  };
+  for (let at = 0; at + 1 < rawHeaders.length; at += 2) {
+    const name = (rawHeaders[at] ?? '').toLowerCase();
+    const value = rawHeaders[at + 1] ?? '';
+    if (name === sessionHeader) seen.sessionHeader ??= value;
+    switch (name) {
+      case 'host':
+        seen.hosts = withValue(seen.hosts, value);
+        break;
+      case 'content-length':
+        seen.lengths = withValue(seen.lengths, value);
+        break;
+      case 'transfer-encoding':
+        seen.codings = withValue(seen.codings, value);
+        break;
+      case 'connection':
+      case 'proxy-connection':
+        if (name === 'connection') seen.connection = withValue(seen.connection, value);
+        break;
+      case 'upgrade':
+        for (const token of connectionTokens(value)) seen.upgrade = withValue(seen.upgrade, token);
+        break;
+      case 'cookie':
+        seen.cookies = withValue(seen.cookies, value);
+        break;
+      case 'accept':
+        seen.accept = value;
+        break;
+      case idempotencyKeyHeader:
+        seen.keys = withValue(seen.keys, value);
+        break;
+      case 'via':
+        seen.via = withValue(seen.via, value);
+        break;
+      case 'max-forwards':
+        seen.forwards = withValue(seen.forwards, value);
+        break;
+      case 'x-forwarded-for':
+        seen.claimed.for = withValue(seen.claimed.for, value);
+        break;
+      case 'x-forwarded-proto':
+        seen.claimed.proto = withValue(seen.claimed.proto, value);
+        break;
+      case 'x-forwarded-host':
+        seen.claimed.host = withValue(seen.claimed.host, value);
+        break;
+    }
+  }
+  return seen;
+}
+
+function decideHost(version: string, hosts: readonly string[], authority: string | null): string | null {
+  if (hosts.length > 1) return null;
+  const host = hosts[0];
+  // An absolute target carries its own host, and the Host line is ignored (RFC 9112 §3.2.2), but it must not be garbage.
+  if (host === undefined) return version === '1.0' ? (authority ?? 'localhost') : null;
+  if (!isHost(host)) return null;
+  return authority ?? host;
+}
+
+/** The one framing of the body, or why there is none that both ends would read alike. */
+function decideFraming({ httpVersion, body }: RawHead, seen: SeenHeaders): Framing | string {
+  if (seen.codings.length > 0) {
+    if (httpVersion !== '1.1') return `Transfer-Encoding in HTTP/${httpVersion}`;
+    if (seen.lengths.length > 0) return 'both Content-Length and Transfer-Encoding';
+    // Two of them, or another: desync by TE.TE.
+    if (seen.codings.length > 1 || !isChunked(seen.codings[0] ?? '')) return 'the Transfer-Encoding';
+    return { kind: 'chunked' };
+  }
+  if (seen.lengths.length === 0) return { kind: body === 'open' ? 'chunked' : 'none' };
+  const [length = ''] = seen.lengths;
+  if (seen.lengths.length > 1 || !/^[0-9]{1,15}$/.test(length)) return 'the Content-Length';
+  const bytes = Number(length);
+  if (body === 'ended' && bytes > 0) return 'a Content-Length without its body';
+  return bytes === 0 && body !== 'open' ? { kind: 'none' } : { kind: 'length', bytes };
+}
+
+/** Whether one of the intermediaries listed in the Via lines has this name. */
+export const isLoop = (via: readonly string[], pseudonym: string): boolean =>
+  via.some((line) => line.split(',').some((hop) => hop.trim().split(/[ \t]+/)[1] === pseudonym));
+
+/** The value of the one Via line that is forwarded. */
+export const formatVia = (via: readonly string[], httpVersion: string, pseudonym: string): string =>
+  [...via, `${httpVersion} ${pseudonym}`].join(', ');
+
+/** How many more hops an OPTIONS may make; null: as many as it likes (RFC 9110 §7.6.2). */
+function decideForwards(values: readonly string[]): number | 'malformed' | null {
+  const [value] = values;
+  if (value === undefined) return null;
+  return values.length > 1 || !/^[0-9]{1,15}$/.test(value) ? 'malformed' : Number(value);
+}
+
+function buildLines(
+  raw: RawHead,
+  host: string,
+  seen: SeenHeaders,
+  named: ReadonlySet<string>,
+  forwards: number | null,
+  options: HeadOptions,
+): readonly string[] {
+  const isTrusted = options.trust(raw.address);
+  const lines: string[] = [];
+  let hasCookie = false;
+  for (let at = 0; at + 1 < raw.rawHeaders.length; at += 2) {
+    const spelled = raw.rawHeaders[at] ?? '';
+    const name = spelled.toLowerCase();
+    if (name === 'host' || name === 'content-length' || name === 'via') continue;
+    if (isHopByHop(name) || named.has(name) || isInternal(name) || isUnderscoreAlias(name)) continue;
+    if (isForwarded(name) && !(isTrusted && isRelayedFromProxy(name))) continue;
+    if (name === 'cookie') {
+      if (!hasCookie) lines.push(spelled, seen.cookies.join('; '));
+      hasCookie = true;
+    } else if (name === 'max-forwards' && forwards !== null) {
+      lines.push(spelled, String(forwards - 1));
+    } else {
+      lines.push(spelled, raw.rawHeaders[at + 1] ?? '');
+    }
+  }
+  lines.push('Via', formatVia(seen.via, raw.httpVersion, options.pseudonym));
+  lines.push(...forwardedLines(raw, host, seen.claimed, isTrusted));
+  return lines;
+}

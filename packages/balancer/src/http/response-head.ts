@@ -1,0 +1,149 @@
+import { internalHeaders, parseViewNumber, type ViewNumber } from '@limpet/core';
+import { connectionTokens, isHopByHop, isInternal, noValues, withoutSpace, withValue } from './fields.ts';
+import { HeaderLines } from './header-lines.ts';
+import { commonLength, frameResponse } from './response-framing.ts';
+
+/** A worker's answer head: what it says to the balancer, and what the client may see. */
+export class ResponseHead {
+  readonly status: number;
+  readonly statusText: string;
+  /** As sent, without hop-by-hop and internal fields. Several Set-Cookie stay several. */
+  fields: HeaderLines;
+  /** Bytes of all header lines that were received. */
+  readonly size: number;
+  /** Known length of the body; 0 where the method or status has none; null when it ends by chunks or with the connection. */
+  readonly bytes: number | null;
+  isUntilClose = false;
+  /** The request id it echoes. */
+  echo: string | undefined;
+  verdict: string | undefined;
+  /** The view in which the worker gave its verdict. */
+  view: ViewNumber | null = null;
+  /** False: the app has none of Limpet's sessions. */
+  hasSessions = true;
+  /** Why it is no answer: someone else could read it in another way than our parser did. For the log, without its bytes. */
+  fault: string | null = null;
+
+  constructor(status: number, statusText: string, fields: HeaderLines, size: number, bytes: number | null) {
+    this.status = status;
+    this.statusText = statusText;
+    this.fields = fields;
+    this.size = size;
+    this.bytes = bytes;
+  }
+
+  /** Its fields, alternating name and value. */
+  get lines(): readonly string[] {
+    return this.fields.list;
+  }
+
+  /** No other head follows it. */
+  get isFinal(): boolean {
+    return this.status >= 200 || this.status === 101;
+  }
+
+  addCookies(cookies: readonly string[]): void {
+    if (cookies.length === 0) return;
+    this.fields = HeaderLines.ofList([...this.lines, ...cookies.flatMap((cookie) => ['Set-Cookie', cookie])]);
+  }
+}
+
+/** The values of the lines that decide how the others are read. */
+interface ControlHeaders {
+  lengths: string[];
+  codings: string[];
+  /** Fields that are meant for this connection alone, lower case: what its Connection lines name beside the usual. */
+  named: ReadonlySet<string>;
+}
+
+function readDecisive(raw: readonly (string | Buffer)[]): ControlHeaders {
+  let lengths = noValues;
+  let codings = noValues;
+  let named = noValues;
+  for (let at = 0; at + 1 < raw.length; at += 2) {
+    const part = raw[at] ?? '';
+    // Most names have another length than these three, and are not looked at.
+    if (part.length !== 10 && part.length !== 14 && part.length !== 17) continue;
+    const name = text(part).toLowerCase();
+    // llhttp leaves the blanks behind a value on, which are no part of it (RFC 9112 §5.1): a length would be none.
+    const value = (): string => withoutSpace(text(raw[at + 1]));
+    if (name === 'content-length') lengths = withValue(lengths, value());
+    else if (name === 'transfer-encoding') codings = withValue(codings, value());
+    else if (name === 'connection')
+      for (const token of connectionTokens(value())) if (!isHopByHop(token)) named = withValue(named, token);
+  }
+  return { lengths, codings, named: named === noValues ? nothing : new Set(named) };
+}
+
+const nothing: ReadonlySet<string> = new Set();
+
+/** Reads an answer head out of its raw lines (names and values alternating). */
+export function readResponseHead(
+  method: string,
+  status: number,
+  statusText: string,
+  raw: readonly (string | Buffer)[],
+): ResponseHead {
+  const { lengths, codings, named } = readDecisive(raw);
+  const framing = frameResponse(method, status, lengths, codings);
+  let length = formatLength(status, lengths, codings);
+  const lines: string[] = [];
+  let echo: string | undefined;
+  let isOneEcho = true;
+  let view: ViewNumber | null = null;
+  let verdict: string | undefined;
+  let hasSessions = true;
+  for (let at = 0; at + 1 < raw.length; at += 2) {
+    const spelled = text(raw[at]);
+    const name = spelled.toLowerCase();
+    const value = withoutSpace(text(raw[at + 1]));
+    if (name === internalHeaders.request) {
+      isOneEcho &&= echo === undefined || echo === value;
+      echo = value;
+    } else if (name === internalHeaders.view) view = parseViewNumber(value);
+    else if (name === internalHeaders.verdict) verdict = value;
+    else if (name === internalHeaders.sessions) hasSessions = false;
+    if (isInternal(name) || isHopByHop(name)) continue;
+    if (name === 'content-length') {
+      if (length !== null) lines.push(spelled, length);
+      length = null;
+      continue;
+    }
+    if (named.has(name) && name !== 'set-cookie') continue;
+    lines.push(spelled, value);
+  }
+  // Each line has a colon, a blank and its end besides.
+  const size = raw.reduce((sum, part) => sum + part.length + 2, 0);
+  const bytes = framing.kind === 'length' ? framing.bytes : framing.kind === 'none' ? 0 : null;
+  const head = new ResponseHead(
+    status,
+    printable.test(statusText) ? statusText : '',
+    HeaderLines.ofList(lines),
+    size,
+    bytes,
+  );
+  // Two that differ are none.
+  head.echo = isOneEcho ? echo : undefined;
+  head.verdict = verdict;
+  head.view = verdict === undefined ? null : view;
+  head.hasSessions = hasSessions;
+  head.isUntilClose = framing.kind === 'until-close';
+  head.fault = status < 100 || status > 999 ? 'its status' : framing.kind === 'fault' ? framing.why : null;
+  return head;
+}
+
+/**
+ * What the one Content-Length line says that the client gets; null: it gets none. Beside chunks a length says nothing, and on a 204
+ * it would make a client wait for a body (RFC 9110 §8.6); a HEAD or a 304 tells that of another answer.
+ */
+function formatLength(status: number, lengths: readonly string[], codings: readonly string[]): string | null {
+  if (lengths.length === 0 || codings.length > 0 || status === 204 || status < 200) return null;
+  const bytes = commonLength(lengths);
+  return bytes === null ? null : String(bytes);
+}
+
+/** llhttp lets control bytes through in a reason phrase, and undici reads it as UTF-8: what is not plain is left out. */
+const printable = /^[\t\x20-\x7e]*$/;
+
+const text = (part: string | Buffer | undefined): string =>
+  typeof part === 'string' ? part : (part?.toString('latin1') ?? '');

@@ -1,0 +1,240 @@
+import {
+  createServer,
+  type IncomingMessage,
+  METHODS,
+  type Server as PlainServer,
+  type ServerOptions,
+  type ServerResponse,
+} from 'node:http';
+import { createServer as createTlsServer, type Server as TlsServer } from 'node:https';
+import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
+import { TLSSocket } from 'node:tls';
+import { type ClientLimits, clientLimitsDefault, type ErrorCode } from '@limpet/core';
+import { serveHalfClosed } from '../connection/half-closed.ts';
+import { closeOnlyIdle, setKeepAliveTimeout } from '../connection/keep-alive.ts';
+import type { Tls } from '../connection/tls.ts';
+import { bytesOf } from '../http/addresses.ts';
+import { connectionTokens } from '../http/fields.ts';
+import { rawHeadOf } from '../http/raw-head.ts';
+import { buildRequestHead } from '../http/request-head.ts';
+import { isAuthority } from '../http/target.ts';
+import { clientIdleMs, lookEveryMs, readAheadBytes } from '../limits/limits.ts';
+import { type ReportedLimit, warnOfLimit } from '../log/limit-warnings.ts';
+import type { BalancerContext } from '../proxy/context.ts';
+import { handleRequest, type IncomingRequest } from '../proxy/handle-request.ts';
+import { isUpgrade, upgrade } from '../websocket/upgrade.ts';
+import { detectChunkJoining, limitChunkExtensions } from './chunk-extensions.ts';
+import { afterPipelined, lastPipelined, PipelinedRequest } from './pipelining.ts';
+import { abortConnection, ignoreRest, refuseBytes } from './refusal.ts';
+
+/** What clients connect to. */
+export type Http1Server = PlainServer | TlsServer;
+
+/**
+ * The careful lane's server for HTTP/1: node:http with every limit set, over TLS if there is any, ready to listen.
+ * `redirectsTo`: the port where TLS is, for one that serves nothing and only tells its clients so.
+ */
+export function createHttp1Server(
+  context: BalancerContext,
+  tls: Tls | null,
+  redirectsTo: number | null = null,
+): Http1Server {
+  const { clientLimits = clientLimitsDefault, keepAliveMs = clientIdleMs } = context.cluster.settings ?? {};
+  const options: ServerOptions = {
+    insecureHTTPParser: false,
+    // Checked by the head builder, which also takes HTTP/1.0 and absolute targets into account.
+    requireHostHeader: false,
+    connectionsCheckingInterval: lookEveryMs(clientLimits.headTimeMs),
+    noDelay: true,
+    highWaterMark: readAheadBytes,
+  };
+  detectChunkJoining();
+  const ignored = new WeakSet<IncomingMessage>();
+  // Node asks since v22.21 and v24.9, and v26 reads the body of what it takes for an upgrade: what it has read can be given back
+  // to nobody. Its types do not know the option yet.
+  Object.assign(options, {
+    shouldUpgradeCallback: (request: IncomingMessage) => {
+      try {
+        const isTaken = redirectsTo === null && isUpgrade(context, request);
+        if (!isTaken) ignored.add(request);
+        return isTaken;
+      } catch {
+        return true; // What is wrong with it fails there again, where it ends this connection and not the process.
+      }
+    },
+  });
+  const server = tls === null ? createServer(options) : createTlsServer({ ...options, ...tls.options });
+  // What Node's types do not know: the answer to a client that has ended its half is finished.
+  Object.assign(server, { httpAllowHalfOpen: true });
+  server.on('request', ({ socket }) => {
+    if (socket.listeners('end').includes(onEnd)) return;
+    socket.on('end', onEnd);
+  });
+  applyLimits(server, clientLimits);
+  setKeepAliveTimeout(server, keepAliveMs);
+  closeOnlyIdle(server);
+  const accept = (request: IncomingMessage, response: ServerResponse): void => {
+    const turn = new PipelinedRequest(request, response);
+    // Node drops what it has read behind an upgrade that it does not take: whatever follows would be read from its middle.
+    turn.down.isLast = ignored.has(request);
+    turn.down.keptMs = context.cluster.settings?.keepAliveMs ?? clientIdleMs;
+    limitChunkExtensions(turn, () => context.cluster.settings?.clientLimits ?? clientLimitsDefault);
+    turn.begin(() => start(context, server, turn, redirectsTo));
+  };
+  server.on('request', accept);
+  server.on('checkContinue', accept);
+  server.on('checkExpectation', accept);
+  server.on('connect', (request, socket) => {
+    socket.on('error', () => {});
+    afterPipelined(socket, () => {
+      if (isAuthority(request.url ?? '')) refuseBytes(socket, 'LIMPET_METHOD', { what: 'CONNECT' });
+      else refuseBytes(socket, 'LIMPET_BAD_REQUEST', { what: 'the request target' });
+    });
+  });
+  server.on('clientError', (error: ClientError, socket) => {
+    const isSilent = error.code === 'ERR_HTTP_REQUEST_TIMEOUT' && bytesOf(socket as Socket) === 0;
+    if (!isOfHttp(error.code) || !socket.writable || isSilent) socket.destroy();
+    // If the `close` before them came in a trailer, only the parser knows of it.
+    else if (error.code === 'HPE_CLOSED_CONNECTION') ignoreRest(socket);
+    else {
+      const code = codeOfClientError(error);
+      const limit = limitOf(code);
+      if (limit !== null) warnOfLimit(context.log, limit);
+      abortConnection(socket, code);
+    }
+  });
+  server.on('upgrade', (request, socket, early) => {
+    const ignore = (): void => {};
+    socket.on('error', ignore);
+    afterPipelined(socket, () => {
+      try {
+        // Typed as any stream, for servers that are given others to read from.
+        const isPlain = redirectsTo !== null || upgrade(context, request, socket as Socket, early) === 'plain';
+        if (!isPlain) return;
+        // The server listens again, and a client may ask for upgrades on one connection as often as it likes.
+        socket.off('error', ignore);
+        serveWithoutUpgrade(server, request, socket, early);
+      } catch (error) {
+        context.log.error({ err: error }, 'an upgrade failed');
+        socket.destroy();
+      }
+    });
+  });
+  return server;
+}
+
+function onEnd(this: Socket): void {
+  if (lastPipelined(this)?.running.response.closed === false) serveHalfClosed(this);
+}
+
+/** Node's own part of the limits. New ones hold for new connections, and times for all. */
+export function applyLimits(server: Http1Server, limits: ClientLimits): void {
+  const { headBytes, headerLines, headTimeMs, requestTimeMs } = limits;
+  // It counts less than we do, and so never refuses what we would not.
+  Object.assign(server, { maxHeaderSize: headBytes });
+  // It drops what is above, and one above is enough to be seen.
+  server.maxHeadersCount = headerLines + 1;
+  server.headersTimeout = requestTimeMs === 0 ? headTimeMs : Math.min(headTimeMs, requestTimeMs);
+  server.requestTimeout = requestTimeMs;
+}
+
+/** What was read was no HTTP, or not in time. Anything else is a connection that broke, or a handshake that failed: nobody is there to be told. */
+const isOfHttp = (code: string | undefined): boolean =>
+  code?.startsWith('HPE_') === true || code?.startsWith('ERR_HTTP_') === true;
+
+/** An error of Node's parser: with the bytes it was reading, and how many of them it took. */
+interface ClientError extends NodeJS.ErrnoException {
+  readonly rawPacket?: Buffer;
+  readonly bytesParsed?: number;
+}
+
+const methodLengthMax = Math.max(...METHODS.map((method) => method.length));
+
+function codeOfClientError({ code, rawPacket, bytesParsed = 0 }: ClientError): ErrorCode {
+  if (code === 'HPE_INVALID_METHOD' && rawPacket !== undefined) {
+    // Longer than any known method: 501 (RFC 9112 §3). Only where the rest of the line is at hand and says that it is HTTP.
+    const line = rawPacket.toString('latin1', rawPacket.lastIndexOf('\n', bytesParsed) + 1).slice(0, 1_024);
+    const method = /^([!#$%&'*+.^_`|~0-9A-Za-z-]+) [!-~]+ HTTP\/1\.[01]\r\n/.exec(line)?.[1] ?? '';
+    if (method.length > methodLengthMax) return 'LIMPET_METHOD_UNKNOWN';
+  }
+  if (code === 'HPE_CHUNK_EXTENSIONS_OVERFLOW') return 'LIMPET_CHUNK_EXTENSIONS';
+  if (code === 'HPE_HEADER_OVERFLOW') return 'LIMPET_HEADERS_TOO_LARGE';
+  if (code === 'ERR_HTTP_REQUEST_TIMEOUT') return 'LIMPET_REQUEST_TIMEOUT';
+  return 'LIMPET_BAD_REQUEST';
+}
+
+/** The limit that Node's parser has enforced. */
+function limitOf(code: ErrorCode): ReportedLimit | null {
+  if (code === 'LIMPET_HEADERS_TOO_LARGE') return 'headBytes';
+  if (code === 'LIMPET_CHUNK_EXTENSIONS') return 'chunkExtensionBytes';
+  return code === 'LIMPET_REQUEST_TIMEOUT' ? 'headTimeMs' : null;
+}
+
+function start(
+  context: BalancerContext,
+  server: Http1Server,
+  turn: PipelinedRequest,
+  redirectsTo: number | null,
+): void {
+  const { down, response } = turn;
+  response.once('close', context.responses.begin());
+  if (!server.listening) down.isLast = true;
+  handleRequest(context, arrivalOf(turn, server.listening, redirectsTo)).catch((error: unknown) => {
+    context.log.error({ err: error }, 'a request failed');
+    down.cut();
+  });
+}
+
+/** A request of HTTP/1. */
+function arrivalOf(
+  { request, response, body, down }: PipelinedRequest,
+  isOpen: boolean,
+  redirectsTo: number | null,
+): IncomingRequest {
+  return {
+    method: request.method ?? '',
+    get asked() {
+      return rawHeadOf(request);
+    },
+    accept: request.headers.accept ?? '',
+    // HTTP/1.0 knows no interim answers: what it expects is ignored.
+    expect: request.httpVersion === '1.1' ? request.headers.expect : undefined,
+    readHead: (options) => {
+      // Served, HTTP/1.0 may leave it out; there would be no host to go to.
+      if (redirectsTo !== null && request.headers.host === undefined)
+        return { kind: 'refused', code: 'LIMPET_BAD_REQUEST', what: 'exactly one valid Host is needed' };
+      return buildRequestHead(rawHeadOf(request), options);
+    },
+    redirectsTo,
+    body,
+    down,
+    isOpen,
+    askForBody: () => response.writeContinue(),
+    beLast: () => {
+      down.isLast = true;
+    },
+  };
+}
+
+/**
+ * Serves a request whose upgrade is not spoken as if it had not asked: Node that does not ask gives it to nobody else. The last
+ * of its connection, as with Node that asks.
+ */
+function serveWithoutUpgrade(server: Http1Server, request: IncomingMessage, socket: Duplex, early: Buffer): void {
+  let head = `${request.method} ${request.url} HTTP/${request.httpVersion}\r\n`;
+  const { rawHeaders } = request;
+  for (let at = 0; at + 1 < rawHeaders.length; at += 2) {
+    const name = rawHeaders[at]?.toLowerCase();
+    if (name === 'upgrade' || name === 'http2-settings') continue;
+    if (name === 'connection') {
+      const rest = connectionTokens(rawHeaders[at + 1] ?? '').filter((token) => token !== 'upgrade');
+      head += `Connection: ${['close', ...rest].join(', ')}\r\n`;
+      continue;
+    }
+    head += `${rawHeaders[at]}: ${rawHeaders[at + 1]}\r\n`;
+  }
+  socket.unshift(Buffer.concat([Buffer.from(`${head}\r\n`, 'latin1'), early]));
+  // As if it had just been accepted; after its handshake, which it has behind it.
+  server.emit(socket instanceof TLSSocket ? 'secureConnection' : 'connection', socket);
+}

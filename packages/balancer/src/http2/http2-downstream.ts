@@ -1,0 +1,145 @@
+import type { EventEmitter } from 'node:events';
+import { constants, type OutgoingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
+import { type Downstream, sendPage } from '../http/downstream.ts';
+import type { Page } from '../http/page.ts';
+import type { BodySource } from '../http/upload.ts';
+
+/** What the client takes of an answer is seen in pieces of this size: no frame is larger unless it asks for that. */
+const pieceBytes = 16 * 1024;
+
+/** Node sends no status above this one in HTTP/2. */
+const statusMax = 599;
+/** What a client takes a status for that it does not know by its first digit either (RFC 9110 §15). */
+const unknownStatus = 500;
+
+/** A client's stream of an HTTP/2 connection. What goes wrong on it ends it, and no other one. */
+export class Http2Downstream implements Downstream {
+  onGone: (() => void) | null = null;
+  onDrain: (() => void) | null = null;
+  isGone = false;
+  /** Reset by us because the answer cannot be completed: not the client's doing. */
+  isCut = false;
+  status = 0;
+  sinceMs = 0;
+  bytes = 0;
+  readonly connection?: EventEmitter;
+  readonly #stream: ServerHttp2Stream;
+  #isEnded = false;
+  /** When the client last took something of the answer; null while nothing waits. */
+  #waitsSinceMs: number | null = null;
+
+  constructor(stream: ServerHttp2Stream, request: BodySource) {
+    this.#stream = stream;
+    // None any more where the stream was reset in the packet that it came in.
+    if (stream.session) this.connection = stream.session;
+    // Node would make one piece of all that waits, and tell only when it is gone whole.
+    Object.assign(stream, { _writev: null });
+    stream.on('drain', () => this.onDrain?.());
+    stream.on('finish', () => {
+      this.#waitsSinceMs = null;
+      // An early answer: once it is out, the client is told that the rest of its request is not wanted (RFC 9113 §8.1). Not
+      // before: on a stream that is cut while its answer waits behind a close(), Node spins for ever and the process with it.
+      if (this.#isEnded && !request.isWhole && !stream.destroyed && !stream.closed)
+        stream.close(constants.NGHTTP2_NO_ERROR);
+    });
+    const leave = (): void => {
+      if (this.isGone || this.#isEnded) return;
+      this.isGone = true;
+      this.onGone?.();
+    };
+    // A reset without an error code closes the stream only when its request has been read.
+    stream.on('aborted', leave);
+    stream.on('close', leave);
+  }
+
+  /** Nothing can be said on it any more. Its 'close' comes later than its end, and Node throws in between. */
+  get #isOver(): boolean {
+    return this.isGone || this.#stream.destroyed || this.#stream.closed;
+  }
+
+  /** The answer is complete as far as it is ours to say. */
+  get isEnded(): boolean {
+    return this.#isEnded;
+  }
+
+  /** When the client last took a piece of the answer, in the time of `performance.now()`; null while nothing waits. */
+  get waitsSinceMs(): number | null {
+    return this.#waitsSinceMs;
+  }
+
+  /** Ends a request that is not waited for any longer: with this page, unless part of an answer is out. */
+  breakOff(page: Page): void {
+    if (this.isGone || this.#isEnded) return;
+    if (this.#stream.headersSent) this.cut();
+    else sendPage(this, page, false);
+    this.isGone = true;
+    this.onGone?.();
+  }
+
+  interim(status: number, lines: readonly string[]): void {
+    // 101 has no meaning here (RFC 9113 §8.6).
+    if (this.#isOver || this.#stream.headersSent || status === 101) return;
+    this.#stream.additionalHeaders({ ':status': status, ...fieldsOf(status, lines) });
+  }
+
+  /** Without the reason phrase, which HTTP/2 does not have. The end of the stream is the end of every body. */
+  head(status: number, _statusText: string, lines: readonly string[]): void {
+    this.status = status > statusMax ? unknownStatus : status;
+    this.sinceMs = performance.now();
+    if (!this.#isOver) this.#stream.respond({ ':status': this.status, ...fieldsOf(status, lines) });
+  }
+
+  /** The head is its own frame and has gone out. */
+  flush(): void {}
+
+  write(chunk: Buffer): boolean {
+    // Ended by its head: an answer to HEAD, 204, 205, 304.
+    if (this.#isOver || this.#stream.writableEnded) return true;
+    this.bytes += chunk.length;
+    let isTaken = true;
+    for (let at = 0; at < chunk.length; at += pieceBytes) {
+      isTaken = this.#stream.write(chunk.subarray(at, at + pieceBytes), this.#noteTaken);
+    }
+    this.#waitsSinceMs ??= performance.now();
+    return isTaken;
+  }
+
+  readonly #noteTaken = (): void => {
+    this.#waitsSinceMs = this.#stream.writableLength > 0 ? performance.now() : null;
+  };
+
+  end(): void {
+    if (this.isGone || this.#isEnded) return;
+    this.#isEnded = true;
+    this.#stream.end();
+    if (!this.#stream.writableFinished) this.#waitsSinceMs ??= performance.now();
+  }
+
+  cut(): void {
+    this.isCut = true;
+    // Not by close(), which ends the stream before it resets it: a client would take what it has for all of it.
+    this.#stream.destroy(new Error('the answer cannot be completed'));
+  }
+}
+
+/** Fields that stay several: their values hold commas that a joined one would be split at. */
+const severals = new Set(['set-cookie', 'www-authenticate', 'proxy-authenticate']);
+
+/**
+ * The fields of an answer, names in lower case (RFC 9113 §8.2.1). Others that come several times are joined (RFC 9110 §5.3):
+ * Node refuses to send some of them twice.
+ */
+function fieldsOf(status: number, lines: readonly string[]): OutgoingHttpHeaders {
+  // No name is special here, `constructor` neither.
+  const fields: Record<string, string | string[]> = Object.create(null);
+  for (let at = 0; at + 1 < lines.length; at += 2) {
+    const name = (lines[at] ?? '').toLowerCase();
+    const value = lines[at + 1] ?? '';
+    // A reset of a form has no body here (RFC 9110 §15.3.6), so no length either.
+    if (status === 205 && name === 'content-length') continue;
+    const before = fields[name];
+    if (severals.has(name)) fields[name] = [...(before ?? []), value];
+    else fields[name] = before === undefined ? value : `${before}, ${value}`;
+  }
+  return fields;
+}

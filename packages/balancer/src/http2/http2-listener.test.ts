@@ -1,0 +1,97 @@
+import { readFileSync } from 'node:fs';
+import { connect as connectHttp2, constants } from 'node:http2';
+import { type AddressInfo, connect } from 'node:net';
+import { createServer, connect as secure } from 'node:tls';
+import { fileURLToPath } from 'node:url';
+import { CrashSuspects } from '@limpet/core';
+import { afterEach, expect, test } from 'vitest';
+import { SendQueues } from '../connection/send-queues.ts';
+import { BodyBufferLimit } from '../limits/body-buffer-limit.ts';
+import { CrashQuarantine, RetryBudget } from '../limits/concurrency-queue.ts';
+import { ConnectionBudget } from '../limits/connection-budget.ts';
+import { OpenCounter, Semaphore } from '../limits/semaphore.ts';
+import { Pools } from '../pools/pools.ts';
+import { SessionRequests } from '../proxy/session-requests.ts';
+import { ClusterState } from '../state/cluster-state.ts';
+import { AccessLog } from '../telemetry/access-log.ts';
+import { Traffic } from '../telemetry/traffic.ts';
+import { NodeConnectionTable } from '../upstream/node-connections.ts';
+import { Http2Listener } from './http2-listener.ts';
+
+const fixture = (name: string): Buffer =>
+  readFileSync(fileURLToPath(new URL(`../../../../test/fixtures/tls/${name}`, import.meta.url)));
+
+const closing: (() => unknown)[] = [];
+afterEach(() => {
+  for (const close of closing.splice(0).reverse()) close();
+});
+
+/** A front that TLS connections are given to as their handshakes end. */
+async function start(): Promise<{ readonly front: Http2Listener; readonly port: number; readonly served: string[] }> {
+  const served: string[] = [];
+  const log = { debug: () => {}, warn: () => {}, error: () => {} };
+  const front = new Http2Listener(
+    {
+      ...{
+        cluster: new ClusterState(() => {}),
+        upstreams: new NodeConnectionTable('/nowhere'),
+        reset: () => {},
+        put: () => {},
+      },
+      ...{
+        suspects: new CrashSuspects(),
+        lane: new CrashQuarantine(),
+        retries: new RetryBudget(),
+        sessions: new SessionRequests(),
+      },
+      ...{ bodies: new BodyBufferLimit(0), pools: new Pools(log, { reports: () => {}, pins: () => {} }) },
+      ...{ tunnels: new Semaphore(0), budget: new ConnectionBudget(), responses: new OpenCounter() },
+      ...{ log, traffic: new Traffic(), accessLog: new AccessLog(log) },
+    },
+    new SendQueues(),
+    () => served.push('a request'),
+  );
+  const pair = { cert: fixture('one.cert.pem'), key: fixture('one.key.pem') };
+  const server = createServer({ ...pair, ALPNProtocols: ['h2'] }, (socket) => {
+    socket.on('error', () => {});
+    front.accept(socket);
+  });
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  closing.push(
+    () => server.close(),
+    () => front.destroy(),
+  );
+  return { front, served, port: (server.address() as AddressInfo).port };
+}
+
+test('a handshake that ends after the front has begun to drain: its client is told to go elsewhere, and nothing is run for it', async () => {
+  const { front, port, served } = await start();
+  const plain = connect(port, '127.0.0.1');
+  closing.push(() => plain.destroy());
+  await new Promise((resolve) => plain.once('connect', resolve));
+  front.drain();
+  const socket = secure({ socket: plain, ALPNProtocols: ['h2'], rejectUnauthorized: false });
+  const session = connectHttp2('https://127.0.0.1', { createConnection: () => socket });
+  session.on('error', () => {});
+  const told = new Promise((resolve) => session.once('goaway', (code, lastStream) => resolve([code, lastStream])));
+  // Sent before its client can know: it is none of those that are served, and so may be sent again by rule.
+  const stream = session.request({ ':authority': 'a', ':path': '/' });
+  const code = new Promise((resolve) => {
+    stream.on('error', () => {});
+    stream.once('close', () => resolve(stream.rstCode));
+  });
+  expect(await told).toEqual([0, 0]);
+  expect([await code, served]).toEqual([constants.NGHTTP2_REFUSED_STREAM, []]);
+});
+
+test('a connection before the front drains: serves until then; told once it does', async () => {
+  const { front, port, served } = await start();
+  const session = connectHttp2(`https://127.0.0.1:${port}`, { rejectUnauthorized: false });
+  session.on('error', () => {});
+  const stream = session.request({ ':authority': 'a', ':path': '/' });
+  const status = await new Promise((resolve) => stream.once('response', (fields) => resolve(fields[':status'])));
+  expect([status, served]).toEqual([503, ['a request']]);
+  const told = new Promise((resolve) => session.once('goaway', (code, lastStream) => resolve([code, lastStream])));
+  front.drain();
+  expect(await told).toEqual([0, 1]);
+});

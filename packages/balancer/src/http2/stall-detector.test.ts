@@ -1,0 +1,20 @@
+import type { ServerHttp2Session } from 'node:http2';
+import type { TLSSocket } from 'node:tls';
+import { expect, test } from 'vitest';
+import { stallCheckMs } from '../limits/limits.ts';
+import { Http2StallDetector } from './stall-detector.ts';
+
+test.each([
+  [0, true],
+  [17, false],
+])(
+  'http2: a frame is queued at the look after a PING, and %i bytes were written since: stuck is %s',
+  (bytes, isStuck) => {
+    const session = { state: { outboundQueueSize: 1 }, ping: () => true };
+    const socket = { bytesWritten: 100, writableLength: 0 };
+    const stallDetector = new Http2StallDetector(session as unknown as ServerHttp2Session, socket as TLSSocket, 0);
+    expect(stallDetector.isReached(stallCheckMs)).toBe(false);
+    socket.bytesWritten += bytes;
+    expect(stallDetector.isReached(stallCheckMs + 1)).toBe(isStuck);
+  },
+);

@@ -1,0 +1,125 @@
+import { CrashSuspects, nodeIdAt, parseRequestId, type View, type Welcome } from '@limpet/core';
+import { afterEach, describe, expect, test } from 'vitest';
+import { forwardInternalRequest, NullDownstream } from '../proxy/internal-request.ts';
+import type { NodeContext, SendToNode } from '../proxy/node-router.ts';
+import { SessionRequests } from '../proxy/session-requests.ts';
+import { ClusterState } from '../state/cluster-state.ts';
+import { NodeConnections } from '../upstream/node-connections.ts';
+import { CrashQuarantine, RetryBudget } from './concurrency-queue.ts';
+import { ConnectionBudget } from './connection-budget.ts';
+import { queueMax, waitersMax } from './limits.ts';
+
+/** Every queue met exactly and exceeded by one; the lanes in concurrency-queue.test.ts, pipelined requests in test/http. */
+
+const member = { id: nodeIdAt(1), incarnation: 1 };
+const view: View = {
+  ...{ term: 1, number: 1, ring: [member.id], next: null, leaving: [], members: { [member.id]: member } },
+  ...{ copies: 2, keyId: 1, hashVersion: 1 },
+};
+const key = new Uint8Array(16);
+const welcome: Welcome = {
+  ...{
+    kind: 'welcome',
+    rankKey: key,
+    macKeys: [key],
+    proofKey: key,
+    cookieName: 'J',
+    headerName: null,
+    store: 'buddy',
+  },
+  ...{ deadlineMs: 10_000, idleMs: 60_000, absoluteMs: 60_000, secureCookie: false, orphanMs: 0 },
+};
+
+const connectionsMax = 100;
+const upstreams: NodeConnections[] = [];
+afterEach(async () => {
+  for (const upstream of upstreams.splice(0)) await upstream.destroy();
+});
+
+function startCluster(views: readonly View[]): ClusterState {
+  const cluster = new ClusterState(() => {});
+  cluster.welcome(welcome);
+  cluster.tell({ kind: 'views', views, deaths: [] });
+  return cluster;
+}
+
+interface Plan {
+  readonly fault?: Error;
+  readonly method?: string;
+  readonly cluster?: ClusterState;
+  readonly client?: NullDownstream;
+}
+
+/** One request to a member with so many under way, which answers at once. */
+async function forward(
+  inFlight: number,
+  { fault, method = 'POST', cluster = startCluster([view]), client = new NullDownstream() }: Plan = {},
+): Promise<{ readonly sent: number; readonly end: unknown }> {
+  const upstream = new NodeConnections(member, '/nowhere', () => 'auto', new ConnectionBudget(() => connectionsMax));
+  upstreams.push(upstream);
+  upstream.inFlight = inFlight;
+  const shared: NodeContext<NodeConnections> = {
+    cluster,
+    upstreams: { get: () => upstream, inFlight: () => upstream.inFlight },
+    ...{
+      suspects: new CrashSuspects(),
+      lane: new CrashQuarantine(),
+      retries: new RetryBudget(),
+      sessions: new SessionRequests(),
+    },
+    log: { debug: () => {}, warn: () => {}, error: () => {} },
+    reset: () => {},
+  };
+  let sent = 0;
+  const send: SendToNode<NodeConnections> = (_to, _note, listener) => {
+    if (fault !== undefined) throw fault;
+    sent += 1;
+    listener.attemptEnded({ kind: 'relayed' });
+  };
+  const id = parseRequestId('a'.repeat(32));
+  if (id === null) throw new Error('no request id');
+  const end = await forwardInternalRequest(
+    shared,
+    { id, session: null, method, path: '/', declared: false },
+    send,
+    client,
+  ).catch((error: unknown) => error);
+  expect([upstream.inFlight, shared.retries.underWay]).toEqual([inFlight, 0]);
+  return { sent, end };
+}
+
+describe('queues of the balancer', () => {
+  test('requests of one worker: as many as fit are sent; one more: 503 with Retry-After, nothing sent', async () => {
+    const most = connectionsMax + queueMax;
+    expect(await forward(most - 1)).toEqual({ sent: 1, end: { kind: 'done' } });
+    const refused = { kind: 'page', code: 'LIMPET_OVERLOADED', outcome: 'not-executed', retryAfter: 1 };
+    expect(await forward(most)).toEqual({ sent: 0, end: refused });
+  });
+
+  test('an attempt throws: its request ends with that error, and is counted nowhere any more', async () => {
+    const fault = new Error('a bug');
+    expect(await forward(3, { fault })).toEqual({ sent: 0, end: fault });
+  });
+
+  test('the client leaves while its request waits for a view: what may be asked again is not sent, a POST is', async () => {
+    const sentOf = async (method: string): Promise<number> => {
+      const cluster = startCluster([]);
+      const client = new NullDownstream();
+      const travels = forward(0, { method, cluster, client });
+      client.isGone = true;
+      cluster.tell({ kind: 'views', views: [view], deaths: [] });
+      return (await travels).sent;
+    };
+    expect([await sentOf('GET'), await sentOf('PUT'), await sentOf('POST')]).toEqual([0, 0, 1]);
+  });
+
+  test('waits for a view: as many as fit are told when it comes; one more: refused at once', async () => {
+    const cluster = startCluster([]);
+    const isMet = (): boolean => cluster.view !== null;
+    const waits = Array.from({ length: waitersMax }, () => cluster.until(isMet, 60_000));
+    expect(await cluster.until(isMet, 60_000)).toBe(false);
+    cluster.tell({ kind: 'views', views: [view], deaths: [] });
+    expect(new Set(await Promise.all(waits))).toEqual(new Set([true]));
+    expect(await cluster.until(isMet, 0)).toBe(true);
+  });
+});

@@ -1,0 +1,120 @@
+import { planRetries } from '@limpet/core';
+import { describe, expect, test } from 'vitest';
+import { CrashQuarantine, RetryBudget } from './concurrency-queue.ts';
+import { quarantineMax, retriesWaitingMax } from './limits.ts';
+
+/** Long enough: everything here happens in one turn. */
+const patientMs = 60_000;
+
+type Lane = CrashQuarantine | RetryBudget;
+
+/** Takes so many places, and gives them back. */
+async function take(lane: Lane, count: number): Promise<(() => void)[]> {
+  const places = await Promise.all(Array.from({ length: count }, () => lane.acquire(patientMs)));
+  return places.map((release) => {
+    if (release === null) throw new Error('refused');
+    return release;
+  });
+}
+
+/** Waits for a place in the background. */
+function queue(lane: Lane, count: number): { readonly got: (() => void)[]; readonly all: Promise<unknown> } {
+  const got: (() => void)[] = [];
+  const waits = Array.from({ length: count }, async () => {
+    const release = await lane.acquire(patientMs);
+    if (release !== null) got.push(release);
+  });
+  return { got, all: Promise.all(waits) };
+}
+
+const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+
+describe('serial lane', () => {
+  test('one at a time, in order; a place given back twice is one place', async () => {
+    const lane = new CrashQuarantine();
+    const [first] = await take(lane, 1);
+    const { got } = queue(lane, 2);
+    await turn();
+    expect(got).toHaveLength(0);
+    first?.();
+    first?.();
+    await turn();
+    expect(got).toHaveLength(1);
+    got[0]?.();
+    await turn();
+    expect(got).toHaveLength(2);
+  });
+
+  test(`${quarantineMax} wait; one more: refused at once`, async () => {
+    const lane = new CrashQuarantine();
+    const [first] = await take(lane, 1);
+    const { got, all } = queue(lane, quarantineMax);
+    expect(await lane.acquire(patientMs)).toBeNull();
+    const release = async (): Promise<void> => {
+      for (let at = 0; at < quarantineMax; at += 1) {
+        await turn();
+        got[at]?.();
+      }
+    };
+    first?.();
+    await Promise.all([all, release()]);
+    expect(got).toHaveLength(quarantineMax);
+  });
+
+  test('the time of one is over: it has no place, and the next one is not held up by it', async () => {
+    const lane = new CrashQuarantine();
+    const [first] = await take(lane, 1);
+    expect(await lane.acquire(0)).toBeNull();
+    expect(await lane.acquire(5)).toBeNull();
+    const { got } = queue(lane, 1);
+    first?.();
+    await turn();
+    expect(got).toHaveLength(1);
+  });
+});
+
+describe('repetitions', () => {
+  test('little is under way: ten at a time; the eleventh waits until one is done', async () => {
+    const lane = new RetryBudget();
+    lane.underWay = 1;
+    const running = await take(lane, 10);
+    const { got } = queue(lane, 1);
+    await turn();
+    expect(got).toHaveLength(0);
+    running[3]?.();
+    await turn();
+    expect(got).toHaveLength(1);
+  });
+
+  test('a thousand requests are under way: two hundred at a time, and one more waits', async () => {
+    const lane = new RetryBudget();
+    lane.underWay = 1_000;
+    const running = await take(lane, planRetries(1_000));
+    expect(running).toHaveLength(200);
+    expect(await lane.acquire(0)).toBeNull();
+    // Less is under way: two must be done before another one may begin. More: each makes place for several.
+    lane.underWay = 995;
+    const { got } = queue(lane, 3);
+    running[0]?.();
+    await turn();
+    expect(got).toHaveLength(0);
+    running[1]?.();
+    await turn();
+    expect(got).toHaveLength(1);
+    lane.underWay = 2_000;
+    running[2]?.();
+    await turn();
+    expect(got).toHaveLength(3);
+  });
+
+  test(`${retriesWaitingMax} wait; one more: refused at once`, async () => {
+    const lane = new RetryBudget();
+    const running = await take(lane, 10);
+    const { got, all } = queue(lane, retriesWaitingMax);
+    expect(await lane.acquire(patientMs)).toBeNull();
+    lane.underWay = 6 * retriesWaitingMax;
+    running[0]?.();
+    await all;
+    expect(got).toHaveLength(retriesWaitingMax);
+  });
+});

@@ -1,0 +1,40 @@
+import type { ClientLimits } from '@limpet/core';
+import type { Logger } from './log.ts';
+import { warnRateLimited } from './warn-rate-limited.ts';
+
+/** What a request was refused for, in the words of the operator. */
+const reasons = {
+  headBytes: 'its head is larger than --head-bytes',
+  headerLines: 'it has more header lines than --header-lines',
+  cookieBytes: 'its cookies are larger than --cookie-bytes',
+  targetBytes: 'its target is longer than --target-bytes',
+  bodyBytes: 'its body is larger than --body-bytes',
+  chunkExtensionBytes: 'its chunks have more extensions than --chunk-extension-bytes',
+  headTimeMs: 'it did not come whole within --head-time or --request-time',
+  bodyRate: 'its body came more slowly than --body-rate for longer than --body-grace',
+  sessionRequests: 'its session has more requests at a time than --session-requests',
+  addressConnections: 'its address has more connections than --address-connections',
+  connections: 'there are more connections than --connections',
+} as const satisfies { readonly [limit in keyof ClientLimits]?: string };
+
+export type ReportedLimit = keyof typeof reasons;
+
+const hourMs = 3_600_000;
+
+/** Tells the operator, once an hour, which option has refused a request: its client is told in other words. */
+export const warnOfLimit = (log: Pick<Logger, 'warn'>, limit: ReportedLimit): void =>
+  warnRateLimited(log, `limit ${limit}`, {}, `refused a request: ${reasons[limit]} allows`, {
+    most: 1,
+    everyMs: hourMs,
+  });
+
+/** What most proxies and browsers take of an answer's head. */
+const usualHeadBytes = 64 * 1024;
+
+/** Tells the operator, once an hour, that a node sets more cookies and headers than others may take. */
+export function warnOfLargeHead(log: Pick<Logger, 'warn'>, node: string | null, bytes: number): void {
+  if (bytes > usualHeadBytes) {
+    const text = 'the head of an answer is larger than 64 KiB: some browsers and proxies refuse it';
+    warnRateLimited(log, `large head ${node}`, { node, bytes }, text, { most: 1, everyMs: hourMs });
+  }
+}

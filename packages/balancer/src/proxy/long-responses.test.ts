@@ -1,0 +1,216 @@
+import { connect } from 'node:net';
+import { type ClientLimits, clientLimitsDefault } from '@limpet/core';
+import { afterEach, describe, expect, test, vi } from 'vitest';
+import { get, raw, TestCluster, until, type WorkerHandler } from '../../testing/harness.ts';
+
+// What takes seconds and minutes here takes a moment.
+vi.mock('../limits/limits.ts', async (original) => ({
+  ...(await original<typeof import('../limits/limits.ts')>()),
+  ...{ responseTimeoutMs: 1_000, unreadMs: 200, connectionWaitMs: 50, lookMs: 20 },
+}));
+
+let cluster: TestCluster;
+afterEach(() => cluster.close());
+
+const start = (
+  handler: WorkerHandler,
+  limits: Partial<ClientLimits> = {},
+  lane: 'auto' | 'careful' = 'auto',
+  connections = 2,
+) => {
+  const clientLimits = { ...clientLimitsDefault, answerTimeMs: 1_000, ...limits };
+  cluster = new TestCluster({
+    nodes: 1,
+    welcome: { deadlineMs: 500, clientLimits, lane },
+    bounds: { connections },
+  });
+  return cluster.start(handler);
+};
+
+/** The page, as soon as there is a connection for it. */
+async function untilServed(port: number): Promise<Awaited<ReturnType<typeof raw>>> {
+  for (;;) {
+    const response = await raw(port, get('/'));
+    if (response.status !== 503) return response;
+  }
+}
+
+const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
+
+describe.each(['auto', 'careful'] as const)('lane %s', (lane) => {
+  test.each([
+    ['an event stream', 'text/event-stream', true],
+    ['an answer without a known end', 'application/json', true],
+    ['the same, which comes to its end', 'application/json', false],
+  ])('the client of a POST leaves %s: the app is told, unless it ends by itself', async (_, type, isTold) => {
+    let end = '';
+    const port = await start(
+      (request, response) => {
+        request.resume();
+        response.setHeader('Content-Type', type);
+        response.write('{}');
+        const beat = setInterval(() => response.write('{}'), 10);
+        response.on('close', () => {
+          clearInterval(beat);
+          end = response.writableFinished ? 'finished' : 'cut';
+        });
+        if (!isTold) setTimeout(() => response.end(), 100);
+      },
+      {},
+      lane,
+    );
+    const socket = connect(port, '127.0.0.1');
+    socket.write(`${get('/', ['Content-Length: 2'], 'POST')}ab`);
+    socket.once('data', () => socket.destroy());
+    await until(() => end !== '');
+    expect(end).toBe(isTold ? 'cut' : 'finished');
+  });
+
+  test.each([
+    ['POST', 'a small answer that stops in its middle', 200, { 'content-length': 100 }, 'part'],
+    ['POST', 'a large answer that stops in its middle', 200, { 'content-length': 1_000_000 }, 'part'],
+    ['POST', 'no answer', 0, {}, ''],
+    ['GET', 'a small answer that stops in its middle', 200, { 'content-length': 100 }, 'part'],
+    ['GET', 'no answer', 0, {}, ''],
+  ])(
+    '%s, %s, and its client leaves: the only connection to the node comes free',
+    async (method, _, status, head, part) => {
+      const port = await start(
+        (request, response) => {
+          request.resume();
+          if (request.url === '/') response.end('page');
+          else if (status > 0) response.writeHead(status, head).write(part);
+        },
+        {},
+        lane,
+        1,
+      );
+      const socket = connect(port, '127.0.0.1');
+      socket.write(get('/stuck', ['Content-Length: 0'], method));
+      await until(() => [...cluster.workers.values()].some(({ received }) => received.length === 1));
+      await pause(50);
+      socket.resetAndDestroy();
+      expect((await untilServed(port)).body).toBe('page');
+    },
+  );
+
+  test.each([
+    ['GET', 304],
+    ['HEAD', 200],
+    ['GET', 204],
+  ])('%s, %i with the length of a body that does not come: the next request is served', async (method, status) => {
+    const port = await start(
+      (request, response) => {
+        request.resume();
+        if (request.url === '/') response.end('page');
+        else response.writeHead(status, { 'content-length': 100 }).end();
+      },
+      {},
+      lane,
+      1,
+    );
+    expect((await raw(port, get('/bare', [], method))).status).toBe(status);
+    expect((await untilServed(port)).body).toBe('page');
+  });
+});
+
+test('a long upload, and an answer that takes longer than one may have to begin: it comes whole', async () => {
+  const port = await start((request, response) => {
+    request.resume();
+    request.on('end', async () => {
+      for (let part = 0; part < 10; part += 1) {
+        response.write('part ');
+        await pause(150);
+      }
+      response.end('end');
+    });
+    response.writeProcessing();
+  });
+  const { body } = await raw(port, get('/', ['Content-Length: 200000'], 'POST'), Buffer.alloc(200_000, 'x'));
+  expect(body.match(/part /g)).toHaveLength(10);
+  expect(body).toContain('end');
+});
+
+test('an answer that comes before the end of a long upload: the rest of that is taken, and the answer comes whole', async () => {
+  const bytes = 30_000_000;
+  const port = await start((request, response) => {
+    response.writeProcessing();
+    // What it does not take waits in the balancer, and is held back there.
+    request.once('data', () => request.pause());
+    setTimeout(() => {
+      response.write('early');
+      response.end(' answer');
+    }, 50);
+  });
+  const socket = connect(port, '127.0.0.1');
+  let text = '';
+  let sent = false;
+  let error: Error | null = null;
+  socket.on('data', (piece) => {
+    text += piece;
+  });
+  socket.on('error', (found) => {
+    error = found;
+  });
+  socket.write(get('/', [`Content-Length: ${bytes}`], 'POST'));
+  socket.write(Buffer.alloc(bytes, 'x'), () => {
+    sent = true;
+  });
+  await until(() => socket.closed);
+  expect({ sent, error }).toEqual({ sent: true, error: null });
+  expect(text).toContain(' answer');
+});
+
+test('all connections to a node are held by streams: who waits for one is told after a while', async () => {
+  const port = await start((request, response) => {
+    request.resume();
+    response.flushHeaders();
+  });
+  const streams = [connect(port, '127.0.0.1'), connect(port, '127.0.0.1')];
+  let answered = 0;
+  for (const stream of streams) {
+    stream.write(get('/stream'));
+    stream.once('data', () => {
+      answered += 1;
+    });
+  }
+  await until(() => answered === 2);
+  const response = await raw(port, get('/'));
+  expect([response.status, JSON.parse(response.body)]).toMatchObject([503, { outcome: 'not-executed' }]);
+  for (const stream of streams) stream.destroy();
+});
+
+test('requests behind a large one on the same connection: each is answered once the one before it is, in order', async () => {
+  const port = await start(async (request, response) => {
+    request.resume();
+    const name = request.url?.slice(1) ?? '';
+    if (name.startsWith('small')) {
+      setTimeout(() => response.end(`<${name}>`), name.endsWith('a') ? 10 : 1);
+      return;
+    }
+    // As a file is sent: its last piece is as large as one can be, and nothing comes behind it.
+    const body = Buffer.alloc(128 * 1024, `<${name}>`);
+    response.setHeader('Content-Length', body.length);
+    response.flushHeaders();
+    setTimeout(() => response.end(body), 5);
+  });
+  const socket = connect(port, '127.0.0.1');
+  let text = '';
+  socket.on('data', (bytes) => {
+    text += bytes.toString('latin1');
+  });
+  const asked: string[] = [];
+  const ask = (name: string): string => {
+    asked.push(name);
+    return `GET /${name} HTTP/1.1\r\nHost: a\r\n\r\n`;
+  };
+  for (let round = 0; round < 20; round += 1) {
+    text = '';
+    asked.length = 0;
+    socket.write(ask(`large${round}`) + ask(`small${round}a`) + ask(`small${round}b`));
+    await until(() => text.endsWith(`<small${round}b>`) || socket.destroyed);
+    const names = [...text.matchAll(/\r\n\r\n<([a-z0-9]+)>/g)].map(([, name]) => name);
+    expect(names).toEqual(asked);
+  }
+  socket.destroy();
+});

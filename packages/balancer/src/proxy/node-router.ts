@@ -1,0 +1,348 @@
+import {
+  type AttemptEnd,
+  assert,
+  CrashSuspects,
+  decideRetry,
+  decideRoute,
+  decideSuspicion,
+  implicatesRequest,
+  isStoreRejection,
+  type Member,
+  type NodeId,
+  type RoutingTable,
+  type SessionId,
+  storeRejections,
+  unreachable,
+  type View,
+  type ViewNumber,
+} from '@limpet/core';
+import type { BodyChunk } from '../http/body-chunk.ts';
+import { holdPermit } from '../limits/concurrency-queue.ts';
+import { deathProofMs, quarantineHoldMs } from '../limits/limits.ts';
+import { warnOfLimit } from '../log/limit-warnings.ts';
+import type { NodeAffinityRequest } from '../pools/node-affinity.ts';
+import type { AttemptListener, FailedAttempt } from '../state/attempt.ts';
+import type { RequestContext } from '../state/request-context.ts';
+import { isLocalExhaustion } from '../upstream/connect-within-budget.ts';
+import { authenticatedTargets } from '../upstream/dedicated-connections.ts';
+import type { BalancerContext } from './context.ts';
+import { type FinalResult, failureResult, refusedResult, resultOfOutcome } from './final-result.ts';
+import { type ForwardStep, giveUp, type Router } from './forwarder.ts';
+import type { AttemptInfo } from './node-target.ts';
+import { recordCrash, requesterOf } from './record-crash.ts';
+import { RetryDelay } from './retry-delay.ts';
+
+/** A node as its router sees it. */
+export interface NodeEndpoint {
+  readonly member: Member;
+  readonly address: string;
+  readonly isFull: boolean;
+  /** Requests that this balancer has there. */
+  inFlight: number;
+  /** The count at the moment the death became known (P21). */
+  readonly inFlightAtDeath: number | null;
+}
+
+/** The part of a balancer that routing to nodes needs. */
+export type NodeContext<To> = Pick<
+  BalancerContext<To>,
+  'cluster' | 'upstreams' | 'suspects' | 'lane' | 'sessions' | 'retries' | 'log' | 'reset'
+>;
+
+/** Makes one attempt at one worker. */
+export type SendToNode<To> = (
+  to: To,
+  note: AttemptInfo,
+  listener: AttemptListener,
+  request: RequestContext,
+  visit: NodeAffinityRequest | null,
+) => void;
+
+const nowhere: readonly Member[] = [];
+const noAddresses: readonly string[] = [];
+
+/** Chooses among the app's nodes for one request, and decides on retries by P19 to P21. Uses no socket. */
+export class NodeRouter<To extends NodeEndpoint> implements Router {
+  chosen = '';
+  readonly #context: NodeContext<To>;
+  readonly #request: RequestContext;
+  readonly #send: SendToNode<To>;
+  /** Session affinity for a user without a session of Limpet; null: the request is the balancer's own. */
+  readonly #visit: NodeAffinityRequest | null;
+  readonly #route: string;
+  /** The node of the present attempt, and the view by which it was chosen. */
+  #upstream: To | null = null;
+  #view: View | null = null;
+  #madeWaits: RetryDelay | null = null;
+  /** Workers that died under this request. */
+  #deaths = 0;
+  /** Addresses of those that it may have ended. */
+  #ended = noAddresses;
+  /** Those that it certainly did not end. */
+  #cleared = 0;
+  #avoid: NodeId | null = null;
+  #releaseLane: (() => void) | null = null;
+  /** Has been sent through the lane, as every attempt must be from then on. */
+  #isSerial = false;
+
+  constructor(
+    context: NodeContext<To>,
+    request: RequestContext,
+    send: SendToNode<To>,
+    visit: NodeAffinityRequest | null,
+  ) {
+    this.#context = context;
+    this.#request = request;
+    this.#send = send;
+    this.#visit = visit;
+    this.#route = CrashSuspects.route(request.head.method, request.head.path);
+  }
+
+  admit(): ForwardStep {
+    const { session, settings } = this.#request;
+    if (session !== null) {
+      this.#request.leaveSession = this.#context.sessions.enter(session, settings.clientLimits.sessionRequests);
+      if (this.#request.leaveSession === null) return this.#awaitSession(session);
+    }
+    return this.#context.suspects.isEmpty ? null : this.#checkSuspicion();
+  }
+
+  choose(): ForwardStep {
+    return this.#context.cluster.hasHomes ? this.#chooseNow() : this.#awaitNodes();
+  }
+
+  send(listener: AttemptListener): void {
+    assert(this.#upstream !== null && this.#view !== null, 'a node is chosen before an attempt');
+    const { prior, runs, waitBudget } = this.#request;
+    // Above 1 the worker asks its log before it runs anything, so attempts at which nothing ran do not count.
+    const attempt = prior === null ? 1 : runs + 1;
+    const note = { view: this.#view, attempt, prior, deadlineMs: waitBudget.leftMs };
+    this.#send(this.#upstream, note, listener, this.#request, this.#visit);
+  }
+
+  served(body: BodyChunk | undefined): void {
+    this.#visit?.readBody(body);
+    this.#context.suspects.served(this.#route, this.#request.session);
+  }
+
+  release(): void {
+    if (this.#upstream !== null) this.#upstream.inFlight -= 1;
+    this.#upstream = null;
+  }
+
+  close(): void {
+    this.#releaseLane?.();
+    this.#request.leaveSession?.();
+  }
+
+  /** The session has as many concurrent requests as it may. */
+  async #awaitSession(session: SessionId): Promise<FinalResult | null> {
+    const { settings, waitBudget, down } = this.#request;
+    const waiting = this.#context.sessions.wait(
+      session,
+      settings.clientLimits.sessionRequests,
+      waitBudget.leftMs,
+      down,
+    );
+    this.#request.leaveSession = await waitBudget.charge(waiting);
+    if (this.#request.leaveSession !== null) return this.#checkSuspicion();
+    warnOfLimit(this.#context.log, 'sessionRequests');
+    return down.isGone ? { kind: 'done' } : giveUp(this.#request, 'LIMPET_SESSION_BUSY');
+  }
+
+  #checkSuspicion(): ForwardStep {
+    const standing = this.#context.suspects.standing(this.#route, this.#request.session, performance.now());
+    if (standing.kind === 'free') return null;
+    if (standing.kind === 'watched')
+      return this.#enterLane().then((isIn) => (isIn ? null : giveUp(this.#request, 'LIMPET_NOT_EXECUTED')));
+    const seconds = Math.ceil(standing.forMs / 1000);
+    return { kind: 'page', code: 'LIMPET_REFUSED', outcome: 'not-executed', retryAfter: seconds };
+  }
+
+  /** What its user has stored is at one node alone. */
+  get #isHeld(): boolean {
+    return this.#request.session !== null || this.#visit?.isHeld === true;
+  }
+
+  get #waits(): RetryDelay {
+    this.#madeWaits ??= new RetryDelay(this.#context.cluster, this.#request.waitBudget, () => this.#isHeld);
+    return this.#madeWaits;
+  }
+
+  async #awaitNodes(): Promise<FinalResult | null> {
+    const { cluster } = this.#context;
+    return (await this.#request.waitBudget.until(() => cluster.hasHomes))
+      ? this.#chooseNow()
+      : giveUp(this.#request, 'LIMPET_NO_NODE');
+  }
+
+  #chooseNow(): FinalResult | null {
+    const { table } = this.#context.cluster;
+    const { session, cache } = this.#request;
+    const member = table && (session === null ? this.#pickWithoutSession(table) : cache.primaryOf(session, table));
+    if (table === null || member === null) return giveUp(this.#request, 'LIMPET_NO_NODE');
+    const upstream = this.#context.upstreams.get(member);
+    if (upstream.isFull) return giveUp(this.#request, 'LIMPET_OVERLOADED');
+    upstream.inFlight += 1;
+    this.#upstream = upstream;
+    this.#view = table.view;
+    this.chosen = member.id;
+    return null;
+  }
+
+  #pickWithoutSession(table: RoutingTable): Member | null {
+    const signedIn = this.#findSignedIn(table.view);
+    const known = this.#visit?.place(table, this.#avoid, signedIn) ?? signedIn[0] ?? null;
+    if (known !== null) return known;
+    const draws: [number, number] = [Math.random(), Math.random()];
+    const inFlight = (member: Member) => this.#context.upstreams.inFlight(member);
+    const newClient = { arm: this.#request.greeting?.arm ?? null, avoid: this.#avoid };
+    const route = decideRoute(table, null, inFlight, draws, newClient);
+    return route.kind === 'none' ? null : route.member;
+  }
+
+  /** Where a client without a session has signed in its connection. */
+  #findSignedIn({ ring, members }: View): readonly Member[] {
+    const places = authenticatedTargets(this.#request.down.connection, this.#request.head.client);
+    if (places === null) return nowhere;
+    const others = ring.flatMap((id) => (id === this.#avoid ? [] : (members[id] ?? [])));
+    return others.filter((member) => places.has(this.#context.upstreams.get(member)));
+  }
+
+  failed(result: FailedAttempt): ForwardStep {
+    const [upstream, view] = [this.#upstream, this.#view];
+    assert(upstream !== null && view !== null, 'a node stays chosen until its attempt is concluded');
+    switch (result.kind) {
+      case 'verdict':
+        // Nothing ran there, and our earlier attempts decide what may be said of the whole request.
+        if (result.outcome === 'not-executed') return giveUp(this.#request, 'LIMPET_NOT_EXECUTED');
+        if (result.outcome === 'schema') return giveUp(this.#request, 'LIMPET_SESSION_SCHEMA');
+        if (result.outcome === 'reused') return { kind: 'page', code: 'LIMPET_KEY_REUSED', outcome: 'not-executed' };
+        if (result.outcome === 'unwritable')
+          return { kind: 'page', code: 'LIMPET_SESSION_LOG_FULL', outcome: 'full', retryAfter: 1 };
+        if (isStoreRejection(result.outcome))
+          return { kind: 'page', code: storeRejections[result.outcome], outcome: 'full', retryAfter: 1 };
+        return resultOfOutcome(result.outcome, result.isLate);
+      case 'ended':
+        this.#request.skipSession();
+        // Nothing has gone wrong there: the next node is no failover.
+        this.#request.node = null;
+        return null;
+      case 'refused':
+        this.#waits.reroutes += 1;
+        return this.#follow({ kind: 'refused' }, upstream, result.view);
+      case 'unsent':
+        if (isLocalExhaustion(result.why)) {
+          // At the same node it would wait again, behind later requests. One that needs no certain node tries another.
+          if (this.#isHeld || this.#avoid !== null) return giveUp(this.#request, 'LIMPET_OVERLOADED');
+          this.#avoid = upstream.member.id;
+          return null;
+        }
+        this.#waits.noteUnsent(view);
+        this.#avoid = upstream.member.id;
+        this.#context.reset(upstream);
+        return this.#follow({ kind: 'unsent' }, upstream);
+      case 'broken':
+        this.#avoid = upstream.member.id;
+        this.#context.reset(upstream);
+        if (result.out) return this.#cutAfter(upstream);
+        return this.#proof(result.back, upstream).then((end) => this.#follow(end, upstream));
+      case 'late':
+      case 'malformed':
+        return this.#follow({ kind: result.kind }, upstream);
+      default:
+        return unreachable(result);
+    }
+  }
+
+  /** Part of the answer is out. What the death says about the request is noted all the same. */
+  async #cutAfter(upstream: To): Promise<FinalResult> {
+    this.#request.down.cut();
+    const end = await this.#proof('part', upstream);
+    if (end.kind === 'died' && end.suspicion === 'alone') this.#tellCulprit();
+    return { kind: 'done' };
+  }
+
+  /** Waits for the proof of the worker's death: a broken connection alone proves nothing (P7). */
+  async #proof(back: 'nothing' | 'head' | 'part', upstream: To): Promise<AttemptEnd> {
+    const { cluster } = this.#context;
+    const isRemoved = await this.#request.waitBudget.until(() => !cluster.isListed(upstream.member), deathProofMs);
+    if (!isRemoved) {
+      this.#request.mayRun = true;
+      return { kind: 'reset', back };
+    }
+    const inFlight = upstream.inFlightAtDeath ?? upstream.inFlight;
+    const found = decideSuspicion(cluster.deathOf(upstream.member), this.#request.id, inFlight);
+    const about = { route: this.#route, isSerial: this.#isSerial, ended: upstream.address };
+    const suspicion = recordCrash(this.#context, this.#request, found, about);
+    this.#deaths += 1;
+    if (implicatesRequest(suspicion)) this.#ended = [...this.#ended, upstream.address];
+    else if (suspicion === 'none') this.#cleared += 1;
+    return { kind: 'died', back, suspicion };
+  }
+
+  /** Does what the table says. `named`: the view that the worker told of. */
+  async #follow(end: AttemptEnd, upstream: To, named: ViewNumber | null = null): Promise<FinalResult | null> {
+    const { head, session, declared } = this.#request;
+    const next = decideRetry({
+      method: head.method,
+      declared,
+      hasSession: session !== null,
+      replayable: this.#request.replayable,
+      out: false,
+      end,
+      attempts: this.#request.runs,
+      reroutes: this.#waits.reroutes,
+      unsent: this.#waits.unsent,
+      deaths: this.#deaths,
+      suspected: this.#ended.length,
+      cleared: this.#cleared,
+      prior: this.#request.prior,
+      mayRun: this.#request.mayRun,
+    });
+    if (next.kind === 'cut') return next;
+    if (next.kind === 'respond') {
+      if (next.culprit) await this.#holdBack();
+      return end.kind === 'malformed' ? refusedResult(next) : failureResult(next);
+    }
+    this.#context.log.debug(
+      { request: this.#request.id, node: upstream.member.id, end: end.kind },
+      'another attempt follows',
+    );
+    this.#request.prior = next.prior;
+    this.#releaseLane?.();
+    this.#releaseLane = null;
+    this.#request.isRetry = true;
+    if (!(await this.#waits.until(next.wait, upstream.member, named)))
+      return giveUp(this.#request, 'LIMPET_NOT_EXECUTED');
+    // Once a suspect, in every further attempt: a 421 must not let it out of the lane.
+    if ((next.serial || this.#isSerial) && !(await this.#enterLane()))
+      return giveUp(this.#request, 'LIMPET_NOT_EXECUTED');
+    return null;
+  }
+
+  async #enterLane(): Promise<boolean> {
+    this.#isSerial = true;
+    const { cluster, lane } = this.#context;
+    const release = await this.#request.waitBudget.charge(lane.acquire(this.#request.waitBudget.leftMs));
+    if (release === null) return false;
+    if (!(await this.#request.waitBudget.until(() => cluster.isWhole))) {
+      release();
+      return false;
+    }
+    this.#releaseLane = holdPermit(release, quarantineHoldMs);
+    return true;
+  }
+
+  /** A certain culprit learns nothing before the cluster is whole again: a client in a loop must not outrun the copies. */
+  async #holdBack(): Promise<void> {
+    this.#tellCulprit();
+    const { cluster } = this.#context;
+    await this.#request.waitBudget.until(() => cluster.isWhole);
+  }
+
+  #tellCulprit(): void {
+    const who = requesterOf(this.#request);
+    this.#context.log.warn({ ...who, ended: this.#ended }, 'a request ended the node that ran it');
+  }
+}

@@ -1,0 +1,122 @@
+import {
+  formatIdempotencyDigests,
+  formatViewNumber,
+  internalHeaders,
+  isForSharedCaches,
+  type PriorResponse,
+  type RequestId,
+  type View,
+} from '@limpet/core';
+import type { ResponseHead } from '../http/response-head.ts';
+import type { NodeAffinityRequest } from '../pools/node-affinity.ts';
+import type { RequestContext } from '../state/request-context.ts';
+import type { NodeConnections } from '../upstream/node-connections.ts';
+import type { UpgradeTarget, UpstreamTarget } from '../upstream/upstream-target.ts';
+
+/** What an attempt tells the worker about itself. */
+export interface AttemptInfo {
+  readonly view: View;
+  readonly attempt: number;
+  readonly prior: PriorResponse | null;
+  readonly deadlineMs: number;
+}
+
+/** A node, which is told what it needs to know of the request, and names it in its answer. */
+export class NodeTarget implements UpstreamTarget {
+  readonly #request: RequestContext;
+  readonly #upstream: NodeConnections;
+  readonly #note: AttemptInfo;
+  readonly #visit: NodeAffinityRequest | null;
+  readonly admits = true;
+
+  /** `visit`: null for a request that is no user's. */
+  constructor(
+    request: RequestContext,
+    upstream: NodeConnections,
+    note: AttemptInfo,
+    visit: NodeAffinityRequest | null,
+  ) {
+    this.#request = request;
+    this.#upstream = upstream;
+    this.#note = note;
+    this.#visit = visit;
+  }
+
+  get connections(): UpstreamTarget['connections'] {
+    return this.#upstream.connectionsFor(this.#request.body);
+  }
+
+  get place(): NodeConnections {
+    return this.#upstream;
+  }
+
+  get upgradeTarget(): UpgradeTarget {
+    return { protocol: 'http:', host: 'worker', socketPath: this.#upstream.path, tls: null };
+  }
+
+  get lines(): string {
+    return internalLines(this.#request, this.#note);
+  }
+
+  read(head: ResponseHead): ResponseHead {
+    this.#visit?.read(head, this.#upstream.member);
+    const setCookie = this.#visit?.isOfOtherVersion ? null : (this.#request.greeting?.setCookie ?? null);
+    if (setCookie === null || !head.isFinal) return head;
+    // A cache would give it to everybody. The client's next request is greeted again.
+    if (!isForSharedCaches(head.fields.all('cache-control').join())) head.addCookies([setCookie]);
+    return head;
+  }
+
+  explain(head: ResponseHead): string | null {
+    return explainForeign(head, this.#request.id);
+  }
+
+  get attempts(): UpstreamTarget['attempts'] {
+    return this.#upstream.attempts;
+  }
+
+  openTunnel(): () => void {
+    this.#upstream.tunnels += 1;
+    return () => {
+      this.#upstream.tunnels -= 1;
+    };
+  }
+}
+
+const line = (name: string, value: string | number): string => `${name}: ${value}\r\n`;
+
+/** Nearly all attempts are first ones in the same view, so their lines are formatted once. */
+let formatted: (AttemptInfo & { readonly text: string }) | null = null;
+
+function noteLines(note: AttemptInfo): string {
+  const { view, attempt, deadlineMs } = note;
+  if (formatted?.view === view && formatted.attempt === attempt && formatted.deadlineMs === deadlineMs)
+    return formatted.text;
+  const lines = [
+    line(internalHeaders.view, formatViewNumber(view)),
+    line(internalHeaders.attempt, attempt),
+    line(internalHeaders.deadline, deadlineMs),
+  ];
+  formatted = { ...note, text: lines.join('') };
+  return formatted.text;
+}
+
+/** The balancer has made or verified each of these values, so none can end a line. */
+function internalLines(
+  { id, head, session, hasOtherSessions, keyed, body }: RequestContext,
+  note: AttemptInfo,
+): string {
+  let lines = line(internalHeaders.request, id) + noteLines(note) + line(internalHeaders.client, head.client);
+  if (note.prior !== null) lines += line(internalHeaders.prior, note.prior);
+  if (session !== null) lines += line(internalHeaders.session, session);
+  if (hasOtherSessions) lines += line(internalHeaders.others, 1);
+  if (keyed !== null) lines += line(internalHeaders.key, formatIdempotencyDigests(keyed));
+  if (body.kind === 'long') lines += line(internalHeaders.admit, 1);
+  return lines;
+}
+
+function explainForeign({ fault, echo }: ResponseHead, id: RequestId): string | null {
+  if (fault !== null) return fault;
+  if (echo === id) return null;
+  return echo === undefined ? 'no request id' : 'another request id';
+}

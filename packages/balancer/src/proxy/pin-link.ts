@@ -1,0 +1,69 @@
+import { familyOf, findSession, type PinTarget, parsePinLink, pinLinkPath, type SessionFamily } from '@limpet/core';
+import { type Downstream, sendPage } from '../http/downstream.ts';
+import { renderPage } from '../http/page.ts';
+import type { RequestHead } from '../http/request-head.ts';
+import { affinityRequestOf, choiceInputsNow } from '../state/affinity-request.ts';
+import { type ClusterState, WaitBudget } from '../state/cluster-state.ts';
+import type { BalancerContext } from './context.ts';
+
+/** Whether the request asks at a link that takes somebody elsewhere, or at what looks like one. */
+export const isPinLinkRequest = (path: string): boolean => path.startsWith(pinLinkPath);
+
+/**
+ * Takes whoever follows a signed link, with his session, to the place it names (P22), and answers when he is there. Without a
+ * session he sees the version it names from now on; a node takes sessions only. In a pool he is where the link leads until the one home
+ * takes him back.
+ */
+export async function followLink(
+  { cluster, pools, put }: BalancerContext,
+  head: RequestHead,
+  accept: string,
+  down: Downstream,
+): Promise<void> {
+  const { settings } = cluster;
+  const refuse = (code: 'LIMPET_LINK_ENDED' | 'LIMPET_LINK_TOO_EARLY' | 'LIMPET_LINK_CLOSED') =>
+    sendPage(down, renderPage(code, { accept }), head.method === 'HEAD');
+  const [path = ''] = head.path.split('?');
+  const link = settings === null ? null : parsePinLink(path, settings.macKeys, Date.now());
+  if (settings === null || link === null) return refuse('LIMPET_LINK_ENDED');
+  const { to } = link;
+  const visit = affinityRequestOf(head);
+  if (to.kind === 'upstream') {
+    const way = pools.guide(to.name, head.host, visit);
+    return way === null ? refuse('LIMPET_LINK_CLOSED') : sendOn(down, way.cookies, way.path);
+  }
+  if (!isThere(to, cluster)) return refuse('LIMPET_LINK_ENDED');
+  const released = to.kind === 'home' ? pools.release(visit) : [];
+  const session = findSession(head.sessionHeader, head.cookie, settings);
+  if (session === null) {
+    if (to.kind === 'node') return refuse('LIMPET_LINK_TOO_EARLY');
+    const pin = to.kind === 'version' ? settings.versions.pin(visit, to.name, choiceInputsNow()) : null;
+    return sendOn(down, [...released, ...(pin === null ? [] : [pin])]);
+  }
+  const family = familyOf(session);
+  put(family, to);
+  const waitBudget = new WaitBudget(cluster, settings.deadlineMs);
+  if (await waitBudget.until(() => hasArrived(family, to, cluster))) return sendOn(down, released);
+  const page = renderPage('LIMPET_NO_NODE', { accept, outcome: 'unknown', retryAfter: 1 });
+  sendPage(down, page, head.method === 'HEAD');
+}
+
+function isThere(to: PinTarget, { view, settings }: ClusterState): boolean {
+  if (to.kind === 'version') return settings?.versions.armOf(to.name) != null;
+  return to.kind === 'home' || (to.kind === 'node' && view?.members[to.name] !== undefined);
+}
+
+/** In the view by which requests are routed: his state is there before he is. */
+function hasArrived(family: SessionFamily, to: PinTarget, { view, settings }: ClusterState): boolean {
+  const exception = view?.homing?.exceptions.find((one) => one.family === family);
+  if (to.kind === 'home') return exception === undefined;
+  if (to.kind === 'node') return exception?.node === to.name;
+  return exception?.node === null && exception.arm === settings?.versions.armOf(to.name);
+}
+
+/** To the page that everybody begins with: what he was about to do is his own to repeat. */
+function sendOn(down: Downstream, cookies: readonly string[], path = '/'): void {
+  const lines = ['Location', path, 'Content-Length', '0', 'Cache-Control', 'no-store'];
+  down.head(303, '', [...lines, ...cookies.flatMap((cookie) => ['Set-Cookie', cookie])]);
+  down.end();
+}

@@ -1,0 +1,82 @@
+import {
+  compareViews,
+  type Member,
+  openTo,
+  planBackoff,
+  type RetryWait,
+  unreachable,
+  type View,
+  type ViewNumber,
+} from '@limpet/core';
+import { momentsMs, refreshMs } from '../limits/limits.ts';
+import type { ClusterState, WaitBudget } from '../state/cluster-state.ts';
+
+/** What a request waits for between two attempts, when nothing ran at the first: what can change the result of another. */
+export class RetryDelay {
+  readonly #cluster: ClusterState;
+  readonly #waitBudget: WaitBudget;
+  readonly #isHeld: () => boolean;
+  /** 421s. */
+  reroutes = 0;
+  /** Connections that could not be made in the view of the last one, and before it. */
+  unsent = 0;
+  #unsentBefore = 0;
+  #unsentView: View | null = null;
+
+  /** `isHeld`: only one member has what the request's user has stored. */
+  constructor(cluster: ClusterState, waitBudget: WaitBudget, isHeld: () => boolean) {
+    this.#cluster = cluster;
+    this.#waitBudget = waitBudget;
+    this.#isHeld = isHeld;
+  }
+
+  /** A member of this view could not be reached. */
+  noteUnsent(view: View): void {
+    if (this.#unsentView !== view) {
+      this.#unsentBefore += this.unsent;
+      this.unsent = 0;
+    }
+    this.unsent += 1;
+    this.#unsentView = view;
+  }
+
+  /** False: nothing has changed, and the time is over. `named`: the view that the worker told of. */
+  async until(wait: RetryWait, member: Member, named: ViewNumber | null): Promise<boolean> {
+    if (wait === 'none') return true;
+    if (this.#waitBudget.leftMs === 0) return false;
+    switch (wait) {
+      case 'refresh':
+        await this.#refresh(named);
+        break;
+      case 'moment':
+        await this.#dropped(member);
+        break;
+      case 'view':
+        if (!(await this.#waitBudget.until(() => this.#cluster.view !== this.#unsentView))) return false;
+        break;
+      default:
+        unreachable(wait);
+    }
+    await this.#waitBudget.pause(planBackoff(this.reroutes + this.#unsentBefore + this.unsent, Math.random()));
+    return true;
+  }
+
+  /** After a 421: the view the worker named, or any newer one. */
+  async #refresh(named: ViewNumber | null): Promise<void> {
+    const ours = this.#cluster.view;
+    if (ours === null) return;
+    const isNamed = (): boolean =>
+      named !== null && this.#cluster.view !== null && compareViews(this.#cluster.view, named) >= 0;
+    if (named !== null && compareViews(named, ours) > 0) await this.#waitBudget.until(isNamed);
+    else await this.#waitBudget.until(() => this.#cluster.view !== ours, refreshMs);
+  }
+
+  /** After a connection that could not be made: a view without the member, or a moment. */
+  async #dropped(member: Member): Promise<void> {
+    const { table } = this.#cluster;
+    const others = table === null ? 0 : openTo(table, null).length - 1;
+    // A request that is held nowhere goes to another member at once; once every one was tried, only waiting helps.
+    if (!this.#isHeld() && this.unsent <= others) return;
+    await this.#waitBudget.until(() => !this.#cluster.isListed(member), momentsMs[this.unsent - 1]);
+  }
+}

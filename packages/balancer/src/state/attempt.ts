@@ -1,0 +1,33 @@
+import type { ViewNumber, WorkerVerdict } from '@limpet/core';
+import type { BodyChunk } from '../http/body-chunk.ts';
+import type { ResponseHead } from '../http/response-head.ts';
+
+/** How an attempt ended. */
+export type AttemptResult =
+  /** Held whole, nothing out yet. */
+  | { readonly kind: 'held'; readonly head: ResponseHead; readonly body: readonly BodyChunk[] }
+  /** Relayed as it came, to its end. */
+  | { readonly kind: 'relayed' }
+  | { readonly kind: 'refused'; readonly view: ViewNumber | null }
+  /** The session has ended, and the client has sent another one: nothing was executed. */
+  | { readonly kind: 'ended' }
+  /** Limpet answered in the worker. `isLate`: because a deadline passed there. */
+  | { readonly kind: 'verdict'; readonly outcome: WorkerVerdict; readonly isLate: boolean }
+  /** No connection could be made. `why`: a code, for the log. */
+  | { readonly kind: 'unsent'; readonly why?: string }
+  | { readonly kind: 'broken'; readonly back: 'nothing' | 'head' | 'part'; readonly out: boolean }
+  | { readonly kind: 'late' }
+  /** `why` is for the log: the words of a parser or our own, nothing that was received. */
+  | { readonly kind: 'malformed'; readonly why: string }
+  /** The rest of a long body was more than is allowed. `out`: when part of an answer was out already. */
+  | { readonly kind: 'too-large'; readonly out: boolean }
+  /** The client left, or its body broke off: nobody waits for an answer. */
+  | { readonly kind: 'gone' };
+
+/** The attempts that brought no response of the app. What follows depends on the kind of upstream. */
+export type FailedAttempt = Exclude<AttemptResult, { readonly kind: 'held' | 'relayed' | 'gone' | 'too-large' }>;
+
+export interface AttemptListener {
+  /** Called once for each attempt. Never throws. */
+  attemptEnded(result: AttemptResult): void;
+}

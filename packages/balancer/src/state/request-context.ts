@@ -1,0 +1,105 @@
+import {
+  type AffinityRequest,
+  type IdempotencyDigests,
+  isReplayable,
+  type PriorResponse,
+  type RequestId,
+  type SessionId,
+  type VersionAssignment,
+} from '@limpet/core';
+import { ConnectionCache } from '../http/connection-cache.ts';
+import type { Downstream } from '../http/downstream.ts';
+import { idempotencyDigestsOf } from '../http/idempotency.ts';
+import { withoutCookie } from '../http/other-sessions.ts';
+import type { RequestHead } from '../http/request-head.ts';
+import { newRequestId } from '../http/request-id.ts';
+import type { RequestBody } from '../http/upload.ts';
+import type { UpstreamTarget } from '../upstream/upstream-target.ts';
+import { affinityRequestOf, choiceInputsNow } from './affinity-request.ts';
+import type { AttemptListener } from './attempt.ts';
+import type { BalancerSettings, WaitBudget } from './cluster-state.ts';
+
+/** One request from its parsed head to its response, over all attempts, in either lane and to any kind of upstream. */
+export class RequestContext {
+  id: RequestId = newRequestId();
+  head: RequestHead;
+  readonly body: RequestBody;
+  readonly down: Downstream;
+  /** As they were when the request arrived. */
+  readonly settings: BalancerSettings;
+  readonly waitBudget: WaitBudget;
+  readonly cache: ConnectionCache;
+  /** Its signature is valid. */
+  session: SessionId | null;
+  /** Which version of the app it is to see; null: its session says it, or there is only one. */
+  readonly greeting: VersionAssignment | null;
+  /** Digests of its Idempotency-Key and of the request. */
+  readonly keyed: IdempotencyDigests | null;
+  /** The client, by its key, or the operator, by a route, has said that it may run again after a crash. */
+  declared: boolean;
+  /** False once more of a long body has been read than is kept: it cannot be sent again. */
+  replayable = true;
+  /** Makes an attempt at an upgrade; null: an ordinary request. */
+  upgrade: ((side: UpstreamTarget, listener: AttemptListener) => void) | null = null;
+  /** Stops counting it among the concurrent requests of its session. */
+  leaveSession: (() => void) | null = null;
+
+  /** The node or external upstream of the last attempt; null: none. */
+  node: string | null = null;
+  retries = 0;
+  /** Retries at another upstream than the attempt before. */
+  failovers = 0;
+  /** Failed attempts that an upstream may have run. */
+  runs = 0;
+  /** What they brought back; null: it is certain that nothing has run. */
+  prior: PriorResponse | null = null;
+  /** An earlier attempt may still be running. */
+  mayRun = false;
+  /** The next attempt counts against the limit of concurrent retries. */
+  isRetry = false;
+
+  /** `session` and those that the client has sent after it. */
+  #sessions: readonly SessionId[];
+  #visit: AffinityRequest | null = null;
+
+  constructor(
+    settings: BalancerSettings,
+    head: RequestHead,
+    body: RequestBody,
+    down: Downstream,
+    waitBudget: WaitBudget,
+    cache = new ConnectionCache(),
+  ) {
+    this.settings = settings;
+    this.head = head;
+    this.body = body;
+    this.down = down;
+    this.waitBudget = waitBudget;
+    this.cache = cache;
+    this.#sessions = cache.sessionsOf(head, settings);
+    this.session = this.#sessions[0] ?? null;
+    this.keyed = idempotencyDigestsOf(head, body);
+    this.declared = this.keyed !== null || isReplayable(settings.replayable, head.method, head.path);
+    const hasChoice = this.session === null && settings.versions.isOpen;
+    this.greeting = hasChoice ? settings.versions.greet(this.visit, choiceInputsNow(), Math.random()) : null;
+  }
+
+  /** The request as the rules of session affinity read it. */
+  get visit(): AffinityRequest {
+    this.#visit ??= affinityRequestOf(this.head, this.cache.affinity);
+    return this.#visit;
+  }
+
+  get hasOtherSessions(): boolean {
+    return this.#sessions.length > 1;
+  }
+
+  /** Goes on to the next session id of the request: one that has ended must not hide one that is alive. */
+  skipSession(): void {
+    if (this.session === null || !this.hasOtherSessions) return;
+    this.head = withoutCookie(this.head, this.session);
+    this.#visit = null;
+    this.#sessions = this.#sessions.slice(1);
+    this.session = this.#sessions[0] ?? null;
+  }
+}

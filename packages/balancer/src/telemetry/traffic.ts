@@ -1,0 +1,78 @@
+import { type Distribution, Histogram, latencyBoundsMs, type NodeCounters } from '@limpet/core';
+import type { Downstream } from '../http/downstream.ts';
+import type { RequestContext } from '../state/request-context.ts';
+
+/** Who has read a request. */
+export type ParserKind = 'fast' | 'careful';
+
+/** What metrics and the access log read of a request, and of its response. */
+export type RouteSummary = Pick<RequestContext, 'id' | 'node' | 'retries' | 'failovers'>;
+export type ResponseStats = Pick<Downstream, 'status' | 'sinceMs' | 'bytes'>;
+
+/** What is under way at a node. */
+export type InFlightLoad = Pick<NodeCounters, 'inFlight' | 'tunnels'>;
+
+/** What nginx calls a request whose client left before there was an answer. */
+const unanswered = 499;
+/** Apps may answer with any status of three digits. */
+const statusMax = 999;
+
+/** Counts one node's requests. A request adds to numbers that are there, and makes none. */
+class NodeCounter {
+  readonly fast = new Float64Array(statusMax + 1);
+  readonly careful = new Float64Array(statusMax + 1);
+  readonly #latency = new Histogram(latencyBoundsMs);
+  retries = 0;
+  failovers = 0;
+
+  note(reader: ParserKind, status: number, ms: number): void {
+    const codes = reader === 'fast' ? this.fast : this.careful;
+    codes[status] = (codes[status] ?? 0) + 1;
+    this.#latency.note(ms);
+  }
+
+  get latency(): Distribution {
+    return this.#latency.read();
+  }
+
+  get codes(): NodeCounters['codes'] {
+    const codes: [number, number, number][] = [];
+    for (let code = 100; code <= statusMax; code++) {
+      const [fast = 0, careful = 0] = [this.fast[code], this.careful[code]];
+      if (fast + careful > 0) codes.push([code, fast, careful]);
+    }
+    return codes;
+  }
+}
+
+/** What this balancer has done since it began, in numbers. */
+export class Traffic {
+  readonly #byNode = new Map<string | null, NodeCounter>();
+
+  /** Once for each request, when its answer is over. `beganMs`: when all of its head was here. `way` null: no node was asked. */
+  note(reader: ParserKind, { status, sinceMs }: ResponseStats, way: RouteSummary | null, beganMs: number): void {
+    const node = way?.node ?? null;
+    let counts = this.#byNode.get(node);
+    if (counts === undefined) {
+      counts = new NodeCounter();
+      this.#byNode.set(node, counts);
+    }
+    if (status === 0) counts.note(reader, unanswered, performance.now() - beganMs);
+    else counts.note(reader, status, sinceMs - beganMs);
+    if (way === null || way.retries === 0) return;
+    counts.retries += way.retries;
+    counts.failovers += way.failovers;
+  }
+
+  /** `loads`: what each node has now. */
+  read(loads: ReadonlyMap<string, InFlightLoad>): readonly NodeCounters[] {
+    const nodes = new Set<string | null>([...this.#byNode.keys(), ...loads.keys()]);
+    return [...nodes].map((node) => {
+      const { codes, latency, retries, failovers } = this.#byNode.get(node) ?? nothing;
+      return { node, ...(loads.get(node ?? '') ?? idle), codes, latency, retries, failovers };
+    });
+  }
+}
+
+const nothing = new NodeCounter();
+const idle: InFlightLoad = { inFlight: 0, tunnels: 0 };

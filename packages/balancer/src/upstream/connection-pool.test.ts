@@ -1,0 +1,42 @@
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { HeaderLines } from '../http/header-lines.ts';
+import { ConnectionBudget } from '../limits/connection-budget.ts';
+import { connectionWaitMs, lookMs } from '../limits/limits.ts';
+import { ConnectionPool } from './connection-pool.ts';
+
+/** Sends a GET through a new pool. Returns the list to which its errors are added. */
+function send(budget: ConnectionBudget, path: string, [, host = '', ...lines]: readonly string[]): readonly Error[] {
+  const errors: Error[] = [];
+  const pool = new ConnectionPool(
+    { address: { path: '/nowhere' }, connectMs: 1, idleMs: 1, isExternal: false },
+    budget,
+  );
+  const handler = { started() {}, head() {}, data() {}, end() {}, failed: (error: Error) => errors.push(error) };
+  pool.send({ method: 'GET', path, host, lines: HeaderLines.ofList(lines) }, '', Buffer.alloc(0), 0, handler);
+  return errors;
+}
+
+test.each([
+  ['/a b', ['Host', 'a']],
+  ['/a\r\nX: 1', ['Host', 'a']],
+  ['/\u010a', ['Host', 'a']],
+  ['/', ['Host', 'a\r\nX: 1']],
+  ['/', ['Host', 'a', 'X', 'a\u010d\u010aY: 1']],
+  ['/', ['Host', 'a', 'X: 1\r\nY', '1']],
+  ['/', ['Host', 'a', 'X', 'a\0']],
+])('fast lane: a head that could end a line early, %j %j: refused before a connection is made', (path, headers) => {
+  expect(() => send(new ConnectionBudget(), path, headers)).toThrow('the head cannot be written');
+});
+
+test('fast lane: others hold all connections, and this node has none: a request waits for as long as it may, and is refused', () => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const budget = new ConnectionBudget(() => 1);
+  budget.take();
+  const errors = send(budget, '/', ['Host', 'a']);
+  vi.advanceTimersByTime(connectionWaitMs);
+  expect([errors.length, budget.isAwaited]).toEqual([0, true]);
+  vi.advanceTimersByTime(2 * lookMs);
+  expect(errors).toEqual([expect.objectContaining({ code: 'LIMPET_NONE_FREE' })]);
+  expect([budget.isAwaited, vi.getTimerCount()]).toEqual([false, 0]);
+});

@@ -1,0 +1,177 @@
+import { notWritableError } from '../http/header-lines.ts';
+import type { RequestHead } from '../http/request-head.ts';
+import type { BudgetConsumer, ConnectionBudget } from '../limits/connection-budget.ts';
+import { connectionWaitMs, lookMs } from '../limits/limits.ts';
+import { poolExhaustedError } from './connect-within-budget.ts';
+import type { ResponseHandler } from './dispatch.ts';
+import { type Endpoint, type OutgoingRequest, UpstreamConnection } from './upstream-connection.ts';
+
+/** A POST without a body says so; other methods need not (RFC 9110 §8.6). */
+export const expectsBody = (method: string): boolean => method === 'POST' || method === 'PUT' || method === 'PATCH';
+
+const oddInPath = /[^!-~\x80-\xff]/;
+
+/**
+ * The connections to one worker, or to one address of an external upstream, for requests whose body has been read completely. Routers bound how
+ * many requests wait here (`isFull`).
+ */
+export class ConnectionPool implements BudgetConsumer {
+  readonly #endpoint: Endpoint;
+  readonly #budget: ConnectionBudget;
+  readonly #leaveBudget: () => void;
+  /** Idle connections, the one that has been idle longest first. */
+  #free: UpstreamConnection[] = [];
+  /** For the rest of the turn: a worker may say more, or close, in the same breath as its answer. */
+  readonly #resting: UpstreamConnection[] = [];
+  readonly #all = new Set<UpstreamConnection>();
+  readonly #waiting: OutgoingRequest[] = [];
+  #isClosing = false;
+  #timer: NodeJS.Timeout | null = null;
+  /** Looks so far: times are counted in them, so that a request reads no clock. */
+  #looks = 0;
+
+  constructor(endpoint: Endpoint, budget: ConnectionBudget) {
+    this.#endpoint = endpoint;
+    this.#budget = budget;
+    this.#leaveBudget = budget.join(this);
+  }
+
+  /** `lastLines`: follow those of the head. Throws LIMPET_NOT_WRITABLE for a head with a character that could end a line early. */
+  send(
+    { method, path, host, lines }: Pick<RequestHead, 'method' | 'path' | 'host' | 'lines'>,
+    lastLines: string,
+    body: Buffer,
+    answerMs: number,
+    handler: ResponseHandler,
+  ): void {
+    if (oddInPath.test(path) || oddInPath.test(host)) throw notWritableError();
+    const end = body.length > 0 || expectsBody(method) ? `content-length: ${body.length}\r\n\r\n` : '\r\n';
+    // Byte for byte what undici writes: an upstream cannot tell the lanes apart, and a test compares them.
+    const head = `${method} ${path} HTTP/1.1\r\nhost: ${host}\r\nconnection: keep-alive\r\n${lines.text}${lastLines}${end}`;
+    const sending = { method, head, body, handler, answerMs, since: this.#looks };
+    const connection = this.#takeFree();
+    if (connection !== null) connection.send(sending);
+    else {
+      // Not one that rests still: a worker that closes behind its answer would take this request with it.
+      this.#waiting.push(sending);
+      this.serve();
+    }
+  }
+
+  /** Idle connections end now, all others with the last answer. */
+  close(): void {
+    this.#isClosing = true;
+    this.#leaveBudget();
+    for (const connection of this.#free.splice(0)) connection.fail(closing);
+  }
+
+  destroy(): void {
+    this.close();
+    for (const connection of this.#all) connection.fail(closing);
+    for (const { handler } of this.#waiting.splice(0)) handler.failed(closing);
+    this.#budget.forget(this);
+  }
+
+  /** Makes connections for those who wait, as far as there may be any. */
+  serve(): void {
+    while (this.#waiting.length > 0) {
+      const leave = this.#budget.take();
+      if (leave === null) {
+        this.#budget.wait(this);
+        // Without a connection of its own it is the clock of those that wait.
+        this.#keepLooking();
+        return;
+      }
+      const next = this.#waiting.shift();
+      if (next !== undefined) this.#connect(leave).send(next);
+    }
+    this.#budget.forget(this);
+  }
+
+  closeIdle(): boolean {
+    const connection = this.#takeFree();
+    connection?.fail(closing);
+    return connection !== null;
+  }
+
+  /**
+   * For a worker the oldest: had the worker closed it, that would be known by now. For an external upstream the newest, so that the others expire:
+   * each may hold a thread there.
+   */
+  #takeFree(): UpstreamConnection | null {
+    const { isExternal } = this.#endpoint;
+    for (;;) {
+      const connection = isExternal ? this.#free.pop() : this.#free.shift();
+      if (connection === undefined) return null;
+      // Looks are too rare for this: a POST that meets the upstream's own timeout cannot be sent again.
+      if (isExternal) closeIfExpired(connection, performance.now());
+      if (!connection.isClosed) return connection;
+    }
+  }
+
+  /** `leave`: gives back its part of the budget. */
+  #connect(leave: () => void): UpstreamConnection {
+    const connection = new UpstreamConnection(
+      this.#endpoint,
+      (one) => this.#rest(one),
+      (one) => {
+        this.#all.delete(one);
+        leave();
+        this.serve();
+      },
+    );
+    this.#all.add(connection);
+    this.#keepLooking();
+    return connection;
+  }
+
+  #keepLooking(): void {
+    this.#timer ??= setTimeout(() => this.#look(), lookMs).unref();
+  }
+
+  #rest(connection: UpstreamConnection): void {
+    if (this.#resting.length === 0) setImmediate(() => this.#release());
+    this.#resting.push(connection);
+  }
+
+  #release(): void {
+    const nowMs = performance.now();
+    for (const connection of this.#resting.splice(0)) {
+      if (connection.isClosed) continue;
+      const next = this.#waiting.shift();
+      if (next !== undefined) connection.send(next);
+      else if (this.#isClosing || this.#budget.isAwaited) connection.fail(closing);
+      else {
+        connection.idleSinceMs = nowMs;
+        this.#free.push(connection);
+      }
+    }
+    if (this.#waiting.length > 0 || this.#budget.isAwaited) this.serve();
+  }
+
+  /** Ends what has been idle, or silent, for too long. */
+  #look(): void {
+    this.#looks += 1;
+    for (const connection of this.#all) {
+      connection.looks += 1;
+      if (connection.answerMs > 0 && connection.looks * lookMs > connection.answerMs) connection.fail(late);
+    }
+    const nowMs = performance.now();
+    for (const connection of this.#free) closeIfExpired(connection, nowMs);
+    this.#free = this.#free.filter(({ isClosed }) => !isClosed);
+    // They stand in the order in which they came.
+    while (this.#waiting[0] !== undefined && (this.#looks - this.#waiting[0].since) * lookMs > connectionWaitMs)
+      this.#waiting.shift()?.handler.failed(poolExhaustedError());
+    if (this.#waiting.length === 0) this.#budget.forget(this);
+    this.#timer = null;
+    if (this.#all.size > 0 || this.#waiting.length > 0) this.#keepLooking();
+  }
+}
+
+function closeIfExpired(connection: UpstreamConnection, nowMs: number): void {
+  if (nowMs - connection.idleSinceMs >= connection.idleMs) connection.fail(closing);
+}
+
+const closing = new Error('the connection is not needed any more');
+/** As undici names it. */
+const late = Object.assign(new Error('no answer in time'), { code: 'UND_ERR_HEADERS_TIMEOUT' });

@@ -1,0 +1,21 @@
+import { nodeIdAt } from '@limpet/core';
+import { expect, test } from 'vitest';
+import { ConnectionBudget } from '../limits/connection-budget.ts';
+import { queueMax } from '../limits/limits.ts';
+import { NodeConnections } from './node-connections.ts';
+
+test('upstream: full of requests: refused; the same number of tunnels beside them: does not count', () => {
+  const budget = new ConnectionBudget(() => 100);
+  const upstream = new NodeConnections({ id: nodeIdAt(1), incarnation: 1 }, '/nowhere', () => 'auto', budget);
+  const all = 100 + queueMax;
+  upstream.inFlight = all - 1;
+  expect(upstream.isFull).toBe(false);
+  upstream.inFlight = all;
+  expect(upstream.isFull).toBe(true);
+  // A tunnel has a connection of its own; a node with many must go on serving pages.
+  upstream.tunnels = all;
+  upstream.inFlight = all + all - 1;
+  expect(upstream.isFull).toBe(false);
+  upstream.inFlight = all + all;
+  expect(upstream.isFull).toBe(true);
+});

@@ -1,0 +1,76 @@
+import { describe, expect, test } from 'vitest';
+import { bufferOf } from '../http/body-chunk.ts';
+import { ResponseReader } from './response-reader.ts';
+
+/** What is read of an answer that comes in these pieces: a line for each thing, and the fault, if there is one. */
+function read(pieces: readonly string[], { method = 'GET', isClosed = false } = {}): string {
+  const seen: string[] = [];
+  const reader = new ResponseReader({
+    head: ({ head: { status, statusText: reason, lines } }) => seen.push(`${status} ${reason} ${lines.join('=')}`),
+    data: (piece) => {
+      // Pieces of a body are no fact of the answer.
+      const last = seen.at(-1);
+      if (last?.startsWith('body ')) seen[seen.length - 1] = last + bufferOf(piece).toString('latin1');
+      else seen.push(`body ${bufferOf(piece).toString('latin1')}`);
+    },
+    end: () => seen.push('end'),
+  });
+  reader.begin(method);
+  // Each read overwrites the last one.
+  const buffer = Buffer.alloc(256);
+  for (const piece of pieces) {
+    const fault = reader.readBorrowed(buffer, buffer.write(piece, 'latin1'));
+    if (fault !== null) return [...seen, `fault: ${fault}`].join(' | ');
+  }
+  if (isClosed) seen.push(reader.close() ? 'whole' : 'cut');
+  return seen.join(' | ');
+}
+
+describe('fast lane: an answer', () => {
+  test.each([
+    ['HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok', '200 OK Content-Length=2 | body ok | end'],
+    ['HTTP/1.1 200\r\nA:\t b\r\ncontent-length: 0\r\n\r\n', '200  A=b=content-length=0 | end'],
+    ['HTTP/1.1 204 No\r\nContent-Length: 5\r\n\r\n', '204 No  | end'],
+    [
+      'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\nA;b="c"\r\n0123456789\r\n0\r\nX: 1\r\n\r\n',
+      '200 OK  | body abc0123456789 | end',
+    ],
+    [
+      'HTTP/1.1 103 Early Hints\r\nLink: a\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\nx',
+      '103 Early Hints Link=a | 200 OK Content-Length=1 | body x | end',
+    ],
+  ])('%j: the same in one piece and byte by byte', (text, expected) => {
+    expect(read([text])).toBe(expected);
+    expect(read([...text])).toBe(expected);
+  });
+
+  test('to HEAD: no body, whatever it says', () => {
+    expect(read(['HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n'], { method: 'HEAD' })).toBe(
+      '200 OK Content-Length=9 | end',
+    );
+  });
+
+  test('without framing: until the connection ends; with a length: cut', () => {
+    expect(read(['HTTP/1.1 200 OK\r\n\r\nab', 'c'], { isClosed: true })).toBe('200 OK  | body abc | end | whole');
+    expect(read(['HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nab'], { isClosed: true })).toBe(
+      '200 OK Content-Length=9 | body ab | cut',
+    );
+  });
+
+  test.each([
+    'HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok!',
+    'HTTP/1.1 200 OK\r\nContent-Length: 2\r\nContent-Length: 3\r\n\r\nok',
+    'HTTP/1.1 200 OK\r\nContent-Length: 2\r\nTransfer-Encoding: chunked\r\n\r\nok\r\n',
+    'HTTP/1.1 200 OK\r\nTransfer-Encoding: gzip, chunked\r\n\r\n',
+    'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2 \r\nok\r\n',
+    'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nokk\r\n',
+    'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\nok\r\n',
+    'HTTP/1.1 100 Continue\r\n\r\n',
+    'HTTP/2.0 200 OK\r\nContent-Length: 0\r\n\r\n',
+    'HTTP/1.1 200 OK\r\nX : 1\r\n\r\n',
+    'HTTP/1.1 200 OK\nX: 1\n\n',
+    'SSH-2.0-x\r\n',
+  ])('%j: a fault', (text) => {
+    expect(read([text])).toMatch(/fault: /);
+  });
+});

@@ -1,0 +1,221 @@
+import { type BodyChunk, textBytesMax } from '../http/body-chunk.ts';
+import { connectionTokens } from '../http/fields.ts';
+import { frameResponse } from '../http/response-framing.ts';
+import { readResponseHead } from '../http/response-head.ts';
+import { headEnd, isHeadPrefix, readLines, statusLine } from '../http/response-lines.ts';
+import { responseHeadBytesMax } from '../limits/limits.ts';
+import { isConnectionAuthChallenge } from './dedicated-connections.ts';
+import { type ReceivedHead, readPlainResponse } from './plain-response.ts';
+
+/** Who takes an answer as it is read. */
+export interface ResponseSink {
+  /** An interim answer too (status below 200), after which another head comes. */
+  head(received: ReceivedHead): void;
+  data(piece: BodyChunk): void;
+  end(): void;
+}
+
+const sizeLine =
+  /^([0-9A-Fa-f]{1,12})(?:;[!#$%&'*+.^_`|~0-9A-Za-z-]+(?:=(?:[!#$%&'*+.^_`|~0-9A-Za-z-]+|"[\t !#-[\]-~]*"))?)*$/;
+const sizeLineMax = 1_024;
+
+type ParserState = 'head' | 'length' | 'until-close' | 'size' | 'chunk' | 'chunk-end' | 'trailers' | 'over';
+
+/**
+ * Reads the answers of an upstream off one connection, however they are cut into pieces. Strict about framing, as whoever
+ * relays it must be; what the head says beyond that is judged by who takes it.
+ */
+export class ResponseReader {
+  readonly #sink: ResponseSink;
+  #part: ParserState = 'over';
+  #method = '';
+  /** Bytes of a head, a line or a trailer that is not whole. */
+  #partial: Buffer | null = null;
+  /** Of the body or the chunk that is being read. */
+  #left = 0;
+
+  constructor(sink: ResponseSink) {
+    this.#sink = sink;
+  }
+
+  /** A request with this method has been sent. */
+  begin(method: string): void {
+    this.#part = 'head';
+    this.#method = method;
+    this.#partial = null;
+  }
+
+  /** The answer is whole, and what comes now belongs to none. */
+  get isOver(): boolean {
+    return this.#part === 'over';
+  }
+
+  /** The same as `read` for the first `length` bytes of a buffer that its caller will overwrite. */
+  readBorrowed(bytes: Buffer, length: number): string | null {
+    const isSmall = this.#part === 'head' && this.#partial === null && length <= textBytesMax;
+    const text = isSmall ? bytes.toString('latin1', 0, length) : null;
+    const received = text === null ? null : readPlainResponse(this.#method, bytes, length, text);
+    if (text === null || received === null) return this.read(Buffer.from(bytes.subarray(0, length)));
+    const { head, end } = received;
+    this.#takeHead(received);
+    if (end === length) return null;
+    if (head.bytes !== length - end) return this.read(Buffer.from(bytes.subarray(end, length)));
+    this.#sink.data(text.slice(end));
+    this.#finish();
+    return null;
+  }
+
+  /** The next piece. Returns why it is no answer; null: it is one so far. */
+  read(piece: Buffer): string | null {
+    let bytes = this.#partial === null ? piece : Buffer.concat([this.#partial, piece]);
+    this.#partial = null;
+    while (bytes.length > 0) {
+      if (this.#part === 'over') return 'bytes behind an answer';
+      const taken = this.#take(bytes);
+      if (typeof taken === 'string') return taken;
+      if (taken === 0) {
+        this.#partial = bytes;
+        return null;
+      }
+      bytes = bytes.subarray(taken);
+    }
+    return null;
+  }
+
+  /** The worker has ended the connection. Whether the answer was whole, or is so by that. */
+  close(): boolean {
+    if (this.#part !== 'until-close') return this.#part === 'over';
+    this.#finish();
+    return true;
+  }
+
+  /** How many bytes were taken, 0 when there are too few; or the fault. */
+  #take(bytes: Buffer): number | string {
+    switch (this.#part) {
+      case 'head':
+        return this.#readHead(bytes);
+      case 'size':
+        return this.#readSize(bytes);
+      case 'chunk-end':
+        return this.#readChunkEnd(bytes);
+      case 'trailers':
+        return this.#readTrailers(bytes);
+      case 'until-close':
+        this.#sink.data(bytes);
+        return bytes.length;
+      default:
+        return this.#readBody(bytes);
+    }
+  }
+
+  #readHead(bytes: Buffer): number | string {
+    const received =
+      readPlainResponse(this.#method, bytes, Math.min(bytes.length, responseHeadBytesMax), null) ??
+      readAnyResponse(this.#method, bytes);
+    if (received === null) return 0;
+    if (typeof received === 'string') return received;
+    this.#takeHead(received);
+    return received.end;
+  }
+
+  #takeHead(received: ReceivedHead): void {
+    const { status, bytes, isUntilClose } = received.head;
+    if (status >= 200) this.#part = bytes !== null ? 'length' : isUntilClose ? 'until-close' : 'size';
+    this.#left = bytes ?? 0;
+    this.#sink.head(received);
+    if (this.#part === 'length' && this.#left === 0) this.#finish();
+  }
+
+  #readBody(bytes: Buffer): number {
+    const taken = Math.min(this.#left, bytes.length);
+    this.#left -= taken;
+    this.#sink.data(taken === bytes.length ? bytes : bytes.subarray(0, taken));
+    if (this.#left > 0) return taken;
+    if (this.#part === 'chunk') this.#part = 'chunk-end';
+    else this.#finish();
+    return taken;
+  }
+
+  #readSize(bytes: Buffer): number | string {
+    const end = bytes.indexOf('\r\n');
+    if (end === -1) return bytes.length > sizeLineMax || bytes.includes('\n') ? 'the size of a chunk' : 0;
+    const size = sizeLine.exec(bytes.toString('latin1', 0, end))?.[1];
+    if (size === undefined) return 'the size of a chunk';
+    this.#left = Number.parseInt(size, 16);
+    this.#part = this.#left === 0 ? 'trailers' : 'chunk';
+    return end + 2;
+  }
+
+  #readChunkEnd(bytes: Buffer): number | string {
+    if (bytes.length < 2) return bytes[0] === 0x0d ? 0 : 'the end of a chunk';
+    if (bytes[0] !== 0x0d || bytes[1] !== 0x0a) return 'the end of a chunk';
+    this.#part = 'size';
+    return 2;
+  }
+
+  /** Read and dropped: who relays an answer in chunks does not know whether its client wants them (RFC 9110 §6.5.1). */
+  #readTrailers(bytes: Buffer): number | string {
+    const isNone = bytes[0] === 0x0d && (bytes.length === 1 || bytes[1] === 0x0a);
+    const end = isNone ? 0 : bytes.indexOf(headEnd);
+    if (end === -1 || (isNone && bytes.length === 1)) return bytes.length > responseHeadBytesMax ? 'its trailers' : 0;
+    const lines = isNone ? [] : readLines(bytes.toString('latin1', 0, end), 0);
+    if (lines === null) return 'its trailers';
+    this.#finish();
+    return isNone ? 2 : end + headEnd.length;
+  }
+
+  #finish(): void {
+    this.#part = 'over';
+    this.#sink.end();
+  }
+}
+
+/** The general parser for heads. Null: the head is incomplete. A string: why it is no head. */
+export function readAnyResponse(method: string, bytes: Buffer): ReceivedHead | string | null {
+  const end = bytes.indexOf(headEnd);
+  if (end === -1) {
+    if (!isHeadPrefix(bytes)) return 'no head';
+    return bytes.length > responseHeadBytesMax ? 'a head that is too large' : null;
+  }
+  if (end > responseHeadBytesMax) return 'a head that is too large';
+  const text = bytes.toString('latin1', 0, end);
+  const lineEnd = text.indexOf('\r\n');
+  const line = statusLine.exec(lineEnd === -1 ? text : text.slice(0, lineEnd));
+  if (line === null) return 'no status line';
+  const lines = lineEnd === -1 ? [] : readLines(text, lineEnd + 2);
+  if (lines === null) return 'a header line that is none';
+  const status = Number(line[1]);
+  // The balancer never asks for these: what follows them may be meant for another request.
+  if (status === 100 || status === 101) return `a ${status} that nobody asked for`;
+  const lengths = valuesOf(lines, 'content-length');
+  const codings = valuesOf(lines, 'transfer-encoding');
+  const framing = frameResponse(method, status, lengths, codings);
+  if (framing.kind === 'fault') return framing.why;
+  const options = valuesOf(lines, 'connection').flatMap(connectionTokens);
+  const isKept = text.startsWith('HTTP/1.1') || options.includes('keep-alive');
+  return {
+    head: readResponseHead(method, status, line[2] ?? '', lines),
+    end: end + headEnd.length,
+    isLast: !isKept || options.includes('close') || isConnectionAuthChallenge(status, lines),
+    keepAlive: valuesOf(lines, 'keep-alive').at(-1) ?? '',
+    namesBody: codings.length > 0 || lengths.some((length) => length !== '0'),
+  };
+}
+
+/** The values of all lines of this name, which is in lower case. */
+function valuesOf(lines: readonly string[], wanted: string): readonly string[] {
+  const values: string[] = [];
+  for (let at = 0; at + 1 < lines.length; at += 2) {
+    const name = lines[at] ?? '';
+    if (name.length === wanted.length && name.toLowerCase() === wanted)
+      values.push(withoutLastSpaces(lines[at + 1] ?? ''));
+  }
+  return values;
+}
+
+/** Not tabs, which Node's parser takes for a part of a length. */
+function withoutLastSpaces(value: string): string {
+  let end = value.length;
+  while (end > 0 && value.charCodeAt(end - 1) === 0x20) end -= 1;
+  return value.slice(0, end);
+}

@@ -1,0 +1,270 @@
+import { createHash } from 'node:crypto';
+import type { ClientRequest, IncomingMessage } from 'node:http';
+import type { Socket } from 'node:net';
+import httpProxy from 'http-proxy';
+import { serveHalfClosed } from '../connection/half-closed.ts';
+import { splitLines } from '../http/header-lines.ts';
+import { type ResponseHead, readResponseHead } from '../http/response-head.ts';
+import { handshakeTimeoutMs, heldBytesMax, interimMax } from '../limits/limits.ts';
+import type { Logger } from '../log/log.ts';
+import { codeOf, isMalformedResponse, workerVerdictOf } from '../proxy/exchange.ts';
+import type { AttemptResult } from '../state/attempt.ts';
+import type { RequestContext } from '../state/request-context.ts';
+import { readHeadsFirst } from '../upstream/normalize-head.ts';
+import type { PendingAttempt, UpgradeTarget, UpstreamTarget } from '../upstream/upstream-target.ts';
+import { keepTunnel } from './tunnel.ts';
+import type { UpgradeClient } from './upgrade-client.ts';
+
+/** One attempt at an upgrade. */
+export interface Handshake {
+  readonly request: RequestContext;
+  readonly client: UpgradeClient;
+  readonly side: UpstreamTarget;
+  /** Told when the tunnel is open. */
+  readonly opened: () => void;
+  readonly log: Pick<Logger, 'error'>;
+}
+
+type EventHandler = (...values: unknown[]) => void;
+
+/**
+ * Sends an upgrade to one worker, through http-proxy's `ws()`, and opens the tunnel on its 101. All other answers take the
+ * way of every answer, and http-proxy does not see them: it knows neither back-pressure nor broken framing. The client's
+ * connection is left alone until something is certain, so that another attempt can be made. Resolves when nothing more will
+ * happen, for a tunnel when it has closed; never rejects.
+ */
+export function handshake(way: Handshake): Promise<AttemptResult> {
+  return new Promise((resolve) => {
+    const { request, client, side } = way;
+    const proxy = httpProxy.createProxyServer({});
+    let sent: ClientRequest | null = null;
+    proxy.on('proxyReqWs', (outgoing: ClientRequest) => {
+      outgoing.path = request.head.path;
+      // Without a bound Node cuts no line off; the size of the head is bounded.
+      outgoing.maxHeadersCount = 0;
+      sent = outgoing;
+    });
+    // G6: without an error callback http-proxy throws what a worker's death causes.
+    const ignore = () => {};
+    proxy.on('error', ignore);
+    const { tls, ...target } = side.upgradeTarget;
+    try {
+      const plain = plainRequest(request, client.request, side);
+      proxy.ws(plain, client.socket, client.takeEarly(), { target: target as never, ...securityOf(tls) }, ignore);
+    } catch (error) {
+      resolve({ kind: 'malformed', why: codeOf(error) ?? 'the request cannot be written' });
+      return;
+    }
+    if (sent === null) resolve({ kind: 'malformed', why: 'http-proxy sent nothing' });
+    else new UpgradeAttempt(way, sent, resolve).follow();
+  });
+}
+
+/** As http-proxy takes it, which has a name of its own for whether certificates are verified. */
+const securityOf = (tls: UpgradeTarget['tls']): httpProxy.ServerOptions =>
+  tls === null ? {} : { ssl: { ...tls }, secure: tls.rejectUnauthorized };
+
+class UpgradeAttempt implements PendingAttempt {
+  readonly #way: Handshake;
+  readonly #request: ClientRequest;
+  readonly #resolve: (result: AttemptResult) => void;
+  readonly #timer: NodeJS.Timeout;
+  at = 0;
+  #isConnected = false;
+  #isLate = false;
+  #isDone = false;
+  #head: ResponseHead | null = null;
+  #interims = 0;
+
+  constructor(way: Handshake, request: ClientRequest, resolve: (result: AttemptResult) => void) {
+    this.#way = way;
+    this.#request = request;
+    this.#resolve = resolve;
+    // G3: a worker that accepts and stays silent.
+    this.#timer = setTimeout(() => {
+      this.#isLate = true;
+      request.destroy();
+    }, handshakeTimeoutMs);
+  }
+
+  follow(): void {
+    const { client, side } = this.#way;
+    const request = this.#request;
+    const open = takeOver(request);
+    const connected = side.upgradeTarget.tls === null ? 'connect' : 'secureConnect';
+    request.once('socket', (socket) => {
+      readHeadsFirst(socket).begin('GET', true);
+      socket.once(connected, () => (this.#isConnected = true));
+    });
+    request.on('error', (error) => this.#fail(error));
+    request.on('information', ({ statusCode, rawHeaders }) => this.#interim(statusCode, rawHeaders));
+    request.on('response', (response: IncomingMessage) => this.#respond(response));
+    request.on('upgrade', (response: IncomingMessage, socket: Socket, early: Buffer) => {
+      this.#switch(response, socket, () => open(response, socket, early));
+    });
+    // G2: a client that leaves before the 101.
+    client.down.onGone = () => request.destroy();
+    side.attempts?.enter(this);
+  }
+
+  upstreamDied(): void {
+    if (this.#head === null) this.#request.destroy();
+  }
+
+  #fail(error: Error): void {
+    if (this.#way.client.down.isGone) this.#finish({ kind: 'gone' });
+    else if (this.#isLate) this.#finish({ kind: 'late' });
+    else if (!this.#isConnected) this.#finish({ kind: 'unsent', why: codeOf(error) ?? 'no connection' });
+    else if (this.#head === null && isMalformedResponse(error)) {
+      this.#finish({ kind: 'malformed', why: error.message });
+    } else if (this.#head === null) this.#finish({ kind: 'broken', back: 'nothing', out: false });
+  }
+
+  #interim(status: number, rawHeaders: readonly string[]) {
+    if (status === 101) return this.#refuse('a 101 without an upgrade');
+    this.#interims += 1;
+    if (status === 100 || this.#interims > interimMax) return;
+    const { lines, fault } = readResponseHead('GET', status, '', rawHeaders);
+    if (fault === null) this.#way.client.down.interim(status, lines);
+  }
+
+  /** The worker does not upgrade. Its answer is an answer like any other, but for the connection, which ends with it. */
+  #respond(response: IncomingMessage) {
+    const { client, side } = this.#way;
+    const { down } = client;
+    const { statusCode = 0, statusMessage = '', rawHeaders } = response;
+    const head = side.read(readResponseHead('GET', statusCode, statusMessage, rawHeaders));
+    this.#head = head;
+    clearTimeout(this.#timer);
+    // A 101 without its two lines is none to Node, and would be relayed as the end of the matter.
+    const why = head.status < 200 ? 'a 101 without an upgrade' : side.explain(head);
+    if (why !== null) return this.#refuse(why);
+    const word = workerVerdictOf(head);
+    if (word !== null) {
+      response.resume();
+      return this.#finish(word);
+    }
+    // Read from now on, if only to learn that it has gone: the answer may never be whole.
+    client.socket.once('end', () => serveHalfClosed(client.socket)).resume();
+    const isHeld = head.bytes !== null && head.bytes <= heldBytesMax;
+    const body: Buffer[] = [];
+    if (!isHeld) {
+      down.head(head.status, head.statusText, head.lines, head.isUntilClose);
+      down.flush();
+      down.onDrain = () => response.resume();
+    }
+    response.on('data', (chunk: Buffer) => {
+      if (isHeld) body.push(chunk);
+      else if (!down.write(chunk)) response.pause();
+    });
+    // Emitted whatever ends it. A connection that breaks in the middle leaves it incomplete.
+    response.once('close', () => {
+      if (down.isGone) return this.#finish({ kind: 'gone' });
+      if (!response.complete) return this.#finish({ kind: 'broken', back: 'part', out: !isHeld });
+      if (isHeld) return this.#finish({ kind: 'held', head, body });
+      down.end();
+      this.#finish({ kind: 'relayed' });
+    });
+  }
+
+  #switch(response: IncomingMessage, worker: Socket, open: () => void): void {
+    const { client, side, opened, log } = this.#way;
+    worker.on('error', () => {});
+    const { statusCode = 0, statusMessage = '', rawHeaders } = response;
+    const head = side.read(readResponseHead('GET', statusCode, statusMessage, rawHeaders));
+    this.#head = head;
+    const why = side.explain(head) ?? this.#explainNoTunnel(response);
+    if (why !== null || client.down.isGone || client.socket.destroyed) {
+      worker.destroy();
+      this.#finish(why === null ? { kind: 'gone' } : { kind: 'malformed', why });
+      return;
+    }
+    this.#release();
+    client.open();
+    response.headers = headersOf(['Connection', 'Upgrade', 'Upgrade', 'websocket', ...head.lines]);
+    const closed = side.openTunnel();
+    opened();
+    keepTunnel(client.socket, worker, () => {
+      closed();
+      this.#finish({ kind: 'relayed' });
+    });
+    try {
+      open();
+    } catch (error) {
+      log.error({ err: error }, 'a tunnel failed');
+      client.socket.destroy();
+    }
+  }
+
+  /** Why this answer does not open the WebSocket that was asked for (RFC 6455 §4.1): a 101 of something else is no tunnel. */
+  #explainNoTunnel({ statusCode, headers }: IncomingMessage): string | null {
+    const key = this.#request.getHeader('sec-websocket-key');
+    const proof = createHash('sha1').update(`${key}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`).digest('base64');
+    const isIt = statusCode === 101 && headers.upgrade?.toLowerCase() === 'websocket';
+    return isIt && headers['sec-websocket-accept'] === proof ? null : 'the upgrade';
+  }
+
+  /** Bytes that are no answer to this request: whatever follows on the connection is not to be trusted either. */
+  #refuse(why: string): void {
+    this.#finish({ kind: 'malformed', why });
+    this.#request.destroy();
+  }
+
+  #release(): void {
+    clearTimeout(this.#timer);
+    this.#way.side.attempts?.leave(this);
+    this.#way.client.down.onGone = null;
+    this.#way.client.down.onDrain = null;
+  }
+
+  #finish(result: AttemptResult): void {
+    if (this.#isDone) return;
+    this.#isDone = true;
+    this.#release();
+    this.#resolve(result);
+  }
+}
+
+/** Takes http-proxy's listeners off the upstream request. Gives the one that opens the tunnel, to be called when it may. */
+function takeOver(request: ClientRequest): EventHandler {
+  const listeners = request.listeners('upgrade') as EventHandler[];
+  for (const event of ['upgrade', 'response', 'error']) request.removeAllListeners(event);
+  return (...values) => {
+    for (const listener of listeners) listener.call(request, ...values);
+  };
+}
+
+/** Lines, names and values alternating, as http-proxy and Node's client take them: several of a name in one list. */
+function headersOf(lines: readonly string[]): Record<string, string | string[]> {
+  const spelled = new Map<string, string>();
+  // No name is special here, `__proto__` neither.
+  const headers: Record<string, string | string[]> = Object.create(null);
+  for (let at = 0; at + 1 < lines.length; at += 2) {
+    const own = lines[at] ?? '';
+    const name = spelled.get(own.toLowerCase()) ?? own;
+    spelled.set(own.toLowerCase(), name);
+    const value = lines[at + 1] ?? '';
+    const present = headers[name];
+    if (present === undefined) headers[name] = value;
+    else headers[name] = Array.isArray(present) ? [...present, value] : [present, value];
+  }
+  return headers;
+}
+
+/** The request as http-proxy reads it: the head that was built here, and nothing else of the client's. */
+function plainRequest(request: RequestContext, { socket }: IncomingMessage, side: UpstreamTarget): IncomingMessage {
+  const lines = [
+    'Host',
+    request.head.host,
+    ...request.head.lines.list,
+    'connection',
+    'Upgrade',
+    'upgrade',
+    'websocket',
+    // The last ones of the head, as with every other request.
+    ...splitLines(side.lines),
+  ];
+  const headers = headersOf(lines);
+  const plain = { method: 'GET', url: '/', headers, httpVersion: '1.1', httpVersionMajor: 1, socket };
+  return { ...plain, connection: socket } as unknown as IncomingMessage;
+}

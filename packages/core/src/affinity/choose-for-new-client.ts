@@ -1,0 +1,76 @@
+import { digest } from '../base/digest.ts';
+import { drawOf } from './affinity-keys.ts';
+import type { AffinityRequest, CandidateAddress, ChoiceInputs, UpstreamCandidate } from './affinity-request.ts';
+import { addressByHash, leastBusy, type TriedAddresses, untried } from './choose-address.ts';
+import { chooseByHash } from './choose-by-hash.ts';
+import { chooseByLoad, isOffered, openOf, weightNow } from './choose-by-load.ts';
+import { isBrowser } from './new-client-groups.ts';
+import type { PoolPins } from './pool-pins.ts';
+import type { ChosenEndpoint } from './resolve-key.ts';
+
+export interface NewClientChoice extends ChosenEndpoint {
+  /** The version that he was to see. */
+  readonly version: string;
+}
+
+/** Where a request of somebody who belongs nowhere yet stands. */
+export interface NewClient {
+  readonly visit: AffinityRequest;
+  /** What he has in common with whoever sends the same; null: each request is a client of its own. */
+  readonly clientGroup: string | null;
+  /** Addresses where the client has signed in its connection: anywhere else the user would be signed out. Null: none. */
+  readonly signedIn: SignedIn | null;
+}
+
+export type SignedIn = Pick<ReadonlySet<CandidateAddress>, 'has'>;
+
+/**
+ * Draws his version, then his upstream among those that take it. Null when nobody takes newcomers.
+ *
+ * Requests that a new browser sends at once may come to several balancers, which cannot ask each other in time: so that they go
+ * to one upstream all the same, each reckons it from what they have in common.
+ */
+export function chooseForNewClient(
+  pool: PoolPins,
+  { visit, clientGroup, signedIn }: NewClient,
+  candidates: readonly UpstreamCandidate[],
+  tried: TriedAddresses,
+  { nowMs, draws }: ChoiceInputs,
+): NewClientChoice | null {
+  const { rankKey, versions } = pool;
+  const open = openOf(candidates, tried);
+  for (const candidate of signedIn === null ? [] : open) {
+    const address = untried(candidate, tried).find((one) => signedIn?.has(one));
+    if (address) return { name: candidate.name, address, by: 'load', version: versions.of(candidate.name) };
+  }
+  const isReckoned = clientGroup !== null && pool.balancers > 1 && isBrowser(visit);
+  const key = isReckoned ? pool.clientGroup.keyOf(clientGroup, nowMs) : null;
+  const draw = key === null ? draws[2] : drawOf(digest(rankKey, `${key} version`));
+  const { version, isNamed } = versions.choose(visit, candidates.filter(isOffered), draw);
+  const takers = versions.takers(version, open);
+  const joined = clientGroup === null ? null : join(pool, clientGroup, isNamed ? takers : open, tried, nowMs);
+  if (joined !== null) return { ...joined, version: versions.of(joined.name) };
+  if (key === null) {
+    const candidate = chooseByLoad(takers, [draws[0], draws[1]]);
+    const address = candidate && leastBusy(untried(candidate, tried), draws[1]);
+    return candidate && address && { name: candidate.name, address, by: 'load', version };
+  }
+  const shares = takers.map((candidate) => ({ ...candidate, weight: weightNow(candidate) }));
+  const candidate = chooseByHash(shares, key, rankKey);
+  const address = candidate && addressByHash(untried(candidate, tried), key, rankKey);
+  return candidate && address && { name: candidate.name, address, by: 'load', version };
+}
+
+/** Where others of his company are. */
+function join(
+  { clientGroup }: PoolPins,
+  name: string,
+  open: readonly UpstreamCandidate[],
+  tried: TriedAddresses,
+  nowMs: number,
+): ChosenEndpoint | null {
+  const endpoint = clientGroup.join(name, nowMs);
+  const candidate = open.find((one) => one.name === endpoint?.name);
+  const address = candidate && untried(candidate, tried).find(({ tag }) => tag === endpoint?.address);
+  return candidate && address ? { name: candidate.name, address, by: 'group' } : null;
+}

@@ -1,0 +1,106 @@
+import type { AffinityRequest, AffinityResponse } from './affinity-request.ts';
+import { memoized } from './memo.ts';
+
+/** A session id that an answer gives out. */
+export interface DetectedId {
+  /** Of its cookie or header. */
+  readonly name: string;
+  readonly id: string;
+}
+
+/** A header with a bearer token and a cookie with the same id are one session. */
+const scheme = /^(?:bearer|token)\s+/i;
+
+/** Whether a cookie or header is called like a session. Other ids may be of devices, tests, or builds that all users see. */
+export const isSessionName = (name: string): boolean => /sess|sid|auth|token|login/i.test(name);
+
+/** Headers in which apps send session ids, and clients send them back. */
+const headers = [
+  ...['authorization', 'session-id', 'x-access-token', 'x-auth-token', 'x-session', 'x-session-id'],
+  ...['x-session-token', 'x-sid', 'x-token'],
+];
+
+const headerIdMin = 8;
+const headerIdMax = 4096;
+/** Further cookies of a request are not looked at. */
+const cookiesMax = 32;
+
+/** Signatures of other cookies, what guards forms, and cookies of Limpet's own. */
+const otherNames = /\.sig$|csrf|xsrf|^(?:__Host-|__Secure-)?limpet-/i;
+
+/**
+ * State that is in the cookie itself, for any process to read: JSON in base64 (cookie-session, koa-session, JSON web tokens), iron, and
+ * the secure session of Fastify, which has a semicolon between its two parts.
+ */
+export const isState = (value: string): boolean => /^(?:s%3A|s:)?(?:eyJ|e30|Fe26\.2)|%3B/i.test(value);
+
+const cookieIdMin = 16;
+const cookieIdMax = 160;
+/** Changes between small letters, capitals and digits: as many as chance makes in an id, and no words, dates or numbers have. */
+const changesMin = 4;
+const changesShare = 0.15;
+
+/** Whether the value of a cookie looks drawn at random, as session ids must be: values that many users have in common do not. */
+export function isLikelyId(name: string, value: string): boolean {
+  if (value.length < cookieIdMin || value.length > cookieIdMax) return false;
+  if (otherNames.test(name) || isState(value)) return false;
+  let changes = 0;
+  let last = 0;
+  for (let at = 0; at < value.length; at++) {
+    const kind = kindOf(value.charCodeAt(at));
+    if (kind === 0) continue;
+    if (last !== 0 && kind !== last) changes += 1;
+    last = kind;
+  }
+  return changes >= Math.max(changesMin, value.length * changesShare);
+}
+
+/** 0: no letter or digit. */
+function kindOf(code: number): 0 | 1 | 2 | 3 {
+  if (code >= 0x30 && code <= 0x39) return 1;
+  if (code >= 0x41 && code <= 0x5a) return 2;
+  return code >= 0x61 && code <= 0x7a ? 3 : 0;
+}
+
+const none: readonly DetectedId[] = [];
+
+/** In headers: clients that get ids so may keep no cookies. Nearly no request has any, and each is looked at. */
+export function idsInHeaders({ header }: Pick<AffinityRequest, 'header'>): readonly DetectedId[] {
+  let found = none;
+  for (const name of headers) {
+    const value = header(name);
+    if (value === undefined) continue;
+    const id = value.replace(scheme, '');
+    if (id.length >= headerIdMin && id.length <= headerIdMax) found = [...found, { name, id }];
+  }
+  return found;
+}
+
+/** What a request shows that may be a session id. */
+export function likelyIdsFromRequest(visit: AffinityRequest): readonly string[] {
+  const ids = idsInHeaders(visit).map(({ id }) => id);
+  const cookies = visit.header('cookie');
+  if (cookies !== undefined) ids.push(...memoized(visit.memo, idsInCookies, cookies));
+  return ids;
+}
+
+function idsInCookies(cookies: string): readonly string[] {
+  const ids: string[] = [];
+  for (const pair of cookies.split(';', cookiesMax)) {
+    const equals = pair.indexOf('=');
+    const value = pair.slice(equals + 1).trim();
+    if (equals > 0 && isLikelyId(pair.slice(0, equals).trim(), value)) ids.push(value);
+  }
+  return ids;
+}
+
+/** Of an answer. `cookies`: those that it sets, without those that it takes away. */
+export function likelyIdsFromResponse(
+  response: AffinityResponse,
+  cookies: readonly { readonly name: string; readonly value: string }[],
+): readonly DetectedId[] {
+  const inHeaders = idsInHeaders(response);
+  if (cookies.length === 0) return inHeaders;
+  const likely = cookies.filter(({ name, value }) => isLikelyId(name, value));
+  return [...likely.map(({ name, value }) => ({ name, id: value })), ...inHeaders];
+}

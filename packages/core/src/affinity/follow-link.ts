@@ -1,0 +1,29 @@
+import type { AffinityRequest, ChoiceInputs, UpstreamCandidate } from './affinity-request.ts';
+import { leastBusy } from './choose-address.ts';
+import { canTake, chooseByLoad, isOffered } from './choose-by-load.ts';
+import type { PoolPins } from './pool-pins.ts';
+
+const nobody: ReadonlySet<never> = new Set();
+
+/**
+ * The Set-Cookie lines that take somebody to an upstream, or to a version, of this name; none when he is there already. Null when nobody can
+ * go there now: it is down, full, unknown, or an operator has taken it out. An upstream of weight 0 is open to those who have a link:
+ * that is how it is tried before the public comes.
+ */
+export function followPoolLink(
+  { link, versions }: PoolPins,
+  place: string,
+  candidates: readonly UpstreamCandidate[],
+  visit: AffinityRequest,
+  moment: ChoiceInputs,
+): readonly string[] | null {
+  const isMeant = ({ name }: UpstreamCandidate): boolean => name === place || versions.of(name) === place;
+  const open = candidates.filter((one) => isMeant(one) && one.mode === 'serve' && canTake(one, nobody));
+  const [present] = link.find(visit, moment.nowMs);
+  if (open.some((one) => one.name === present?.names)) return [];
+  const offered = open.filter(isOffered);
+  const upstream = chooseByLoad(offered, [moment.draws[0], moment.draws[1]]) ?? open[0];
+  const address = upstream && leastBusy(upstream.addresses, moment.draws[2]);
+  if (!upstream || !address) return null;
+  return [link.renew(visit, { name: upstream.name, address: address.tag }, moment) ?? []].flat();
+}

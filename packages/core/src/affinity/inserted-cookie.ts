@@ -1,0 +1,116 @@
+import type { SipKey } from '../base/siphash.ts';
+import { readCookie } from '../http/cookie.ts';
+import { defaultPool, nodePool, type PoolPlan, type Stickiness, type UpstreamPlan } from '../upstreams/pool.ts';
+import { tagOf } from '../upstreams/tag.ts';
+import { type AffinityKey, type AffinityKeyExtractor, affinityDigest, movedIdleMs } from './affinity-keys.ts';
+import type { AffinityRequest, AffinitySource, ChoiceInputs, EndpointRef } from './affinity-request.ts';
+import { memoized } from './memo.ts';
+import { formatPinCookie, type PinCookieKey, parsePinCookie, pinCookieKey, type ReadPinCookie } from './pin-cookie.ts';
+
+/** A cookie whose signature is valid, and what it says. */
+interface Verified extends ReadPinCookie {
+  readonly affinityKeys: readonly AffinityKey[];
+}
+
+const noAffinityKeys: readonly AffinityKey[] = [];
+
+/** A cookie that a pool adds to answers, by which it knows the upstream again. */
+export class InsertedCookie {
+  readonly #method: Extract<Stickiness, { readonly kind: 'insert' }>;
+  readonly #name: string;
+  readonly #keys: readonly PinCookieKey[];
+  readonly #tags: ReadonlyMap<string, number>;
+  readonly #names: ReadonlyMap<number, string>;
+  readonly #by: AffinitySource;
+  readonly #keyOf: (shown: string) => string;
+
+  constructor(
+    method: Extract<Stickiness, { readonly kind: 'insert' }>,
+    pool: Pick<PoolPlan, 'name'> & { readonly upstreams: readonly Pick<UpstreamPlan, 'name'>[] },
+    rankKey: SipKey,
+    macKeys: readonly SipKey[],
+    by: AffinitySource = 'insert',
+  ) {
+    this.#method = method;
+    this.#by = by;
+    // Two pools of one host would overwrite each other's.
+    const isAlone = pool.name === defaultPool || pool.name === nodePool;
+    this.#name = isAlone ? method.cookie : `${method.cookie}-${pool.name}`;
+    this.#keys = macKeys.map(pinCookieKey);
+    this.#keyOf = (shown) => affinityDigest(rankKey, pool.name, by, shown);
+    this.#tags = new Map(pool.upstreams.map(({ name }) => [name, tagOf(`${pool.name} ${name}`)]));
+    this.#names = new Map(Array.from(this.#tags, ([name, tag]) => [tag, name]));
+  }
+
+  /** The upstream that the cookie of a request names. Of one that the pool has lost only the tag is known. */
+  readonly find: AffinityKeyExtractor = (visit, nowMs) => this.#read(visit, nowMs)?.affinityKeys ?? noAffinityKeys;
+
+  /**
+   * The Set-Cookie of an answer from there; null when the client has what it needs. A cookie that counts from its first day is not
+   * written again before its user moves.
+   */
+  renew(visit: AffinityRequest, { name, address }: EndpointRef, { nowMs, draws }: ChoiceInputs): string | null {
+    const upstream = this.#tags.get(name);
+    const [key] = this.#keys;
+    if (upstream === undefined || key === undefined) return null;
+    const { lifeMs, isSliding } = this.#method;
+    const old = this.#read(visit, nowMs);
+    const isSame = old !== null && old.upstream === upstream && old.address === address;
+    if (isSame && !old.isOldKey && !(isSliding && lifeMs !== null)) return null;
+    const issuedMs = isSame && !isSliding ? old.issuedMs : nowMs;
+    // Who moves gets a new one: the table may know of the old one that it has moved away from here.
+    const nonce = isSame ? old.nonce : ([Math.floor(draws[0] * 2 ** 32), Math.floor(draws[1] * 2 ** 16)] as const);
+    const value = formatPinCookie({ upstream, address, issuedMs, nonce }, key);
+    return `${this.#nameFor(visit)}=${value}${this.#attributes(visit, issuedMs, nowMs)}`;
+  }
+
+  /** Takes it away from a client who has one; null: he has none. */
+  end(visit: AffinityRequest): string | null {
+    const name = this.#nameFor(visit);
+    if (readCookie(visit.header('cookie'), name).length === 0) return null;
+    // Browsers take a `__Host-` cookie away only by a line that could have set it.
+    return `${name}=; Path=/; Max-Age=0; HttpOnly${visit.isSecure ? '; Secure' : ''}`;
+  }
+
+  /** The first cookie that is signed and has not ended. */
+  #read(visit: AffinityRequest, nowMs: number): Verified | null {
+    const { lifeMs } = this.#method;
+    const verify = visit.isSecure ? this.#verifySecure : this.#verifyPlain;
+    for (const cookie of memoized(visit.memo, verify, visit.header('cookie') ?? '')) {
+      // A client that keeps it for longer than it was told gets nothing by that.
+      if (lifeMs === null || nowMs < cookie.issuedMs + lifeMs) return cookie;
+    }
+    return null;
+  }
+
+  readonly #verifyPlain = (header: string) => this.#verify(header, false);
+  readonly #verifySecure = (header: string) => this.#verify(header, true);
+
+  #verify(header: string, isSecure: boolean): readonly Verified[] {
+    const verified: Verified[] = [];
+    for (const text of readCookie(header, this.#nameFor({ isSecure }))) {
+      const cookie = parsePinCookie(text, this.#keys);
+      if (cookie === null) continue;
+      const { upstream, address, issuedMs, nonce, isOldKey } = cookie;
+      const key = this.#keyOf(`${nonce} ${upstream} ${address}`);
+      const names = this.#names.get(upstream) ?? `#${upstream.toString(16)}`;
+      const affinityKeys = [{ by: this.#by, key, names, address, isArithmetic: false, idleMs: movedIdleMs }];
+      verified.push({ upstream, address, issuedMs, nonce, isOldKey, affinityKeys });
+    }
+    return verified;
+  }
+
+  #attributes({ isSecure }: AffinityRequest, issuedMs: number, nowMs: number): string {
+    const { lifeMs, sameSite } = this.#method;
+    const life = lifeMs === null ? '' : `; Max-Age=${Math.ceil((issuedMs + lifeMs - nowMs) / 1000)}`;
+    // Browsers refuse `None` without `Secure`, and take a cookie without either for `Lax`.
+    const site = sameSite === 'none' ? (isSecure ? '; SameSite=None' : '') : `; SameSite=${sites[sameSite]}`;
+    return `; Path=/${life}; HttpOnly${isSecure ? '; Secure' : ''}${site}`;
+  }
+
+  /** Browsers take a `__Host-` cookie from this very host over TLS only: no neighbour under the same domain can plant one. */
+  #nameFor = ({ isSecure }: Pick<AffinityRequest, 'isSecure'>): string =>
+    isSecure ? `__Host-${this.#name}` : this.#name;
+}
+
+const sites = { strict: 'Strict', lax: 'Lax' } as const;

@@ -1,0 +1,95 @@
+import { decode, encode } from '../base/base64url.ts';
+import { deriveKey } from '../base/digest.ts';
+import { type Sip64, type SipKey, sipHash } from '../base/siphash.ts';
+import { putWord, wordAt } from '../base/uint32.ts';
+
+/*
+ * 27 bytes: 1 version, 4 time of issue (seconds), 6 nonce, 8 MAC of all that and what follows, 4 upstream and 4 address, both
+ * under a mask that everything before them makes. So nobody can read them, tell whether two cookies name the same ones, or make a
+ * cookie that names others; and a nonce may be used twice. Source of the order: Rogaway and Shrimpton, "Deterministic
+ * authenticated encryption" (2006).
+ */
+export const pinCookieCharacters = 36;
+
+const version = 1;
+const issuedAt = 1;
+const nonceAt = 5;
+const macAt = 11;
+const hiddenAt = 19;
+const cookieBytes = 27;
+
+/** Both made of a key that signs session ids, so that neither kind of signature can stand for the other. */
+export interface PinCookieKey {
+  readonly mac: SipKey;
+  readonly mask: SipKey;
+}
+
+export const pinCookieKey = (macKey: SipKey): PinCookieKey => ({
+  mac: deriveKey(macKey, 'pin cookie mac'),
+  mask: deriveKey(macKey, 'pin cookie mask'),
+});
+
+export interface PinCookie {
+  /** Tags. The pool's name goes into that of the upstream: one pool's cookie says nothing to another. */
+  readonly upstream: number;
+  readonly address: number;
+  /** Whole seconds. */
+  readonly issuedMs: number;
+  /** 32 and 16 random bits that tell one client from others. Kept as long as he stays where he is. */
+  readonly nonce: readonly [number, number];
+}
+
+export interface ReadPinCookie extends PinCookie {
+  /** Another key signs by now: the cookie wants to be written anew before this one is removed. */
+  readonly isOldKey: boolean;
+}
+
+export function formatPinCookie({ upstream, address, issuedMs, nonce }: PinCookie, key: PinCookieKey): string {
+  const bytes = new Uint8Array(cookieBytes);
+  bytes[0] = version;
+  putWord(bytes, issuedAt, Math.floor(issuedMs / 1000));
+  putWord(bytes, nonceAt, nonce[0]);
+  bytes[nonceAt + 4] = nonce[1];
+  bytes[nonceAt + 5] = nonce[1] >>> 8;
+  putHash(bytes, macAt, macOf(bytes, upstream, address, key));
+  const mask = sipHash(key.mask, bytes, hiddenAt);
+  putWord(bytes, hiddenAt, upstream ^ mask.low);
+  putWord(bytes, hiddenAt + 4, address ^ mask.high);
+  return encode(bytes);
+}
+
+/** Written and read within one synchronous call. */
+const scratch = new Uint8Array(cookieBytes);
+
+/** What the cookie says when one of the keys signed it, else null; never throws. */
+export function parsePinCookie(text: string, keys: readonly PinCookieKey[]): ReadPinCookie | null {
+  if (text.length !== pinCookieCharacters || !decode(text, pinCookieCharacters, scratch)) return null;
+  if (scratch[0] !== version) return null;
+  for (const key of keys) {
+    const mask = sipHash(key.mask, scratch, hiddenAt);
+    const upstream = (word(hiddenAt) ^ mask.low) >>> 0;
+    const address = (word(hiddenAt + 4) ^ mask.high) >>> 0;
+    const mac = macOf(scratch, upstream, address, key);
+    // All 64 bits are compared whatever the outcome: an early end would tell a forger how far the MAC is right.
+    if (((mac.low ^ word(macAt)) | (mac.high ^ word(macAt + 4))) !== 0) continue;
+    const nonce = [word(nonceAt), word(nonceAt + 4) & 0xffff] as const;
+    return { upstream, address, issuedMs: word(issuedAt) * 1000, nonce, isOldKey: key !== keys[0] };
+  }
+  return null;
+}
+
+const signed = new Uint8Array(macAt + 8);
+
+function macOf(bytes: Uint8Array, upstream: number, address: number, key: PinCookieKey): Sip64 {
+  signed.set(bytes.subarray(0, macAt));
+  putWord(signed, macAt, upstream);
+  putWord(signed, macAt + 4, address);
+  return sipHash(key.mac, signed);
+}
+
+const word = (at: number): number => wordAt(scratch, at) >>> 0;
+
+function putHash(target: Uint8Array, at: number, hash: Sip64): void {
+  putWord(target, at, hash.low);
+  putWord(target, at + 4, hash.high);
+}

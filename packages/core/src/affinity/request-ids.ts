@@ -1,0 +1,69 @@
+import { readCookie } from '../http/cookie.ts';
+import type { Stickiness } from '../upstreams/pool.ts';
+import type { AffinityRequest } from './affinity-request.ts';
+
+type StickinessOf<Kind extends Stickiness['kind']> = Extract<Stickiness, { readonly kind: Kind }>;
+
+/**
+ * Session ids that may name a route: of the cookie, then of the path parameter. Tomcat too prefers the cookie. There may be
+ * several, one for each path an app was seen at.
+ */
+export const routesFromRequest = (
+  { cookie, parameter }: StickinessOf<'route'>,
+  visit: AffinityRequest,
+): readonly string[] => [
+  ...readCookie(visit.header('cookie'), cookie).map(unquoted),
+  ...(parameter === null ? [] : readParameter(visit.target, parameter)),
+];
+
+/** What stands behind the separator. The first one counts, since names of upstreams may have dots. */
+export function routeOf(id: string, separator: string): string | null {
+  const at = id.indexOf(separator);
+  return at < 0 || at + separator.length === id.length ? null : id.slice(at + separator.length);
+}
+
+/** Ids as an answer may have given them out. */
+export const sessionIdsFromRequest = (
+  { cookie, header }: StickinessOf<'learn'>,
+  visit: AffinityRequest,
+): readonly string[] => [
+  ...(cookie === null ? [] : readCookie(visit.header('cookie'), cookie)).filter((id) => id !== ''),
+  ...given(header === null ? undefined : visit.header(header.toLowerCase())),
+];
+
+/** The value that is hashed, null when the request does not have it. */
+export function hashValueFromRequest({ of, name }: StickinessOf<'hash'>, visit: AffinityRequest): string | null {
+  switch (of) {
+    case 'cookie':
+      return readCookie(visit.header('cookie'), name)[0] ?? null;
+    case 'header':
+      return visit.header(name.toLowerCase()) ?? null;
+    case 'query':
+      return readQuery(visit.target, name);
+    case 'path':
+      return pathOf(visit.target);
+  }
+}
+
+const given = (value: string | undefined): readonly string[] => (value === undefined || value === '' ? [] : [value]);
+
+const pathOf = (target: string): string => target.split('?', 1)[0] ?? target;
+
+const unquoted = (value: string): string => /^"(.*)"$/.exec(value)?.[1] ?? value;
+
+/** Values of a path parameter, `/shop;jsessionid=….n1/cart?page=2`. */
+function readParameter(target: string, name: string): readonly string[] {
+  const path = pathOf(target);
+  if (!path.includes(';')) return [];
+  const start = `${name}=`;
+  const parameters = path.split(';').slice(1);
+  return parameters
+    .filter((parameter) => parameter.startsWith(start))
+    .map((parameter) => parameter.slice(start.length).split('/', 1)[0] ?? '');
+}
+
+function readQuery(target: string, name: string): string | null {
+  const start = `${name}=`;
+  const pairs = target.slice(pathOf(target).length + 1).split('&');
+  return pairs.find((pair) => pair.startsWith(start))?.slice(start.length) ?? null;
+}

@@ -1,0 +1,39 @@
+import type { Stickiness } from '../upstreams/pool.ts';
+import type { AffinityResponse } from './affinity-request.ts';
+
+/** The session ids that an answer gives out by this method. */
+export function sessionIdsFromResponse(
+  method: Extract<Stickiness, { readonly kind: 'learn' | 'route' }>,
+  response: AffinityResponse,
+  nowMs: number,
+): readonly string[] {
+  const { cookie } = method;
+  const header = method.kind === 'learn' ? method.header : null;
+  const named = header === null ? undefined : response.header(header.toLowerCase());
+  const ids = cookiesSet(response, nowMs).flatMap(({ name, value }) => (name === cookie ? value : []));
+  return [...ids, named ?? ''].filter((id) => id !== '');
+}
+
+/** What an answer has cookies for, without those that it takes away. */
+export const cookiesSet = ({ setCookies }: AffinityResponse, nowMs: number): readonly SetCookie[] =>
+  setCookies.flatMap((line) => readSetCookie(line, nowMs) ?? []);
+
+interface SetCookie {
+  readonly name: string;
+  readonly value: string;
+}
+
+function readSetCookie(line: string, nowMs: number): SetCookie | null {
+  const [pair = '', ...attributes] = line.split(';');
+  const equals = pair.indexOf('=');
+  if (equals < 0 || hasEnded(attributes, nowMs)) return null;
+  return { name: pair.slice(0, equals).trim(), value: pair.slice(equals + 1).trim() };
+}
+
+/** Log-outs set values that many users have in common, as PHP's `deleted`, and end them at once. `Max-Age` goes before `Expires`. */
+function hasEnded(attributes: readonly string[], nowMs: number): boolean {
+  const attribute = (name: RegExp) => attributes.map((text) => name.exec(text)?.[1]).find(Boolean);
+  const maxAge = attribute(/^\s*max-age\s*=\s*(-?\d+)\s*$/i);
+  if (maxAge !== undefined) return Number(maxAge) <= 0;
+  return Date.parse(attribute(/^\s*expires\s*=\s*(.*)$/i) ?? '') <= nowMs;
+}

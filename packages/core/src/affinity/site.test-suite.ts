@@ -1,0 +1,235 @@
+import { sipKey } from '../base/siphash.ts';
+import { PinTable } from '../upstreams/pin-table.ts';
+import type { PoolPlan, Stickiness, UpstreamPlan } from '../upstreams/pool.ts';
+import { tagOf } from '../upstreams/tag.ts';
+import type {
+  AffinityRequest,
+  AffinityResponse,
+  CandidateAddress,
+  UpstreamCandidate,
+  UpstreamChoice,
+} from './affinity-request.ts';
+import { AffinityResolver } from './affinity-resolver.ts';
+import { followPoolLink } from './follow-link.ts';
+import { createPoolPins, type PoolPins } from './pool-pins.ts';
+
+export const seconds = 1000;
+export const minutes = 60 * seconds;
+export const hours = 60 * minutes;
+
+export const keys = {
+  rankKey: sipKey(new Uint8Array(16).fill(1)),
+  macKeys: [sipKey(new Uint8Array(16).fill(2)), sipKey(new Uint8Array(16).fill(3))],
+};
+
+/** What the program behind an upstream puts into its answer to a request with these cookies. */
+export type App = (upstream: string, cookie: string) => Partial<AffinityResponse>;
+
+const nothing: App = () => ({});
+
+/** A browser: it keeps cookies for as long as it is told, and shows them. */
+export class Browser {
+  readonly #jar = new Map<string, { readonly value: string; readonly endsAt: number }>();
+  readonly address: string;
+  readonly fields: { readonly [name: string]: string };
+  isSecure = false;
+
+  constructor(
+    address = '192.0.2.1',
+    fields: { readonly [name: string]: string } = { 'user-agent': 'Mozilla', 'accept-language': 'en' },
+  ) {
+    this.address = address;
+    this.fields = fields;
+  }
+
+  cookies = (nowMs: number): string =>
+    Array.from(this.#jar)
+      .filter(([, { endsAt }]) => endsAt > nowMs)
+      .map(([name, { value }]) => `${name}=${value}`)
+      .join('; ');
+
+  take(setCookie: string, nowMs: number): void {
+    const [, name = '', value = ''] = /^([^=]+)=([^;]*)/.exec(setCookie) ?? [];
+    const life = /; Max-Age=(-?\d+)/i.exec(setCookie)?.[1];
+    this.#jar.set(name, { value, endsAt: life === undefined ? Number.POSITIVE_INFINITY : nowMs + Number(life) * 1000 });
+  }
+
+  forget(): void {
+    this.#jar.clear();
+  }
+}
+
+/** A request whose answer has not come yet. */
+export interface PendingRequest {
+  /** Where it went; null when nobody took it. */
+  readonly to: string | null;
+  /** Which of its addresses. */
+  readonly at: CandidateAddress | null;
+  readonly choice: UpstreamChoice;
+  /** What he is counted by there. */
+  readonly user: number | null;
+  /** Lets the answer come. Gives back the Set-Cookie lines that Limpet added. */
+  readonly respond: () => readonly string[];
+}
+
+/** An address that nobody is busy at. */
+export const addressOf = (address: string): CandidateAddress => ({ tag: tagOf(address), inFlight: 0 });
+
+/** A pool behind as many balancers as wanted, which tell each other through a supervisor; time passes when it is told to. */
+export class Site {
+  nowMs = Date.UTC(2026, 0, 1);
+  plan: PoolPlan;
+  #former: readonly UpstreamPlan[] = [];
+  readonly #app: App;
+  readonly #upstreams = new Map<string, UpstreamCandidate>();
+  readonly #supervisor = new PinTable();
+  readonly #balancers: PoolPins[] = [];
+  /** As they are told. */
+  readonly #count: number;
+  /** As balancers get them that come from now on. */
+  macKeys = keys.macKeys;
+  #seed = 1;
+
+  constructor(
+    stickiness: readonly Stickiness[],
+    options: Partial<PoolPlan> & { readonly app?: App; readonly balancers?: number } = {},
+  ) {
+    const { app = nothing, balancers = 1, ...plan } = options;
+    this.#app = app;
+    this.#count = balancers;
+    this.plan = {
+      name: 'default',
+      hosts: [],
+      paths: [],
+      upstreams: ['n1', 'n2', 'n3'].map((name) => ({ name, url: `http://${name}`, weight: 1, requestsMax: null })),
+      failback: false,
+      check: null,
+      slowStartMs: 0,
+      caFile: null,
+      isVerified: true,
+      ...plan,
+      stickiness,
+    };
+    this.#open();
+    this.addBalancer();
+  }
+
+  #open(): void {
+    const { upstreams } = this.plan;
+    for (const name of this.#upstreams.keys()) if (!upstreams.some((one) => one.name === name)) this.remove(name);
+    for (const { name, weight } of upstreams) {
+      const known = this.#upstreams.get(name) ?? { ...fresh, name, addresses: [addressOf(name)] };
+      this.#upstreams.set(name, { ...known, weight });
+    }
+  }
+
+  addBalancer(): void {
+    const table = new PinTable();
+    table.learn(this.#supervisor.all(this.nowMs), this.nowMs);
+    this.#balancers.push(this.#pinsIn(table));
+  }
+
+  #pinsIn = (table: PinTable): PoolPins =>
+    createPoolPins(this.plan, { ...keys, macKeys: this.macKeys, balancers: this.#count }, table, this.#former);
+
+  /** The balancers run on with another configuration. */
+  reload(changed: Partial<PoolPlan>): void {
+    const { upstreams } = this.plan;
+    this.plan = { ...this.plan, ...changed };
+    this.#former = upstreams.filter(({ name }) => !this.plan.upstreams.some((one) => one.name === name));
+    this.#open();
+    this.#balancers.splice(0, this.#balancers.length, ...this.#balancers.map(({ table }) => this.#pinsIn(table)));
+  }
+
+  /** The first of them dies with all it has not told. */
+  killBalancer(): void {
+    this.#balancers.shift();
+  }
+
+  set(upstream: string, change: Partial<UpstreamCandidate>): void {
+    const known = this.#upstreams.get(upstream);
+    if (known !== undefined) this.#upstreams.set(upstream, { ...known, ...change });
+  }
+
+  upstream(name: string): UpstreamCandidate {
+    const known = this.#upstreams.get(name);
+    if (known === undefined) throw new Error(`there is no upstream ${name}`);
+    return known;
+  }
+
+  remove = (upstream: string): boolean => this.#upstreams.delete(upstream);
+
+  /** Sends a request to one of the balancers. `dead`: upstreams of which nobody knows yet that they do not answer. */
+  send(
+    browser: Browser,
+    target = '/',
+    { by = 0, dead = [] }: { by?: number; dead?: readonly string[] } = {},
+  ): PendingRequest {
+    const pins = this.#balancers[by];
+    if (pins === undefined) throw new Error(`there is no balancer ${by}`);
+    const visit = this.#visitOf(browser, target);
+    const cookie = visit.header('cookie') ?? '';
+    const resolver = new AffinityResolver(pins, visit, this.nowMs);
+    const tried = new Set<CandidateAddress>();
+    const choose = () => resolver.choose([...this.#upstreams.values()], tried, this.#moment());
+    let choice = choose();
+    while (choice.kind === 'upstream' && dead.includes(choice.name)) {
+      tried.add(choice.address);
+      choice = choose();
+    }
+    const to = choice.kind === 'upstream' ? choice.name : null;
+    const respond = () => {
+      if (to === null) return [];
+      const own = { setCookies: [], header: () => undefined, ...this.#app(to, cookie) };
+      const added = resolver.answered(own, this.#moment());
+      for (const line of [...own.setCookies, ...added]) browser.take(line, this.nowMs);
+      this.#spread();
+      return added;
+    };
+    const at = choice.kind === 'upstream' ? choice.address : null;
+    return { to, at, choice, user: resolver.user, respond };
+  }
+
+  /** Sends a request and lets its answer come: the upstream that gave it. */
+  visit(browser: Browser, target = '/', options: { by?: number; dead?: readonly string[] } = {}): string | null {
+    const sent = this.send(browser, target, options);
+    sent.respond();
+    return sent.to;
+  }
+
+  /** Follows a link; null: the one home. Gives back whether it leads anywhere. */
+  follow(browser: Browser, place: string | null): boolean {
+    const [pins] = this.#balancers;
+    const visit = this.#visitOf(browser, '/');
+    if (pins === undefined) return false;
+    const lines =
+      place === null
+        ? [pins.link.end(visit) ?? []].flat()
+        : followPoolLink(pins, place, [...this.#upstreams.values()], visit, this.#moment());
+    for (const line of lines ?? []) browser.take(line, this.nowMs);
+    return lines !== null;
+  }
+
+  #visitOf({ address, isSecure, ...browser }: Browser, target: string): AffinityRequest {
+    const cookie = browser.cookies(this.nowMs);
+    const fields: { readonly [name: string]: string } = { ...browser.fields, ...(cookie === '' ? {} : { cookie }) };
+    return { target, address, isSecure, header: (name) => fields[name] };
+  }
+
+  #spread(): void {
+    for (const from of this.#balancers) {
+      const news = this.#supervisor.learn(from.table.news(), this.nowMs);
+      for (const to of this.#balancers) if (to !== from) to.table.learn(news, this.nowMs);
+    }
+  }
+
+  #moment = () => ({ nowMs: this.nowMs, draws: [this.#draw(), this.#draw(), this.#draw()] as const });
+
+  /** Lehmer's generator: the same numbers in every run. */
+  #draw(): number {
+    this.#seed = (this.#seed * 48_271) % 0x7fffffff;
+    return this.#seed / 0x7fffffff;
+  }
+}
+
+const fresh = { mode: 'serve', health: 'up', warmth: 1, inFlight: 0, isFull: false } as const;

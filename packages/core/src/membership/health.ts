@@ -1,0 +1,260 @@
+import type { NodeId } from '../base/ids.ts';
+import { unreachable } from '../base/unreachable.ts';
+import type { View } from '../placement/view.ts';
+import type { MembershipEvent } from './membership.ts';
+
+/** How often a worker's event loop sends a heartbeat, in milliseconds. Shorter: a pause is noticed no earlier, each member costs more. */
+export const beatMs = 100;
+/** Silent for so long, a process or a loop is suspect: it gets no new sessions. In milliseconds. */
+export const suspectMs = 1_000;
+/** A stopped process is killed after so many milliseconds. Its users wait that long: keep it well below the deadline. */
+export const confirmMs = 3_000;
+/** A member whose sessions would end with it (`--store memory`) is given so long to come back, in milliseconds. */
+export const custodyMs = 30_000;
+/** The supervisor's own timers may come so late, in milliseconds, before it distrusts what it has not heard. */
+export const lagMsMax = 200;
+
+/** Why a member is silent: its process is stopped, or its event loop is blocked. */
+export type SilenceCause = 'process' | 'loop';
+
+/** What the supervisor saw. `ready`, `died` and `left` are the membership machine's own events. */
+export type HealthEvent =
+  /** The clocks count from here. */
+  | Extract<MembershipEvent, { readonly kind: 'ready' }>
+  | Extract<MembershipEvent, { readonly kind: 'died' }>
+  /** It has ended in order: nobody is to wait for its beats. */
+  | Extract<MembershipEvent, { readonly kind: 'left' }>
+  | { readonly kind: 'view'; readonly view: View }
+  /** `inspected`: a debugger may hold the loop. */
+  | { readonly kind: 'beat'; readonly node: NodeId; readonly incarnation: number; readonly inspected: boolean }
+  /** What the operating system says of a member that `silent` names. `inspected`: it listens on its debugger port. */
+  | {
+      readonly kind: 'observed';
+      readonly node: NodeId;
+      readonly incarnation: number;
+      readonly isStopped: boolean;
+      readonly inspected: boolean;
+    }
+  /** Every `beatMs`. `lagMs`: how much later than that it came. */
+  | { readonly kind: 'tick'; readonly lagMs: number };
+
+/** Why a member that has been silent long enough is not killed. */
+export type KillGuard =
+  /** A debugger is open: the loop may stand at a breakpoint. */
+  | 'inspector'
+  /** Several are stopped at once, or were a moment ago, or this process itself was late: the machine is slow. */
+  | 'machine'
+  /** Another one is being killed. */
+  | 'another'
+  /** Nobody else is in the ring. */
+  | 'last'
+  /** Its sessions have no buddy, and would end with it. */
+  | 'custody';
+
+interface SilenceInfo {
+  readonly node: NodeId;
+  readonly incarnation: number;
+  readonly clock: SilenceCause;
+  /** How long that clock has stood, in milliseconds. */
+  readonly silentMs: number;
+}
+
+export type HealthEffect =
+  | ({ readonly kind: 'suspect' } & SilenceInfo)
+  | { readonly kind: 'cleared'; readonly node: NodeId; readonly incarnation: number }
+  /** SIGKILL. Only the proof of the death changes the view (P7). */
+  | ({ readonly kind: 'kill' } & SilenceInfo)
+  /** It would be killed but for the guard. Said once for each guard. */
+  | ({ readonly kind: 'spared'; readonly guard: KillGuard } & SilenceInfo);
+
+/** What is to be done about one member now. */
+type HealthDecision =
+  | { readonly kind: 'wait' }
+  | { readonly kind: 'kill'; readonly clock: SilenceCause; readonly silentMs: number }
+  | { readonly kind: 'spare'; readonly clock: SilenceCause; readonly silentMs: number; readonly guard: KillGuard };
+
+interface WatchedMember {
+  readonly node: NodeId;
+  readonly incarnation: number;
+  /** When its process was last heard, or the count of its silence began anew. */
+  heardAtMs: number;
+  isStopped: boolean;
+  inspected: boolean;
+  suspicion: SilenceCause | null;
+  sparedBy: KillGuard | null;
+}
+
+/**
+ * Decides who is suspect and who must be killed for hanging (P8). Holds no socket, clock or process.
+ *
+ * Invariants: at most one kill is under way; never the last member of the ring; never by a clock that counted time in
+ * which nobody could have been heard.
+ */
+export class HealthMachine {
+  readonly #hangKillMs: number;
+  readonly #isHolding: boolean;
+  readonly #watched = new Map<NodeId, WatchedMember>();
+  #view: View | null = null;
+  /** Since when nothing has spoken for a slow machine. */
+  #calmSinceMs = Number.NEGATIVE_INFINITY;
+  #killing: WatchedMember | null = null;
+
+  /** `hangKillMs`: a loop silent for so long is hung; 0: never. `isHolding`: false where sessions are in a repository or in cookies. */
+  constructor({ hangKillMs, isHolding = true }: { readonly hangKillMs: number; readonly isHolding?: boolean }) {
+    this.#hangKillMs = hangKillMs;
+    this.#isHolding = isHolding;
+  }
+
+  /** The suspects of this moment. */
+  suspects(nowMs: number): readonly (SilenceInfo & { readonly inspected: boolean })[] {
+    return [...this.#watched.values()].flatMap((member) => {
+      const clock = member.suspicion;
+      return clock === null ? [] : [{ ...aboutOf(member, clock, nowMs), inspected: member.inspected }];
+    });
+  }
+
+  /** Members that have missed several heartbeats: the caller looks at their processes and reports `observed`. */
+  silent(nowMs: number): readonly Pick<SilenceInfo, 'node' | 'incarnation'>[] {
+    return [...this.#watched.values()].filter(({ heardAtMs }) => nowMs - heardAtMs >= suspectMs / 2);
+  }
+
+  step(event: HealthEvent, nowMs: number): readonly HealthEffect[] {
+    switch (event.kind) {
+      case 'ready':
+        this.#admit(event.node, event.incarnation, nowMs);
+        return [];
+      case 'died':
+        this.#forget(event.death.node, event.death.incarnation);
+        return [];
+      case 'left':
+        this.#forget(event.node, event.incarnation);
+        return [];
+      case 'observed':
+        this.#observe(event, nowMs);
+        return [];
+      case 'view':
+        this.#view = event.view;
+        return [];
+      case 'beat':
+        return this.#hear(event, nowMs);
+      case 'tick':
+        return this.#judge(event.lagMs, nowMs);
+      default:
+        return unreachable(event);
+    }
+  }
+
+  #find(node: NodeId, incarnation: number): WatchedMember | null {
+    const member = this.#watched.get(node);
+    return member?.incarnation === incarnation ? member : null;
+  }
+
+  #admit(node: NodeId, incarnation: number, nowMs: number): void {
+    if (this.#find(node, incarnation) !== null) return;
+    this.#watched.set(node, {
+      node,
+      incarnation,
+      heardAtMs: nowMs,
+      isStopped: false,
+      inspected: false,
+      suspicion: null,
+      sparedBy: null,
+    });
+  }
+
+  #forget(node: NodeId, incarnation: number): void {
+    const member = this.#find(node, incarnation);
+    if (member === null) return;
+    this.#watched.delete(node);
+    if (this.#killing === member) this.#killing = null;
+  }
+
+  #observe(
+    { node, incarnation, isStopped, inspected }: HealthEvent & { readonly kind: 'observed' },
+    nowMs: number,
+  ): void {
+    const member = this.#find(node, incarnation);
+    if (member === null) return;
+    // The time in which a process was stopped does not count against its loop.
+    if (member.isStopped && !isStopped) member.heardAtMs = nowMs;
+    // Nor does the time of a blocked loop shorten the wait for a stopped process.
+    if (!member.isStopped && isStopped) member.heardAtMs = Math.max(member.heardAtMs, nowMs - suspectMs);
+    member.isStopped = isStopped;
+    member.inspected ||= inspected;
+  }
+
+  #hear(beat: HealthEvent & { readonly kind: 'beat' }, nowMs: number): readonly HealthEffect[] {
+    const member = this.#find(beat.node, beat.incarnation);
+    if (member === null) return [];
+    member.heardAtMs = nowMs;
+    member.isStopped = false;
+    member.inspected = beat.inspected;
+    return suspectBy(member, null, nowMs);
+  }
+
+  #judge(lagMs: number, nowMs: number): readonly HealthEffect[] {
+    const members = [...this.#watched.values()];
+    if (lagMs > lagMsMax) {
+      // The supervisor was stopped or starved, and heartbeats may be unread. Only a loop that was blocked before keeps its count.
+      for (const member of members) {
+        member.heardAtMs = member.suspicion === 'loop' ? Math.min(nowMs, member.heardAtMs + lagMs) : nowMs;
+      }
+      this.#calmSinceMs = nowMs;
+      return [];
+    }
+    const silent = members.filter(({ heardAtMs }) => nowMs - heardAtMs >= suspectMs);
+    if (silent.filter(({ isStopped }) => isStopped).length > 1) this.#calmSinceMs = nowMs;
+    const suspected = silent.flatMap((member) => suspectBy(member, clockOf(member), nowMs));
+    const longestFirst = members.sort((a, b) => a.heardAtMs - b.heardAtMs);
+    return [...suspected, ...longestFirst.flatMap((member) => this.#act(member, nowMs))];
+  }
+
+  #act(member: WatchedMember, nowMs: number): readonly HealthEffect[] {
+    if (this.#killing === member) return [];
+    const verdict = this.#decide(member, nowMs);
+    if (verdict.kind === 'wait') return [];
+    const { clock, silentMs } = verdict;
+    const about: SilenceInfo = { node: member.node, incarnation: member.incarnation, clock, silentMs };
+    if (verdict.kind === 'kill') {
+      this.#killing = member;
+      return [{ kind: 'kill', ...about }];
+    }
+    if (member.sparedBy === verdict.guard) return [];
+    member.sparedBy = verdict.guard;
+    return [{ kind: 'spared', guard: verdict.guard, ...about }];
+  }
+
+  #decide(member: WatchedMember, nowMs: number): HealthDecision {
+    const clock = clockOf(member);
+    const { silentMs } = aboutOf(member, clock, nowMs);
+    if (clock === 'loop' && (this.#hangKillMs === 0 || silentMs < this.#hangKillMs)) return { kind: 'wait' };
+    if (clock === 'process' && silentMs < confirmMs) return { kind: 'wait' };
+    const guard = this.#guardOf(member, clock, silentMs, nowMs);
+    return guard === null ? { kind: 'kill', clock, silentMs } : { kind: 'spare', clock, silentMs, guard };
+  }
+
+  #guardOf(member: WatchedMember, clock: SilenceCause, silentMs: number, nowMs: number): KillGuard | null {
+    if (clock === 'loop' && member.inspected) return 'inspector';
+    // Also for a while after: a machine that wakes does not wake everyone at once.
+    if (nowMs - this.#calmSinceMs < confirmMs) return 'machine';
+    if (this.#killing !== null) return 'another';
+    if (this.#view?.ring.some((id) => id !== member.node) !== true) return 'last';
+    if (this.#isHolding && silentMs < custodyMs && this.#view.copies < 2) return 'custody';
+    return null;
+  }
+}
+
+const clockOf = ({ isStopped }: WatchedMember): SilenceCause => (isStopped ? 'process' : 'loop');
+
+function aboutOf({ node, incarnation, heardAtMs }: WatchedMember, clock: SilenceCause, nowMs: number): SilenceInfo {
+  return { node, incarnation, clock, silentMs: nowMs - heardAtMs };
+}
+
+/** Notes the suspicion; the effect, when it is another than before. */
+function suspectBy(member: WatchedMember, clock: SilenceCause | null, nowMs: number): readonly HealthEffect[] {
+  if (clock === member.suspicion) return [];
+  member.suspicion = clock;
+  if (clock !== null) return [{ kind: 'suspect', ...aboutOf(member, clock, nowMs) }];
+  member.sparedBy = null;
+  return [{ kind: 'cleared', node: member.node, incarnation: member.incarnation }];
+}

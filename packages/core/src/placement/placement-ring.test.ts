@@ -1,0 +1,103 @@
+import { describe, expect, test } from 'vitest';
+import { type NodeId, nodeIdAt } from '../base/ids.ts';
+import { sipKey } from '../base/siphash.ts';
+import { isOpenIn, layoutsOf, rankIn } from './placement-ring.ts';
+import {
+  changedFamilies,
+  defaultPlacementRules,
+  familyOf,
+  type PlacementOverride,
+  type PlacementRules,
+  shiftBuckets,
+} from './placement-rules.ts';
+import { createRank } from './rank.ts';
+import { armOf, formatSessionId, shiftBucketOf } from './session-id.ts';
+import type { View } from './view.ts';
+
+const key = sipKey(new Uint8Array(16).fill(7));
+const rank = createRank(key);
+const nodes = (...places: readonly number[]) => places.map(nodeIdAt);
+const idsOf = (arm: number) =>
+  Array.from({ length: 200 }, (_, n) =>
+    formatSessionId({ arm, placement: Uint8Array.of(n * 7, n, 3, n >>> 4, n * 31), random: new Uint8Array(16) }, key),
+  );
+
+/** n1 to n3 run the arm 0, n4 and n5 the arm 1. */
+const armOfNode = { n1: 0, n2: 0, n3: 0, n4: 1, n5: 1 } as Readonly<Record<string, number>>;
+function layoutOf(homing: Partial<PlacementRules>, ring = nodes(1, 2, 3, 4, 5)) {
+  const members = Object.fromEntries(ring.map((id) => [id, { id, incarnation: 1, arm: armOfNode[id] ?? 0 }]));
+  const view: View = {
+    ...{ term: 1, number: 1, ring, next: null, leaving: [], members, copies: 2, keyId: 1, hashVersion: 1 },
+    homing: { ...defaultPlacementRules, ...homing },
+  };
+  return layoutsOf(view)[0];
+}
+const exception = (id: ReturnType<typeof formatSessionId>, arm: number, node: NodeId | null): PlacementOverride => ({
+  ...{ family: familyOf(id), arm, node, since: 0 },
+});
+
+describe('layout', () => {
+  test('each arm lives on its own members, copies too while it has enough of them', () => {
+    const layout = layoutOf({});
+    for (const id of idsOf(0)) expect(rankIn(layout, rank, id, 2)).toEqual(rank(id, nodes(1, 2, 3)).slice(0, 2));
+    for (const id of idsOf(1)) expect(rankIn(layout, rank, id, 2)).toEqual(rank(id, nodes(4, 5)));
+  });
+
+  test('an arm with one member has its copies in the main one; an arm without any lives there', () => {
+    const alone = layoutOf({}, nodes(1, 2, 3, 4));
+    for (const id of idsOf(1)) expect(rankIn(alone, rank, id, 2)).toEqual(['n4', rank(id, nodes(1, 2, 3))[0]]);
+    for (const id of idsOf(9)) expect(rankIn(alone, rank, id, 1)).toEqual([rank(id, nodes(1, 2, 3))[0]]);
+  });
+
+  test('a shift takes exactly the sessions with a low lot, and more of them as it goes on', () => {
+    const homes = (below: number) => {
+      const layout = layoutOf({ shift: { from: 0, to: 1, below } });
+      return idsOf(0).map((id) => armOfNode[rankIn(layout, rank, id, 1)[0] ?? '']);
+    };
+    expect(homes(0)).toEqual(Array(200).fill(0));
+    expect(homes(shiftBuckets / 2)).toEqual(idsOf(0).map((id) => (shiftBucketOf(id) < shiftBuckets / 2 ? 1 : 0)));
+    expect(homes(shiftBuckets)).toEqual(Array(200).fill(1));
+  });
+
+  test('an exception goes before hash and shift; with its node gone the user stays in the version', () => {
+    const [id = null] = idsOf(0);
+    if (id === null) throw new Error('no id');
+    const exceptions = [exception(id, 1, nodeIdAt(5))];
+    const shift = { from: 1, to: 0, below: shiftBuckets };
+    expect(rankIn(layoutOf({ exceptions, shift }), rank, id, 2)).toEqual(['n5', 'n4']);
+    expect(rankIn(layoutOf({ exceptions }, nodes(1, 2, 3, 4)), rank, id, 1)).toEqual(['n4']);
+    expect(rankIn(layoutOf({ exceptions: [exception(id, 1, null)] }), rank, id, 2)).toEqual(rank(id, nodes(4, 5)));
+  });
+
+  test('whoever signs in gets another id and stays where he was put', () => {
+    const placement = Uint8Array.of(1, 2, 3, 4, 5);
+    const [before, after] = [1, 2].map((byte) =>
+      formatSessionId({ arm: 3, placement, random: new Uint8Array(16).fill(byte) }, key),
+    );
+    if (before === undefined || after === undefined) throw new Error('no ids');
+    expect(before).not.toBe(after);
+    expect([familyOf(before), armOf(before)]).toEqual([familyOf(after), armOf(after)]);
+  });
+
+  test('a node takes new sessions of its own arm only while some of them are to live there', () => {
+    const isOpen = (below: number) => {
+      const layout = layoutOf({ shift: { from: 0, to: 1, below } });
+      return [nodeIdAt(1), nodeIdAt(4)].map((node) => isOpenIn(layout, node));
+    };
+    expect(isOpen(0)).toEqual([true, true]);
+    expect(isOpen(shiftBuckets / 2)).toEqual([true, true]);
+    expect(isOpen(shiftBuckets)).toEqual([false, true]);
+  });
+});
+
+test('homing: which users live elsewhere when only exceptions differ', () => {
+  const [a, b, c] = idsOf(0);
+  if (a === undefined || b === undefined || c === undefined) throw new Error('no ids');
+  const before = { ...defaultPlacementRules, exceptions: [exception(a, 1, null), exception(b, 1, null)] };
+  const after = {
+    ...defaultPlacementRules,
+    exceptions: [{ ...exception(b, 1, null), since: 5 }, exception(c, 0, nodeIdAt(2))],
+  };
+  expect(changedFamilies(before, after)).toEqual(new Set([familyOf(a), familyOf(c)]));
+  expect(changedFamilies(before, { ...after, weights: { n1: 2 } })).toBeNull();
+});

@@ -1,0 +1,120 @@
+import { decode, encode } from '../base/base64url.ts';
+import type { SessionId } from '../base/ids.ts';
+import { type SipKey, sipHash, sipKey } from '../base/siphash.ts';
+import { putWord, wordAt } from '../base/uint32.ts';
+import { assert } from '../base/unreachable.ts';
+
+/*
+ * 30 bytes: 1 version (high nibble) and arm (low nibble), 5 placement, 16 random, 8 MAC of the 22 bytes before it.
+ * 40 base64url characters hold exactly 240 bits: no padding, no spare bits, so every id has one spelling and a string
+ * comparison is an identity.
+ */
+export const sessionIdCharacters = 40;
+export const placementBytes = 5;
+export const randomBytes = 16;
+export const armMax = 15;
+
+const version = 1;
+const placementAt = 1;
+const randomAt = placementAt + placementBytes;
+const macAt = randomAt + randomBytes;
+const idBytes = macAt + 8;
+
+/** The bytes being read: written and read within one synchronous call, so that a request allocates nothing for it. */
+const scratch = new Uint8Array(idBytes);
+
+/** The id made of these parts, signed. `random` must come from a cryptographic source: it is what makes an id secret. */
+export function formatSessionId(
+  parts: { readonly arm: number; readonly placement: Uint8Array; readonly random: Uint8Array },
+  macKey: SipKey,
+): SessionId {
+  const { arm, placement, random } = parts;
+  assert(Number.isInteger(arm) && arm >= 0 && arm <= armMax, `an arm is 0 … ${armMax}, not ${arm}`);
+  assert(placement.length === placementBytes, `a placement has ${placementBytes} bytes, not ${placement.length}`);
+  assert(random.length === randomBytes, `a session id has ${randomBytes} random bytes, not ${random.length}`);
+  const bytes = new Uint8Array(idBytes);
+  bytes[0] = (version << 4) | arm;
+  bytes.set(placement, placementAt);
+  bytes.set(random, randomAt);
+  const mac = sipHash(macKey, bytes, macAt);
+  putWord(bytes, macAt, mac.low);
+  putWord(bytes, macAt + 4, mac.high);
+  return encode(bytes) as SessionId;
+}
+
+/**
+ * The id spelled by `text` when one of the keys signed it, else null; never throws. Costs about 0.5 µs per key for a
+ * well-formed text and almost nothing for any other.
+ */
+export function parseSessionId(text: string, macKeys: readonly SipKey[]): SessionId | null {
+  if (text.length !== sessionIdCharacters) return null;
+  if (!decode(text, sessionIdCharacters, scratch)) return null;
+  if ((scratch[0] ?? 0) >>> 4 !== version) return null;
+  const low = wordAt(scratch, macAt);
+  const high = wordAt(scratch, macAt + 4);
+  let found = 0;
+  for (const key of macKeys) {
+    const mac = sipHash(key, scratch, macAt);
+    // All 64 bits and all keys are compared whatever the outcome: an early end would tell a forger how far the MAC is
+    // right, and which key signs.
+    const difference = (mac.low ^ low) | (mac.high ^ high);
+    found |= ~(difference | -difference) >>> 31;
+  }
+  return found === 1 ? (text as SessionId) : null;
+}
+
+/**
+ * An id as express-session and @fastify/session write it into a cookie: `s:` or nothing, the id, a dot, and the app's own
+ * signature, 32 bytes in base64. Percent-encoded or not, and nothing around it: any other text stays what it is.
+ */
+const signed = /^(?:s(?::|%3[Aa]))?([A-Za-z0-9_-]{40})\.(?:[A-Za-z0-9+/]|%2[BbFf]){43}$/;
+
+/**
+ * What of a cookie's value may be an id: all of it, or what an app's session layer has signed. That signature is the
+ * app's to check, under a secret that only it knows; whether the id is genuine its MAC says, as always.
+ */
+export const unsigned = (value: string): string =>
+  value.length === sessionIdCharacters ? value : (signed.exec(value)?.[1] ?? value);
+
+/** The 5 bytes that are ranked. Kept by `regenerate` and `renew`, so that a new id has the same home (P15). */
+export function placementOf(id: SessionId): Uint8Array {
+  const placement = new Uint8Array(placementBytes);
+  readPlacement(id, placement);
+  return placement;
+}
+
+/** The same into an array of 5 bytes that the caller keeps: ranking does it on every request. */
+export function readPlacement(id: SessionId, target: Uint8Array): void {
+  // Version and placement are the first 6 bytes: 8 whole characters.
+  decode(id, 8, scratch);
+  for (let at = 0; at < placementBytes; at++) target[at] = scratch[placementAt + at] ?? 0;
+}
+
+/** Writes all 30 bytes of the id into `target`. */
+export function readIdBytes(id: SessionId, target: Uint8Array): void {
+  decode(id, sessionIdCharacters, target);
+}
+
+/** The arm that the session was made in (P23). */
+export function armOf(id: SessionId): number {
+  decode(id, 4, scratch);
+  return (scratch[0] ?? 0) & armMax;
+}
+
+/** 0 to 65,535: which sessions of an arm are shifted first. Of the placement as it is, which its rank tells nothing about. */
+export const shiftBucketIn = (placement: Uint8Array): number => ((placement[0] ?? 0) << 8) | (placement[1] ?? 0);
+
+export function shiftBucketOf(id: SessionId): number {
+  decode(id, 4, scratch);
+  return ((scratch[placementAt] ?? 0) << 8) | (scratch[placementAt + 1] ?? 0);
+}
+
+// A public constant: what hides the id is that 32 bits are left of 168 that are secret, not this key.
+const shortKey = sipKey(new Uint8Array(16).fill(0x4c));
+
+/** 8 hex digits that name a session in logs. They open nothing: 2¹³⁶ ids share each of them, and none can be made from it. */
+export function shortHash(id: SessionId): string {
+  const characters = new Uint8Array(id.length);
+  for (let at = 0; at < id.length; at++) characters[at] = id.charCodeAt(at);
+  return sipHash(shortKey, characters).high.toString(16).padStart(8, '0');
+}

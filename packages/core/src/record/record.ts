@@ -1,0 +1,192 @@
+import type { RequestId, SessionId } from '../base/ids.ts';
+import { compareViews } from '../placement/view.ts';
+import type { Commit, Encoded, RequestLogEntry, SessionRecord, VersionStamp } from '../protocol/messages.ts';
+import { bytesAdded, bytesOfAll } from './attribute-bytes.ts';
+import { bounds, type RequestLogBounds } from './bounds.ts';
+import { idleTimeoutAttribute, readIdleTimeout } from './idle-timeout.ts';
+import { type StoredResponses, storeResponses } from './stored-responses.ts';
+
+type LogBounds = Pick<RequestLogBounds, 'logEntriesMax' | 'logAnswerBytesMax'>;
+
+/** A session in use: what SessionRecord has, changed in place by the functions of this file only. */
+export class WorkingRecord {
+  readonly id: SessionId;
+  mark: VersionStamp = noMark;
+  /** Of all attributes (attribute-bytes.ts). */
+  bytes = 0;
+  deleted = false;
+  createdAt = 0;
+  expiresAt = 0;
+  touchedAt = 0;
+  /** Its own idle limit in milliseconds, null: that of the cluster. */
+  lifeMs: number | null = null;
+  /** Bytes of all answers in `log`. */
+  answerBytes = 0;
+  /** The session layer's: what requests that run on it here have decoded of it. Null while none does. */
+  live: unknown = null;
+  readonly attributes = new Map<string, Encoded>();
+  /** The requests that have committed, oldest first. */
+  readonly log = new Map<RequestId, RequestLogEntry>();
+  readonly kept: StoredResponses = new Map();
+
+  constructor(id: SessionId) {
+    this.id = id;
+  }
+}
+
+/** The mark before the first version. */
+export const noMark: VersionStamp = { version: 0, view: { term: 0, number: 0 }, by: '' };
+
+export const sameMark = (a: VersionStamp, b: VersionStamp): boolean =>
+  a.version === b.version && a.by === b.by && compareViews(a.view, b.view) === 0;
+
+/** A session before its first commit. */
+export const emptyRecord = (id: SessionId): WorkingRecord => new WorkingRecord(id);
+
+/** Property by property: what V8 copies from objects that were decoded would get a hidden class each (0085). */
+export function workingRecord(given: SessionRecord): WorkingRecord {
+  const { attributes, log, kept } = given;
+  const record = new WorkingRecord(given.id);
+  record.mark = given.mark;
+  record.deleted = given.deleted;
+  record.createdAt = given.createdAt;
+  record.expiresAt = given.expiresAt;
+  record.touchedAt = given.touchedAt;
+  record.bytes = bytesOfAll(attributes);
+  for (const [name, value] of attributes) record.attributes.set(name, value);
+  record.lifeMs = readIdleTimeout(attributes.get(idleTimeoutAttribute));
+  for (const entry of log) record.log.set(entry.request, entry);
+  for (const entry of kept) record.kept.set(entry.key, entry);
+  record.answerBytes = log.reduce((sum, { answer }) => sum + bytesOf(answer), 0);
+  return record;
+}
+
+/** A copy that later commits do not change. */
+export function snapshot(record: WorkingRecord, hasLog = true): SessionRecord {
+  const { id, mark, deleted, createdAt, expiresAt, touchedAt } = record;
+  const { attributes, log, kept } = record;
+  return {
+    id,
+    mark,
+    attributes: new Map(attributes),
+    deleted,
+    createdAt,
+    expiresAt,
+    touchedAt,
+    log: hasLog ? [...log.values()] : [],
+    kept: [...kept.values()],
+  };
+}
+
+/**
+ * What is kept of a session over a full stop: no log, because the requests in it were those of balancers that have ended,
+ * and none of them can come again.
+ */
+export const snapshotWithoutLog = (record: WorkingRecord): SessionRecord => snapshot(record, false);
+
+/**
+ * Makes `mark` out of the version before it. Used for a new commit and for one read from the session log: equal inputs, equal records.
+ * `keptFrom`: requests logged before that are forgotten.
+ */
+export function applyCommit(
+  record: WorkingRecord,
+  mark: VersionStamp,
+  commit: Commit,
+  keptFrom: number,
+  limits: LogBounds = bounds,
+): void {
+  record.mark = mark;
+  if (commit.create !== null) {
+    record.createdAt = commit.create.createdAt;
+    record.expiresAt = commit.create.expiresAt;
+  }
+  record.bytes += bytesAdded(record.attributes, commit.change);
+  for (const name of commit.change.remove) record.attributes.delete(name);
+  for (const [name, value] of commit.change.set) record.attributes.set(name, value);
+  if (commit.change.set.has(idleTimeoutAttribute))
+    record.lifeMs = readIdleTimeout(commit.change.set.get(idleTimeoutAttribute));
+  if (commit.destroy) {
+    markDeleted(record);
+    // Whoever signs out wants nothing of what was shown before to be shown again.
+    record.kept.clear();
+  }
+  touch(record, commit.at);
+  remember(record, mark.version, commit, keptFrom, limits);
+}
+
+/** Later news of a session's use; earlier news changes nothing. */
+export function touch(record: WorkingRecord, at: number): void {
+  if (at > record.touchedAt) record.touchedAt = at;
+}
+
+/**
+ * A tombstone keeps its log, its kept answers and its end of life, nothing else (P13). It is kept until every older record of the session is past
+ * its idle limit: where the session had one of its own, it counts from its end.
+ */
+export function markDeleted(record: WorkingRecord): void {
+  if (!record.deleted && record.lifeMs !== null) record.touchedAt += record.lifeMs;
+  record.lifeMs = null;
+  record.deleted = true;
+  record.attributes.clear();
+  record.bytes = 0;
+}
+
+/** The tombstone that `commit.markDeleted` makes of the old id: its log entry is kept under both ids (P15). */
+export function markReplaced(
+  record: WorkingRecord,
+  mark: VersionStamp,
+  commit: Commit,
+  keptFrom: number,
+  limits: LogBounds = bounds,
+): void {
+  record.mark = mark;
+  if (record.expiresAt === 0 && commit.create !== null) record.expiresAt = commit.create.expiresAt;
+  markDeleted(record);
+  touch(record, commit.at);
+  remember(record, mark.version, commit, keptFrom, limits);
+}
+
+function remember(record: WorkingRecord, version: number, commit: Commit, keptFrom: number, limits: LogBounds): void {
+  const { request, ordinal: commits, answer, at } = commit;
+  // Set anew so that the map stays ordered by age: forgetting stops at the first entry that is young enough.
+  forget(record, request);
+  record.log.set(request, { request, state: 'committed', version, commits, answer, at });
+  record.answerBytes += bytesOf(answer);
+  for (const carried of commit.carries) {
+    if (record.log.has(carried)) continue;
+    record.log.set(carried, { request: carried, state: 'carried', version, commits: 0, answer: null, at });
+  }
+  storeResponses(record.kept, commit.kept, at);
+  forgetRequests(record, keptFrom, limits);
+  if (record.answerBytes <= limits.logAnswerBytesMax) return;
+  for (const id of record.log.keys()) {
+    if (record.answerBytes <= limits.logAnswerBytesMax) return;
+    dropResponse(record, id);
+  }
+}
+
+/** Drops what is older than any retry can be: else the log of an idle session would stay as long as the session. */
+export function forgetRequests(record: WorkingRecord, keptFrom: number, { logEntriesMax }: LogBounds = bounds): void {
+  for (const [id, entry] of record.log) {
+    if (record.log.size <= logEntriesMax && entry.at >= keptFrom) return;
+    forget(record, id);
+  }
+}
+
+function forget(record: WorkingRecord, request: RequestId): void {
+  const entry = record.log.get(request);
+  if (entry === undefined) return;
+  record.answerBytes -= bytesOf(entry.answer);
+  record.log.delete(request);
+}
+
+const bytesOf = (response: Uint8Array | null): number => response?.length ?? 0;
+
+/** The answer has left: its bytes need not be kept, the id stays (P2). */
+export function dropResponse(record: WorkingRecord, request: RequestId): void {
+  const entry = record.log.get(request);
+  if (entry === undefined || entry.answer === null) return;
+  record.answerBytes -= entry.answer.length;
+  const { state, version, commits, at } = entry;
+  record.log.set(request, { request, state, version, commits, answer: null, at });
+}

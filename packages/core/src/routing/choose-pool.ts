@@ -1,0 +1,65 @@
+import type { PoolPlan } from '../upstreams/pool.ts';
+
+/**
+ * The pool that serves this host and path; null: none does. The most exact host decides, a name before `*.` and that before any
+ * host; then the longest path; then the order of the list. `host`: as in a Host line. `path`: as it was received, with
+ * whatever stands behind it: what the program there makes of `..` and `%2F` is its own affair, and nothing is allowed by being
+ * in a pool.
+ */
+export function choosePool<Pool extends Pick<PoolPlan, 'hosts' | 'paths'>>(
+  pools: readonly Pool[],
+  host: string,
+  path: string,
+): Pool | null {
+  // Most have none, or one for everything.
+  const [first] = pools;
+  if (first === undefined) return null;
+  if (pools.length === 1 && first.hosts.length === 0 && first.paths.length === 0) return first;
+  const name = nameOf(host);
+  let best: Pool | null = null;
+  let bestFit: MatchScore = { host: 0, path: -1 };
+  for (const pool of pools) {
+    const fit = { host: fitHost(pool.hosts, name), path: fitPath(pool.paths, path) };
+    if (fit.host < 0 || fit.path < 0) continue;
+    const isBetter = fit.host > bestFit.host || (fit.host === bestFit.host && fit.path > bestFit.path);
+    if (best !== null && !isBetter) continue;
+    best = pool;
+    bestFit = fit;
+  }
+  return best;
+}
+
+/** How exactly a pool's host and path fit; -1: not at all. */
+interface MatchScore {
+  readonly host: number;
+  readonly path: number;
+}
+
+/** More than any name has characters. */
+const exact = 1_000;
+
+/** Without port and the dot that may end a full name, lower case. */
+const nameOf = (host: string): string => host.toLowerCase().replace(/:\d*$/, '').replace(/\.$/, '');
+
+function fitHost(hosts: readonly string[], name: string): number {
+  let fit = hosts.length === 0 ? 0 : -1;
+  for (const host of hosts) {
+    const wanted = host.toLowerCase();
+    if (wanted === name) return exact;
+    // `*.example.org` has everything below example.org, and not that itself.
+    if (wanted.startsWith('*.') && name.endsWith(wanted.slice(1))) fit = Math.max(fit, wanted.length);
+  }
+  return fit;
+}
+
+function fitPath(paths: readonly string[], path: string): number {
+  let fit = paths.length === 0 ? 0 : -1;
+  for (const prefix of paths) {
+    const whole = prefix.replace(/\/+$/, '');
+    if (!path.startsWith(whole)) continue;
+    // `/shop` has `/shop/cart` and `/shop;jsessionid=…`, and not `/shopping`.
+    const next = path[whole.length];
+    if (next === undefined || next === '/' || next === '?' || next === ';') fit = Math.max(fit, whole.length);
+  }
+  return fit;
+}

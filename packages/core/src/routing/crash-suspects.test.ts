@@ -1,0 +1,139 @@
+import { describe, expect, test } from 'vitest';
+import type { SessionId } from '../base/ids.ts';
+import { CrashSuspects, routeDeathsMax, servedMin, suspectsMax, suspicionMs } from './crash-suspects.ts';
+
+const session = 'a session' as SessionId;
+const other = 'another session' as SessionId;
+const bug = CrashSuspects.route('GET', '/bug?x=1');
+
+/** A death under this request alone. */
+const alone = (ended: string) => ({ ended, isCertain: true });
+/** A death under this request and others. */
+const among = (ended: string) => ({ ended, isCertain: false });
+
+describe('suspects', () => {
+  test('route: the query does not count, the method does', () => {
+    expect(bug).toBe('GET /bug');
+    expect(CrashSuspects.route('POST', '/bug')).not.toBe(bug);
+  });
+
+  test.each([
+    ['alone', alone],
+    ['among others', among],
+  ])('one death, %s: the route is watched for a minute, others are free', (_, death) => {
+    const suspects = new CrashSuspects();
+    expect(suspects.standing(bug, null, 0).kind).toBe('free');
+    expect(suspects.note(bug, null, death('n1.1'), 0)).toBeNull();
+    expect(suspects.standing(bug, null, suspicionMs - 1).kind).toBe('watched');
+    expect(suspects.standing('GET /', null, 1).kind).toBe('free');
+    expect(suspects.standing(bug, null, suspicionMs).kind).toBe('free');
+  });
+
+  test('two deaths under one page of a session, others running there: refused there for a minute, and free everywhere else', () => {
+    const suspects = new CrashSuspects();
+    expect(suspects.note(bug, session, among('n1.1'), 0)).toBeNull();
+    expect(suspects.note(bug, session, among('n1.1'), 5)).toBeNull();
+    expect(suspects.note(bug, session, among('n2.1'), 10)).toBe('session');
+    const refused = { kind: 'refused', why: 'session', forMs: suspicionMs - 10 };
+    expect(suspects.standing(bug, session, 20)).toEqual(refused);
+    expect(suspects.standing('GET /', session, 20)).toEqual({ kind: 'free' });
+    expect(suspects.standing(bug, other, 20)).toEqual({ kind: 'watched' });
+    expect(suspects.standing(bug, session, suspicionMs + 10).kind).toBe('free');
+  });
+
+  test('two deaths further apart than a minute: not refused', () => {
+    const suspects = new CrashSuspects();
+    suspects.note(bug, session, alone('n1.1'), 0);
+    expect(suspects.note(bug, session, alone('n2.1'), suspicionMs)).toBeNull();
+  });
+
+  test('a request that happened to run on nodes that died, and is answered afterwards: free at once', () => {
+    const suspects = new CrashSuspects();
+    suspects.note('GET /rare', session, among('n1.1'), 0);
+    expect(suspects.standing('GET /rare', session, 1).kind).toBe('watched');
+    suspects.served('GET /rare', session);
+    expect(suspects.standing('GET /rare', session, 1)).toEqual({ kind: 'free' });
+    // It is known now as one that is answered.
+    suspects.note('GET /rare', session, among('n2.1'), 2);
+    expect(suspects.standing('GET /rare', session, 3)).toEqual({ kind: 'free' });
+  });
+
+  test('a page that everybody is answered at: it is nobody else’s affair when a session’s own requests end nodes there', () => {
+    const suspects = new CrashSuspects();
+    suspects.served('GET /cart', other);
+    const deaths = ['n1.1', 'n2.1', 'n3.1', 'n4.1'];
+    const standings = deaths.map((ended, at) => {
+      const refused = suspects.note('GET /cart', session, among(ended), at);
+      return [
+        refused,
+        suspects.standing('GET /cart', session, at).kind,
+        suspects.standing('GET /cart', other, at).kind,
+      ];
+    });
+    expect(standings).toEqual([
+      [null, 'free', 'free'],
+      [null, 'watched', 'free'],
+      [null, 'watched', 'free'],
+      ['session', 'refused', 'free'],
+    ]);
+  });
+
+  test('a session that ends nodes by one page after the other: refused at the third, but not where others are answered', () => {
+    const suspects = new CrashSuspects();
+    suspects.served('GET /', other);
+    for (const at of [1, 2]) suspects.note(`GET /bug/${at}`, session, alone(`n${at}.1`), at);
+    expect(suspects.standing('GET /bug/3', session, 3).kind).toBe('free');
+    suspects.note('GET /bug/3', session, alone('n3.1'), 3);
+    expect(suspects.standing('GET /bug/4', session, 4)).toEqual({
+      kind: 'refused',
+      why: 'session',
+      forMs: suspicionMs - 1,
+    });
+    expect(suspects.standing('GET /', session, 4).kind).toBe('free');
+    expect(suspects.standing('GET /bug/4', other, 4).kind).toBe('free');
+  });
+
+  test('a route that ended three workers under different clients: refused to everybody for a minute', () => {
+    const suspects = new CrashSuspects();
+    const refusals = Array.from({ length: routeDeathsMax }, (_, at) =>
+      suspects.note(bug, `client ${at}` as SessionId, alone(`n${at}.1`), at),
+    );
+    expect(refusals).toEqual([null, null, 'route']);
+    expect(suspects.standing(bug, null, 4)).toMatchObject({ kind: 'refused', why: 'route' });
+  });
+
+  test('a route that certainly ended workers, and is answered again and again: free, and its deaths are forgotten', () => {
+    const suspects = new CrashSuspects();
+    for (const ended of ['n1.1', 'n2.1']) suspects.note(bug, null, alone(ended), 0);
+    for (let served = 1; served < servedMin; served += 1) suspects.served(bug, null);
+    expect(suspects.standing(bug, null, 1).kind).toBe('watched');
+    suspects.served(bug, null);
+    expect(suspects.standing(bug, null, 1).kind).toBe('free');
+    suspects.note(bug, null, alone('n3.1'), 2);
+    expect(suspects.standing(bug, null, 3).kind).toBe('watched');
+  });
+
+  test('a route that is answered now and then between its deaths: refused at the third', () => {
+    const suspects = new CrashSuspects();
+    for (const [at, ended] of ['n1.1', 'n2.1', 'n3.1'].entries()) {
+      suspects.note(bug, null, alone(ended), at);
+      for (let served = 1; served < servedMin; served += 1) suspects.served(bug, null);
+    }
+    expect(suspects.standing(bug, null, 4)).toMatchObject({ kind: 'refused', why: 'route' });
+  });
+
+  test('a session that is refused at a route stays so when others make the route free again', () => {
+    const suspects = new CrashSuspects();
+    for (const ended of ['n1.1', 'n2.1']) suspects.note(bug, session, alone(ended), 0);
+    for (let served = 0; served < servedMin; served += 1) suspects.served(bug, other);
+    expect(suspects.standing(bug, null, 1).kind).toBe('free');
+    expect(suspects.standing(bug, session, 1)).toMatchObject({ kind: 'refused', why: 'session' });
+  });
+
+  test('many culprits: bounded, the oldest is forgotten', () => {
+    const suspects = new CrashSuspects();
+    for (let at = 0; at <= suspectsMax; at++) suspects.note(`GET /${at}`, null, alone('n1.1'), 0);
+    expect(suspects.standing('GET /0', null, 1).kind).toBe('free');
+    expect(suspects.standing(`GET /${suspectsMax}`, null, 1).kind).toBe('watched');
+  });
+});

@@ -1,0 +1,131 @@
+import type { NodeId, SessionId } from '../base/ids.ts';
+import type { SipKey } from '../base/siphash.ts';
+import { readCookie } from '../http/cookie.ts';
+import { acceptsNewSessions, homeOf } from '../placement/assignment.ts';
+import { evenWeights, type Rank, type Weights } from '../placement/rank.ts';
+import { parseSessionId, unsigned } from '../placement/session-id.ts';
+import type { Member, View } from '../placement/view.ts';
+
+/** Where a request goes, and why. `session`: the home of its id. `load`: two random members, the less busy one. */
+export type Route =
+  | { readonly kind: 'member'; readonly member: Member; readonly by: 'session' | 'load' }
+  /** No member may take it in this view. */
+  | { readonly kind: 'none' };
+
+/** What a balancer routes by: one immutable object, swapped by one assignment when a view comes. */
+export interface RoutingTable {
+  readonly view: View;
+  /** By arm: members for requests without a session. */
+  readonly open: ReadonlyMap<number, readonly NodeId[]>;
+  readonly rank: Rank;
+}
+
+/** The routing table of a view. `isSuspect`: takes no new sessions while its arm has a member that is not (P8). */
+export function planRoutes(view: View, rank: Rank, isSuspect: (member: Member) => boolean = () => false): RoutingTable {
+  const homes = view.ring.filter((node) => acceptsNewSessions(view, node));
+  const open = new Map<number, readonly NodeId[]>();
+  for (const node of homes) {
+    const arm = view.members[node]?.arm ?? 0;
+    open.set(arm, [...(open.get(arm) ?? []), node]);
+  }
+  for (const [arm, nodes] of open) {
+    const sound = nodes.filter((node) => {
+      const member = view.members[node];
+      return member !== undefined && !isSuspect(member);
+    });
+    if (sound.length > 0) open.set(arm, sound);
+  }
+  return { view, open, rank };
+}
+
+/** Members that a request without a session may go to: those of its arm, else of the main one, else any. */
+export function openTo({ open, view }: RoutingTable, arm: number | null): readonly NodeId[] {
+  const main = view.homing?.main ?? 0;
+  return open.get(arm ?? main) ?? open.get(main) ?? [...open.values()].flat();
+}
+
+/** A request without a session. */
+export interface SessionlessRequest {
+  /** The version it is to see; null: the main one. */
+  readonly arm: number | null;
+  /** A member just seen to fail: not drawn while there is another. */
+  readonly avoid: NodeId | null;
+}
+
+/**
+ * Picks the member for one attempt. With an id: its home, whatever the load. Without: of two drawn by `draws`, two numbers
+ * in [0, 1), the one with fewer requests in flight for its weight.
+ */
+export function decideRoute(
+  table: RoutingTable,
+  id: SessionId | null,
+  inFlight: (member: Member) => number,
+  draws: readonly [number, number],
+  { arm, avoid }: SessionlessRequest = { arm: null, avoid: null },
+): Route {
+  const { view, rank } = table;
+  if (id !== null) return memberOf(table, homeOf(rank, view, id), 'session');
+  const all = openTo(table, arm);
+  const others = avoid === null ? all : all.filter((node) => node !== avoid);
+  const open = others.length > 0 ? others : all;
+  const weights = view.homing?.weights ?? evenWeights;
+  const first = drawBy(weights, open, draws[0]);
+  // The second draw is among the others, so that two members are compared whenever there are two.
+  const rest = open.filter((node) => node !== first);
+  const second = rest.length === 0 ? first : drawBy(weights, rest, draws[1]);
+  const a = memberOf(table, first, 'load');
+  const b = memberOf(table, second, 'load');
+  if (a.kind === 'none' || b.kind === 'none') return a;
+  const loadOf = ({ member }: typeof a): number => inFlight(member) / (weights[member.id] ?? 1);
+  return loadOf(b) < loadOf(a) ? b : a;
+}
+
+/** Each node as often as its weight says; null without any. */
+function drawBy(weights: Weights, nodes: readonly NodeId[], draw: number): NodeId | null {
+  let left = draw * nodes.reduce((sum, node) => sum + (weights[node] ?? 1), 0);
+  for (const node of nodes) {
+    left -= weights[node] ?? 1;
+    if (left < 0) return node;
+  }
+  return nodes.at(-1) ?? null;
+}
+
+function memberOf(table: RoutingTable, node: NodeId | null, by: 'session' | 'load'): Route {
+  const member = node === null ? undefined : table.view.members[node];
+  return member === undefined ? { kind: 'none' } : { kind: 'member', member, by };
+}
+
+/** How session ids are found: names as configured, every key that verifies. */
+export interface SessionNames {
+  readonly cookieName: string;
+  /** Lower case; null when ids travel in cookies only. */
+  readonly headerName: string | null;
+  readonly macKeys: readonly SipKey[];
+}
+
+/**
+ * The session id of a request, or null: the header first, then the first cookie of the name whose MAC holds, bare or signed
+ * by the app's own session layer. A forged,
+ * foreign or garbled id is none: never ranked, never looked up, never passed on.
+ */
+export const findSession = (
+  headerValue: string | undefined,
+  cookie: string | undefined,
+  names: SessionNames,
+): SessionId | null => findSessions(headerValue, cookie, names)[0] ?? null;
+
+/** All of them, each once. A browser has several cookies of one name when their domain or path has changed with a release. */
+export function findSessions(
+  headerValue: string | undefined,
+  cookie: string | undefined,
+  names: SessionNames,
+): readonly SessionId[] {
+  const fromHeader = headerValue === undefined ? null : parseSessionId(headerValue.trim(), names.macKeys);
+  if (fromHeader !== null) return [fromHeader];
+  const found: SessionId[] = [];
+  for (const value of readCookie(cookie, names.cookieName)) {
+    const id = parseSessionId(unsigned(value), names.macKeys);
+    if (id !== null && !found.includes(id)) found.push(id);
+  }
+  return found;
+}

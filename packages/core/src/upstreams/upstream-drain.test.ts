@@ -1,0 +1,63 @@
+import { describe, expect, test } from 'vitest';
+import { ActiveUsers, idleMsOf, sessionIdleMs } from './active-users.ts';
+import { etaOfDrain, modeOfDrain } from './upstream-drain.ts';
+
+describe('user book', () => {
+  test('a user who comes again: counted once, and from then on', () => {
+    const book = new ActiveUsers(1_000, 0);
+    book.note([1, 2, 1], 0);
+    book.note([2], 600);
+    expect(book.count(999)).toBe(2);
+    expect(book.count(1_000)).toBe(1);
+    expect(book.count(1_600)).toBe(0);
+  });
+
+  test('more than it remembers: the longest away are forgotten', () => {
+    const book = new ActiveUsers(1_000, 0, 2);
+    book.note([1], 0);
+    book.note([2, 3], 500);
+    expect(book.count(500)).toBe(2);
+    expect(book.count(1_000)).toBe(2);
+  });
+
+  test('it knows everybody once it has counted for as long as a session lasts', () => {
+    const book = new ActiveUsers(1_000, 500);
+    expect([book.isWhole(1_499), book.isWhole(1_500)]).toEqual([false, true]);
+    book.note([1], 1_500);
+    book.restart(1_600);
+    expect([book.count(1_600), book.isWhole(2_599), book.isWhole(2_600)]).toEqual([0, false, true]);
+  });
+
+  test('how long a session lasts: what the stickiness says, else half an hour', () => {
+    const learn = { kind: 'learn', cookie: 'id', header: null, idleMs: 60_000 } as const;
+    const ip = { kind: 'ip', idleMs: null, bits4: 32, bits6: 64 } as const;
+    expect(idleMsOf({ stickiness: [ip, learn] })).toBe(60_000);
+    expect(idleMsOf({ stickiness: [ip] })).toBe(sessionIdleMs);
+  });
+});
+
+describe('drain of an upstream', () => {
+  const drain = { sinceMs: 0, untilMs: 60_000, users: 99 };
+  const empty = { users: 0, isWhole: true, inFlight: 0 };
+
+  test('as long as anybody may be there: its own users only; then nobody', () => {
+    expect(modeOfDrain(drain, { ...empty, users: 1 }, 10)).toBe('drain');
+    expect(modeOfDrain(drain, { ...empty, inFlight: 1 }, 10)).toBe('drain');
+    expect(modeOfDrain(drain, { ...empty, isWhole: false }, 10)).toBe('drain');
+    expect(modeOfDrain(drain, empty, 10)).toBe('off');
+  });
+
+  test('the time is over: nobody, whoever is there', () => {
+    const busy = { users: 50, isWhole: false, inFlight: 3 };
+    expect(modeOfDrain(drain, busy, 59_999)).toBe('drain');
+    expect(modeOfDrain(drain, busy, 60_000)).toBe('off');
+  });
+
+  test('time left: until the end before anybody has gone, by the pace after that', () => {
+    expect(etaOfDrain(drain, 99, 5_000)).toBe(55_000);
+    // In 10 s a tenth is left, so the rest takes as long again.
+    expect(etaOfDrain(drain, 9, 10_000)).toBe(10_000);
+    expect(etaOfDrain(drain, 90, 10_000)).toBe(50_000);
+    expect(etaOfDrain(drain, 0, 10_000)).toBe(0);
+  });
+});

@@ -1,0 +1,37 @@
+import { expect, test } from 'vitest';
+import { nodeOf, pair, snapshotOf } from '../../testing/snapshots.ts';
+import { previewAction, previewScale } from './preview.ts';
+
+const three = [nodeOf('n1'), nodeOf('n2', { sessions: { primary: 151, buddy: 40 } }), nodeOf('n10')];
+const pairs = [pair('n2', 'n10', 50), pair('n2', 'n1', 101), pair('n1', 'n2', 30)];
+
+test('consequences: a kill: the buddies, in the order of their numbers, and how many each takes', () => {
+  const { title, says, warning } = previewAction('kill', 'n2', snapshotOf(three, { pairs }));
+  expect(title).toBe('Kill n2?');
+  expect(says[0]).toBe('n2 serves 151 sessions. n1 and n10 take over about 101 and 50 of them.');
+  expect(warning).toBeNull();
+});
+
+test('consequences: a kill that loses something: says how much', () => {
+  const one = snapshotOf([nodeOf('n1', { sessions: { primary: 1, buddy: 0 } })]);
+  const warningWith = (store: string, copies: number) =>
+    previewAction('kill', 'n1', { ...one, status: { ...one.status, store, copies } }).warning;
+  expect(warningWith('memory', 1)).toBe('1 session would be lost: there is no buddy.');
+  expect(warningWith('buddy', 2)).toBe('It is the only node that serves.');
+  expect(warningWith('sealed', 1)).toBe('It is the only node that serves.');
+  expect(previewAction('drain', 'n1', snapshotOf([nodeOf('n1')])).warning).toBe('It is the only node that serves.');
+});
+
+test('consequences: a survivor without headroom: named', () => {
+  const load = (cpu: number) => ({ cpu, sessions: 1, bytes: 1 });
+  const headroom = [{ dies: 'n2', survivors: { n1: load(0.92), n10: load(0.4) }, worst: 0.92 }];
+  const full = previewAction('drain', 'n2', snapshotOf(three, { pairs, headroom }));
+  expect(full.warning).toBe('n1 would then need 92 % of its processor core.');
+});
+
+test('consequences: another number of nodes: who comes or goes, and what each has then', () => {
+  const snapshot = snapshotOf([nodeOf('n1'), nodeOf('n2')]);
+  expect(previewScale(4, snapshot).says[0]).toContain('n3 and n4 will start');
+  expect(previewScale(4, snapshot).says[0]).toContain('about 15 sessions on each node');
+  expect(previewScale(1, snapshot).warning).toContain('wait for the next process');
+});

@@ -1,0 +1,44 @@
+import type { Status } from '@limpet/supervisor';
+import { useEffect, useState } from 'preact/hooks';
+import { countOf, formatTime } from '../style/format.ts';
+
+/** Nothing is known yet. */
+export function NoCluster() {
+  return (
+    <section class="card nothing" role="status">
+      <h2>Connecting to the cluster …</h2>
+      <p>If this stays, the cluster has stopped: limpet start begins it again, and this page goes on by itself.</p>
+    </section>
+  );
+}
+
+/** The page shows the past. */
+export function LostLink({ at }: { at: number }) {
+  const [now, setNow] = useState(Date.now());
+  useEffect(() => {
+    const timer = setInterval(() => setNow(Date.now()), 1_000);
+    return () => clearInterval(timer);
+  }, []);
+  const seconds = Math.max(0, Math.round((now - at) / 1_000));
+  return (
+    <p class="lost" role="alert">
+      No connection to the cluster. This is how it was at {formatTime(at)}, {countOf(seconds, 'second')} ago. Trying
+      again.
+    </p>
+  );
+}
+
+export function NoNode({ status }: { status: Status }) {
+  const why = status.nodes.find(({ reason }) => reason !== null)?.reason;
+  const isComing = status.nodes.some(({ health }) => health === 'starting');
+  const over = status.nodes.every(({ givenUp, mode }) => givenUp || mode === 'drain');
+  return (
+    <section class="card nothing" role="alert">
+      <h2>{isComing ? 'No node serves yet' : 'No node is left'}</h2>
+      <p>
+        Requests are not served. {over ? 'Restart or undrain a node below.' : 'The nodes are being started again.'}
+        {why && ` The last reason: ${why}`}
+      </p>
+    </section>
+  );
+}

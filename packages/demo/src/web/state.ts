@@ -1,0 +1,51 @@
+import type { Request } from 'express';
+import type { AmountStyle } from '../bank/money.ts';
+import type { Summary } from '../bank/summary.ts';
+import type { TransferHistory } from '../bank/transfer.ts';
+import type { LastNode, NodeChange } from './node-change.ts';
+
+export interface Preferences {
+  readonly theme: 'auto' | 'light' | 'dark';
+  readonly amounts: AmountStyle;
+  readonly rows: number;
+}
+
+export const defaultPreferences: Preferences = { theme: 'auto', amounts: 'point', rows: 20 };
+
+/** Everything the demo keeps in a session. Each attribute is replaced whole, never changed in place. */
+export interface DemoAttributes {
+  account?: string;
+  summary?: Summary;
+  purse?: TransferHistory;
+  preferences?: Preferences;
+  seen?: LastNode;
+  moved?: NodeChange;
+  /** Of `npm run load`: who this session is, and how often it was counted up. */
+  marker?: string;
+  counter?: number;
+}
+
+type ControlCallback = (error?: unknown) => void;
+interface SessionControls {
+  regenerate(done: ControlCallback): unknown;
+  destroy(done: ControlCallback): unknown;
+}
+
+/** The session that `session()` put on the request. */
+export const sessionOf = (req: Request): DemoAttributes => (req as unknown as { session: DemoAttributes }).session;
+
+const controlsOf = (req: Request): SessionControls => (req as unknown as { session: SessionControls }).session;
+
+const whenDone = (start: (done: ControlCallback) => unknown): Promise<void> =>
+  new Promise((resolve, reject) => {
+    start((error) => (error ? reject(error) : resolve()));
+  });
+
+/** A new id and an empty session: an id known before signing in must not be the one signed in (session fixation). */
+export async function startSession(req: Request): Promise<DemoAttributes> {
+  await whenDone((done) => controlsOf(req).regenerate(done));
+  return sessionOf(req);
+}
+
+/** The session ends on all nodes. */
+export const endSession = (req: Request): Promise<void> => whenDone((done) => controlsOf(req).destroy(done));

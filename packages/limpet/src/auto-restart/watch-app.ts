@@ -1,0 +1,73 @@
+import { existsSync } from 'node:fs';
+import { dirname, join, relative } from 'node:path';
+import type { Cluster } from '@limpet/supervisor';
+import { count } from '../output/format-banner.ts';
+import { FileWatch, isSettings } from './file-watch.ts';
+import { findSyntaxError } from './syntax.ts';
+
+/** So many files are named and checked; a build changes hundreds, and its compiler has checked them. */
+const checkedMax = 50;
+
+/** The folder of the package that the app file belongs to: what changes in it is the app. */
+function packageFolderOf(file: string): string {
+  const own = dirname(file);
+  for (let folder = own; folder !== dirname(folder); folder = dirname(folder)) {
+    if (existsSync(join(folder, 'package.json'))) return folder;
+  }
+  return own;
+}
+
+export interface AppWatchOptions {
+  readonly cluster: Pick<Cluster, 'operations' | 'reload'>;
+  readonly appFile: string;
+  readonly ignored: readonly string[];
+  readonly say: (message: string) => void;
+}
+
+/** Restarts the nodes, one after the other, when the app's files change: `--watch`. */
+export class AppWatch {
+  readonly #options: AppWatchOptions;
+  readonly #folder: string;
+  readonly #files: FileWatch;
+  /** Files that did not parse when they were last looked at. */
+  #broken: ReadonlySet<string> = new Set();
+  #last: Promise<void> = Promise.resolve();
+
+  constructor(options: AppWatchOptions) {
+    this.#options = options;
+    this.#folder = packageFolderOf(options.appFile);
+    const changed = (paths: ReadonlySet<string>): void => {
+      this.#last = this.#last.then(() => this.#take(paths));
+    };
+    this.#files = new FileWatch({ folder: this.#folder, ignored: options.ignored, changed });
+    options.say(
+      `watching ${this.#folder} (${count(this.#files.folders, 'folder')}): a change restarts the nodes one by one`,
+    );
+  }
+
+  close(): void {
+    this.#files.close();
+  }
+
+  async #take(paths: ReadonlySet<string>): Promise<void> {
+    const { cluster, say } = this.#options;
+    const looked = [...new Set([...this.#broken, ...paths])].slice(0, checkedMax);
+    const errors = await Promise.all(looked.map(findSyntaxError));
+    this.#broken = new Set(looked.filter((_, at) => errors[at] !== null));
+    const [first] = this.#broken;
+    if (first !== undefined) {
+      const why = errors[looked.indexOf(first)];
+      say(`${relative(this.#folder, first)} does not parse, the nodes go on with what they run: ${why}`);
+      return;
+    }
+    try {
+      if ([...paths].some(isSettings)) await cluster.reload();
+      const [one = ''] = paths;
+      const what = paths.size === 1 ? relative(this.#folder, one) : `${paths.size} files`;
+      say(`${what} changed: the nodes are started anew, one after the other`);
+      cluster.operations.restart(null);
+    } catch (error) {
+      say(`the change is not taken: ${error instanceof Error ? error.message : String(error)}`);
+    }
+  }
+}

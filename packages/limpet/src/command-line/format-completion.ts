@@ -1,0 +1,43 @@
+import { flagOf, optionNames, options } from '../options/options.ts';
+import type { Command } from './command.ts';
+
+/** The function for bash, line by line, made of the tables that the commands themselves read. */
+export function formatCompletion(commands: readonly Command[]): readonly string[] {
+  const names = commands.map(({ name }) => name);
+  const nodeCommands = commands.filter(({ wordName }) => wordName.startsWith('a node')).map(({ name }) => name);
+  return [
+    '# bash completion for limpet: eval "$(limpet completion bash)"',
+    '_limpet() {',
+    // biome-ignore lint/suspicious/noTemplateCurlyInString: bash has them, too
+    '  local word="${COMP_WORDS[COMP_CWORD]}" before="${COMP_WORDS[COMP_CWORD-1]}" words=',
+    '  if [ "$COMP_CWORD" -eq 1 ]; then',
+    `    words='${[...names, 'help'].join(' ')}'`,
+    '  else',
+    '    case "$before" in',
+    ...choices().map(([flag, values]) => `      ${flag}) words='${values}' ;;`),
+    '    esac',
+    // biome-ignore lint/suspicious/noTemplateCurlyInString: bash has them, too
+    '    [ -n "$words" ] || case "${COMP_WORDS[1]}:$word" in',
+    ...commands.map((command) => `      ${command.name}:-*) words='${flagsOf(command)}' ;;`),
+    `      ${nodeCommands.map((name) => `${name}:*`).join('|')})`,
+    // The files that the nodes of this folder write to: no process has to be asked.
+    '        words=$(cd .limpet/logs 2>/dev/null && printf "%s\\n" n*.log | sed -n "s/\\.log$//p") ;;',
+    `      help:*) words='${names.join(' ')}' ;;`,
+    '    esac',
+    '  fi',
+    '  COMPREPLY=($(compgen -W "$words" -- "$word"))',
+    '}',
+    // Files where nothing else fits.
+    'complete -o default -F _limpet limpet',
+  ];
+}
+
+const flagsOf = ({ flags, options: own }: Command): string =>
+  [...flags.map(({ flag }) => flag), ...own.map(flagOf), '--help'].join(' ');
+
+/** Options that take one of a few words: `<buddy|memory>`. */
+const choices = (): readonly (readonly [string, string])[] =>
+  optionNames.flatMap((name) => {
+    const words = options[name].reader.placeholder.slice(1, -1).split('|');
+    return words.length > 1 && words[0] !== 'n' ? [[flagOf(name), words.join(' ')] as const] : [];
+  });

@@ -1,0 +1,125 @@
+import { LimpetError } from '@limpet/core';
+import type { Cluster, ClusterEvent } from '@limpet/supervisor';
+import type { ClusterLog } from '../output/cluster-log.ts';
+import { formatReason } from '../output/format-death.ts';
+import type { ExitCode } from './command.ts';
+import { hasTerminal, SignalRules } from './signals.ts';
+
+const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
+
+export interface ClusterCalls {
+  /** The app's file, for the error that no node runs it. */
+  readonly app: string;
+  /** An abort before the cluster is ready ends what has been started and rejects. */
+  start(onEvent: (event: ClusterEvent) => void, signal: AbortSignal): Promise<Cluster>;
+  /** Called once it serves: whoever watches over something besides. */
+  attend(cluster: Cluster, say: (message: string) => void): void;
+  /** A changed configuration was taken in. */
+  reloaded(): void;
+}
+
+/** Starts a cluster and stays with it until it has ended; signals are turned into what they ask for. */
+export async function runCluster(calls: ClusterCalls, log: ClusterLog): Promise<ExitCode> {
+  const run = new ClusterRunner(calls, log);
+  const rules = new SignalRules(hasTerminal());
+  for (const signal of signals) {
+    process.on(signal, () => {
+      const action = rules.step(signal, performance.now());
+      if (action.kind === 'drain') run.drain();
+      else if (action.kind === 'end') run.endAtOnce();
+      else if (action.kind === 'reload') void run.reload();
+    });
+  }
+  // As nginx is told after a rotation. Without a listener Node opens its debugger.
+  process.on('SIGUSR1', () => run.reopenLogs());
+  try {
+    return await run.live();
+  } catch (error) {
+    if (!(error instanceof LimpetError)) throw error;
+    log.fail(error);
+    return 1;
+  } finally {
+    await log.flush();
+  }
+}
+
+class ClusterRunner {
+  readonly #calls: ClusterCalls;
+  readonly #log: ClusterLog;
+  readonly #ended: Promise<void>;
+  readonly #starting = new AbortController();
+  #resolveEnded: () => void = () => {};
+  #cluster: Cluster | null = null;
+  #isStopping = false;
+  #code: ExitCode = 0;
+  #failure: LimpetError | null = null;
+
+  constructor(calls: ClusterCalls, log: ClusterLog) {
+    this.#calls = calls;
+    this.#log = log;
+    this.#ended = new Promise((resolve) => {
+      this.#resolveEnded = resolve;
+    });
+  }
+
+  /** Resolves with the exit code when the cluster has ended, whoever asked for it; rejects when it cannot start. */
+  async live(): Promise<ExitCode> {
+    const starting = this.#calls
+      .start((event) => this.#see(event), this.#starting.signal)
+      .then(
+        (cluster) => this.#take(cluster),
+        (error: unknown) => {
+          if (this.#isStopping) this.#resolveEnded();
+          else throw this.#failure ?? error;
+        },
+      );
+    await starting;
+    await this.#ended;
+    if (this.#failure !== null) throw this.#failure;
+    return this.#code;
+  }
+
+  drain(): void {
+    this.#isStopping = true;
+    if (this.#cluster === null) this.#starting.abort();
+    else void this.#cluster.stop();
+  }
+
+  /** What comes of it is an event; that the configuration cannot be used harms nobody. */
+  async reload(): Promise<void> {
+    try {
+      await this.#cluster?.reload();
+    } catch (error) {
+      const why = error instanceof Error ? error.message : String(error);
+      this.#log.note(`the configuration is not taken, everything goes on as it was: ${why}`);
+    }
+  }
+
+  reopenLogs(): void {
+    this.#cluster?.reopenLogs();
+  }
+
+  endAtOnce(): void {
+    this.#code = 130;
+    this.#isStopping = true;
+    this.#starting.abort();
+    void this.#cluster?.abort();
+  }
+
+  #take(cluster: Cluster): void {
+    this.#cluster = cluster;
+    if (this.#isStopping) void cluster.stop();
+    else this.#calls.attend(cluster, (message) => this.#log.note(message));
+  }
+
+  #see(event: ClusterEvent): void {
+    this.#log.event(event);
+    if (event.kind === 'reloaded') this.#calls.reloaded();
+    if (event.kind === 'all-failed') {
+      const reason = formatReason(event.reason);
+      this.#failure = new LimpetError('LIMPET_ALL_NODES_FAILED', { app: this.#calls.app, reason });
+      void this.#cluster?.stop();
+    }
+    if (event.kind === 'stopped') this.#resolveEnded();
+  }
+}

@@ -1,0 +1,40 @@
+import { LimpetError } from '@limpet/core';
+import type { Status } from '@limpet/supervisor';
+import { whole } from '../parsing/option-readers.ts';
+import { type AppFile, resolveAppFile } from '../start/app-file.ts';
+import type { CommandFlag, Invocation } from './command.ts';
+import { readFlag } from './flag-values.ts';
+
+/** Flags of the commands that start a version of the app beside the present one. */
+export const versionFlags: readonly CommandFlag[] = [
+  {
+    flag: '--name',
+    kind: 'value',
+    placeholder: '<name>',
+    means: 'What the version is called, in LIMPET_APP_VERSION, too. Default: v2, v3, …',
+  },
+  {
+    flag: '--errors',
+    kind: 'value',
+    placeholder: '<percent>',
+    means: 'Take it back when more of its last requests fail, within ten seconds and of at least twenty.',
+  },
+];
+
+const percent = whole(0, 100);
+
+/** What the supervisor needs to start the version that the command names. */
+export function readVersion(call: Invocation, written: string | undefined, errorsMax: number | null) {
+  if (written === undefined)
+    throw new LimpetError('LIMPET_USAGE', { problem: 'the file of the new version is missing' });
+  const program: AppFile = resolveAppFile(written, call.folder);
+  const version = call.flags.get('--name')?.[0] ?? null;
+  return { version, program, errorsMax: readFlag<number | null>(call, '--errors', percent, errorsMax) };
+}
+
+export const readPercent = (call: Invocation, flag: string, byDefault: number): number =>
+  readFlag(call, flag, percent, byDefault);
+
+/** Why the version was taken back; null: it was not. */
+export const recallOf = ({ lastRecall }: Status, name: string): string | null =>
+  lastRecall?.version === name ? `${name} was taken back: ${lastRecall.why}` : null;

@@ -1,0 +1,44 @@
+import { randomBytes } from 'node:crypto';
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import { createRequire } from 'node:module';
+import type { SessionMiddleware } from '@limpet/session';
+import { DrillEndpoint } from '@limpet/worker/drill-endpoint';
+import { type BaselineNodePlan, planVariable } from './baseline-plan.ts';
+
+// A node as many apps have it today: a process behind nginx with express-session. It answers what the comparison asks by the same code as
+// a node of Limpet; only the sessions are others.
+
+interface Libraries {
+  readonly 'express-session': (options: object) => SessionMiddleware;
+  readonly 'connect-redis': { readonly RedisStore: new (options: object) => object };
+  readonly redis: { createClient(options: object): { connect(): Promise<object> } };
+}
+
+const { socket, endpoint, name, redis, libraries } = JSON.parse(process.env[planVariable] ?? '{}') as BaselineNodePlan;
+const load = createRequire(libraries) as <K extends keyof Libraries>(library: K) => Libraries[K];
+
+async function openStore(url: string): Promise<object> {
+  const client = await load('redis').createClient({ url }).connect();
+  return new (load('connect-redis').RedisStore)({ client });
+}
+
+// The door's name is a secret that all nodes have: each must know the others' cookies.
+const withSession = load('express-session')({
+  ...{ secret: endpoint, resave: false, saveUninitialized: false, name: 'JSESSIONID' },
+  // As Tomcat does it: nginx reads from the id which node has the session.
+  genid: () => `${name}-${randomBytes(16).toString('hex')}`,
+  ...(redis !== null && { store: await openStore(redis) }),
+});
+
+const front = {
+  connection: () => {},
+  request: (_req: IncomingMessage, _res: ServerResponse, proceed: () => void) => proceed(),
+  upgrade: () => {},
+};
+const operations = new DrillEndpoint(front, endpoint, name, withSession);
+const server = createServer({ keepAliveTimeout: 0 }, (req, res) =>
+  operations.request(req, res, () => res.end('limpet compare\n')),
+);
+// The comparison is gone, however it ended.
+process.once('disconnect', () => process.exit());
+server.listen(socket, () => process.send?.('listens'));

@@ -1,0 +1,52 @@
+import { readFileSync } from 'node:fs';
+import { type ProcessRole, type RunningProcess, roles } from './setup.ts';
+
+/** Milliseconds of processor time so far, and bytes of memory, of all processes of a role. */
+interface RoleUsage {
+  readonly cpuMs: number;
+  readonly memoryBytes: number;
+}
+
+export type UsageByRole = Readonly<Record<ProcessRole, RoleUsage>>;
+
+/** Of a clock tick in /proc, on every Linux that Node runs on. */
+const tickMs = 10;
+
+/** What the processes have taken; null where there is no /proc. */
+export function readUsage(processes: readonly RunningProcess[]): UsageByRole | null {
+  try {
+    const sum = (role: ProcessRole): RoleUsage =>
+      processes
+        .filter((one) => one.role === role)
+        .map(({ pid }) => useOf(pid))
+        .reduce((a, b) => ({ cpuMs: a.cpuMs + b.cpuMs, memoryBytes: a.memoryBytes + b.memoryBytes }), nothing);
+    return Object.fromEntries(roles.map((role) => [role, sum(role)])) as UsageByRole;
+  } catch {
+    return null;
+  }
+}
+
+const nothing: RoleUsage = { cpuMs: 0, memoryBytes: 0 };
+
+function useOf(pid: number): RoleUsage {
+  const stat = readFileSync(`/proc/${pid}/stat`, 'latin1');
+  // The name of the process, in parentheses, may hold anything: fields are counted behind it.
+  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+  return { cpuMs: (Number(fields[11]) + Number(fields[12])) * tickMs, memoryBytes: memoryOf(pid) };
+}
+
+/** Pages that several processes have are divided among them: Node's own code is not counted once per node. */
+function memoryOf(pid: number): number {
+  const kilobytes = /^Pss:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/smaps_rollup`, 'latin1'))?.[1];
+  return Number(kilobytes ?? 0) * 1024;
+}
+
+/** The processes that this one has started; none are seen where there is no /proc, and nothing is measured of any. */
+export function childrenOf(pid: number): readonly number[] {
+  try {
+    const text = readFileSync(`/proc/${pid}/task/${pid}/children`, 'latin1');
+    return text.trim().split(' ').filter(Boolean).map(Number);
+  } catch {
+    return [];
+  }
+}

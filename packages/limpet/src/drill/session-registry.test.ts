@@ -1,0 +1,68 @@
+import { describe, expect, test } from 'vitest';
+import { idleMsFor, SessionRegistry } from './session-registry.ts';
+
+const lives = { idleMs: 120_000, absoluteMs: 3_600_000, deadlineMs: 10_000 };
+/** An idle limit of two minutes, twice its grace, and the margin of the copies. */
+const rememberedMs = 120_000 + 2 * 5_000 + 60_000;
+
+describe('roster: sessions of a drill', () => {
+  test('signed in: alive; signed out: remembered until no copy can bring it back', () => {
+    const registry = new SessionRegistry(10, lives);
+    registry.began(0);
+    expect([registry.alive(1), registry.held(1)]).toEqual([1, 1]);
+    registry.hasEnded(1_000);
+    expect([registry.alive(1_000), registry.held(1_000)]).toEqual([0, 1]);
+    expect(registry.held(1_000 + rememberedMs - 1)).toBe(1);
+    expect(registry.held(1_000 + rememberedMs)).toBe(0);
+    expect([registry.made, registry.ended, registry.aliveMost, registry.heldMost]).toEqual([1, 1, 1, 1]);
+  });
+
+  test('left: alive until its idle limit and its tombstone are over', () => {
+    const registry = new SessionRegistry(10, lives);
+    registry.began(0);
+    registry.isLeft(0);
+    expect(registry.alive(120_000 + rememberedMs - 1)).toBe(1);
+    expect(registry.held(120_000 + rememberedMs)).toBe(0);
+    expect(registry.left).toBe(1);
+  });
+
+  test('refused at the door: it never was', () => {
+    const registry = new SessionRegistry(10, lives);
+    registry.began(0);
+    registry.neverWas();
+    expect([registry.made, registry.held(0)]).toEqual([0, 0]);
+  });
+
+  test('many that come and go: never more than four for each, and room again when the ended are forgotten', () => {
+    const registry = new SessionRegistry(10, lives);
+    let isIn = false;
+    for (let now = 0; now < 10_000_000; now += 500) {
+      if (isIn) registry.hasEnded(now);
+      isIn = registry.hasRoom(now);
+      if (isIn) registry.began(now);
+    }
+    expect(registry.heldMost).toBe(40);
+    expect(registry.made).toBeGreaterThan(1_000);
+  });
+
+  test('three quarters full: nobody ends a session who need not, who must still can', () => {
+    const registry = new SessionRegistry(10, lives);
+    for (let made = 0; made < 29; made += 1) registry.began(0);
+    expect(registry.isRoomy(0)).toBe(true);
+    registry.began(0);
+    expect([registry.isRoomy(0), registry.hasRoom(0)]).toEqual([false, true]);
+  });
+
+  test('not asked for most of its idle limit, or near the end of its longest life: not surely there', () => {
+    const registry = new SessionRegistry(10, lives);
+    expect(registry.isSurelyThere(0, 0, 95_000)).toBe(true);
+    expect(registry.isSurelyThere(0, 0, 96_000)).toBe(false);
+    expect(registry.isSurelyThere(2_879_000, 0, 2_880_000)).toBe(false);
+    expect([registry.isOld(0, 1_440_000), registry.isOld(0, 1_440_001)]).toEqual([false, true]);
+  });
+});
+
+test('idle limit of a drill: two minutes, or forty rounds of all sessions', () => {
+  expect(idleMsFor({ sessions: 200, rate: 600 })).toBe(120_000);
+  expect(idleMsFor({ sessions: 70_000, rate: 700 })).toBe(4_000_000);
+});

@@ -1,0 +1,159 @@
+import { createServer, type Server } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { afterEach, expect, test } from 'vitest';
+import { DrillClient } from './client.ts';
+import { DrillCounters } from './counters.ts';
+import { Outages } from './outages.ts';
+import { DrillSession } from './session.ts';
+import { SessionRegistry } from './session-registry.ts';
+
+const lives = { idleMs: 120_000, absoluteMs: 3_600_000, deadlineMs: 10_000 };
+
+let server: Server;
+let client: DrillClient;
+afterEach(() => {
+  client.close();
+  server.close();
+});
+
+/** A visitor of something that answers reads with 503 so many times before it serves one. */
+async function visitor(
+  refusals: number,
+  retryAfter: string | null,
+): Promise<{ visit: DrillSession; counters: DrillCounters }> {
+  let left = refusals;
+  server = createServer((request, response) => {
+    request.resume();
+    if (request.method === 'GET' && left > 0) {
+      left -= 1;
+      if (retryAfter !== null) response.setHeader('Retry-After', retryAfter);
+      response.writeHead(503, { 'Limpet-Outcome': 'unknown' }).end();
+      return;
+    }
+    response.setHeader('Set-Cookie', 's=1');
+    response.end(JSON.stringify({ shown: { user: 'u1', counter: 0, list: [] }, by: 'n1.1' }));
+  });
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  client = new DrillClient(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, 2);
+  const counters = new DrillCounters();
+  const registry = new SessionRegistry(4, lives);
+  const visit = new DrillSession({ client, endpoint: 'door', counters, outages: new Outages(), registry }, 'u1', 1);
+  await visit.login();
+  return { visit, counters };
+}
+
+test('a GET told to come back: it does, each time is counted, and it has not failed', async () => {
+  const { visit, counters } = await visitor(3, '0');
+  expect((await visit.do({ kind: 'read' })).kind).toBe('answered');
+  expect([counters.cameBack, counters.failedIdempotent, counters.evidence]).toEqual([3, 0, []]);
+});
+
+test('a GET told to come back once more than a reader tries: it has failed', async () => {
+  const { visit, counters } = await visitor(4, '0');
+  await visit.do({ kind: 'read' });
+  expect([counters.cameBack, counters.failedIdempotent]).toEqual([3, 1]);
+});
+
+test('a request without an answer: it is owed one, and no more when it has come', async () => {
+  server = createServer((request, response) => {
+    request.resume();
+    response.end('{}');
+  });
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  client = new DrillClient(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, 2);
+  const before = performance.now();
+  const response = client.ask({ method: 'GET', path: '/', cookie: null });
+  expect([client.isOwed(before), client.isOwed(Number.POSITIVE_INFINITY)]).toEqual([false, true]);
+  await response;
+  expect(client.isOwed(Number.POSITIVE_INFINITY)).toBe(false);
+});
+
+test('a GET refused without a time, or with one beyond its own: it has failed at once', async () => {
+  for (const retryAfter of [null, '31', 'soon']) {
+    const { visit, counters } = await visitor(1, retryAfter);
+    await visit.do({ kind: 'read' });
+    expect([counters.cameBack, counters.failedIdempotent]).toEqual([0, 1]);
+    client.close();
+    server.close();
+  }
+});
+
+type Served = readonly [status: number, outcome: string | null, isThere: boolean];
+
+/**
+ * A visitor of something that answers each sign-out by the next of `logouts` (the last one again and again) and, behind it, a read
+ * with the session or without.
+ */
+async function leaver(...logouts: readonly Served[]) {
+  let isThere = true;
+  let next = 0;
+  server = createServer((request, response) => {
+    request.resume();
+    let status = 200;
+    const shown = isThere ? { user: 'u1', counter: 0, list: [] } : null;
+    if (request.url?.includes('logout')) {
+      const [answer, outcome, stays] = logouts[Math.min(next, logouts.length - 1)] ?? [200, null, false];
+      next += 1;
+      status = answer;
+      if (outcome !== null) response.setHeader('Limpet-Outcome', outcome);
+      isThere = stays;
+    }
+    response.setHeader('Set-Cookie', 's=1');
+    response.writeHead(status).end(JSON.stringify({ shown, by: 'n1.1' }));
+  });
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  client = new DrillClient(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, 2);
+  const [counters, registry] = [new DrillCounters(), new SessionRegistry(4, lives)];
+  const visit = new DrillSession({ client, endpoint: 'door', counters, outages: new Outages(), registry }, 'u1', 1);
+  await visit.login();
+  return { visit, counters, registry, logouts: () => next };
+}
+
+test('a session signed out: looked at before and behind it, and counted as ended', async () => {
+  const { visit, counters, registry } = await leaver([200, null, false]);
+  expect(registry.alive(performance.now())).toBe(1);
+  expect(await visit.logout()).toBe(true);
+  expect([counters.checked, counters.evidence, visit.isOver]).toEqual([4, [], true]);
+  expect([registry.made, registry.ended, registry.left, registry.alive(performance.now())]).toEqual([1, 1, 0, 0]);
+});
+
+test('a sign-out of unknown end: it is made again while the session is there', async () => {
+  const { visit, counters, registry, logouts } = await leaver([504, 'unknown', true], [200, null, false]);
+  expect(await visit.logout()).toBe(true);
+  expect([logouts(), counters.unknown, counters.evidence, registry.ended]).toEqual([2, 1, [], 1]);
+});
+
+test('a sign-out of unknown end behind which the session is gone: that was it', async () => {
+  const { visit, counters, logouts } = await leaver([504, 'unknown', false]);
+  expect(await visit.logout()).toBe(true);
+  expect([logouts(), counters.evidence]).toEqual([1, []]);
+});
+
+test('sign-outs that never have a known end: the session is left, and counts as alive', async () => {
+  const { visit, counters, registry, logouts } = await leaver([504, 'unknown', true]);
+  expect(await visit.logout()).toBe(false);
+  expect([logouts(), counters.evidence]).toEqual([5, []]);
+  expect([registry.ended, registry.left, registry.alive(performance.now())]).toEqual([0, 1, 1]);
+});
+
+test('a session that is there behind a sign-out that was answered: it has risen again', async () => {
+  const { visit, counters } = await leaver([200, null, true], [200, null, false]);
+  await visit.logout();
+  expect(counters.evidence.map(({ anomaly }) => anomaly.kind)).toEqual(['resurrected']);
+  expect(counters.isWhole).toBe(false);
+});
+
+test('a session that is looked at again after it has ended, and is there: it has risen again', async () => {
+  const { visit, counters } = await leaver([200, null, false], [200, null, true]);
+  expect(await visit.logout()).toBe(true);
+  await client.ask({ method: 'POST', path: '/door/logout?', cookie: null });
+  expect(await visit.isGone()).toBe(false);
+  expect(counters.evidence.map(({ anomaly }) => anomaly.kind)).toEqual(['resurrected']);
+});
+
+test('a session that may have ended by itself: what it shows cannot be checked, so the drill has not passed', async () => {
+  const { visit, counters, registry } = await leaver([200, null, false]);
+  expect(counters.isWhole).toBe(true);
+  visit.giveUp();
+  expect([counters.isWhole, counters.undecided, registry.left]).toEqual([false, 1, 1]);
+});

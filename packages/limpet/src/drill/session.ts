@@ -1,0 +1,273 @@
+import type { Reply } from './client.ts';
+import { CookieJar } from './cookie-jar.ts';
+import { endOperation, type HistoryEntry, type OperationResult } from './history.ts';
+import { Linearizer } from './linearizer.ts';
+import { listMax, type ModelState, type Operation } from './model.ts';
+import { countFailure, fetchPage, formatReply, type ReaderContext, sendRead } from './reader.ts';
+import type { SessionRegistry } from './session-registry.ts';
+
+/** What all sessions of a drill share. */
+export interface DrillContext extends ReaderContext {
+  /** The path under which the operations stand. */
+  readonly endpoint: string;
+  readonly registry: SessionRegistry;
+}
+
+/** Requests of a session kept to show how an impossible answer came about. */
+const entriesKept = 60;
+/** A write with an Idempotency-Key may be repeated. */
+const keyedTries = 8;
+/** Someone signs out so often before the end of the session is left to its idle limit. */
+const logoutTries = 5;
+/** Between two tries. */
+const againMs = 100;
+
+export interface OperationOptions {
+  /** Milliseconds that the handler takes. */
+  readonly ms?: number;
+  /** Sent under this Idempotency-Key, again and again until its answer is known. */
+  readonly key?: string;
+  /** The page needs data that is in the session, or so many milliseconds away. */
+  readonly dataMs?: number;
+}
+
+/** One session from its login to its logout: every request of it, sent, recorded and checked. */
+export class DrillSession {
+  readonly user: string;
+  readonly #context: DrillContext;
+  readonly #length: number;
+  readonly #linearizer = new Linearizer();
+  readonly #entries: HistoryEntry[] = [];
+  readonly #jar = new CookieJar();
+  /** The incarnation that answered last. */
+  #by: string | null = null;
+  #requests = 0;
+  #begunAt = 0;
+  /** When it was last asked for something that was answered. */
+  #usedAt = 0;
+  #isSpoilt = false;
+  #isOver = false;
+
+  /** `length`: requests after which it may end. */
+  constructor(context: DrillContext, user: string, length: number) {
+    this.#context = context;
+    this.user = user;
+    this.#length = length;
+  }
+
+  get isLong(): boolean {
+    return this.#requests >= this.#length;
+  }
+
+  get by(): string | null {
+    return this.#by;
+  }
+
+  get cookie(): string | null {
+    return this.#jar.header;
+  }
+
+  /** It is not to be used any more: signed out, never signed in, or given up. */
+  get isOver(): boolean {
+    return this.#isOver;
+  }
+
+  /** An answer was impossible: it is to be signed out. */
+  get isSpoilt(): boolean {
+    return this.#isSpoilt;
+  }
+
+  /** So long in use that it is to be signed out before its longest life ends it. */
+  get isOld(): boolean {
+    return this.#context.registry.isOld(this.#begunAt, performance.now());
+  }
+
+  /** It was used so lately that it must be there. */
+  get isSurelyThere(): boolean {
+    return this.#context.registry.isSurelyThere(this.#usedAt, this.#begunAt, performance.now());
+  }
+
+  /** Writes of unknown end that no answer has settled. */
+  get undecided(): number {
+    return this.#linearizer.undecided;
+  }
+
+  async login(): Promise<void> {
+    const { registry } = this.#context;
+    this.#begunAt = performance.now();
+    this.#usedAt = this.#begunAt;
+    registry.began(this.#begunAt);
+    const ending = await this.do({ kind: 'login', user: this.user });
+    if (ending.kind === 'answered' && this.cookie !== null) return;
+    this.#isOver = true;
+    if (ending.kind === 'refused') registry.neverWas();
+    else registry.isLeft(performance.now());
+  }
+
+  /**
+   * Takes a last look at all of it, signs out, and looks with the old cookie whether that was the end; again, when either is
+   * not known. Tells whether the session was seen to be gone.
+   */
+  async logout(): Promise<boolean> {
+    const { registry } = this.#context;
+    this.#isOver = true;
+    await this.do({ kind: 'read' });
+    for (let round = 1; round <= logoutTries; round += 1) {
+      if (round > 1) await sleep(againMs * round);
+      await this.do({ kind: 'logout' });
+      if (await this.isGone()) {
+        registry.hasEnded(performance.now());
+        return true;
+      }
+    }
+    registry.isLeft(performance.now());
+    return false;
+  }
+
+  /** Whether its old cookie shows no session. */
+  async isGone(): Promise<boolean> {
+    const ending = await this.do({ kind: 'read' });
+    return ending.kind === 'answered' && ending.shown === null;
+  }
+
+  /** It was not asked for so long that it may have ended by itself: whatever it showed now, nothing would be known by it. */
+  giveUp(): void {
+    const { registry, counters } = this.#context;
+    this.#isOver = true;
+    counters.undecided += 1;
+    counters.note(`${this.user} was not asked for ${Math.round((performance.now() - this.#usedAt) / 1_000)} s`);
+    registry.isLeft(performance.now());
+  }
+
+  /** Asks for a page of the app in this session, which tells nothing of it. Resolves to whether the app has answered. */
+  async page(path: string): Promise<boolean> {
+    const ms = await fetchPage(this.#context, path, this.#jar);
+    if (ms !== null) this.#context.counters.latency.add(ms);
+    return ms !== null;
+  }
+
+  /** Sends one request of this session and waits for its end. */
+  async do(operation: Operation, manner: OperationOptions = {}): Promise<OperationResult> {
+    const { counters, outages } = this.#context;
+    const id = this.#linearizer.invoke(operation);
+    const invokedAt = performance.now();
+    const before = this.#by;
+    this.#requests += 1;
+    counters.requests += 1;
+    if (manner.key !== undefined) counters.keyed += 1;
+    const reply = await this.#ask(operation, manner);
+    const endedAt = performance.now();
+    const response = readReply(reply);
+    if (response.by !== null) {
+      this.#by = response.by;
+      this.#usedAt = Math.max(this.#usedAt, invokedAt);
+      outages.served(before, response.by, invokedAt, endedAt);
+      counters.latency.add(endedAt - invokedAt - (manner.ms ?? 0));
+    }
+    if (response.isWarm !== null) counters[response.isWarm ? 'warm' : 'cold'] += 1;
+    // Who signs out keeps the old cookie, to see that it was the end.
+    if (reply.kind === 'answer' && !this.#isOver) this.#jar.take(reply.cookies);
+    this.#count(operation, reply, response.ending);
+    this.#check(id, { operation, invokedAt, endedAt, ending: response.ending });
+    return response.ending;
+  }
+
+  async #ask(operation: Operation, manner: OperationOptions): Promise<Reply> {
+    const isRead = operation.kind === 'read';
+    const { key, ms, dataMs } = manner;
+    const more = `${ms === undefined ? '' : `&ms=${ms}`}${dataMs === undefined ? '' : `&data=${dataMs}`}`;
+    const path = `/${this.#context.endpoint}/${pathOf(operation)}${more}`;
+    const asked = {
+      method: isRead ? 'GET' : 'POST',
+      path,
+      cookie: this.cookie,
+      ...(key !== undefined && { key }),
+    } as const;
+    if (isRead) return await sendRead(this.#context, asked);
+    const { client, counters, outages } = this.#context;
+    const tries = key === undefined ? 1 : keyedTries;
+    for (let round = 1; ; round += 1) {
+      const reply = await client.ask(asked);
+      if (reply.kind === 'cut' && outages.isBalancerDown) counters.cutByBalancer += 1;
+      else if (!isUnsettled(reply)) return reply;
+      if (round === tries) return reply;
+      await sleep(againMs * round);
+    }
+  }
+
+  #count(operation: Operation, reply: Reply, ending: OperationResult): void {
+    const { counters, outages } = this.#context;
+    if (operation.kind === 'read') {
+      if (ending.kind !== 'answered')
+        countFailure(this.#context, this.#isOver ? 'read behind a sign-out' : 'read', reply);
+      return;
+    }
+    counters.wrote(ending);
+    const isExpected =
+      reply.kind === 'answer'
+        ? reply.status === 200 || reply.outcome !== null
+        : reply.kind === 'cut' && outages.isBalancerDown;
+    if (!isExpected) counters.note(`${operation.kind}: ${formatReply(reply)}`);
+  }
+
+  #check(id: number, entry: HistoryEntry): void {
+    const { counters } = this.#context;
+    this.#entries.push(entry);
+    if (this.#entries.length > entriesKept) this.#entries.shift();
+    if (entry.ending.kind === 'answered') counters.checked += 1;
+    const anomaly = endOperation(this.#linearizer, id, entry.ending);
+    if (anomaly === null) return;
+    counters.add(anomaly, this.user, [...this.#entries]);
+    this.#isSpoilt = true;
+  }
+}
+
+/** The answer of an Idempotency-Key's write is not known yet: asked again, it comes. */
+const isUnsettled = (reply: Reply): boolean => reply.kind !== 'answer' || reply.outcome !== null;
+
+function pathOf(operation: Operation): string {
+  switch (operation.kind) {
+    case 'login':
+      return `login?user=${operation.user}`;
+    case 'append':
+      return `append?value=${operation.value}&keep=${listMax}`;
+    default:
+      return `${operation.kind}?`;
+  }
+}
+
+/** What the door answers. */
+interface EndpointResponse {
+  readonly shown: ModelState;
+  readonly by: string;
+  readonly isWarm?: boolean;
+}
+
+interface ReadReply {
+  readonly ending: OperationResult;
+  /** The incarnation that says it. */
+  readonly by: string | null;
+  /** Whether the page had its data in the session; null: it needs none. */
+  readonly isWarm: boolean | null;
+}
+
+/** What the reply says of the request. */
+function readReply(reply: Reply): ReadReply {
+  switch (reply.kind) {
+    case 'refused':
+      return { ending: { kind: 'refused' }, by: null, isWarm: null };
+    case 'cut':
+    case 'late':
+      return { ending: { kind: 'unknown' }, by: null, isWarm: null };
+    case 'answer': {
+      if (reply.status === 200) {
+        const { shown, by, isWarm = null } = JSON.parse(reply.text) as EndpointResponse;
+        return { ending: { kind: 'answered', shown }, by, isWarm };
+      }
+      const kind = reply.outcome === 'not-executed' ? 'refused' : reply.outcome === 'executed' ? 'ran' : 'unknown';
+      return { ending: { kind }, by: null, isWarm: null };
+    }
+  }
+}
+
+const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));

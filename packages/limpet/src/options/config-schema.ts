@@ -1,0 +1,16 @@
+import { describe } from '../parsing/fields.ts';
+import type { Schema } from '../parsing/reader.ts';
+import { configKeys, options } from './options.ts';
+
+/** What editors read to complete and check a configuration file. */
+export const configSchema: Schema = {
+  $schema: 'http://json-schema.org/draft-07/schema#',
+  title: 'Limpet: limpet.config.yaml, limpet.config.json',
+  type: 'object',
+  properties: {
+    $schema: { type: 'string' },
+    ...Object.fromEntries(configKeys.map((name) => [name, describe(options[name])])),
+  },
+  patternProperties: { '^x-': true },
+  additionalProperties: false,
+};

@@ -1,0 +1,202 @@
+import { didYouMean, editDistance, LimpetError, suggest } from '@limpet/core';
+import { findProblems, partsOf, under } from '../parsing/fields.ts';
+import { nameValues } from '../parsing/key-names.ts';
+import { formatDuration } from '../parsing/quantities.ts';
+import type { NestedValue, OptionReader } from '../parsing/reader.ts';
+import { type ConfigFile, readConfigFile } from './config-file.ts';
+import { findConflicts } from './find-conflicts.ts';
+import { configKeys, environmentOf, flagOf, type OptionName, optionNames, options, type Settings } from './options.ts';
+import { type PresetName, presetValues } from './presets.ts';
+
+export interface OptionSources {
+  readonly flags: ReadonlyMap<string, readonly string[]>;
+  readonly environment: Readonly<Record<string, string | undefined>>;
+  readonly file: ConfigFile | null;
+  /** Working directory: relative paths of flags and environment are relative to it. */
+  readonly folder: string;
+}
+
+export type OptionOrigin = 'flag' | 'environment' | 'file' | `preset ${PresetName}` | 'default';
+
+export interface ResolvedOptions {
+  readonly settings: Settings;
+  readonly origins: { readonly [K in OptionName]: OptionOrigin };
+  /** Every single value, those inside of others too, with where it comes from. */
+  readonly parts: readonly NestedValue[];
+  readonly problems: readonly string[];
+  /** Where the option was given, as people find it again; null: nowhere. */
+  placeOf(name: OptionName): string | null;
+}
+
+/** Set by the cluster in its workers: an app that runs `limpet` itself must not have them taken for options. */
+const environmentOfWorkers = new Set(['LIMPET_NODE', 'LIMPET_RUN', 'LIMPET_APP_VERSION']);
+
+interface RawOption {
+  readonly value: unknown;
+  readonly origin: OptionOrigin;
+  /** `--port`, `LIMPET_PORT`, `"port" in /a/limpet.config.json`: how people find the place again. `path`: of keys inside the value. */
+  place(path: readonly string[]): string;
+  readonly folder: string;
+}
+
+/** Flag before environment before file before preset before default. `wanted`: the options that matter to the command; the others keep their defaults. */
+export function resolveOptions(given: OptionSources, wanted: readonly OptionName[] = optionNames): ResolvedOptions {
+  const { file, problems: wrongKeys } = nameKeys(given.file, wanted);
+  const sources = { ...given, file };
+  const problems: string[] = [...wrongKeys, ...misspeltVariables(sources.environment, wanted)];
+  const settings: Record<string, unknown> = {};
+  const origins: Record<string, OptionOrigin> = {};
+  const parts: NestedValue[] = [];
+  const chosen = wanted.includes('preset') ? choosePresets(sources) : [];
+  for (const name of optionNames) {
+    const written = wanted.includes(name) ? (find(name, sources) ?? findPreset(name, chosen, sources.folder)) : null;
+    const { reader, byDefault } = options[name];
+    const unset = { value: byDefault, folder: sources.folder, origin: 'default' } as const;
+    const { value: text, folder, origin } = written ?? unset;
+    const value = text === null ? null : reader.read(text, folder);
+    if (value === undefined && written !== null) problems.push(...problemsOf(written, reader));
+    parts.push(...under(name, partsOf(reader, text, folder, value, origin)));
+    settings[name] = value === undefined && byDefault !== null ? reader.read(byDefault, folder) : (value ?? null);
+    origins[name] = origin;
+  }
+  // Built from the table key by key, whose type says that every key has its type.
+  const whole = fitLives(settings as unknown as Settings, origins);
+  // Defaults that stand in for mistakes would contradict what was meant.
+  if (problems.length === 0) problems.push(...findConflicts(whole));
+  return {
+    settings: whole,
+    origins: origins as ResolvedOptions['origins'],
+    parts: parts.map(asFitted(whole)),
+    problems,
+    placeOf: (name) => find(name, sources)?.place([]) ?? null,
+  };
+}
+
+/** Only `idle: 2d` asks for sessions that live for so long, and only `absolute: 10m` for none that is idle for longer. */
+function fitLives(settings: Settings, origins: Readonly<Record<string, OptionOrigin>>): Settings {
+  const { idle, absolute } = settings;
+  if (idle <= absolute) return settings;
+  if (origins.absolute === 'default') return { ...settings, absolute: idle };
+  return origins.idle === 'default' ? { ...settings, idle: absolute } : settings;
+}
+
+const asFitted =
+  ({ idle, absolute }: Settings) =>
+  (part: NestedValue): NestedValue => {
+    const life = part.origin === 'default' ? { idle, absolute }[part.path.join('.')] : undefined;
+    return life === undefined ? part : { ...part, text: formatDuration(life) };
+  };
+
+/** Reads the configuration file the sources name and resolves; all problems become one LIMPET_OPTIONS. */
+export async function loadSettings(
+  given: Omit<OptionSources, 'file'> & { readonly problems: readonly string[] },
+  wanted: readonly OptionName[] = optionNames,
+): Promise<ResolvedOptions & { readonly file: ConfigFile | null }> {
+  const problems = [...given.problems];
+  const named = resolveOptions({ ...given, file: null }, ['config']).settings.config;
+  let file: ConfigFile | null = null;
+  try {
+    file = await readConfigFile(named, given.folder);
+  } catch (error) {
+    if (!(error instanceof LimpetError)) throw error;
+    // With --run-dir a cluster can be looked at and stopped, whatever has become of its file.
+    const isNeeded = wanted.some((name) => name !== 'config' && find(name, { ...given, file }) === null);
+    if (isNeeded) problems.push(error.message);
+  }
+  const resolved = resolveOptions({ ...given, file }, wanted);
+  problems.push(...resolved.problems);
+  refuseProblems(problems);
+  return { ...resolved, file };
+}
+
+/** Throws LIMPET_OPTIONS when there is any. */
+export function refuseProblems(problems: readonly string[]): void {
+  if (problems.length === 0) return;
+  const lines = problems.map((problem) => `  - ${problem}`).join('\n');
+  throw new LimpetError('LIMPET_OPTIONS', { count: problems.length, problems: lines });
+}
+
+function problemsOf({ value, place, folder }: RawOption, reader: OptionReader<unknown>): readonly string[] {
+  return findProblems(reader, value, folder).map(({ path, says }) => `${place(path)}${says}`);
+}
+
+function find(name: OptionName, sources: OptionSources): RawOption | null {
+  const flag = flagOf(name);
+  const given = sources.flags.get(flag);
+  if (given !== undefined) {
+    return {
+      value: given.join(','),
+      origin: 'flag',
+      place: (path) => [flag, ...path].join(' '),
+      folder: sources.folder,
+    };
+  }
+  const variable = environmentOf(name);
+  const text = sources.environment[variable];
+  // Empty means unset: `LIMPET_PORT= npm start` is how a shell takes a variable away.
+  if (text !== undefined && text !== '') {
+    const place = (path: readonly string[]) => `${[variable, ...path].join(' ')} (environment)`;
+    return { value: text, origin: 'environment', place, folder: sources.folder };
+  }
+  const value = sources.file?.values[name];
+  if (sources.file === null || value === undefined || value === null) return null;
+  const { file } = sources;
+  const place = (path: readonly string[]) => placeInFile(file, [name, ...path]);
+  return { value, origin: 'file', place, folder: file.folder };
+}
+
+/** What the presets are is an option itself, which no preset can give. A wrong one is reported with the others. */
+const choosePresets = (sources: OptionSources): readonly PresetName[] => {
+  const written = find('preset', sources);
+  return (written && options.preset.reader.read(written.value, written.folder)) ?? [];
+};
+
+/** The last preset that says something counts, like the last flag. */
+function findPreset(name: OptionName, chosen: readonly PresetName[], folder: string): RawOption | null {
+  const preset = chosen.findLast((one) => Object.hasOwn(presetValues[one], name));
+  if (preset === undefined) return null;
+  return { value: presetValues[preset][name], origin: `preset ${preset}`, place: () => `preset ${preset}`, folder };
+}
+
+/** Whether a misspelt name can have been meant for this command: the others must not keep it from its work. */
+const concerns = (near: string | null, wanted: readonly OptionName[]): boolean =>
+  wanted.length === optionNames.length || wanted.some((name) => name === near);
+
+/** Keys that say nothing to Limpet: for editors, and for parts that other keys of a YAML file take over. */
+const isNoOption = (key: string): boolean => key === '$schema' || key.startsWith('x-');
+
+/** The file with the names of options as its keys, whichever way they are written there. */
+function nameKeys(file: ConfigFile | null, wanted: readonly OptionName[]) {
+  if (file === null) return { file, problems: [] };
+  const written = Object.entries(file.values).filter(([key]) => !isNoOption(key));
+  const { values, unknown, repeated } = nameValues(Object.fromEntries(written), configKeys);
+  const problems = [
+    ...unknown
+      .filter((key) => concerns(suggest(key, configKeys), wanted))
+      .map((key) => `unknown key ${placeInFile(file, [key])}${didYouMean(key, configKeys)}`),
+    ...repeated
+      .filter(({ name }) => concerns(name, wanted))
+      .map(({ key, first }) => `${placeInFile(file, [key])} is the same key as ${first}: keep one of them`),
+  ];
+  return { file: { ...file, values: Object.fromEntries(values) }, problems };
+}
+
+/** `"pools.shop" in /a/limpet.config.yaml:12`, which terminals open at that line. */
+function placeInFile({ path, lineOf }: ConfigFile, keys: readonly string[]): string {
+  const line = lineOf?.(keys) ?? null;
+  return `"${keys.join('.')}" in ${path}${line === null ? '' : `:${line}`}`;
+}
+
+/** Only what is one letter away from an option: the app and other tools may have LIMPET_ variables of their own. */
+function misspeltVariables(
+  environment: OptionSources['environment'],
+  wanted: readonly OptionName[],
+): readonly string[] {
+  const known = wanted.map(environmentOf);
+  return Object.keys(environment)
+    .filter((name) => name.startsWith('LIMPET_') && !known.includes(name) && !environmentOfWorkers.has(name))
+    .flatMap((name) => {
+      const near = known.find((one) => editDistance(name, one) === 1);
+      return near === undefined ? [] : [`unknown variable ${name} (environment): did you mean ${near}?`];
+    });
+}

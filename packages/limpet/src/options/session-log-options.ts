@@ -1,0 +1,32 @@
+import type { Option } from '../parsing/option.ts';
+import { choice, durationOrNever, path } from '../parsing/option-readers.ts';
+
+export interface SessionLogSettings {
+  readonly keepSessions: 'on' | 'off';
+  readonly sessionLog: string | null;
+  readonly sessionSync: number;
+}
+
+/** The part of the options table that says where sessions are kept. */
+export const sessionLogOptions: { readonly [K in keyof SessionLogSettings]: Option<SessionLogSettings[K]> } = {
+  keepSessions: {
+    reader: choice('on', 'off'),
+    byDefault: 'on',
+    means: 'Sessions are saved to the run directory when the cluster is stopped, and loaded at the next start.',
+    effect:
+      'off: a stop ends all sessions, and the session log is on disk only where there is no shared memory, or with --session-log.',
+  },
+  sessionLog: {
+    reader: path('<dir>'),
+    byDefault: null,
+    means: 'Directory for the session log, with store buddy or memory. Limpet makes a private folder in it.',
+    effect: 'Unset: shared memory (/dev/shm), or the run directory if less than 256 MB are free there.',
+  },
+  sessionSync: {
+    reader: durationOrNever(10, 3_600_000),
+    byDefault: '0',
+    means:
+      'How often the session log is synced to disk, in the background. Without --session-log it is then in the run directory.',
+    effect: 'A power cut loses the changes of about this time. 0: never.',
+  },
+};

@@ -1,0 +1,135 @@
+import { mainVersion, type UpstreamPlan } from '@limpet/core';
+import { isRecord, shape, show, under } from '../../parsing/fields.ts';
+import { textOf, whole } from '../../parsing/option-readers.ts';
+import type { NestedResult, NestedValue, OptionReader, Problem } from '../../parsing/reader.ts';
+import { versionName } from './version-options.ts';
+
+/** As in a configuration file, under the upstream's name. */
+interface UpstreamFields {
+  readonly url: string;
+  readonly weight: number;
+  readonly requests: number | null;
+  readonly version: string | null;
+}
+
+/** More than that behind one pool want a name that resolves to all of them. */
+const upstreamsMax = 1_000;
+
+const namePattern = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
+const example = 'an upstream such as n1=http://127.0.0.1:8081 or "n1=https://10.0.0.5;weight=2"';
+
+const address: OptionReader<string> = {
+  placeholder: '<url>',
+  unit: null,
+  repeatable: false,
+  allowed: 'http:// or https:// with a host, a port if it is not the usual one, and no path',
+  schema: { type: 'string', pattern: String.raw`^[hH][tT][tT][pP][sS]?://[^\s/?#@\\]+/?$` },
+  read: (written) => (typeof written === 'string' ? readAddress(written) : undefined),
+  // Not repeated: what stands before the @ is a secret.
+  explain: (written) =>
+    textOf(written).includes('@') ? ['it has a user name or password, which is not used here'] : [],
+};
+
+/** The URL with its port spelled out, undefined where it says more than whom to connect to. */
+function readAddress(written: string): string | undefined {
+  if (!/^https?:\/\/[^\s/?#@\\]+\/?$/i.test(written) || !URL.canParse(written)) return undefined;
+  const { protocol, hostname, port } = new URL(written);
+  return port === '0' ? undefined : `${protocol}//${hostname}:${port || (protocol === 'https:' ? 443 : 80)}`;
+}
+
+export const upstreamShape = shape<UpstreamFields, Omit<UpstreamPlan, 'name'>>({
+  main: 'url',
+  allowed: example,
+  fields: {
+    url: {
+      reader: address,
+      byDefault: null,
+      isRequired: true,
+      means: 'Where it listens. The name of the host is resolved again and again, and all its addresses are used.',
+      effect: 'https: its certificate is verified.',
+    },
+    weight: {
+      reader: whole(0, 256),
+      byDefault: '1',
+      means: 'Share of those who are sent nowhere yet.',
+      effect: '2: twice as many as 1. 0: none, only those who are pinned there.',
+    },
+    requests: {
+      reader: whole(1, 1_000_000),
+      byDefault: null,
+      means: 'Requests that may run there at a time, over all balancers.',
+      effect: 'Unset: as many as come. Fewer: it is never overrun, and others take what it cannot.',
+    },
+    version: {
+      reader: versionName,
+      byDefault: null,
+      means: 'What it runs, where a pool has several versions: `versions` says who sees it.',
+      effect: 'Unset: it is of the main version, and serves whoever is sent to no other.',
+    },
+  },
+  plan: ({ requests, version, ...same }) => ({
+    ...same,
+    requestsMax: requests,
+    ...(version !== null && version !== mainVersion && { version }),
+  }),
+});
+
+interface ParsedUpstreams extends NestedResult {
+  readonly plans: readonly UpstreamPlan[];
+}
+
+/** Upstreams by name, each an object, or its line. */
+function readUpstreams(written: unknown, folder: string): ParsedUpstreams {
+  const named = isRecord(written) ? Object.entries(written) : readLines(written);
+  const plans: UpstreamPlan[] = [];
+  const problems: Problem[] = [];
+  const parts: NestedValue[] = [];
+  const names = new Set<string>();
+  for (const [name, value] of named) {
+    if (!namePattern.test(name)) {
+      const line = name === '' ? show(value) : `${name}=${show(value)}`;
+      // A password in it is not repeated.
+      problems.push({ path: [], says: `: ${line.replace(/\/\/.*@/, '//…@')} is not ${example}` });
+      continue;
+    }
+    if (names.has(name)) problems.push({ path: [name], says: ' is there twice: each upstream needs its own name' });
+    names.add(name);
+    const reading = upstreamShape.read(value, folder);
+    problems.push(...under(name, reading.problems));
+    parts.push(...under(name, reading.parts));
+    if (reading.value !== undefined) plans.push({ name, ...reading.value });
+  }
+  if (plans.length > upstreamsMax)
+    problems.push({ path: [], says: ` has ${plans.length} upstreams: at most ${upstreamsMax}` });
+  return { plans, problems, parts };
+}
+
+/** `n1=http://127.0.0.1:8081`: the name and what it stands for. */
+function readLines(written: unknown): readonly (readonly [string, unknown])[] {
+  const lines: readonly unknown[] = typeof written === 'string' ? written.split(',') : [written].flat();
+  return lines
+    .filter((one) => one !== '')
+    .map((one) => {
+      const [, name = '', value] = typeof one === 'string' ? (/^\s*([^=]*)=(.*)$/s.exec(one) ?? []) : [];
+      return [name, value ?? one];
+    });
+}
+
+/** Programs that Limpet did not start, by name. */
+export const upstreams: OptionReader<readonly UpstreamPlan[]> = {
+  placeholder: '<name=url>',
+  unit: null,
+  allowed: `${example}, each with its own name`,
+  schema: {
+    type: ['object', 'array'],
+    propertyNames: { pattern: namePattern.source },
+    additionalProperties: { anyOf: [{ type: 'string' }, upstreamShape.schema] },
+    items: { type: 'string' },
+  },
+  repeatable: true,
+  read(written, folder) {
+    const { plans, problems } = readUpstreams(written, folder);
+    return problems.length === 0 ? plans : undefined;
+  },
+  inspect: readUpstreams,
+};

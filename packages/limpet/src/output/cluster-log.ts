@@ -1,0 +1,127 @@
+import { type LimpetError, printable, unreachable } from '@limpet/core';
+import type { ClusterEvent } from '@limpet/supervisor';
+import type { LineWriter } from '../terminal/line-writer.ts';
+import { formatError, type Screen } from '../terminal/screen.ts';
+import { formatBalancerLogLine, parseBalancerLogLine } from './balancer-log-line.ts';
+import { formatAdoption, formatDifferences, formatReload } from './format-adoption.ts';
+import { type BannerFacts, formatBanner, formatReady } from './format-banner.ts';
+import { formatDeath, formatReason, ms } from './format-death.ts';
+import { formatPersistence } from './format-persistence.ts';
+import { StartProgress } from './start-progress.ts';
+
+/** Says what happens in a cluster, to people or to programs. Cookies and session ids are in no event, so in no line. */
+export interface ClusterLog {
+  event(event: ClusterEvent): void;
+  note(message: string): void;
+  /** Why it ends. */
+  fail(error: LimpetError): void;
+  /** Everything said has left when it resolves. */
+  flush(): Promise<void>;
+}
+
+/** What the banner says besides what is known once the cluster is ready. */
+export type StartFacts = Omit<BannerFacts, 'nodes' | 'wanted' | 'url' | 'redirectUrl' | 'adminUrl'>;
+
+/** The banner. A start that takes over what runs may have been told of other nodes. */
+export const readyLines = (
+  facts: StartFacts,
+  { nodes, wanted, url, redirectUrl, adminUrl }: ClusterEvent & { readonly kind: 'ready' },
+): readonly string[] => formatBanner({ ...facts, nodes: nodes.length, wanted, url, redirectUrl, adminUrl });
+
+const nodeStyles = ['cyan', 'magenta', 'yellow', 'green', 'blue'] as const;
+
+/** Lines for people. `adminLink`: the address of the dashboard as they should open it. */
+export function openPrettyLog(
+  writer: LineWriter,
+  screen: Screen,
+  facts: StartFacts,
+  sinceStartMs: () => number,
+  adminLink: (url: string) => string,
+): ClusterLog {
+  const progress = new StartProgress((line) => writer.write(`${screen.paint('dim', line)}\n`));
+  return {
+    event(event) {
+      progress.see(event);
+      const shown = event.kind === 'ready' ? { ...event, adminUrl: adminLink(event.adminUrl) } : event;
+      for (const line of formatEvent(shown, screen, facts, sinceStartMs())) writer.write(`${line}\n`);
+    },
+    note: (message) => writer.write(`${printable(message)}\n`),
+    fail(error) {
+      progress.close();
+      writer.write(`${formatError(error, screen)}\n`);
+    },
+    flush: () => writer.flush(),
+  };
+}
+
+/** A line that a process has written, with its name in front, ready to be printed. */
+export function formatOutput(node: string, line: string, screen: Pick<Screen, 'paint'>): string {
+  const own = parseBalancerLogLine({ node, line });
+  return `${nameOf(node, screen)} ${printable(own === null ? line : formatBalancerLogLine(own))}`;
+}
+
+function nameOf(node: string, screen: Pick<Screen, 'paint'>): string {
+  const style = nodeStyles[Number(node.slice(1)) % nodeStyles.length] ?? 'cyan';
+  return screen.paint(style, node.padEnd(2));
+}
+
+/** The lines of one event, ready to be printed; most events have none. */
+function formatEvent(
+  event: ClusterEvent,
+  screen: Pick<Screen, 'paint'>,
+  facts: StartFacts,
+  sinceStartMs: number,
+): readonly string[] {
+  switch (event.kind) {
+    case 'output':
+      return [formatOutput(event.node, event.line, screen)];
+    case 'ready':
+      return [...readyLines(facts, event), screen.paint('green', formatReady(sinceStartMs))];
+    case 'adopted':
+      return [
+        screen.paint('green', formatAdoption(event)),
+        ...formatDifferences(event.differences).map((line) => screen.paint('yellow', line)),
+      ];
+    case 'death':
+      return [screen.paint('yellow', formatDeath(event.report))];
+    case 'start-failed':
+      return [
+        printable(
+          `${event.node} ended before it was ready (${formatReason(event.reason)}), next start in ${ms(event.retryMs)}`,
+        ),
+      ];
+    case 'node-failed':
+      return [screen.paint('red', `${event.node} stays down: ${formatReason(event.reason)}`)];
+    case 'balancer-died':
+      return [screen.paint('yellow', `${event.balancer} died (${event.how}), another one takes its place`)];
+    case 'operation':
+      return [printable(event.message)];
+    case 'reloaded':
+      return formatReload(event.differences).map(printable);
+    case 'health':
+      return [screen.paint('yellow', event.message)];
+    case 'upstream':
+      return [screen.paint(event.change === 'up' || event.change === 'readmitted' ? 'green' : 'yellow', event.message)];
+    case 'sessions-loaded':
+    case 'sessions-saved':
+      return [printable(formatPersistence(event) ?? '')];
+    case 'sessions-set-aside':
+      return [screen.paint('red', formatPersistence(event) ?? '')];
+    case 'warning':
+      return [screen.paint('yellow', `warning: ${event.message}`)];
+    case 'stopping':
+      return ['stopping: requests that run are finished (Ctrl-C again ends at once)'];
+    case 'stopped':
+      return [`stopped after ${ms(event.ms)}`];
+    // `died` is followed by `death` with the figures, `all-failed` by the error; the notes of `node-ready` are in the node's
+    // output; the others add nothing to the banner.
+    case 'node-ready':
+    case 'all-failed':
+    case 'died':
+    case 'starting':
+    case 'node-joined':
+      return [];
+    default:
+      return unreachable(event);
+  }
+}

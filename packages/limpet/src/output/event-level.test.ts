@@ -1,0 +1,54 @@
+import type { ClusterEvent } from '@limpet/supervisor';
+import { expect, test } from 'vitest';
+import { formatBalancerLogLine, parseBalancerLogLine } from './balancer-log-line.ts';
+import type { ClusterLog } from './cluster-log.ts';
+import { filterByLevel } from './event-level.ts';
+
+const events: readonly ClusterEvent[] = [
+  { kind: 'stopping' },
+  { kind: 'warning', message: 'w' },
+  { kind: 'node-failed', node: 'n1', reason: 'r' },
+  { kind: 'output', node: 'n1', line: 'of the app' },
+];
+
+function record(): { readonly log: ClusterLog; readonly said: string[] } {
+  const said: string[] = [];
+  const log: ClusterLog = {
+    event: ({ kind }) => void said.push(kind),
+    note: (message) => void said.push(message),
+    fail: ({ code }) => void said.push(code),
+    flush: () => Promise.resolve(),
+  };
+  return { log, said };
+}
+
+test.each([
+  ['info', ['stopping', 'warning', 'node-failed', 'output', 'a note']],
+  ['warn', ['warning', 'node-failed', 'output']],
+  ['error', ['node-failed', 'output']],
+] as const)('log level %s: this and what is worse, and every line of the app', (level, expected) => {
+  const { log, said } = record();
+  const restrained = filterByLevel(log, level);
+  for (const event of events) restrained.event(event);
+  restrained.note('a note');
+  expect(said).toEqual(expected);
+});
+
+test('log level: a reload changes it', () => {
+  const { log, said } = record();
+  const restrained = filterByLevel(log, 'error');
+  const change = { option: 'logLevel', running: 'error', given: 'info', takes: 'now' } as const;
+  restrained.event({ kind: 'reloaded', differences: [change] });
+  restrained.event({ kind: 'stopping' });
+  expect(said).toEqual(['reloaded', 'stopping']);
+});
+
+test("a balancer's own line: for people its words, what else it prints as it is, and an app's JSON is the app's", () => {
+  const line =
+    '{"level":"warn","time":"2026-12-17T20:00:00.000Z","request":"ab","node":"n2","err":{"message":"gone"},"msg":"refused"}';
+  const own = parseBalancerLogLine({ node: 'b1', line });
+  expect(own?.level).toBe('warn');
+  expect(own && formatBalancerLogLine(own)).toBe('refused (request ab, node n2, err gone)');
+  expect(parseBalancerLogLine({ node: 'b1', line: '{ half' })).toBeNull();
+  expect(parseBalancerLogLine({ node: 'n1', line })).toBeNull();
+});

@@ -1,0 +1,51 @@
+import type { ClusterEvent } from '@limpet/supervisor';
+import { flagOf, options } from '../options/options.ts';
+import { formatDuration, formatSize } from '../parsing/quantities.ts';
+import { count } from './format-banner.ts';
+
+type AdoptedEvent = ClusterEvent & { readonly kind: 'adopted' };
+type ShownDifference = AdoptedEvent['differences'][number];
+
+/** `took over 3 nodes and 1 balancer whose supervisor was gone`. */
+export function formatAdoption({ nodes, balancers }: AdoptedEvent): string {
+  const workers = nodes.length === 0 ? '' : `${count(nodes.length, 'node')} and `;
+  return `took over ${workers}${count(balancers.length, 'balancer')} whose supervisor was gone`;
+}
+
+const remedies: { readonly [takes in ShownDifference['takes']]: string } = {
+  now: 'in force now',
+  restart: 'in force for each node at its next start: limpet restart --rolling',
+  scale: 'as before until: limpet scale',
+  stop: 'as before until: limpet stop, limpet start',
+};
+
+const reloads: { readonly [takes in ShownDifference['takes']]: string } = {
+  now: 'in force now',
+  restart: 'the nodes are started anew, one after the other',
+  scale: 'nodes join or leave now',
+  stop: 'cannot change while the cluster runs: as before until limpet stop, limpet start',
+};
+
+/** What this start asked for and the running cluster does not have: one line each, and what to do. */
+export const formatDifferences = (differences: readonly ShownDifference[]): readonly string[] =>
+  differences.map((difference) => `${formatChange(difference)}; ${remedies[difference.takes]}`);
+
+/** What came of reading the configuration again. */
+export function formatReload(differences: readonly ShownDifference[]): readonly string[] {
+  if (differences.length === 0) return ['configuration read again: nothing has changed'];
+  const lines = differences.map((difference) => `  ${formatChange(difference)}; ${reloads[difference.takes]}`);
+  return ['configuration read again', ...lines];
+}
+
+function formatChange({ option, running, given }: ShownDifference): string {
+  const name = option in options ? flagOf(option) : option;
+  return `${name}: was ${spell(option, running)}, now ${spell(option, given)}`;
+}
+
+/** Times and sizes are told as they are written. */
+function spell(option: string, value: string): string {
+  if (!(option in options) || !/^[1-9]\d*$/.test(value)) return value;
+  const { placeholder } = options[option as keyof typeof options].reader;
+  if (placeholder === '<time>') return formatDuration(Number(value));
+  return placeholder === '<size>' ? formatSize(Number(value)) : value;
+}

@@ -1,0 +1,81 @@
+import type { PoolStatus, UpstreamStatus } from '@limpet/supervisor';
+import { expect, test } from 'vitest';
+import { findUpstream } from '../command-line/find-upstream.ts';
+import { describeDrain, formatPools, formatPoolVersions } from './format-pools.ts';
+
+const requests = { served: 120, errors: 2, refused: 1, broken: 0, late: 0 };
+const upstream: UpstreamStatus = {
+  ...{
+    name: 'n1',
+    url: 'http://127.0.0.1:8081',
+    version: 'main',
+    addresses: ['127.0.0.1:8081'],
+    health: 'up',
+    mode: 'serve',
+  },
+  ...{ warmth: 1, weight: 2, inFlight: 3, requestsMax: null, users: 40, requests, moved: 0, reason: null, drain: null },
+};
+const drain = { from: 300, leftMs: 1_500_000, etaMs: 720_000 };
+
+const poolOf = (upstreams: readonly UpstreamStatus[]): PoolStatus => ({
+  name: 'shop',
+  hosts: [],
+  paths: [],
+  versions: [],
+  upstreams,
+});
+
+test('status: pools: a table for each, and below it what is wrong or asked for', () => {
+  const down = { ...upstream, health: 'down', addresses: ['a:1', 'b:1'], reason: 'connection refused' } as const;
+  const lines = formatPools([
+    poolOf([
+      upstream,
+      { ...down, name: 'n2' },
+      { ...upstream, name: 'n3', warmth: 0, reason: '5 of the last 6 requests failed', requestsMax: 8 },
+      { ...upstream, name: 'n4', mode: 'drain', drain },
+      { ...upstream, name: 'n5', mode: 'off', drain },
+    ]),
+  ]);
+  expect(lines.join('\n')).toBe(`
+pool shop · any host, any path
+upstream  health  mode   weight  users  in flight  requests  failed  address
+n1        up      serve  2       40     3          123       3       127.0.0.1:8081
+n2        down    serve  2       40     3          123       3       2 of http://127.0.0.1:8081
+n3        up      serve  2 × 0   40     3 of 8     123       3       127.0.0.1:8081
+n4        up      drain  2       40     3          123       3       127.0.0.1:8081
+n5        up      off    2       40     3          123       3       127.0.0.1:8081
+n2 is down: connection refused
+n3 gets no new users for now: 5 of the last 6 requests failed
+n4: 40 of 300 users left, about 12 min, 25 min at most
+n5 is drained: nobody is sent there until limpet undrain n5`);
+});
+
+test('status: versions of a pool: who is new sees them by their shares, the main one has the rest', () => {
+  const latencyMs = { p50: 3, p99: 20 };
+  const versions = [
+    { name: 'main', share: null, upstreams: ['n1', 'n2'], users: 950, requests: 9_000, errors: 2, latencyMs },
+    { name: 'v2', share: 5, upstreams: ['c1'], users: 50, requests: 0, errors: 0, latencyMs: null },
+  ];
+  expect(formatPoolVersions({ ...poolOf([]), versions }).join('\n')).toBe(
+    `
+version    new users  upstreams  users  requests  failed  median  p99
+shop/main  95 %       n1 n2      950    9000      2       3 ms    20 ms
+shop/v2    5 %        c1         50     0         0       -       -`.trim(),
+  );
+});
+
+test('drain: nobody has gone yet: only the end is known', () => {
+  expect(describeDrain('n1', 1, { from: 1, leftMs: 5_000, etaMs: 5_000 })).toBe('n1: 1 user left, 5000 ms at most');
+  expect(describeDrain('n1', 0, { from: 0, leftMs: 5_000, etaMs: 5_000 })).toBe(
+    'n1: no user seen lately, earlier ones may come back for 5000 ms',
+  );
+});
+
+test('target of a command: a node goes before an upstream of that name, which goes by its pool', () => {
+  const status = { nodes: [{ id: 'n1' }], pools: [poolOf([upstream])] } as unknown as Parameters<
+    typeof findUpstream
+  >[0];
+  expect(findUpstream(status, 'n1')).toBeNull();
+  expect(findUpstream(status, 'shop/n1')).toBe(upstream);
+  expect(findUpstream({ ...status, nodes: [] }, 'n1')).toBe(upstream);
+});

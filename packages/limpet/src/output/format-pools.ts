@@ -1,0 +1,68 @@
+import type { PoolStatus, UpstreamStatus } from '@limpet/supervisor';
+import { formatTable } from '../terminal/format-table.ts';
+import { count } from './format-banner.ts';
+import { ms } from './format-death.ts';
+import { formatFigures } from './format-versions.ts';
+
+const head = ['upstream', 'health', 'mode', 'weight', 'users', 'in flight', 'requests', 'failed', 'address'];
+
+/** Lines of `limpet status` about programs that Limpet did not start. */
+export const formatPools = (pools: readonly PoolStatus[]): readonly string[] =>
+  pools.flatMap((pool) => [
+    '',
+    `pool ${pool.name} · ${formatPlaces(pool)}`,
+    ...formatTable(head, pool.upstreams.map(cellsOf)),
+    ...pool.upstreams.flatMap(formatReason),
+    ...pool.upstreams.flatMap(formatDrain),
+    ...formatPoolVersions(pool),
+  ]);
+
+const versionHead = ['version', 'new users', 'upstreams', 'users', 'requests', 'failed', 'median', 'p99'];
+
+/** Nothing where all upstreams run the same. */
+export function formatPoolVersions({ name: pool, versions }: PoolStatus): readonly string[] {
+  if (versions.length === 0) return [];
+  const rest = 100 - versions.reduce((sum, { share }) => sum + (share ?? 0), 0);
+  const cells = versions.map(({ name, share, upstreams, users, ...figures }) => [
+    ...[`${pool}/${name}`, `${share ?? rest} %`, upstreams.join(' '), String(users)],
+    ...formatFigures(figures),
+  ]);
+  return formatTable(versionHead, cells);
+}
+
+const formatPlaces = ({ hosts, paths }: PoolStatus): string =>
+  [hosts.length === 0 ? 'any host' : hosts.join(' '), paths.length === 0 ? 'any path' : paths.join(' ')].join(', ');
+
+function cellsOf(upstream: UpstreamStatus): readonly string[] {
+  const { name, health, mode, weight, warmth, users, inFlight, requestsMax, addresses, url } = upstream;
+  const { served, errors, refused, broken, late } = upstream.requests;
+  const failed = errors + refused + broken + late;
+  return [
+    ...[name, health, mode, warmth === 1 ? String(weight) : `${weight} × ${Number(warmth.toFixed(2))}`, String(users)],
+    requestsMax === null ? String(inFlight) : `${inFlight} of ${requestsMax}`,
+    ...[String(served + failed), String(failed)],
+    addresses.length > 1 ? `${addresses.length} of ${url}` : (addresses[0] ?? url),
+  ];
+}
+
+function formatReason({ name, health, reason }: UpstreamStatus): readonly string[] {
+  if (reason === null) return [];
+  return [health === 'down' ? `${name} is down: ${reason}` : `${name} gets no new users for now: ${reason}`];
+}
+
+function formatDrain({ name, mode, users, drain }: UpstreamStatus): readonly string[] {
+  if (drain === null) return [];
+  if (mode === 'off') return [`${name} is drained: nobody is sent there until limpet undrain ${name}`];
+  return [describeDrain(name, users, drain)];
+}
+
+/** `n1: 120 of 300 users left, about 12 min, 25 min at most`. */
+export const describeDrain = (name: string, users: number, drain: NonNullable<UpstreamStatus['drain']>): string => {
+  // Who has a cookie from before is not known until he comes, or has been away for as long as a session lasts.
+  if (users === 0) return `${name}: no user seen lately, earlier ones may come back for ${formatLeft(drain.leftMs)}`;
+  const of = drain.from > users ? `${users} of ${count(drain.from, 'user')}` : count(users, 'user');
+  const eta = drain.etaMs < drain.leftMs ? `about ${formatLeft(drain.etaMs)}, ` : '';
+  return `${name}: ${of} left, ${eta}${formatLeft(drain.leftMs)} at most`;
+};
+
+const formatLeft = (left: number): string => (left < 120_000 ? ms(left) : `${Math.round(left / 60_000)} min`);

@@ -1,0 +1,177 @@
+import type { NodeStatus, Status, UnsupervisedStatus } from '@limpet/supervisor';
+import { formatTable } from '../terminal/format-table.ts';
+import { count } from './format-banner.ts';
+import { formatPools } from './format-pools.ts';
+import { formatSessionLog, formatShare } from './format-sessions.ts';
+import { formatVersions } from './format-versions.ts';
+
+/** The part of a status that the table shows. */
+export interface ShownStatus
+  extends Pick<
+    Status,
+    | 'view'
+    | 'settled'
+    | 'sessionLog'
+    | 'tight'
+    | 'lost'
+    | 'lostIsExact'
+    | 'repository'
+    | 'url'
+    | 'admin'
+    | 'store'
+    | 'copies'
+    | 'lane'
+    | 'pools'
+    | 'versions'
+    | 'rollout'
+    | 'exceptions'
+  > {
+  readonly supervisor: Pick<Status['supervisor'], 'pid'>;
+  readonly balancers: readonly Pick<Status['balancers'][number], 'id' | 'pid'>[];
+  readonly nodes: readonly ShownNode[];
+}
+
+type ShownNode = Pick<
+  NodeStatus,
+  | 'id'
+  | 'pid'
+  | 'incarnation'
+  | 'health'
+  | 'mode'
+  | 'leaving'
+  | 'paused'
+  | 'version'
+  | 'sessions'
+  | 'inFlight'
+  | 'reason'
+  | 'givenUp'
+  | 'full'
+  | 'ports'
+  | 'sessionShare'
+>;
+
+const head = [
+  'node',
+  'pid',
+  'start',
+  'health',
+  'mode',
+  'version',
+  'primary of',
+  'buddy of',
+  'in flight',
+  'sessions take',
+];
+
+/** Lines of `limpet status`. */
+export function formatStatus(status: ShownStatus): readonly string[] {
+  const { view, nodes, supervisor, balancers } = status;
+  const shownView = view === null ? 'no view yet' : `view ${view.term}.${view.number}`;
+  return [
+    ...(status.admin.url.includes('#')
+      ? [`app ${status.url}`, `admin ${status.admin.url}`]
+      : [`app ${status.url}   admin ${status.admin.url}`]),
+    [
+      ...(nodes.length === 0 ? [] : [shownView, status.settled ? 'settled' : 'sessions are moving']),
+      `supervisor pid ${supervisor.pid}`,
+      ...balancers.map(({ id, pid }) => `${id} pid ${pid ?? '-'}`),
+      `${status.lane === 'careful' ? 'careful' : 'fast'} lane`,
+    ].join(' · '),
+    ...(nodes.length === 0 ? [] : ['', ...formatTable(head, nodes.map(cellsOf))]),
+    ...(status.versions.length > 1 || status.exceptions > 0 ? ['', ...formatVersions(status)] : []),
+    ...nodes.flatMap(formatReason),
+    ...nodes.flatMap(({ id, ports }) => ports.map((note) => `${id}: ${note}`)),
+    ...nodes.flatMap(formatWeight),
+    ...nodes.flatMap(({ id, full }) => (full === undefined ? [] : [`${id} is full: ${full}`])),
+    ...formatSessionLog(status.sessionLog),
+    ...formatLoss(status),
+    ...formatTrouble(status),
+    ...formatTight(status),
+    ...formatAdvice(status),
+    ...formatPools(status.pools),
+  ];
+}
+
+/** Lines of `limpet status` for a cluster whose supervisor is gone. */
+export function formatUnsupervised({ url, view, balancers, nodes }: UnsupervisedStatus): readonly string[] {
+  const cells = nodes.map(({ id, pid, incarnation, health }) => [id, String(pid ?? '-'), `#${incarnation}`, health]);
+  return [
+    `app ${url ?? '-'}`,
+    [
+      ...(view === null ? [] : [`view ${view.term}.${view.number}`]),
+      'no supervisor',
+      ...balancers.map(({ id, pid }) => `${id} pid ${pid}`),
+    ].join(' · '),
+    ...(cells.length === 0 ? [] : ['', ...formatTable(head.slice(0, 4), cells)]),
+  ];
+}
+
+const cellsOf = (node: ShownNode): readonly string[] => [
+  node.id,
+  node.pid === null ? '-' : String(node.pid),
+  `#${node.incarnation}`,
+  node.health,
+  [node.mode, ...(node.leaving ? ['leaving'] : []), ...(node.paused ? ['paused'] : [])].join(', '),
+  node.version,
+  String(node.sessions.primary),
+  String(node.sessions.buddy),
+  String(node.inFlight),
+  `${formatShare(node.sessionShare)} of memory`,
+];
+
+function formatReason({ id, health, mode, reason, givenUp }: ShownNode): readonly string[] {
+  if (reason === null) return [];
+  if (health === 'suspect') return [`${id} is suspect: ${reason}`];
+  if (mode === 'drain') return [];
+  if (givenUp) return [`${id} stays down: ${reason}`];
+  return [
+    health === 'alive' ? `${id} was started anew: ${reason}` : `${id} is down and started again and again: ${reason}`,
+  ];
+}
+
+/** From this part of a node's memory on, sessions are what to look at. */
+const heavyShare = 0.5;
+
+function formatWeight({ id, sessionShare }: ShownNode): readonly string[] {
+  if (sessionShare < heavyShare) return [];
+  const what = `${id}: sessions take ${formatShare(sessionShare)} of its memory`;
+  return [`${what}; limpet sessions --top names the heaviest, --idle ends them sooner, more nodes share them`];
+}
+
+function formatLoss({ lost, lostIsExact }: ShownStatus): readonly string[] {
+  if (lost === 0) return [];
+  return [`lost ${lostIsExact ? '' : 'about '}${count(lost, 'session')} with their nodes since the supervisor began`];
+}
+
+/** What went wrong at the repository of sessions. */
+function formatTrouble({ repository, store }: ShownStatus): readonly string[] {
+  if (repository === null) return [];
+  const { refused, restored, lost, lastError } = repository;
+  const parts = [
+    ...(refused > 0 ? [`${count(refused, 'request')} failed`] : []),
+    ...(restored > 0 ? [`${count(restored, 'session')} written again that it had lost`] : []),
+    ...(lost > 0 ? [`${count(lost, 'change')} lost that were answered as saved`] : []),
+    ...(lastError ? [`last error at ${new Date(lastError.at).toISOString().slice(0, 19)}Z: ${lastError.text}`] : []),
+  ];
+  return parts.length === 0 ? [] : [`${store}, since the supervisor began: ${parts.join(', ')}`];
+}
+
+/** A node without room for what another's death would bring it. */
+function formatTight({ tight }: ShownStatus): readonly string[] {
+  if (tight === null) return [];
+  const { dies, survivor, cpu } = tight;
+  return [
+    `if ${dies} died now, ${survivor} would need ${formatShare(cpu)} of a processor core; more nodes share the load`,
+  ];
+}
+
+/** What the number of nodes means for a death. */
+function formatAdvice({ nodes, store, copies }: ShownStatus): readonly string[] {
+  if (nodes.length === 0) return [];
+  if (store === 'sealed') return ['sessions are in the cookies of their users: any node serves them'];
+  if (store !== 'buddy' && store !== 'memory')
+    return [`sessions in ${store}, and in the memory of the node that serves them`];
+  if (store === 'memory' || copies === 1) return ['sessions have no buddy: they die with their node'];
+  if (nodes.length === 1) return ['one node: when it dies, its sessions wait for the next process'];
+  return nodes.length === 2 ? ['two nodes: when one dies, the other carries the load of both'] : [];
+}

@@ -1,0 +1,22 @@
+import { expect, test } from 'vitest';
+import { resolveOptions } from '../options/resolve-options.ts';
+import { planCluster } from './cluster-options.ts';
+
+/** How users are held at the nodes of an app that is started with these flags. */
+function nodeStickiness(flags: Readonly<Record<string, string>>) {
+  const given = new Map(Object.entries(flags).map(([flag, value]) => [flag, [value]]));
+  const { settings, origins } = resolveOptions({ flags: given, environment: {}, file: null, folder: '/a' });
+  const entry = new URL('file:///a/balancer.js');
+  const isStickinessGiven = origins.stickiness !== 'default';
+  const start = { app: null, balancerEntry: entry, dashboard: entry, drillEndpoint: null, isStickinessGiven };
+  return planCluster(settings, start).nodeStickiness;
+}
+
+test('stickiness of nodes: by a flag or a preset as of upstreams, else what the nodes find out themselves', () => {
+  expect(nodeStickiness({})).toEqual({ stickiness: null, failback: false });
+  expect(nodeStickiness({ '--stickiness': 'none' })).toEqual({ stickiness: [], failback: false });
+  expect(nodeStickiness({ '--preset': 'express', '--failback': 'true' })).toMatchObject({
+    stickiness: [{ kind: 'learn', cookie: 'connect.sid' }, { kind: 'insert' }],
+    failback: true,
+  });
+});

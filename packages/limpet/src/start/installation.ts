@@ -1,0 +1,73 @@
+import { existsSync, readFileSync, realpathSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { dirname, join } from 'node:path';
+import { LimpetError } from '@limpet/core';
+import { packageFiles } from '../package-files.ts';
+
+/** One installed copy of the package. */
+export interface Installation {
+  readonly folder: string;
+  readonly version: string;
+  /** Copies with the same number understand each other's worker and supervisor; null: none stated. */
+  readonly contract: number | null;
+  /** The file that makes a worker of a process. */
+  readonly preload: string | null;
+}
+
+export interface ChosenInstallation {
+  /** The file of the app's own copy that makes a worker of a process; null: the command's own. */
+  readonly preload: string | null;
+  /** One line for the operator when the versions differ. */
+  readonly note: string | null;
+}
+
+/** The copy this command belongs to. */
+export const ownInstallation = (): Installation => readCopy(packageFiles.manifest);
+
+/**
+ * The copy whose code runs inside the workers: the one the app itself would import, so that its `session()` and the
+ * worker's runtime are the same code. Throws LIMPET_OTHER_COPY when that one does not understand this command.
+ */
+export function chooseInstallation(appFile: string, own: Installation): ChosenInstallation {
+  const found = findCopy(appFile);
+  if (found === null || found.preload === own.preload) return { preload: null, note: null };
+  if (found.contract !== own.contract || found.preload === null) {
+    throw new LimpetError('LIMPET_OTHER_COPY', {
+      app: found.folder,
+      appVersion: found.version,
+      own: own.folder,
+      ownVersion: own.version,
+    });
+  }
+  const same = found.version === own.version;
+  const note = same
+    ? null
+    : `the workers run the app's own limpet ${found.version} (${found.folder}); this command is ${own.version}`;
+  return { preload: found.preload, note };
+}
+
+function findCopy(appFile: string): Installation | null {
+  // Node resolves imports from the real file: a linked app file finds what lies next to its target.
+  const require = createRequire(realpathSync(appFile));
+  try {
+    return readCopy(require.resolve('limpet/package.json'));
+  } catch (error) {
+    if (error instanceof Error && 'code' in error && error.code === 'MODULE_NOT_FOUND') return null;
+    // A package named limpet that does not let its package.json be read is not one of ours.
+    if (error instanceof Error && 'code' in error && error.code === 'ERR_PACKAGE_PATH_NOT_EXPORTED') return null;
+    throw error;
+  }
+}
+
+function readCopy(path: string): Installation {
+  const folder = dirname(realpathSync(path));
+  const found = JSON.parse(readFileSync(path, 'utf8'));
+  const preload = found.exports?.['./preload']?.default;
+  const file = typeof preload === 'string' ? join(folder, preload) : null;
+  return {
+    folder,
+    version: String(found.version ?? '0.0.0'),
+    contract: typeof found.limpet?.contract === 'number' ? found.limpet.contract : null,
+    preload: file !== null && existsSync(file) ? realpathSync(file) : null,
+  };
+}

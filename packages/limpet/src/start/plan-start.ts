@@ -1,0 +1,68 @@
+import { pathToFileURL } from 'node:url';
+import type { ClusterOptions } from '@limpet/supervisor';
+import type { Settings } from '../options/options.ts';
+import type { ResolvedOptions } from '../options/resolve-options.ts';
+import { packageFiles } from '../package-files.ts';
+import type { AppFile } from './app-file.ts';
+import { planCluster } from './cluster-options.ts';
+import { chooseInstallation, ownInstallation } from './installation.ts';
+
+/** What a start asks for, by command line, environment, files, or a program. */
+export interface StartRequest {
+  readonly settings: Settings;
+  /** Where each setting comes from. */
+  readonly origins: ResolvedOptions['origins'];
+  /** Null: none, there are only pools. */
+  readonly app: AppFile | null;
+  /** Variables for the app, besides those of this process. */
+  readonly env: Readonly<Record<string, string>>;
+}
+
+interface StartContext {
+  /** The app's arguments. */
+  readonly args: readonly string[];
+  /** The app's working directory. */
+  readonly folder: string;
+  readonly drillEndpoint: string | null;
+}
+
+export interface StartPlanner {
+  /** One line for the operator when the workers run another version than this one. */
+  readonly note: string | null;
+  plan(wanted: StartRequest): ClusterOptions;
+}
+
+/**
+ * Finds whose code the workers run, and gives what makes the supervisor's options of a start and of each later reload. Rejects
+ * with a LimpetError when the store's client is missing or the app has a copy that does not fit.
+ */
+export async function openPlanner({ settings, app }: StartRequest, start: StartContext): Promise<StartPlanner> {
+  const { store } = settings;
+  if (typeof store === 'object') {
+    const { loadStores } = await import('@limpet/session');
+    (await loadStores()).assertStore(store);
+  }
+  const copy = app === null ? { preload: null, note: null } : chooseInstallation(app.file, ownInstallation());
+  // Loaded only here: wrong usage and help are answered without them.
+  const { balancerEntry } = await import('@limpet/balancer');
+  const { preloadEntry } = await import('@limpet/worker');
+  const preload = copy.preload === null ? preloadEntry : pathToFileURL(copy.preload);
+  return {
+    note: copy.note,
+    plan: (wanted) =>
+      planCluster(wanted.settings, {
+        app: wanted.app && { ...wanted.app, args: start.args, env: wanted.env, cwd: start.folder, preload },
+        balancerEntry,
+        dashboard: pathToFileURL(packageFiles.dashboard),
+        drillEndpoint: start.drillEndpoint,
+        isStickinessGiven: wanted.origins.stickiness !== 'default',
+      }),
+  };
+}
+
+/** A variable that is set is never replaced, as with `node --env-file`. */
+export const withoutKnown = (
+  variables: Readonly<Record<string, string>>,
+  environment: Readonly<Record<string, string | undefined>>,
+): Readonly<Record<string, string>> =>
+  Object.fromEntries(Object.entries(variables).filter(([name]) => environment[name] === undefined));

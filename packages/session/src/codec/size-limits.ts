@@ -1,0 +1,74 @@
+import {
+  attributeBytes,
+  bytesAdded,
+  type Change,
+  LimpetError,
+  type SessionId,
+  type SessionLimits,
+  shortHash,
+} from '@limpet/core';
+import type { SessionHandle } from '../engine/engine.ts';
+import { encode } from './codec.ts';
+
+/** How heavy a session may be. */
+export type SizeLimits = Pick<SessionLimits, 'warnBytes' | 'bytesMax'>;
+
+/** Sessions remembered as told of. One that was forgotten is told of once more. */
+const toldMax = 10_000;
+const told = new Set<SessionId>();
+
+const format = (bytes: number): string => bytes.toLocaleString('en');
+
+/**
+ * Throws LIMPET_SESSION_TOO_LARGE when this attribute alone is heavier than a session may be. `mostBytes`: what the value takes at the most,
+ * as `assertCopyable` says; only where that is too much is it looked at closely.
+ */
+export function assertAttributeFits(name: string, value: unknown, mostBytes: number, { bytesMax }: SizeLimits): void {
+  if (name.length + mostBytes <= bytesMax) return;
+  const bytes = attributeBytes(name, encode(name, value));
+  if (bytes > bytesMax) throw tooLarge(bytes, [name, bytes], bytesMax);
+}
+
+/**
+ * Throws LIMPET_SESSION_TOO_LARGE when `change` would make the session heavier than it may be. One that is so already, since
+ * the limit was lowered, may still become lighter.
+ */
+export function assertSessionFits(
+  held: Pick<SessionHandle, 'attributes' | 'bytes'>,
+  change: Change,
+  limits: SizeLimits,
+): void {
+  const added = bytesAdded(held.attributes, change);
+  const bytes = held.bytes + added;
+  if (added <= 0 || bytes <= limits.bytesMax) return;
+  throw tooLarge(bytes, heaviestOf(change.set), limits.bytesMax);
+}
+
+const tooLarge = (bytes: number, [name, heaviest]: readonly [string, number], bytesMax: number): LimpetError =>
+  new LimpetError('LIMPET_SESSION_TOO_LARGE', { bytes, name, heaviest, max: bytesMax });
+
+/** The attribute that takes most, and how much. */
+function heaviestOf(attributes: SessionHandle['attributes']): readonly [name: string, bytes: number] {
+  let heaviest: readonly [string, number] = ['', 0];
+  for (const [name, value] of attributes) {
+    const bytes = attributeBytes(name, value);
+    if (bytes > heaviest[1]) heaviest = [name, bytes];
+  }
+  return heaviest;
+}
+
+/** When a request is done: says once that a session has become heavy, and by what. */
+export function watchSize({ id, bytes, attributes }: SessionHandle, { warnBytes }: SizeLimits): void {
+  if (bytes <= warnBytes || told.has(id)) return;
+  told.add(id);
+  for (const oldest of told) {
+    if (told.size <= toldMax) break;
+    told.delete(oldest);
+  }
+  const [name, heaviest] = heaviestOf(attributes);
+  process.emitWarning(
+    `session ${shortHash(id)} has ${format(bytes)} bytes, more than ${format(warnBytes)}: ` +
+      `its heaviest attribute is "${name}" with ${format(heaviest)}; every change of it travels whole`,
+    { code: 'LIMPET_SESSION_LARGE' },
+  );
+}

@@ -1,0 +1,249 @@
+import type { ServerResponse } from 'node:http';
+import { describe, expect, test } from 'vitest';
+import { type AppHandler, count, serve } from '../middleware/http-harness.test-suite.ts';
+
+describe('middleware: cookie', () => {
+  test('cookie: a new session: HttpOnly, SameSite=Lax, Path=/, not Secure without TLS, given once', async () => {
+    const client = await serve(count);
+    const first = await client.get();
+    expect(first.cookies).toHaveLength(1);
+    expect(first.cookies[0]).toMatch(/^JSESSIONID=[\w-]{40}; Path=\/; HttpOnly; SameSite=Lax$/);
+    const second = await client.get();
+    expect([second.text, second.cookies]).toEqual(['2', []]);
+  });
+
+  test('cookie: TLS at the balancer: Secure', async () => {
+    const client = await serve(count);
+    expect((await client.get('/', { 'x-forwarded-proto': 'https' })).cookies[0]).toMatch(/; Secure/);
+  });
+
+  test('cookie: options: name, path, domain, maxAge in milliseconds, sameSite, secure', async () => {
+    const cookie = { path: '/app', domain: 'limpet.test', maxAge: 90_000, sameSite: 'none', secure: true } as const;
+    const client = await serve(count, { name: 'sid', cookie });
+    const line = (await client.get()).cookies[0] ?? '';
+    expect(line).toMatch(
+      /^sid=[\w-]{40}; Max-Age=90; Domain=limpet.test; Path=\/app; Expires=.*; HttpOnly; Secure; SameSite=None$/,
+    );
+  });
+
+  test('cookie: rolling: given with every response of a session, not without one', async () => {
+    const client = await serve((req, res) => (req.url === '/' ? count(req, res) : res.end()), { rolling: true });
+    expect((await client.get('/none')).cookies).toEqual([]);
+    await client.get();
+    expect((await client.get('/none')).cookies).toHaveLength(1);
+  });
+
+  test('cookie: changed by the app: given again', async () => {
+    const client = await serve((req, res) => {
+      if (req.url === '/remember') req.session.cookie.maxAge = 60_000;
+      count(req, res);
+    });
+    await client.get();
+    expect((await client.get('/remember')).cookies[0]).toContain('Max-Age=60;');
+  });
+
+  test('cookie: reading, or a session left empty: none', async () => {
+    const client = await serve((req, res) =>
+      res.end(`${req.session['n']} ${Object.keys(req.session).length} ${req.sessionID.length}`),
+    );
+    const response = await client.get();
+    expect([response.text, response.cookies]).toEqual(['undefined 0 40', []]);
+  });
+
+  test.each(['JSESSIONID=forged', `JSESSIONID=${'A'.repeat(40)}`, 'JSESSIONID=; JSESSIONID=%', 'JSESSIONID="x"'])(
+    'cookie: %s: treated as none',
+    async (cookie) => {
+      const client = await serve(count);
+      const response = await client.get('/', { cookie });
+      expect([response.text, response.cookies.length]).toEqual(['1', 1]);
+    },
+  );
+
+  test('cookie: a forged one in front of the genuine one: the genuine one counts', async () => {
+    const client = await serve(count);
+    await client.get();
+    expect((await client.get('/', { cookie: `JSESSIONID=forged; ${client.cookie}` })).text).toBe('2');
+  });
+
+  test('cookie: maxAge: given again with each change of the session, with its whole life; not by a request that changes nothing', async () => {
+    const client = await serve(
+      (req, res) => {
+        if (req.url === '/week') req.session.cookie.maxAge = 604_800_000;
+        return req.url === '/read' ? res.end(String(req.session['n'])) : count(req, res);
+      },
+      { cookie: { maxAge: 60_000 } },
+    );
+    const lives = [];
+    for (const path of ['/', '/', '/read', '/week', '/']) {
+      const [cookie] = (await client.get(path)).cookies;
+      lives.push(/Max-Age=(\d+)/.exec(cookie ?? '')?.[1] ?? null);
+    }
+    expect(lives).toEqual(['60', '60', null, '604800', '604800']);
+  });
+
+  test('life: maxAge: the session is over when it was not used for so long, and its next cookie has another id', async () => {
+    const client = await serve(count, { cookie: { maxAge: 300 } });
+    const [first] = (await client.get()).cookies;
+    await new Promise((resolve) => setTimeout(resolve, 350));
+    const second = await client.get('/', { cookie: first?.split(';')[0] ?? '' });
+    expect(second.text).toBe('1');
+    expect(second.cookies[0]?.split(';')[0]).not.toBe(first?.split(';')[0]);
+  });
+
+  test('cookie: two genuine ones, the session of the first has ended: the second counts', async () => {
+    const client = await serve(async (req, res) => {
+      if (req.url === '/out') await req.session.destroy();
+      return req.url === '/out' ? res.end() : count(req, res);
+    });
+    const signIn = async () => (await client.get('/', { cookie: '' })).cookies[0]?.split(';')[0] ?? '';
+    const [former, present] = [await signIn(), await signIn()];
+    await client.get('/out', { cookie: former });
+    expect((await client.get('/', { cookie: `${former}; ${present}` })).text).toBe('2');
+  });
+
+  test('cookie: what it is already is set once more: no reason to send it', async () => {
+    const client = await serve((req, res) => {
+      req.session.cookie.expires = null;
+      return count(req, res);
+    });
+    expect((await client.get()).cookies).toHaveLength(1);
+    expect((await client.get()).cookies).toEqual([]);
+  });
+
+  test('header: configured: carries the id both ways', async () => {
+    const client = await serve(count, { header: 'X-Session' });
+    const id = (await client.get()).headers.get('x-session') ?? '';
+    client.cookie = '';
+    expect((await client.get('/', { 'x-session': id })).text).toBe('2');
+  });
+
+  test('header: the session ends: told there with nothing in it, to whoever sent the id there', async () => {
+    const client = await serve(
+      async (req, res) => {
+        if (req.url === '/end') await req.session.destroy();
+        if (req.url === '/renew') await req.session.renew();
+        if (req.url === '/') return count(req, res);
+        return res.end();
+      },
+      { header: 'X-Session' },
+    );
+    const id = (await client.get()).headers.get('x-session') ?? '';
+    client.cookie = '';
+    const renewed = (await client.get('/renew', { 'x-session': id })).headers.get('x-session') ?? '';
+    expect([renewed.length, renewed === id]).toEqual([40, false]);
+    client.cookie = '';
+    expect((await client.get('/end', { 'x-session': renewed })).headers.get('x-session')).toBe('');
+    expect((await client.get('/', { 'x-session': renewed })).text).toBe('1');
+  });
+
+  test('header: a browser with the cookie: is not shown the id, for a script could read it', async () => {
+    const client = await serve(count, { header: 'X-Session', rolling: true });
+    await client.get();
+    const second = await client.get();
+    expect([second.text, second.cookies.length, second.headers.get('x-session')]).toEqual(['2', 1, null]);
+  });
+
+  test.each([
+    ['Sec-Fetch-Site', { 'sec-fetch-site': 'cross-site' }],
+    ['the origin alone', { origin: 'https://elsewhere.test' }],
+  ])('header: a page of another site, told by %s: neither heard nor answered without crossSite', async (_, by) => {
+    const client = await serve(count, { header: 'X-Session' });
+    const id = (await client.get()).headers.get('x-session') ?? '';
+    client.cookie = '';
+    const refused = await client.get('/', { 'x-session': id, ...by });
+    expect([refused.text, refused.headers.get('x-session')]).toEqual(['1', null]);
+    const open = await serve(count, { header: 'X-Session', crossSite: true });
+    const first = await open.get('/', by);
+    open.cookie = '';
+    expect((await open.get('/', { 'x-session': first.headers.get('x-session') ?? '', ...by })).text).toBe('2');
+  });
+
+  test('header: the page itself, with its origin: heard', async () => {
+    const client = await serve(count, { header: 'X-Session' });
+    const id = (await client.get()).headers.get('x-session') ?? '';
+    client.cookie = '';
+    expect((await client.get('/', { 'x-session': id, origin: client.base })).text).toBe('2');
+  });
+
+  test('cookie: partitioned and priority: said when asked for, by the options or in the handler', async () => {
+    const client = await serve(
+      (req, res) => {
+        expect(req.session.cookie.partitioned).toBe(true);
+        if (req.url === '/plain') Object.assign(req.session.cookie, { partitioned: false, priority: undefined });
+        count(req, res);
+      },
+      { cookie: { partitioned: true, secure: true, priority: 'high' } },
+    );
+    expect((await client.get()).cookies[0]).toMatch(/; Partitioned; Priority=High/);
+    expect((await client.get('/plain')).cookies[0]).not.toMatch(/Partitioned|Priority/);
+  });
+
+  test("unset: req.session = null: 'destroy' ends the session, 'keep' leaves it", async () => {
+    const drop: AppHandler = (req, res) => {
+      if (req.url === '/') return count(req, res);
+      if (req.url === '/late') res.write('x');
+      Object.assign(req, { session: null });
+      return res.end('dropped');
+    };
+    const keeping = await serve(drop);
+    await keeping.get();
+    expect((await keeping.get('/drop')).cookies).toEqual([]);
+    expect((await keeping.get()).text).toBe('2');
+    for (const path of ['/drop', '/late']) {
+      const ending = await serve(drop, { unset: 'destroy' });
+      await ending.get();
+      const { cookie } = ending;
+      const response = await ending.get(path);
+      expect(response.cookies.map((line) => line.split(';')[0])).toEqual(path === '/drop' ? ['JSESSIONID='] : []);
+      expect((await ending.get('/', { cookie })).text).toBe('1');
+    }
+  });
+
+  const heads: readonly (readonly [string, (res: ServerResponse) => void, readonly string[]])[] = [
+    ['setHeader', (res) => res.setHeader('Set-Cookie', ['a=1', 'b=2']), ['a=1', 'b=2']],
+    ['writeHead with an object', (res) => res.writeHead(200, { 'set-cookie': 'a=1', 'X-A': 'y' }), ['a=1']],
+    ['writeHead with a reason and an object', (res) => res.writeHead(200, 'Fine', { 'Set-Cookie': ['a=1'] }), ['a=1']],
+    [
+      'writeHead with a flat list',
+      (res) => res.writeHead(200, ['Set-Cookie', 'a=1', 'Set-Cookie', 'b=2', 'X-A', 'y']),
+      ['a=1', 'b=2'],
+    ],
+    [
+      'writeHead with a list of pairs',
+      (res) =>
+        res.writeHead(200, [
+          ['Set-Cookie', 'a=1'],
+          ['X-A', 'y'],
+        ] as never),
+      ['a=1'],
+    ],
+    [
+      'setHeader, then writeHead with a list without cookies',
+      (res) => {
+        res.setHeader('set-cookie', 'a=1');
+        res.writeHead(200, ['X-A', 'y']);
+      },
+      ['a=1'],
+    ],
+    [
+      'setHeader, then writeHead with an object without cookies',
+      (res) => {
+        res.setHeader('set-cookie', 'a=1');
+        res.writeHead(200, { 'X-A': 'y' });
+      },
+      ['a=1'],
+    ],
+    ['flushHeaders', (res) => res.flushHeaders(), []],
+    ['write', (res) => res.write('x'), []],
+  ];
+  test.each(heads)('head: %s: the cookies of the app stay', async (_, writeHead, expected) => {
+    const client = await serve((req, res) => {
+      req.session['a'] = 1;
+      writeHead(res);
+      res.end();
+    });
+    const response = await client.get();
+    expect([response.status, ...response.cookies.slice(0, -1)]).toEqual([200, ...expected]);
+    expect(response.cookies.at(-1)).toMatch(/^JSESSIONID=/);
+  });
+});

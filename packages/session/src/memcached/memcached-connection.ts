@@ -1,0 +1,135 @@
+import { connect, type Socket } from 'node:net';
+import type { RepositoryHost } from '@limpet/core';
+import { connectMs, LivenessProbes, silentMs } from '../repository/liveness-probes.ts';
+
+/** What a server has said to one command: its last line, and the item before it if there was one. */
+export interface MemcachedReply {
+  readonly line: string;
+  readonly value: Buffer | null;
+  /** Names this version of the item (`gets`). */
+  readonly unique: string;
+}
+
+interface PendingCommand {
+  readonly resolve: (reply: MemcachedReply) => void;
+  readonly reject: (error: Error) => void;
+}
+
+const reconnectMs = 200;
+/** Commands under way to one server: beyond, they fail at once. */
+const waitingMax = 20_000;
+const lineEnd = '\r\n';
+const itemLine = /^VALUE \S+ \d+ (\d+)(?: (\d+))?$/;
+
+/** One server of memcached, by its text protocol. Commands are sent as they come, answers come in the same order. */
+export class MemcachedConnection {
+  readonly #host: RepositoryHost;
+  readonly #trouble: (why: string) => void;
+  #socket: Socket | null = null;
+  #questions: PendingCommand[] = [];
+  #isClosed = false;
+  #received: Buffer[] = [];
+  #receivedBytes = 0;
+  /** So many bytes are wanted before it is worth looking. */
+  #wantedBytes = 0;
+  #item: Pick<MemcachedReply, 'value' | 'unique'> = noItem;
+  readonly #calls = new LivenessProbes();
+
+  constructor(host: RepositoryHost, trouble: (why: string) => void) {
+    this.#host = host;
+    this.#trouble = trouble;
+    this.#connect();
+  }
+
+  /** Rejects when the connection is lost before the answer: whether the command was carried out is not known then. */
+  ask(command: string, data: Buffer | null = null): Promise<MemcachedReply> {
+    return new Promise((resolve, reject) => {
+      const socket = this.#socket;
+      if (socket === null || this.#questions.length >= waitingMax) {
+        reject(new Error(`${this.#host.host}:${this.#host.port} is not connected`));
+        return;
+      }
+      this.#questions.push({ resolve, reject });
+      socket.cork();
+      socket.write(`${command}${lineEnd}`);
+      if (data !== null) {
+        socket.write(data);
+        socket.write(lineEnd);
+      }
+      process.nextTick(() => socket.uncork());
+    });
+  }
+
+  /** Resolves when the server answers at all. */
+  ping(): Promise<unknown> {
+    const late = (): void => void this.#socket?.destroy(new Error('it does not answer'));
+    return this.#calls.ask('', () => this.ask('version'), silentMs, late);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#socket?.destroy();
+  }
+
+  #connect(): void {
+    const socket = connect({ ...this.#host, noDelay: true, keepAlive: true }).unref();
+    let why = 'the connection was closed';
+    const timeouts = setTimeout(() => socket.destroy(new Error('it cannot be reached')), connectMs).unref();
+    socket.on('connect', () => {
+      clearTimeout(timeouts);
+      this.#socket = socket;
+    });
+    socket.on('data', (piece) => this.#take(piece, socket));
+    socket.on('error', ({ message }) => {
+      why = message;
+    });
+    socket.on('close', () => {
+      clearTimeout(timeouts);
+      this.#socket = null;
+      this.#received = [];
+      this.#receivedBytes = 0;
+      this.#wantedBytes = 0;
+      this.#item = noItem;
+      const questions = this.#questions;
+      this.#questions = [];
+      for (const { reject } of questions) reject(new Error(why));
+      if (this.#isClosed) return;
+      this.#trouble(why);
+      setTimeout(() => this.#isClosed || this.#connect(), reconnectMs).unref();
+    });
+  }
+
+  #take(piece: Buffer, socket: Socket): void {
+    this.#received.push(piece);
+    this.#receivedBytes += piece.length;
+    if (this.#receivedBytes < this.#wantedBytes) return;
+    const bytes = this.#received.length === 1 ? piece : Buffer.concat(this.#received);
+    let at = 0;
+    for (;;) {
+      const end = bytes.indexOf(lineEnd, at);
+      if (end === -1) break;
+      const line = bytes.toString('latin1', at, end);
+      const [, size, unique = ''] = itemLine.exec(line) ?? [];
+      if (size === undefined) {
+        at = end + lineEnd.length;
+        const { value, unique } = this.#item;
+        this.#item = noItem;
+        const question = this.#questions.shift();
+        if (question === undefined) socket.destroy(new Error('an answer that nobody has asked for'));
+        question?.resolve({ line, value, unique });
+        continue;
+      }
+      const valueAt = end + lineEnd.length;
+      const valueEnd = valueAt + Number(size);
+      this.#wantedBytes = valueEnd + lineEnd.length - at;
+      if (bytes.length < valueEnd + lineEnd.length) break;
+      this.#item = { value: bytes.subarray(valueAt, valueEnd), unique };
+      at = valueEnd + lineEnd.length;
+      this.#wantedBytes = 0;
+    }
+    this.#received = at === bytes.length ? [] : [bytes.subarray(at)];
+    this.#receivedBytes = bytes.length - at;
+  }
+}
+
+const noItem = { value: null, unique: '' } as const;

@@ -1,0 +1,163 @@
+import { createHash } from 'node:crypto';
+import { deserialize } from 'node:v8';
+import { LimpetError, type RepositoryHost, type SessionId } from '@limpet/core';
+import { serialize } from '../codec/v8-format.ts';
+import type {
+  ReplacedSession,
+  RepositoryClient,
+  StoredFields,
+  StoredVersion,
+  VersionWrite,
+} from '../repository/contract.ts';
+import { classifyError } from '../repository/server-error.ts';
+import { isOfLiving } from '../repository/stored-record.ts';
+import { MemcachedConnection, type MemcachedReply } from './memcached-connection.ts';
+
+/** Others write the same session between our look and our write: so often it is tried again. */
+const triesMax = 20;
+/** Up to this, memcached takes a life for seconds from now on; above it, for a time since 1970. */
+const relativeSecondsMax = 30 * 86_400;
+/** Its clock has whole seconds, and an item must not end before its session. */
+const spareMs = 2_000;
+
+const prefix = 'limpet:';
+
+interface Item {
+  readonly stored: StoredVersion;
+  readonly unique: string;
+}
+
+/**
+ * Sessions in memcached, an item each, whole. A write looks at the item and replaces it only if it is the same still (`cas`). Of several
+ * servers each has the sessions that its name ranks highest for.
+ */
+export class MemcachedRepository implements RepositoryClient {
+  readonly isTracking = false;
+  readonly usedEveryMs: number;
+  readonly #trouble: (why: string) => void;
+  readonly #servers: readonly { readonly name: string; readonly connection: MemcachedConnection }[];
+
+  /** `usedEveryMs`: how often the use of a session is noted, which writes all of it. */
+  constructor(hosts: readonly RepositoryHost[], usedEveryMs: number, trouble: (why: string) => void) {
+    this.usedEveryMs = usedEveryMs;
+    this.#trouble = trouble;
+    this.#servers = hosts.map((host) => ({
+      name: `${host.host}:${host.port}`,
+      connection: new MemcachedConnection(host, trouble),
+    }));
+  }
+
+  nameOf(id: SessionId): string {
+    return prefix + createHash('sha256').update(id).digest('base64url');
+  }
+
+  async load(id: SessionId): Promise<StoredVersion | null> {
+    return (await this.#look(this.nameOf(id)))?.stored ?? null;
+  }
+
+  async write(id: SessionId, write: VersionWrite): Promise<'done' | 'conflict' | 'too-large'> {
+    const key = this.nameOf(id);
+    const made = await this.#change(key, write.endsAt, (there) => {
+      if (there?.mark === write.mark) return 'done';
+      if ((there?.mark ?? null) !== write.from) return 'conflict';
+      const fields = new Map(there?.fields);
+      if (write.isWhole) for (const field of fields.keys()) if (isOfLiving(field)) fields.delete(field);
+      for (const field of write.remove) fields.delete(field);
+      for (const [field, value] of write.set) fields.set(field, value);
+      return { mark: write.mark, fields, touchedAt: write.touchedAt };
+    });
+    // Two items, so two steps: should this process end between them, nobody was told of the new session.
+    if (made === 'done' && write.bury !== null) await this.#bury(write.bury);
+    return made;
+  }
+
+  async extend(id: SessionId, endsAt: number, set: StoredFields, touchedAt: number): Promise<string | null> {
+    let mark: string | null = null;
+    await this.#change(this.nameOf(id), endsAt, (there) => {
+      mark = there?.mark ?? null;
+      if (there === null) return 'done';
+      return { ...there, fields: new Map([...there.fields, ...set]), touchedAt };
+    });
+    return mark;
+  }
+
+  async ping(): Promise<unknown> {
+    return Promise.any(this.#servers.map(({ connection }) => connection.ping()));
+  }
+
+  // biome-ignore lint/correctness/useYield: it has nothing to give.
+  async *endAll(): AsyncGenerator<string> {
+    const what = 'memcached cannot say which sessions it has, so none can be looked for';
+    throw new LimpetError('LIMPET_STORE_CANNOT', { what });
+  }
+
+  async close(): Promise<void> {
+    for (const { connection } of this.#servers) connection.close();
+  }
+
+  /** Replaces what is there by what `make` gives for it, unless that is a word. */
+  async #change(
+    key: string,
+    endsAt: number,
+    make: (there: StoredVersion | null) => StoredVersion | 'done' | 'conflict',
+  ): Promise<'done' | 'conflict' | 'too-large'> {
+    for (let tries = 0; tries < triesMax; tries += 1) {
+      const item = await this.#look(key);
+      const next = make(item?.stored ?? null);
+      if (typeof next === 'string') return next;
+      const { line } = await this.#put(item === null ? 'add' : 'cas', key, endsAt, next, item?.unique);
+      if (line === 'STORED') return 'done';
+      if (line.includes('too large')) return 'too-large';
+      if (!['EXISTS', 'NOT_FOUND', 'NOT_STORED'].includes(line)) throw this.#report(line);
+    }
+    return 'conflict';
+  }
+
+  /** Not with `set`: when that runs out of memory, memcached deletes the item. */
+  async #bury({ id, mark, set, endsAt }: ReplacedSession): Promise<void> {
+    const made = await this.#change(this.nameOf(id), endsAt, () => ({ mark, fields: set }));
+    if (made !== 'done') throw new Error(made);
+  }
+
+  #report(line: string): Error {
+    const error = classifyError(line);
+    this.#trouble(error.message);
+    return error;
+  }
+
+  async #look(key: string): Promise<Item | null> {
+    const { line, value, unique } = await this.#serverOf(key).ask(`gets ${key}`);
+    if (line !== 'END') throw this.#report(line);
+    if (value === null) return null;
+    const [mark, touchedAt, flat] = deserialize(value) as [string, number | undefined, (string | Uint8Array)[]];
+    const fields = new Map<string, Uint8Array>();
+    for (let at = 0; at + 1 < flat.length; at += 2)
+      fields.set(String(flat[at]), new Uint8Array(flat[at + 1] as Uint8Array));
+    return { stored: { mark, fields, touchedAt }, unique };
+  }
+
+  #put(
+    verb: string,
+    key: string,
+    endsAt: number,
+    { mark, touchedAt, fields }: StoredVersion,
+    unique = '',
+  ): Promise<MemcachedReply> {
+    const data = serialize([mark, touchedAt, [...fields].flat()]);
+    const lifeMs = Math.max(0, endsAt - Date.now()) + spareMs;
+    const seconds = Math.ceil(lifeMs / 1_000);
+    const until = seconds > relativeSecondsMax ? Math.ceil((Date.now() + lifeMs) / 1_000) : seconds;
+    return this.#serverOf(key).ask(`${verb} ${key} 0 ${until} ${data.length}${unique && ` ${unique}`}`, data);
+  }
+
+  /** By rank, as nodes are found: a server more or less moves its own share only. */
+  #serverOf(key: string): MemcachedConnection {
+    let [best, highest] = [this.#servers[0], ''];
+    for (const server of this.#servers.length > 1 ? this.#servers : []) {
+      const score = createHash('sha256').update(`${server.name} ${key}`).digest('hex');
+      if (score > highest) [best, highest] = [server, score];
+    }
+    if (best === undefined) throw new Error('broken invariant: a repository has a server');
+    return best.connection;
+  }
+}

@@ -1,0 +1,237 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { LimpetError } from '@limpet/core';
+import { describe, expect, test } from 'vitest';
+import { Harness } from '../request/request-harness.test-suite.ts';
+import { type AppHandler, count, serve } from './http-harness.test-suite.ts';
+import { session } from './middleware.ts';
+
+/** What apps know from express-session and nothing else here shows (test/conformance/express-session.md). */
+
+describe('as in express-session: responses', () => {
+  const endings: readonly (readonly [string, AppHandler, string])[] = [
+    [
+      'end is called twice',
+      (_, res) => {
+        res.end('once');
+        res.end();
+      },
+      'once',
+    ],
+    ['end(null)', (_, res) => res.end(null), ''],
+    ['nothing written', (_, res) => res.end(), ''],
+    [
+      'several pieces',
+      (_, res) => {
+        res.write('a');
+        res.write('b');
+        res.end('c');
+      },
+      'abc',
+    ],
+    [
+      'a known length',
+      (_, res) => {
+        res.setHeader('content-length', 2);
+        res.end('ab');
+      },
+      'ab',
+    ],
+  ];
+  test.each(endings)('response: %s: as without a session, and the session is saved', async (_, respond, text) => {
+    const client = await serve((req, res) => {
+      if (req.url === '/n') return res.end(String(req.session['n']));
+      req.session['n'] = 1;
+      return respond(req, res);
+    });
+    expect(await client.get()).toMatchObject({ status: 200, text });
+    expect((await client.get('/n')).text).toBe('1');
+  });
+
+  test('response: end with a body after the end: fails as without a session', async () => {
+    const errors: unknown[] = [];
+    const client = await serve((_, res) => {
+      res.end();
+      try {
+        res.setHeader('content-length', 3);
+      } catch (error) {
+        errors.push((error as { code?: unknown }).code);
+      }
+    });
+    await client.get();
+    expect(errors).toEqual(['ERR_HTTP_HEADERS_SENT']);
+  });
+
+  test('response: write and end replaced by the app, before session() or behind it: both work', async () => {
+    const shout = (res: ServerResponse): void => {
+      const { write, end } = res;
+      const loud = (piece: unknown): unknown => (typeof piece === 'string' ? piece.toUpperCase() : piece);
+      res.write = ((piece: unknown) => Reflect.apply(write, res, [loud(piece)])) as typeof res.write;
+      res.end = ((piece?: unknown) => Reflect.apply(end, res, [loud(piece)])) as typeof res.end;
+    };
+    const withSession = session();
+    const client = await serve((req, res) => {
+      shout(res);
+      withSession(req, res, () => {
+        req.session['n'] = 1;
+        if (req.url === '/behind') shout(res);
+        res.write('hello, ');
+        res.end('world');
+      });
+    });
+    expect(await client.get()).toMatchObject({ text: 'HELLO, WORLD', cookies: [expect.any(String)] });
+    expect((await client.get('/behind')).text).toBe('HELLO, WORLD');
+  });
+
+  test('request: an empty url, a sessionID assigned by the app: the session does not care', () => {
+    const req = { headers: {}, socket: {}, url: '' } as IncomingMessage & { session: object; sessionID: unknown };
+    const res = { writeHead() {}, end() {}, once() {} } as unknown as ServerResponse;
+    session()(req, res, () => {
+      expect(req.session).toBeTypeOf('object');
+      expect(() => Object.assign(req, { sessionID: () => {} })).toThrow(TypeError);
+      expect(req.sessionID).toMatch(/^[\w-]{40}$/);
+    });
+    expect.assertions(3);
+  });
+});
+
+describe('as in express-session: the session', () => {
+  test('id: genuine, but its session has ended: the next one gets another id', async () => {
+    const client = await serve(async (req, res) => {
+      if (req.url === '/end') await req.session.destroy();
+      return req.url === '/end' ? res.end() : count(req, res);
+    });
+    await client.get();
+    const { cookie } = client;
+    await client.get('/end');
+    const response = await client.get('/', { cookie });
+    expect([response.text, response.cookies.length]).toEqual(['1', 1]);
+    expect(client.cookie).not.toBe(cookie);
+  });
+
+  test('sessions: of several clients: apart', async () => {
+    const one = await serve(count);
+    await one.get();
+    await one.get();
+    const { cookie } = one;
+    one.cookie = '';
+    expect([(await one.get()).text, (await one.get('/', { cookie })).text]).toEqual(['1', '3']);
+  });
+
+  test('reload: the session has ended: fails; again and again from its own callback: no stack overflows', async () => {
+    const harness = new Harness();
+    const id = harness.make({ n: 1 });
+    const [running, logout] = [harness.begin(id), harness.begin(id)];
+    let left = 2_000;
+    await new Promise<void>((resolve) => {
+      const again = (): unknown => (--left === 0 ? resolve() : running.session.reload(again));
+      again();
+    });
+    await logout.session.destroy();
+    await expect(running.session.reload()).rejects.toMatchObject({ code: 'LIMPET_SESSION_GONE' });
+  });
+
+  test('unset: req.session = null, not said what it does: what this request has changed is not saved, what it has saved stays', async () => {
+    const client = await serve(async (req, res) => {
+      const { session } = req;
+      if (req.url === '/') return res.end(JSON.stringify(session));
+      session['user'] = req.url;
+      if (req.url === '/saved') await session.save();
+      session['draft'] = { of: req.url };
+      Object.assign(req, { session: null });
+      return res.end();
+    });
+    expect((await client.get('/new')).cookies).toEqual([]);
+    expect((await client.get()).text).toBe('{}');
+    expect((await client.get('/saved')).cookies).toHaveLength(1);
+    await client.get('/known');
+    expect((await client.get()).text).toBe('{"user":"/saved"}');
+  });
+
+  test('reload: nothing saved yet: no error, and the session is empty again', async () => {
+    const client = await serve((req, res) => {
+      req.session['n'] = 1;
+      req.session.reload((error?: unknown) => res.end(JSON.stringify([error ?? null, req.session])));
+    });
+    expect(await client.get()).toMatchObject({ text: '[null,{}]', cookies: [] });
+  });
+
+  test('save: called by the app: the end of the request does not save again', async () => {
+    const harness = new Harness();
+    const running = harness.begin(harness.make({ n: 1 }));
+    running.session['n'] = 2;
+    await running.session.save();
+    await running.session.reload();
+    running.finish();
+    expect(harness.commits.filter(({ input }) => input.change.set.size > 0)).toHaveLength(2);
+  });
+});
+
+describe('as in express-session: the cookie', () => {
+  const show: AppHandler = (req, res) => {
+    const { cookie } = req.session;
+    const { path, httpOnly, expires, maxAge, originalMaxAge } = cookie;
+    res.end(JSON.stringify({ path, httpOnly, expires, maxAge, originalMaxAge }));
+  };
+
+  test('cookie: nothing said of it: for as long as the browser runs, HttpOnly, for all paths', async () => {
+    const seen = JSON.parse((await (await serve(show)).get()).text);
+    expect(seen).toEqual({ path: '/', httpOnly: true, expires: null, maxAge: null, originalMaxAge: null });
+  });
+
+  test('cookie: originalMaxAge: what the options say, in every request', async () => {
+    const client = await serve(show, { cookie: { maxAge: 2_000 } });
+    const seen = [await client.get(), await client.get()].map(({ text }) => JSON.parse(text).originalMaxAge);
+    expect(seen).toEqual([2_000, 2_000]);
+  });
+
+  test.each([
+    ['maxAge shorter', { maxAge: 5_000 }, /; Max-Age=5; .*; Expires=/],
+    ['maxAge of 30 days', { maxAge: 2_592_000_000 }, /; Max-Age=2592000; /],
+    ['expires as a date', { expires: new Date(Date.UTC(2200, 0, 1)) }, /; Expires=Wed, 01 Jan 2200 00:00:00 GMT/],
+    ['expires null', { expires: null }, /^(?!.*(Expires|Max-Age))/],
+    ['httpOnly false', { httpOnly: false }, /^(?!.*HttpOnly)/],
+    ['maxAge null', { maxAge: null }, /^(?!.*(Expires|Max-Age))/],
+  ])('cookie: %s, set in the handler: sent so', async (_, changed, line) => {
+    const client = await serve(
+      (req, res) => {
+        Object.assign(req.session.cookie, changed);
+        count(req, res);
+      },
+      { cookie: { maxAge: 60_000 } },
+    );
+    expect((await client.get()).cookies[0]).toMatch(line);
+  });
+
+  test.each([
+    ['expires', new Date(Number.NaN)],
+    ['maxAge', Number.NaN],
+    ['domain', 'limpet.test; x'],
+    ['path', '/;x'],
+  ])(
+    'cookie: %s that no cookie can have: refused where it is set, so that an error page can follow',
+    async (name, value) => {
+      const client = await serve((req, res) => {
+        Object.assign(req.session.cookie, { [name]: value });
+        count(req, res);
+      });
+      expect(await client.get()).toMatchObject({ status: 500, text: 'LIMPET_SESSION_OPTION', cookies: [] });
+      if (name === 'domain') expect(() => session({ cookie: { domain: String(value) } })).toThrow('domain');
+    },
+  );
+
+  test('options: a function for the cookie, sameSite auto, a fixed date: refused with what to do instead', () => {
+    const problem = (options: object): string => {
+      try {
+        session(options);
+      } catch (error) {
+        return (error as LimpetError).message;
+      }
+      return 'accepted';
+    };
+    expect(problem({ cookie: () => ({}) })).toContain('req.session.cookie takes what depends on the request');
+    expect(problem({ cookie: { sameSite: 'auto' } })).toContain("wants 'lax', 'strict', 'none', true or false");
+    expect(problem({ cookie: { expires: new Date() } })).toContain('use maxAge');
+    expect(problem({ key: 'sid' })).toContain('use name');
+    expect(problem({ unset: 'bogus' })).toContain("wants 'destroy' or 'keep'");
+  });
+});

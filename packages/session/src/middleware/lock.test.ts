@@ -1,0 +1,181 @@
+import { once } from 'node:events';
+import { createServer, type Server } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import express from 'express';
+import { afterEach, expect, test, vi } from 'vitest';
+import type { UntypedSession } from '../request/request-harness.test-suite.ts';
+import { lock, waitersMax } from './lock.ts';
+import { session } from './middleware.ts';
+import { lingerMs } from './response-end.ts';
+
+let server: Server | null = null;
+afterEach(() => {
+  server?.close();
+  server?.closeAllConnections();
+});
+
+const timeouts = { timeout: 60_000, interval: 5 };
+/** Requests that wait in the handler until they are let go, in the order they came in. */
+const inside: (() => void)[] = [];
+const turn = (): Promise<void> => new Promise((resolve) => inside.push(resolve));
+const entered = (count: number): Promise<void> => vi.waitFor(() => expect(inside).toHaveLength(count), timeouts);
+const letGo = (): void => inside.shift()?.();
+
+async function start(): Promise<(path: string, init?: RequestInit) => Promise<string>> {
+  inside.length = 0;
+  const app = express();
+  app.use(session());
+  const own = (req: express.Request) => (req as unknown as { session: UntypedSession }).session;
+  app.get('/begin', (req, res) => {
+    own(req)['n'] = 0;
+    res.end();
+  });
+  app.get('/n', (req, res) => void res.end(String(own(req)['n'])));
+  app.get('/add', lock(), async (req, res) => {
+    const n = own(req)['n'] as number;
+    await turn();
+    own(req)['n'] = n + 1;
+    res.end(String(n + 1));
+  });
+  app.get('/throw', lock(), async (req) => {
+    own(req)['n'] = 50;
+    await turn();
+    throw new Error('on purpose');
+  });
+  const shared = lock();
+  const untilLeft = (_req: express.Request, res: express.Response, next: () => void): void => {
+    res.once('close', () => setImmediate(next));
+    inside.push(next);
+  };
+  app.get('/endless', untilLeft, shared, () => void inside.push(() => {}));
+  app.get('/behind', shared, (_req, res) => void res.end('in'));
+  app.get('/stream', lock(), async (_req, res) => {
+    res.write('begun ');
+    await turn();
+    res.end('ended');
+  });
+  app.use(
+    ((error, _req, res, _next) =>
+      void res.status(error.status ?? 500).end(String(error.code ?? error.message))) as express.ErrorRequestHandler,
+  );
+  server = createServer(app).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const base = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const [line = ''] = (await fetch(`${base}/begin`)).headers.getSetCookie();
+  const headers = { cookie: line.split(';')[0] ?? '' };
+  return async (path, init = {}) => {
+    const response = await fetch(base + path, { headers, ...init });
+    return `${response.status} ${await response.text()}`;
+  };
+}
+
+test('lock: three requests of a session that read, wait and write: one after the other', async () => {
+  const get = await start();
+  const responses = [get('/add'), get('/add'), get('/add')];
+  for (let left = 3; left > 0; left -= 1) {
+    await entered(1);
+    letGo();
+  }
+  expect((await Promise.all(responses)).sort()).toEqual(['200 1', '200 2', '200 3']);
+  expect(await get('/n')).toBe('200 3');
+});
+
+test('lock: another route, another session, none: do not wait', async () => {
+  const get = await start();
+  const first = get('/add');
+  await entered(1);
+  expect(await get('/n')).toBe('200 0');
+  const stranger = get('/throw', { headers: {} });
+  await entered(2);
+  letGo();
+  letGo();
+  expect([await first, await stranger]).toEqual(['200 1', '500 on purpose']);
+});
+
+test('lock: the handler throws: the next one has its turn, and finds what was changed', async () => {
+  const get = await start();
+  const responses = [get('/throw'), get('/throw')];
+  await entered(1);
+  letGo();
+  await entered(1);
+  letGo();
+  expect(await Promise.all(responses)).toEqual(['500 on purpose', '500 on purpose']);
+  expect(await get('/n')).toBe('200 50');
+});
+
+test('lock: a stream has begun: the next one has its turn', async () => {
+  const get = await start();
+  const responses = [get('/stream'), get('/stream')];
+  await entered(2);
+  letGo();
+  letGo();
+  expect(await Promise.all(responses)).toEqual(['200 begun ended', '200 begun ended']);
+});
+
+test('lock: a client leaves while it waits, another while its handler works: the others have their turn, one at a time', async () => {
+  const get = await start();
+  const [working, waiting] = [new AbortController(), new AbortController()];
+  const cookie = { signal: working.signal };
+  const left = [get('/add', cookie).catch(() => 'left')];
+  await entered(1);
+  left.push(get('/add', { signal: waiting.signal }).catch(() => 'left'));
+  const last = get('/add');
+  working.abort();
+  waiting.abort();
+  expect(await Promise.all(left)).toEqual(['left', 'left']);
+  expect(await get('/n')).toBe('200 0');
+  expect(inside).toHaveLength(1);
+  letGo();
+  await entered(1);
+  letGo();
+  expect(await last).toBe('200 2');
+});
+
+test('lock: a client has left before its request comes to the lock, and its handler ends nothing: it is let go after a while', async () => {
+  const ask = await start();
+  await ask('/begin');
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  try {
+    const leaving = new AbortController();
+    const left = ask('/endless', { signal: leaving.signal }).catch(() => 'left');
+    while (inside.length === 0) await new Promise((resolve) => setImmediate(resolve));
+    leaving.abort();
+    expect(await left).toBe('left');
+    while (inside.length === 1) await new Promise((resolve) => setImmediate(resolve));
+    vi.advanceTimersByTime(lingerMs);
+  } finally {
+    vi.useRealTimers();
+  }
+  expect(await ask('/behind')).toBe('200 in');
+});
+
+test('lock: more than may wait: refused with 503 at once, the others have their turn', async () => {
+  const get = await start();
+  const responses = [get('/add')];
+  await entered(1);
+  const refused = vi.fn();
+  for (let more = waitersMax + 3; more > 0; more -= 1) {
+    const response = get('/add');
+    void response.then(refused);
+    responses.push(response);
+  }
+  await vi.waitFor(
+    () => expect(refused.mock.calls).toEqual([1, 2, 3].map(() => ['503 LIMPET_ROUTE_LOCKED'])),
+    timeouts,
+  );
+  const pump = setInterval(letGo, 1);
+  const given = await Promise.all(responses);
+  clearInterval(pump);
+  expect(given.filter((response) => response.startsWith('200'))).toHaveLength(waitersMax + 1);
+  expect(await get('/n')).toBe(`200 ${waitersMax + 1}`);
+});
+
+test('lock: without session() in front: an error that says so', async () => {
+  const app = express();
+  app.get('/', lock());
+  app.use(((error, _req, res, _next) => void res.end(error.message)) as express.ErrorRequestHandler);
+  server = createServer(app).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const response = await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
+  expect(await response.text()).toContain('mount session() first');
+});

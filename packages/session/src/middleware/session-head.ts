@@ -1,0 +1,109 @@
+import type { IncomingMessage } from 'node:http';
+import type { TLSSocket } from 'node:tls';
+import { idleTimeoutAttribute, isForSharedCaches, outcomeHeader, readCookie, readIdleTimeout } from '@limpet/core';
+import type { IdHeader } from '../cookie/id-header.ts';
+import { type CookieOptions, ResponseCookie } from '../cookie/session-cookie.ts';
+import type { SessionHandle } from '../engine/engine.ts';
+import type { PendingVerdict } from '../engine/verdict.ts';
+import type { RequestSession } from '../request/request-session.ts';
+import type { SessionIdUpdate } from '../request/response-hooks.ts';
+import type { SessionExchange } from './exchange.ts';
+import type { SessionOptions } from './options.ts';
+import { type HeadAddition, noAddition } from './response-head.ts';
+
+/** What is said of a session's cookie: by the app, and of its life by the request that set it last. */
+export function cookieOf({ cookie }: SessionOptions, held: SessionHandle | null): CookieOptions {
+  const stored = held?.attributes.get(idleTimeoutAttribute);
+  if (stored === undefined) return cookie ?? {};
+  const { maxAge: _, ...others } = cookie ?? {};
+  const maxAge = readIdleTimeout(stored);
+  return maxAge === null ? others : { ...others, maxAge };
+}
+
+/** Alone, the commit is made where the head is written: everything is in this process, so every verdict is there at once. */
+export function commitHead(
+  exchange: SessionExchange,
+  requestSession: RequestSession,
+  status: number,
+  cacheControl: () => string,
+): HeadAddition {
+  const head = describeHead(exchange, requestSession, cacheControl);
+  const verdict: PendingVerdict = requestSession.reach(null);
+  if (!(verdict instanceof Promise) && verdict.kind === 'too-large')
+    return { setCookie: null, headers: [[outcomeHeader, verdict.kind]], status: 500 };
+  if (verdict instanceof Promise || verdict.kind !== 'gone' || status >= 400) return head;
+  return { setCookie: null, headers: [[outcomeHeader, 'gone']], status: 409 };
+}
+
+/** What the response head gets for the session: its cookie and its id header. */
+export function describeHead(
+  exchange: SessionExchange,
+  requestSession: RequestSession,
+  cacheControl: () => string,
+): HeadAddition {
+  const used = requestSession.usedCookie;
+  const { options } = exchange;
+  const isRolling = options.rolling === true;
+  const isRenewing = cookieOf(options, requestSession.held()).maxAge !== undefined;
+  // A cookie that the client has can wait for an answer that is not for everybody.
+  const mayRepeat = (isRolling || isRenewing) && !isForSharedCaches(cacheControl());
+  const isChanged = used !== null && ResponseCookie.isChanged(used);
+  const announcement = requestSession.announce(isChanged || (mayRepeat && isRolling), mayRepeat && isRenewing);
+  const told = sealed(exchange, requestSession, announcement);
+  if (told.kind === 'keep') return noAddition;
+  return {
+    setCookie: setCookieLine(exchange, requestSession, told),
+    headers: headerLines(exchange.idHeader, told),
+    status: null,
+  };
+}
+
+/** What the client is told: its session's id, or all of the session. */
+type ClientToken = { readonly kind: 'give'; readonly id: string } | { readonly kind: 'keep' | 'take' };
+
+/** Where clients carry their sessions: commits, as no head could follow, and gives what is to be carried from now on. */
+function sealed(
+  { engine, request }: SessionExchange,
+  requestSession: RequestSession,
+  announcement: SessionIdUpdate,
+): ClientToken {
+  if (engine.sealer === undefined) return announcement;
+  const verdict = requestSession.reach(null);
+  const held = requestSession.held();
+  const isLeft = held === null || held.deleted || held.mark.version === 0;
+  if (isLeft || verdict instanceof Promise || verdict.kind !== 'safe')
+    return announcement.kind === 'take' ? announcement : { kind: 'keep' };
+  try {
+    const text = engine.sealer.seal(held, request, announcement.kind === 'give');
+    return text === null ? { kind: 'keep' } : { kind: 'give', id: text };
+  } catch (error) {
+    requestSession.refuse(error);
+    return { kind: 'keep' };
+  }
+}
+
+/** The id when it is new, nothing in its place when it has ended. */
+function headerLines(idHeader: IdHeader | null, announcement: ClientToken): HeadAddition['headers'] {
+  if (announcement.kind === 'give' && idHeader?.isAnswered) return [[idHeader.name, announcement.id]];
+  return announcement.kind === 'take' && idHeader?.isSent ? [[idHeader.name, '']] : [];
+}
+
+function setCookieLine(
+  exchange: SessionExchange,
+  requestSession: RequestSession,
+  announcement: ClientToken,
+): string | null {
+  const { req, cookieName } = exchange;
+  if (announcement.kind === 'keep') return null;
+  const cookie = requestSession.cookie;
+  if (announcement.kind === 'give') return ResponseCookie.give(cookie, cookieName, announcement.id, isSecure(req));
+  const hasCookie = readCookie(req.headers.cookie, cookieName).length > 0;
+  return hasCookie ? ResponseCookie.take(cookie, cookieName, isSecure(req)) : null;
+}
+
+/** Over TLS to this server, or to the balancer, which sets X-Forwarded-Proto and lets no client's through. */
+function isSecure(req: IncomingMessage): boolean {
+  if ((req.socket as Partial<TLSSocket> | undefined)?.encrypted) return true;
+  const forwarded = req.headers['x-forwarded-proto'];
+  return typeof forwarded === 'string' && forwarded.split(',')[0]?.trim().toLowerCase() === 'https';
+}

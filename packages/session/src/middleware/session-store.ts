@@ -1,0 +1,271 @@
+import { EventEmitter } from 'node:events';
+import type { IncomingMessage } from 'node:http';
+import { LimpetError, type SessionId } from '@limpet/core';
+import type { Engine, SessionHandle } from '../engine/engine.ts';
+import { assignError } from '../engine/request-errors.ts';
+import { rejectUnsafe } from '../engine/verdict.ts';
+import { declareSchema, openReadable, type SchemaOptions } from '../request/schema.ts';
+import { type CurrentExchange, currentExchange, followExchanges } from '../runtime/current-exchange.ts';
+import { cookieName, currentRuntime, heldIds, randomRequestId, standaloneEngine } from '../runtime/standalone.ts';
+import { checkSchemaOptions } from './options.ts';
+import { warnUncaught } from './refusal.ts';
+import { type StoredSession, type StoreExchange, StoreRequest } from './store-request.ts';
+
+/** As express-session calls back: `null`, and what was asked for. */
+export type StoreCallback<Result = unknown> = (error: unknown, result?: Result) => void;
+
+/** New ids outside of any request, which nobody may ever save: so many are remembered. */
+const unsavedMax = 1_000;
+/** Sessions that `all` reads before it lets the loop go on. */
+const readAtOnce = 100;
+
+/**
+ * A session store with the methods that express-session asks for, on Limpet's sessions. Within a request it works on that
+ * request's part in the session, so that the answer waits for what it has changed. Outside of one, as for a socket or a
+ * job, each call stands for itself and calls back when it is safe. It holds what is at home in this node: the session of
+ * another one is refused with LIMPET_MOVED.
+ */
+export class SessionStore extends EventEmitter {
+  readonly #requests = new WeakMap<IncomingMessage, StoreRequest>();
+  readonly #unsaved = new Map<SessionId, StoreRequest>();
+
+  constructor(options: SchemaOptions = {}) {
+    super();
+    checkSchemaOptions(options);
+    declareSchema(options);
+    currentRuntime()?.noteSessions?.();
+    followExchanges();
+  }
+
+  /** The id for a new session of this request. The one it had, if any, ends in the same write. */
+  begin(request: IncomingMessage): SessionId {
+    const known = this.#requests.get(request);
+    if (known?.isOver === false) return known.begin();
+    const current = currentExchange();
+    if (current?.request === request && current.response !== null)
+      return this.#join(current, exchangeOf(current), null, null).begin();
+    const alone = new StoreRequest(engineNow(), outside(), null, null);
+    const [oldest] = this.#unsaved.keys();
+    if (this.#unsaved.size >= unsavedMax && oldest !== undefined) this.#unsaved.delete(oldest);
+    this.#unsaved.set(alone.id, alone);
+    return alone.begin();
+  }
+
+  /** Whether the id is one of this cluster's. */
+  owns(sid: string): boolean {
+    return engineNow().parse(sid) !== null;
+  }
+
+  /** The session, or null when there is none: unknown, ended or expired. */
+  get(sid: string, callback: StoreCallback<StoredSession | null>): void {
+    this.#settle(callback, () => this.#get(sid));
+  }
+
+  /** Stores what differs from what the request has read; outside of a request everything. A session that has ended stays so. */
+  set(sid: string, session: StoredSession, callback?: StoreCallback): void {
+    this.#settle(callback, () => this.#change(sid, session, (own) => own.write(session)), session);
+  }
+
+  /** Moves the expiry. Of a request's own session also what changed unseen: express-session compares what JSON shows of it. */
+  touch(sid: string, session: StoredSession, callback?: StoreCallback): void {
+    const isLive = 'req' in session;
+    this.#settle(
+      callback,
+      () => this.#change(sid, session, (own) => (isLive ? own.write(session) : own.touch(session.cookie))),
+      session,
+    );
+  }
+
+  destroy(sid: string, callback?: StoreCallback): void {
+    this.#settle(callback, () => {
+      const id = engineNow().parse(sid);
+      const known = this.#requestOf(null);
+      if (id === null || known?.former === id) return null;
+      return known?.id === id ? known.destroy() : this.#alone(id, (own) => own?.destroy() ?? null);
+    });
+  }
+
+  /** Every session that this node answers for and this version of the app can read, each with its `id`. */
+  all(callback: StoreCallback<(StoredSession & { readonly id: string })[]>): void {
+    this.#settle(callback, async () => {
+      const found: (StoredSession & { readonly id: string })[] = [];
+      for await (const [id, session] of this.#each()) found.push({ ...session, id });
+      return found;
+    });
+  }
+
+  /** How many `all` would give. */
+  length(callback: StoreCallback<number>): void {
+    this.#settle(callback, async () => {
+      let count = 0;
+      for await (const _ of this.#each()) count += 1;
+      return count;
+    });
+  }
+
+  /** Ends what `all` would give. */
+  clear(callback?: StoreCallback): void {
+    this.#settle(callback, async () => {
+      for await (const [id] of this.#each()) await this.#alone(id, (own) => own?.destroy() ?? null);
+    });
+  }
+
+  async *#each(): AsyncGenerator<[SessionId, StoredSession]> {
+    let read = 0;
+    for (const id of [...heldIds()]) {
+      const session = await this.#read(id).catch(skipUnreadable);
+      if (session !== null) yield [id, session];
+      read += 1;
+      if (read % readAtOnce === 0) await new Promise((resolve) => setImmediate(resolve));
+    }
+  }
+
+  async #get(sid: string): Promise<StoredSession | null> {
+    const engine = engineNow();
+    const id = engine.parse(sid);
+    if (id === null) return null;
+    const current = currentExchange();
+    if (current === null || current.response === null) return this.#read(id);
+    const known = this.#requests.get(current.request);
+    if (known?.isOver === false && known.id === id) return known.reload(Date.now());
+    if (known !== undefined) return this.#read(id);
+    const exchange = exchangeOf(current);
+    if (exchange.isGated && exchange.context.session === null) warnOfOtherCookie();
+    // The client has left: nothing of its request has run, and nothing need.
+    if (exchange.context.isOver) return new Promise(() => {});
+    try {
+      const held = await load(engine, exchange, id);
+      if (exchange.context.isOver) return new Promise(() => {});
+      return this.#join(current, exchange, id, held).read(Date.now());
+    } catch (error) {
+      this.#join(current, exchange, id, null).fail(error);
+      throw error;
+    }
+  }
+
+  #change(sid: string, session: StoredSession, act: (own: StoreRequest) => void): Promise<unknown> | null {
+    const id = engineNow().parse(sid);
+    if (id === null) throw new LimpetError('LIMPET_FOREIGN_ID');
+    const known = this.#requestOf(session);
+    if (known?.id !== id)
+      return this.#alone(id, (own) => {
+        if (own === null) throw new LimpetError('LIMPET_SESSION_GONE', { attribute: '*' });
+        act(own);
+        return own.save();
+      });
+    act(known);
+    return known.save();
+  }
+
+  /** The session object of express-session knows its request, wherever it is saved. */
+  #requestOf(session: object | null): StoreRequest | undefined {
+    const request: unknown = (session && Reflect.get(session, 'req')) ?? currentExchange()?.request;
+    const known = this.#requests.get(request as IncomingMessage);
+    return known?.isOver ? undefined : known;
+  }
+
+  #join(
+    current: CurrentExchange,
+    exchange: StoreExchange,
+    id: SessionId | null,
+    held: SessionHandle | null,
+  ): StoreRequest {
+    const joined = new StoreRequest(engineNow(), exchange, id, held);
+    this.#requests.set(current.request, joined);
+    return joined;
+  }
+
+  #read(id: SessionId): Promise<StoredSession | null> {
+    return this.#alone(id, (own) => own?.read(Date.now()) ?? null);
+  }
+
+  /** Does something with a session for no request; null: there is none. */
+  async #alone<Result>(id: SessionId, act: (own: StoreRequest | null) => Result): Promise<Awaited<Result>> {
+    const engine = engineNow();
+    const exchange = outside();
+    let own = this.#unsaved.get(id) ?? null;
+    try {
+      if (own === null) {
+        const held = await load(engine, exchange, id);
+        if (held !== null) own = new StoreRequest(engine, exchange, id, held);
+      }
+      this.#unsaved.delete(id);
+      return await act(own);
+    } finally {
+      own?.end();
+      engine.close(id, exchange.context.request);
+    }
+  }
+
+  /** At once when the work is done at once: an answer that is just ending then leaves whole. */
+  #settle<Result>(
+    callback: StoreCallback<Result> | undefined,
+    work: () => Result | Promise<Result>,
+    session: object | null = null,
+  ): void {
+    const told = callback ?? (() => {});
+    const own = (error: unknown): unknown => {
+      assignError(error, this.#requestOf(session)?.refuse ?? warnUncaught);
+      return error;
+    };
+    let result: Result | Promise<Result>;
+    try {
+      result = work();
+    } catch (error) {
+      told(own(error));
+      return;
+    }
+    if (!(result instanceof Promise)) {
+      told(null, result);
+      return;
+    }
+    // Outside of the promise, whose rejection an error of the callback would become.
+    result.then(
+      (found) => process.nextTick(told, null, found),
+      (error: unknown) => process.nextTick(told, own(error)),
+    );
+  }
+}
+
+function engineNow(): Engine {
+  const engine = currentRuntime()?.engine ?? standaloneEngine();
+  if (engine.sealer === undefined) return engine;
+  throw new LimpetError('LIMPET_STORE_CANNOT', {
+    what: "sessions are sealed in cookies, and that of express-session and its like has an id only; use limpet's own session()",
+  });
+}
+
+const outside = (): StoreExchange => ({
+  context: { request: randomRequestId(), keyed: null },
+  response: null,
+  isGated: false,
+});
+
+function exchangeOf({ request, response }: CurrentExchange): StoreExchange {
+  const context = currentRuntime()?.contextOf(request) ?? null;
+  return context === null ? { ...outside(), response } : { context, response, isGated: true };
+}
+
+/** Opens it, and waits until what is found is safe: this session layer shows it to the app at once and as a whole (P4). */
+async function load(engine: Engine, { context }: StoreExchange, id: SessionId): Promise<SessionHandle | null> {
+  const from = performance.now();
+  try {
+    const held = await openReadable(engine, id, context.request, context.waitLeftMs);
+    if (held !== null) await rejectUnsafe(engine.safe(held, context.request));
+    return held;
+  } finally {
+    if (context.waitLeftMs !== undefined) context.waitLeftMs -= performance.now() - from;
+  }
+}
+
+function skipUnreadable(error: unknown): null {
+  if (error instanceof LimpetError && error.code === 'LIMPET_SESSION_SCHEMA') return null;
+  throw error;
+}
+
+let hasWarned = false;
+function warnOfOtherCookie(): void {
+  if (hasWarned) return;
+  hasWarned = true;
+  process.emitWarning(new LimpetError('LIMPET_OTHER_COOKIE', { name: cookieName() }));
+}

@@ -1,0 +1,52 @@
+import { expect, test } from 'vitest';
+import { encode } from '../codec/codec.ts';
+import { type AppHandler, serve } from './http-harness.test-suite.ts';
+import { session } from './middleware.ts';
+import { type IndexValue, matcherOf, sessions } from './sessions.ts';
+
+const code = (error: unknown): unknown => (error as { code?: unknown }).code;
+
+test('destroyAll: no index, or another one in the same app: an error that says what to do', async () => {
+  expect(await sessions.destroyAll('a').catch(String)).toContain("session({ index: 'userId' })");
+  session({ index: 'userId' });
+  expect(() => session({ index: 'name' })).toThrow('is userId already');
+  expect(await sessions.destroyAll({} as never).catch(code)).toBe('LIMPET_SESSION_OPTION');
+});
+
+test('destroyAll: by value and type: the sessions of one user end, also one that a request runs on', async () => {
+  const users: Record<string, IndexValue> = { '/text': '7', '/number': 7, '/big': 7n };
+  const handler: AppHandler = async (req, res) => {
+    const user = users[req.url ?? ''];
+    if (user !== undefined) req.session['userId'] = user;
+    if (req.url === '/leave') return res.end(String(await sessions.destroyAll(7)));
+    return res.end(String(req.session['userId']));
+  };
+  const client = await serve(handler, { index: 'userId' });
+  const cookies = new Map<string, string>();
+  for (const path of ['/text', '/number', '/big', '/number']) {
+    client.cookie = '';
+    await client.get(path);
+    cookies.set(path, client.cookie);
+  }
+  expect((await client.get('/leave')).text).toBe('2');
+  const left = await Promise.all(
+    [...cookies].map(async ([path, cookie]) => [path, (await client.get('/', { cookie })).text]),
+  );
+  expect(left).toEqual([
+    ['/text', '7'],
+    ['/number', 'undefined'],
+    ['/big', '7'],
+  ]);
+});
+
+test('destroyAll: a string that V8 holds with two bytes for each letter: is the same user', () => {
+  const name = 'somebody with a name too long for primitives.ts to see to '.repeat(2);
+  const cut = `漢${name}`.slice(1);
+  expect(encode('userId', cut)).not.toEqual(encode('userId', name));
+  for (const [own, value] of [
+    [cut, name],
+    [name, cut],
+  ] as const)
+    expect(matcherOf(encode('userId', value))(encode('userId', own))).toBe(true);
+  expect(matcherOf(encode('userId', name))(encode('userId', `漢${name.slice(1)}`))).toBe(false);
+});

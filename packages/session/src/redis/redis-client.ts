@@ -1,0 +1,123 @@
+import { type EventEmitter, once } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { RepositoryAddress } from '@limpet/core';
+import { connectMs, silentMs } from '../repository/liveness-probes.ts';
+import { reasonOf } from '../repository/server-error.ts';
+import type { RedisArgument, RedisListener } from './redis-repository.ts';
+
+/** The longest pause between two tries to connect, in milliseconds. */
+export const reconnectMsMax = 500;
+/** Commands that wait for a server that does not answer: beyond, they fail at once. */
+const waitingMax = 20_000;
+
+/** How a server, a proxy or an ACL refuses CLIENT TRACKING. */
+const trackingRefusal = /^(?:ERR|NOPERM) .*(?:tracking|['`]client['`])|^ERR (?:unknown subcommand|syntax error)/i;
+
+export type RedisLibrary = typeof import('@redis/client');
+
+export type CommonClientOptions = ReturnType<typeof optionsOf>;
+
+/** What all kinds of clients are made with. */
+export function optionsOf(library: RedisLibrary, place: RepositoryAddress, listener: RedisListener) {
+  const { invalidations } = listener;
+  let isTrackingRefused = false;
+  // Made for the library's own cache: it turns tracking on at every connection, and is told of every change and loss.
+  class Tracker extends library.BasicPooledClientSideCache {
+    override trackingOn(): string[] {
+      return isTrackingRefused ? ['PING'] : ['CLIENT', 'TRACKING', 'ON', 'NOLOOP'];
+    }
+    override invalidate(key: RedisArgument | null): void {
+      if (key === null) invalidations.flushed();
+      else invalidations.changed(String(key));
+    }
+    override clear(): void {
+      invalidations.lost();
+    }
+  }
+  const clientSideCache: InstanceType<RedisLibrary['BasicPooledClientSideCache']> = new Tracker();
+  const { username, password, isTls } = place;
+  const socket = {
+    connectTimeout: connectMs,
+    socketTimeout: silentMs,
+    reconnectStrategy: (retries: number) => Math.min(50 * 2 ** Math.min(retries, 5), reconnectMsMax),
+    ...(isTls && { tls: true as const }),
+  };
+  const login = { ...(username !== null && { username }), ...(password !== null && { password }) };
+  return {
+    socket,
+    // Queued commands would be sent right behind the handshake, into database 0 if SELECT fails. In a Cluster they would wait for a dead master.
+    client: { ...login, socket, commandsQueueMaxLength: waitingMax, disableOfflineQueue: true },
+    /** Takes the errors of connections. */
+    report(error: unknown): void {
+      const why = reasonOf(error);
+      if (trackingRefusal.test(why)) {
+        isTrackingRefused = true;
+        invalidations.refused(why);
+      } else listener.trouble(why);
+    },
+    clientSideCache,
+    replies: { typeMapping: { [library.RESP_TYPES.BLOB_STRING]: Buffer, [library.RESP_TYPES.MAP]: Array } },
+  };
+}
+
+interface Connecting {
+  readonly isReady: boolean;
+  on(event: 'error', listener: (error: unknown) => void): unknown;
+  connect(): Promise<unknown>;
+  destroy(): unknown;
+}
+
+/** A single server is tried again by the library; of a Cluster or Sentinels it gives up when none is reached. */
+export function stayConnected(
+  client: Connecting,
+  report: (error: unknown) => void,
+): { readonly renew: () => void; readonly close: () => Promise<void> } {
+  let isClosed = false;
+  let isConnecting = false;
+  client.on('error', report);
+  const connect = async (): Promise<void> => {
+    isConnecting = true;
+    while (!isClosed) {
+      try {
+        await client.connect();
+        break;
+      } catch (error) {
+        if (!isClosed) report(error);
+        await sleep(reconnectMsMax, undefined, { ref: false });
+      }
+    }
+    isConnecting = false;
+  };
+  void connect();
+  return {
+    renew() {
+      // One that is not ready is being connected by the library, which would go on with that beside us.
+      if (isConnecting || isClosed || !client.isReady) return;
+      isConnecting = true;
+      void Promise.resolve(client.destroy()).catch(report).then(connect);
+    },
+    async close() {
+      isClosed = true;
+      await client.destroy();
+    },
+  };
+}
+
+/** Wraps `send` so that it waits for the handshake of a node-redis client, and fails with the error of that handshake. */
+export function afterHandshake(
+  client: EventEmitter & { readonly isReady: boolean },
+  send: (words: RedisArgument[]) => Promise<unknown>,
+): typeof send {
+  let ready: Promise<unknown> | null = null;
+  return (words) => {
+    if (client.isReady) return send(words);
+    ready ??= once(client, 'ready').finally(() => {
+      ready = null;
+    });
+    return ready.then(
+      () => send(words),
+      // The next handshake goes without tracking, so this one is no reason to reject a write.
+      (error) => Promise.reject(trackingRefusal.test(reasonOf(error)) ? new Error('reconnecting') : error),
+    );
+  };
+}

@@ -1,0 +1,338 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { createClient } from '@redis/client';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { hasProgram, startRedis, type TestServer } from '../../testing/server.ts';
+import { startSlowLink } from '../../testing/slow-link.ts';
+import { describeEngine, nextRequest } from '../engine/engine-compliance.test-suite.ts';
+import type { RepositoryEngine, RepositoryEngineOptions } from '../open-repository.ts';
+import {
+  begin,
+  inputOf,
+  lifetimes,
+  openNode,
+  read,
+  until,
+  valuesOf,
+  write,
+} from '../repository/repository-harness.test-suite.ts';
+
+describe.skipIf(!hasProgram('redis-server'))('redis', () => {
+  let redis: TestServer;
+  /** An ordinary client: the operator's. */
+  const operator = async (...words: string[]): Promise<unknown> => {
+    const client = createClient({ socket: { host: '127.0.0.1', port: redis.port } });
+    client.on('error', () => {});
+    await client.connect();
+    try {
+      return await client.sendCommand(words);
+    } finally {
+      client.destroy();
+    }
+  };
+  const opened: RepositoryEngine[] = [];
+  const openAnother = async (options: Partial<RepositoryEngineOptions> = {}): Promise<RepositoryEngine> => {
+    const engine = await openNode(`redis://127.0.0.1:${redis.port}`, options);
+    opened.push(engine);
+    return engine;
+  };
+  beforeAll(async () => {
+    redis = await startRedis();
+  });
+  afterEach(async () => {
+    for (const engine of opened.splice(0)) await engine.stop();
+  });
+  afterAll(() => redis.stop());
+
+  describeEngine('redis', async () => {
+    let offset = 0;
+    const engine = await openAnother({ now: () => Date.now() + offset });
+    return {
+      ...{ engine, ...lifetimes },
+      advance: (ms) => {
+        offset += ms;
+      },
+      stop: () => {},
+    };
+  });
+
+  /** As an operator would write it. */
+  const moduleOf = (library: 'ioredis' | 'redis'): string => {
+    const file = join(redis.folder, `${library}.mjs`);
+    const options = `{ socket: { port: ${redis.port} } }`;
+    const text =
+      library === 'redis'
+        ? `import { createClient } from '${import.meta.resolve(library)}';\nexport default () => createClient(${options});\n`
+        : `import { Redis } from '${import.meta.resolve(library)}';\nexport default new Redis(${redis.port});\n`;
+    writeFileSync(file, text);
+    return file;
+  };
+
+  test.each(['ioredis', 'redis'] as const)(
+    'own client: %s: two nodes see what the other one writes at once',
+    async (library) => {
+      const file = moduleOf(library);
+      const a = await openNode(file);
+      opened.push(a);
+      const b = await openAnother();
+      const id = await begin(b, { n: 1 });
+      for (let n = 2; n < 20; n += 1) {
+        expect(await write(b, id, { n })).toBe('safe');
+        expect(await read(a, id)).toEqual({ n });
+      }
+      expect(await write(a, id, {}, { destroy: true })).toBe('safe');
+      await until(async () => (await read(b, id)) === null, 'the news of the end');
+    },
+  );
+
+  test('own client: one that has given up is connected again', async () => {
+    const file = join(redis.folder, 'giving-up.mjs');
+    const options = `{ socket: { port: ${redis.port}, reconnectStrategy: false } }`;
+    writeFileSync(
+      file,
+      `import { createClient } from '${import.meta.resolve('redis')}';\nexport default () => createClient(${options});\n`,
+    );
+    const a = await openNode(file);
+    opened.push(a);
+    const id = await begin(a, { n: 1 });
+    await operator('CLIENT', 'KILL', 'TYPE', 'normal', 'SKIPME', 'yes');
+    expect(await read(a, id)).toEqual({ n: 1 });
+  });
+
+  describe('two nodes', () => {
+    let a: RepositoryEngine;
+    let b: RepositoryEngine;
+    beforeEach(async () => {
+      [a, b] = [await openAnother(), await openAnother()];
+    });
+
+    test('near memory: read again and again: Redis is asked once, and again only after another node has written', async () => {
+      const id = await begin(a, { n: 1 });
+      const loads = async () => /cmdstat_hgetall:calls=(\d+)/.exec(String(await operator('INFO', 'commandstats')))?.[1];
+      expect(await read(b, id)).toEqual({ n: 1 });
+      const before = await loads();
+      for (let time = 0; time < 50; time += 1) expect(await read(b, id)).toEqual({ n: 1 });
+      expect(await loads()).toBe(before);
+      expect(await write(a, id, { n: 2 })).toBe('safe');
+      await until(async () => ((await read(b, id)) as { n: number }).n === 2, 'the other node to see it');
+      expect(Number(await loads())).toBe(Number(before) + 1);
+    });
+
+    test('near memory: the news of a write is still under way: a doubted session is read as it is by now', async () => {
+      const link = await startSlowLink(redis.port, 50);
+      try {
+        const far = await openNode(`redis://127.0.0.1:${link.port}`);
+        opened.push(far);
+        const id = await begin(a, { n: 1 });
+        expect(await read(far, id)).toEqual({ n: 1 });
+        expect(await write(a, id, { n: 2 })).toBe('safe');
+        expect(await read(far, id)).toEqual({ n: 1 });
+        far.doubt?.(id);
+        expect(await read(far, id)).toEqual({ n: 2 });
+        // A write of its own, made of what it had, is under way, and another one comes from elsewhere.
+        const own = write(far, id, { m: 1 });
+        expect(await write(a, id, { n: 3 })).toBe('safe');
+        far.doubt?.(id);
+        expect(await read(far, id)).toEqual({ n: 3, m: 1 });
+        expect(await own).toBe('safe');
+      } finally {
+        link.stop();
+      }
+    });
+
+    test('writes: two nodes change different attributes at the same time: both are kept', async () => {
+      const id = await begin(a, { n: 1, m: 1 });
+      const [one, two] = [nextRequest(), nextRequest()];
+      const [atA, atB] = [await a.open(id, one), await b.open(id, two)];
+      if (atA === null || atB === null) throw new Error('not there');
+      const verdicts = await Promise.all([
+        a.commit(atA, one, inputOf({ n: 2 })),
+        b.commit(atB, two, inputOf({ m: 2 })),
+      ]);
+      expect(verdicts).toEqual([{ kind: 'safe' }, { kind: 'safe' }]);
+      expect(await read(await openAnother(), id)).toEqual({ n: 2, m: 2 });
+    });
+
+    test('writes: two nodes change the same attribute at the same time: one is told that it was overtaken, and shows the other one', async () => {
+      const id = await begin(a, { n: 1, m: 1 });
+      const [one, two] = [nextRequest(), nextRequest()];
+      const [atA, atB] = [await a.open(id, one), await b.open(id, two)];
+      if (atA === null || atB === null) throw new Error('not there');
+      expect(await a.commit(atA, one, inputOf({ n: 2 }))).toEqual({ kind: 'safe' });
+      // Too soon for the news of it, or not: the version in Redis decides.
+      expect(await b.commit(atB, two, inputOf({ n: 3, m: 3 }))).toEqual({ kind: 'overtaken' });
+      expect(valuesOf(atB)).toEqual({ n: 2, m: 1 });
+      expect(await read(await openAnother(), id)).toEqual({ n: 2, m: 1 });
+    });
+
+    test('log out: at one node: gone at the other, also for a request that runs there', async () => {
+      const id = await begin(a, { n: 1 });
+      const running = nextRequest();
+      const atB = await b.open(id, running);
+      if (atB === null) throw new Error('not there');
+      expect(await write(a, id, {}, { destroy: true })).toBe('safe');
+      expect(await b.commit(atB, running, inputOf({ n: 2 }))).toEqual({ kind: 'gone' });
+      expect(await read(b, id)).toBeNull();
+    });
+
+    test('log out everywhere: ends the sessions with that value at all nodes, and no others', async () => {
+      const at = await begin(b, { user: 'one' });
+      const ids = [await begin(a, { user: 'one' }), at, await begin(b, { user: 'two' })];
+      const { set } = inputOf({ user: 'one' }).change;
+      expect(await a.endAll('user', (value) => Buffer.compare(value, set.get('user') ?? value) === 0)).toBe(2);
+      await until(async () => (await read(b, at)) === null, 'the other node to see it');
+      expect(await Promise.all(ids.map((id) => read(a, id)))).toEqual([null, null, { user: 'two' }]);
+    });
+
+    test('life: a key ends with the idle limit, to the millisecond, moves with each use, and never past the absolute limit', async () => {
+      const c = await openAnother({ idleMs: 1_500, absoluteMs: 4_000 });
+      await operator('FLUSHALL');
+      const id = await begin(c, { n: 1 });
+      const [key = ''] = (await operator('KEYS', 'limpet:{*')) as string[];
+      expect(key).not.toContain(id);
+      const endsAt = async () => Number(await operator('PEXPIRETIME', key));
+      const { record } = [...c.held()][0] ?? { record: null };
+      expect(await endsAt()).toBe((record?.touchedAt ?? 0) + 1_500);
+      const used = async () => {
+        const request = nextRequest();
+        const held = await c.open(id, request);
+        if (held !== null) c.touch(held);
+        c.close(id, request);
+        return held !== null;
+      };
+      const from = Date.now();
+      while (await used()) await new Promise((resolve) => setTimeout(resolve, 50));
+      expect(Date.now() - from).toBeGreaterThan(3_700);
+      expect(Date.now() - from).toBeLessThan(5_000);
+      expect(await operator('EXISTS', key)).toBe(0);
+    });
+  });
+
+  describe('trouble', () => {
+    test('connection: cut again and again while one node counts: each addition is made once', async () => {
+      const a = await openAnother();
+      const id = await begin(a, { n: 0 });
+      for (let made = 0; made < 200; ) {
+        const request = nextRequest();
+        // Now while it is read, now while it is written, now between the two.
+        const cut = made % 10 === 0 ? operator('CLIENT', 'KILL', 'TYPE', 'normal', 'SKIPME', 'yes') : null;
+        const held = await Promise.resolve(a.open(id, request)).catch(() => null);
+        if (held !== null) {
+          const { n } = valuesOf(held) as { n: number };
+          expect(n).toBe(made);
+          expect(await a.commit(held, request, inputOf({ n: n + 1 }))).toEqual({ kind: 'safe' });
+          made += 1;
+        }
+        a.close(id, request);
+        await cut;
+      }
+      expect(await read(await openAnother(), id)).toEqual({ n: 200 });
+    });
+
+    test('connection: lost after a write and before its answer, and another node goes on from there: it counts as written', async () => {
+      const [a, b] = [await openAnother(), await openAnother()];
+      const link = await startSlowLink(redis.port, 300);
+      try {
+        const far = await openNode(`redis://127.0.0.1:${link.port}`);
+        opened.push(far);
+        const id = await begin(a, { n: 1 });
+        expect(await read(far, id)).toEqual({ n: 1 });
+        const written = write(far, id, { n: 2 });
+        await until(async () => ((await read(b, id)) as { n: number }).n === 2, 'the write');
+        expect(await write(b, id, { m: 1 })).toBe('safe');
+        link.cut();
+        expect(await written).toBe('safe');
+        expect([await read(far, id), await read(b, id)]).toEqual([
+          { n: 2, m: 1 },
+          { n: 2, m: 1 },
+        ]);
+      } finally {
+        link.stop();
+      }
+    });
+
+    test('fail: Redis stands still: refused within a second, and what was under way is there when it goes on', async () => {
+      const a = await openAnother({ timeoutMs: 800 });
+      const id = await begin(a, { n: 1 });
+      const request = nextRequest();
+      const held = await a.open(id, request);
+      if (held === null) throw new Error('not there');
+      redis.signal('SIGSTOP');
+      const from = performance.now();
+      expect(await a.commit(held, request, inputOf({ n: 2 }))).toEqual({ kind: 'unknown', why: 'deadline' });
+      expect(performance.now() - from).toBeLessThan(1_500);
+      // A throw instead of a rejection would end the process of whoever serves requests by it.
+      await expect(a.open(id, nextRequest())).rejects.toThrow('silent');
+      expect(a.troubles).toEqual({ refused: 2, restored: 0, lost: 0 });
+      redis.signal('SIGCONT');
+      await until(
+        () =>
+          read(a, id).then(
+            (values) => (values as { n: number }).n === 2,
+            () => false,
+          ),
+        'Redis to go on',
+      );
+      expect(await read(await openAnother(), id)).toEqual({ n: 2 });
+    });
+
+    test('serve-from-memory: Redis stands still: served, new ones too, and written when it goes on', async () => {
+      const a = await openAnother({ trouble: 'serve-from-memory', timeoutMs: 800 });
+      const id = await begin(a, { n: 1 });
+      redis.signal('SIGSTOP');
+      const from = performance.now();
+      for (let n = 2; n <= 20; n += 1) expect(await write(a, id, { n })).toBe('safe');
+      const fresh = await begin(a, { n: 1 });
+      expect(performance.now() - from).toBeLessThan(2_000);
+      expect(await read(a, id)).toEqual({ n: 20 });
+      await expect(read(a, a.mint(null))).rejects.toThrow('silent');
+      redis.signal('SIGCONT');
+      expect(await a.settle(10_000)).toBe(0);
+      const b = await openAnother();
+      expect([await read(b, id), await read(b, fresh)]).toEqual([{ n: 20 }, { n: 1 }]);
+    });
+
+    test('lost data: Redis starts anew and empty: what nodes have in memory is written again, what has ended stays so', async () => {
+      const a = await openAnother();
+      const [id, ended] = [await begin(a, { n: 1 }), await begin(a, { n: 1 })];
+      await write(a, id, { n: 2 });
+      await write(a, ended, {}, { destroy: true });
+      await redis.restart();
+      await until(
+        () =>
+          read(a, id).then(
+            (values) => values !== null,
+            () => false,
+          ),
+        'Redis to be back',
+      );
+      expect(await read(a, id)).toEqual({ n: 2 });
+      expect(await read(a, ended)).toBeNull();
+      expect(await a.settle(10_000)).toBe(0);
+      expect(a.troubles).toMatchObject({ restored: 1, lost: 0 });
+      expect(await read(await openAnother(), id)).toEqual({ n: 2 });
+    });
+
+    test('lost data: a master that is behind takes over, and another node goes on from there: the loss is counted', async () => {
+      const [a, b] = [await openAnother(), await openAnother()];
+      const id = await begin(a, { n: 1 });
+      const name = [...a.held()].find((session) => session.id === id)?.name ?? '';
+      await operator('COPY', name, 'before');
+      const running = nextRequest();
+      await a.open(id, running);
+      expect(await write(a, id, { n: 2 })).toBe('safe');
+      await operator('COPY', 'before', name, 'REPLACE');
+      expect(await write(b, id, { n: 10 })).toBe('safe');
+      await until(async () => ((await read(a, id)) as { n: number }).n === 10, 'the news of the write');
+      expect(a.troubles).toEqual({ refused: 0, restored: 0, lost: 1 });
+      a.close(id, running);
+    });
+
+    test('emptied: an operator flushes Redis: everybody is signed out, also where nodes had sessions in memory', async () => {
+      const a = await openAnother();
+      const id = await begin(a, { n: 1 });
+      await operator('FLUSHALL');
+      await until(async () => (await read(a, id)) === null, 'the node to hear of it');
+    });
+  });
+});

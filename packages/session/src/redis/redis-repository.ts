@@ -1,0 +1,225 @@
+import { createHash, randomBytes } from 'node:crypto';
+import { placementOf, type SessionId } from '@limpet/core';
+import type {
+  RepositoryClient,
+  RepositoryListener,
+  StoredFields,
+  StoredVersion,
+  VersionWrite,
+} from '../repository/contract.ts';
+import { classifyError, Rejection } from '../repository/server-error.ts';
+import { Invalidations, type Markers } from './redis-invalidations.ts';
+import { endScript, extendScript, type Script, writeScript } from './redis-scripts.ts';
+import type { SendToServer } from './redis-tracking.ts';
+
+export type RedisArgument = string | Buffer;
+
+/** A connection to Redis, whichever library it is of. Texts of replies are Buffers, a hash is a flat list. */
+export interface RedisConnection {
+  /** Null: the connection receives no invalidation messages. `servers`: the connected masters, by address. */
+  readonly tracking: { readonly isCluster: boolean; servers(): readonly (readonly [string, SendToServer])[] } | null;
+  /** Replaces the connection, so that its address is resolved again. Absent where the library finds the master itself. */
+  reconnect?(): void;
+  /** Sends a command about `key`, which says where it goes in a Cluster. */
+  send(key: string, isReadonly: boolean, words: RedisArgument[]): Promise<unknown>;
+  ping(): Promise<unknown>;
+  /** All keys that begin so, from every master. */
+  keys(prefix: string): AsyncIterable<readonly string[]>;
+  close(): Promise<void>;
+}
+
+/** What a connection reports. */
+export interface RedisListener extends Pick<RepositoryListener, 'trouble' | 'notice'> {
+  readonly invalidations: Pick<Invalidations, 'changed' | 'lost' | 'flushed' | 'refused'>;
+}
+
+/** Returns at once; until the server is reached, commands wait or fail. */
+export type ConnectRedis = (listener: RedisListener) => RedisConnection;
+
+const markerLifeMs = 300_000;
+/** The shortest time between two reconnects to a server that stays read-only. */
+const reconnectEveryMs = 1_000;
+const prefix = 'limpet:';
+const markField = 'mark';
+/** Sessions that `endAll` looks at together. */
+const lookedAtOnce = 100;
+
+const word = (value: Uint8Array): Buffer => Buffer.from(value.buffer, value.byteOffset, value.byteLength);
+
+function wordsOf(fields: StoredFields): RedisArgument[] {
+  const words: RedisArgument[] = [];
+  for (const [field, value] of fields) words.push(field, word(value));
+  return words;
+}
+
+/**
+ * Sessions in Redis or Valkey, a hash each with a field per attribute. Versions are compared by the server, in the script
+ * that writes. The key holds no id: whoever reads the repository's keys cannot take over a session.
+ */
+export class RedisRepository implements RepositoryClient {
+  readonly usedEveryMs = 1_000;
+  readonly #redis: RedisConnection;
+  readonly #listener: RepositoryListener;
+  readonly #invalidations: Invalidations;
+  /** Scripts that wait for their reply. */
+  readonly #inFlight = new Set<Promise<unknown>>();
+  #reconnecting: Promise<void> | null = null;
+  #isClosed = false;
+  #reconnectedAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(connect: ConnectRedis, listener: RepositoryListener) {
+    this.#listener = listener;
+    this.#invalidations = new Invalidations(listener, {
+      servers: () => new Map(this.#redis.tracking?.servers()),
+      markers: () => this.#markers(),
+    });
+    this.#redis = connect({ ...listener, invalidations: this.#invalidations });
+  }
+
+  get isTracking(): boolean {
+    return this.#redis.tracking !== null && this.#invalidations.isReliable;
+  }
+
+  /** The placement in braces: a new id of the same user keeps it, so both are on one server of a Cluster, and in one write. */
+  nameOf(id: SessionId): string {
+    const placement = Buffer.from(placementOf(id)).toString('base64url');
+    const digest = createHash('sha256').update(id).digest('base64url').slice(0, 27);
+    return `${prefix}{${placement}}${digest}`;
+  }
+
+  async load(id: SessionId): Promise<StoredVersion | null> {
+    const key = this.nameOf(id);
+    const flat = (await this.#read(key, ['HGETALL', key])) as readonly Buffer[];
+    const { pendingFlush } = this.#invalidations;
+    if (flat.length === 0 && pendingFlush !== null) return pendingFlush.then(() => this.load(id));
+    const fields = new Map<string, Uint8Array>();
+    let mark: string | null = null;
+    for (let at = 0; at + 1 < flat.length; at += 2) {
+      const [field, value] = [String(flat[at]), flat[at + 1] as Buffer];
+      if (field === markField) mark = value.toString();
+      // A copy: the reply is a part of a larger buffer, which it would keep.
+      else fields.set(field, new Uint8Array(value));
+    }
+    return mark === null ? null : { mark, fields };
+  }
+
+  async write(id: SessionId, write: VersionWrite): Promise<'done' | 'conflict'> {
+    const { from, mark, set, remove, isWhole, endsAt, bury } = write;
+    const keys = [this.nameOf(id), ...(bury === null ? [] : [this.nameOf(bury.id)])];
+    const words = [from ?? '', mark, String(endsAt), isWhole ? '1' : '0', String(remove.size), ...remove];
+    const replaced = bury === null ? [] : [bury.mark, String(bury.endsAt), ...wordsOf(bury.set)];
+    const reply = await this.#run(writeScript, keys, [...words, String(set.size), ...wordsOf(set), ...replaced]);
+    return reply === 1 ? 'done' : 'conflict';
+  }
+
+  async extend(id: SessionId, endsAt: number, set: StoredFields): Promise<string | null> {
+    const reply = await this.#run(extendScript, [this.nameOf(id)], [String(endsAt), ...wordsOf(set)]);
+    return reply === null || reply === undefined ? null : String(reply);
+  }
+
+  async ping(): Promise<void> {
+    await this.#redis.ping().catch(this.#fail);
+    if (this.#redis.tracking !== null) this.#invalidations.check();
+  }
+
+  async *endAll(field: string, matches: (value: Uint8Array) => boolean, endsAt: number): AsyncGenerator<string> {
+    const end = async (key: string): Promise<boolean> => {
+      const value = (await this.#read(key, ['HGET', key, field])) as Buffer | null;
+      if (value === null || !matches(value)) return false;
+      // Nobody else makes a version of this name; who has loaded the one before is told.
+      const mark = `0 ended-${randomBytes(12).toString('hex')}`;
+      return (await this.#run(endScript, [key], [mark, String(endsAt)])) === 1;
+    };
+    for await (const keys of this.#keys()) {
+      for (let at = 0; at < keys.length; at += lookedAtOnce) {
+        const looked = keys.slice(at, at + lookedAtOnce);
+        const ended = await Promise.all(looked.map(end));
+        yield* looked.filter((_, one) => ended[one]);
+      }
+    }
+  }
+
+  close(): Promise<void> {
+    this.#isClosed = true;
+    return this.#redis.close();
+  }
+
+  readonly #fail = (cause: unknown): never => {
+    const error = classifyError(cause);
+    // Replies begin with a code. The connection reports its own errors, with a better reason than its commands get.
+    if (/^[A-Z]{3,} /.test(error.message)) this.#listener.trouble(error.message);
+    throw error;
+  };
+
+  #read(key: string, words: RedisArgument[]): Promise<unknown> {
+    return this.#redis.send(key, true, words).catch(this.#fail);
+  }
+
+  async *#keys(): AsyncGenerator<readonly string[]> {
+    try {
+      yield* this.#redis.keys(prefix);
+    } catch (error) {
+      this.#fail(error);
+    }
+  }
+
+  #markers(): Markers | null {
+    if (this.#redis.tracking?.isCluster) return null;
+    const endsAt = (): string => String(Date.now() + markerLifeMs);
+    return {
+      create: async () => {
+        const key = `${prefix}marker:${randomBytes(12).toString('base64url')}`;
+        // A whole write that removes a field runs every command of the script, so a missing permission is logged at the start.
+        await this.#run(writeScript, [key], ['', 'marker', endsAt(), '1', '1', markField, '0']);
+        return key;
+      },
+      extend: async (key) => (await this.#run(extendScript, [key], [endsAt()])) !== null,
+    };
+  }
+
+  /** After READONLY the script runs once more on a new connection: the DNS name or the proxy may lead to the new master by now. */
+  async #run(script: Script, keys: readonly string[], words: readonly RedisArgument[]): Promise<unknown> {
+    try {
+      return await this.#runOnce(script, keys, words);
+    } catch (error) {
+      const isDemoted = error instanceof Rejection && error.reason === 'store-read-only';
+      const isDue = performance.now() > this.#reconnectedAtMs + reconnectEveryMs;
+      if (!isDemoted || !isDue || this.#redis.reconnect === undefined) throw error;
+      this.#reconnecting ??= this.#reconnect();
+      return await this.#runOnce(script, keys, words);
+    }
+  }
+
+  async #runOnce(script: Script, keys: readonly string[], words: readonly RedisArgument[]): Promise<unknown> {
+    if (this.#reconnecting !== null) await this.#reconnecting;
+    const reply = this.#evaluate(script, keys, words);
+    this.#inFlight.add(reply);
+    try {
+      return await reply;
+    } catch (error) {
+      return this.#fail(error);
+    } finally {
+      this.#inFlight.delete(reply);
+    }
+  }
+
+  /** Waits for the replies under way first: the outcome of a write that is cut off is unknown. */
+  async #reconnect(): Promise<void> {
+    await Promise.allSettled([...this.#inFlight, this.#invalidations.pendingFlush]);
+    this.#reconnecting = null;
+    this.#reconnectedAtMs = performance.now();
+    if (!this.#isClosed) this.#redis.reconnect?.();
+  }
+
+  /** By the script's name; a server that does not know it, new or restarted, gets the text. */
+  async #evaluate({ sha, text }: Script, keys: readonly string[], words: readonly RedisArgument[]): Promise<unknown> {
+    const [key = ''] = keys;
+    const rest = [String(keys.length), ...keys, ...words];
+    try {
+      return await this.#redis.send(key, false, ['EVALSHA', sha, ...rest]);
+    } catch (error) {
+      if (!(error instanceof Error) || !error.message.startsWith('NOSCRIPT')) throw error;
+      return await this.#redis.send(key, false, ['EVAL', text, ...rest]);
+    }
+  }
+}

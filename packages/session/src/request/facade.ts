@@ -1,0 +1,216 @@
+import { inspect } from 'node:util';
+import { idleTimeoutAttribute, LimpetError, type SessionId } from '@limpet/core';
+import { assertCopyable } from '../codec/codec.ts';
+import type { SessionCookie } from '../cookie/session-cookie.ts';
+import { assignError, orRefuse } from '../engine/request-errors.ts';
+import { schemaAttribute } from './schema.ts';
+import type { SessionScope } from './session-scope.ts';
+import type { Session, SessionCallback, SessionData } from './types.ts';
+
+/** Where the attributes that a facade shows are. */
+export interface AttributeOwner {
+  read(part: SessionScope, name: string): unknown;
+  has(part: SessionScope, name: string): boolean;
+  list(part: SessionScope): string[];
+  /** `bytesMax`: at most so many bytes does the value take. */
+  write(part: SessionScope, name: string, value: unknown, mostBytes: number): void;
+  remove(part: SessionScope, name: string): void;
+}
+
+/** What stands behind `req.session`: one request's part in the session (request-session.ts). */
+export interface FacadeOwner extends AttributeOwner {
+  idOf(part: SessionScope): SessionId;
+  readonly cookie: SessionCookie;
+  regenerate(): Promise<void>;
+  renew(): Promise<void>;
+  destroy(): Promise<void>;
+  save(): Promise<void>;
+  reload(): Promise<void>;
+  update<Result>(change: (session: Partial<SessionData>) => Result): Result;
+  rollback(): readonly string[];
+  touch(): void;
+}
+
+/** Names that are not attributes, and why. */
+const reservedNames: ReadonlyMap<string, string> = new Map([
+  ...['id', 'cookie', schemaAttribute, idleTimeoutAttribute].map(
+    (name) => [name, 'belongs to the session itself'] as const,
+  ),
+  ...['regenerate', 'renew', 'destroy', 'save', 'reload', 'touch', 'update', 'rollback'].map(
+    (name) => [name, 'is a method of the session'] as const,
+  ),
+  // Copied by assignment (Object.assign, a merge) these would change the prototype of the app's own objects.
+  ['__proto__', 'is not safe in copies of the session'],
+  ['constructor', 'is not safe in copies of the session'],
+]);
+
+/** What attributes inherit from: makes `console.log(req.session)` show them, and `req.session.hasOwnProperty` work. */
+const facadePrototype: object = Object.create(Object.prototype, {
+  [inspect.custom]: {
+    value(this: object, _depth: number, options: object, show: typeof inspect) {
+      return show({ ...this }, options);
+    },
+  },
+});
+
+/** The target of every facade. It can be shared because no trap changes it. */
+const emptyTarget: object = Object.create(facadePrototype);
+
+/**
+ * Calls back, or gives a promise that nobody has to catch: an app may ignore how its `destroy()` went. What is refused at once is thrown, unless
+ * there is a callback to hear of it.
+ */
+function respond(
+  facade: Session,
+  refuse: SessionScope['refuse'],
+  work: () => Promise<void>,
+  callback: SessionCallback | undefined,
+): unknown {
+  if (typeof callback !== 'function') {
+    const done = orRefuse(refuse, work);
+    done.catch((error: unknown) => assignError(error, refuse));
+    return done;
+  }
+  new Promise<void>((resolve) => resolve(work())).then(
+    () => process.nextTick(callback),
+    (error: Error) => {
+      assignError(error, refuse);
+      process.nextTick(callback, error);
+    },
+  );
+  return facade;
+}
+
+function createMethods(owner: FacadeOwner, { refuse }: SessionScope, facade: Session): ReadonlyMap<string, unknown> {
+  const answering = (work: () => Promise<void>) => (callback?: SessionCallback) =>
+    respond(facade, refuse, work, callback);
+  return new Map<string, unknown>([
+    ['regenerate', answering(() => owner.regenerate())],
+    ['renew', answering(() => owner.renew())],
+    ['destroy', answering(() => owner.destroy())],
+    ['save', answering(() => owner.save())],
+    ['reload', answering(() => owner.reload())],
+    ['update', (change: (session: Partial<SessionData>) => unknown) => orRefuse(refuse, () => owner.update(change))],
+    ['rollback', () => owner.rollback()],
+    [
+      'touch',
+      () => {
+        owner.touch();
+        return facade;
+      },
+    ],
+  ]);
+}
+
+/** `req.session`: notes every attribute that is read, written, deleted or listed, for this request alone (P16). */
+export function createFacade(owner: FacadeOwner, part: SessionScope): Session {
+  return new SessionHandler(owner, part).facade as Session;
+}
+
+/** The attributes alone, without the methods of a session. */
+export function createAttributesFacade(owner: AttributeOwner, part: SessionScope): Partial<SessionData> {
+  return new AttributesHandler(owner, part).facade;
+}
+
+class AttributesHandler implements ProxyHandler<object> {
+  readonly #owner: AttributeOwner;
+  readonly #part: SessionScope;
+  readonly facade: object = new Proxy(emptyTarget, this);
+
+  constructor(owner: AttributeOwner, part: SessionScope) {
+    this.#owner = owner;
+    this.#part = part;
+  }
+
+  get(target: object, name: string | symbol): unknown {
+    if (typeof name === 'symbol') return Reflect.get(target, name);
+    if (reservedNames.has(name)) return this.reserved(target, name);
+    const value = this.#owner.read(this.#part, name);
+    return value === undefined && name in Object.prototype ? Reflect.get(target, name) : value;
+  }
+
+  set(_target: object, name: string | symbol, value: unknown, receiver: unknown): boolean {
+    // An object that inherits from the session gets a property of its own, as with any other prototype.
+    if (receiver !== this.facade)
+      return Reflect.defineProperty(receiver as object, name, {
+        value,
+        writable: true,
+        enumerable: true,
+        configurable: true,
+      });
+    this.#write(name, value);
+    return true;
+  }
+
+  deleteProperty(_target: object, name: string | symbol): boolean {
+    if (typeof name === 'symbol' || reservedNames.has(name)) return true;
+    orRefuse(this.#part.refuse, () => this.#owner.remove(this.#part, name));
+    return true;
+  }
+
+  has(target: object, name: string | symbol): boolean {
+    if (typeof name === 'symbol') return Reflect.has(target, name);
+    return reservedNames.has(name) || this.#owner.has(this.#part, name) || Reflect.has(target, name);
+  }
+
+  ownKeys(): string[] {
+    return this.#owner.list(this.#part);
+  }
+
+  getOwnPropertyDescriptor(_target: object, name: string | symbol): PropertyDescriptor | undefined {
+    if (typeof name === 'symbol' || reservedNames.has(name) || !this.#owner.has(this.#part, name)) return undefined;
+    const value = this.#owner.read(this.#part, name);
+    return { value, writable: true, enumerable: true, configurable: true };
+  }
+
+  defineProperty(_target: object, name: string | symbol, descriptor: PropertyDescriptor): boolean {
+    if (descriptor.get !== undefined || descriptor.set !== undefined || descriptor.configurable === false) return false;
+    this.#write(name, descriptor.value);
+    return true;
+  }
+
+  setPrototypeOf(): boolean {
+    return false;
+  }
+
+  preventExtensions(): boolean {
+    return false;
+  }
+
+  /** What stands under a reserved name. */
+  protected reserved(target: object, name: string): unknown {
+    return Reflect.get(target, name);
+  }
+
+  #write(name: string | symbol, value: unknown): void {
+    try {
+      if (typeof name === 'symbol')
+        throw new LimpetError('LIMPET_NOT_COPYABLE', { path: String(name), what: 'a value named by a symbol' });
+      const why = reservedNames.get(name);
+      if (why !== undefined) throw new LimpetError('LIMPET_RESERVED_NAME', { name, why });
+      this.#owner.write(this.#part, name, value, assertCopyable(name, value));
+    } catch (error) {
+      assignError(error, this.#part.refuse);
+      throw error;
+    }
+  }
+}
+
+class SessionHandler extends AttributesHandler {
+  readonly #session: FacadeOwner;
+  readonly #shown: SessionScope;
+  #methods: ReadonlyMap<string, unknown> | null = null;
+
+  constructor(session: FacadeOwner, shown: SessionScope) {
+    super(session, shown);
+    this.#session = session;
+    this.#shown = shown;
+  }
+
+  protected override reserved(target: object, name: string): unknown {
+    if (name === 'id') return this.#session.idOf(this.#shown);
+    if (name === 'cookie') return this.#session.cookie;
+    this.#methods ??= createMethods(this.#session, this.#shown, this.facade as Session);
+    return this.#methods.get(name) ?? super.reserved(target, name);
+  }
+}

@@ -1,0 +1,62 @@
+import { type IdempotencyDigests, LimpetError, type RequestId, type SessionId } from '@limpet/core';
+import type { SessionHandle } from '../engine/engine.ts';
+import { AccessTracker } from './access-tracker.ts';
+import type { ResponseHooks } from './response-hooks.ts';
+import type { SharedAttributes } from './shared-attributes.ts';
+
+/** One session as one request sees it. `regenerate` and `destroy` begin another part. */
+export interface SessionScope {
+  readonly touches: AccessTracker;
+  /** Null while nothing is in it: a session that stays empty is never made. */
+  held: SessionHandle | null;
+  live: SharedAttributes | null;
+  /** The id it will have, drawn when first asked for. */
+  id: SessionId | null;
+  /** The id whose placement it keeps. */
+  readonly sibling: SessionId | null;
+  /** Made by this request and not committed yet. */
+  isDraft: boolean;
+  /** Destroyed or replaced by this request: nothing can be changed in it. */
+  isOver: boolean;
+  /** The part that this one replaces. */
+  former: SessionScope | null;
+  /** Answers the request with an error of its session that the app has not caught. */
+  readonly refuse: (error: LimpetError) => void;
+}
+
+export function newScope(
+  request: RequestId,
+  keyed: IdempotencyDigests | null,
+  hooks: ResponseHooks,
+  sibling: SessionId | null,
+): SessionScope {
+  const touches = new AccessTracker(request, keyed, hooks);
+  return {
+    touches,
+    sibling,
+    refuse: hooks.refuse,
+    held: null,
+    live: null,
+    id: null,
+    isDraft: false,
+    isOver: false,
+    former: null,
+  };
+}
+
+/** Drops the request's uncommitted changes, also those in a session that it wanted to end and that now goes on. */
+export function abortScope(last: SessionScope): void {
+  for (let scope: SessionScope | null = last; scope !== null; scope = scope.former) {
+    scope.touches.isAborted = true;
+    scope.live?.abort(scope.touches);
+  }
+}
+
+/** Throws when no change to the attribute could be committed any more. */
+export function assertChangeable({ isOver, held, touches }: SessionScope, attribute: string): void {
+  if (isOver || held?.deleted) {
+    touches.hasWritten = true;
+    throw new LimpetError('LIMPET_SESSION_GONE', { attribute });
+  }
+  if (touches.isAborted) throw new LimpetError('LIMPET_SESSION_LOG_FULL');
+}

@@ -1,0 +1,393 @@
+import { type CarriedRequest, type Change, type Encoded, idleTimeoutAttribute } from '@limpet/core';
+import { assertCopyable, canonicalize, decode, encodeChecked, isSameEncoding } from '../codec/codec.ts';
+import { assertAttributeFits, assertSessionFits, watchSize } from '../codec/size-limits.ts';
+import type { SessionHandle } from '../engine/engine.ts';
+import { type AccessTracker, mayHaveChanged } from './access-tracker.ts';
+import { idleTimeoutAfterChange, warnOfCappedTimeout } from './idle-timeout.ts';
+import { schemaAfterChange, schemaAttribute } from './schema.ts';
+
+/** What a commit of one request contains. */
+export interface CollectedChanges {
+  readonly change: Change;
+  readonly carries: readonly CarriedRequest[];
+}
+
+interface AttributeSlot {
+  value: unknown;
+  /** False: deleted, and the deletion is in no commit yet. */
+  isPresent: boolean;
+  /** The committed bytes that `value` was decoded from or last published as; undefined while it never was. */
+  base: Encoded | undefined;
+  /** What `value` itself encodes to as long as nobody changes it; not always `base`, which is settled. */
+  own: Encoded | undefined;
+  /** The same for what was collected last and may be published in this same step. */
+  candidate: Encoded | undefined;
+  /** Assigned or deleted since then. */
+  isDirty: boolean;
+}
+
+function assign(slot: AttributeSlot, value: unknown, isPresent: boolean): void {
+  slot.value = value;
+  slot.isPresent = isPresent;
+  slot.isDirty = true;
+}
+
+/** Of a commit that changes no attribute. */
+export const noChange: CollectedChanges = { change: { set: new Map(), remove: [] }, carries: [] };
+
+export const isEmpty = ({ set, remove }: Change): boolean => set.size === 0 && remove.length === 0;
+
+const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;
+
+/**
+ * The decoded values of one session, shared by the requests running on it: each sees the others' changes at once, and
+ * none is shown before a commit holds it (P16). Kept in `held.live` only while a request runs, so that an idle session
+ * costs its bytes alone.
+ */
+export class SharedAttributes {
+  readonly #held: SessionHandle;
+  readonly #slots = new Map<string, AttributeSlot>();
+  /** One entry for each request id: a retry replaces the earlier attempt. Rarely more than a few. */
+  #running: AccessTracker[] = [];
+
+  private constructor(held: SessionHandle) {
+    this.#held = held;
+  }
+
+  /** The one live record of `held`. */
+  static of(held: SessionHandle): SharedAttributes {
+    if (held.live instanceof SharedAttributes) return held.live;
+    const live = new SharedAttributes(held);
+    held.live = live;
+    return live;
+  }
+
+  join(touches: AccessTracker): void {
+    const at = this.#running.findIndex(({ request }) => request === touches.request);
+    if (at === -1) this.#running.push(touches);
+    else this.#running[at] = touches;
+  }
+
+  leave(touches: AccessTracker): void {
+    watchSize(this.#held, touches.sizeLimits);
+    warnOfCappedTimeout(this.#held);
+    // It may have changed a shared object after its commit was refused.
+    if (touches.isAborted) this.abort(touches);
+    this.#running = this.#running.filter((other) => other !== touches);
+    if (this.#running.length === 0 && this.#held.live === this) this.#held.live = null;
+  }
+
+  get(touches: AccessTracker, name: string): unknown {
+    const use = touches.note(name);
+    const slot = this.#current(name);
+    if (slot === undefined || !slot.isPresent) return undefined;
+    if (isObject(slot.value)) use.isReferenced = true;
+    return slot.value;
+  }
+
+  has(touches: AccessTracker, name: string): boolean {
+    touches.note(name);
+    return this.#current(name)?.isPresent ?? false;
+  }
+
+  /**
+   * `bytesMax`: at most so many bytes does the value take. Throws LIMPET_SESSION_TOO_LARGE when it cannot fit, and the old value
+   * stays; what grows in place, or is too much with others only, is refused by the commit.
+   */
+  set(touches: AccessTracker, name: string, value: unknown, mostBytes: number): void {
+    assertAttributeFits(name, value, mostBytes, touches.sizeLimits);
+    const use = touches.noteWrite(name);
+    if (isObject(value)) use.isReferenced = true;
+    const slot = this.#current(name);
+    if (slot === undefined)
+      this.#slots.set(name, {
+        value,
+        isPresent: true,
+        base: undefined,
+        own: undefined,
+        candidate: undefined,
+        isDirty: true,
+      });
+    else assign(slot, value, true);
+  }
+
+  delete(touches: AccessTracker, name: string): void {
+    const slot = this.#current(name);
+    if (!slot?.isPresent) {
+      touches.note(name);
+      return;
+    }
+    touches.noteWrite(name);
+    assign(slot, undefined, false);
+  }
+
+  /** The names there are. Listing touches all of them, and those whose absence is not committed yet. */
+  list(touches: AccessTracker): string[] {
+    const names = this.#allNames();
+    for (const name of names) touches.note(name);
+    touches.isFresh = true;
+    return names.filter((name) => this.#slots.get(name)?.isPresent ?? true);
+  }
+
+  /** Whether nothing is in it; an attribute holding undefined is nothing. */
+  isEmpty(): boolean {
+    for (const name of this.#allNames()) {
+      const slot = this.#slots.get(name);
+      if (slot === undefined || (slot.isPresent && slot.value !== undefined)) return false;
+    }
+    return true;
+  }
+
+  /**
+   * What this request's commit has to contain: what it touched and differs, whoever changed it (P16). Throws
+   * LIMPET_SESSION_TOO_LARGE: all of a request's changes are saved, or none.
+   */
+  collect(touches: AccessTracker): CollectedChanges {
+    const set = new Map<string, Encoded>();
+    const remove: string[] = [];
+    for (const name of touches.seen.keys()) this.#compare(name, set, remove);
+    const schema = schemaAfterChange(this.#held);
+    const isRaised = schema !== undefined && schema !== this.#held.attributes.get(schemaAttribute);
+    if (isRaised && (set.size > 0 || remove.length > 0)) set.set(schemaAttribute, schema);
+    const wanted = touches.wantedLife();
+    const life = idleTimeoutAfterChange(this.#held, wanted);
+    if (life !== undefined && (wanted?.isOwn || set.size > 0 || remove.length > 0)) set.set(idleTimeoutAttribute, life);
+    return this.#collected(touches, { set, remove });
+  }
+
+  /** Every attribute, for a session that goes on under a new id. */
+  collectAll(touches: AccessTracker): CollectedChanges {
+    const set = new Map<string, Encoded>();
+    for (const name of this.list(touches)) {
+      const slot = this.#slots.get(name);
+      const committed = this.#held.attributes.get(name);
+      if (slot === undefined && committed !== undefined) set.set(name, committed);
+      else if (slot !== undefined)
+        set.set(name, this.#changed(name, slot) ?? slot.base ?? canonicalize(encodeChecked(name, slot.value)));
+    }
+    const schema = schemaAfterChange(this.#held);
+    if (schema !== undefined) set.set(schemaAttribute, schema);
+    const life =
+      idleTimeoutAfterChange(this.#held, touches.wantedLife()) ?? this.#held.attributes.get(idleTimeoutAttribute);
+    if (life !== undefined) set.set(idleTimeoutAttribute, life);
+    return this.#collected(touches, { set, remove: [] });
+  }
+
+  /** The engine has made a version out of what was collected: the live values are the committed ones now. */
+  published({ change, carries }: CollectedChanges): void {
+    for (const [name, bytes] of change.set) {
+      this.#notePublished(name, carries);
+      const slot = this.#slots.get(name);
+      if (slot === undefined) continue;
+      slot.base = bytes;
+      slot.own = slot.candidate ?? bytes;
+      slot.isDirty = false;
+    }
+    for (const name of change.remove) {
+      this.#notePublished(name, carries);
+      this.#slots.delete(name);
+    }
+  }
+
+  #notePublished(name: string, carries: readonly CarriedRequest[]): void {
+    for (const { request, seen } of this.#running) {
+      const use = seen.get(name);
+      if (use === undefined) continue;
+      if (mayHaveChanged(use) && carries.some((carried) => carried.request === request)) use.isCarried = true;
+      use.isWritten = false;
+    }
+  }
+
+  /**
+   * Takes over the values of the session that this one continues under a new id. The objects stay the same, except those
+   * that another request on the former id may still change: its changes are refused, and must not come in by a reference.
+   */
+  adopt(former: SharedAttributes): void {
+    const others = former.#running;
+    for (const [name, slot] of former.#slots) {
+      if (slot.isPresent && !others.some(({ seen }) => seen.get(name)?.isReferenced))
+        this.#slots.set(name, { ...slot });
+    }
+  }
+
+  /**
+   * Throws LIMPET_NOT_COPYABLE when an object this request can change has become uncopyable in place; it is dropped. Only
+   * looks: the commit that follows encodes, and refuses the little that only the serialiser sees.
+   */
+  assertCopyable(touches: AccessTracker): void {
+    for (const { name, isReferenced } of touches.seen.values()) {
+      const slot = isReferenced ? this.#slots.get(name) : undefined;
+      if (!slot?.isPresent) continue;
+      try {
+        assertCopyable(name, slot.value);
+      } catch (error) {
+        this.#slots.delete(name);
+        throw error;
+      }
+    }
+  }
+
+  /** Whether something this request has written, or an object that it can change, differs from what was last committed of it. */
+  hasUnpublished(touches: AccessTracker): boolean {
+    return touches.some((use) => mayHaveChanged(use) && this.#isUnpublished(use.name));
+  }
+
+  /** Puts back to the committed value what only this request has used. Gives the names it had to leave, changed. */
+  restore(touches: AccessTracker): readonly string[] {
+    const left = new Set<string>();
+    for (const [name, use] of touches.seen) {
+      if (use.isCarried) left.add(name);
+      if (!mayHaveChanged(use)) continue;
+      if (this.#isUsedByAnother(touches, name)) {
+        if (this.#isUnpublished(name)) left.add(name);
+        continue;
+      }
+      this.#slots.delete(name);
+      use.isWritten = false;
+      use.isReferenced = false;
+    }
+    return [...left];
+  }
+
+  /**
+   * The request's changes are refused, and none of its any more. What another running request has used stays as it is: that
+   * one's commit must hold what it was shown, or be refused as well.
+   */
+  withdraw(touches: AccessTracker): void {
+    this.restore(touches);
+    touches.seen.clear();
+  }
+
+  /**
+   * The session log has refused the request's commit: its uncommitted changes are dropped, so that no later request reads or commits them.
+   * Running requests that have used a dropped attribute are aborted too, because their responses and changes may depend on it.
+   */
+  abort(first: AccessTracker): void {
+    const aborted = new Set([first]);
+    for (const touches of aborted) {
+      touches.isAborted = true;
+      for (const [name, use] of touches.seen) {
+        if (!mayHaveChanged(use)) continue;
+        const others = this.#running.filter((other) => other !== touches && other.seen.has(name));
+        use.isWritten = false;
+        if (others.length > 0 && !this.#differs(name)) continue;
+        use.isReferenced = false;
+        this.#slots.delete(name);
+        for (const other of others) aborted.add(other);
+      }
+    }
+  }
+
+  /** `#isUnpublished` without throwing: a value that cannot be encoded is not the committed one. */
+  #differs(name: string): boolean {
+    try {
+      return this.#isUnpublished(name);
+    } catch {
+      return true;
+    }
+  }
+
+  #allNames(): string[] {
+    const names = [...this.#held.attributes.keys()].filter(
+      (name) => name !== schemaAttribute && name !== idleTimeoutAttribute,
+    );
+    for (const name of this.#slots.keys()) if (!this.#held.attributes.has(name)) names.push(name);
+    return names;
+  }
+
+  #current(name: string): AttributeSlot | undefined {
+    const committed = this.#held.attributes.get(name);
+    const slot = this.#slots.get(name);
+    if (slot !== undefined && (slot.base === committed || this.#held.deleted || this.#isOurs(name, slot, committed)))
+      return slot;
+    if (committed === undefined) {
+      this.#slots.delete(name);
+      return undefined;
+    }
+    const fresh: AttributeSlot = {
+      value: decode(committed),
+      isPresent: true,
+      base: committed,
+      own: committed,
+      candidate: undefined,
+      isDirty: false,
+    };
+    this.#slots.set(name, fresh);
+    return fresh;
+  }
+
+  /** The committed value has changed from elsewhere (a forwarded commit, P10): an unpublished change here outlives it. */
+  #isOurs(name: string, slot: AttributeSlot, committed: Encoded | undefined): boolean {
+    if (committed !== undefined && slot.base !== undefined && isSameEncoding(slot.base, committed)) {
+      slot.base = committed;
+      return true;
+    }
+    const isUnpublished = slot.isDirty || (isObject(slot.value) && this.#changed(name, slot) !== null);
+    if (isUnpublished) Object.assign(slot, { base: committed, own: undefined, isDirty: true });
+    return isUnpublished;
+  }
+
+  #compare(name: string, set: Map<string, Encoded>, remove: string[]): void {
+    const slot = this.#current(name);
+    if (slot === undefined) return;
+    const committed = this.#held.attributes.get(name);
+    if (!slot.isPresent) {
+      if (committed === undefined) this.#slots.delete(name);
+      else remove.push(name);
+      return;
+    }
+    if (!slot.isDirty && !isObject(slot.value)) return;
+    const bytes = this.#changed(name, slot);
+    if (bytes !== null) set.set(name, bytes);
+  }
+
+  /**
+   * The settled bytes of the value when they differ from `base`, else null. Throws what cannot be copied; a value that
+   * became so in place is dropped for the committed one, so that one mistake is reported once.
+   */
+  #changed(name: string, slot: AttributeSlot): Encoded | null {
+    try {
+      const own = encodeChecked(name, slot.value);
+      if (slot.own !== undefined && isSameEncoding(own, slot.own)) {
+        slot.isDirty = false;
+        return null;
+      }
+      assertCopyable(name, slot.value);
+      const bytes = canonicalize(own);
+      slot.candidate = own;
+      if (slot.base === undefined || !isSameEncoding(bytes, slot.base)) return bytes;
+      slot.own = own;
+      slot.isDirty = false;
+      return null;
+    } catch (error) {
+      this.#slots.delete(name);
+      throw error;
+    }
+  }
+
+  #isUnpublished(name: string): boolean {
+    const slot = this.#slots.get(name);
+    if (slot === undefined) return false;
+    if (!slot.isPresent) return this.#held.attributes.has(name);
+    return (slot.isDirty || isObject(slot.value)) && this.#changed(name, slot) !== null;
+  }
+
+  #collected(touches: AccessTracker, change: Change): CollectedChanges {
+    assertSessionFits(this.#held, change, touches.sizeLimits);
+    return { change, carries: this.#unfinished(touches, change) };
+  }
+
+  #unfinished(touches: AccessTracker, { set, remove }: Change): CarriedRequest[] {
+    const found: CarriedRequest[] = [];
+    for (const other of this.#running) {
+      if (other.request === touches.request) continue;
+      if ([...set.keys(), ...remove].some((name) => mayHaveChanged(other.seen.get(name))))
+        found.push({ request: other.request, keyed: other.keyed });
+    }
+    return found;
+  }
+
+  #isUsedByAnother(touches: AccessTracker, name: string): boolean {
+    return this.#running.some((other) => other !== touches && other.seen.has(name));
+  }
+}

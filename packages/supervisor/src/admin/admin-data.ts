@@ -1,0 +1,115 @@
+import { LimpetError } from '@limpet/core';
+import type { Audience } from '../events/reason.ts';
+import type { ViewLoop } from '../membership/view-loop.ts';
+import type { QueryHandler } from '../queries/query-handler.ts';
+import type { FollowedSession, Headroom, HistoryPoint, Snapshot } from '../status/api-types.ts';
+import type { Cluster } from '../status/cluster.ts';
+import type { ClusterTotals } from '../status/cluster-metrics.ts';
+import type { NodeStatus, Status, Tight } from '../status/status.ts';
+import type { AdminRequest } from './admin-request.ts';
+import { findTightest, planHeadroom } from './headroom.ts';
+import { estimatePairs } from './pairs.ts';
+import { Rates, readEveryMs } from './rates.ts';
+import type { TimelineRecorder } from './timeline.ts';
+
+export interface AdminDataParts {
+  readonly timeline: TimelineRecorder;
+  readonly figures: ClusterTotals;
+  readonly queryHandler: Pick<QueryHandler, 'ask'>;
+  readonly cluster: Pick<Cluster, 'status'>;
+  readonly loop: Pick<ViewLoop, 'view'>;
+}
+
+/** What the admin port shows, and whom it asks. */
+export class AdminData {
+  readonly #parts: AdminDataParts;
+  readonly #rates: Rates;
+  readonly #timer: NodeJS.Timeout;
+
+  constructor(parts: AdminDataParts) {
+    this.#parts = parts;
+    this.#rates = new Rates(parts.figures);
+    this.#timer = setInterval(() => this.#look(), readEveryMs).unref();
+  }
+
+  /** What is always kept, so that who opens the dashboard sees the last minutes: a few sums once a second. */
+  #look(): void {
+    const { nodes, balancers } = this.status('open');
+    this.#rates.read({ nodes: nodes.map(({ id }) => id), balancers: balancers.map(({ id }) => id) });
+  }
+
+  get timeline(): TimelineRecorder {
+    return this.#parts.timeline;
+  }
+
+  get history(): readonly HistoryPoint[] {
+    return this.#rates.history;
+  }
+
+  status(audience: Audience): Status {
+    return this.#parts.cluster.status(audience);
+  }
+
+  /** Throws LIMPET_NOT_READY while no request can be served. */
+  ready(): { readonly ready: true } {
+    const { ring, pools, appFile, balancers } = this.status('open');
+    const upstreams = pools.flatMap((pool) => pool.upstreams);
+    const isServing = ring.length > 0 || upstreams.some(({ health, mode }) => health === 'up' && mode !== 'off');
+    const nobody = appFile === null ? 'no upstream serves' : 'no node serves yet';
+    if (isServing && balancers.some(({ health }) => health === 'alive')) return { ready: true };
+    throw new LimpetError('LIMPET_NOT_READY', { why: isServing ? 'no balancer runs' : nobody });
+  }
+
+  metrics(): string {
+    return this.#parts.figures.metricsText();
+  }
+
+  /** The same as the commands ask. */
+  async ask(question: string, body: unknown): Promise<unknown> {
+    return this.#parts.queryHandler.ask(question, body);
+  }
+
+  heaviest({ query, isTrusted }: AdminRequest): Promise<unknown> {
+    const ids = query.get('ids') === 'true';
+    if (ids && !isTrusted) throw new LimpetError('LIMPET_ADMIN_TOKEN');
+    return this.ask('sessions', { count: Number(query.get('top') ?? Number.NaN), ids });
+  }
+
+  /** Its whole id is shown to who has shown the token. */
+  async session({ names, isTrusted }: AdminRequest): Promise<unknown> {
+    const { id, ...shown } = Object(await this.ask('find', names)) as FollowedSession;
+    return isTrusted ? { id, ...shown } : shown;
+  }
+
+  /** For the dashboard, which clients without the admin token may see. */
+  snapshot(): Snapshot {
+    const { nodes, balancers } = this.#rates;
+    const status = this.status('open');
+    const headroom = this.#headroomOf(status.nodes);
+    return {
+      at: Date.now(),
+      status,
+      nodes,
+      balancers,
+      pairs: estimatePairs(this.#parts.loop.view, status.nodes),
+      headroom,
+    };
+  }
+
+  /** The death that would leave a survivor without room. */
+  tightest(nodes: readonly NodeStatus[]): Tight | null {
+    return findTightest(this.#headroomOf(nodes));
+  }
+
+  #headroomOf(nodes: readonly NodeStatus[]): readonly Headroom[] {
+    const members = nodes.filter(({ health }) => health === 'alive' || health === 'suspect');
+    const carried = members.map(({ id, sessions, bytes }) => ({
+      ...{ id, cpu: this.#rates.nodes[id]?.cpu ?? 0, sessions: sessions.primary, bytes },
+    }));
+    return planHeadroom(carried, estimatePairs(this.#parts.loop.view, nodes));
+  }
+
+  close(): void {
+    clearInterval(this.#timer);
+  }
+}

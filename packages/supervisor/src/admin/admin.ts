@@ -1,0 +1,57 @@
+import { createServer, type Server } from 'node:http';
+import type { ProcessEnvironment } from '../run-directory/process-environment.ts';
+import type { NodeStatus, Tight } from '../status/status.ts';
+import { portError, urlOf } from '../workers/bind-port.ts';
+import { AdminData, type AdminDataParts } from './admin-data.ts';
+import { AdminRequestHandler } from './request-handler.ts';
+import { loadToken, Token } from './token.ts';
+
+/** Each takes memory of the process that must not die: more are closed at once. */
+const connectionsMax = 200;
+
+/** Where it is opened, and where the token is. */
+export type AdminOptions = Pick<ProcessEnvironment, 'options' | 'run' | 'warn'>;
+
+/** The admin port: the dashboard, and the API under it. */
+export interface Admin {
+  readonly url: string;
+  /** The death that would leave one of these members without room. */
+  tightest(members: readonly NodeStatus[]): Tight | null;
+  close(): Promise<void>;
+}
+
+/** Opens the port. Rejects with LIMPET_PORT_IN_USE, LIMPET_PORT_REFUSED, or LIMPET_SECRET_FILE for the token's file. */
+export async function openAdmin({ options, run, warn }: AdminOptions, parts: AdminDataParts): Promise<Admin> {
+  const { adminHost: host, adminPort: port } = options;
+  const token = new Token(loadToken(run.adminToken), warn);
+  const adminData = new AdminData(parts);
+  const requestHandler = new AdminRequestHandler({ host, token, adminData, dashboard: options.dashboard });
+  const server = createServer((req, res) => void requestHandler.take(req, res));
+  server.maxConnections = connectionsMax;
+  const tightest: Admin['tightest'] = (members) => adminData.tightest(members);
+  const close = async (): Promise<void> => {
+    adminData.close();
+    requestHandler.close();
+    await end(server);
+  };
+  return new Promise((resolve, reject) => {
+    server.once('error', (error: NodeJS.ErrnoException) => {
+      adminData.close();
+      reject(portError(error.code ?? error.message, host, port, '--admin-port'));
+    });
+    server.listen({ host, port }, () => resolve({ url: urlOf(host, portOf(server, port)), tightest, close }));
+  });
+}
+
+/** A server on a TCP port has an address with that port. */
+function portOf(server: Server, asked: number): number {
+  const address = server.address();
+  return typeof address === 'object' && address !== null ? address.port : asked;
+}
+
+function end(server: Server): Promise<void> {
+  return new Promise((resolve) => {
+    server.close(() => resolve());
+    server.closeAllConnections();
+  });
+}

@@ -1,0 +1,90 @@
+import type { ServerResponse } from 'node:http';
+import { LimpetError } from '@limpet/core';
+import type { Happening, Snapshot } from '../status/api-types.ts';
+import type { TimelineRecorder } from './timeline.ts';
+
+const clientsMax = 50;
+const snapshotEveryMs = 500;
+/** Several things that happen at once, as with a death, make one further snapshot. */
+const gatherMs = 30;
+/** A client that lets more than this wait is cut off: it comes back and gets what it missed. */
+const waitingBytesMax = 1_048_576;
+/** The same for one that has not read anything for so long. */
+const stalledMsMax = 15_000;
+
+interface StreamClient {
+  readonly res: ServerResponse;
+  /** On the monotonic clock; null: it reads. */
+  stalledSince: number | null;
+}
+
+/** GET /api/events: snapshots and happenings as server-sent events (HTML, 9.2). While nobody watches nothing is computed. */
+export class EventStream {
+  readonly #timeline: TimelineRecorder;
+  readonly #look: () => Snapshot;
+  readonly #clients = new Set<StreamClient>();
+  #timer: NodeJS.Timeout | null = null;
+  #soon: NodeJS.Timeout | null = null;
+  #unwatch: () => void = () => {};
+
+  constructor(timeline: TimelineRecorder, look: () => Snapshot) {
+    this.#timeline = timeline;
+    this.#look = look;
+  }
+
+  /** `after`: the last happening that the client knows; null: it wants new ones only. Throws LIMPET_ADMIN_BUSY. */
+  open(res: ServerResponse, after: number | null): void {
+    if (this.#clients.size >= clientsMax) throw new LimpetError('LIMPET_ADMIN_BUSY', { max: clientsMax });
+    const client: StreamClient = { res, stalledSince: null };
+    res.writeHead(200, { 'content-type': 'text/event-stream; charset=utf-8' });
+    res.on('drain', () => {
+      client.stalledSince = null;
+    });
+    res.on('close', () => this.#left(client));
+    res.write('retry: 1000\n\n');
+    for (const happening of after === null ? [] : this.#timeline.after(after)) this.#write(client, frameOf(happening));
+    this.#clients.add(client);
+    if (this.#clients.size === 1) this.#begin();
+    this.#write(client, snapshotFrame(this.#look()));
+  }
+
+  #begin(): void {
+    this.#timer = setInterval(() => this.#tell(), snapshotEveryMs);
+    this.#unwatch = this.#timeline.watch((happening) => {
+      for (const client of this.#clients) this.#write(client, frameOf(happening));
+      this.#soon ??= setTimeout(() => this.#tell(), gatherMs);
+    });
+  }
+
+  #left(client: StreamClient): void {
+    if (this.#clients.delete(client) && this.#clients.size === 0) this.close();
+  }
+
+  close(): void {
+    this.#unwatch();
+    if (this.#timer !== null) clearInterval(this.#timer);
+    if (this.#soon !== null) clearTimeout(this.#soon);
+    this.#timer = null;
+    this.#soon = null;
+  }
+
+  #tell(): void {
+    this.#soon = null;
+    const frame = snapshotFrame(this.#look());
+    // The next snapshot says it all again: who is behind gets none, and is not kept for ever.
+    for (const client of this.#clients) {
+      if (client.stalledSince === null) this.#write(client, frame);
+      else if (performance.now() - client.stalledSince > stalledMsMax) client.res.destroy();
+    }
+  }
+
+  #write(client: StreamClient, frame: string): void {
+    if (!client.res.write(frame)) client.stalledSince ??= performance.now();
+    if (client.res.writableLength > waitingBytesMax) client.res.destroy();
+  }
+}
+
+const snapshotFrame = (snapshot: Snapshot): string => `event: snapshot\ndata: ${JSON.stringify(snapshot)}\n\n`;
+
+const frameOf = (happening: Happening): string =>
+  `id: ${happening.id}\nevent: happening\ndata: ${JSON.stringify(happening)}\n\n`;

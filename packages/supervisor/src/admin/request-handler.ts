@@ -1,0 +1,123 @@
+import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
+import { LimpetError } from '@limpet/core';
+import type { AdminData } from './admin-data.ts';
+import { EventStream } from './event-stream.ts';
+import { isOwnHost, isSameSite } from './origin.ts';
+import { readPageFile } from './page-files.ts';
+import { readBody } from './request-body.ts';
+import { findRoute } from './routes.ts';
+import type { Token } from './token.ts';
+
+export interface AdminRequestHandlerParts {
+  /** The name that the port may be asked by, besides addresses and loopback names. */
+  readonly host: string;
+  readonly token: Token;
+  readonly adminData: AdminData;
+  /** Where the page's files are. */
+  readonly dashboard: URL;
+}
+
+const eventsPath = '/api/events';
+
+/** Lets requests in, or not, and has them answered. */
+export class AdminRequestHandler {
+  readonly #parts: AdminRequestHandlerParts;
+  readonly #events: EventStream;
+
+  constructor(parts: AdminRequestHandlerParts) {
+    this.#parts = parts;
+    this.#events = new EventStream(parts.adminData.timeline, () => parts.adminData.snapshot());
+  }
+
+  close(): void {
+    this.#events.close();
+  }
+
+  async take(req: IncomingMessage, res: ServerResponse): Promise<void> {
+    res.setHeader('cache-control', 'no-store');
+    res.setHeader('x-content-type-options', 'nosniff');
+    res.setHeader('referrer-policy', 'no-referrer');
+    try {
+      await this.#answer(req, res);
+    } catch (error) {
+      // What is left of the body is not waited for.
+      if (!req.complete) res.shouldKeepAlive = false;
+      refuse(res, error);
+    }
+  }
+
+  async #answer(req: IncomingMessage, res: ServerResponse): Promise<void> {
+    const { headers } = req;
+    const { pathname: path, searchParams: query } = targetOf(req.url);
+    const { host, adminData } = this.#parts;
+    if (!isOwnHost(headers.host, host)) throw new LimpetError('LIMPET_ADMIN_HOST', { host: headers.host ?? '' });
+    const found = findRoute(path);
+    if (found === null && !path.startsWith('/api/')) return this.#page(path, req, res);
+    if (!isSameSite(headers)) throw new LimpetError('LIMPET_ADMIN_ORIGIN');
+    const isTrusted = this.#isTrusted(req);
+    if (path === eventsPath) {
+      allow(req, res, ['GET']);
+      return this.#events.open(res, afterOf(headers['last-event-id'], query.get('after')));
+    }
+    if (found === null) throw new LimpetError('LIMPET_ADMIN_PATH', { path });
+    const { route, names } = found;
+    allow(req, res, route.method === 'GET' ? readMethods : ['POST']);
+    if (route.needsToken && !isTrusted) throw new LimpetError('LIMPET_ADMIN_TOKEN');
+    const body = route.method === 'POST' ? await readBody(req) : null;
+    const given = await route.answer(adminData, { query, names, body, isTrusted });
+    if (route.type === undefined) sendJson(res, route.code, given);
+    else send(res, route.code, { 'content-type': route.type }, String(given));
+  }
+
+  /** A wrong token is refused also where none is needed: whoever sends one means to be known. */
+  #isTrusted({ headers, socket }: IncomingMessage): boolean {
+    if (headers.authorization === undefined) return false;
+    if (this.#parts.token.accepts(headers.authorization, socket.remoteAddress ?? 'nobody')) return true;
+    throw new LimpetError('LIMPET_ADMIN_TOKEN');
+  }
+
+  async #page(path: string, req: IncomingMessage, res: ServerResponse): Promise<void> {
+    allow(req, res, readMethods);
+    const file = await readPageFile(this.#parts.dashboard, path);
+    if (file === null) throw new LimpetError('LIMPET_ADMIN_PATH', { path });
+    send(res, 200, file.headers, file.body);
+  }
+}
+
+const readMethods = ['GET', 'HEAD'] as const;
+
+/** Throws LIMPET_METHOD for others. */
+function allow({ method = '' }: IncomingMessage, res: ServerResponse, methods: readonly string[]): void {
+  if (methods.includes(method)) return;
+  res.setHeader('allow', methods.join(', '));
+  throw new LimpetError('LIMPET_METHOD', { method });
+}
+
+/** Throws LIMPET_BAD_REQUEST for what is no path. */
+function targetOf(target = '/'): URL {
+  // With a host in front: `//evil.example/` is a path here, not another server.
+  const url = target.startsWith('/') ? `http://admin${target}` : '';
+  if (URL.canParse(url)) return new URL(url);
+  throw new LimpetError('LIMPET_BAD_REQUEST', { what: 'the target is no path' });
+}
+
+/** A browser that comes back sends the header; a page that has read the timeline says it in the query. */
+function afterOf(header: string | string[] | undefined, query: string | null): number | null {
+  const id = Number(header ?? query ?? Number.NaN);
+  return Number.isFinite(id) ? id : null;
+}
+
+function refuse(res: ServerResponse, error: unknown): void {
+  if (res.headersSent) return void res.destroy();
+  const known = error instanceof LimpetError ? error : null;
+  if (known?.code === 'LIMPET_ADMIN_TOKEN') res.setHeader('www-authenticate', 'Bearer realm="limpet"');
+  const code = known?.code ?? 'LIMPET_BAD_COMMAND';
+  sendJson(res, known?.status ?? 500, { code, message: error instanceof Error ? error.message : String(error) });
+}
+
+const sendJson = (res: ServerResponse, code: number, body: unknown): void =>
+  send(res, code, { 'content-type': 'application/json; charset=utf-8' }, `${JSON.stringify(body)}\n`);
+
+function send(res: ServerResponse, code: number, headers: OutgoingHttpHeaders, body: string | Buffer): void {
+  res.writeHead(code, { ...headers, 'content-length': Buffer.byteLength(body) }).end(body);
+}

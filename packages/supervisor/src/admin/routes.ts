@@ -1,0 +1,75 @@
+import type { AdminData } from './admin-data.ts';
+import type { AdminRequest } from './admin-request.ts';
+
+export interface AdminRoute {
+  readonly method: 'GET' | 'POST';
+  /** `{node}` stands for one segment. */
+  readonly path: string;
+  readonly needsToken: boolean;
+  /** Of a good answer. */
+  readonly code: number;
+  /** Of text that is sent as it is; without it, what `answer` gives is sent as JSON. */
+  readonly type?: string;
+  /** Throws or rejects with a LimpetError, whose status is the answer's. */
+  answer(adminData: AdminData, call: AdminRequest): unknown;
+}
+
+const see = (path: string, answer: AdminRoute['answer']): AdminRoute => ({
+  ...{ method: 'GET', path, needsToken: false, code: 200, answer },
+});
+
+/** The status tells how far a wish is: it has only been taken when this answers. */
+const setDesired = (path: string, question: string, bodyOf: (call: AdminRequest) => unknown): AdminRoute => ({
+  ...{ method: 'POST', path, needsToken: true, code: 202 },
+  async answer(adminData, call) {
+    await adminData.ask(question, bodyOf(call));
+    return adminData.status('text');
+  },
+});
+
+const nodeActions = ['pause', 'resume', 'undrain', 'restart'] as const;
+
+/** What there is besides the page and the events. docs/openapi.json describes each; a test compares. */
+export const routes: readonly AdminRoute[] = [
+  see('/livez', () => ({ live: true })),
+  see('/readyz', (adminData) => adminData.ready()),
+  { ...see('/metrics', (adminData) => adminData.metrics()), type: 'text/plain; version=0.0.4; charset=utf-8' },
+  see('/api/status', (adminData, { isTrusted }) => adminData.status(isTrusted ? 'text' : 'open')),
+  see('/api/timeline', (adminData) => ({ happenings: adminData.timeline.all })),
+  see('/api/history', (adminData) => ({ points: adminData.history })),
+  see('/api/sessions', (adminData, call) => adminData.heaviest(call)),
+  see('/api/sessions/{name}', (adminData, call) => adminData.session(call)),
+  ...nodeActions.map((action) => setDesired(`/api/nodes/{node}/${action}`, action, ({ names }) => names)),
+  setDesired('/api/nodes/{node}/drain', 'drain', ({ names, body }) => ({ ...Object(body), ...names })),
+  {
+    ...{ method: 'POST', path: '/api/nodes/{node}/kill', needsToken: true, code: 200 },
+    answer: (adminData, { names, body }) => adminData.ask('kill', { ...Object(body), ...names }),
+  },
+  setDesired('/api/restart', 'restart', () => null),
+  setDesired('/api/scale', 'scale', ({ body }) => body),
+];
+
+const patterns = routes.map((route) => ({
+  route,
+  pattern: new RegExp(`^${route.path.replace(/\{(\w+)\}/g, '(?<$1>[^/]{1,200})')}$`),
+}));
+
+/** What answers a path: there is one method for each. */
+export function findRoute(path: string): { readonly route: AdminRoute; readonly names: AdminRequest['names'] } | null {
+  for (const { route, pattern } of patterns) {
+    const match = pattern.exec(path);
+    if (match === null) continue;
+    const names = Object.entries(match.groups ?? {}).map(([name, text]) => [name, decode(text)]);
+    return { route, names: Object.fromEntries(names) };
+  }
+  return null;
+}
+
+/** An upstream may be called by its pool, `shop%2Fn1`. What is not encoded rightly is nobody's name, and is refused as that. */
+function decode(text: string): string {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return text;
+  }
+}

@@ -1,0 +1,145 @@
+import type { View } from '@limpet/core';
+import type { ClusterEvent, DeathReport } from '../events/events.ts';
+import { kindOfError, openReport } from '../events/reason.ts';
+import type { Happening, HappeningKind } from '../status/api-types.ts';
+
+const happeningsMax = 500;
+
+/** What has happened in the cluster, for those who watch it and those who come back to it. */
+export class TimelineRecorder {
+  readonly #all: Happening[] = [];
+  readonly #watchers = new Set<(happening: Happening) => void>();
+  /** Begins with the clock: a page that has seen the ids of an earlier supervisor finds all of this one's to be newer. */
+  #id: number;
+
+  constructor(nowMs: number) {
+    this.#id = Math.floor(nowMs);
+  }
+
+  /** The oldest first. */
+  get all(): readonly Happening[] {
+    return this.#all;
+  }
+
+  after(id: number): readonly Happening[] {
+    return this.#all.filter((happening) => happening.id > id);
+  }
+
+  /** Returns what ends it. */
+  watch(watcher: (happening: Happening) => void): () => void {
+    this.#watchers.add(watcher);
+    return () => void this.#watchers.delete(watcher);
+  }
+
+  add(happening: Omit<Happening, 'id' | 'at'>): void {
+    this.#id += 1;
+    const whole = { id: this.#id, at: Date.now(), ...happening };
+    this.#all.push(whole);
+    if (this.#all.length > happeningsMax) this.#all.shift();
+    for (const watcher of this.#watchers) watcher(whole);
+  }
+
+  /** It stands after what has led to it, which is told in the same turn. */
+  view(view: View): void {
+    queueMicrotask(() => this.add({ kind: 'view', node: null, text: describeView(view) }));
+  }
+
+  /** The buddies of a dead node have taken its sessions over. */
+  promoted(report: DeathReport): void {
+    this.add({ kind: 'promotion', node: report.node, text: describePromotion(report), report: openReport(report) });
+  }
+
+  event(event: ClusterEvent): void {
+    const happening = happeningOf(event);
+    if (happening !== null) this.add(happening);
+  }
+}
+
+type TimelineInput = Omit<Happening, 'id' | 'at'>;
+
+type OperationChange = (ClusterEvent & { readonly kind: 'operation' })['change'];
+
+const kindOf: { readonly [change in OperationChange]: HappeningKind } = {
+  drain: 'drain',
+  undrain: 'drain',
+  drained: 'drain',
+  down: 'drain',
+  restarted: 'restart',
+  scale: 'scale',
+  pause: 'pause',
+  resume: 'resume',
+  version: 'version',
+  rebalance: 'rebalance',
+};
+
+/** Null: nothing that a timeline should show. */
+function happeningOf(event: ClusterEvent): TimelineInput | null {
+  const warning = (node: string | null, text: string): TimelineInput => ({ kind: 'warning', node, text });
+  switch (event.kind) {
+    case 'died': {
+      const { report } = event;
+      return {
+        kind: 'death',
+        node: report.node,
+        text: `${report.node} died (${report.how})`,
+        report: openReport(report),
+      };
+    }
+    case 'death': {
+      const { report } = event;
+      return { kind: 'death', node: report.node, text: describeRecovery(report), report: openReport(report) };
+    }
+    case 'node-joined':
+      return { kind: 'join', node: event.node, text: `${event.node} serves (incarnation ${event.incarnation})` };
+    case 'operation':
+      return { kind: kindOf[event.change], node: event.node, text: event.openMessage ?? event.message };
+    case 'health':
+      return { kind: 'health', node: event.node, text: event.message };
+    case 'upstream':
+      return { kind: 'health', node: event.upstream, text: event.message };
+    case 'balancer-died':
+      return {
+        kind: 'balancer',
+        node: null,
+        text: `${event.balancer} died (${event.how}), another one takes its place`,
+      };
+    case 'adopted':
+      return { kind: 'restart', node: null, text: `a new supervisor has taken over ${event.nodes.join(', ')}` };
+    case 'start-failed':
+      return warning(
+        event.node,
+        `${event.node} ended before it was ready: ${event.openReason ?? kindOfError(event.reason)}`,
+      );
+    case 'node-failed':
+      return warning(event.node, `${event.node} stays down: ${event.openReason ?? kindOfError(event.reason)}`);
+    case 'sessions-set-aside':
+      return warning(null, `saved sessions were not loaded from ${event.file}: ${event.why}`);
+    case 'warning':
+      return warning(null, event.message);
+    default:
+      return null;
+  }
+}
+
+const sessionsOf = (count: number): string => (count === 1 ? '1 session' : `${count} sessions`);
+
+function describeView({ term, number, ring }: View): string {
+  return `view ${term}.${number}: ${ring.join(' ')}`;
+}
+
+function describePromotion({ node, sessions, took }: DeathReport): string {
+  const takers = Object.entries(took).filter(([, count]) => count > 0);
+  const shares = takers.map(([taker, count]) => `${taker} ${count}`).join(', ');
+  return `${sessionsOf(sessions ?? 0)} of ${node} taken over${shares === '' ? '' : `: ${shares}`}`;
+}
+
+function describeRecovery({ node, lost, servedAfterMs, copiesAfterMs, backAfterMs }: DeathReport): string {
+  const after = (what: string, ms: number | null) => (ms === null ? [] : [`${what} after ${Math.round(ms)} ms`]);
+  const times = [
+    ...after('its users served again', servedAfterMs),
+    ...after('takeover complete', copiesAfterMs),
+    ...after('back', backAfterMs),
+  ];
+  const failoverHandler = lost === null || lost === 0 ? [] : [`${sessionsOf(lost)} lost`];
+  return `${node}: ${[...failoverHandler, ...times].join(', ') || 'nothing more is known'}`;
+}

@@ -1,0 +1,76 @@
+import { hasMember, parseNodeId, type View } from '@limpet/core';
+import type { ControlServer } from './control/control-server.ts';
+import { balancerGraceMs, type Stoppable, stopProcesses } from './control/stop.ts';
+import type { ClusterEvent } from './events/events.ts';
+import type { FailoverHandler } from './membership/failover-handler.ts';
+import type { HealthMonitor } from './membership/health-monitor.ts';
+import type { ViewLoop } from './membership/view-loop.ts';
+import type { MessageDispatcher } from './message-dispatcher.ts';
+import type { AdoptedProcess } from './process/adopted-process.ts';
+import type { OptionDifference } from './settings/recorded-options.ts';
+import type { Takeover } from './takeover/takeover.ts';
+import type { Balancers } from './workers/balancers.ts';
+import type { PublicPort } from './workers/public-port.ts';
+import type { Workers } from './workers/workers.ts';
+
+export interface ApplyTakeoverParts {
+  readonly reports: MessageDispatcher;
+  readonly control: ControlServer;
+  readonly loop: ViewLoop;
+  readonly workers: Workers;
+  readonly balancers: Balancers;
+  readonly port: PublicPort;
+  readonly health: HealthMonitor;
+  readonly failoverHandler: FailoverHandler;
+  readonly differences: readonly OptionDifference[];
+  readonly emit: (event: ClusterEvent) => void;
+}
+
+/**
+ * Puts what an earlier supervisor has left into its places, has everyone brought to the last view of that one, and
+ * publishes the first of this one. All in one turn: nothing is told to anyone in between.
+ */
+export function applyTakeover(takeover: Takeover, parts: ApplyTakeoverParts): void {
+  const { term, view, dead, processes, greeted, asked } = takeover;
+  const { reports, control, loop, workers, balancers, port, failoverHandler, differences, emit } = parts;
+  control.turnTo(reports);
+  loop.begin(term, view);
+  // Of two that bear one name the member stays, else the later one.
+  const ordered = [...processes].sort((a, b) => rankOf(b, view) - rankOf(a, view));
+  for (const adopted of ordered) place(adopted, view, parts);
+  for (const [peer, hello] of greeted) reports.admit(hello, peer);
+  const reported = view === null ? [] : failoverHandler.takeOver(dead.map((member) => workers.exitOf(member)));
+  emit({
+    kind: 'adopted',
+    term,
+    nodes: namesOf(workers.processes),
+    balancers: namesOf(balancers.processes),
+    differences,
+  });
+  for (const report of reported) emit({ kind: 'died', report });
+  for (const { peer, message } of asked) reports.message(peer, message);
+  void port.hold();
+  void stopProcesses(balancers.surplus, 'balancer', control, balancerGraceMs);
+}
+
+const rankOf = ({ entry: { name, incarnation } }: AdoptedProcess, view: View | null): number =>
+  view?.members[name]?.incarnation === incarnation ? Number.MAX_SAFE_INTEGER : incarnation;
+
+const namesOf = (processes: readonly Stoppable[]): readonly string[] => processes.map(({ name }) => name);
+
+function place(
+  adopted: AdoptedProcess,
+  view: View | null,
+  { workers, balancers, port, health }: ApplyTakeoverParts,
+): void {
+  const { name, role } = adopted.entry;
+  const { incarnation } = adopted;
+  const node = parseNodeId(name);
+  if (role === 'balancer') balancers.adopt(adopted);
+  else if (role === 'holder') port.takeHolder(adopted);
+  else if (node !== null) {
+    const member = view !== null && hasMember(view, node, incarnation) ? (view.members[node] ?? null) : null;
+    workers.adopt(node, adopted, member);
+    if (member !== null) health.step({ kind: 'ready', node, incarnation });
+  }
+}

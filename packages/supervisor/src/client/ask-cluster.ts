@@ -1,0 +1,137 @@
+import {
+  type ErrorCode,
+  errorTable,
+  type FromSupervisor,
+  findOtherRelease,
+  LimpetError,
+  release,
+  type ToSupervisor,
+} from '@limpet/core';
+import { dial, socketPath } from '@limpet/transport';
+import { bytesIn, StallTimer } from '../base/stall-timer.ts';
+import { isAlive, isSupervised } from '../process/proc.ts';
+import { namesOf } from '../process/process-table.ts';
+import type { Query } from '../queries/queries.ts';
+import { findOrphans } from '../run-directory/find-orphans.ts';
+import {
+  assertCompatible,
+  type ClusterFile,
+  findRunDirectory,
+  type RunDirectory,
+  readClusterFile,
+} from '../run-directory/run-directory.ts';
+
+/** How long each answer may take. */
+const usualMs = 5_000;
+const answerMs = { kill: 30_000, reload: 30_000 };
+/** A stop may take any time while sessions are being saved, and so long without that. */
+const stopMs = 100_000;
+/** After `stop` was answered the supervisor itself still has to end. */
+const supervisorEndMs = 5_000;
+const lookMs = 20;
+const waitLookMs = 250;
+/** How soon a supervisor has made a deleted run directory anew. */
+const renewMs = 1_000;
+
+/**
+ * Asks the cluster that runs in `runDir` from another process. Rejects with LIMPET_NO_CLUSTER when none runs there,
+ * LIMPET_UNSUPERVISED when only its workers and balancers do, LIMPET_OTHER_VERSION when it could misunderstand the question,
+ * LIMPET_OTHER_USER when this user may not know, LIMPET_DEADLINE when it does not answer, or the error the cluster answered with. `stop` resolves when no process of
+ * the cluster is left, the supervisor included.
+ */
+export async function askCluster(runDir: string, question: Query, body: unknown): Promise<unknown> {
+  const run = findRunDirectory(runDir);
+  const cluster = await findCluster(run);
+  if (cluster === null || !isSupervised(cluster)) throw unsupervised(run, cluster);
+  if (question === 'stop' && findOtherRelease(cluster.release) !== null) {
+    // What every version understands: it ends in good order, and saves its sessions.
+    process.kill(cluster.pid, 'SIGTERM');
+    await untilGone(cluster.pid, cluster.startTime, stopMs, run.saved);
+    if (!isAlive(cluster.pid, cluster.startTime)) return null;
+    throw new LimpetError('LIMPET_DEADLINE', { ms: stopMs, what: 'the supervisor did not end' });
+  }
+  assertCompatible(run);
+  const answer = await askOver(socketPath(cluster.sockets, 'control'), question, body, run).catch((error) => {
+    // It may have died while it was asked.
+    throw isSupervised(cluster) ? error : unsupervised(run, cluster);
+  });
+  if (question === 'stop') await untilGone(cluster.pid, cluster.startTime, supervisorEndMs, null);
+  return answer;
+}
+
+/** The file may have been deleted with the whole directory: a supervisor that lives makes both anew. */
+async function findCluster(run: RunDirectory): Promise<ClusterFile | null> {
+  const endsAt = performance.now() + renewMs;
+  for (;;) {
+    const cluster = readClusterFile(run);
+    if (cluster !== null || performance.now() >= endsAt || findOrphans(run).living.length === 0) return cluster;
+    await new Promise((resolve) => setTimeout(resolve, lookMs));
+  }
+}
+
+/** What is left without a supervisor, if anything is. */
+function unsupervised(run: RunDirectory, cluster: ClusterFile | null): LimpetError {
+  const left = findOrphans(run).living;
+  if (left.length === 0) return new LimpetError('LIMPET_NO_CLUSTER', { dir: run.path });
+  const version = findOtherRelease(cluster?.release) ?? release.version;
+  return new LimpetError('LIMPET_UNSUPERVISED', { dir: run.path, names: namesOf(left), version });
+}
+
+function askOver(path: string, question: Query, body: unknown, { path: dir, saved }: RunDirectory): Promise<unknown> {
+  const isStop = question === 'stop';
+  const ms = isStop ? stopMs : ((answerMs as Partial<Record<Query, number>>)[question] ?? usualMs);
+  const stallTimer = new StallTimer(() => (isStop ? bytesIn(saved) : 0));
+  return new Promise((resolve, reject) => {
+    const end = (finish: () => void) => {
+      clearInterval(timer);
+      finish();
+      link.close();
+    };
+    const timer = setInterval(() => {
+      if (stallTimer.look() < ms) return;
+      const what = `the supervisor did not answer ${question}`;
+      end(() => reject(new LimpetError('LIMPET_DEADLINE', { ms, what })));
+    }, waitLookMs);
+    const link = dial<FromSupervisor, ToSupervisor>(
+      path,
+      {
+        open() {
+          const nothing = { seen: null, settled: null, nonce: null, version: '' };
+          const who = { role: 'command', name: question, incarnation: 0, pid: process.pid } as const;
+          link.send({ kind: 'hello', ...who, ...nothing });
+          link.send({ kind: 'ask', sequence: 1, question, body });
+        },
+        message(message) {
+          if (message.kind !== 'answer') return;
+          end(() => (message.ok ? resolve(message.body) : reject(errorOf(message.body))));
+        },
+        close: () => end(() => reject(new LimpetError('LIMPET_NO_CLUSTER', { dir }))),
+      },
+      { redial: false },
+    );
+  });
+}
+
+/** What travels of an error: enough to make it again on the other side. */
+export function bodyOf(error: unknown): unknown {
+  if (error instanceof LimpetError) return { code: error.code, detail: error.detail };
+  return { code: 'LIMPET_BAD_COMMAND', detail: { why: error instanceof Error ? error.message : String(error) } };
+}
+
+function errorOf(body: unknown): LimpetError {
+  const { code, detail } = (body ?? {}) as {
+    readonly code?: unknown;
+    readonly detail?: Record<string, string | number>;
+  };
+  if (typeof code === 'string' && code in errorTable) return new LimpetError(code as ErrorCode, detail ?? {});
+  return new LimpetError('LIMPET_BAD_COMMAND', { why: String(code) });
+}
+
+/** `folder`: while it grows, the time does not count. */
+async function untilGone(pid: number, startTime: string | null, ms: number, folder: string | null): Promise<void> {
+  const stallTimer = new StallTimer(() => (folder === null ? 0 : bytesIn(folder)));
+  // A command of the same process (a test, an embedding program) does not wait for its own end.
+  while (pid !== process.pid && isAlive(pid, startTime) && stallTimer.look() < ms) {
+    await new Promise((resolve) => setTimeout(resolve, lookMs));
+  }
+}

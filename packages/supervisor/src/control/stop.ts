@@ -1,0 +1,63 @@
+import type { ControlRole } from '@limpet/core';
+import type { RunningChild } from '../process/launch.ts';
+import type { ControlServer } from './control-server.ts';
+
+/** Requests in flight may take this long. Together with the workers' time and the kills it stays below 10 s. */
+export const balancerGraceMs = 6_000;
+/** The holder of the port has nothing to finish. */
+export const holderGraceMs = 500;
+/** Without balancers nobody waits for an answer any more: what still runs gets a moment. */
+export const workerGraceMs = 500;
+/** A process that ends in its time takes a moment for it. */
+const marginMs = 200;
+/** From SIGTERM to SIGKILL for a process that has not ended in its time. */
+const termMs = 500;
+/** The kernel may take a moment to free a large heap; one that is stuck in it longer is not waited for. */
+const killMs = 1_000;
+/** Extra time for a worker that writes pending changes to a repository before it ends. */
+const flushMs = 60_000;
+
+export interface Stoppable {
+  readonly name: string;
+  readonly running: RunningChild;
+}
+
+/**
+ * Asks each over its control link to finish and end, then with signals. Resolves when all are proven dead. `spreadMs`:
+ * WebSockets are closed evenly over this part of the time. `ownEndMs`: what the process gets beyond it for an end of its own.
+ */
+export async function stopProcesses(
+  processes: readonly Stoppable[],
+  role: ControlRole & ('app' | 'balancer' | 'holder'),
+  control: ControlServer,
+  graceMs: number,
+  { spreadMs = 0, ownEndMs = 0, flushes = false } = {},
+): Promise<void> {
+  for (const { name, running } of processes) {
+    const peers = control.of(role, name).filter((peer) => peer.incarnation === running.incarnation);
+    for (const peer of peers) peer.send({ kind: 'stop', graceMs, spreadMs, ownEndMs, flushes });
+    // Not connected: it has not come that far, or its loop is blocked.
+    if (peers.length === 0) running.kill('SIGTERM');
+  }
+  if (await allEnded(processes, graceMs + ownEndMs + marginMs + (flushes ? flushMs : 0))) return;
+  for (const { running } of processes) running.kill('SIGTERM');
+  if (await allEnded(processes, termMs)) return;
+  await killProcesses(processes);
+}
+
+/** Ends them at once. */
+export async function killProcesses(processes: readonly Stoppable[]): Promise<void> {
+  for (const { running } of processes) running.kill('SIGKILL');
+  await allEnded(processes, killMs);
+}
+
+/** Whether all have ended within `waitMs`. */
+function allEnded(processes: readonly Stoppable[], waitMs: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const timer = setTimeout(() => resolve(false), waitMs);
+    Promise.all(processes.map(({ running }) => running.ended)).then(() => {
+      clearTimeout(timer);
+      resolve(true);
+    });
+  });
+}

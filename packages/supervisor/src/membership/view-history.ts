@@ -1,0 +1,146 @@
+import { renameSync, rmSync, statSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { compareViews, type Death, type View, type ViewNumber } from '@limpet/core';
+import { draftOf, syncFolder, writeDraft } from '../base/files.ts';
+import { formatViews, readViews, type ViewFileEntry } from './view-file.ts';
+
+/** Whoever has missed more views than this has to join anew (P5). */
+const historyMax = 1_000;
+/** So many of them are on disk: what a process may have missed in the moment in which a supervisor died. */
+export const diskHistoryMax = 32;
+
+export interface MissedViews {
+  readonly views: readonly View[];
+  readonly deaths: readonly Death[];
+}
+
+/**
+ * The views of this cluster: the last of them on disk before anyone sees it, the last 1,000 in memory. The file also holds the
+ * highest term that a supervisor has taken. It is replaced whole, and carries a checksum: half a file is none.
+ */
+export class ViewHistory {
+  readonly #path: string;
+  #history: ViewFileEntry[] = [];
+  #term = 0;
+  /** A complete draft has the newest view, and has not replaced the file yet. */
+  #hasDraft: boolean;
+  /** Why the file could not be used, null when it could or there was none. */
+  readonly damage: string | null;
+
+  /** Reads what is there. A damaged file is as good as none to a cluster whose processes have the views. */
+  constructor(path: string) {
+    this.#path = path;
+    const draft = readViews(draftOf(path));
+    this.#hasDraft = draft !== null && typeof draft !== 'string';
+    const content = this.#hasDraft ? draft : readViews(path);
+    this.damage = typeof content === 'string' ? content : null;
+    if (content === null || typeof content === 'string') return;
+    this.#term = content.term;
+    this.#history = [...content.entries];
+  }
+
+  get newest(): View | null {
+    return this.#history.at(-1)?.view ?? null;
+  }
+
+  /** The highest term taken so far, by this supervisor or one before. */
+  get term(): number {
+    return this.#term;
+  }
+
+  /**
+   * Takes a term above every other one, on disk, so that no two supervisors ever give out the same view number. A damaged
+   * file is set aside. Throws when it cannot be written: then nothing has been changed.
+   */
+  takeTerm(above: number, nowMs: number): number {
+    // What a damaged file said is not known. Counted terms never come near the seconds since 1970.
+    const lowest = this.damage === null ? 0 : Math.floor(nowMs / 1_000);
+    const term = Math.max(this.#term, above, lowest) + 1;
+    if (this.damage !== null && statSync(this.#path).isFile()) renameSync(this.#path, `${this.#path}.damaged`);
+    // Views of contract 1 have `next`. Without it, the file shows that no such version has run since (orphaned-log.ts).
+    for (const { view } of this.#history) Reflect.deleteProperty(view, 'next');
+    this.#write(this.#history, term, true);
+    this.#term = term;
+    return term;
+  }
+
+  /** Nobody has seen the views before any more: what is on disk is of no use, only its term. */
+  forget(): void {
+    this.#history = [];
+  }
+
+  /** Takes in a view that a process has and the disk has not. */
+  learn(view: View): void {
+    const at = this.#history.findIndex((entry) => compareViews(entry.view, view) >= 0);
+    const known = at >= 0 && compareViews(this.#history[at]?.view ?? view, view) === 0;
+    if (known) return;
+    this.#history.splice(at < 0 ? this.#history.length : at, 0, { view, deaths: [] });
+  }
+
+  /**
+   * Writes the view to a draft of the file and returns the milliseconds that took. Only then may it be sent. `durable`: also replaces and syncs the file, which a
+   * failover need not wait for: a power cut ends every process that has seen the view.
+   */
+  persist(view: View, deaths: readonly Death[], durable = false): number {
+    const begin = performance.now();
+    this.#history.push({ view, deaths });
+    if (this.#history.length > historyMax) this.#history.shift();
+    this.#term = Math.max(this.#term, view.term);
+    this.#write(this.#history, this.#term, durable);
+    return performance.now() - begin;
+  }
+
+  #write(history: readonly ViewFileEntry[], term: number, durable: boolean): void {
+    this.commit();
+    const text = formatViews({ term, entries: history.slice(-diskHistoryMax) });
+    writeDraft(this.#path, text, durable);
+    this.#hasDraft = true;
+    if (!durable) return;
+    this.commit();
+    syncFolder(dirname(this.#path));
+  }
+
+  /** Lets the draft of `persist` replace the file, or throws. On ext4 that takes milliseconds, so it is done after the view was sent. */
+  commit(): void {
+    if (!this.#hasDraft) return;
+    this.#hasDraft = false;
+    try {
+      renameSync(draftOf(this.#path), this.#path);
+    } catch (error) {
+      rmSync(draftOf(this.#path), { force: true });
+      throw error;
+    }
+  }
+
+  /**
+   * What a process that has `seen` a view has missed; null when that is more than is kept. A process that has seen
+   * none holds nothing that older views could concern: it gets the newest only.
+   */
+  missedSince(seen: ViewNumber | null): MissedViews | null {
+    const newest = this.#history.at(-1);
+    if (newest === undefined) return { views: [], deaths: [] };
+    if (seen === null) return { views: [newest.view], deaths: [] };
+    const first = this.#history.findIndex(({ view }) => compareViews(view, seen) > 0);
+    if (first < 0) return { views: [], deaths: [] };
+    if (!this.#follows(first, seen)) return null;
+    const missed = this.#history.slice(first);
+    // What the disk had no room for, and a process then told of in part, leaves a hole (P5: none is ever skipped).
+    if (!isUnbroken(missed)) return null;
+    return { views: missed.map(({ view }) => view), deaths: missed.flatMap(({ deaths }) => deaths) };
+  }
+
+  /** Whether no view lies between `seen` and the one at `first`: after the last of a term comes the first of another. */
+  #follows(first: number, seen: ViewNumber): boolean {
+    const next = this.#history[first]?.view;
+    if (next === undefined) return false;
+    if (next.term === seen.term) return next.number === seen.number + 1;
+    // What is known of the terms before ends at or below `seen`; of this one everything is known.
+    return first > 0;
+  }
+}
+
+const isUnbroken = (entries: readonly ViewFileEntry[]): boolean =>
+  entries.every(({ view }, at) => {
+    const before = entries[at - 1]?.view;
+    return before === undefined || before.term !== view.term || view.number === before.number + 1;
+  });

@@ -1,0 +1,292 @@
+import { type FromSupervisor, Repository, unreachable } from '@limpet/core';
+import { reasonOf } from './base/files.ts';
+import { bodyOf } from './client/ask-cluster.ts';
+import type { ControlHooks, ControlMessage, ControlPeer, ControlServer, Hello } from './control/control-server.ts';
+import type { DeathReports } from './membership/death-reports.ts';
+import type { HealthMonitor } from './membership/health-monitor.ts';
+import type { ViewLoop } from './membership/view-loop.ts';
+import type { FullNodes } from './metrics/full-nodes.ts';
+import type { Versions } from './operations/versions.ts';
+import type { QueryHandler } from './queries/query-handler.ts';
+import type { Rebalancer } from './rebalancer.ts';
+import type { ProcessEnvironment } from './run-directory/process-environment.ts';
+import type { SessionPersistence } from './session-persistence.ts';
+import type { Keys } from './settings/keys.ts';
+import type { ClusterOptions } from './settings/options.ts';
+import { TicketKeys } from './settings/ticket-keys.ts';
+import type { ClusterMetrics } from './status/cluster-metrics.ts';
+import { PinExchange } from './upstreams/pin-exchange.ts';
+import type { Upstreams } from './upstreams/upstreams.ts';
+import type { Balancers } from './workers/balancers.ts';
+import type { PublicPort } from './workers/public-port.ts';
+import type { Workers } from './workers/workers.ts';
+
+export interface MessageDispatcherParts {
+  readonly options: ClusterOptions;
+  readonly keys: Keys;
+  readonly control: ControlServer;
+  readonly loop: ViewLoop;
+  readonly workers: Workers;
+  readonly balancers: Balancers;
+  readonly port: PublicPort;
+  readonly deaths: DeathReports;
+  readonly health: HealthMonitor;
+  readonly sessions: Pick<SessionPersistence, 'flush' | 'watch'>;
+  readonly queryHandler: QueryHandler;
+  readonly figures: ClusterMetrics;
+  readonly upstreams: Upstreams;
+  readonly versions: Pick<Versions, 'plan' | 'put'>;
+  readonly rebalancer: Pick<Rebalancer, 'told'>;
+  readonly fullNodes: Pick<FullNodes, 'note'>;
+  readonly environment: Pick<ProcessEnvironment, 'clockZeroMs' | 'logOf' | 'sessionLog' | 'warn' | 'watch'>;
+}
+
+/** Without a request for so long the processes are looked at less often, in milliseconds. */
+const calmFromMs = 5_000;
+
+/** Takes what workers, balancers and commands say, to where it belongs. */
+export class MessageDispatcher implements ControlHooks {
+  readonly #parts: MessageDispatcherParts;
+  readonly #tickets = new TicketKeys(performance.now());
+  readonly #pins: PinExchange;
+
+  constructor(parts: MessageDispatcherParts) {
+    this.#parts = parts;
+    this.#pins = new PinExchange(parts.control);
+  }
+
+  admit(hello: Hello, peer: ControlPeer): boolean {
+    if (hello.role === 'command') return true;
+    if (!this.#isOurs(hello)) {
+      // Of this cluster, and of a life that nobody remembers: it must not stay.
+      if (peer.isProven) peer.send({ kind: 'stop', graceMs: 0 });
+      return false;
+    }
+    if (hello.role === 'balancer') {
+      // Before the welcome, with which it begins to serve.
+      this.#pins.greet(peer);
+      this.#parts.upstreams.tell();
+    }
+    peer.send(this.#welcome(hello.role));
+    if (!this.#parts.loop.catchUp(peer)) {
+      // It has missed more views than are kept; its next incarnation joins anew.
+      this.#parts.workers.lifeOf(hello.name, hello.incarnation)?.life.running.kill('SIGKILL');
+      return false;
+    }
+    if (hello.role === 'balancer') this.#parts.health.tell(peer);
+    if (hello.role === 'balancer' || hello.role === 'holder') return true;
+    const found = this.#parts.workers.lifeOf(hello.name, hello.incarnation);
+    if (found !== null) this.#parts.workers.connected(found.life);
+    return true;
+  }
+
+  refused({ role, name, incarnation }: Hello): void {
+    const who = `${role} of ${name}.${incarnation}`;
+    this.#parts.environment.warn(`the ${who} was refused: it has other keys than this cluster`);
+  }
+
+  /** The pid too: a forked child of the app that took over the variables is not the worker. */
+  #isOurs({ role, name, incarnation, pid }: Hello): boolean {
+    const { workers, balancers, port } = this.#parts;
+    if (role === 'holder') return port.isHolder(name, incarnation, pid);
+    if (role === 'balancer') return balancers.slotOf(name, incarnation)?.running?.pid === pid;
+    return workers.lifeOf(name, incarnation)?.life.running.pid === pid;
+  }
+
+  /** They take what has changed in it from one request to the next. */
+  welcomeBalancers(): void {
+    for (const balancer of this.#parts.control.of('balancer')) balancer.send(this.#welcome('balancer'));
+  }
+
+  #welcome(role: Hello['role']): FromSupervisor {
+    const { options, keys, port, environment, versions } = this.#parts;
+    const { cookieName, headerName, store, storeTrouble = 'fail', tls, http2, replayable } = options;
+    const { trustProxy, proxyProtocol, healthPath, keepAliveMs, clientLimits, lane, pools = [], balancers } = options;
+    const { deadlineMs, idleMs, absoluteMs, keyLifeMs, orphanMs, nodeStickiness } = options;
+    const { rankKey, macKeys, proofKey } = keys;
+    const times = { deadlineMs, idleMs, absoluteMs, keyLifeMs, orphanMs };
+    const names = { cookieName, headerName, secureCookie: 'auto' as const };
+    const endpoint = options.drillEndpoint === null ? {} : { drillEndpoint: options.drillEndpoint };
+    const redirect = port.redirectUrl === null ? {} : { redirect: { to: port.number } };
+    const front = {
+      trustProxy,
+      proxyProtocol,
+      healthPath,
+      keepAliveMs,
+      clientLimits,
+      lane,
+      pools,
+      balancers,
+      ...(nodeStickiness && { nodeStickiness }),
+      tls,
+      http2,
+      ...redirect,
+      versions: versions.plan,
+      findsBusy: options.rebalance,
+    };
+    const accessLog = options.accessLog && { ...options.accessLog, file: environment.logOf('access') };
+    const rest = { replayable, sessionLimits: options.sessionLimits, ...endpoint };
+    const { waitReady = false } = options.app ?? {};
+    const folder = environment.sessionLog?.logs ?? null;
+    const log = folder === null ? {} : { sessionLog: { folder, syncMs: options.sessionSyncMs ?? 0 } };
+    const turn = role === 'app' ? { awaitsRun: true, ...log } : {};
+    const tickets = role === 'balancer' && tls.length > 0 ? { ticketKey: this.#tickets.key } : {};
+    return {
+      kind: 'welcome',
+      rankKey,
+      macKeys,
+      proofKey,
+      store: role === 'app' && store instanceof Repository ? store.reveal() : String(store),
+      storeTrouble,
+      ...names,
+      ...times,
+      ...front,
+      ...rest,
+      ...tickets,
+      ...turn,
+      clockZeroMs: environment.clockZeroMs,
+      ...{ waitReady, hasNodes: options.app !== null, logLevel: options.logLevel, accessLog },
+    };
+  }
+
+  message(peer: ControlPeer, message: ControlMessage): void {
+    switch (peer.role) {
+      case 'app':
+        this.#fromWorker(peer, message);
+        return;
+      case 'balancer':
+        this.#fromBalancer(peer, message);
+        return;
+      case 'holder':
+        if (message.kind === 'spawned') this.#parts.port.spawned(message);
+        return;
+      case 'command':
+        if (message.kind === 'ask') void this.#answer(peer, message);
+        return;
+      default:
+        unreachable(peer.role);
+    }
+  }
+
+  /** The end of a link is a reason to look, not a death (P7). */
+  gone(peer: ControlPeer): void {
+    const { role, name, incarnation } = peer;
+    this.#parts.queryHandler.workerQuery.gone(peer);
+    this.#parts.sessions.flush.gone(peer);
+    if (role === 'app' || role === 'balancer') this.#parts.figures.ended(name);
+    if (role === 'balancer') this.#parts.upstreams.ended(name);
+    this.#parts.workers.lifeOf(name, incarnation)?.life.running.look();
+    this.#parts.balancers.slotOf(name, incarnation)?.running?.look();
+  }
+
+  #fromWorker(peer: ControlPeer, message: ControlMessage): void {
+    const { workers, loop, deaths, health, sessions, figures } = this.#parts;
+    const found = workers.lifeOf(peer.name, peer.incarnation);
+    if (found === null) return;
+    const { slot, life } = found;
+    switch (message.kind) {
+      case 'ready':
+        workers.listening(slot, life, message.notes);
+        return;
+      case 'done':
+        life.done = message.view;
+        deaths.done(slot.id, message);
+        loop.step({ kind: 'done', node: slot.id, incarnation: life.incarnation, view: message.view });
+        return;
+      case 'beat':
+        life.debuggerPort = message.debuggerPort;
+        health.step({ kind: 'beat', node: slot.id, incarnation: life.incarnation, inspected: message.inspected });
+        return;
+      case 'stats': {
+        const { kind: _, ...stats } = message;
+        if (stats.log !== undefined) sessions.watch?.note(stats.log, life.stats.log, performance.now());
+        life.stats = stats;
+        figures.worker(slot.id, life.incarnation, life.stats);
+        this.#parts.fullNodes.note(slot.id, life.incarnation, life.stats, performance.now());
+        return;
+      }
+      case 'heaviest':
+      case 'found':
+        this.#parts.queryHandler.workerQuery.answered(message);
+        return;
+      case 'flushed':
+        sessions.flush.flushed(peer, message);
+        return;
+      case 'failed':
+        life.complaint = message.message;
+        return;
+      default:
+        return;
+    }
+  }
+
+  #fromBalancer(peer: ControlPeer, message: ControlMessage): void {
+    const { workers, balancers, deaths, figures, environment } = this.#parts;
+    const slot = balancers.slotOf(peer.name, peer.incarnation);
+    if (slot === null) return;
+    switch (message.kind) {
+      case 'ready':
+        balancers.ready(slot);
+        return;
+      case 'stats':
+        peer.seen = message.view;
+        this.#renewTickets();
+        return;
+      case 'traffic':
+        figures.balancer(peer.name, peer.incarnation, message.use, message.nodes);
+        this.#parts.rebalancer.told(peer.name, message.users);
+        environment.watch.isCalm = figures.calmMs > calmFromMs;
+        return;
+      case 'pins':
+        this.#pins.take(peer, message.pins);
+        return;
+      case 'upstream-reports':
+        this.#parts.upstreams.report(peer, message.reports);
+        return;
+      case 'spawned':
+        this.#parts.port.spawned(message);
+        return;
+      case 'reset':
+        workers.lifeOf(message.node, message.incarnation)?.life.running.look();
+        return;
+      case 'put':
+        this.#put(message);
+        return;
+      case 'probed':
+        deaths.probed(message.sequence, message.ok);
+        return;
+      case 'failed':
+        slot.complaint = { code: message.code, message: message.message };
+        return;
+      default:
+        return;
+    }
+  }
+
+  /** The node or version may have gone while the link was followed: then his sessions stay, and he is told so. */
+  #put({ family, to }: ControlMessage & { readonly kind: 'put' }): void {
+    try {
+      this.#parts.versions.put(family, to);
+    } catch (error) {
+      this.#parts.environment.warn(`a link was followed in vain: ${reasonOf(error)}`);
+    }
+  }
+
+  /** With the clock of the balancers' reports: without balancers nobody needs a key. */
+  #renewTickets(): void {
+    const { control, options } = this.#parts;
+    const key = options.tls.length > 0 ? this.#tickets.renew(performance.now()) : null;
+    if (key !== null) for (const balancer of control.of('balancer')) balancer.send({ kind: 'ticket-key', key });
+  }
+
+  async #answer(
+    peer: ControlPeer,
+    { sequence, question, body }: ControlMessage & { readonly kind: 'ask' },
+  ): Promise<void> {
+    try {
+      peer.send({ kind: 'answer', sequence, ok: true, body: await this.#parts.queryHandler.ask(question, body) });
+    } catch (error) {
+      peer.send({ kind: 'answer', sequence, ok: false, body: bodyOf(error) });
+    }
+  }
+}

@@ -1,0 +1,45 @@
+import { parseStore, type Store, sessionLimitsDefault } from '@limpet/core';
+import { expect, test } from 'vitest';
+import type { WorkerStats } from '../base/worker-stats.ts';
+import { FullNodes } from './full-nodes.ts';
+
+const minute = 60_000;
+const stats = (refused: number, primary: number) => ({ primary, work: { refused } }) as unknown as WorkerStats;
+
+function open(store: Store = 'buddy') {
+  const told: string[] = [];
+  const sessionLimits = { ...sessionLimitsDefault, nodeSessions: 20, nodeBytes: 5_000 };
+  return { told, nodes: new FullNodes({ sessionLimits, store }, (message) => told.push(message)) };
+}
+
+test('full nodes: two refuse one visitor after the other: told once, with the option; the status has both', () => {
+  const { told, nodes } = open();
+  nodes.note('n1', 1, stats(0, 20), 0);
+  expect([told, nodes.whyOf('n1', 0)]).toEqual([[], null]);
+  for (let at = 1; at <= 30; at += 1) {
+    nodes.note('n1', 1, stats(at, 20), at * minute);
+    nodes.note('n2', 1, stats(at, 20), at * minute);
+  }
+  const why = 'it has refused new sessions: --node-sessions allows 20; more nodes or a higher limit make room';
+  expect(told).toEqual([`n1 is full, its new visitors get 503; ${why}`]);
+  expect([nodes.whyOf('n1', 30 * minute), nodes.whyOf('n2', 30 * minute)]).toEqual([why, why]);
+});
+
+test('full nodes: ten minutes without a refusal: nothing is said of it; full again: told again', () => {
+  const { told, nodes } = open();
+  nodes.note('n1', 1, stats(1, 20), 0);
+  nodes.note('n1', 1, stats(1, 3), 10 * minute);
+  expect(nodes.whyOf('n1', 10 * minute)).toBeNull();
+  // Its next process counts from nothing.
+  nodes.note('n1', 2, stats(1, 20), 11 * minute);
+  expect(told).toHaveLength(2);
+});
+
+test('full nodes: few sessions that are large, and a repository that takes none: the option that says so', () => {
+  const { told, nodes } = open();
+  nodes.note('n1', 1, stats(1, 3), 0);
+  expect(told[0]).toContain('--node-session-bytes allows 5000 bytes');
+  const elsewhere = open(parseStore('redis://127.0.0.1:1') as Store);
+  elsewhere.nodes.note('n1', 1, stats(1, 3), 0);
+  expect(elsewhere.told[0]).toContain('as many as --node-sessions allows wait for redis://127.0.0.1:1');
+});

@@ -1,0 +1,61 @@
+import { Repository, type Store } from '@limpet/core';
+import type { WorkerStats } from '../base/worker-stats.ts';
+import type { ClusterOptions } from '../settings/options.ts';
+
+/** A node that has refused no session for this long counts as having room again: its next refusal is reported. */
+const quietMs = 10 * 60_000;
+
+interface Refusals {
+  readonly incarnation: number;
+  readonly count: number;
+  readonly atMs: number;
+  readonly why: string;
+}
+
+/**
+ * Notices nodes that begin no new sessions because they have as many as they may: their visitors get 503. Tells of it once, not for
+ * each node and visitor.
+ */
+export class FullNodes {
+  readonly #options: Pick<ClusterOptions, 'sessionLimits' | 'store'>;
+  readonly #tell: (message: string) => void;
+  readonly #nodes = new Map<string, Refusals>();
+  #toldAtMs = Number.NEGATIVE_INFINITY;
+
+  /** `options`: read each time, for a reload changes them. */
+  constructor(options: Pick<ClusterOptions, 'sessionLimits' | 'store'>, tell: (message: string) => void) {
+    this.#options = options;
+    this.#tell = tell;
+  }
+
+  /** What a worker has said of itself. */
+  note(node: string, incarnation: number, { work, primary }: WorkerStats, nowMs: number): void {
+    const count = work?.refused ?? 0;
+    const before = this.#nodes.get(node);
+    const known = before?.incarnation === incarnation ? before.count : 0;
+    if (count <= known) return;
+    const why = `it has refused new sessions: ${this.#whyFull(primary)}`;
+    this.#nodes.set(node, { incarnation, count, atMs: nowMs, why });
+    const isNews = nowMs - this.#toldAtMs >= quietMs;
+    this.#toldAtMs = nowMs;
+    if (isNews) this.#tell(`${node} is full, its new visitors get 503; ${why}`);
+  }
+
+  /** Null: it has room, as far as is known. */
+  whyOf(node: string, nowMs: number): string | null {
+    const found = this.#nodes.get(node);
+    return found === undefined || nowMs - found.atMs >= quietMs ? null : found.why;
+  }
+
+  #whyFull(sessions: number): string {
+    const { sessionLimits, store } = this.#options;
+    const { nodeSessions, nodeBytes } = sessionLimits;
+    const remedy = 'more nodes or a higher limit make room';
+    if (isElsewhere(store)) return `as many as --node-sessions allows wait for ${store}`;
+    return sessions >= nodeSessions
+      ? `--node-sessions allows ${nodeSessions}; ${remedy}`
+      : `--node-session-bytes allows ${nodeBytes} bytes; ${remedy}`;
+  }
+}
+
+const isElsewhere = (store: Store): boolean => store instanceof Repository;

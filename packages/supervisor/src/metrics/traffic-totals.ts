@@ -1,0 +1,68 @@
+import { addDistributions, type NodeCounters } from '@limpet/core';
+import { CumulativeTotals } from './cumulative-totals.ts';
+
+type BalancerCounters = readonly NodeCounters[];
+
+/** What the balancers have counted, over all their incarnations. */
+export class TrafficTotals {
+  readonly #totals = new Map<string, CumulativeTotals<BalancerCounters>>();
+  /** Of the balancers that run. */
+  readonly #present = new Map<string, BalancerCounters>();
+
+  take(balancer: string, incarnation: number, nodes: BalancerCounters): void {
+    let lives = this.#totals.get(balancer);
+    if (lives === undefined) {
+      lives = new CumulativeTotals<BalancerCounters>([], addTallies);
+      this.#totals.set(balancer, lives);
+    }
+    lives.take(incarnation, nodes);
+    this.#present.set(balancer, nodes);
+  }
+
+  /** Nothing is under way there any more. What it has done stays done. */
+  ended(balancer: string): void {
+    this.#present.delete(balancer);
+  }
+
+  of(balancer: string): BalancerCounters {
+    return this.#totals.get(balancer)?.total ?? [];
+  }
+
+  /** Each node once. */
+  get nodes(): BalancerCounters {
+    const present = [...this.#present.values()].flat();
+    const underWay = (node: string | null, what: 'inFlight' | 'tunnels'): number =>
+      present.reduce((sum, tally) => sum + (tally.node === node ? tally[what] : 0), 0);
+    return [...this.#totals.values()]
+      .reduce<BalancerCounters>((sum, { total }) => addTallies(sum, total), [])
+      .map((tally) => ({
+        ...tally,
+        inFlight: underWay(tally.node, 'inFlight'),
+        tunnels: underWay(tally.node, 'tunnels'),
+      }));
+  }
+}
+
+/** All but what is under way, which cannot be added over time. */
+function addTallies(one: BalancerCounters, other: BalancerCounters): BalancerCounters {
+  const sums = new Map<string | null, NodeCounters>();
+  for (const tally of [...one, ...other]) {
+    const known = sums.get(tally.node);
+    sums.set(tally.node, known === undefined ? tally : addTally(known, tally));
+  }
+  return [...sums.values()];
+}
+
+function addTally(one: NodeCounters, other: NodeCounters): NodeCounters {
+  const codes = new Map<number, [number, number, number]>();
+  for (const [code, fast, careful] of [...one.codes, ...other.codes]) {
+    const [, knownFast, knownCareful] = codes.get(code) ?? [code, 0, 0];
+    codes.set(code, [code, knownFast + fast, knownCareful + careful]);
+  }
+  return {
+    ...{ node: one.node, inFlight: 0, tunnels: 0, codes: [...codes.values()] },
+    latency: addDistributions(one.latency, other.latency),
+    retries: one.retries + other.retries,
+    failovers: one.failovers + other.failovers,
+  };
+}

@@ -1,0 +1,77 @@
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { nodeIdAt } from '@limpet/core';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import {
+  type DesiredState,
+  DesiredStateFile,
+  initialDesiredState,
+  readDesiredState,
+  versionAt,
+} from './desired-state.ts';
+
+let folder = '';
+const path = () => join(folder, 'wishes.json');
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'limpet-wishes-'));
+});
+afterEach(() => rmSync(folder, { recursive: true }));
+
+const program = { file: '/app/new.js', nodeArgs: ['--enable-source-maps'] };
+const v2 = { name: 'v2', arm: 7, program, nodes: [nodeIdAt(3)], share: 5, errorsMax: 1 };
+
+test('wishes: what was wished is what a later supervisor reads', () => {
+  const totals = new DesiredStateFile(path(), initialDesiredState(2, null), expect.unreachable);
+  const desired: Partial<DesiredState> = {
+    versions: [initialDesiredState(2, null).versions[0], v2],
+    rollout: { from: 'v1', to: 'v2', overMs: 1_000, sinceMs: null, part: 0 },
+    weights: { n1: 2.5 },
+    drained: [nodeIdAt(2)],
+    restarts: [{ node: nodeIdAt(1), incarnation: 4 }],
+    lastArm: 7,
+  };
+  totals.change(desired);
+  expect(readDesiredState(path())).toEqual(desired);
+  expect(versionAt(totals.now, nodeIdAt(3)).name).toBe('v2');
+  expect(versionAt(totals.now, nodeIdAt(9)).name).toBe('v1');
+});
+
+test('wishes: after a full stop one version is left, with the arm of the main one, whose sessions may come back', () => {
+  const before = {
+    ...initialDesiredState(2, null),
+    versions: [v2, initialDesiredState(2, null).versions[0]],
+    lastArm: 9,
+  } as DesiredState;
+  const { versions, lastArm, drained } = initialDesiredState(4, before);
+  expect(versions).toMatchObject([{ name: 'v1', arm: 7, program: null, nodes: ['n1', 'n2', 'n3', 'n4'] }]);
+  expect([lastArm, drained]).toEqual([9, []]);
+});
+
+test('wishes: a file that is none, or that says the impossible, is not believed', () => {
+  expect(readDesiredState(path())).toBeNull();
+  new DesiredStateFile(path(), initialDesiredState(2, null), expect.unreachable);
+  const good = JSON.parse(readFileSync(path(), 'utf8'));
+  const reading = (change: object) => {
+    writeFileSync(path(), JSON.stringify({ ...good, ...change }));
+    return readDesiredState(path());
+  };
+  for (const versions of [[], 'v1', [{ ...v2, arm: 16 }], [{ ...v2, name: '../v2' }]]) {
+    expect(reading({ versions })).toBeNull();
+  }
+  expect(reading({ weights: { n1: -1, 'n 2': 3 }, rollout: { from: 'v1', to: 'v9' }, drained: ['two'] })).toMatchObject(
+    {
+      ...{ weights: {}, rollout: null, drained: [] },
+    },
+  );
+});
+
+test('wishes: a disk that takes nothing is said, and the wish holds for this supervisor', () => {
+  const troubles: string[] = [];
+  const totals = new DesiredStateFile(join(folder, 'none', 'wishes.json'), initialDesiredState(1, null), (why) =>
+    troubles.push(why),
+  );
+  totals.change({ weights: { n1: 2 } });
+  expect(totals.now.weights).toEqual({ n1: 2 });
+  expect(troubles).toEqual(Array(2).fill(expect.stringMatching(/cannot be written down.*ENOENT/)));
+});

@@ -1,0 +1,319 @@
+import { compareViews, LimpetError, type NodeId, type View, type ViewNumber } from '@limpet/core';
+import { reasonOf } from '../base/files.ts';
+import { unknownNode } from '../base/unknown-node.ts';
+import type { ControlServer } from '../control/control-server.ts';
+import { stopProcesses } from '../control/stop.ts';
+import type { ClusterEvent } from '../events/events.ts';
+import type { ViewLoop } from '../membership/view-loop.ts';
+import { freeNodes } from '../settings/app-version.ts';
+import type { ClusterOptions } from '../settings/options.ts';
+import type { NodeSlot, WorkerProcess } from '../workers/slot.ts';
+import type { Workers } from '../workers/workers.ts';
+import { type DesiredState, type DesiredStateFile, nodesOf, type RestartRequest } from './desired-state.ts';
+import type { SingleNodeRestart } from './single-node-restart.ts';
+
+/** A balancer that has not said after so long that it has entered a view is stopped itself, or dead. */
+const enterMs = 2_000;
+const lookMs = 10;
+/** As many nodes as `--nodes` allows. */
+const nodesMax = 256;
+
+export interface OperationsParts {
+  readonly desiredState: DesiredStateFile;
+  readonly workers: Workers;
+  readonly loop: Pick<ViewLoop, 'step' | 'view' | 'settled'>;
+  readonly control: ControlServer;
+  /** How long a drained node and its app may take to end. Read each time: a reload may change it. */
+  readonly times: Pick<ClusterOptions, 'drainMs' | 'app'>;
+  readonly onlyNode: Pick<SingleNodeRestart, 'mayRestart' | 'end'>;
+  readonly emit: (event: ClusterEvent) => void;
+  readonly warn: (why: string) => void;
+}
+
+/**
+ * The operator's wishes: drain, undrain, restart, scale, pause. Tells the membership machine of them, which decides when
+ * a member may go (P11), and does to the processes what follows.
+ */
+export class Operations {
+  readonly #parts: OperationsParts;
+  /** The node whose restart is under way: the machine has been asked to drain it. */
+  #restarting: NodeId | null = null;
+  #refused: NodeId | null = null;
+  #closed = false;
+
+  constructor(parts: OperationsParts) {
+    this.#parts = parts;
+  }
+
+  get #desiredState(): DesiredState {
+    return this.#parts.desiredState.now;
+  }
+
+  /** Nodes still to be started anew, the present one first. */
+  get restarts(): readonly NodeId[] {
+    return this.#desiredState.restarts.map(({ node }) => node);
+  }
+
+  get nodes(): number {
+    return nodesOf(this.#desiredState).length;
+  }
+
+  /** Whether one of the nodes is called so. */
+  has(name: string): boolean {
+    return this.#parts.workers.slots.some(({ id }) => id === name);
+  }
+
+  modeOf(node: NodeId): 'ready' | 'drain' {
+    return this.#desiredState.drained.includes(node) || !this.#isAsked(node) ? 'drain' : 'ready';
+  }
+
+  /** Whether a process should run for the node. */
+  wants(node: NodeId): boolean {
+    return this.modeOf(node) === 'ready';
+  }
+
+  #isAsked(node: NodeId): boolean {
+    return nodesOf(this.#desiredState).includes(node);
+  }
+
+  /** After an adoption: the machine is told all wishes, for a view names none. */
+  resume(): void {
+    const [head] = this.#desiredState.restarts;
+    for (const { id, incarnation } of this.#parts.workers.slots) {
+      const isRestarting = head?.node === id && head.incarnation === incarnation;
+      if (this.modeOf(id) === 'drain') this.#parts.loop.step({ kind: 'drain', node: id });
+      else if (!isRestarting) this.#parts.loop.step({ kind: 'undrain', node: id });
+    }
+    this.advance();
+  }
+
+  /** Rejects with LIMPET_UNKNOWN_NODE or LIMPET_LAST_NODE. */
+  drain(name: string): void {
+    const slot = this.#slotOf(name);
+    if (this.modeOf(slot.id) === 'drain') return;
+    this.#askToLeave(slot.id);
+    const restarts = this.#desiredState.restarts.filter(({ node }) => node !== slot.id);
+    this.#parts.desiredState.change({ drained: [...this.#desiredState.drained, slot.id], restarts });
+    if (this.#restarting === slot.id) this.#restarting = null;
+    this.#dismiss(slot);
+    this.#say(slot.id, 'drain', `${slot.id} is being drained`);
+    this.advance();
+  }
+
+  undrain(name: string): void {
+    const slot = this.#slotOf(name);
+    if (this.modeOf(slot.id) === 'ready') return;
+    this.#parts.desiredState.change({ drained: this.#desiredState.drained.filter((node) => node !== slot.id) });
+    this.#parts.loop.step({ kind: 'undrain', node: slot.id });
+    this.#say(slot.id, 'undrain', `${slot.id} takes part again`);
+    this.#parts.workers.revive(slot);
+  }
+
+  /** `null`: all of them, one after the other. Every process that runs now is replaced, also one that has just begun. */
+  restart(name: string | null): void {
+    this.checkApp('restart');
+    const { slots } = this.#parts.workers;
+    const chosen = name === null ? slots.filter(({ id }) => this.modeOf(id) === 'ready') : [this.#slotOf(name)];
+    const fresh: RestartRequest[] = [];
+    for (const slot of chosen) {
+      if (this.modeOf(slot.id) === 'drain') throw new LimpetError('LIMPET_NODE_DRAINED', { node: slot.id });
+      if (slot.life === null) this.#parts.workers.revive(slot);
+      else fresh.push({ node: slot.id, incarnation: slot.incarnation });
+    }
+    const isNew = ({ node }: RestartRequest) => !this.restarts.includes(node);
+    const asked = this.#desiredState.restarts.map((old) => fresh.find(({ node }) => node === old.node) ?? old);
+    this.#parts.desiredState.change({ restarts: [...asked, ...fresh.filter(isNew)] });
+    this.#refused = null;
+    this.advance();
+    if (this.#refused !== null) throw new LimpetError('LIMPET_LAST_NODE', { node: this.#refused });
+  }
+
+  /** `count`: of the main version. */
+  scale(count: number): void {
+    this.checkApp('scale');
+    const [main, ...others] = this.#desiredState.versions;
+    const all = nodesOf(this.#desiredState);
+    const countMax = nodesMax - (all.length - main.nodes.length);
+    if (!Number.isInteger(count) || count < 1 || count > countMax) {
+      throw new LimpetError('LIMPET_BAD_COMMAND', { why: `scale needs a whole number from 1 to ${countMax}` });
+    }
+    // A node of another version that still ends has its name until then; one of this version can stay.
+    const ending = this.#parts.workers.slots.filter(({ version }) => version.name !== main.name).map(({ id }) => id);
+    const fresh = freeNodes([...all, ...ending], Math.max(0, count - main.nodes.length));
+    this.arrange([{ ...main, nodes: [...main.nodes.slice(0, count), ...fresh] }, ...others]);
+    this.#say(null, 'scale', `${main.nodes.length} nodes become ${count}`);
+  }
+
+  /**
+   * Other versions, or others who run them: new nodes are started, and those that none of them names hand over and end.
+   * Rejects with LIMPET_LAST_NODE when only drained ones would be left.
+   */
+  arrange(versions: DesiredState['versions'], rest: Partial<DesiredState> = {}): void {
+    const { workers, loop, desiredState } = this.#parts;
+    const nodes = nodesOf({ versions });
+    const isKept = (node: NodeId) => nodes.includes(node);
+    const drained = this.#desiredState.drained.filter(isKept);
+    if (drained.length === nodes.length) throw new LimpetError('LIMPET_LAST_NODE', { node: drained[0] ?? '' });
+    desiredState.change({
+      versions,
+      drained,
+      restarts: this.#desiredState.restarts.filter(({ node }) => isKept(node)),
+      ...rest,
+    });
+    loop.step({ kind: 'want', nodes });
+    for (const node of nodes) if (this.wants(node)) workers.revive(workers.add(node));
+    for (const slot of [...workers.slots]) if (!isKept(slot.id)) this.#dismiss(slot);
+  }
+
+  /** SIGSTOP: it keeps its place until P8 decides. Throws LIMPET_NODE_DOWN. */
+  pause(name: string): void {
+    this.#signal(name, true);
+  }
+
+  resumeNode(name: string): void {
+    this.#signal(name, false);
+  }
+
+  #signal(name: string, paused: boolean): void {
+    const { id, life } = this.#slotOf(name);
+    if (life === null) throw new LimpetError('LIMPET_NODE_DOWN', { node: id });
+    life.running.kill(paused ? 'SIGSTOP' : 'SIGCONT');
+    life.paused = paused;
+    this.#say(id, paused ? 'pause' : 'resume', paused ? `${id} is paused (SIGSTOP)` : `${id} goes on (SIGCONT)`);
+  }
+
+  /** Throws when there is no app that it could be done to. */
+  checkApp(what: string): void {
+    if (this.#parts.times.app !== null) return;
+    const why = `there is nothing to ${what}: this cluster runs no app, its upstreams are programs of their own`;
+    throw new LimpetError('LIMPET_BAD_COMMAND', { why });
+  }
+
+  #slotOf(name: string): NodeSlot {
+    const { slots } = this.#parts.workers;
+    const slot = slots.find(({ id }) => id === name);
+    if (slot !== undefined) return slot;
+    throw unknownNode(
+      name,
+      slots.map(({ id }) => id),
+    );
+  }
+
+  #askToLeave(node: NodeId): void {
+    this.#refused = null;
+    this.#parts.loop.step({ kind: 'drain', node });
+    if (this.#refused === node) throw new LimpetError('LIMPET_LAST_NODE', { node });
+  }
+
+  /** The machine refuses to drain the last one that serves. */
+  refused(node: NodeId): void {
+    this.#refused = node;
+    if (this.#restarting !== node) return;
+    const slot = this.#parts.workers.slots.find(({ id }) => id === node);
+    if (slot !== undefined && slot.life !== null && this.#parts.onlyNode.mayRestart()) {
+      this.#refused = null;
+      // Not in the step of the machine that is about to be replaced.
+      queueMicrotask(() => void this.#restartOnly(slot));
+      return;
+    }
+    this.#restarting = null;
+    this.#dropRestart(node);
+    this.#parts.warn(`${node} is not restarted: without it nobody would serve`);
+  }
+
+  async #restartOnly(slot: NodeSlot): Promise<void> {
+    if (slot.life === null || slot.life.leaving) return;
+    try {
+      await this.#parts.onlyNode.end(slot, slot.life);
+    } catch (error) {
+      this.#restarting = null;
+      this.#dropRestart(slot.id);
+      this.#parts.warn(`${slot.id} is not restarted: ${reasonOf(error)}`);
+    }
+  }
+
+  /** The cluster ends: wishes are of no more use. */
+  close(): void {
+    this.#closed = true;
+  }
+
+  /** A process that has never been ready has nothing to hand over; of the others the machine says when they may go. */
+  #dismiss(slot: NodeSlot): void {
+    if (slot.life === null) this.#parts.workers.rest(slot);
+    else if (slot.life.readyAt === null) void this.#end(slot, slot.life, 0);
+  }
+
+  /** Nobody needs anything of it any more: it finishes what it runs and ends. */
+  drained(node: NodeId, incarnation: number): void {
+    const found = this.#parts.workers.lifeOf(node, incarnation);
+    if (found === null || found.life.leaving) return;
+    this.#say(node, 'drained', `${node} has handed its sessions over`);
+    void this.#end(found.slot, found.life, this.#parts.times.drainMs);
+  }
+
+  async #end(slot: NodeSlot, life: WorkerProcess, drainMs: number): Promise<void> {
+    const { control, loop, times } = this.#parts;
+    life.leaving = true;
+    clearTimeout(life.timer);
+    if (loop.view !== null) await this.#allBalancersIn(loop.view);
+    const process = [{ name: slot.id, running: life.running }];
+    await stopProcesses(process, 'app', control, drainMs, { spreadMs: drainMs, ownEndMs: times.app?.ownEndMs ?? 0 });
+  }
+
+  /** A balancer with an older view could send it a request while it ends. */
+  async #allBalancersIn(view: View): Promise<void> {
+    const end = performance.now() + enterMs;
+    const isIn = ({ seen }: { readonly seen: ViewNumber | null }) => seen !== null && compareViews(seen, view) >= 0;
+    while (!this.#parts.control.of('balancer').every(isIn) && performance.now() < end) {
+      await new Promise((resolve) => setTimeout(resolve, lookMs));
+    }
+  }
+
+  /** Its process is gone, in whatever way. */
+  ended(slot: NodeSlot): void {
+    if (this.#closed) return;
+    if (this.#restarting === slot.id) {
+      this.#restarting = null;
+      this.#parts.loop.step({ kind: 'undrain', node: slot.id });
+    }
+    if (!this.#isAsked(slot.id)) this.#parts.workers.remove(slot);
+    if (!this.wants(slot.id)) this.#say(slot.id, 'down', `${slot.id} is down, as was asked`);
+    this.advance();
+  }
+
+  /** Goes on with the restarts, one node at a time, the next when the view is settled. */
+  advance(): void {
+    if (this.#closed) return;
+    for (let [head] = this.#desiredState.restarts; head !== undefined; [head] = this.#desiredState.restarts) {
+      const { node, incarnation } = head;
+      const slot = this.#parts.workers.slots.find(({ id }) => id === node);
+      if (slot === undefined || slot.givenUp) {
+        this.#dropRestart(node);
+        continue;
+      }
+      if (slot.incarnation === incarnation) {
+        const mayAsk = this.#restarting === null && slot.life !== null && slot.life.readyAt !== null;
+        if (!mayAsk) return;
+        this.#restarting = node;
+        this.#parts.loop.step({ kind: 'drain', node });
+        if (this.#restarting === node) return;
+        continue;
+      }
+      const { view, settled } = this.#parts.loop;
+      const isBack = view?.ring.includes(node) === true && view.members[node]?.incarnation === slot.incarnation;
+      if (!isBack || !settled) return;
+      this.#dropRestart(node);
+      this.#say(node, 'restarted', `${node} was started anew (incarnation ${slot.incarnation})`);
+    }
+  }
+
+  #dropRestart(node: NodeId): void {
+    this.#parts.desiredState.change({
+      restarts: this.#desiredState.restarts.filter((restart) => restart.node !== node),
+    });
+  }
+
+  #say(node: NodeId | null, change: (ClusterEvent & { readonly kind: 'operation' })['change'], message: string): void {
+    this.#parts.emit({ kind: 'operation', node, change, message });
+  }
+}

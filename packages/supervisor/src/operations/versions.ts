@@ -1,0 +1,382 @@
+import {
+  defaultPlacementRules,
+  isSamePlacementRules,
+  isVersionName,
+  LimpetError,
+  type NodeId,
+  overridesMax,
+  type PinTarget,
+  type PlacementOverride,
+  type SessionFamily,
+  unreachable,
+  type VersionPlan,
+} from '@limpet/core';
+import type { ClusterEvent } from '../events/events.ts';
+import { because, ownReason, type Reason } from '../events/reason.ts';
+import type { ViewLoop } from '../membership/view-loop.ts';
+import type { VersionTotals } from '../metrics/version-totals.ts';
+import { type AppProgram, type AppVersion, freeNodes, versionsMax } from '../settings/app-version.ts';
+import type { ClusterOptions } from '../settings/options.ts';
+import type { NodeSlot } from '../workers/slot.ts';
+import { type DesiredStateFile, nodesOf, type Rollout } from './desired-state.ts';
+import type { Operations } from './operations.ts';
+import { decideRollout, nextArm, placementRulesOf } from './rollout.ts';
+
+const lookMs = 250;
+/** Nodes of a new version that end by themselves so often while users move to it have shown enough. */
+const deathsMax = 3;
+const weightMax = 100;
+
+/** A version to be started beside those that run. */
+export interface NewVersion {
+  /** Null: `v2`, or whichever number is next. */
+  readonly name: string | null;
+  readonly program: AppProgram;
+  /** Null: as many as the main version has. */
+  readonly nodes: number | null;
+}
+
+export interface VersionsParts {
+  readonly desiredState: DesiredStateFile;
+  readonly operations: Pick<Operations, 'arrange' | 'checkApp'>;
+  readonly workers: { readonly slots: readonly NodeSlot[] };
+  readonly loop: Pick<ViewLoop, 'step' | 'view' | 'settled'>;
+  readonly totals: Pick<VersionTotals, 'look' | 'failureOf' | 'forget'>;
+  readonly options: Pick<ClusterOptions, 'absoluteMs' | 'versionHeader' | 'versionCookie'>;
+  readonly emit: (event: ClusterEvent) => void;
+  /** Which new users see which version has changed. */
+  readonly told: () => void;
+}
+
+/** A version that was taken back, and why. */
+interface Recall {
+  readonly version: string;
+  readonly why: Reason;
+}
+
+/** Versions of the app beside each other, and users who are put somewhere (P22, P23). */
+export class Versions {
+  readonly #parts: VersionsParts;
+  #exceptions: readonly PlacementOverride[] = [];
+  lastRecall: Recall | null = null;
+  #timer: NodeJS.Timeout | null = null;
+  /** Nodes that ended by themselves since the rollout began. */
+  #deaths = 0;
+
+  constructor(parts: VersionsParts) {
+    this.#parts = parts;
+  }
+
+  /** The main one first. */
+  get all(): readonly [AppVersion, ...AppVersion[]] {
+    return this.#parts.desiredState.now.versions;
+  }
+
+  get rollout(): Rollout | null {
+    return this.#parts.desiredState.now.rollout;
+  }
+
+  get exceptions(): readonly PlacementOverride[] {
+    return this.#exceptions;
+  }
+
+  /** For the balancers. */
+  get plan(): VersionPlan {
+    const { versionHeader: header, versionCookie: cookie } = this.#parts.options;
+    const open = this.all.filter(({ name }) => name !== this.rollout?.from);
+    const shares = Object.fromEntries(open.map(({ name, share }) => [name, share]));
+    return {
+      main: this.all[0].name,
+      header,
+      cookie,
+      shares,
+      arms: Object.fromEntries(open.map(({ name, arm }) => [name, arm])),
+    };
+  }
+
+  /** Before the first view of this supervisor: what an earlier one has promised users holds. */
+  begin(): void {
+    const { view } = this.#parts.loop;
+    this.#exceptions = (view?.homing ?? defaultPlacementRules).exceptions;
+    this.#settle();
+    this.#timer = setInterval(() => this.#look(), lookMs).unref();
+  }
+
+  close(): void {
+    if (this.#timer !== null) clearInterval(this.#timer);
+  }
+
+  /** Starts a version that gets `share` percent of the new users. */
+  start(fresh: NewVersion, share: number, errorsMax: number | null): AppVersion {
+    const version = this.#plan(fresh, share, errorsMax);
+    this.#parts.operations.arrange([...this.all, version], { lastArm: version.arm });
+    this.#say(`${version.name} starts on ${version.nodes.join(' ')} and gets ${share} % of the new users`);
+    this.#parts.told();
+    return version;
+  }
+
+  /** Starts a version and has all users of the main one move to it within `overMs`. */
+  deploy(fresh: NewVersion, overMs: number, errorsMax: number | null): AppVersion {
+    this.#checkNoRollout();
+    const version = this.#plan(fresh, 0, errorsMax);
+    const [{ name: from }] = this.all;
+    this.#parts.operations.arrange([...this.all, version], { lastArm: version.arm });
+    this.#begin({ from, to: version.name, overMs, sinceMs: null, part: 0 });
+    this.#say(`${version.name} starts on ${version.nodes.join(' ')} and is to take the place of ${from}`);
+    return version;
+  }
+
+  /** Nobody loses his version by this: it is said of new users only. */
+  share(name: string, share: number): void {
+    const version = this.#find(name);
+    this.#checkShare(share, name);
+    this.#change({ ...version, share });
+    this.#say(`${name} gets ${share} % of the new users`);
+  }
+
+  /** Sends all users of a version back to the main one; then its nodes end. */
+  recall(name: string): void {
+    this.#recall(this.#find(name), ownReason('as was asked'));
+  }
+
+  /** From now on this user's sessions live there; with `home` where they would without it. Rejects with LIMPET_BAD_COMMAND. */
+  put(family: SessionFamily, to: PinTarget): void {
+    this.putAll([[family, to]]);
+  }
+
+  /** The same for several users, who go together. */
+  putAll(users: readonly (readonly [SessionFamily, PinTarget])[]): void {
+    for (const [family, to] of users) this.#except(family, to);
+    this.#settle();
+  }
+
+  #except(family: SessionFamily, to: PinTarget): void {
+    const others = this.#exceptions.filter((one) => one.family !== family);
+    if (to.kind !== 'home') {
+      const place = this.#placeOf(to);
+      // Whoever was put somewhere longer ago than a session lives has none any more.
+      const youngest = Date.now() - this.#parts.options.absoluteMs;
+      const alive = others.filter(({ since }) => since > youngest);
+      if (alive.length >= overridesMax) {
+        throw refuse(`${overridesMax} users are put somewhere already: take some back with --to home`);
+      }
+      this.#exceptions = [...alive, { family, ...place, since: Date.now() }];
+    } else this.#exceptions = others;
+  }
+
+  /** Whether nodes of ours run the version, or one of them is called so. */
+  has({ kind, name }: PinTarget & { readonly name: string }): boolean {
+    return this.all.some((one) =>
+      kind === 'version' ? one.name === name && one.nodes.length > 0 : one.nodes.includes(name as NodeId),
+    );
+  }
+
+  /** Throws when there is no such place. */
+  checkPlace(to: PinTarget): void {
+    if (to.kind !== 'home') this.#placeOf(to);
+  }
+
+  #placeOf(to: PinTarget & { readonly name: string }): Pick<PlacementOverride, 'arm' | 'node'> {
+    if (to.kind === 'version') return { arm: this.#versionOf(to.name).arm, node: null };
+    const version = this.all.find(({ nodes }) => nodes.includes(to.name as NodeId));
+    if (to.kind === 'node' && version !== undefined) return { arm: version.arm, node: to.name as NodeId };
+    throw refuse(`there is no node "${to.name}"; there are ${nodesOf(this.#parts.desiredState.now).join(' ')}`);
+  }
+
+  /** A node with weight 2 gets twice as many users as one with 1. */
+  weigh(name: string, weight: number): void {
+    if (!(weight > 0 && weight <= weightMax)) throw refuse(`a weight is a number above 0, ${weightMax} at most`);
+    if (!nodesOf(this.#parts.desiredState.now).includes(name as NodeId)) throw refuse(`there is no node "${name}"`);
+    const { [name]: _, ...weights } = this.#parts.desiredState.now.weights;
+    this.#parts.desiredState.change({ weights: weight === 1 ? weights : { ...weights, [name]: weight } });
+    this.#settle();
+  }
+
+  /** A node has died by itself. */
+  died(node: NodeId): void {
+    const { rollout } = this;
+    if (rollout !== null && this.#versionOf(rollout.to).nodes.includes(node)) this.#deaths += 1;
+  }
+
+  #plan({ name, program, nodes: count }: NewVersion, share: number, errorsMax: number | null): AppVersion {
+    const { operations, desiredState } = this.#parts;
+    operations.checkApp('start beside it');
+    const number = Math.max(...this.all.map((one) => Number(/^v(\d{1,6})$/.exec(one.name)?.[1] ?? 0))) + 1;
+    const called = name ?? `v${number}`;
+    if (!isVersionName(called))
+      throw refuse(`"${called}" is no name of a version: letters, digits, dot, dash, 32 at most`);
+    if (this.all.some((one) => one.name === called)) throw refuse(`there is a version ${called} already`);
+    if (this.all.length >= versionsMax) throw refuse(`there are ${versionsMax} versions already: recall one`);
+    const nodes = count ?? this.all[0].nodes.length;
+    const taken = nodesOf(desiredState.now);
+    if (!Number.isInteger(nodes) || nodes < 1 || taken.length + nodes > 256) {
+      throw refuse(`a version has at least one node, and all have 256 together: ${nodes} are asked for`);
+    }
+    this.#checkShare(share, called);
+    if (this.lastRecall?.version === called) this.lastRecall = null;
+    const arm = nextArm(this.all, desiredState.now.lastArm, versionsMax);
+    // A node that still ends has its name until then.
+    const ending = this.#parts.workers.slots.map(({ id }) => id);
+    return { name: called, arm, program, nodes: freeNodes([...taken, ...ending], nodes), share, errorsMax };
+  }
+
+  #checkShare(share: number, name: string): void {
+    const others = this.all.slice(1).reduce((sum, one) => sum + (one.name === name ? 0 : one.share), 0);
+    if (share >= 0 && share + others <= 100) return;
+    throw refuse(`a share is 0 to ${100 - others} percent, for others have ${others}: ${share} is asked for`);
+  }
+
+  #checkNoRollout(): void {
+    const { rollout } = this;
+    if (rollout !== null) throw refuse(`users are on their way from ${rollout.from} to ${rollout.to}: one at a time`);
+  }
+
+  /** A version beside the main one. */
+  #find(name: string): AppVersion {
+    const version = this.#versionOf(name);
+    if (version === this.all[0]) throw refuse(`${name} is the main version: it has whoever is sent to no other`);
+    return version;
+  }
+
+  #versionOf(name: string): AppVersion {
+    const version = this.all.find((one) => one.name === name);
+    if (version !== undefined) return version;
+    throw refuse(`there is no version "${name}"; there is ${this.all.map((one) => one.name).join(', ')}`);
+  }
+
+  #change(version: AppVersion): void {
+    const [main, ...others] = this.all;
+    const put = (one: AppVersion) => (one.name === version.name ? version : one);
+    this.#parts.desiredState.change({ versions: [put(main), ...others.map(put)] });
+    this.#parts.told();
+  }
+
+  #recall(version: AppVersion, why: Reason): void {
+    const { rollout } = this;
+    // One that was to take over goes back from wherever it is.
+    if (rollout?.to !== version.name) this.#checkNoRollout();
+    this.#change({ ...version, share: 0 });
+    this.lastRecall = { version: version.name, why };
+    this.#begin({ from: version.name, to: this.all[0].name, overMs: 0, sinceMs: null, part: 0 });
+    const messageOf = (words: string) => `${version.name} is taken back, ${words}: its users go to ${this.all[0].name}`;
+    this.#say(messageOf(why.text), messageOf(why.open));
+  }
+
+  #begin(rollout: Rollout): void {
+    this.#deaths = 0;
+    this.#parts.desiredState.change({ rollout });
+    this.#settle();
+  }
+
+  /** What is wished is what the membership machine has been told. */
+  #settle(): void {
+    const { loop, desiredState } = this.#parts;
+    const homing = placementRulesOf(desiredState.now, this.#exceptions);
+    if (isSamePlacementRules(homing, loop.view?.homing ?? defaultPlacementRules)) return;
+    loop.step({ kind: 'home', homing });
+  }
+
+  #look(): void {
+    const { totals, workers, desiredState } = this.#parts;
+    totals.look(workers.slots);
+    for (const version of desiredState.now.versions.slice(1)) {
+      const why = this.rollout === null ? this.#failureOf(version) : null;
+      if (why !== null) this.#recall(version, why);
+    }
+    if (this.rollout !== null) this.#advance(this.rollout);
+  }
+
+  #advance(rollout: Rollout): void {
+    const { loop, workers, desiredState } = this.#parts;
+    const { view } = loop;
+    const from = this.#versionOf(rollout.from);
+    const to = this.#versionOf(rollout.to);
+    const isHomed = isSamePlacementRules(
+      view?.homing ?? defaultPlacementRules,
+      placementRulesOf(desiredState.now, this.#exceptions),
+    );
+    const failure = this.#failureOf(to);
+    const step = decideRollout(rollout, from.nodes.length > 0, {
+      nowMs: Date.now(),
+      isManned: this.#isManned(to),
+      failure: failure?.text ?? null,
+      isSettled: loop.settled && isHomed,
+      isLeft: !workers.slots.some(({ version }) => version.name === from.name),
+    });
+    switch (step.kind) {
+      case 'wait':
+        return;
+      case 'go':
+        desiredState.change({ rollout: { ...rollout, part: step.part, sinceMs: rollout.sinceMs ?? Date.now() } });
+        if (step.part === 1) this.#takeOver(from, to);
+        this.#settle();
+        return;
+      case 'leave':
+        this.#leave(from);
+        return;
+      case 'end':
+        this.#end(from.name, to.name);
+        return;
+      case 'back':
+        this.#recall(to, failure ?? ownReason(step.why));
+        return;
+      default:
+        unreachable(step);
+    }
+  }
+
+  /** Users go back to the main version whoever of it is missing, and to a new one only when all of it is there. */
+  #isManned({ name, nodes }: AppVersion): boolean {
+    const ring = this.#parts.loop.view?.ring ?? [];
+    const isThere = (node: NodeId): boolean => ring.includes(node);
+    const wanted = nodes.filter((node) => !this.#parts.desiredState.now.drained.includes(node));
+    return name === this.all[0].name ? wanted.some(isThere) : wanted.every(isThere);
+  }
+
+  /** Why a version that users move to is not fit for them; null: it is. The main one is what there is. */
+  #failureOf(to: AppVersion): Reason | null {
+    if (to === this.all[0]) return null;
+    const isOf = ({ id }: NodeSlot): boolean => to.nodes.includes(id);
+    const down = this.#parts.workers.slots.find((slot) => slot.givenUp && isOf(slot));
+    if (down !== undefined) return because(`${down.id} does not start`, down.reason);
+    if (this.#deaths >= deathsMax) {
+      const { reason = null } = this.#parts.workers.slots.find((slot) => slot.reason !== null && isOf(slot)) ?? {};
+      return because(`its nodes have ended by themselves ${this.#deaths} times`, reason);
+    }
+    const failure = this.#parts.totals.failureOf(to);
+    return failure === null ? null : ownReason(failure);
+  }
+
+  /** The last users of `from` are about to move: nobody is sent there any more. */
+  #takeOver(from: AppVersion, to: AppVersion): void {
+    this.#exceptions = this.#exceptions.filter(({ arm }) => arm !== from.arm);
+    if (from !== this.all[0]) return;
+    const others = this.all.filter((one) => one !== from && one !== to);
+    this.#parts.desiredState.change({ versions: [{ ...to, share: 0 }, from, ...others] });
+    this.#parts.told();
+  }
+
+  #leave(from: AppVersion): void {
+    const [main, ...others] = this.all;
+    const emptied = (one: AppVersion): AppVersion => (one.name === from.name ? { ...one, nodes: [] } : one);
+    this.#parts.operations.arrange([emptied(main), ...others.map(emptied)]);
+    this.#say(`all users of ${from.name} have moved: its nodes end`);
+  }
+
+  #end(from: string, to: string): void {
+    const [main, ...others] = this.all.filter(({ name }) => name !== from);
+    if (main === undefined) throw new Error('broken invariant: the last version has ended');
+    this.#parts.desiredState.change({ versions: [main, ...others], rollout: null });
+    this.#parts.totals.forget(from);
+    this.#settle();
+    this.#parts.told();
+    this.#say(`${from} is gone, ${to} has its users`);
+  }
+
+  #say(message: string, openMessage: string = message): void {
+    const open = openMessage === message ? {} : { openMessage };
+    this.#parts.emit({ kind: 'operation', node: null, change: 'version', message, ...open });
+  }
+}
+
+const refuse = (why: string): LimpetError => new LimpetError('LIMPET_BAD_COMMAND', { why });

@@ -1,0 +1,37 @@
+import { type HeavySession, shortHash } from '@limpet/core';
+import type { WorkerQuery } from './worker-query.ts';
+
+const countMax = 100;
+const countDefault = 10;
+
+/** `limpet sessions --top`. */
+export interface HeaviestResult {
+  readonly sessions: readonly ShownSession[];
+  /** Nodes that have not answered in time. */
+  readonly silent: readonly string[];
+}
+
+export interface ShownSession extends Omit<HeavySession, 'id'> {
+  /** What logs show of it. */
+  readonly hash: string;
+  readonly node: string;
+  /** Opens the session to whoever has it; there when it was asked for. */
+  readonly id?: string;
+}
+
+/** The heaviest sessions of all workers. `body`: `count`, how many; `ids`, whether whole ids are wanted. */
+export async function findHeaviest(workerQuery: WorkerQuery, body: unknown): Promise<HeaviestResult> {
+  const { count, ids } = Object(body) as { readonly count?: unknown; readonly ids?: unknown };
+  const wanted = Number.isInteger(count) ? Math.min(Math.max(Number(count), 1), countMax) : countDefault;
+  const queryHandler = await Promise.all(
+    workerQuery.ask((sequence) => ({ kind: 'heaviest', sequence, count: wanted })),
+  );
+  const sessions = queryHandler.flatMap(({ node, answer }) =>
+    (answer?.kind === 'heaviest' ? answer.sessions : []).map(
+      ({ id, ...session }): ShownSession => ({ hash: shortHash(id), node, ...session, ...(ids === true && { id }) }),
+    ),
+  );
+  sessions.sort((a, b) => b.bytes - a.bytes);
+  const silent = queryHandler.filter(({ answer }) => answer === null).map(({ node }) => node);
+  return { sessions: sessions.slice(0, wanted), silent };
+}

@@ -1,0 +1,105 @@
+import { LimpetError, parseNodeId, sessionIdleMs } from '@limpet/core';
+import type { ControlServer } from '../control/control-server.ts';
+import type { ViewLoop } from '../membership/view-loop.ts';
+import type { Keys } from '../settings/keys.ts';
+import type { ClusterOptions } from '../settings/options.ts';
+import type { Cluster } from '../status/cluster.ts';
+import { findHeaviest } from './heavy-sessions.ts';
+import {
+  type DrainRequest,
+  querySession,
+  readDrain,
+  readKill,
+  readName,
+  readNumber,
+  readSessionName,
+} from './queries.ts';
+import { SessionFinder } from './session-finder.ts';
+import { queryVersions, versionQueries } from './version-queries.ts';
+import { queryWhy, type WhyResult } from './why.ts';
+import { WorkerQuery } from './worker-query.ts';
+
+export interface QueryHandlerParts {
+  readonly options: ClusterOptions;
+  readonly keys: Keys;
+  readonly control: Pick<ControlServer, 'of'>;
+  readonly loop: Pick<ViewLoop, 'view'>;
+  readonly cluster: Cluster;
+}
+
+/** Answers what people ask of the cluster, and does what they wish: by command or over the admin port. */
+export class QueryHandler {
+  readonly #parts: QueryHandlerParts;
+  readonly workerQuery: WorkerQuery;
+  readonly #finder: SessionFinder;
+
+  constructor(parts: QueryHandlerParts) {
+    this.#parts = parts;
+    this.workerQuery = new WorkerQuery(parts.control);
+    this.#finder = new SessionFinder(this.workerQuery);
+  }
+
+  /** By the arithmetic of the view, and what the nodes say that they hold. */
+  async #explain(body: unknown): Promise<WhyResult> {
+    const { cluster, keys, loop, options } = this.#parts;
+    const nodes = cluster.status().nodes.flatMap(({ id }) => parseNodeId(id) ?? []);
+    const { all: versions } = cluster.versions;
+    const why = queryWhy({ keys, view: loop.view, cookieName: options.cookieName, nodes, versions }, body);
+    const held = await this.#finder.find(why.hash).catch(() => null);
+    return { ...why, held: held && { version: held.version, bytes: held.bytes, createdAt: held.createdAt } };
+  }
+
+  /** Who has the node of this name. One of ours goes before an upstream, which can be called by its pool: `default/n1`. */
+  #ownerOf(node: string): 'operations' | 'upstreams' {
+    const { operations, upstreams } = this.#parts.cluster;
+    return operations.has(node) || upstreams.isNone ? 'operations' : 'upstreams';
+  }
+
+  #drain({ node, withinMs }: DrainRequest): void {
+    const { cluster } = this.#parts;
+    if (this.#ownerOf(node) === 'upstreams') cluster.upstreams.drain(node, withinMs ?? sessionIdleMs);
+    else cluster.operations.drain(node);
+  }
+
+  /** Throws or rejects with a LimpetError when that cannot be. */
+  ask(question: string, body: unknown): unknown {
+    const { cluster, keys, loop, options } = this.#parts;
+    const ofVersions = versionQueries.find((one) => one === question);
+    if (ofVersions !== undefined) return queryVersions(ofVersions, body, cluster, keys);
+    switch (question) {
+      case 'status':
+        return cluster.status();
+      case 'kill': {
+        const { node, signal } = readKill(body);
+        return cluster.kill(node, signal);
+      }
+      case 'drain':
+        return this.#drain(readDrain(body));
+      case 'undrain':
+        return cluster[this.#ownerOf(readName(question, body))].undrain(readName(question, body));
+      case 'restart':
+        return cluster.operations.restart(body === null ? null : readName(question, body));
+      case 'scale':
+        return cluster.operations.scale(readNumber(body));
+      case 'pause':
+        return cluster.operations.pause(readName(question, body));
+      case 'resume':
+        return cluster.operations.resumeNode(readName(question, body));
+      case 'reload':
+        return cluster.reload();
+      case 'session':
+        return querySession(keys, loop.view, options.cookieName, body);
+      case 'sessions':
+        return findHeaviest(this.workerQuery, body);
+      case 'why':
+        return this.#explain(body);
+      case 'find':
+        return this.#finder.find(readSessionName(body, options.cookieName));
+      case 'stop':
+        void cluster.stop();
+        return cluster.stopped;
+      default:
+        throw new LimpetError('LIMPET_BAD_COMMAND', { why: `it does not know "${question}"` });
+    }
+  }
+}

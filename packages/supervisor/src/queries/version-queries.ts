@@ -1,0 +1,97 @@
+import { familyOf, formatPinLink, LimpetError, type PinTarget, parseSessionId, sipKey } from '@limpet/core';
+import type { NewVersion, Versions } from '../operations/versions.ts';
+import { readProgram } from '../settings/app-version.ts';
+import type { Keys } from '../settings/keys.ts';
+import type { Upstreams } from '../upstreams/upstreams.ts';
+
+/** What can be asked about versions of the app, and about users who are put somewhere. */
+export const versionQueries = ['canary', 'deploy', 'share', 'recall', 'put', 'weigh', 'link'] as const;
+export type VersionQuery = (typeof versionQueries)[number];
+
+const linkMsMax = 30 * 24 * 3_600_000;
+
+/** Whose versions are asked about: those of nodes go before those of pools. */
+export interface VersionHolders {
+  readonly versions: Versions;
+  readonly upstreams: Pick<Upstreams, 'isNone' | 'placeOf' | 'recall'>;
+}
+
+/** Does what the question wishes. Throws a LimpetError when that cannot be. */
+export function queryVersions(question: VersionQuery, body: unknown, holders: VersionHolders, keys: Keys): unknown {
+  const { versions, upstreams } = holders;
+  const fields = Object(body) as Readonly<Record<string, unknown>>;
+  const name = String(fields.version ?? '');
+  switch (question) {
+    case 'canary':
+      return versions.start(readNew(fields), numberOf(fields, 'share'), boundOf(fields));
+    case 'deploy':
+      return versions.deploy(readNew(fields), numberOf(fields, 'overMs'), boundOf(fields));
+    case 'share': {
+      if (isOurs({ kind: 'version', name }, holders)) return versions.share(name, numberOf(fields, 'share'));
+      const place = upstreams.placeOf(name);
+      throw refuse(`the shares of ${place} are in the configuration: change versions of its pool, then limpet reload`);
+    }
+    case 'recall':
+      return isOurs({ kind: 'version', name }, holders) ? versions.recall(name) : upstreams.recall(name);
+    case 'weigh':
+      return versions.weigh(String(fields.node ?? ''), numberOf(fields, 'weight'));
+    case 'put':
+      return versions.put(familyOf(readId(fields, keys)), readPlace(fields.to));
+    case 'link':
+      return queryLink(findPlace(readPlace(fields.to), holders), numberOf(fields, 'forMs'), keys);
+  }
+}
+
+/** The path of a link that takes whoever follows it there. */
+function queryLink(to: PinTarget, forMs: number, { macKeys: [signing] }: Keys): { path: string } {
+  if (signing === undefined) throw new Error('broken invariant: there is no key');
+  if (!(forMs > 0 && forMs <= linkMsMax)) throw refuse('a link leads somewhere for 30 days at most');
+  return { path: formatPinLink({ to, untilMs: Date.now() + forMs }, sipKey(signing)) };
+}
+
+/** Throws when there is no such place. */
+function findPlace(to: PinTarget, holders: VersionHolders): PinTarget {
+  if (to.kind === 'home') return to;
+  if (!isOurs(to, holders)) return { kind: 'upstream', name: holders.upstreams.placeOf(to.name) };
+  holders.versions.checkPlace(to);
+  return to;
+}
+
+/** Also what neither has, where there are no pools. */
+const isOurs = (to: PinTarget & { readonly name: string }, { versions, upstreams }: VersionHolders): boolean =>
+  upstreams.isNone || versions.has(to);
+
+function readNew({ version, program, nodes }: Readonly<Record<string, unknown>>): NewVersion {
+  const read = readProgram(program);
+  if (read === null) throw refuse('the program of a version needs a file');
+  return {
+    name: typeof version === 'string' ? version : null,
+    program: read,
+    nodes: nodes == null ? null : Number(nodes),
+  };
+}
+
+function numberOf(fields: Readonly<Record<string, unknown>>, name: string): number {
+  const value = fields[name];
+  if (typeof value === 'number' && value >= 0 && Number.isFinite(value)) return value;
+  throw refuse(`${name} is ${JSON.stringify(value)}: it has to be a number, 0 or more`);
+}
+
+const boundOf = (fields: Readonly<Record<string, unknown>>): number | null =>
+  fields.errorsMax == null ? null : numberOf(fields, 'errorsMax');
+
+function readId({ session }: Readonly<Record<string, unknown>>, keys: Keys) {
+  const written = String(session ?? '');
+  const id = parseSessionId(written.slice(written.indexOf('=') + 1), keys.macKeys.map(sipKey));
+  if (id !== null) return id;
+  throw refuse('this is not the id of a session of this cluster: its cookie or its value is needed, 40 characters');
+}
+
+function readPlace(value: unknown): PinTarget {
+  const { kind, name } = Object(value) as { readonly kind?: unknown; readonly name?: unknown };
+  if (kind === 'home') return { kind };
+  if ((kind === 'version' || kind === 'node' || kind === 'upstream') && typeof name === 'string') return { kind, name };
+  throw refuse('a place is a node, a version, an upstream or home');
+}
+
+const refuse = (why: string): LimpetError => new LimpetError('LIMPET_BAD_COMMAND', { why });

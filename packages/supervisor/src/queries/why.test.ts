@@ -1,0 +1,70 @@
+import { defaultPlacementRules, familyOf, nodeIdAt, type SessionId, shiftBuckets, type View } from '@limpet/core';
+import { expect, test } from 'vitest';
+import { deriveKeys } from '../settings/keys.ts';
+import { querySession } from './queries.ts';
+import { queryWhy } from './why.ts';
+
+const [old, fresh] = ['a first secret that is long enough', 'a second secret that is long enough'] as const;
+const keys = deriveKeys([fresh, old]);
+const nodes = [1, 2, 3, 4].map(nodeIdAt);
+
+const viewOf = (ring: readonly number[]): View => ({
+  ...{ term: 1, number: 7, ring: ring.map(nodeIdAt), leaving: [], copies: 2 },
+  members: Object.fromEntries(nodes.map((id) => [id, { id, incarnation: 1 }])),
+  ...{ keyId: keys.keyId, hashVersion: 1 },
+});
+const v1 = { name: 'v1', arm: 0, nodes };
+const ask = (id: unknown, view: View | null, versions = [v1]) =>
+  queryWhy({ keys, view, cookieName: 'JSESSIONID', nodes, versions }, { id });
+const { id, hash, primary } = querySession(keys, viewOf([1, 2, 3, 4]), 'JSESSIONID', null);
+const signed = (text: string) => `s:${text}.${'A'.repeat(43)}`;
+
+test('why: an id alone, in a cookie, among others, signed by the app: the same answer as routing gives', () => {
+  for (const text of [id, `JSESSIONID=${id}`, `theme=dark; JSESSIONID=${id}; x=1`, `JSESSIONID=${signed(id)}`]) {
+    const answer = ask(text, viewOf([1, 2, 3, 4]));
+    expect(answer).toMatchObject({ hash, secret: 1, secrets: 2, primary, movesTo: null });
+    expect(answer.ranks.map(({ role }) => role)).toEqual(['primary', 'buddy', 'spare', 'spare']);
+    expect(JSON.stringify(answer)).not.toContain(id);
+  }
+});
+
+test('why: its home is not in the ring: who stands in for it', () => {
+  const home = Number(primary?.slice(1));
+  const others = [1, 2, 3, 4].filter((at) => at !== home);
+  const away = ask(id, viewOf(others));
+  expect(away.ranks.map(({ role }) => role)).toEqual(['absent', 'primary', 'buddy', 'spare']);
+});
+
+test('why: versions beside each other: those who run another one rank last, and the reason is named', () => {
+  const versions = [
+    { name: 'v1', arm: 0, nodes: nodes.slice(0, 2) },
+    { name: 'v2', arm: 5, nodes: nodes.slice(2) },
+  ];
+  const withHoming = (homing: Partial<typeof defaultPlacementRules>): View => {
+    const view = viewOf([1, 2, 3]);
+    const arms = { n1: 0, n2: 0, n3: 5 };
+    const members = Object.entries(arms).map(([node, arm]) => [node, { ...view.members[node], arm }]);
+    return { ...view, members: Object.fromEntries(members), homing: { ...defaultPlacementRules, ...homing } };
+  };
+  const rolesOf = ({ ranks }: ReturnType<typeof ask>) => ranks.map(({ node, role }) => `${node} ${role}`);
+
+  const plain = ask(id, withHoming({}), versions);
+  expect(plain.reason).toEqual({ kind: 'version', name: 'v1' });
+  expect(plain.ranks.slice(0, 2).map(({ role }) => role)).toEqual(['primary', 'buddy']);
+  expect(rolesOf(plain).slice(2).sort()).toEqual(['n3 spare', 'n4 absent']);
+
+  const moved = ask(id, withHoming({ shift: { from: 0, to: 5, below: shiftBuckets } }), versions);
+  expect(moved).toMatchObject({ primary: 'n3', reason: { kind: 'rollout', from: 'v1', to: 'v2' } });
+
+  const exception = { family: familyOf(id as SessionId), arm: 5, node: nodeIdAt(3), since: 9 };
+  const put = ask(id, withHoming({ exceptions: [exception] }), versions);
+  expect(put).toMatchObject({ primary: 'n3', reason: { kind: 'put', place: 'n3', since: 9 } });
+});
+
+test('why: forged, foreign or nothing: refused', () => {
+  const foreign = querySession(deriveKeys([old]), null, 'JSESSIONID', null).id;
+  expect(ask(foreign, null)).toMatchObject({ secret: 2, primary: null });
+  const forged = `${id.slice(0, -1)}${id.endsWith('A') ? 'B' : 'A'}`;
+  for (const text of [forged, 'JSESSIONID=', '', null, 7])
+    expect(() => ask(text, null)).toThrow('not the id of a session');
+});

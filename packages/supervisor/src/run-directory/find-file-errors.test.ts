@@ -1,0 +1,47 @@
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import type { ClusterOptions } from '../settings/options.ts';
+import { findFileErrors } from './find-file-errors.ts';
+
+const fixture = (name: string): string =>
+  fileURLToPath(new URL(`../../../../test/fixtures/tls/${name}`, import.meta.url));
+
+const reasons = (options: Pick<ClusterOptions, 'runDir' | 'secretFile' | 'tls'>) =>
+  findFileErrors(options).map(({ message }) => message);
+
+let folder = '';
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'limpet-files-'));
+});
+afterEach(() => rmSync(folder, { recursive: true, force: true }));
+
+test('files of a start: right ones, and none: no problem, and nothing is made', () => {
+  const one = { cert: fixture('one.cert.pem'), key: fixture('one.key.pem') };
+  const runDir = join(folder, 'run');
+  expect(reasons({ runDir, secretFile: null, tls: [one] })).toEqual([]);
+  expect(reasons({ runDir, secretFile: null, tls: [] })).toEqual([]);
+  expect(existsSync(runDir)).toBe(false);
+});
+
+test('files of a start: several that are wrong: each is named with its reason', () => {
+  const none = join(folder, 'none');
+  const tls = [
+    { cert: none, key: fixture('one.key.pem') },
+    { cert: fixture('one.cert.pem'), key: fixture('two.key.pem') },
+  ];
+  expect(reasons({ runDir: folder, secretFile: none, tls })).toEqual([
+    `the secret file ${none} is refused: it does not exist`,
+    `the TLS file ${none} is refused: it does not exist`,
+    expect.stringMatching(/^the TLS file .*two\.key\.pem is refused: it is no key in PEM for the certificate/),
+  ]);
+});
+
+test('files of a start: keys of an earlier one that others can read: refused', () => {
+  writeFileSync(join(folder, 'keys'), 'a'.repeat(20), { mode: 0o644 });
+  expect(reasons({ runDir: folder, secretFile: null, tls: [] })).toEqual([
+    expect.stringMatching(/other users can read it; run: chmod 600/),
+  ]);
+});

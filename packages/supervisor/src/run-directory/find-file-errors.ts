@@ -1,0 +1,36 @@
+import { existsSync } from 'node:fs';
+import { LimpetError } from '@limpet/core';
+import { Certificates, trustOf } from '@limpet/transport';
+import { loadKeys } from '../settings/keys.ts';
+import type { ClusterOptions } from '../settings/options.ts';
+import { runDirectoryAt } from './run-directory.ts';
+
+/** With what a start would refuse the secrets and certificates that these options name. Makes no file and starts nothing. */
+export function findFileErrors({
+  runDir,
+  secretFile,
+  tls,
+  pools = [],
+}: Pick<ClusterOptions, 'runDir' | 'secretFile' | 'tls' | 'pools'>): readonly LimpetError[] {
+  const { keys } = runDirectoryAt(runDir);
+  // The first start makes that file.
+  const hasKeys = secretFile !== null || existsSync(keys);
+  const checks: readonly (() => unknown)[] = [
+    ...(hasKeys ? [() => loadKeys(secretFile, keys)] : []),
+    ...tls.map((pair) => () => new Certificates([pair])),
+    ...pools.map((pool) => () => trustOf(pool)),
+  ];
+  const errors = checks.flatMap(errorOf);
+  // Pools may share a file.
+  return [...new Map(errors.map((error) => [error.message, error])).values()];
+}
+
+function errorOf(check: () => unknown): readonly LimpetError[] {
+  try {
+    check();
+    return [];
+  } catch (error) {
+    if (error instanceof LimpetError) return [error];
+    throw error;
+  }
+}

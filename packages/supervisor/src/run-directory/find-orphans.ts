@@ -1,0 +1,103 @@
+import { readdirSync, readFileSync } from 'node:fs';
+import { isDead, parseProcStat } from '../process/proc-stat.ts';
+import { type PreviousProcessTable, type ProcessEntry, readTable } from '../process/process-table.ts';
+import { type RunDirectory, readClusterFile, usualSocketsFolders } from './run-directory.ts';
+
+/** The environment variable in which every process of a cluster is told who it is. */
+export const runVariableName = 'LIMPET_RUN';
+
+/** What an earlier supervisor has left. */
+export interface OrphanedCluster extends PreviousProcessTable {
+  /** The folder of their sockets, null when nothing is left. */
+  readonly sockets: string | null;
+  /** Their log folder, and the release that started them, as their environment says. */
+  readonly sessionLog: string | null;
+  readonly release: unknown;
+}
+
+/**
+ * What an earlier supervisor has left running in this run directory: by its process table and, where there is /proc, by
+ * what the processes themselves were told at their start. The second finds those whose start the first had no time to note, and
+ * all of them when the table is lost.
+ */
+export function findOrphans(run: RunDirectory): OrphanedCluster {
+  const table = readTable(run.processes);
+  const folder = readClusterFile(run)?.sockets;
+  const folders = folder === undefined ? usualSocketsFolders(run) : [folder];
+  const known = new Set(table.living.map(({ pid }) => pid));
+  const found = scanProcesses(folders).filter(({ pid }) => !known.has(pid));
+  const starts = new Map(table.starts);
+  for (const { name, incarnation } of found) starts.set(name, Math.max(starts.get(name) ?? 0, incarnation));
+  const living = [...table.living, ...found];
+  const [told] = living.flatMap(({ pid }) => identityOf(pid) ?? []);
+  return {
+    living,
+    starts,
+    sockets: folder ?? told?.sockets ?? null,
+    sessionLog: told?.sessionLog ?? null,
+    release: told?.release,
+  };
+}
+
+/** The log folders of all clusters that have a living process. */
+export const sessionLogsInUse = (): ReadonlySet<string> =>
+  new Set(pidsOfAll().flatMap((pid) => identityOf(Number(pid))?.sessionLog ?? []));
+
+/** Every living process that was started with one of these sockets folders. */
+function scanProcesses(sockets: readonly string[]): readonly ProcessEntry[] {
+  const found: ProcessEntry[] = [];
+  for (const name of pidsOfAll()) {
+    const pid = Number(name);
+    const told = identityOf(pid);
+    if (told === null || !sockets.includes(told.sockets)) continue;
+    const stat = parseProcStat(read(`/proc/${pid}/stat`));
+    if (stat !== null && !isDead(stat)) found.push({ ...told.entry, pid, startTime: stat.startTime });
+  }
+  return found;
+}
+
+function pidsOfAll(): readonly string[] {
+  try {
+    return readdirSync('/proc').filter((name) => /^\d+$/.test(name));
+  } catch {
+    return [];
+  }
+}
+
+interface RunVariable extends Pick<OrphanedCluster, 'sessionLog' | 'release'> {
+  readonly sockets: string;
+  readonly entry: Pick<ProcessEntry, 'name' | 'role' | 'incarnation'>;
+}
+
+/** What the process was told at its start, null when it is none of a cluster's or belongs to another user. */
+export function identityOf(pid: number): RunVariable | null {
+  const variable = read(`/proc/${pid}/environ`)
+    .split('\0')
+    .find((text) => text.startsWith(`${runVariableName}=`));
+  if (variable === undefined) return null;
+  try {
+    const told: unknown = JSON.parse(variable.slice(runVariableName.length + 1));
+    const {
+      role,
+      name,
+      incarnation,
+      sockets,
+      sessionLog: log,
+      release,
+    } = Object(told) as { readonly [key: string]: unknown };
+    const isRole = role === 'worker' || role === 'balancer' || role === 'holder';
+    if (!isRole || typeof name !== 'string' || typeof incarnation !== 'number') return null;
+    const sessionLog = typeof log === 'string' ? log : null;
+    return typeof sockets === 'string' ? { sockets, sessionLog, release, entry: { name, role, incarnation } } : null;
+  } catch {
+    return null;
+  }
+}
+
+function read(path: string): string {
+  try {
+    return readFileSync(path, 'utf8');
+  } catch {
+    return '';
+  }
+}

@@ -1,0 +1,72 @@
+import { appendFileSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { listLogs, OutputLogReader } from './output-logs.ts';
+
+let runDir = '';
+let path = '';
+const lines: string[] = [];
+beforeEach(() => {
+  runDir = mkdtempSync(join(tmpdir(), 'limpet-logs-'));
+  mkdirSync(join(runDir, 'logs'));
+  path = join(runDir, 'logs', 'n2.log');
+  lines.length = 0;
+});
+afterEach(() => rmSync(runDir, { recursive: true }));
+
+const open = (count: number): OutputLogReader => new OutputLogReader(runDir, 'n2', count, (line) => lines.push(line));
+
+test.each([
+  [0, []],
+  [1, ['three']],
+  [2, ['two', 'three']],
+  [3, ['one', 'two', 'three']],
+  [9, ['one', 'two', 'three']],
+])('logs: the last %i lines of three', (count, expected) => {
+  writeFileSync(path, 'one\ntwo\nthree\n');
+  open(count).close();
+  expect(lines).toEqual(expected);
+});
+
+test('logs: the last lines are longer than what is read at a time: whole', () => {
+  const long = ['a', 'b', 'c', 'd'].map((letter) => letter.repeat(800_000));
+  writeFileSync(path, `\n${long.join('\n')}\n`);
+  open(3).close();
+  expect(lines).toEqual(long.slice(1));
+  lines.length = 0;
+  open(9).close();
+  expect(lines).toEqual(['', ...long]);
+});
+
+test('logs: nothing written yet, and a last line without its end', () => {
+  writeFileSync(path, '');
+  const log = open(5);
+  appendFileSync(path, 'first\nhalf');
+  log.follow();
+  expect(lines).toEqual(['first']);
+  log.close();
+  expect(lines).toEqual(['first', 'half']);
+});
+
+test('logs: followed while the file is emptied, and while it is moved away: nothing is missed or said twice', () => {
+  writeFileSync(path, 'old\n');
+  const log = open(1);
+  writeFileSync(path, 'a\n');
+  log.follow();
+  appendFileSync(path, 'b\n');
+  renameSync(path, `${path}.1`);
+  log.follow();
+  appendFileSync(`${path}.1`, 'c\n');
+  writeFileSync(path, 'd\n');
+  log.follow();
+  log.close();
+  expect(lines).toEqual(['old', 'a', 'b', 'c', 'd']);
+});
+
+test('logs: the files of a run directory: nodes in their order, copies left out; none where nothing ran', () => {
+  for (const name of ['n10.log', 'n2.log', 'n2.log.1', 'b1.log', 'access.log'])
+    writeFileSync(join(runDir, 'logs', name), '');
+  expect(listLogs(runDir)).toEqual(['access', 'b1', 'n2', 'n10']);
+  expect(listLogs(join(runDir, 'nowhere'))).toEqual([]);
+});

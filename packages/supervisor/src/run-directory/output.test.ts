@@ -1,0 +1,198 @@
+import {
+  appendFileSync,
+  existsSync,
+  fstatSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+  writeSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { StartOutput } from '../workers/start-output.ts';
+import { lineCharactersMax } from './line-reader.ts';
+import { OutputFile, OutputFollower } from './output.ts';
+
+let folder = '';
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'limpet-test-'));
+});
+afterEach(() => rmSync(folder, { recursive: true, force: true }));
+
+describe('output', () => {
+  test('following: lines as they are finished, across reads and characters, none from before', () => {
+    const path = join(folder, 'n1.log');
+    writeFileSync(path, 'from an earlier start\n');
+    const lines: string[] = [];
+    const file = new OutputFile(path, (line) => lines.push(line));
+    const bytes = Buffer.from('one\ntw\u00f6\r\nthr');
+    appendFileSync(path, bytes.subarray(0, 7));
+    file.follow();
+    expect(lines).toEqual(['one']);
+    appendFileSync(path, bytes.subarray(7));
+    file.follow();
+    expect(lines).toEqual(['one', 'tw\u00f6']);
+    file.finish();
+    file.close();
+    expect(lines).toEqual(['one', 'tw\u00f6', 'thr']);
+  });
+
+  test('following: lines of 20 KB, 64 KiB and 1 MB: each is one line, the next one too', () => {
+    const path = join(folder, 'n1.log');
+    const lines: string[] = [];
+    const file = new OutputFile(path, (line) => lines.push(line));
+    const long = [20_000, 65_536, 1_000_000].map((size) => JSON.stringify({ msg: 'K\u00e4se'.repeat(size / 5) }));
+    for (const line of long) appendFileSync(path, `${line}\nnext\n`);
+    file.finish();
+    file.close();
+    expect(lines).toEqual(long.flatMap((line) => [line, 'next']));
+  });
+
+  test('following: a line above the limit: cut, marked, and still one line; of JSON: still JSON', () => {
+    const path = join(folder, 'n1.log');
+    const lines: string[] = [];
+    const file = new OutputFile(path, (line) => lines.push(line));
+    const [text, json] = ['x'.repeat(3_000_000), JSON.stringify({ msg: 'x'.repeat(3_000_000) })];
+    appendFileSync(path, `${text}\n${json}\nnext\n`);
+    file.finish();
+    file.close();
+    expect(lines).toHaveLength(3);
+    expect(lines[0]).toMatch(/^x+ … \(cut: the line has 3000000 characters\)$/);
+    expect(JSON.parse(lines[1] ?? '')).toEqual({
+      ...{ cut: true, characters: json.length, text: json.slice(0, lineCharactersMax) },
+    });
+    expect(lines[2]).toBe('next');
+  });
+
+  test('a place that is taken away and comes again: each line is told once, and the former descriptor is closed', async () => {
+    const path = join(folder, 'n1.log');
+    const follower = new OutputFollower();
+    const lines: string[] = [];
+    const former = new OutputFile(path, (line) => lines.push(line));
+    follower.add(former);
+    appendFileSync(path, 'one\n');
+    follower.remove(former);
+    follower.remove(former);
+    expect(() => fstatSync(former.fd)).toThrow('EBADF');
+    follower.add(new OutputFile(path, (line) => lines.push(line)));
+    appendFileSync(path, 'two\n');
+    await vi.waitFor(() => expect(lines).toEqual(['one', 'two']));
+    follower.close();
+    expect(lines).toEqual(['one', 'two']);
+  });
+
+  test('the file is deleted: a running writer and the next one are both heard, and read in the new file', () => {
+    const path = join(folder, 'n1.log');
+    const lines: string[] = [];
+    const file = new OutputFile(path, (line) => lines.push(line));
+    const writer = file.fd;
+    writeSync(writer, 'one\n');
+    rmSync(path);
+    file.renew();
+    writeSync(writer, 'two\n');
+    writeSync(file.fd, 'three\n');
+    file.finish();
+    file.close();
+    expect([...lines].sort()).toEqual(['one', 'three', 'two']);
+    expect(readFileSync(path, 'utf8').split('\n').sort()).toEqual(['', 'one', 'three', 'two']);
+  });
+
+  test('the file is deleted, and its writer goes on and ends: it takes no more room than others, and its descriptor is closed', () => {
+    const path = join(folder, 'n1.log');
+    const lines: string[] = [];
+    const file = new OutputFile(path, (line) => lines.push(line), 1_000);
+    const writer = file.fd;
+    rmSync(path);
+    file.renew();
+    writeSync(writer, `${'x'.repeat(1_000)}\n`);
+    file.follow();
+    expect(fstatSync(writer).size).toBe(0);
+    writeSync(writer, 'last\n');
+    file.finish();
+    expect(() => fstatSync(writer)).toThrow('EBADF');
+    file.close();
+    expect(lines).toEqual(['x'.repeat(1_000), 'last']);
+  });
+
+  test('size: above its bound: the file begins anew, nothing that was written is missed', async () => {
+    const path = join(folder, 'n1.log');
+    const lines: string[] = [];
+    const file = new OutputFile(path, (line) => lines.push(line), 1_000);
+    for (let number = 0; number < 100; number++) appendFileSync(path, `line ${number} ${'.'.repeat(20)}\n`);
+    file.follow();
+    await vi.waitFor(() => expect(statSync(path).size).toBe(0));
+    expect(existsSync(`${path}.1`)).toBe(true);
+    appendFileSync(path, 'after\n');
+    file.follow();
+    file.close();
+    expect(lines).toHaveLength(101);
+    expect(lines.at(-1)).toBe('after');
+  });
+});
+
+describe('output of a start', () => {
+  const failure = ['file:///app.js:7', '', `Error: no ledger (pid ${4_711})`, '    at app.js:7'];
+
+  test('failing again and again with the same words: shown once', () => {
+    const shown: string[] = [];
+    const output = new StartOutput((node, line) => shown.push(`${node} ${line}`));
+    for (const node of ['n1', 'n2', 'n1', 'n2']) {
+      const held = output.begin(node);
+      for (const line of failure) held.line(line.replace('4711', String(shown.length)));
+      held.fail();
+      expect(held.reason()).toMatch(/^Error: no ledger/);
+    }
+    expect(shown).toHaveLength(failure.length);
+  });
+
+  test('failing again and again, each long after it was begun: shown once', () => {
+    vi.useFakeTimers();
+    onTestFinished(() => void vi.useRealTimers());
+    const shown: string[] = [];
+    const output = new StartOutput((node, line) => shown.push(`${node} ${line}`));
+    for (const node of ['n1', 'n2', 'n1']) {
+      const held = output.begin(node);
+      vi.advanceTimersByTime(60_000);
+      for (const line of failure) held.line(line);
+      held.fail();
+    }
+    expect(shown).toHaveLength(failure.length);
+  });
+
+  test('slow between its first line and its being ready: what is held back is shown after a while', () => {
+    vi.useFakeTimers();
+    onTestFinished(() => void vi.useRealTimers());
+    const shown: string[] = [];
+    const held = new StartOutput((_, line) => shown.push(line)).begin('n1');
+    held.line('connecting');
+    vi.advanceTimersByTime(60_000);
+    held.line('still connecting');
+    expect(shown).toEqual(['connecting', 'still connecting']);
+    held.release();
+  });
+
+  test('failing with other words: shown too', () => {
+    const shown: string[] = [];
+    const output = new StartOutput((_, line) => shown.push(line));
+    for (const word of ['ledger', 'network']) {
+      const held = output.begin('n1');
+      held.line(`TypeError [ERR_X]: no ${word}`);
+      held.fail();
+    }
+    expect(shown).toEqual(['TypeError [ERR_X]: no ledger', 'TypeError [ERR_X]: no network']);
+  });
+
+  test('ready: what was held back is shown, then everything as it comes', () => {
+    const shown: string[] = [];
+    const held = new StartOutput((_, line) => shown.push(line)).begin('n1');
+    held.line('listening');
+    expect(shown).toEqual([]);
+    held.release();
+    held.line('served');
+    expect(shown).toEqual(['listening', 'served']);
+    expect(held.reason()).toBeNull();
+  });
+});

@@ -1,0 +1,56 @@
+import { join } from 'node:path';
+import { DeathWatch } from '../process/proc.ts';
+import { type PreviousProcessTable, ProcessTable } from '../process/process-table.ts';
+import type { CurrentLog } from '../session-log/current-log.ts';
+import type { ClusterOptions } from '../settings/options.ts';
+import { OutputFile, OutputFollower } from './output.ts';
+import type { RunDirectory } from './run-directory.ts';
+
+/** What every process that is started has to do with: folders, output, the watch over its life, the table on disk. */
+export class ProcessEnvironment {
+  readonly options: ClusterOptions;
+  readonly run: RunDirectory;
+  /** The sockets folder. */
+  readonly sockets: string;
+  /** Null where the store has none. */
+  readonly sessionLog: CurrentLog | null;
+  /** Of the clock that all processes of the cluster share, also with those that an earlier supervisor has started. */
+  readonly clockZeroMs: number;
+  readonly watch = new DeathWatch();
+  readonly table: ProcessTable;
+  readonly follower = new OutputFollower();
+
+  /** Told of what went wrong and did no harm to the cluster. */
+  readonly warn: (why: string) => void;
+
+  constructor(
+    parts: Pick<ProcessEnvironment, 'options' | 'run' | 'sockets' | 'sessionLog' | 'clockZeroMs' | 'warn'> & {
+      readonly left: PreviousProcessTable;
+    },
+  ) {
+    this.options = parts.options;
+    this.run = parts.run;
+    this.sockets = parts.sockets;
+    this.sessionLog = parts.sessionLog;
+    this.clockZeroMs = parts.clockZeroMs;
+    this.warn = parts.warn;
+    this.table = new ProcessTable(parts.run.processes, parts.warn, parts.left);
+  }
+
+  /** The followed output file of the process `name`. */
+  openOutput(name: string, onLine: (line: string) => void): OutputFile {
+    const file = new OutputFile(this.logOf(name), onLine);
+    this.follower.add(file);
+    return file;
+  }
+
+  /** Neither follows output nor looks at processes any more. */
+  close(): void {
+    this.follower.close();
+    this.watch.close();
+  }
+
+  logOf(name: string): string {
+    return join(this.run.logs, `${name}.log`);
+  }
+}

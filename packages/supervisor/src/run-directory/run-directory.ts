@@ -1,0 +1,220 @@
+import {
+  chmodSync,
+  lstatSync,
+  mkdirSync,
+  mkdtempSync,
+  opendirSync,
+  readdirSync,
+  rmdirSync,
+  rmSync,
+  type Stats,
+  statSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { basename, join, resolve } from 'node:path';
+import { findOtherRelease, LimpetError, release } from '@limpet/core';
+import { readJson, reasonOf, replaceFile } from '../base/files.ts';
+import { writeIgnoreFile } from './ignore-file.ts';
+
+/** Socket paths above this many bytes are cut silently by some Node versions. */
+const socketPathBytesMax = 100;
+/** Room for the longest name in the sockets folder, with its slash: `/n9999.999999.death`. */
+const socketNameBytesMax = 20;
+
+/** Where a cluster keeps what it needs while it runs, and what its commands find it by. */
+export interface RunDirectory {
+  readonly path: string;
+  readonly logs: string;
+  readonly keys: string;
+  readonly views: string;
+  readonly processes: string;
+  readonly cluster: string;
+  /** The folder that sessions are saved to at a full stop. */
+  readonly saved: string;
+  /** Names the folder of the session log. */
+  readonly sessionLog: string;
+  /** What the running processes were started with. */
+  readonly options: string;
+  /** What the operator wants of the nodes. */
+  readonly desiredState: string;
+  /** What the operator wants of foreign upstreams. */
+  readonly drains: string;
+  /** Who has what stands in it may change things over the admin port. */
+  readonly adminToken: string;
+}
+
+/**
+ * What `cluster.json` tells commands in other processes. Those of every other version read `pid`, `startTime`, `boot`,
+ * `sockets` and `release`, too: they stay what they are, whatever the contract.
+ */
+export interface ClusterFile {
+  /** As the supervisor's version has written it, for `findOtherRelease`. */
+  readonly release: unknown;
+  readonly pid: number;
+  readonly startTime: string | null;
+  /** The boot of the machine in which pid and start time mean something. */
+  readonly boot: string | null;
+  readonly sockets: string;
+  /** Of the clock that all its processes share. */
+  readonly clockZeroMs: number | null;
+  readonly url: string | null;
+  readonly redirectUrl: string | null;
+  readonly adminUrl: string | null;
+}
+
+/** The names in a run directory, whether it exists or not. */
+export function runDirectoryAt(path: string): RunDirectory {
+  const at = (name: string) => join(resolve(path), name);
+  return {
+    path: resolve(path),
+    logs: at('logs'),
+    keys: at('keys'),
+    views: at('views.json'),
+    processes: at('processes.json'),
+    cluster: at('cluster.json'),
+    saved: at('sessions'),
+    sessionLog: at('session-log.json'),
+    options: at('options.json'),
+    desiredState: at('wishes.json'),
+    drains: at('drains.json'),
+    adminToken: at('admin-token'),
+  };
+}
+
+/** The run directory for commands. Throws LIMPET_OTHER_USER when this user may not read it: only who started the cluster may. */
+export function findRunDirectory(path: string): RunDirectory {
+  const run = runDirectoryAt(path);
+  try {
+    opendirSync(run.path).closeSync();
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'EACCES') return run;
+    throw new LimpetError('LIMPET_OTHER_USER', { dir: run.path, sudo: `sudo -u '${ownerOf(run.path)}' limpet` }, error);
+  }
+  return run;
+}
+
+/** As sudo takes it. Of a folder that cannot even be seen the owner is not known, and root can read it. */
+function ownerOf(path: string): string {
+  try {
+    return `#${statSync(path).uid}`;
+  } catch {
+    return 'root';
+  }
+}
+
+/** Makes the run directory, or takes an existing one that nobody else can write to. Git ignores what is in it. */
+export function openRunDirectory(path: string): RunDirectory {
+  const run = runDirectoryAt(path);
+  try {
+    mkdirSync(run.path, { recursive: true, mode: 0o700 });
+    const stat = statSync(run.path);
+    if (!isOurs(stat)) throw new Error('it belongs to another user');
+    // Whoever can write here can put a sockets folder of their own in place of ours.
+    if ((stat.mode & 0o022) !== 0) chmodSync(run.path, 0o700);
+    writeIgnoreFile(run.path, [...Object.values(run).map((file: string) => basename(file)), 'sockets', 'lock']);
+    mkdirSync(run.logs, { recursive: true, mode: 0o700 });
+  } catch (error) {
+    throw new LimpetError('LIMPET_RUN_DIRECTORY', { dir: run.path, why: reasonOf(error) }, error);
+  }
+  return run;
+}
+
+/**
+ * The private folder for this cluster's sockets, empty: inside the run directory when the paths stay short enough,
+ * else under the system's temporary directory. The caller records it in `cluster.json`.
+ */
+export function openSocketsFolder(run: RunDirectory): string {
+  const inside = join(run.path, 'sockets');
+  if (isShort(inside)) return emptyFolder(inside);
+  for (const folder of foldersElsewhere(run)) {
+    if (!isShort(`${folder}-XXXXXX`)) continue;
+    // The name can be guessed: a folder or link that another user has put there is never used, another name is.
+    return isPrivateOrMissing(folder) ? emptyFolder(folder) : mkdtempSync(`${folder}-`);
+  }
+  throw new LimpetError('LIMPET_RUN_DIRECTORY', {
+    dir: run.path,
+    why: `its path and that of ${tmpdir()} are too long for sockets (${socketPathBytesMax} bytes)`,
+  });
+}
+
+/** Where a cluster of this run directory usually has its sockets: for finding its processes when that note is lost. */
+export const usualSocketsFolders = (run: RunDirectory): readonly string[] => [
+  join(run.path, 'sockets'),
+  ...foldersElsewhere(run),
+];
+
+function foldersElsewhere(run: RunDirectory): readonly string[] {
+  const stat = statSync(run.path, { bigint: true, throwIfNoEntry: false });
+  if (stat === undefined) return [];
+  return [tmpdir(), '/tmp'].map((base) => join(base, `limpet-${stat.dev.toString(36)}-${stat.ino.toString(36)}`));
+}
+
+const isShort = (folder: string): boolean => Buffer.byteLength(folder) + socketNameBytesMax <= socketPathBytesMax;
+
+const isOurs = (stat: Stats): boolean => process.getuid === undefined || stat.uid === process.getuid();
+
+/** Whether it is a folder of this user that nobody else can read or write. */
+export const isPrivateFolder = (stat: Stats | undefined): boolean =>
+  stat?.isDirectory() === true && isOurs(stat) && (stat.mode & 0o077) === 0;
+
+function isPrivateOrMissing(folder: string): boolean {
+  const stat = lstatSync(folder, { throwIfNoEntry: false });
+  return stat === undefined || isPrivateFolder(stat);
+}
+
+function emptyFolder(folder: string): string {
+  mkdirSync(folder, { recursive: true, mode: 0o700 });
+  chmodSync(folder, 0o700);
+  removeSockets(folder);
+  return folder;
+}
+
+/** What clusters leave in their sockets folder; `copy` is of contract 1. */
+const socketNamePattern = /^(?:control|n\d+\.\d+\.(?:http|copy|peer|death))$/;
+
+/** Removes a cluster's sockets, never anything else: with `--run-dir .` the folder may be somebody's own. */
+function removeSockets(folder: string): void {
+  for (const name of readdirSync(folder)) if (socketNamePattern.test(name)) rmSync(join(folder, name), { force: true });
+}
+
+/** Removes the folder unless something else is in it. */
+export function removeSocketsFolder(folder: string): void {
+  try {
+    removeSockets(folder);
+    rmdirSync(folder);
+  } catch {
+    // Not there any more, or not only ours.
+  }
+}
+
+/** Writes what other commands need to find this cluster. */
+export function writeClusterFile(run: RunDirectory, content: ClusterFile): void {
+  replaceFile(run.cluster, `${JSON.stringify(content)}\n`, false);
+}
+
+/** What the last cluster in this run directory wrote, null when there is nothing readable. */
+export function readClusterFile(run: RunDirectory): ClusterFile | null {
+  const content = readJson(run.cluster);
+  if (typeof content !== 'object' || content === null) return null;
+  const {
+    release: written,
+    pid,
+    startTime,
+    boot,
+    sockets,
+    clockZeroMs,
+    url,
+    redirectUrl,
+    adminUrl,
+  } = content as Partial<ClusterFile>;
+  if (typeof pid !== 'number' || typeof sockets !== 'string') return null;
+  const supervisor = { release: written, pid, startTime: startTime ?? null, boot: boot ?? null };
+  const urls = { url: url ?? null, redirectUrl: redirectUrl ?? null, adminUrl: adminUrl ?? null };
+  return { ...supervisor, sockets, clockZeroMs: clockZeroMs ?? null, ...urls };
+}
+
+/** Throws LIMPET_OTHER_VERSION when what runs there is of a release that this one could misunderstand. */
+export function assertCompatible(run: RunDirectory, written = readClusterFile(run)?.release): void {
+  const running = findOtherRelease(written);
+  if (running !== null) throw new LimpetError('LIMPET_OTHER_VERSION', { dir: run.path, running, own: release.version });
+}

@@ -1,0 +1,69 @@
+import { existsSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import type { View } from '@limpet/core';
+import type { ClusterEvent } from '../events/events.ts';
+import { bootId } from '../process/proc.ts';
+import type { RunDirectory } from '../run-directory/run-directory.ts';
+import {
+  assumeLogFolder,
+  belongsElsewhere,
+  type LogFolder,
+  logsIn,
+  readLogFolder,
+  removeLogFolder,
+} from './log-folder.ts';
+import { inspectSaved, savedNameOf, setAside, whyUnknown } from './saved-files.ts';
+
+/**
+ * The log folder at `path`, whose workers have all ended, if it has the last state of the sessions and no saved file does. Otherwise
+ * returns null, and the folder is deleted or set aside. `newest`: the newest view on disk.
+ */
+export function takeOrphanedLog(
+  path: string | null,
+  run: RunDirectory,
+  newest: View | null,
+  emit: (event: ClusterEvent) => void,
+): LogFolder | null {
+  if (path === null) return null;
+  const forget = (event: ClusterEvent): null => {
+    rmSync(run.sessionLog, { force: true });
+    emit(event);
+    return null;
+  };
+  const folder = readLogFolder(path) ?? assumeLogFolder(path, run);
+  if (folder === null || !existsSync(logsIn(path))) {
+    const message = `the session log ${path} is gone: sessions that no stop has saved are lost; --session-sync 1s keeps the log on disk over a reboot`;
+    return forget({ kind: 'warning', message });
+  }
+  if (belongsElsewhere(folder, run)) {
+    return forget({
+      kind: 'warning',
+      message: `the session log ${path} is not loaded: it belongs to the run directory ${folder.runDir}`,
+    });
+  }
+  const unknown = whyUnknown(folder.format);
+  if (unknown !== null) return forget(setAside(path, 'unknown', `${path}: ${unknown}`, null));
+  if (!folder.keepsSessions || isSaved(folder, run, newest)) {
+    removeLogFolder(path, run);
+    return null;
+  }
+  const outdated = whyOutdated(folder, newest);
+  return outdated === null ? folder : forget(setAside(path, 'old', `${path} may be out of date: ${outdated}`, null));
+}
+
+/** A stop has saved it, or no request was served since it was loaded. */
+export function isSaved(
+  { path, loaded }: Pick<LogFolder, 'path' | 'loaded'>,
+  run: RunDirectory,
+  newest: View | null,
+): boolean {
+  const isValid = (name: string): boolean => inspectSaved(join(run.saved, name), newest).kind === 'valid';
+  return isValid(savedNameOf(path)) || (loaded.length > 0 && loaded.every(isValid));
+}
+
+function whyOutdated({ boot, survivesReboot }: LogFolder, newest: View | null): string | null {
+  if (boot !== bootId() && !survivesReboot)
+    return 'the machine was restarted, and the log was not synced (--session-sync)';
+  // Only the views of contract 1 have this field.
+  return newest !== null && 'next' in newest ? 'an earlier version of Limpet wrote the newest view' : null;
+}

@@ -1,0 +1,128 @@
+import type { DeathReport } from '../events/events.ts';
+import type { Status } from './status.ts';
+
+/** What a node does and takes, over the last second or two. */
+export interface NodeFigures {
+  readonly requestsPerSecond: number;
+  /** Answers of 500 and above. */
+  readonly errorsPerSecond: number;
+  /** From a request's head to the end of its answer, as the balancers see it; null: there were no requests. */
+  readonly latencyMs: { readonly p50: number; readonly p99: number } | null;
+  /** Of one processor core: 1.5 is one and a half. */
+  readonly cpu: number;
+  readonly loopLagMs: number;
+  readonly memoryBytes: number;
+}
+
+export interface BalancerFigures {
+  readonly requestsPerSecond: number;
+  readonly cpu: number;
+  readonly memoryBytes: number;
+}
+
+/** About so many sessions of `primary` go to `buddy` if it dies. */
+export interface Pair {
+  readonly primary: string;
+  readonly buddy: string;
+  readonly sessions: number;
+}
+
+/** What each survivor would carry if `dies` died now. */
+export interface Headroom {
+  readonly dies: string;
+  readonly survivors: Readonly<Record<string, Load>>;
+  /** The processor share of the survivor that would have most to do: 1 is a whole core, which is all that a loop can use. */
+  readonly worst: number;
+}
+
+export interface Load {
+  readonly cpu: number;
+  readonly sessions: number;
+  readonly bytes: number;
+}
+
+/** `event: snapshot` of GET /api/events: the cluster at one look, with its figures. */
+export interface Snapshot {
+  /** Milliseconds since the epoch. */
+  readonly at: number;
+  readonly status: Status;
+  readonly nodes: Readonly<Record<string, NodeFigures>>;
+  readonly balancers: Readonly<Record<string, BalancerFigures>>;
+  readonly pairs: readonly Pair[];
+  readonly headroom: readonly Headroom[];
+}
+
+export type HappeningKind =
+  | 'view'
+  | 'death'
+  | 'promotion'
+  | 'join'
+  | 'drain'
+  | 'restart'
+  | 'scale'
+  | 'pause'
+  | 'resume'
+  | 'version'
+  | 'rebalance'
+  | 'health'
+  | 'unprotected'
+  | 'balancer'
+  | 'warning';
+
+/**
+ * `event: happening` of GET /api/events, and GET /api/timeline. Its `id` is the event's id, so that a page that comes back
+ * misses none.
+ */
+export interface Happening {
+  readonly id: number;
+  readonly at: number;
+  readonly kind: HappeningKind;
+  /** Null: it concerns no single node. */
+  readonly node: string | null;
+  /** For people. */
+  readonly text: string;
+  /** Of a death: twice, first when it is proven and again when all its figures are known. */
+  readonly report?: DeathReport;
+}
+
+/** GET /api/timeline: the last 500, the oldest first. */
+export interface Timeline {
+  readonly happenings: readonly Happening[];
+}
+
+/** GET /api/history: the last ten minutes, one point a second, the oldest first. */
+export interface History {
+  readonly points: readonly HistoryPoint[];
+}
+
+export interface HistoryPoint {
+  readonly at: number;
+  readonly nodes: Readonly<Record<string, Omit<NodeFigures, 'memoryBytes'>>>;
+}
+
+/** GET /api/sessions/{id or short hash}: where one session is now. */
+export interface FollowedSession {
+  /** What logs show of it. */
+  readonly hash: string;
+  /** Opens the session to whoever has it: only for who shows the token. */
+  readonly id?: string;
+  readonly primary: string;
+  /** The nodes that take over when the primary dies, in order. */
+  readonly buddies: readonly string[];
+  /** How often it was changed. */
+  readonly version: number;
+  /** When it was begun, in milliseconds since the epoch. */
+  readonly createdAt: number;
+  readonly bytes: number;
+  /** The names of its attributes and their sizes, the largest first; never their values. */
+  readonly attributes: readonly (readonly [name: string, bytes: number])[];
+}
+
+/**
+ * The body of every refusal. `code` is one of docs/errors.md. The actions on nodes answer 202 with the Status when the
+ * wish is taken (`kill`: 200 with the DeathReport, when it is complete).
+ */
+export interface Refusal {
+  readonly code: string;
+  readonly message: string;
+}

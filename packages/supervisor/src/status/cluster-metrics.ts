@@ -1,0 +1,143 @@
+import {
+  addDistributions,
+  addRepositoryCounters,
+  emptyDistribution,
+  emptyRepositoryCounters,
+  type NodeCounters,
+  type ProcessUsage,
+  type RepositoryCounters,
+  type WorkerCounters,
+} from '@limpet/core';
+import { watchUsage } from '@limpet/transport';
+import type { WorkerStats } from '../base/worker-stats.ts';
+import { CumulativeTotals } from '../metrics/cumulative-totals.ts';
+import { type NodeTraffic, noTraffic, type TrafficFigures, trafficOf } from '../metrics/node-traffic.ts';
+import { Peak } from '../metrics/peak.ts';
+import { TrafficTotals } from '../metrics/traffic-totals.ts';
+import { renderMetrics } from './prometheus.ts';
+import type { Status } from './status.ts';
+
+/** What a process uses: of its present incarnation. */
+export interface CurrentUsage {
+  readonly cpuSeconds: number;
+  readonly memoryBytes: number;
+  /** The longest that its loop was late since it last said so, mostly half a second ago. */
+  readonly loopLagMs: number;
+}
+
+/** What the balancers and workers have counted, added up. Reading it asks no process anything. */
+export interface ClusterTotals extends TrafficFigures {
+  /** Requests that the balancer has answered, all its incarnations together. */
+  balancerRequests(balancer: string): number;
+  /** Of a worker (`n1`) or a balancer (`b1`); null while nothing is known of it. */
+  process(name: string): CurrentUsage | null;
+  /** The text that Prometheus reads. */
+  metricsText(): string;
+}
+
+const noWork: WorkerCounters = { claims: 0, replication: emptyDistribution, sessionBytes: emptyDistribution };
+
+const addWork = (one: WorkerCounters, other: WorkerCounters): WorkerCounters => ({
+  claims: one.claims + other.claims,
+  refused: (one.refused ?? 0) + (other.refused ?? 0),
+  replication: addDistributions(one.replication, other.replication),
+  sessionBytes: addDistributions(one.sessionBytes, other.sessionBytes),
+  ...(other.repository !== undefined && {
+    repository: addRepositoryCounters(one.repository ?? emptyRepositoryCounters, other.repository),
+  }),
+});
+
+/**
+ * Keeps what processes tell of themselves. What one has counted stays when it ends, and its next incarnation goes on from
+ * there. Nobody is asked for anything: a process that hangs keeps no reader waiting.
+ */
+export class ClusterMetrics implements ClusterTotals {
+  readonly #status: () => Status;
+  readonly #traffic = new TrafficTotals();
+  readonly #works = new Map<string, CumulativeTotals<WorkerCounters>>();
+  /** Of the workers that run. */
+  readonly #stats = new Map<string, WorkerStats>();
+  readonly #uses = new Map<string, ProcessUsage>();
+  readonly #lags = new Map<string, Peak>();
+  readonly #own = watchUsage();
+  #requestedAtMs = performance.now();
+
+  constructor(status: () => Status) {
+    this.#status = status;
+  }
+
+  balancer(name: string, incarnation: number, use: ProcessUsage, nodes: readonly NodeCounters[]): void {
+    this.#use(name, use);
+    const before = this.balancerRequests(name);
+    this.#traffic.take(name, incarnation, nodes);
+    const isWaiting = nodes.some(({ inFlight }) => inFlight > 0);
+    if (isWaiting || this.balancerRequests(name) !== before) this.#requestedAtMs = performance.now();
+  }
+
+  /** For how long no balancer has told of a request. */
+  get calmMs(): number {
+    return performance.now() - this.#requestedAtMs;
+  }
+
+  worker(name: string, incarnation: number, stats: WorkerStats): void {
+    this.#stats.set(name, stats);
+    const { use, work } = stats;
+    if (use === undefined || work === undefined) return;
+    this.#use(name, use);
+    const lives = this.#works.get(name) ?? new CumulativeTotals(noWork, addWork);
+    this.#works.set(name, lives);
+    lives.take(incarnation, work);
+  }
+
+  /** Its process has ended: it takes nothing any more, and has nothing under way. */
+  ended(name: string): void {
+    this.#stats.delete(name);
+    this.#uses.delete(name);
+    this.#lags.delete(name);
+    this.#traffic.ended(name);
+  }
+
+  nodeTraffic(node: string): NodeTraffic {
+    const tally = this.#traffic.nodes.find((one) => one.node === node);
+    return tally === undefined ? noTraffic : trafficOf(tally);
+  }
+
+  balancerRequests(balancer: string): number {
+    return this.#traffic.of(balancer).reduce((sum, tally) => sum + trafficOf(tally).requests, 0);
+  }
+
+  process(name: string): CurrentUsage | null {
+    const use = this.#uses.get(name);
+    if (use === undefined) return null;
+    const { cpuMs, memoryBytes, loopLagMs } = use;
+    return { cpuSeconds: cpuMs / 1_000, memoryBytes, loopLagMs };
+  }
+
+  /** What all nodes have met at the repository of sessions. */
+  get repository(): RepositoryCounters {
+    return [...this.#works.values()].reduce(
+      (sum, { total }) => addRepositoryCounters(sum, total.repository ?? emptyRepositoryCounters),
+      emptyRepositoryCounters,
+    );
+  }
+
+  metricsText(): string {
+    this.#use('supervisor', this.#own());
+    const nowMs = performance.now();
+    return renderMetrics({
+      status: this.#status(),
+      stats: this.#stats,
+      nodes: this.#traffic.nodes,
+      works: new Map([...this.#works].map(([name, { total }]) => [name, total])),
+      uses: this.#uses,
+      lagsMs: new Map([...this.#lags].map(([name, peak]) => [name, peak.read(nowMs)])),
+    });
+  }
+
+  #use(name: string, use: ProcessUsage): void {
+    this.#uses.set(name, use);
+    const lag = this.#lags.get(name) ?? new Peak();
+    this.#lags.set(name, lag);
+    lag.note(use.loopLagMs, performance.now());
+  }
+}

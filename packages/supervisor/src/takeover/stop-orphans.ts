@@ -1,0 +1,110 @@
+import { rmSync } from 'node:fs';
+import { LimpetError } from '@limpet/core';
+import { bytesIn, StallTimer } from '../base/stall-timer.ts';
+import type { ClusterEvent, SaveOutcome } from '../events/events.ts';
+import { ViewHistory } from '../membership/view-history.ts';
+import { isAlive } from '../process/proc.ts';
+import type { ProcessEntry } from '../process/process-table.ts';
+import { findOrphans } from '../run-directory/find-orphans.ts';
+import { lockRunDirectory } from '../run-directory/lock.ts';
+import {
+  findRunDirectory,
+  openRunDirectory,
+  type RunDirectory,
+  readClusterFile,
+  removeSocketsFolder,
+} from '../run-directory/run-directory.ts';
+import { isOfThisContainer, readCurrent, readLogFolder, removeAbandoned } from '../session-log/log-folder.ts';
+import { sharedMemory } from '../session-log/log-location.ts';
+import { takeOrphanedLog } from '../session-log/orphaned-log.ts';
+import { saveLog } from '../session-log/save.ts';
+
+/** From SIGTERM to SIGKILL. Balancers finish their requests first, while the workers still answer. */
+const balancerEndMs = 4_000;
+/** The same for workers. Those of contract 1 save their sessions themselves: the time starts again while their files grow. */
+const workerEndMs = 30_000;
+const killEndMs = 1_000;
+const lookMs = 20;
+
+/** What a stop without a supervisor has done. */
+export interface OrphanStop {
+  readonly orphans: readonly { readonly name: string; readonly pid: number }[];
+  /** Null: there was no session log to save. */
+  readonly saved: SaveOutcome | null;
+}
+
+/**
+ * Ends the processes that a dead supervisor has left in `runDir`, saves the sessions in its log, and removes what the cluster used.
+ * Rejects with LIMPET_RUN_DIRECTORY_IN_USE when a supervisor lives: then it is the one to ask.
+ */
+export async function stopOrphans(runDir: string, emit: (event: ClusterEvent) => void = () => {}): Promise<OrphanStop> {
+  const run = findRunDirectory(runDir);
+  removeAbandoned([sharedMemory], run);
+  // The workers of another container cannot be seen from here, and may still write to their log.
+  const hasLog = isOfThisContainer(readLogFolder(readCurrent(run) ?? run.path));
+  if (findOrphans(run).living.length === 0 && !hasLog) return { orphans: [], saved: null };
+  // It may have been deleted under them.
+  openRunDirectory(run.path);
+  const lock = await lockRunDirectory(run);
+  if (lock === null) {
+    throw new LimpetError('LIMPET_RUN_DIRECTORY_IN_USE', { dir: run.path, pid: readClusterFile(run)?.pid ?? 0 });
+  }
+  try {
+    const { living: orphans, sockets, sessionLog } = findOrphans(run);
+    // A balancer or the holder of its port: all that would keep the port open.
+    await endAll(
+      orphans.filter(({ role }) => role !== 'worker'),
+      balancerEndMs,
+      run.saved,
+    );
+    await endAll(
+      orphans.filter(({ role }) => role === 'worker'),
+      workerEndMs,
+      run.saved,
+    );
+    const left = takeOrphanedLog(sessionLog ?? readCurrent(run), run, new ViewHistory(run.views).newest, emit);
+    const saved = left && (await saveLog(left, run, 0));
+    if (orphans.length === 0) return { orphans: [], saved };
+    removeRuntimeFiles(run);
+    if (sockets !== null) removeSocketsFolder(sockets);
+    return { orphans: orphans.map(({ name, pid }) => ({ name, pid })), saved };
+  } finally {
+    await lock.release();
+  }
+}
+
+/** Removes everything that only a running cluster needs. Keys, views, output and what versions there were stay. */
+export function removeRuntimeFiles(run: RunDirectory): void {
+  const sockets = readClusterFile(run)?.sockets;
+  if (sockets !== undefined) removeSocketsFolder(sockets);
+  rmSync(run.processes, { recursive: true, force: true });
+  rmSync(run.cluster, { force: true });
+  rmSync(run.options, { force: true });
+}
+
+async function endAll(entries: readonly ProcessEntry[], termMs: number, saved: string): Promise<void> {
+  signal(entries, 'SIGTERM');
+  if (await allGone(entries, termMs, saved)) return;
+  signal(entries, 'SIGKILL');
+  await allGone(entries, killEndMs, saved);
+}
+
+function signal(entries: readonly ProcessEntry[], name: NodeJS.Signals): void {
+  for (const { pid, startTime } of entries) {
+    if (!isAlive(pid, startTime)) continue;
+    try {
+      process.kill(pid, name);
+    } catch {
+      // Gone in between.
+    }
+  }
+}
+
+async function allGone(entries: readonly ProcessEntry[], waitMs: number, saved: string): Promise<boolean> {
+  const stallTimer = new StallTimer(() => bytesIn(saved));
+  while (entries.some(({ pid, startTime }) => isAlive(pid, startTime))) {
+    if (stallTimer.look() >= waitMs) return false;
+    await new Promise((resolve) => setTimeout(resolve, lookMs));
+  }
+  return true;
+}

@@ -1,0 +1,143 @@
+import { Adoption, type AdoptionEffect, type AdoptionEvent, type Member, unreachable, type View } from '@limpet/core';
+import { defer } from '../base/deferred.ts';
+import type { ControlHooks, ControlMessage, ControlPeer, ControlServer, Hello } from '../control/control-server.ts';
+import type { ViewHistory } from '../membership/view-history.ts';
+import { type AdoptedProcess, adoptProcess } from '../process/adopted-process.ts';
+import type { OrphanedCluster } from '../run-directory/find-orphans.ts';
+import type { ProcessEnvironment } from '../run-directory/process-environment.ts';
+
+/** How often the machine is told that time passes. */
+const tickMs = 10;
+
+/** What an earlier supervisor has left, when it is known. */
+export interface Takeover {
+  readonly term: number;
+  /** The newest view that anyone has. */
+  readonly view: View | null;
+  /** Members of it that live no more. */
+  readonly dead: readonly Member[];
+  /** All that live. */
+  readonly processes: readonly AdoptedProcess[];
+  /** The links that have been admitted, each with its greeting, and what commands have asked on theirs; both go on filling. */
+  readonly greeted: ReadonlyMap<ControlPeer, Hello>;
+  readonly asked: readonly { readonly peer: ControlPeer; readonly message: ControlMessage }[];
+}
+
+export interface TakeoverParts {
+  readonly left: OrphanedCluster;
+  readonly term: number;
+  readonly views: ViewHistory;
+  readonly control: ControlServer;
+  readonly environment: ProcessEnvironment;
+}
+
+/**
+ * Meets the processes of an earlier supervisor and finds out what there is to take over (P17). Resolves within some two
+ * seconds; the control links stay open, and nothing has been said to anyone yet. Rejects with `refusal` when a
+ * process has other keys: then nothing has been changed.
+ */
+export async function takeOver(parts: TakeoverParts, refusal: () => Error): Promise<Takeover> {
+  const greetings = new TakeoverHandshakes(parts, refusal);
+  await parts.control.open(parts.environment.sockets, greetings);
+  return greetings.done;
+}
+
+class TakeoverHandshakes implements ControlHooks {
+  readonly #parts: TakeoverParts;
+  readonly #refusal: () => Error;
+  readonly #machine: Adoption;
+  readonly #adopted = new Map<string, AdoptedProcess>();
+  readonly #greeted = new Map<ControlPeer, Hello>();
+  readonly #asked: { readonly peer: ControlPeer; readonly message: ControlMessage }[] = [];
+  readonly #timer: NodeJS.Timeout;
+  readonly #outcome = defer<Takeover>();
+
+  constructor(parts: TakeoverParts, refusal: () => Error) {
+    this.#parts = parts;
+    this.#refusal = refusal;
+    const { left, term, views, environment } = parts;
+    for (const entry of left.living) {
+      const adopted = adoptProcess(entry, environment.watch, environment.table);
+      if (adopted !== null) this.#adopted.set(nameOf(entry), adopted);
+    }
+    const processes = [...this.#adopted.values()].map(({ entry }) => entry);
+    this.#machine = new Adoption({ term, newest: views.newest, processes }, performance.now());
+    for (const [name, adopted] of this.#adopted) {
+      adopted.onDeath(() => {
+        this.#adopted.delete(name);
+        this.#step({ kind: 'died', name: adopted.entry.name, incarnation: adopted.incarnation });
+      });
+    }
+    this.#timer = setInterval(() => this.#step({ kind: 'tick' }), tickMs);
+  }
+
+  get done(): Promise<Takeover> {
+    return this.#outcome.promise;
+  }
+
+  admit(hello: Hello, peer: ControlPeer): boolean {
+    if (hello.role === 'command') return true;
+    const { name, incarnation, seen: view } = hello;
+    const adopted = this.#adopted.get(nameOf(hello));
+    if (adopted?.pid !== hello.pid) {
+      // Of this cluster, and of a life that nobody remembers.
+      if (peer.isProven) peer.send({ kind: 'stop', graceMs: 0 });
+      return false;
+    }
+    if (!peer.isProven) {
+      // Its supervisor died before it was welcomed: it holds nothing, and cannot show that it belongs here.
+      adopted.kill('SIGKILL');
+      return false;
+    }
+    this.#greeted.set(peer, hello);
+    this.#step({ kind: 'greeted', name, incarnation, view });
+    return true;
+  }
+
+  refused(): void {
+    clearInterval(this.#timer);
+    this.#outcome.reject(this.#refusal());
+  }
+
+  message(peer: ControlPeer, message: ControlMessage): void {
+    // What processes report they say again when they are welcomed.
+    if (peer.role === 'command') this.#asked.push({ peer, message });
+  }
+
+  gone(peer: ControlPeer): void {
+    this.#greeted.delete(peer);
+    this.#adopted.get(nameOf(peer))?.look();
+  }
+
+  #step(event: AdoptionEvent): void {
+    for (const effect of this.#machine.step(event, performance.now())) this.#perform(effect);
+  }
+
+  #perform(effect: AdoptionEffect): void {
+    switch (effect.kind) {
+      case 'learned':
+        this.#parts.views.learn(effect.view);
+        return;
+      case 'kill':
+        this.#parts.environment.warn(`${nameOf(effect)} did not come back to the new supervisor: it is killed`);
+        this.#adopted.get(nameOf(effect))?.kill('SIGKILL');
+        return;
+      case 'begin':
+        clearInterval(this.#timer);
+        this.#outcome.resolve({
+          term: effect.term,
+          view: effect.adopt,
+          dead: effect.dead,
+          processes: [...this.#adopted.values()],
+          greeted: this.#greeted,
+          asked: this.#asked,
+        });
+        return;
+      default:
+        unreachable(effect);
+    }
+  }
+}
+
+const nameOf = (who: { readonly name: string; readonly incarnation: number }): string =>
+  `${who.name}.${who.incarnation}`;

@@ -1,0 +1,59 @@
+import { batchPinsMax, type FromSupervisor, PinTable } from '@limpet/core';
+import { expect, test } from 'vitest';
+import type { ControlPeer } from '../control/control-server.ts';
+import { PinExchange } from './pin-exchange.ts';
+
+/** Time stands still: a use a millisecond later would be news. */
+const nowMs = Date.now();
+
+/** A balancer as far as it has to do with pins. */
+class Balancer implements ControlPeer {
+  readonly role = 'balancer';
+  readonly incarnation = 1;
+  readonly isProven = true;
+  readonly seen = null;
+  readonly table = new PinTable();
+  readonly batches: number[] = [];
+  readonly name: string;
+
+  constructor(name: string) {
+    this.name = name;
+  }
+
+  send(message: FromSupervisor): void {
+    if (message.kind !== 'pins') return;
+    this.batches.push(message.pins.length);
+    this.table.learn(message.pins, nowMs);
+  }
+
+  pin(key: string, upstream: string): void {
+    this.table.pin({ pool: 'shop', key, upstream, address: 1, isLearned: true, idleMs: 60_000 }, nowMs);
+  }
+
+  find = (key: string): string | undefined => this.table.find(key, nowMs)?.upstream;
+}
+
+test('pins: one balancer learns, the others know; one that comes later, too, and not in one piece', () => {
+  const [b1, b2, b3] = [new Balancer('b1'), new Balancer('b2'), new Balancer('b3')];
+  const running: ControlPeer[] = [b1, b2];
+  const exchange = new PinExchange({ of: () => running });
+  for (let user = 0; user <= batchPinsMax; user++) b1.pin(`user ${user}`, 'n2');
+  exchange.take(b1, b1.table.news());
+  expect(b2.find('user 7')).toBe('n2');
+  expect(b1.batches).toEqual([]);
+  running.shift();
+  exchange.greet(b3);
+  expect(b3.find('user 7')).toBe('n2');
+  expect(b3.batches).toEqual([batchPinsMax, 1]);
+});
+
+test('pins: another supervisor knows nothing: what the balancers tell it goes on', () => {
+  const [b1, b2] = [new Balancer('b1'), new Balancer('b2')];
+  b1.pin('user', 'n1');
+  const exchange = new PinExchange({ of: () => [b1, b2] });
+  exchange.take(b1, b1.table.all(nowMs));
+  expect(b2.find('user')).toBe('n1');
+  // The same again is no news.
+  exchange.take(b2, b2.table.all(nowMs));
+  expect([b1.batches, b2.batches]).toEqual([[], [1]]);
+});

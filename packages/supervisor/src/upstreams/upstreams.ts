@@ -1,0 +1,284 @@
+import {
+  idleMsOf,
+  LimpetError,
+  mainVersion,
+  type PoolPlan,
+  splitRequestLimit,
+  type UpstreamMode,
+  type UpstreamReport,
+  type UpstreamState,
+} from '@limpet/core';
+import type { ControlPeer, ControlServer } from '../control/control-server.ts';
+import type { ClusterEvent } from '../events/events.ts';
+import type { TrafficFigures } from '../metrics/node-traffic.ts';
+import type { ClusterOptions } from '../settings/options.ts';
+import { Drains } from './drains.ts';
+import { describeChange, formatSpan } from './format-change.ts';
+import { type Resolve, resolveHost } from './host-addresses.ts';
+import { describeUpstream, type PoolStatus } from './pool-status.ts';
+import { describeVersions } from './pool-version-status.ts';
+import { type HealthChange, PoolWatch } from './pool-watch.ts';
+import type { Upstream } from './upstream.ts';
+import { UpstreamTotals } from './upstream-totals.ts';
+
+/** How often is looked at what is due, in milliseconds. */
+const tickMs = 100;
+/** Balancers wait so long at most, in milliseconds, for the first look at the upstreams; then they are told what there is. */
+const firstLookMs = 5_000;
+
+export interface UpstreamsParts {
+  /** Read at the beginning and with each `follow`. */
+  readonly options: Pick<ClusterOptions, 'pools'>;
+  /** Where drains are kept on disk. */
+  readonly path: string;
+  readonly control: Pick<ControlServer, 'of'>;
+  readonly emit: (event: ClusterEvent) => void;
+  readonly warn: (why: string) => void;
+  /** As this machine does when absent. */
+  readonly resolve?: Resolve;
+}
+
+/** The foreign programs behind all pools: has them watched, tells balancers, and does what the operator wants of them. */
+export class Upstreams {
+  readonly #parts: UpstreamsParts;
+  readonly #resolve: Resolve;
+  readonly #drains: Drains;
+  #watches: readonly PoolWatch[] = [];
+  /** In the order of the pools and of the upstreams in each. */
+  #all: readonly Upstream[] = [];
+  /** Null while there is nothing to watch. */
+  #timer: NodeJS.Timeout | null = null;
+  #followedAtMs = performance.now();
+  #tickedAtMs = performance.now();
+  #told = '';
+
+  constructor(parts: UpstreamsParts) {
+    this.#parts = parts;
+    this.#resolve = parts.resolve ?? resolveHost;
+    this.#drains = new Drains(parts.path, parts.warn);
+    this.follow();
+  }
+
+  /** Takes the pools of the options. Upstreams that they had before keep what is known of them. */
+  follow(): void {
+    const former = new Map(this.#watches.map((watch) => [frameOf(watch.plan), watch]));
+    const known = this.#all;
+    this.#watches = (this.#parts.options.pools ?? []).map((plan) => {
+      const frame = frameOf(plan);
+      const watch = former.get(frame);
+      former.delete(frame);
+      if (watch === undefined) return new PoolWatch(plan, this.#resolve, (change) => this.#changed(plan.name, change));
+      if (JSON.stringify(watch.plan) !== JSON.stringify(plan)) watch.follow(plan);
+      return watch;
+    });
+    for (const watch of former.values()) watch.close();
+    this.#all = this.#watches.flatMap((watch) => {
+      const { name: pool, upstreams } = watch.plan;
+      return upstreams.map(({ name, requestsMax, version = mainVersion }) => {
+        const ledger = known.find((one) => one.pool === pool && one.name === name)?.ledger;
+        return { watch, pool, name, version, requestsMax, ledger: ledger ?? new UpstreamTotals(idleMsOf(watch.plan)) };
+      });
+    });
+    this.#followedAtMs = performance.now();
+    for (const upstream of this.#all) this.#want(upstream);
+    this.#stopTicking();
+    if (this.isNone) return;
+    this.#tickedAtMs = performance.now();
+    this.#timer = setInterval(() => this.#tick(), tickMs);
+  }
+
+  #stopTicking(): void {
+    if (this.#timer !== null) clearInterval(this.#timer);
+    this.#timer = null;
+  }
+
+  close(): void {
+    this.#stopTicking();
+    for (const watch of this.#watches) watch.close();
+  }
+
+  /** `figures`: what the balancers have counted of each upstream. */
+  status(figures: TrafficFigures): readonly PoolStatus[] {
+    return this.#watches.map((watch) => {
+      const { name, hosts, paths } = watch.plan;
+      const own = this.#all.filter((upstream) => upstream.watch === watch);
+      const upstreams = own.map((upstream) => describeUpstream(upstream, this.#drains));
+      return { name, hosts, paths, versions: describeVersions(watch.plan, upstreams, figures), upstreams };
+    });
+  }
+
+  /** Tells all balancers: with one more, or one less, each has another share of the places. */
+  tell(): void {
+    if (this.isNone || !this.#isKnown) return;
+    const balancers = this.#parts.control.of('balancer');
+    const states = this.#states();
+    this.#told = JSON.stringify(states);
+    const shares = this.#all.map(({ requestsMax }) => requestsMax && splitRequestLimit(requestsMax, balancers.length));
+    for (const [index, balancer] of balancers.entries()) {
+      const placesAt = (at: number): number | null => (shares[at] ? (shares[at][index] ?? null) : null);
+      balancer.send({ kind: 'upstreams', states: states.map((state, at) => ({ ...state, places: placesAt(at) })) });
+    }
+  }
+
+  /** What a balancer has seen. */
+  report({ name: balancer }: Pick<ControlPeer, 'name'>, reports: readonly UpstreamReport[]): void {
+    for (const report of reports) {
+      const upstream = this.#all.find(({ pool, name }) => pool === report.pool && name === report.name);
+      upstream?.ledger.take(balancer, report);
+      upstream?.watch.step({ kind: 'observed', upstream: report.name, seen: report });
+    }
+    this.#tellNews();
+  }
+
+  ended(balancer: string): void {
+    for (const { ledger } of this.#all) ledger.ended(balancer);
+    this.tell();
+  }
+
+  get isNone(): boolean {
+    return this.#all.length === 0;
+  }
+
+  /**
+   * It keeps its users, for `forMs` at most, and gets no others. Throws LIMPET_UNKNOWN_NODE, LIMPET_BAD_COMMAND when several
+   * pools have one of that name, or LIMPET_LAST_UPSTREAM when nobody else would take newcomers.
+   */
+  drain(name: string, forMs: number): void {
+    const upstream = this.#find(name);
+    this.#checkOthers(upstream, [upstream.name]);
+    const users = upstream.ledger.users.count(performance.now());
+    this.#drains.begin(upstream, forMs, users);
+    const stay = users === 1 ? '1 user stays' : `${users} users stay`;
+    const what = forMs === 0 ? 'nobody any more' : `no new users, ${stay} for ${formatSpan(forMs)} at most`;
+    this.#operate(upstream, 'drain', `${upstream.name} gets ${what}`);
+  }
+
+  /** It serves like the others again. Throws as `drain` does, but never for being the last. */
+  undrain(name: string): void {
+    const upstream = this.#find(name);
+    if (this.#drains.find(upstream) === null) return;
+    this.#drains.end(upstream);
+    this.#operate(upstream, 'undrain', `${upstream.name} takes part again`);
+  }
+
+  /**
+   * Nobody is sent to this version of a pool any more: its users go to the others at once, and stay there. That is a drain of each of its
+   * upstreams without any time, and is taken back like one. Gives back which they are. Throws LIMPET_BAD_COMMAND when no pool has it, or
+   * it is the main one, and LIMPET_LAST_UPSTREAM when nobody else would serve.
+   */
+  recall(name: string): readonly string[] {
+    const place = this.placeOf(name);
+    const own = this.#all.filter(({ pool, version }) => `${pool}/${version}` === place);
+    const [first] = own;
+    if (first === undefined) throw refuse(`${place} is an upstream: limpet drain takes it out`);
+    if (first.version === mainVersion) throw refuse(`${place} has whoever is sent to no other version`);
+    const names = own.map((one) => one.name);
+    this.#checkOthers(first, names);
+    for (const upstream of own) {
+      this.#drains.begin(upstream, 0, upstream.ledger.users.count(performance.now()));
+      this.#want(upstream);
+    }
+    const message = `${place} is taken back: its users go to others, nobody is sent to ${names.join(' ')}`;
+    this.#parts.emit({ kind: 'operation', node: null, change: 'version', message });
+    this.#tellNews();
+    return names;
+  }
+
+  /**
+   * The full name, `shop/v2`, of the upstream or the version of a pool that is called so, alone or behind its pool. Throws LIMPET_BAD_COMMAND when
+   * there is none, or several pools have one.
+   */
+  placeOf(name: string): string {
+    const all = this.#watches.flatMap(({ plan }) =>
+      plan.upstreams.flatMap((one) => [`${plan.name}/${one.name}`, `${plan.name}/${one.version ?? mainVersion}`]),
+    );
+    const places = [...new Set(all)];
+    const [place, ...others] = places.filter((one) => one === name || one.endsWith(`/${name}`));
+    if (place === undefined) throw refuse(`there is no "${name}"; in pools there is ${places.join(', ')}`);
+    if (others.length === 0) return place;
+    throw refuse(`several pools have a "${name}": say which, of ${[place, ...others].join(', ')}`);
+  }
+
+  /** Somebody else takes newcomers when these are out. */
+  #checkOthers({ watch, pool }: Upstream, names: readonly string[]): void {
+    const others = watch.machine.states(performance.now()).filter((state) => !names.includes(state.name));
+    if (others.some(({ mode, health }) => mode === 'serve' && health === 'up')) return;
+    throw new LimpetError('LIMPET_LAST_UPSTREAM', { upstream: names.join(' '), pool });
+  }
+
+  #find(name: string): Upstream {
+    const [upstream, ...others] = this.#all.filter((one) => isCalled(one, name));
+    if (upstream === undefined) {
+      throw new LimpetError('LIMPET_UNKNOWN_NODE', { node: name, nodes: this.#all.map((one) => one.name).join(', ') });
+    }
+    if (others.length === 0) return upstream;
+    const names = [upstream, ...others].map((one) => `${one.pool}/${one.name}`).join(', ');
+    throw refuse(`several pools have a "${name}": say which, of ${names}`);
+  }
+
+  #operate(upstream: Upstream, change: 'drain' | 'undrain' | 'drained', message: string): void {
+    this.#want(upstream);
+    this.#parts.emit({ kind: 'operation', node: upstream.name, change, message });
+    this.#tellNews();
+  }
+
+  #want(upstream: Upstream): void {
+    upstream.watch.step({ kind: 'want', upstream: upstream.name, mode: this.#modeOf(upstream) });
+  }
+
+  #modeOf(upstream: Upstream): UpstreamMode {
+    const nowMs = performance.now();
+    const { users, inFlight } = upstream.ledger;
+    return this.#drains.modeOf(upstream, { users: users.count(nowMs), isWhole: users.isWhole(nowMs), inFlight });
+  }
+
+  #tick(): void {
+    const nowMs = performance.now();
+    const lagMs = nowMs - this.#tickedAtMs - tickMs;
+    this.#tickedAtMs = nowMs;
+    for (const watch of this.#watches) watch.tick(lagMs);
+    for (const upstream of this.#all) this.#followDrain(upstream);
+    this.#tellNews();
+  }
+
+  /** A drain ends by itself: with its last user, or with its time. */
+  #followDrain(upstream: Upstream): void {
+    const { watch, name, ledger } = upstream;
+    if (watch.machine.modeOf(name) !== 'drain' || this.#modeOf(upstream) !== 'off') return;
+    const users = ledger.users.count(performance.now());
+    this.#drains.finish(upstream);
+    ledger.users.restart(performance.now());
+    const how = users === 0 ? 'nobody is left there' : `its time is over, and ${users} of its users go elsewhere`;
+    this.#operate(upstream, 'drained', `${name} is drained: ${how}`);
+  }
+
+  #changed(pool: string, change: HealthChange): void {
+    if (change.kind === 'down') {
+      const upstream = this.#all.find((one) => one.pool === pool && one.name === change.upstream);
+      upstream?.ledger.users.restart(performance.now());
+    }
+    this.#parts.emit(describeChange(pool, change));
+  }
+
+  /** Before that balancers would be told that everything serves, and send users to what may not even run. */
+  get #isKnown(): boolean {
+    const isKnown = this.#watches.every(({ machine }) => machine.isKnown);
+    return isKnown || performance.now() - this.#followedAtMs >= firstLookMs;
+  }
+
+  #states(): readonly Omit<UpstreamState, 'places'>[] {
+    return this.#watches.flatMap(({ machine }) => machine.states(performance.now()));
+  }
+
+  #tellNews(): void {
+    if (JSON.stringify(this.#states()) !== this.#told) this.tell();
+  }
+}
+
+const refuse = (why: string): LimpetError => new LimpetError('LIMPET_BAD_COMMAND', { why });
+
+/** What makes a pool another one: all but its upstreams, and who sees which version of them. */
+const frameOf = ({ versions: _, ...plan }: PoolPlan): string => JSON.stringify({ ...plan, upstreams: [] });
+
+/** By its name, alone or behind that of its pool: `shop/n1`. */
+const isCalled = ({ pool, name }: Upstream, called: string): boolean => name === called || `${pool}/${name}` === called;

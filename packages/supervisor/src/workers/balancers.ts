@@ -1,0 +1,182 @@
+import type { Stoppable } from '../control/stop.ts';
+import type { ClusterEvent } from '../events/events.ts';
+import type { AdoptedProcess } from '../process/adopted-process.ts';
+import { decideRestart, stableUptimeMs } from '../process/back-off.ts';
+import { formatExit } from '../process/exit-status.ts';
+import type { RunningChild } from '../process/launch.ts';
+import { limitAccessLog } from '../run-directory/access-log.ts';
+import type { OutputFile } from '../run-directory/output.ts';
+import type { ProcessEnvironment } from '../run-directory/process-environment.ts';
+import { balancerLaunch } from './launch-specs.ts';
+import type { PublicPort } from './public-port.ts';
+
+/** A balancer's place in the supervisor. */
+export interface BalancerSlot {
+  readonly name: string;
+  readonly output: OutputFile;
+  incarnation: number;
+  everReady: boolean;
+  readyAt: number | null;
+  shortLives: number;
+  firstStartAt: number | null;
+  complaint: { readonly code: string; readonly message: string } | null;
+  running: RunningChild | null;
+  restart: NodeJS.Timeout | null;
+}
+
+export interface BalancerHooks {
+  emit(event: ClusterEvent): void;
+  ready(): void;
+  /** It has never worked and is not started again. */
+  failed(slot: BalancerSlot, reason: string): void;
+}
+
+/** Starts the balancers, and starts them again when they die: they hold no state, and the port is not theirs. */
+export class Balancers {
+  readonly #slots: BalancerSlot[];
+  readonly #environment: ProcessEnvironment;
+  readonly #hooks: BalancerHooks;
+  readonly #port: PublicPort;
+  #stopping = false;
+  readonly #accessLog: NodeJS.Timeout;
+
+  constructor(environment: ProcessEnvironment, port: PublicPort, hooks: BalancerHooks) {
+    this.#environment = environment;
+    this.#port = port;
+    this.#accessLog = limitAccessLog(environment, () => this.reopenLogs());
+    this.#hooks = hooks;
+    this.#slots = Array.from({ length: environment.options.balancers }, (_, index) => this.#newSlot(`b${index + 1}`));
+  }
+
+  #newSlot(name: string): BalancerSlot {
+    return {
+      name,
+      output: this.#environment.openOutput(name, (line) => this.#hooks.emit({ kind: 'output', node: name, line })),
+      incarnation: 0,
+      everReady: false,
+      readyAt: null,
+      shortLives: 0,
+      firstStartAt: null,
+      complaint: null,
+      running: null,
+      restart: null,
+    };
+  }
+
+  get slots(): readonly BalancerSlot[] {
+    return this.#slots;
+  }
+
+  /** Those that run. */
+  get processes(): readonly Stoppable[] {
+    return stoppable(this.#slots);
+  }
+
+  /** `isTakenOver`: the cluster serves already, so one is enough. */
+  areReady(isTakenOver: boolean): boolean {
+    const ready = this.#slots.filter(({ readyAt }) => readyAt !== null).length;
+    return ready === this.#slots.length || (isTakenOver && ready > 0);
+  }
+
+  /** Starts those that do not run. */
+  startAll(): void {
+    for (const slot of this.#slots) if (slot.running === null) void this.#start(slot);
+  }
+
+  /** Takes over a balancer that an earlier supervisor has started. It says itself that it is ready. */
+  adopt(adopted: AdoptedProcess): void {
+    const { name } = adopted.entry;
+    const known = this.#slots.find((slot) => slot.name === name);
+    const slot = known ?? this.#newSlot(name);
+    if (slot.running !== null) {
+      adopted.kill('SIGKILL');
+      return;
+    }
+    if (known === undefined) this.#slots.push(slot);
+    slot.incarnation = adopted.incarnation;
+    // The program has worked here: whichever of them does not start now is tried again, and the others serve.
+    for (const one of this.#slots) one.everReady = true;
+    slot.running = adopted;
+    adopted.onDeath((ending) => this.#exited(slot, formatExit(ending)));
+  }
+
+  /** More than are wanted: told to finish what they have and end, and not started again. */
+  get surplus(): readonly Stoppable[] {
+    return stoppable(this.#slots.slice(this.#environment.options.balancers));
+  }
+
+  /** Has the access log go on in a new file, once its present one was moved away. */
+  reopenLogs(): void {
+    // One that is not ready does not listen for it yet, and has no file open: Node would open its debugger.
+    for (const { running, readyAt } of this.#slots) if (readyAt !== null) running?.kill('SIGUSR1');
+  }
+
+  stopStarting(): void {
+    this.#stopping = true;
+    clearInterval(this.#accessLog);
+    for (const slot of this.#slots) if (slot.restart !== null) clearTimeout(slot.restart);
+  }
+
+  slotOf(name: string, incarnation: number): BalancerSlot | null {
+    const slot = this.#slots.find((candidate) => candidate.name === name);
+    return slot?.running?.incarnation === incarnation ? slot : null;
+  }
+
+  ready(slot: BalancerSlot): void {
+    slot.readyAt ??= performance.now();
+    slot.everReady = true;
+    this.#hooks.ready();
+  }
+
+  async #start(slot: BalancerSlot): Promise<void> {
+    if (this.#stopping) return;
+    const { name, output } = slot;
+    slot.restart = null;
+    const incarnation = this.#environment.table.nextIncarnation(name);
+    slot.incarnation = incarnation;
+    slot.firstStartAt ??= performance.now();
+    const what = balancerLaunch(this.#environment, { name, incarnation, logFd: output.fd });
+    const started = await this.#port.start(what, (ending) => this.#exited(slot, formatExit(ending)));
+    if ('failed' in started) this.#again(slot, started.failed);
+    else if (!started.dead) slot.running = started;
+  }
+
+  #exited(slot: BalancerSlot, how: string): void {
+    slot.running = null;
+    slot.output.finish();
+    if (!this.#stopping && slot.readyAt !== null) {
+      this.#hooks.emit({ kind: 'balancer-died', balancer: slot.name, how });
+    }
+    this.#again(slot, slot.complaint?.message ?? `it ended (${how})`);
+  }
+
+  #again(slot: BalancerSlot, reason: string): void {
+    if (this.#stopping) return;
+    const at = this.#slots.indexOf(slot);
+    if (at >= this.#environment.options.balancers) {
+      this.#slots.splice(at, 1);
+      this.#environment.follower.remove(slot.output);
+      return;
+    }
+    const now = performance.now();
+    const isLong = slot.readyAt !== null && now - slot.readyAt >= stableUptimeMs;
+    slot.shortLives = isLong ? 0 : slot.shortLives + 1;
+    slot.readyAt = null;
+    const decision = decideRestart({
+      everReady: slot.everReady,
+      starts: slot.incarnation,
+      sinceFirstStartMs: now - (slot.firstStartAt ?? now),
+      shortLives: slot.shortLives,
+    });
+    // A port that is taken stays taken: the other starts would only say so again.
+    if (decision.kind === 'giveUp' || (!slot.everReady && slot.complaint?.code === 'EADDRINUSE')) {
+      this.#hooks.failed(slot, reason);
+      return;
+    }
+    if (decision.delayMs === 0) void this.#start(slot);
+    else slot.restart = setTimeout(() => void this.#start(slot), decision.delayMs);
+  }
+}
+
+const stoppable = (slots: readonly BalancerSlot[]): readonly Stoppable[] =>
+  slots.flatMap(({ name, running }) => (running === null ? [] : [{ name, running }]));

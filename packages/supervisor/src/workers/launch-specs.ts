@@ -1,0 +1,113 @@
+import { fileURLToPath } from 'node:url';
+import { headBytesCeiling, nodeIndexOf, release } from '@limpet/core';
+import { availableProcessors } from '@limpet/transport';
+import type { LaunchSpec } from '../process/launch.ts';
+import { runVariableName } from '../run-directory/find-orphans.ts';
+import type { ProcessEnvironment } from '../run-directory/process-environment.ts';
+import type { AppVersion } from '../settings/app-version.ts';
+import type { NodeSlot } from './slot.ts';
+
+/** Request heads up to this size reach the app: the balancer has its own bound, and adds some lines. */
+const headBytesMax = headBytesCeiling + 65_536;
+
+/** What Node starts in every process for its collector and compiler. */
+const helperThreadsDefault = 4;
+const poolFlag = '--v8-pool-size';
+
+/**
+ * At most twice as many of V8's helper threads in all processes together as there are processors: where each of many has
+ * four, the loop of each waits for its turn behind them, just when all have much to do. What the user says goes first.
+ */
+function helperThreads({ options: { nodes, balancers } }: ProcessEnvironment): readonly string[] {
+  // Node takes underscores for dashes in a flag.
+  if (process.env.NODE_OPTIONS?.replaceAll('_', '-').includes(poolFlag)) return [];
+  const share = Math.floor((2 * availableProcessors()) / (nodes + balancers));
+  return share < helperThreadsDefault ? [`${poolFlag}=${Math.max(1, share)}`] : [];
+}
+
+/** How a worker is started: the user's app as it is, with the preload in front of it. */
+export function workerLaunch(
+  environment: ProcessEnvironment,
+  slot: NodeSlot,
+  version: AppVersion,
+  publicPort: number,
+): LaunchSpec {
+  const { app } = environment.options;
+  if (app === null) throw new Error('broken invariant: a node without an app');
+  const { file, nodeArgs } = version.program ?? { file: app.file, nodeArgs: [] };
+  return {
+    name: slot.id,
+    role: 'worker',
+    incarnation: slot.incarnation,
+    argv: [
+      ...helperThreads(environment),
+      ...app.nodeArgs,
+      ...nodeArgs,
+      ...(app.inspectPort === null ? [] : [`--inspect=127.0.0.1:${app.inspectPort + nodeIndexOf(slot.id) - 1}`]),
+      `--max-http-header-size=${headBytesMax}`,
+      '--import',
+      app.preload.href,
+      file,
+      ...app.args,
+    ],
+    cwd: app.cwd,
+    env: {
+      ...inherited(),
+      ...app.env,
+      LIMPET_NODE: slot.id,
+      LIMPET_APP_VERSION: version.name,
+      // For what node runs before the app; the app finds the number that instances.ts gives.
+      NODE_APP_INSTANCE: String(version.nodes.indexOf(slot.id)),
+      PORT: String(publicPort),
+      [runVariableName]: runVariable(environment, { role: 'worker', name: slot.id, incarnation: slot.incarnation }),
+    },
+    logFd: slot.output.fd,
+    fds: [],
+  };
+}
+
+/** How a balancer is started; `Port` gives it the listening socket as its descriptor 3. */
+export function balancerLaunch(
+  environment: ProcessEnvironment,
+  place: { readonly name: string; readonly incarnation: number; readonly logFd: number },
+): LaunchSpec {
+  const { name, incarnation } = place;
+  return {
+    name,
+    role: 'balancer',
+    incarnation,
+    argv: [
+      ...helperThreads(environment),
+      `--max-http-header-size=${headBytesMax}`,
+      fileURLToPath(environment.options.balancer.entry),
+    ],
+    // Not the app's folder: an app that is moved or unmounted takes no balancer with it.
+    cwd: environment.run.path,
+    env: {
+      ...inherited(),
+      [runVariableName]: runVariable(environment, { role: 'balancer', name, incarnation }),
+    },
+    logFd: place.logFd,
+    fds: [],
+  };
+}
+
+/** The name of the process that keeps the port open, in the process table and on its output file. */
+export const holderName = 'holder';
+
+/** How the holder of the port is started: the balancer's program in another role. */
+export function holderLaunch(environment: ProcessEnvironment, incarnation: number, logFd: number): LaunchSpec {
+  const what = balancerLaunch(environment, { name: holderName, incarnation, logFd });
+  const run = runVariable(environment, { role: 'holder', name: holderName, incarnation });
+  return { ...what, role: 'holder', env: { ...what.env, [runVariableName]: run } };
+}
+
+/** This process's environment without the store's URL: a worker learns it, with its password, over the control socket. */
+function inherited(): NodeJS.ProcessEnv {
+  const { LIMPET_STORE: _, ...rest } = process.env;
+  return rest;
+}
+
+/** Who the process is and where the sockets and the session log are. No secret ever: the environment of a process is easy to read. */
+const runVariable = (environment: ProcessEnvironment, who: object): string =>
+  JSON.stringify({ ...who, sockets: environment.sockets, sessionLog: environment.sessionLog?.path, release });

@@ -1,0 +1,77 @@
+import type { NodeId, SilenceCause, ViewNumber } from '@limpet/core';
+import type { WorkerStats } from '../base/worker-stats.ts';
+import type { Reason } from '../events/reason.ts';
+import type { RunningChild } from '../process/launch.ts';
+import type { OutputFile } from '../run-directory/output.ts';
+import type { AppVersion } from '../settings/app-version.ts';
+import type { HeldOutput } from './start-output.ts';
+
+/** A node's place in the supervisor: what is known of it over all its incarnations, and of the present one. */
+export interface NodeSlot {
+  readonly id: NodeId;
+  /** What it runs; which nodes besides stands in the wishes. */
+  readonly version: Pick<AppVersion, 'name' | 'arm'>;
+  readonly output: OutputFile;
+  incarnation: number;
+  /** By this supervisor. */
+  starts: number;
+  everReady: boolean;
+  firstStartAt: number | null;
+  shortLives: number;
+  /** Why it is down, null while it is not. */
+  reason: Reason | null;
+  givenUp: boolean;
+  restart: NodeJS.Timeout | null;
+  /** False while it waits for others to have started. */
+  hasTurn: boolean;
+  /** The present incarnation, null while none runs. */
+  life: WorkerProcess | null;
+}
+
+/** One incarnation. */
+export interface WorkerProcess {
+  readonly incarnation: number;
+  readonly running: RunningChild;
+  readonly held: HeldOutput;
+  readonly timer: NodeJS.Timeout;
+  isConnected: boolean;
+  /** Where its debugger would listen; null before its first heartbeat. */
+  debuggerPort: number | null;
+  /** It was told to run the app's code. */
+  runsApp: boolean;
+  listening: boolean;
+  /** When it was ready, on the monotonic clock; null before. */
+  readyAt: number | null;
+  notes: readonly string[];
+  /** What it, or the supervisor, said is wrong with it. */
+  complaint: string | null;
+  /** The line with which V8 gives up when the heap is full. */
+  outOfMemory: string | null;
+  /** It was told to finish and end, on somebody's wish (P11). */
+  leaving: boolean;
+  /** Somebody has stopped it with SIGSTOP, by `limpet pause`. */
+  paused: boolean;
+  stats: WorkerStats;
+  /** The newest view in which it has taken over all its sessions. */
+  done: ViewNumber | null;
+  /** Why the supervisor killed it of its own accord, null when it did not (P8). */
+  hung: { readonly clock: SilenceCause; readonly why: string } | null;
+  /** The last signal the supervisor sent it on somebody's wish. */
+  signal: { readonly name: NodeJS.Signals; readonly at: number } | null;
+}
+
+export const newSlot = (id: NodeId, version: NodeSlot['version'], output: OutputFile): NodeSlot => ({
+  id,
+  version,
+  output,
+  incarnation: 0,
+  starts: 0,
+  everReady: false,
+  firstStartAt: null,
+  shortLives: 0,
+  reason: null,
+  givenUp: false,
+  restart: null,
+  hasTurn: true,
+  life: null,
+});

@@ -1,0 +1,382 @@
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { type Death, formatAddress, lagMsMax, type Member, type NodeId } from '@limpet/core';
+import { availableProcessors } from '@limpet/transport';
+import { noStats } from '../base/worker-stats.ts';
+import type { Stoppable } from '../control/stop.ts';
+import type { ClusterEvent } from '../events/events.ts';
+import { appReason, ownReason, type Reason } from '../events/reason.ts';
+import type { AdoptedProcess } from '../process/adopted-process.ts';
+import { decideRestart, stableUptimeMs } from '../process/back-off.ts';
+import { takeCrashReport } from '../process/crash-report.ts';
+import { classifyCause, type ExitStatus, formatExit, isCrash, isOutOfMemory } from '../process/exit-status.ts';
+import { launch, type RunningChild } from '../process/launch.ts';
+import type { ProcessEnvironment } from '../run-directory/process-environment.ts';
+import type { AppVersion } from '../settings/app-version.ts';
+import { decideRuns } from './first-node.ts';
+import { workerLaunch } from './launch-specs.ts';
+import { type NodeSlot, newSlot, type WorkerProcess } from './slot.ts';
+import { isForFileOnly, StartOutput } from './start-output.ts';
+
+/** The survivors take over before a new process asks for the processors: starting Node costs a third of a second of them. */
+const takeOverMs = 60;
+/** So many start at a time beside nodes that serve. */
+const startsMax = Math.max(1, Math.floor(availableProcessors() / 2));
+
+/** A worker that is proven dead. */
+export interface WorkerExit {
+  readonly slot: NodeSlot;
+  readonly life: WorkerProcess;
+  readonly death: Death;
+  readonly error: string | null;
+  /** Of the proof, on the monotonic clock. */
+  readonly at: number;
+}
+
+export interface WorkerHooks {
+  emit(event: ClusterEvent): void;
+  /** It may run the app's code from now on. */
+  run(slot: NodeSlot, life: WorkerProcess): void;
+  /** It has read the session logs, and its app listens. */
+  ready(slot: NodeSlot, life: WorkerProcess): void;
+  /** Called before anything is started in its place. */
+  died(exit: WorkerExit): void;
+  /** It was drained and has ended in order: nobody's loss. */
+  left(slot: NodeSlot, life: WorkerProcess): void;
+  /** Whether a process should run for it. */
+  wants(slot: NodeSlot): boolean;
+  /** Which version of the app the node runs, or is to run. `arm`: of the one that it ran when it was adopted. */
+  versionOf(node: NodeId, arm?: number): AppVersion;
+  /** Called after `died` or `left`, when nothing runs for it. */
+  ended(slot: NodeSlot): void;
+  givenUp(slot: NodeSlot, reason: string): void;
+}
+
+/** Starts the workers, and starts them again when they die. */
+export class Workers {
+  readonly #slots: NodeSlot[];
+  readonly #environment: ProcessEnvironment;
+  readonly #hooks: WorkerHooks;
+  readonly #startOutput: StartOutput;
+  #publicPort = 0;
+  #stopping = false;
+
+  constructor(environment: ProcessEnvironment, nodes: readonly NodeId[], hooks: WorkerHooks) {
+    this.#environment = environment;
+    this.#hooks = hooks;
+    this.#startOutput = new StartOutput((node, line) => hooks.emit({ kind: 'output', node, line }));
+    this.#slots = nodes.map((node) => this.#newSlot(node));
+  }
+
+  #newSlot(id: NodeId, arm?: number): NodeSlot {
+    const slot: NodeSlot = newSlot(
+      id,
+      this.#hooks.versionOf(id, arm),
+      this.#environment.openOutput(id, (line) => {
+        if (slot.life !== null && isOutOfMemory(line)) slot.life.outOfMemory = line;
+        if (isForFileOnly(line)) return;
+        if (slot.life === null || slot.life.readyAt !== null) this.#hooks.emit({ kind: 'output', node: id, line });
+        else slot.life.held.line(line);
+      }),
+    );
+    return slot;
+  }
+
+  get slots(): readonly NodeSlot[] {
+    return this.#slots;
+  }
+
+  /** Those that run. */
+  get processes(): readonly Stoppable[] {
+    return this.slots.flatMap(({ id, life }) => (life === null ? [] : [{ name: id, running: life.running }]));
+  }
+
+  /** Starts those that do not run. */
+  startAll(publicPort: number): void {
+    this.#publicPort = publicPort;
+    for (const slot of this.slots) if (slot.life === null && this.#hooks.wants(slot)) this.#start(slot);
+  }
+
+  /** The slot of the node, a new one if there is none. Nothing is started yet. */
+  add(node: NodeId, arm?: number): NodeSlot {
+    const known = this.#slots.find(({ id }) => id === node);
+    if (known !== undefined) return known;
+    const slot = this.#newSlot(node, arm);
+    this.#slots.push(slot);
+    return slot;
+  }
+
+  /** Forgets a node for which nothing runs. */
+  remove(slot: NodeSlot): void {
+    const at = this.#slots.indexOf(slot);
+    if (at >= 0) this.#slots.splice(at, 1);
+    this.#environment.follower.remove(slot.output);
+  }
+
+  /** Starts the node unless it runs, as soon as it is its turn: whatever was held against it is forgotten. */
+  revive(slot: NodeSlot): void {
+    if (slot.life !== null) return;
+    this.#forgetRestart(slot);
+    slot.givenUp = false;
+    slot.starts = 0;
+    slot.shortLives = 0;
+    slot.firstStartAt = null;
+    slot.hasTurn = false;
+    this.#startNext();
+  }
+
+  /** Whoever is served meanwhile keeps half of the processors: many starts at once would be felt by every user. */
+  #startNext(): void {
+    const lives = this.#slots.flatMap(({ life }) => (life === null ? [] : [life]));
+    const starting = lives.filter(({ readyAt }) => readyAt === null).length;
+    const room = lives.length > starting ? Math.max(0, startsMax - starting) : this.#slots.length;
+    for (const slot of this.#slots.filter(({ hasTurn }) => !hasTurn).slice(0, room)) this.#start(slot);
+  }
+
+  /** A node for which nothing runs stays down. */
+  rest(slot: NodeSlot): void {
+    this.#forgetRestart(slot);
+    slot.hasTurn = true;
+    this.#hooks.ended(slot);
+  }
+
+  #forgetRestart(slot: NodeSlot): void {
+    if (slot.restart !== null) clearTimeout(slot.restart);
+    slot.restart = null;
+  }
+
+  /**
+   * Takes over a worker that an earlier supervisor has started. A member of the adopted view is ready and has served;
+   * any other one says itself when it is, and has the time of a start for it.
+   */
+  adopt(node: NodeId, adopted: AdoptedProcess, member: Member | null): void {
+    const isMember = member !== null;
+    const slot = this.add(node, member?.arm);
+    if (slot.life !== null) {
+      // Two of one name answer for each other: the earlier supervisor had lost sight of this one.
+      adopted.kill('SIGKILL');
+      return;
+    }
+    const { incarnation } = adopted;
+    slot.incarnation = incarnation;
+    slot.everReady = isMember;
+    slot.firstStartAt = performance.now();
+    slot.life = this.#newLife(slot, adopted);
+    if (isMember) {
+      slot.life.listening = true;
+      slot.life.readyAt = performance.now();
+      clearTimeout(slot.life.timer);
+      slot.life.held.release();
+    }
+    adopted.onDeath((ending) => this.#exited(slot, incarnation, ending));
+  }
+
+  /** A member that died while there was no supervisor: how it ended is known only from the note it may have left. */
+  exitOf({ id, incarnation }: Member): { readonly death: Death; readonly error: string | null } {
+    const note = takeCrashReport(this.#environment.sockets, formatAddress({ id, incarnation }));
+    this.#removeSockets(id, incarnation);
+    const how = 'while there was no supervisor';
+    const cause = note === null ? 'unknown' : 'self';
+    const death: Death = { node: id, incarnation, cause, how, running: note?.running ?? null };
+    return { death, error: note?.error ?? null };
+  }
+
+  #removeSockets(id: NodeId, incarnation: number): void {
+    const address = formatAddress({ id, incarnation });
+    for (const end of ['http', 'peer']) {
+      try {
+        rmSync(join(this.#environment.sockets, `${address}.${end}`), { force: true });
+      } catch {
+        // The disk is read-only; the next incarnation has other names.
+      }
+    }
+  }
+
+  /** From now on the dead stay dead. */
+  stopStarting(): void {
+    this.#stopping = true;
+    for (const slot of this.slots) if (slot.restart !== null) clearTimeout(slot.restart);
+  }
+
+  /** The present life of the node, when it is that incarnation. */
+  lifeOf(name: string, incarnation: number): { readonly slot: NodeSlot; readonly life: WorkerProcess } | null {
+    const slot = this.slots.find(({ id }) => id === name);
+    return slot?.life?.incarnation === incarnation ? { slot, life: slot.life } : null;
+  }
+
+  connected(life: WorkerProcess): void {
+    life.isConnected = true;
+    this.#runNext();
+  }
+
+  listening(slot: NodeSlot, life: WorkerProcess, notes: readonly string[]): void {
+    life.listening = true;
+    life.notes = notes;
+    this.#checkReady(slot, life);
+  }
+
+  #checkReady(slot: NodeSlot, life: WorkerProcess): void {
+    // One that was told to end while it started ends: it must not be taken in.
+    if (life.leaving || life.readyAt !== null || !life.listening) return;
+    life.readyAt = performance.now();
+    clearTimeout(life.timer);
+    life.held.release();
+    slot.everReady = true;
+    slot.reason = null;
+    this.#hooks.emit({ kind: 'node-ready', node: slot.id, incarnation: life.incarnation, notes: life.notes });
+    this.#hooks.ready(slot, life);
+    this.#runNext();
+    this.#startNext();
+  }
+
+  #runNext(): void {
+    const { startTogether = false } = this.#environment.options.app ?? {};
+    for (const { slot, life } of decideRuns(this.#slots, startTogether)) {
+      life.runsApp = true;
+      // Its time to start begins now, and so does that in which it may fail.
+      life.timer.refresh();
+      if (slot.starts === 1) slot.firstStartAt = performance.now();
+      this.#hooks.run(slot, life);
+    }
+  }
+
+  #start(slot: NodeSlot): void {
+    if (this.#stopping) return;
+    const { watch, table } = this.#environment;
+    slot.hasTurn = true;
+    slot.restart = null;
+    slot.incarnation = table.nextIncarnation(slot.id);
+    slot.starts += 1;
+    slot.firstStartAt ??= performance.now();
+    const incarnation = slot.incarnation;
+    const what = workerLaunch(this.#environment, slot, this.#hooks.versionOf(slot.id), this.#publicPort);
+    const running = launch(what, watch, table, (ending) => this.#exited(slot, incarnation, ending));
+    if ('failed' in running) {
+      running.failed.then((reason) => {
+        this.#again(slot, null, ownReason(`it could not be started: ${reason}`));
+        this.#startNext();
+      });
+      return;
+    }
+    slot.life = this.#newLife(slot, running);
+  }
+
+  #newLife(slot: NodeSlot, running: RunningChild): WorkerProcess {
+    const { readyTimeoutMs } = this.#environment.options;
+    const { incarnation } = running;
+    const dueAt = performance.now() + readyTimeoutMs;
+    const timer = setTimeout(() => this.#tooSlow(slot, incarnation, dueAt), readyTimeoutMs);
+    return {
+      incarnation,
+      running,
+      timer,
+      held: this.#startOutput.begin(slot.id),
+      isConnected: false,
+      debuggerPort: null,
+      runsApp: false,
+      listening: false,
+      readyAt: null,
+      notes: [],
+      complaint: null,
+      outOfMemory: null,
+      leaving: false,
+      paused: false,
+      stats: noStats,
+      done: null,
+      hung: null,
+      signal: null,
+    };
+  }
+
+  #tooSlow(slot: NodeSlot, incarnation: number, dueAt: number): void {
+    const life = slot.life;
+    if (life === null || life.incarnation !== incarnation || life.readyAt !== null) return;
+    if (life.isConnected && !life.runsApp) {
+      life.timer.refresh();
+      return;
+    }
+    const lateMs = performance.now() - dueAt;
+    if (lateMs > lagMsMax) {
+      // This process was stopped itself: what the worker said meanwhile is not read yet, and it may have stood still too.
+      setTimeout(() => this.#tooSlow(slot, incarnation, performance.now()), lateMs).unref();
+      return;
+    }
+    const { readyTimeoutMs, app } = this.#environment.options;
+    const what = app?.waitReady ? "listen on a port and call process.send('ready')" : 'listen on a port';
+    life.complaint ??= `it did not ${what} within ${readyTimeoutMs / 1_000} s`;
+    life.running.kill('SIGKILL');
+  }
+
+  #exited(slot: NodeSlot, incarnation: number, ending: ExitStatus): void {
+    const life = slot.life;
+    if (life === null || life.incarnation !== incarnation) return;
+    const at = performance.now();
+    const note = takeCrashReport(this.#environment.sockets, formatAddress({ id: slot.id, incarnation }));
+    // A loop is hung by a request that runs on it, so that request is a suspect; a process is stopped from outside.
+    // How a process ended that is not our child may be lost; the note is left only by one that ends of its own.
+    const isSelf = life.hung?.clock === 'loop' || (ending.kind === 'unknown' && note !== null);
+    const cause = isSelf ? 'self' : classifyCause(ending, life.signal !== null || this.#stopping);
+    // What it wrote last may not have been read yet.
+    if (isCrash(ending)) slot.output.finish();
+    const memory = isCrash(ending) ? life.outOfMemory : null;
+    const how = memory === null ? formatExit(ending) : `${formatExit(ending)}, out of memory`;
+    const death: Death = {
+      node: slot.id,
+      incarnation,
+      cause,
+      how: life.hung === null ? how : `killed, ${life.hung.why}`,
+      running: note?.running ?? null,
+    };
+    const thrown = note?.error ?? null;
+    // Of one that is not our child nobody may ever learn how it ended.
+    const inOrder = ending.kind === 'unknown' ? note === null : ending.kind === 'exit' && ending.code === 0;
+    if (life.leaving && inOrder) this.#hooks.left(slot, life);
+    else this.#hooks.died({ slot, life, death, error: thrown ?? memory, at });
+    this.#removeSockets(slot.id, incarnation);
+    clearTimeout(life.timer);
+    slot.output.finish();
+    if (life.readyAt === null) life.held.fail();
+    slot.life = null;
+    this.#hooks.ended(slot);
+    this.#runNext();
+    this.#startNext();
+    if (life.leaving || !this.#hooks.wants(slot)) {
+      slot.reason = null;
+      if (this.#hooks.wants(slot)) this.#start(slot);
+      return;
+    }
+    const before = life.readyAt === null ? ' before it listened on a port' : '';
+    const own = life.hung?.why ?? life.complaint ?? (thrown === null ? memory : null);
+    const ofApp = thrown ?? life.held.reason();
+    if (own === null && ofApp !== null) this.#again(slot, life, appReason(slot.id, ofApp));
+    else this.#again(slot, life, ownReason(own ?? `it ended (${death.how})${before}`));
+  }
+
+  #again(slot: NodeSlot, life: WorkerProcess | null, why: Reason): void {
+    slot.reason = why;
+    if (this.#stopping || !this.#hooks.wants(slot)) return;
+    const now = performance.now();
+    const { text: reason, open: openReason } = why;
+    const readyAt = life?.readyAt ?? null;
+    slot.shortLives = readyAt !== null && now - readyAt >= stableUptimeMs ? 0 : slot.shortLives + 1;
+    const decision = decideRestart({
+      everReady: slot.everReady,
+      starts: slot.starts,
+      sinceFirstStartMs: now - (slot.firstStartAt ?? now),
+      shortLives: slot.shortLives,
+    });
+    if (decision.kind === 'giveUp') {
+      slot.givenUp = true;
+      this.#hooks.emit({ kind: 'node-failed', node: slot.id, reason, openReason });
+      this.#hooks.givenUp(slot, reason);
+      return;
+    }
+    if (readyAt === null) {
+      const retryMs = decision.delayMs;
+      const { id: node, incarnation } = slot;
+      this.#hooks.emit({ kind: 'start-failed', node, incarnation, reason, openReason, retryMs });
+    }
+    const delayMs = readyAt === null ? decision.delayMs : Math.max(decision.delayMs, takeOverMs);
+    slot.restart = setTimeout(() => this.#start(slot), delayMs);
+  }
+}

@@ -1,0 +1,16 @@
+import { expect, test, vi } from 'vitest';
+import { watchUsage } from './process-usage.ts';
+
+test('use of a process: no file descriptor is left: the last figure of its memory stands', () => {
+  const read = watchUsage();
+  const { memoryBytes } = read();
+  expect(memoryBytes).toBeGreaterThan(1024 * 1024);
+  const rss = vi.spyOn(process.memoryUsage, 'rss').mockImplementation(() => {
+    throw Object.assign(new Error('EMFILE: too many open files, uv_resident_set_memory'), { code: 'EMFILE' });
+  });
+  try {
+    expect(read().memoryBytes).toBe(memoryBytes);
+  } finally {
+    rss.mockRestore();
+  }
+});

@@ -1,0 +1,220 @@
+import { channel, subscribe } from 'node:diagnostics_channel';
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
+import type { RequestId } from '@limpet/core';
+import { exchangeChannel, type WorkerRequestContext } from '@limpet/session';
+import { keepClient, presentClient, presentPeer } from '../http/app-peer.ts';
+import type { ServerInterceptor } from '../http/app-server.ts';
+import { findRequestId, type InternalHead, takeInternalHead } from '../http/internal-head.ts';
+import { internalLines, limpetResponse, noSessionsLine } from '../http/response-head.ts';
+import type { WebSockets } from '../http/websockets.ts';
+import { Gate, type GatedExchange, type UpgradeObserver } from './gate.ts';
+import type { LastProcessCookie } from './last-process-cookie.ts';
+import { type LimpetResponse, RequestAdmission, type RequestAdmissionOptions } from './request-admission.ts';
+
+export interface AppRequestHandlerOptions extends RequestAdmissionOptions {
+  /** Where the balancer names no deadline. */
+  readonly deadlineMs: number;
+  readonly lastProcessCookie: LastProcessCookie;
+  readonly webSockets: WebSockets;
+  /** Whether the app has asked for Limpet's sessions; absent: it has. */
+  readonly hasSessions?: () => boolean;
+}
+
+/** For code that asks which request it runs for; without a listener it is a call. */
+const exchanges = channel(exchangeChannel);
+
+/**
+ * Leads from a request to its context. Not a WeakMap: a small collection takes the values of an old one for alive, and a context leads
+ * back to its request, so that all of every request would stay until the next full one.
+ */
+const met = Symbol('limpet.context');
+const taken = Symbol('limpet.head');
+type RequestWithContext = IncomingMessage & { [met]?: WorkerRequestContext; [taken]?: InternalHead | null };
+
+/** One request between its head and its first listener in the app. */
+interface ArrivingRequest {
+  readonly head: InternalHead;
+  readonly req: IncomingMessage;
+  readonly res: ServerResponse | null;
+  readonly gate: Gate;
+  readonly exchange: GatedExchange;
+  readonly proceed: () => void;
+}
+
+/**
+ * What every request passes before the app sees it: internal headers off, its context for `session()`,
+ * then whatever the reception decides.
+ */
+export class AppRequestHandler implements ServerInterceptor {
+  readonly #options: AppRequestHandlerOptions;
+  readonly #gates = new WeakMap<Duplex, Gate>();
+  readonly #admission: RequestAdmission;
+
+  constructor(options: AppRequestHandlerOptions) {
+    this.#options = options;
+    this.#admission = new RequestAdmission(options);
+    // Node publishes this before it builds `req.headers`: with the internal headers removed here, they are built once instead of twice.
+    subscribe('http.server.request.start', (started) => {
+      const { request, socket } = started as { readonly request: RequestWithContext; readonly socket: Socket };
+      if (this.#gates.has(socket)) request[taken] = takeInternalHead(request);
+    });
+  }
+
+  contextOf(req: IncomingMessage): WorkerRequestContext | null {
+    return (req as RequestWithContext)[met] ?? null;
+  }
+
+  /** From now on every request is answered 421: certain that nothing of it has run. */
+  stop(): void {
+    this.#admission.stop();
+  }
+
+  connection(socket: Socket, port: number): void {
+    presentPeer(socket, port);
+    this.#gates.set(socket, new Gate(socket));
+  }
+
+  request(req: IncomingMessage, res: ServerResponse, proceed: () => void): void {
+    const arrival = this.#arrive(req, res, req.socket, proceed);
+    if (arrival !== null) {
+      if (!req.socket.destroyed) this.#admit(arrival);
+      return;
+    }
+    res.writeHead(400, { connection: 'close' });
+    res.end('this port is for the balancer\n');
+  }
+
+  upgrade(req: IncomingMessage, socket: Duplex, proceed: () => void): void {
+    // Node listens for its errors no longer, and the app not yet, or never: a client that resets must not end the worker.
+    socket.on('error', () => {});
+    const arrival = this.#arrive(req, null, socket, proceed);
+    if (arrival !== null) {
+      this.#admit(arrival);
+      return;
+    }
+    socket.end('HTTP/1.1 400 Bad Request\r\ncontent-length: 0\r\nconnection: close\r\n\r\n');
+  }
+
+  /** The error was of another request, which is refused for it. This one has not begun, and the balancer may send it again. */
+  unread(bytes: Buffer, socket: Socket): boolean {
+    const request = findRequestId(bytes);
+    const gate = this.#gates.get(socket);
+    if (request === null || gate === undefined) return false;
+    gate.respond(limpetResponse(421, internalLines(request, this.#options.views.current), 'not-executed'));
+    return true;
+  }
+
+  #arrive(
+    req: IncomingMessage,
+    res: ServerResponse | null,
+    socket: Duplex,
+    proceed: () => void,
+  ): ArrivingRequest | null {
+    const { engine, views, hasSessions } = this.#options;
+    const early = (req as RequestWithContext)[taken];
+    const head = early === undefined ? takeInternalHead(req) : early;
+    const gate = this.#gates.get(socket);
+    if (head === null || gate === undefined || !(socket instanceof Socket)) return null;
+    presentClient(socket, head.client);
+    const waitMs = head.deadlineMs ?? this.#options.deadlineMs;
+    const session = head.session === null ? null : engine.parse(head.session);
+    const context: WorkerRequestContext = {
+      request: head.request,
+      session,
+      keyed: head.keyed,
+      waitLeftMs: waitMs,
+      participant: null,
+      isOver: false,
+      refuse: (refusal) => gate.refuse(exchange, refusal),
+    };
+    const lastLine = this.#options.lastProcessCookie.meet(req, context);
+    const leave = this.#admission.enter(context);
+    const exchange: GatedExchange = {
+      context,
+      response: res,
+      lines: () =>
+        internalLines(head.request, views.current) + (hasSessions?.() === false ? noSessionsLine : '') + lastLine(),
+      cookieLine: lastLine,
+      pieceWaitMs: waitMs,
+      upgrade: res === null ? this.#followUpgrade(socket, leave) : undefined,
+    };
+    (req as RequestWithContext)[met] = context;
+    gate.begin(exchange);
+    res?.on('finish', () => {
+      // The connection has taken the whole response: it need not be kept for a retry.
+      if (!gate.cut) context.participant?.delivered();
+      if (gate.missingBytes > 0) endShort(context.request, gate.missingBytes, socket);
+    });
+    res?.on('close', () => {
+      if (context.isOver) return;
+      leave();
+      gate.finish(exchange);
+      keepClient(req, head.client);
+    });
+    return { head, req, res, gate, exchange, proceed };
+  }
+
+  /** An upgrade counts as running until the head of its response is written, or its connection ends. */
+  #followUpgrade(socket: Socket, leave: () => void): UpgradeObserver {
+    // The balancer has given up by then. An app that ignores an upgrade does not read from the socket, and would never notice its end.
+    const unanswered = setTimeout(() => socket.destroy(), upgradeResponseMs).unref();
+    const headPassed = (): void => {
+      clearTimeout(unanswered);
+      socket.removeListener('close', headPassed);
+      leave();
+    };
+    socket.once('close', headPassed);
+    return { headPassed, upgraded: (bytes) => this.#options.webSockets.follow(socket, bytes) };
+  }
+
+  #admit({ head, req, res, gate, exchange, proceed }: ArrivingRequest): void {
+    this.#admission.admit({
+      context: exchange.context,
+      method: req.method ?? '',
+      target: req.url ?? '',
+      view: head.view,
+      attempt: head.attempt,
+      prior: head.prior,
+      isProbe: head.probe,
+      hasOthers: head.hasOthers,
+      isGone: () => req.socket.destroyed,
+      proceed: () => {
+        if (head.admit) res?.writeProcessing();
+        exchanges.runStores({ request: req, response: res }, proceed);
+      },
+      replay: (response) => gate.replay(exchange, response),
+      respond: (response) => send({ exchange, gate, res }, response),
+    });
+  }
+}
+
+/** The answer to an upgrade; a little longer than balancers wait for it. */
+const upgradeResponseMs = 12_000;
+
+let hasToldShort = false;
+
+/** The end of the connection is all that can tell a reader that no more comes. */
+function endShort(request: RequestId, missing: number, socket: Socket): void {
+  socket.destroySoon();
+  if (hasToldShort) return;
+  hasToldShort = true;
+  process.emitWarning(
+    `request ${request}: the app has ended its response ${missing} bytes before its Content-Length: the connection is closed, and the client gets an error. Further cases are not reported`,
+  );
+}
+
+function send(
+  { exchange, gate, res }: Pick<ArrivingRequest, 'exchange' | 'gate' | 'res'>,
+  { status, verdict }: LimpetResponse,
+): void {
+  if (res === null) {
+    gate.respond(limpetResponse(status, exchange.lines(), verdict));
+    return;
+  }
+  if (verdict) res.setHeader('limpet-verdict', verdict);
+  res.sendDate = false;
+  res.writeHead(status, status === 204 ? {} : { 'content-length': 0 });
+  res.end();
+}

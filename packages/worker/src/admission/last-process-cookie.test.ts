@@ -1,0 +1,64 @@
+import type { IncomingMessage } from 'node:http';
+import type { SessionId } from '@limpet/core';
+import type { WorkerRequestContext } from '@limpet/session';
+import { describe, expect, test } from 'vitest';
+import { LastProcessCookie, settlingMs } from './last-process-cookie.ts';
+
+const id = 'a-session' as SessionId;
+
+/** A client with a jar, and processes that answer it: each answer says whether the session was doubted, and what the head brings. */
+const openClient = () => {
+  let now = 1_700_000_000_000;
+  let cookie: string | undefined;
+  const openProcess = (): ((session: SessionId | null) => { isDoubted: boolean; line: string }) => {
+    const doubted: SessionId[] = [];
+    const engine = { doubt: (session: SessionId) => void doubted.push(session) };
+    const last = new LastProcessCookie({ engine, cookieName: 'sid', secureCookie: 'auto', now: () => now });
+    return (session) => {
+      const held = { deleted: false, mark: { version: 1 } };
+      const context = { session, participant: { held: () => held } } as unknown as WorkerRequestContext;
+      const headers = { 'x-forwarded-proto': 'https', ...(cookie !== undefined && { cookie }) };
+      const line = last.meet({ headers } as unknown as IncomingMessage, context)();
+      cookie = /^set-cookie: ([^;]*)/.exec(line)?.[1] ?? cookie;
+      return { isDoubted: doubted.splice(0).length > 0, line };
+    };
+  };
+  return {
+    openProcess,
+    pass: (ms: number) => {
+      now += ms;
+    },
+    forget: () => {
+      cookie = undefined;
+    },
+  };
+};
+
+describe('last answer', () => {
+  test('a session begins and stays: one cookie, and its memory is believed', () => {
+    const here = openClient().openProcess();
+    expect(here(null).line).toMatch(/^set-cookie: sid-last=[\w-]{8}\.0; Path=\/; HttpOnly; SameSite=Lax; Secure\r\n$/);
+    for (let time = 0; time < 3; time += 1) expect(here(id)).toEqual({ isDoubted: false, line: '' });
+  });
+
+  test('a client hops: doubted at each arrival, and until answers from before cannot come any more', () => {
+    const client = openClient();
+    const [a, b] = [client.openProcess(), client.openProcess()];
+    a(null);
+    expect(b(id)).toEqual({ isDoubted: true, line: expect.stringContaining('sid-last=') });
+    expect(a(id)).toEqual({ isDoubted: true, line: expect.stringContaining('sid-last=') });
+    expect(a(id)).toEqual({ isDoubted: true, line: '' });
+    client.pass(settlingMs + 1_000);
+    expect(a(id)).toEqual({ isDoubted: false, line: '' });
+  });
+
+  test('a client without the cookie: doubted each time', () => {
+    const client = openClient();
+    const here = client.openProcess();
+    here(null);
+    for (let time = 0; time < 3; time += 1) {
+      client.forget();
+      expect(here(id).isDoubted).toBe(true);
+    }
+  });
+});

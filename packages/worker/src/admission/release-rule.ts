@@ -1,0 +1,48 @@
+import { unreachable, type WorkerVerdict } from '@limpet/core';
+import type { SessionRefusal, Verdict } from '@limpet/session';
+import { isLimpetStatus, type LimpetStatus } from '../http/response-head.ts';
+
+/** What becomes of a held response, or of a further piece of one (P4). */
+export type ReleaseDecision =
+  | { readonly kind: 'release' }
+  /** Part of it is out: it must look incomplete. */
+  | { readonly kind: 'cut' }
+  /** The stored answer of another attempt of the same request. */
+  | { readonly kind: 'replay'; readonly answer: Uint8Array }
+  | {
+      readonly kind: 'respond';
+      readonly status: LimpetStatus;
+      /** Null: nothing is known but the status. */
+      readonly verdict: WorkerVerdict | null;
+    };
+
+/** `isOut`: some of the response has left already. */
+export function decideRelease(verdict: Verdict | SessionRefusal, isOut: boolean): ReleaseDecision {
+  if (verdict.kind === 'safe') return { kind: 'release' };
+  if (isOut) return { kind: 'cut' };
+  switch (verdict.kind) {
+    case 'gone':
+      return { kind: 'respond', status: 409, verdict: 'gone' };
+    case 'overtaken':
+      return { kind: 'respond', status: 409, verdict: 'overtaken' };
+    case 'rejected':
+      return { kind: 'respond', status: 503, verdict: verdict.why };
+    case 'too-large':
+      return { kind: 'respond', status: 500, verdict: 'too-large' };
+    case 'full':
+    case 'unwritable':
+      return { kind: 'respond', status: 503, verdict: verdict.kind };
+    case 'unloaded':
+      if (verdict.why === 'schema') return { kind: 'respond', status: 503, verdict: 'schema' };
+      return { kind: 'respond', status: verdict.why === 'moved' ? 421 : 503, verdict: 'not-executed' };
+    case 'unknown':
+      return { kind: 'respond', status: verdict.why === 'deadline' ? 504 : 502, verdict: 'unknown' };
+    case 'refused':
+      return { kind: 'respond', status: isLimpetStatus(verdict.status) ? verdict.status : 500, verdict: null };
+    case 'duplicate':
+      if (verdict.answer !== null) return { kind: 'replay', answer: verdict.answer };
+      return { kind: 'respond', status: 502, verdict: 'executed' };
+    default:
+      return unreachable(verdict);
+  }
+}

@@ -1,0 +1,261 @@
+import { type EventEmitter, errorMonitor } from 'node:events';
+import { existsSync } from 'node:fs';
+import { Server as HttpServer } from 'node:http';
+import type { AddressInfo, Server, Socket } from 'node:net';
+import { type ConnectionOrigin, interceptServer, pinTimeouts, type ServerInterceptor } from '../http/app-server.ts';
+import { presentAddress, requestedAddress } from './app-addresses.ts';
+import { type AppSocketPath, nativeListen, openServer } from './app-socket.ts';
+import type { ExtraPortAddress, ExtraPorts } from './extra-ports.ts';
+import type { ListenRequest } from './listen-arguments.ts';
+
+type RequestedPort = Extract<ListenRequest, { kind: 'port' }>;
+
+/** A server that is, or may become, the app's. */
+interface ServerCandidate {
+  readonly server: HttpServer;
+  readonly asked: AddressInfo;
+  /** As the app named it; null: all addresses. */
+  readonly host: string | null;
+  /** Listens on this private path; null: on a TCP port that Node chose, as it asked. */
+  privatePath: string | null;
+  /** Feeds it from the node's socket when it has a TCP port of its own. */
+  feeder: Server | null;
+}
+
+/** What admission is to know of a server that it stands in front of. */
+interface InterceptedServer {
+  /** What the app asked to listen on. */
+  port: number;
+  originOf: (socket: Socket) => ConnectionOrigin;
+}
+
+export interface AppListenerOptions {
+  readonly appSocket: AppSocketPath;
+  readonly front: ServerInterceptor;
+  /** The public port, null when the environment names none. */
+  readonly port: number | null;
+  /** How long after a server listens another one may still ask for the public port and be the app's instead. */
+  readonly graceMs: number;
+  /** The app's server listens on the node's socket. May be told again when a better one comes. */
+  readonly chosen: (server: HttpServer) => void;
+  /** A port of the app is somewhere else: one line for people. */
+  readonly note: (text: string) => void;
+  /** Opens the app's other ports where the app asked for them; null: they are only open at a free loopback port. */
+  readonly ownPorts?: ExtraPorts | null;
+}
+
+/**
+ * Decides which server of the app is the one that the balancer reaches: the `http.Server` that asks for the public port,
+ * else the first that asks for a port other than 0, else (only when no other ever asked) the first that asks for port 0.
+ * Nobody can know at the first `listen` whether a better one follows, so every candidate listens on a private path at
+ * once, synchronously as Node does, and the choice is made by `graceMs` later, or at once for the public port.
+ * A choice by grace is taken back when the public port is asked for after all: an app may open its metrics first and wait for its database.
+ */
+export class AppListener {
+  readonly #options: AppListenerOptions;
+  readonly #candidates = new Set<ServerCandidate>();
+  readonly #lastResort = new Set<ServerCandidate>();
+  readonly #direct = new WeakSet<Socket>();
+  readonly #fed = new WeakSet<Socket>();
+  /** Servers that admission stands in front of: for good, also when they are closed and opened again. */
+  readonly #fronts = new WeakMap<Server, InterceptedServer>();
+  #app: ServerCandidate | null = null;
+
+  constructor(options: AppListenerOptions) {
+    this.#options = options;
+  }
+
+  /** Called in the place of `net.Server.listen` for every request of a TCP port. */
+  listen(server: Server, asked: RequestedPort, args: readonly unknown[]): void {
+    if (asked.port === 0) {
+      Reflect.apply(nativeListen, server, args);
+      if (server instanceof HttpServer) this.#resort(server, asked);
+    } else if (!(server instanceof HttpServer)) this.#move(server, asked);
+    else if (this.#sameAsAnother(asked.port)) this.#hide(server, asked);
+    else if (this.#app !== null && asked.port !== this.#options.port) this.#move(server, asked);
+    else this.#stand(server, asked);
+  }
+
+  /** Somebody has deleted the node's socket: opens another one under its name. */
+  async renew(): Promise<void> {
+    const { appSocket } = this.#options;
+    const candidate = this.#app;
+    if (candidate === null || existsSync(appSocket.path)) return;
+    const path = appSocket.makePrivate();
+    const feeder = await openServer({ path }, (socket) => {
+      this.#fed.add(socket);
+      candidate.server.emit('connection', socket);
+    });
+    candidate.feeder?.close();
+    candidate.feeder = feeder;
+    appSocket.publish(path);
+  }
+
+  /** A second server on the port of a candidate: Fastify opens one each for ::1 and 127.0.0.1. The first gets all requests. */
+  #sameAsAnother(port: number): boolean {
+    return this.#app?.asked.port === port || [...this.#candidates].some((candidate) => candidate.asked.port === port);
+  }
+
+  #hide(server: HttpServer, asked: RequestedPort): void {
+    this.#listenPrivately(server, asked, () => {});
+  }
+
+  #stand(server: HttpServer, asked: RequestedPort): void {
+    const address = requestedAddress(asked.host, asked.port);
+    const candidate: ServerCandidate = { server, asked: address, host: asked.host, privatePath: null, feeder: null };
+    this.#candidates.add(candidate);
+    server.once('close', () => this.#leave(candidate));
+    this.#front(server, asked.port, (socket) => (this.#direct.has(socket) ? 'direct' : 'balancer'));
+    this.#listenPrivately(server, asked, (path) => {
+      candidate.privatePath = path;
+      if (asked.port === this.#options.port) this.#choose(candidate);
+      else this.#later(() => this.#chooseFirst(), this.#options.graceMs);
+    });
+  }
+
+  #front(server: HttpServer, port: number, originOf: (socket: Socket) => ConnectionOrigin): void {
+    const known = this.#fronts.get(server);
+    if (known !== undefined) {
+      Object.assign(known, { port, originOf });
+      return;
+    }
+    const fronted: InterceptedServer = { port, originOf };
+    this.#fronts.set(server, fronted);
+    interceptServer(
+      server,
+      this.#options.front,
+      () => fronted.port,
+      (socket) => fronted.originOf(socket),
+    );
+  }
+
+  /** It listens for others than the balancer from now on, if it has been the app's before. */
+  #standAside(server: Server): void {
+    const known = this.#fronts.get(server);
+    if (known !== undefined) known.originOf = () => 'direct';
+  }
+
+  #resort(server: HttpServer, asked: RequestedPort): void {
+    this.#standAside(server);
+    const address = requestedAddress(asked.host, 0);
+    const candidate: ServerCandidate = { server, asked: address, host: asked.host, privatePath: null, feeder: null };
+    this.#lastResort.add(candidate);
+    server.once('close', () => this.#leave(candidate));
+    // Twice the time: a server with a port of its own goes before it.
+    server.once('listening', () => this.#later(() => this.#chooseLastResort(), 2 * this.#options.graceMs));
+  }
+
+  #later(act: () => void, ms: number): void {
+    setTimeout(act, ms).unref();
+  }
+
+  #chooseFirst(): void {
+    if (this.#app !== null) return;
+    for (const candidate of this.#candidates)
+      if (candidate.privatePath !== null) {
+        this.#choose(candidate);
+        return;
+      }
+  }
+
+  #choose(candidate: ServerCandidate): void {
+    const { appSocket, chosen } = this.#options;
+    const before = this.#app;
+    this.#app = candidate;
+    this.#candidates.delete(candidate);
+    pinTimeouts(candidate.server);
+    if (candidate.privatePath !== null) appSocket.publish(candidate.privatePath);
+    const exposed = [...this.#candidates].map((other) => this.#expose(other));
+    this.#candidates.clear();
+    if (before !== null) exposed.push(this.#expose(before));
+    void Promise.all(exposed).then(() => chosen(candidate.server));
+  }
+
+  /** The only server of the app asked for any port at all: it keeps that, refuses connections there, and is fed from the node's socket. */
+  #chooseLastResort(): void {
+    const [candidate] = this.#lastResort;
+    if (candidate === undefined || this.#app !== null || this.#candidates.size > 0) return;
+    this.#lastResort.delete(candidate);
+    const path = this.#options.appSocket.makePrivate();
+    const address = candidate.server.address();
+    const port = typeof address === 'object' && address !== null ? address.port : 0;
+    this.#front(candidate.server, port, (socket) => {
+      if (this.#fed.has(socket)) return 'balancer';
+      // A way past the balancer, and past admission, is no way in.
+      return this.#app === candidate ? 'refused' : 'direct';
+    });
+    const feed = (socket: Socket): void => {
+      this.#fed.add(socket);
+      candidate.server.emit('connection', socket);
+    };
+    openServer({ path }, feed).then(
+      (feeder) => {
+        if (this.#app !== null || !candidate.server.listening) return feeder.close();
+        candidate.feeder = feeder;
+        candidate.privatePath = path;
+        return this.#choose(candidate);
+      },
+      (error: Error) => this.#options.note(`the socket ${path} cannot be opened: ${error.message}`),
+    );
+  }
+
+  /** Not the app's server after all: it is reached on a free loopback port. */
+  async #expose(candidate: ServerCandidate): Promise<void> {
+    candidate.feeder?.close();
+    if (candidate.asked.port === 0) return;
+    try {
+      const take = (socket: Socket): void => {
+        this.#direct.add(socket);
+        candidate.server.emit('connection', socket);
+      };
+      const forwarder = await openServer({ port: 0, host: '127.0.0.1' }, take);
+      const address = forwarder.address() as AddressInfo;
+      presentAddress(candidate.server, address);
+      if (candidate.server.listening) candidate.server.once('close', () => forwarder.close());
+      else forwarder.close();
+      candidate.server.closeIdleConnections();
+      this.#noteMoved(candidate.asked.port, address.port);
+      this.#claim(candidate.server, { port: candidate.asked.port, host: candidate.host }, take);
+    } catch (error) {
+      this.#options.note(`port ${candidate.asked.port} of the app has no port here: ${String(error)}`);
+    }
+  }
+
+  #move(server: Server, asked: RequestedPort): void {
+    this.#standAside(server);
+    server.once('listening', () => this.#noteMoved(asked.port, (server.address() as AddressInfo).port));
+    const { backlog, signal } = asked;
+    const where = { port: 0, host: '127.0.0.1', ...(backlog && { backlog }), ...(signal && { signal }) };
+    this.#claim(server, asked, (socket) => void server.emit('connection', socket));
+    Reflect.apply(nativeListen, server, [where, ...(asked.callback ? [asked.callback] : [])]);
+  }
+
+  /** The public port is the balancer's. */
+  #claim(server: Server, { port, host }: ExtraPortAddress, take: (socket: Socket) => void): void {
+    if (port !== this.#options.port) this.#options.ownPorts?.claim(server, { port, host }, take);
+  }
+
+  #noteMoved(asked: number, port: number): void {
+    this.#options.note(`port ${asked} of the app is 127.0.0.1:${port} in this worker`);
+  }
+
+  #listenPrivately(server: HttpServer, asked: RequestedPort, listens: (path: string) => void): void {
+    const path = this.#options.appSocket.makePrivate();
+    presentAddress(server, requestedAddress(asked.host, asked.port));
+    // Before the app's own listener: when that runs, the door is open.
+    const onListening = (): void => listens(path);
+    server.prependOnceListener('listening', onListening);
+    // A monitor, not a listener: an error that nobody handles must still end the app.
+    (server as EventEmitter).once(errorMonitor, () => server.removeListener('listening', onListening));
+    const { backlog, signal } = asked;
+    const where = { path, ...(backlog && { backlog }), ...(signal && { signal }) };
+    Reflect.apply(nativeListen, server, [where, ...(asked.callback ? [asked.callback] : [])]);
+  }
+
+  #leave(candidate: ServerCandidate): void {
+    this.#candidates.delete(candidate);
+    this.#lastResort.delete(candidate);
+    candidate.feeder?.close();
+    if (this.#app === candidate) this.#app = null;
+  }
+}

@@ -1,0 +1,78 @@
+import { Socket } from 'node:dgram';
+import type { AddressInfo } from 'node:net';
+import { type ExtraPortOptions, PortMarker } from './extra-ports.ts';
+
+/** How soon a node notices that the one with the port has ended. */
+const retryMs = 250;
+
+type BindFunction = (...args: unknown[]) => Socket;
+
+/**
+ * A UDP port of the app: the first node has it, and another one when that ends. In the others the socket says that it listens, and gets
+ * nothing.
+ */
+export function shareDatagramPorts(options: ExtraPortOptions): void {
+  const bind = Socket.prototype.bind as BindFunction;
+  Socket.prototype.bind = function shared(this: Socket, ...args: unknown[]): Socket {
+    const asked = readAddress(args);
+    if (asked !== null && asked.port > 0) waitForPort(this, asked, () => Reflect.apply(bind, this, [asked]), options);
+    return Reflect.apply(bind, this, args);
+  } as Socket['bind'];
+}
+
+interface BindRequest {
+  readonly port: number;
+  readonly address?: string;
+}
+
+/** Null: a descriptor, or something that Node refuses. */
+function readAddress([first, second]: readonly unknown[]): BindRequest | null {
+  const options = typeof first === 'object' && first !== null ? (first as Partial<BindRequest>) : null;
+  const port = Number(options === null ? first : options.port);
+  const address = options === null ? second : options.address;
+  if (!Number.isInteger(port)) return null;
+  return { port, ...(typeof address === 'string' && { address }) };
+}
+
+function waitForPort(socket: Socket, asked: BindRequest, again: () => void, { sockets, note }: ExtraPortOptions): void {
+  const mark = new PortMarker(sockets, `udp-port-${asked.port}`);
+  const { emit, address } = socket;
+  let isWaiting = false;
+  let isClosed = false;
+  socket.once('close', () => {
+    isClosed = true;
+  });
+  const retry = (): void => {
+    if (isClosed) return;
+    try {
+      again();
+    } catch {
+      // The app has sent something: Node has given the socket another port for that, which it keeps.
+    }
+  };
+  socket.emit = function waiting(this: Socket, event: string, ...args: unknown[]): boolean {
+    const error = event === 'error' ? (args[0] as NodeJS.ErrnoException) : null;
+    if (error?.code === 'EADDRINUSE' && error.syscall === 'bind') {
+      setTimeout(retry, retryMs).unref();
+      // At once a node may have the port that has not left its mark yet.
+      if (isWaiting && !mark.isThere) {
+        mark.make();
+        note(`UDP port ${asked.port} of the app cannot be opened: another program has it`);
+      }
+      if (isWaiting) return true;
+      isWaiting = true;
+      const where = asked.address ?? '0.0.0.0';
+      const shown: AddressInfo = { address: where, family: where.includes(':') ? 'IPv6' : 'IPv4', port: asked.port };
+      socket.address = () => shown;
+      return Reflect.apply(emit, this, ['listening']);
+    }
+    if (event !== 'listening') return Reflect.apply(emit, this, [event, ...args]);
+    mark.make();
+    socket.emit = emit;
+    socket.address = address;
+    // The app has heard that it listens.
+    if (!isWaiting) return Reflect.apply(emit, this, [event, ...args]);
+    note(`UDP port ${asked.port} of the app is open at this node now`);
+    return true;
+  } as Socket['emit'];
+}

@@ -1,0 +1,139 @@
+import { existsSync, writeFileSync } from 'node:fs';
+import { Server, type Socket } from 'node:net';
+import { join } from 'node:path';
+import { nativeListen } from './app-socket.ts';
+
+/** How soon a node notices that the one with the port has ended. */
+const retryMs = 250;
+
+/** Where the app asked to listen. */
+export interface ExtraPortAddress {
+  readonly port: number;
+  readonly host: string | null;
+}
+
+/** A file that exists as soon as a node of this cluster has had a port, or has said that it cannot be had. */
+export class PortMarker {
+  readonly #path: string;
+
+  constructor(sockets: string, name: string) {
+    this.#path = join(sockets, name);
+  }
+
+  get isThere(): boolean {
+    return existsSync(this.#path);
+  }
+
+  make(): void {
+    try {
+      writeFileSync(this.#path, '');
+    } catch {
+      // On a full disk: at worst another node says that a port is taken.
+    }
+  }
+}
+
+export interface ExtraPortOptions {
+  /** The folder of the cluster's sockets: a node that has a port leaves its mark here. */
+  readonly sockets: string;
+  /** One line for people. */
+  readonly note: (text: string) => void;
+}
+
+/** How a server takes its connections; Node keeps these on every one. */
+interface AcceptOptions {
+  readonly allowHalfOpen?: boolean;
+  readonly pauseOnConnect?: boolean;
+  readonly noDelay?: boolean;
+  readonly keepAlive?: boolean;
+  readonly keepAliveInitialDelay?: number;
+}
+
+/**
+ * Ports of the app besides the public one, such as SMTP or metrics. Every node runs the server, and the port is open where
+ * the app asked for it at one node at a time: the system gives it to the first. The others ask again until it is free.
+ */
+export class ExtraPorts {
+  readonly #options: ExtraPortOptions;
+  readonly #open = new Set<ExtraPort>();
+
+  constructor(options: ExtraPortOptions) {
+    this.#options = options;
+  }
+
+  /** `take`: gives a connection to the app's server. */
+  claim(server: Server, address: ExtraPortAddress, take: (socket: Socket) => void): void {
+    const port = new ExtraPort(server, address, take, this.#options);
+    this.#open.add(port);
+    server.once('close', () => {
+      port.close();
+      this.#open.delete(port);
+    });
+  }
+
+  /** This node ends: another one may have them. Connections go on. */
+  close(): void {
+    for (const port of this.#open) port.close();
+  }
+}
+
+class ExtraPort {
+  readonly #server: Server;
+  readonly #address: ExtraPortAddress;
+  readonly #take: (socket: Socket) => void;
+  readonly #options: ExtraPortOptions;
+  readonly #mark: PortMarker;
+  #feeder: Server | null = null;
+  #tries = 0;
+  #isClosed = false;
+
+  constructor(server: Server, address: ExtraPortAddress, take: (socket: Socket) => void, options: ExtraPortOptions) {
+    this.#server = server;
+    this.#address = address;
+    this.#take = take;
+    this.#options = options;
+    this.#mark = new PortMarker(options.sockets, `port-${address.port}`);
+    this.#try();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#feeder?.close();
+  }
+
+  #try(): void {
+    if (this.#isClosed) return;
+    this.#tries += 1;
+    const { allowHalfOpen, pauseOnConnect, noDelay, keepAlive, keepAliveInitialDelay } = this.#server as AcceptOptions;
+    const options = { allowHalfOpen, pauseOnConnect, noDelay, keepAlive, keepAliveInitialDelay };
+    const feeder = new Server(options as object, (socket) => this.#take(socket));
+    this.#feeder = feeder;
+    feeder.on('error', (error: NodeJS.ErrnoException) => this.#failed(error.code ?? error.message));
+    const { port, host } = this.#address;
+    Reflect.apply(nativeListen, feeder, [{ port, ...(host !== null && { host }) }, () => this.#opened()]);
+    // The server itself keeps the process alive, as long as the app wants that.
+    feeder.unref();
+  }
+
+  #opened(): void {
+    this.#mark.make();
+    const when = this.#tries === 1 ? '' : ' now';
+    this.#options.note(
+      `port ${this.#address.port} of the app is open at this node${when}, and at another one if it ends`,
+    );
+  }
+
+  #failed(code: string): void {
+    const isTaken = code === 'EADDRINUSE';
+    // At once a node may have the port that has not left its mark yet.
+    if ((!isTaken || this.#tries === 2) && !this.#mark.isThere) {
+      this.#tell(isTaken ? 'another program has it' : code);
+    }
+    if (isTaken) setTimeout(() => this.#try(), retryMs).unref();
+  }
+
+  #tell(why: string): void {
+    this.#mark.make();
+    this.#options.note(`port ${this.#address.port} of the app cannot be opened: ${why}`);
+  }
+}

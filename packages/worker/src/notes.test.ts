@@ -1,9 +1,0 @@
-import { expect, test } from 'vitest';
-import { PortNotices } from './notes.ts';
-
-test('notes: the app opens one port after the other: the latest hundred are kept', () => {
-  const notes = new PortNotices();
-  for (let port = 1; port <= 150; port++) notes.add(`port ${port}`);
-  expect(notes.all).toHaveLength(100);
-  expect([notes.all[0], notes.all.at(-1)]).toEqual(['port 51', 'port 150']);
-});

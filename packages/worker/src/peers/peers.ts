@@ -1,0 +1,82 @@
+import { formatAddress, type NodeId, type View } from '@limpet/core';
+import type { PeerListener, Peers } from '@limpet/session';
+import { dial, type Link, type LinkListener, listen, socketPath } from '@limpet/transport';
+import type { WorkerIdentity } from '../control/identity.ts';
+import type { ViewFeed } from '../control/view-feed.ts';
+import { DialledLinks } from './dialled-links.ts';
+
+/** Bytes that may wait for a member whose app reads slowly. Above, messages to it are dropped, and it alone misses them. */
+const waitingBytesMax = 8 * 1024 * 1024;
+/** How often dropped messages are told at most, in milliseconds. */
+const toldEveryMs = 10_000;
+
+interface Envelope {
+  readonly topic: string;
+  readonly message: unknown;
+}
+
+/**
+ * Messages between the apps of the nodes. Their links are made when an app first asks for them.
+ * Nothing is repeated: what a member does not get is lost.
+ */
+export class AppPeers implements Peers {
+  readonly #run: WorkerIdentity;
+  readonly #views: ViewFeed;
+  readonly #listeners = new Map<string, PeerListener>();
+  readonly #links: DialledLinks<Link<never, Envelope>>;
+  #isOpen = false;
+  #listener: LinkListener | null = null;
+  #toldAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(run: WorkerIdentity, views: ViewFeed) {
+    this.#run = run;
+    this.#views = views;
+    this.#links = new DialledLinks(run.node, (member) =>
+      dial(socketPath(run.sockets, `${formatAddress(member)}.peer`), { message: () => {} }, { unref: true }),
+    );
+  }
+
+  get connected(): number {
+    let count = 0;
+    for (const link of this.#links.byNode.values()) if (link.connected) count += 1;
+    return count;
+  }
+
+  receive(topic: string, listener: PeerListener): void {
+    this.#listeners.set(topic, listener);
+    if (this.#isOpen) return;
+    this.#isOpen = true;
+    const path = socketPath(this.#run.sockets, `${formatAddress({ ...this.#run, id: this.#run.node })}.peer`);
+    const message = (envelope: Envelope): void => this.#listeners.get(envelope.topic)?.(envelope.message);
+    listen<Envelope, never>(path, () => ({ message }), { unref: true }).then(
+      (listener) => {
+        this.#listener = listener;
+      },
+      (error: unknown) => {
+        process.stderr.write(`limpet: no messages from other nodes reach this one: ${error}\n`);
+      },
+    );
+    if (this.#views.current !== null) this.#links.follow(this.#views.current);
+    this.#views.subscribe((views) => this.#links.follow(views.at(-1) as View));
+  }
+
+  /** Somebody has deleted the socket. */
+  async renew(): Promise<void> {
+    await this.#listener?.renew();
+  }
+
+  send(topic: string, message: unknown): void {
+    for (const [node, link] of this.#links.byNode) {
+      if (!link.connected) continue;
+      if (link.queuedBytes > waitingBytesMax) this.#tellDropped(node);
+      else link.send({ topic, message });
+    }
+  }
+
+  #tellDropped(node: NodeId): void {
+    const now = performance.now();
+    if (now - this.#toldAtMs < toldEveryMs) return;
+    this.#toldAtMs = now;
+    process.stderr.write(`limpet: ${node} reads its messages too slowly and misses some\n`);
+  }
+}

@@ -1,0 +1,122 @@
+import { hasMember, LimpetError, parseStore, Repository, sessionLimitsDefault } from '@limpet/core';
+import {
+  EngineCounters,
+  loadStores,
+  matcherOf,
+  type RepositoryEngine,
+  type RepositoryEngineOptions,
+} from '@limpet/session';
+import { every } from '@limpet/transport';
+import { reportAgainMs } from '../session-log/background-limits.ts';
+import type { StoreOptions, WorkerStore } from './store.ts';
+
+/** How often the same trouble is told at most, in milliseconds. */
+const tellEveryMs = 10_000;
+/**
+ * What a node keeps in its own memory of sessions that the repository has anyway: about 3 KB each beyond their data. Who was not there for
+ * longest is read again when needed.
+ */
+const nearSessions = 50_000;
+const nearBytes = 256 * 1024 ** 2;
+/** A repository that has taken nothing for so long is not waited for at a full stop. */
+const settleMs = 5_000;
+/** A worker that ends waits so long for what the repository does not have yet. */
+const leaveMs = 2_000;
+
+const noStats = { primary: 0, buddy: 0, unadopted: 0, bytes: 0, unheld: 0, work: new EngineCounters().read() };
+
+/** A repository, or sealed cookies. A view change moves no data, so the worker is done with each view at once. */
+export async function openExternalStore(options: StoreOptions): Promise<WorkerStore> {
+  const { run, views, welcome, done } = options;
+  const store = parseStore(welcome.store);
+  if (store !== 'sealed' && !(store instanceof Repository))
+    throw new Error('broken invariant: this store has a session log');
+  const report = (): void => {
+    if (views.current !== null && hasMember(views.current, run.node, run.incarnation)) done(views.current, {});
+  };
+  views.subscribe(report);
+  every(reportAgainMs, report);
+  return await (store === 'sealed' ? openSealed(options) : openRepositoryStore(store, options));
+}
+
+async function openRepositoryStore(
+  repository: Repository,
+  { run, welcome, mint, parse }: StoreOptions,
+): Promise<WorkerStore> {
+  const { node, incarnation } = run;
+  const { deadlineMs, idleMs, absoluteMs, keyLifeMs, sessionLimits, storeTrouble } = welcome;
+  const { nodeSessions, nodeBytes } = sessionLimits ?? sessionLimitsDefault;
+  const options: RepositoryEngineOptions = {
+    writer: `${node}.${incarnation}.${process.pid.toString(36)}${Date.now().toString(36)}`,
+    mint,
+    parse,
+    ...{ deadlineMs, idleMs, absoluteMs, ...(keyLifeMs !== undefined && { keyLifeMs }) },
+    near: { sessions: Math.min(nodeSessions, nearSessions), bytes: Math.min(nodeBytes, nearBytes) },
+    trouble: storeTrouble ?? 'fail',
+    tell: teller(String(repository)),
+  };
+  const { openRepository } = await loadStores();
+  const engine = await openRepository(repository.place, options);
+  return {
+    engine,
+    endAll: (attribute, value) => engine.endAll(attribute, matcherOf(value)),
+    stats: () => ({
+      ...noStats,
+      primary: engine.counts.sessions,
+      bytes: engine.counts.bytes,
+      unheld: engine.unheld,
+      work: { ...noStats.work, refused: engine.refused, repository: engine.troubles },
+    }),
+    sessions: {
+      ids: () => Array.from(engine.held(), ({ id }) => id),
+      record: (id) => engine.record(id),
+      buddiesOf: () => [],
+    },
+    async flush() {
+      const unsaved = await settleAll(engine);
+      return { unsaved, why: unsaved === 0 ? null : `${repository} does not answer, or rejects writes` };
+    },
+    leave: () => engine.settle(leaveMs),
+  };
+}
+
+/** Has everything written for as long as the repository takes some of it; gives how many sessions are not. */
+async function settleAll(engine: RepositoryEngine): Promise<number> {
+  let left = Number.POSITIVE_INFINITY;
+  for (;;) {
+    const now = await engine.settle(settleMs);
+    if (now === 0 || now >= left) return now;
+    left = now;
+  }
+}
+
+/** Nothing is in this process once its requests are answered. */
+async function openSealed({ welcome, mint }: StoreOptions): Promise<WorkerStore> {
+  const { macKeys, cookieName, idleMs, absoluteMs } = welcome;
+  const { SealedEngine } = await loadStores();
+  return {
+    engine: new SealedEngine({ secrets: macKeys, cookieName, mint, idleMs, absoluteMs }),
+    endAll: () =>
+      Promise.reject(
+        new LimpetError('LIMPET_STORE_CANNOT', {
+          what: 'sessions are sealed in cookies, and none of them can be ended from here',
+        }),
+      ),
+    sessions: { ids: () => [], record: () => null, buddiesOf: () => [] },
+    stats: () => noStats,
+    flush: async () => ({ unsaved: 0, why: null }),
+    leave: async () => {},
+  };
+}
+
+/** Into the node's own output. The same words again only after a while. */
+function teller(repository: string): (text: string) => void {
+  const toldAt = new Map<string, number>();
+  return (text) => {
+    const now = performance.now();
+    if (now - (toldAt.get(text) ?? Number.NEGATIVE_INFINITY) < tellEveryMs) return;
+    if (toldAt.size > 100) toldAt.clear();
+    toldAt.set(text, now);
+    process.stderr.write(`limpet: ${repository}: ${text}\n`);
+  };
+}

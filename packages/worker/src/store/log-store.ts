@@ -1,0 +1,54 @@
+import { formatAddress, keyLifeMsDefault, type Rank, sessionLimitsDefault, type Welcome } from '@limpet/core';
+import { clusterClock, every, SessionLog } from '@limpet/transport';
+import { LogEngine } from '../session-log/log-engine.ts';
+import type { StoreOptions, WorkerStore } from './store.ts';
+
+/** Bytes read of each log at a time, before the app runs. */
+const startBytes = 16 * 1024 * 1024;
+
+/** The stores `buddy` and `memory`. Reads all logs first, so that the worker can serve any session as soon as it joins. */
+export function openLogStore(
+  { run, welcome, views, mint, parse, done }: StoreOptions,
+  { folder, syncMs }: NonNullable<Welcome['sessionLog']>,
+  rank: Rank,
+): WorkerStore {
+  const { node, incarnation } = run;
+  const { deadlineMs, idleMs, absoluteMs, keyLifeMs = keyLifeMsDefault } = welcome;
+  const log = new SessionLog({ folder, name: formatAddress({ id: node, incarnation }), isSynced: syncMs > 0 });
+  // The notes in them are older than this worker, and not meant for it.
+  while (!log.follow(startBytes).isAtEnd && log.whyUnread === null);
+  const engine: LogEngine = new LogEngine({
+    ...{ node, incarnation, log, rank, mint, parse, deadlineMs, idleMs, absoluteMs, keyLifeMs },
+    now: clusterClock(welcome.clockZeroMs),
+    limits: welcome.sessionLimits ?? sessionLimitsDefault,
+    done: (view) => done(view, engine.took),
+  });
+  if (views.current !== null) engine.enter(views.current);
+  views.subscribe((fresh) => {
+    for (const view of fresh) engine.enter(view);
+  });
+  // A failure is reported with the statistics of the log.
+  const sync = (): Promise<void> => log.sync().catch(() => {});
+  let isSyncing = false;
+  if (syncMs > 0) {
+    every(syncMs, async () => {
+      if (isSyncing) return;
+      isSyncing = true;
+      await sync();
+      isSyncing = false;
+    });
+  }
+  async function flush() {
+    engine.flush();
+    if (syncMs > 0) await sync();
+    return { unsaved: 0, why: null };
+  }
+  return {
+    engine,
+    sessions: engine.survey,
+    endAll: (attribute, value) => engine.endAll(attribute, value),
+    stats: () => ({ ...engine.count(), unheld: engine.unheld, log: engine.logStats, work: engine.work }),
+    flush,
+    leave: flush,
+  };
+}

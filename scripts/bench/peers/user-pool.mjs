@@ -1,0 +1,118 @@
+// Users who click at a steady rate, whatever serves them, and what they see of it.
+import { setTimeout as sleep } from 'node:timers/promises';
+import { DrillClient } from '../../../packages/limpet/dist/drill/client.js';
+import { CookieJar } from '../../../packages/limpet/dist/drill/cookie-jar.js';
+
+/** Of so many clicks one is a write. */
+const writeEvery = 4;
+/** Fewer than users: the next click of somebody comes on another connection, as after a page that was read for a while. */
+const connections = 32;
+
+/** Users of a page with one number in its session: POST counts on, GET shows it. */
+export function visitPage(url) {
+  const client = new DrillClient(url, connections);
+  return {
+    newClient() {
+      const jar = new CookieJar();
+      return async (isWrite) => {
+        const method = isWrite ? 'POST' : 'GET';
+        const reply = await client.ask({ method, path: new URL(url).pathname, cookie: jar.header });
+        if (reply.kind !== 'answer' || reply.status !== 200 || reply.outcome !== null) return null;
+        jar.take(reply.cookies);
+        return JSON.parse(reply.text).count;
+      };
+    },
+    close: () => client.close(),
+  };
+}
+
+const newCount = () => ({ clicks: 0, answered: 0, failed: 0, signedOut: new Set(), lostWrites: 0, longestMs: 0 });
+
+/** Somebody whose session holds the number of his writes, and who signs in anew when it is gone. */
+class User {
+  #newClient;
+  #ask;
+  #clicks;
+  /** Acknowledged writes that the session has to hold; none before the first, which makes the session. */
+  #written = 0;
+  /** Of the first click that has not been answered since the last answer. */
+  #waitsFrom = null;
+
+  constructor(newClient, number) {
+    this.#newClient = newClient;
+    this.#ask = newClient();
+    this.#clicks = number;
+  }
+
+  async click(count) {
+    this.#clicks += 1;
+    this.#waitsFrom ??= performance.now();
+    const isWrite = this.#written === 0 || this.#clicks % writeEvery === 0;
+    count.clicks += 1;
+    const shown = await this.#ask(isWrite);
+    count.longestMs = Math.max(count.longestMs, performance.now() - this.#waitsFrom);
+    if (shown === null) {
+      count.failed += 1;
+      return;
+    }
+    this.#waitsFrom = null;
+    count.answered += 1;
+    this.#compare(shown, isWrite, count);
+  }
+
+  #compare(shown, isWrite, count) {
+    const isNew = this.#written > 0 && shown === (isWrite ? 1 : 0);
+    if (isNew) {
+      count.signedOut.add(this);
+      count.lostWrites += this.#written;
+      this.#written = 0;
+      this.#ask = this.#newClient();
+      return;
+    }
+    count.lostWrites += Math.max(0, this.#written + (isWrite ? 1 : 0) - shown);
+    this.#written = shown;
+  }
+}
+
+/** Who waits for an answer does not click meanwhile. */
+export class UserPool {
+  /** Of the phase that is on. */
+  count = newCount();
+  #isOver = false;
+  #visits;
+  #users;
+  /** Between two clicks of a user. */
+  #everyMs = 0;
+  #lives;
+
+  constructor(visits, users, rate) {
+    this.#visits = visits;
+    this.#users = users;
+    this.nextPhase(rate);
+    const began = performance.now();
+    this.#lives = Array.from({ length: users }, (_, at) =>
+      this.#live(new User(visits.newClient, at), began + (at * this.#everyMs) / users),
+    );
+  }
+
+  async #live(user, firstAt) {
+    for (let due = firstAt; !this.#isOver; ) {
+      await sleep(Math.max(0, due - performance.now()));
+      await user.click(this.count);
+      due += this.#everyMs * Math.max(1, Math.ceil((performance.now() - due) / this.#everyMs));
+    }
+  }
+
+  /** `rate`: clicks a second of all users together. */
+  nextPhase(rate) {
+    this.#everyMs = (1_000 * this.#users) / rate;
+    this.count = newCount();
+    return this.count;
+  }
+
+  async end() {
+    this.#isOver = true;
+    await Promise.all(this.#lives);
+    this.#visits.close();
+  }
+}

@@ -1,0 +1,46 @@
+import { expect, test } from 'vitest';
+import { startCluster } from '../support/cluster.ts';
+import { auditSessions, killAtOnce, quiet } from '../support/double-failure.ts';
+import { createUsers } from '../support/load/load.ts';
+import { waitUntil } from '../support/wait-until.ts';
+
+test('no buddy, two nodes die at once: fresh sessions, and the count of the lost equals the truth', async () => {
+  const cluster = await startCluster({ flags: ['--copies', '1'] });
+  expect(cluster.events.find(({ event }) => event === 'ready')?.msg).toContain('sessions die with their node');
+  const users = await createUsers(cluster.url, 200);
+  await quiet(cluster, 200);
+  await killAtOnce(cluster, ['n2', 'n3']);
+  await cluster.settled();
+  const truth = await auditSessions(users);
+  expect(truth.fresh).toBeGreaterThan(0);
+  expect(truth).toEqual({ kept: 200 - truth.fresh, fresh: truth.fresh, failed: 0, strange: 0 });
+  const reports = await waitUntil(
+    () => {
+      const found = cluster.events.filter(({ event }) => event === 'death');
+      return found.length === 2 ? found : null;
+    },
+    { what: 'both death reports' },
+  );
+  const told = reports?.map(({ lost }) => Number(lost)).reduce((sum, lost) => sum + lost, 0);
+  expect(told).toBe(truth.fresh);
+  // A worker's last report may be half a second old, so the figure is never called exact.
+  for (const { msg, lost } of reports ?? []) expect(msg).toContain(`lost about ${lost}`);
+  expect(reports?.map(({ lostIsExact }) => lostIsExact)).toEqual([false, false]);
+  const status = await waitUntil(
+    async () => {
+      const now = await cluster.status();
+      return now.unheld === truth.fresh ? now : null;
+    },
+    { what: 'the sessions that users came back for to be counted' },
+  );
+  expect(status).toMatchObject({ lost: truth.fresh, lostIsExact: false });
+});
+
+test('a node and its buddy die at once: nothing is lost', async () => {
+  const cluster = await startCluster();
+  const users = await createUsers(cluster.url, 100);
+  await killAtOnce(cluster, ['n1', 'n4']);
+  await cluster.settled();
+  expect(await auditSessions(users)).toEqual({ kept: 100, fresh: 0, failed: 0, strange: 0 });
+  expect(await cluster.status()).toMatchObject({ lost: 0, unheld: 0 });
+});

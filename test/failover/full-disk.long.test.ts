@@ -1,0 +1,126 @@
+import { closeSync, mkdirSync, openSync, rmSync, writeSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { checkAll } from '../support/adoption.ts';
+import { Client } from '../support/client.ts';
+import { type SpawnedCluster, startCluster, temporaryFolder } from '../support/cluster.ts';
+import { runLimpet } from '../support/command.ts';
+import { eventOf, savedFiles } from '../support/full-stop.ts';
+import { createUsers, startLoad } from '../support/load/load.ts';
+import { waitUntil } from '../support/wait-until.ts';
+
+/** A cluster whose run directory is a disk of its own, of 4 MB: a mount that only its processes see. */
+async function startOnSmallDisk(): Promise<{ readonly cluster: SpawnedCluster; readonly filler: string }> {
+  const folder = temporaryFolder();
+  const runDir = join(folder, '.limpet');
+  mkdirSync(runDir, { mode: 0o700 });
+  const script = 'mount -t tmpfs -o size=4m,mode=700 none "$0" && exec "$@"';
+  const through = (command: readonly string[]) => ['unshare', '-Urm', 'sh', '-c', script, runDir, ...command];
+  const cluster = await startCluster({ folder, through });
+  return { cluster, filler: join(`/proc/${cluster.supervisor.pid}/root`, runDir, 'filler') };
+}
+
+/** Until the kernel says ENOSPC, to the last byte. */
+function fill(path: string): void {
+  const file = openSync(path, 'w');
+  try {
+    for (let size = 65_536; size >= 1; size = Math.floor(size / 2)) {
+      const bytes = Buffer.alloc(size, 'x');
+      expect(() => {
+        for (;;) if (writeSync(file, bytes) === 0) break;
+      }).toThrow('ENOSPC');
+    }
+  } finally {
+    closeSync(file);
+  }
+}
+
+test('the disk is full when a node dies: failed over and told; with room again the views are written again', async () => {
+  const { cluster, filler } = await startOnSmallDisk();
+  const users = await createUsers(cluster.url, 60);
+  const load = startLoad(users, 5);
+  fill(filler);
+  await cluster.kill('n2');
+  await cluster.settled();
+  const told = (): readonly string[] =>
+    cluster.events.map(({ msg }) => String(msg)).filter((text) => text.includes('ENOSPC'));
+  expect(told()).toContainEqual(expect.stringContaining('the view cannot be written to disk'));
+  expect(eventOf(cluster, 'death')).toMatchObject({ node: 'n2', lost: 0 });
+
+  rmSync(filler);
+  const before = told().length;
+  await cluster.kill('n3');
+  await cluster.settled();
+  expect(told()).toHaveLength(before);
+  expect(await load.end()).toMatchObject({ lost: 0, doubled: 0, failedReads: 0 });
+  expect(await cluster.stop()).toBe(0);
+  expect(eventOf(cluster, 'sessions-saved')).toMatchObject({ sessions: 60, unsaved: 0 });
+}, 120_000);
+
+test('the disk is full at a stop: it ends all the same, and says how many sessions were not saved, and why', async () => {
+  const { cluster, filler } = await startOnSmallDisk();
+  await createUsers(cluster.url, 60);
+  fill(filler);
+  expect(await cluster.stop()).toBe(0);
+  await waitUntil(() => cluster.pids().length === 0, { what: 'every process to be gone' });
+  expect(eventOf(cluster, 'sessions-saved')).toMatchObject({
+    sessions: 0,
+    unsaved: 60,
+    why: expect.stringContaining('ENOSPC'),
+    msg: expect.stringMatching(/^60 sessions not saved/),
+  });
+}, 120_000);
+
+/** A cluster with 64 MB of shared memory of its own, as Docker gives it. */
+function startWithLittleMemory(flags: readonly string[]): Promise<SpawnedCluster> {
+  const script = 'mount -t tmpfs -o size=64m none /dev/shm && exec "$@"';
+  return startCluster({
+    nodes: 2,
+    flags,
+    through: (command) => ['unshare', '-Urm', 'sh', '-c', script, 'sh', ...command],
+  });
+}
+
+const warningsOf = ({ events }: SpawnedCluster): readonly string[] =>
+  events.flatMap(({ event, msg }) => (event === 'warning' && String(msg).includes('session log') ? [String(msg)] : []));
+
+test('little shared memory: the log is in the run directory, which is told once', async () => {
+  const cluster = await startWithLittleMemory([]);
+  const users = await createUsers(cluster.url, 20);
+  await cluster.kill('n1');
+  expect((await cluster.settled()).sessionLog?.folder).toContain(cluster.runDir);
+  await checkAll(users);
+  await cluster.stop();
+  expect(warningsOf(cluster)).toEqual([expect.stringContaining('has only 64 MB free')]);
+  expect(savedFiles(cluster)).toEqual([expect.stringMatching(/^saved-/)]);
+});
+
+test('the session log is full: changes are refused, told once and counted; acknowledged ones stay; with room it goes on', async () => {
+  const cluster = await startWithLittleMemory(['--session-log', '/dev/shm']);
+  const filler = `/proc/${cluster.supervisor.pid}/root/dev/shm/filler`;
+  const client = new Client(cluster.url);
+  const isWritten = async () => (await client.post('/api/counter')).status === 200;
+  expect(await isWritten()).toBe(true);
+  fill(filler);
+  let count = 1;
+  while (count < 1_000 && (await isWritten())) count += 1;
+  expect(await client.post('/api/counter')).toMatchObject({
+    status: 503,
+    body: expect.stringContaining('LIMPET_SESSION_LOG_FULL'),
+  });
+  expect((await client.get('/api/counter')).json().count).toBe(count);
+  await waitUntil(async () => (await cluster.status()).sessionLog?.refused === 2, {
+    what: 'the refusals in the status',
+  });
+  const problem = /session log in \/dev\/shm\/limpet-log-.*make room there.*--session-log/;
+  expect((await runLimpet(['status', '--run-dir', cluster.runDir])).stdout).toMatch(problem);
+  const metrics = await (await fetch(new URL('/metrics', cluster.adminUrl))).text();
+  expect(metrics).toContain('limpet_session_log_refused_total 2');
+  expect(metrics).toMatch(/^limpet_session_log_up\S+ 0$/m);
+
+  rmSync(filler);
+  await waitUntil(isWritten, { what: 'a write' });
+  expect((await client.get('/api/counter')).json().count).toBe(count + 1);
+  await waitUntil(async () => (await cluster.status()).sessionLog?.problems.length === 0, { what: 'a clean status' });
+  expect(warningsOf(cluster)).toEqual([expect.stringMatching(problem)]);
+});

@@ -1,0 +1,364 @@
+import { type ClientHttp2Session, constants } from 'node:http2';
+import { clientLimitsDefault } from '@limpet/core';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
+import {
+  clientIdleMs,
+  controlFramesMax,
+  cookieCrumbsMax,
+  invalidFramesMax,
+  resetsMax,
+  streamsMax,
+} from '../../../packages/balancer/src/limits/limits.ts';
+import {
+  block,
+  codes,
+  type Field,
+  FrameClient,
+  flags,
+  frame,
+  get,
+  headers,
+  request,
+  uint32,
+} from '../rig/http2-frames.ts';
+import { ask, connectHttp2, type Http2Response, startHttp2Rig } from '../rig/http2-rig.ts';
+import { idOf, respondWithTarget, responseTo } from '../rig/recording-upstream.ts';
+import { type Rig, rigLimits, until } from '../rig/rig.ts';
+
+/** What one HTTP/2 connection may cost: each limit is met, and exceeded. Other connections are served meanwhile. */
+
+let rig: Rig;
+let client: FrameClient;
+let other: ClientHttp2Session;
+const closed: string[] = [];
+beforeAll(async () => {
+  const log = { warn: (_: object, text?: string) => closed.push(text ?? ''), error: () => {} };
+  rig = await startHttp2Rig({ log: log as never });
+  other = connectHttp2(rig.port);
+});
+beforeEach(async () => {
+  rig.upstream.script = respondWithTarget;
+  rig.upstream.forget();
+  client = await FrameClient.open(rig.port);
+});
+afterEach(() => {
+  client.socket.destroy();
+  vi.useRealTimers();
+});
+afterAll(async () => {
+  other.destroy();
+  expect(rig.failures).toEqual([]);
+  await rig.close();
+});
+
+const { headBytes, headerLines } = rigLimits;
+const idAt = (at: number): number => 2 * at + 1;
+const range = (count: number): readonly number[] => Array.from({ length: count }, (_, at) => at);
+
+/** Keeps the requests that come, all or those of one target, and answers them when told. */
+function hold(): { readonly respond: () => void } {
+  const held: (() => void)[] = [];
+  rig.upstream.script = (got, connection) => {
+    if (got.target === '/other') respondWithTarget(got, connection);
+    else held.push(() => connection.send(responseTo(got, 'late')));
+  };
+  return { respond: () => held.splice(0).forEach((one) => void one()) };
+}
+
+const othersAreServed = async (): Promise<void> => {
+  expect((await ask(other, { ':path': '/other' })).body).toBe('GET /other');
+};
+
+describe('http2 limits: requests', () => {
+  test('as many streams at once as allowed are served, one more of a client that knows it ends the connection', async () => {
+    const { respond } = hold();
+    client.send(...range(streamsMax).map((at) => headers(idAt(at), get('/held'))));
+    await until(() => rig.upstream.requests.length === streamsMax);
+    respond();
+    for (const at of range(streamsMax)) expect(await client.end(idAt(at))).toBe('answered');
+
+    client.send(...range(streamsMax + 1).map((at) => headers(idAt(at + 200), get('/more'))));
+    await client.closed();
+    await othersAreServed();
+    expect(rig.upstream.requests.filter(({ target }) => target === '/more').length).toBeLessThanOrEqual(streamsMax);
+  });
+
+  test('requests that were reset and still run count as streams do', async () => {
+    const { respond } = hold();
+    for (const at of range(streamsMax)) client.send(headers(idAt(at), request('POST', '/held')));
+    await until(() => rig.upstream.requests.length === streamsMax);
+    for (const at of range(streamsMax)) client.send(frame('reset', idAt(at), uint32(codes.cancel)));
+    client.send(headers(idAt(streamsMax), get('/held')));
+    expect(await client.end(idAt(streamsMax))).toBe('reset refusedStream');
+    respond();
+    await until(() => rig.upstream.open.length === rig.upstream.connections.length);
+    await othersAreServed();
+    client.send(headers(idAt(streamsMax + 1), get('/other')));
+    expect(await client.end(idAt(streamsMax + 1))).toBe('answered');
+  });
+
+  test.each<[string, (count: number) => readonly Field[], number]>([
+    // The authority is one of them.
+    ['lines', (count) => range(count).map((at) => [`x-${at}`, '']), headerLines - 1],
+    ['bytes', (bytes) => [['x', 'x'.repeat(bytes)]], headBytes - 'GET / HTTP/1.1\r\nHost: a\r\nx: \r\n\r\n'.length + 2],
+  ])('a head of as many %s as allowed is served, one more is 431', async (_, fieldsOf, most) => {
+    const session = connectHttp2(rig.port);
+    const asking = async (fields: readonly Field[]): Promise<Http2Response> =>
+      ask(session, { ':path': '/', ...Object.fromEntries(fields) });
+    expect((await asking(fieldsOf(most))).status).toBe(200);
+    expect((await asking(fieldsOf(most + 1))).status).toBe(431);
+    session.destroy();
+  });
+
+  test('cookies in as many crumbs as allowed count as one line', async () => {
+    const cookie = range(cookieCrumbsMax).map((at) => `c${at}=1`);
+    const { status } = await ask(other, { ':path': '/crumbs', cookie });
+    expect(status).toBe(200);
+    expect(rig.upstream.bytes).toContain(`\r\ncookie: ${cookie.join('; ')}\r\n`);
+  });
+
+  test('a head of far more: its stream is reset, the connection goes on', async () => {
+    const size = 2 * (headBytes + 32 * (headerLines + cookieCrumbsMax));
+    const blocks = block(
+      get(
+        '/',
+        range(5).map((at) => [`x-${at}`, 'x'.repeat(size / 5)]),
+      ),
+    );
+    const parts = range(Math.ceil(blocks.length / 16_000)).map((at) => blocks.subarray(at * 16_000, (at + 1) * 16_000));
+    client.send(
+      ...parts.map((part, at) => {
+        const flag = (at === 0 ? flags.endStream : 0) | (at === parts.length - 1 ? flags.endHeaders : 0);
+        return frame(at === 0 ? 'headers' : 'continuation', 1, part, flag);
+      }),
+    );
+    expect(await client.end(1)).toMatch(/^reset (internal|enhanceYourCalm)$/);
+    client.send(headers(3, get('/after')));
+    expect(await client.end(3)).toBe('answered');
+  });
+
+  test('a small block that unpacks to a large head: its stream is reset', async () => {
+    const stored = Buffer.concat([Buffer.from([0x40, 1, 0x61, 0x7f, 0xa1, 0x1e]), Buffer.alloc(4_000, 'x')]);
+    const bomb = Buffer.concat([block(get('/')), stored, Buffer.alloc(4_000, 0xbe)]);
+    client.send(frame('headers', 1, bomb, flags.endStream | flags.endHeaders));
+    expect(await client.end(1)).toMatch(/^reset (internal|enhanceYourCalm)$/);
+    await othersAreServed();
+  });
+
+  test('an answer head as large as a worker may send: whole', async () => {
+    const long = 'x'.repeat(15_000);
+    rig.upstream.script = (got, connection) =>
+      connection.send(
+        responseTo(
+          got,
+          'ok',
+          range(4).map((at) => `X-${at}: ${long}`),
+        ),
+      );
+    const { body, fields } = await ask(other, { ':path': '/' });
+    expect([body, fields['x-3']]).toEqual(['ok', long]);
+  });
+});
+
+describe('http2 limits: floods', () => {
+  /** Sends bursts of 50 until the connection is closed or `most` were sent; gives how many. */
+  async function flood(most: number, burst: (at: number) => readonly Buffer[]): Promise<number> {
+    let sent = 0;
+    for (; sent < most && !client.isClosed; sent += 50) {
+      client.send(...range(50).flatMap((at) => burst(sent + at)));
+      await new Promise((resolve) => setImmediate(resolve));
+    }
+    return sent;
+  }
+
+  test.each<[string, number, (at: number) => readonly Buffer[]]>([
+    ['PING', controlFramesMax, () => [frame('ping', 0, Buffer.alloc(8))]],
+    ['SETTINGS', controlFramesMax, () => [frame('settings', 0)]],
+    [
+      'PRIORITY',
+      controlFramesMax,
+      (at) => [frame('priority', idAt(at + 1_000), Buffer.concat([uint32(0), Buffer.from([1])]))],
+    ],
+    [
+      'requests that are reset at once',
+      resetsMax,
+      (at) => [headers(idAt(at), get('/reset')), frame('reset', idAt(at), uint32(codes.cancel))],
+    ],
+    [
+      'requests that are reset without an error',
+      resetsMax,
+      (at) => [headers(idAt(at), get('/reset')), frame('reset', idAt(at), uint32(codes.none))],
+    ],
+  ])('%s: up to the limit nothing happens, beyond it the connection is closed', async (_, limit, burst) => {
+    closed.length = 0;
+    await flood(limit - 50, burst);
+    const last = idAt(10_000);
+    client.send(headers(last, get('/between')));
+    expect(await client.end(last)).toBe('answered');
+    // However late the answer comes: a busy machine lets thousands through before.
+    const more = await flood(500 * limit, (at) => burst(at + 11_000));
+    expect(await client.closed()).toBe('enhanceYourCalm');
+    expect(more).toBeLessThan(500 * limit);
+    await othersAreServed();
+  });
+
+  test.each([
+    ['a window beyond its size', 2 ** 31 - 1],
+    ['a window that grows by nothing', 0],
+  ])('a client that makes us reset its request by %s: the connection ends with the first', async (_, increment) => {
+    const { respond } = hold();
+    client.send(headers(1, request('POST', '/held')));
+    await until(() => rig.upstream.requests.length === 1);
+    client.send(frame('windowUpdate', 1, uint32(increment)));
+    await client.closed();
+    respond();
+    await othersAreServed();
+  });
+
+  test('CONTINUATION without end: closed', async () => {
+    client.send(frame('headers', 1, block(get('/')), flags.endStream));
+    for (let at = 0; at < 1_000 && !client.isClosed; at += 1) {
+      client.send(frame('continuation', 1, block([[`x-${at}`, '1']])));
+      await new Promise((resolve) => setImmediate(resolve));
+    }
+    expect(await client.closed()).not.toBe('none');
+    expect(rig.upstream.requests).toEqual([]);
+    await othersAreServed();
+  });
+
+  test('empty DATA frames: closed', async () => {
+    client.send(headers(1, request('POST', '/'), flags.none));
+    await flood(2 * invalidFramesMax, () => [frame('data', 1)]);
+    await client.closed();
+    expect(rig.upstream.requests).toEqual([]);
+    await othersAreServed();
+  });
+});
+
+describe('http2 limits: time', () => {
+  let strict: Rig;
+  let slow: FrameClient;
+  beforeAll(async () => {
+    const clientLimits = {
+      ...clientLimitsDefault,
+      ...{
+        firstByteMs: 200,
+        headTimeMs: 300,
+        bodyRate: 100_000,
+        bodyGraceMs: 200,
+        writeStallMs: 200,
+        bodyBytes: 1_000_000,
+      },
+    };
+    strict = await startHttp2Rig({ welcome: { clientLimits } });
+  });
+  beforeEach(async () => {
+    strict.upstream.script = respondWithTarget;
+    strict.upstream.forget();
+    slow = await FrameClient.open(strict.port);
+    return () => void slow.socket.destroy();
+  });
+  afterAll(async () => {
+    expect(strict.failures).toEqual([]);
+    await strict.close();
+  });
+
+  test('a connection without a request: closed; one with a request that runs: not', async () => {
+    expect(await slow.closed()).toBe('none');
+
+    vi.useFakeTimers({ toFake: ['performance'] });
+    const busy = await FrameClient.open(strict.port);
+    strict.upstream.script = (got, connection) =>
+      connection.send(
+        `HTTP/1.1 200 OK\r\nlimpet-request: ${idOf(got)}\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n`,
+      );
+    busy.send(headers(1, get('/endless')));
+    await until(() => busy.of('data', 1).length > 0);
+    vi.advanceTimersByTime(2 * clientIdleMs);
+    busy.send(frame('ping', 0, Buffer.alloc(8)));
+    await until(() => busy.of('ping').length > 0);
+    expect(busy.isClosed).toBe(false);
+    busy.send(frame('reset', 1, uint32(constants.NGHTTP2_CANCEL)));
+    const upstream = () => strict.upstream.connections.find(({ bytes }) => bytes.includes('/endless'));
+    await until(() => upstream()?.isClosed === true);
+    vi.advanceTimersByTime(clientIdleMs);
+    expect(await busy.closed()).toBe('none');
+  });
+
+  test.each<[string, readonly Buffer[]]>([
+    ['was idle', []],
+    ['broke the rules', [frame('windowUpdate', 0, uint32(0))]],
+  ])('a client that %s and neither reads nor closes: its socket is destroyed all the same', async (_, broken) => {
+    await until(() => slow.frames.length > 0);
+    slow.socket.pause();
+    slow.send(...broken);
+    const write = setInterval(() => slow.send(frame('ping', 0, Buffer.alloc(8))), 50);
+    await slow.closed();
+    clearInterval(write);
+    expect(strict.upstream.requests).toEqual([]);
+  });
+
+  test('a body that comes too slowly: 408, and its request never reached the worker; the others go on', async () => {
+    slow.send(
+      headers(1, request('POST', '/slow', [['idempotency-key', 'a']]), flags.none),
+      frame('data', 1, Buffer.from('x')),
+    );
+    expect(await slow.end(1)).toBe('answered');
+    // 408 is no number of the table: it stands there as text.
+    expect(slow.of('headers', 1)[0]?.payload.toString('latin1', 2, 5)).toBe('408');
+    slow.send(headers(3, get('/after')));
+    expect(await slow.end(3)).toBe('answered');
+    expect(strict.upstream.requests.map(({ target }) => target)).toEqual(['/after']);
+  });
+
+  test('the rest of a body behind the 408 for it, whose page is not taken: the request is not run', async () => {
+    const closed = frame('settings', 0, Buffer.concat([Buffer.from([0, 4]), uint32(0)]));
+    slow.send(
+      closed,
+      headers(1, request('POST', '/slow', [['idempotency-key', 'a']]), flags.none),
+      frame('data', 1, Buffer.from('x')),
+    );
+    await until(() => slow.of('headers', 1).length > 0);
+    expect(slow.of('headers', 1)[0]?.payload.toString('latin1', 2, 5)).toBe('408');
+    slow.send(frame('data', 1, Buffer.from('y'), flags.endStream), headers(3, request('POST', '/after')));
+    await until(() => strict.upstream.requests.length > 0);
+    expect(strict.upstream.requests.map(({ target }) => target)).toEqual(['/after']);
+  });
+
+  test('a client that takes nothing of its answer: the stream is reset, and the worker is let go', async () => {
+    strict.upstream.script = (got, connection) => connection.send(responseTo(got, 'x'.repeat(1_000_000)));
+    slow.send(headers(1, get('/unread')));
+    const upstream = () => strict.upstream.connections.find(({ bytes }) => bytes.includes('/unread'));
+    expect(await slow.end(1)).toBe('reset internal');
+    await until(() => upstream()?.isClosed === true);
+  });
+
+  test('a client that takes nothing of a short answer: the stream is reset', async () => {
+    const closed = frame('settings', 0, Buffer.concat([Buffer.from([0, 4]), uint32(0)]));
+    slow.send(closed, headers(1, get('/unread')));
+    expect(await slow.end(1)).toBe('reset internal');
+  });
+
+  test('an answer before the end of its request, of which the client takes nothing: the stream is reset, and the others are served', async () => {
+    const closed = frame('settings', 0, Buffer.concat([Buffer.from([0, 4]), uint32(0)]));
+    slow.send(closed, headers(1, request('POST', '/early', [['content-length', '2000000']]), flags.none));
+    expect(await slow.end(1)).toBe('reset internal');
+    const session = connectHttp2(strict.port);
+    expect((await ask(session, { ':path': '/after' })).body).toBe('GET /after');
+    session.destroy();
+  });
+
+  test('a body above the limit: 413, known beforehand or not', async () => {
+    const session = connectHttp2(strict.port);
+    const body = Buffer.alloc(1_000_001);
+    for (const length of [{ 'content-length': body.length }, {}]) {
+      strict.upstream.onBytes = (connection) => {
+        const id = /limpet-request: ([0-9a-f]{32})[\s\S]*limpet-admit: 1\r\n/.exec(connection.rest)?.[1];
+        if (id !== undefined && connection.rest.length < 200_000)
+          connection.send(`HTTP/1.1 102 Processing\r\nlimpet-request: ${id}\r\n\r\n`);
+      };
+      expect((await ask(session, { ':method': 'POST', ':path': '/', ...length }, body)).status).toBe(413);
+    }
+    session.destroy();
+  });
+});

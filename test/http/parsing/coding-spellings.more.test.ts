@@ -1,0 +1,37 @@
+import { describe, expect, test } from 'vitest';
+import { Rig } from '../rig/rig.ts';
+import { segmentations } from '../rig/segmentations.ts';
+import { doubles, exhaustive, spelledMessages, usual } from './coding-spellings.ts';
+import { Oracle } from './oracle.ts';
+
+/** A balancer that has got this many is replaced, so that what the test remembers stays small. */
+const perRig = 2_500;
+
+const sets = [
+  ['usual', usual],
+  ['doubles', doubles],
+  ['exhaustive', exhaustive],
+] as const;
+
+describe.each(segmentations)('%s', (_, cut) => {
+  test.each(sets)('every spelling of %s: refused, or read as the strict reader reads it', async (_, spellings) => {
+    const messages = spelledMessages(spellings);
+    const tally = { served: 0, refused: 0 };
+    for (let from = 0; from < messages.length; from += perRig) {
+      const rig = await Rig.start();
+      const oracle = new Oracle(rig);
+      for (const [name, text] of messages.slice(from, from + perRig)) {
+        for (const isReused of [false, true]) {
+          const { served, refused } = await oracle.expectAsRead(name, cut(text), isReused);
+          tally.served += served;
+          if (refused !== null) tally.refused += 1;
+        }
+      }
+      oracle.close();
+      expect(rig.failures).toEqual([]);
+      await rig.close();
+    }
+    // Neither a balancer that refuses everything nor one that takes everything would pass.
+    for (const [kind, count] of Object.entries(tally)) expect(count, kind).toBeGreaterThan(0);
+  });
+});

@@ -1,0 +1,26 @@
+import { expect, test } from 'vitest';
+import { Rig } from '../rig/rig.ts';
+import { fuzz } from './fuzz.ts';
+
+/** How many, and from where: the same seed gives the same inputs. */
+const cases = Number(process.env['LIMPET_FUZZ_CASES'] ?? 100_000);
+const seed = Number(process.env['LIMPET_FUZZ_SEED'] ?? 1_000);
+/** A balancer that has served this many is replaced, so that what the test remembers stays small. */
+const perRig = 5_000;
+
+test(
+  `broken requests of a grammar, ${cases} of them: each refused, or forwarded as the strict reader reads it, by both lanes`,
+  async () => {
+    let done = 0;
+    for (let round = 0; done < cases; round++) {
+      const [rig, careful] = await Promise.all([Rig.start(), Rig.start({ welcome: { lane: 'careful' } })]);
+      const tally = await fuzz(rig, seed + round, Math.min(perRig, cases - done), careful);
+      expect([...rig.failures, ...careful.failures]).toEqual([]);
+      done += tally.cases;
+      await Promise.all([rig.close(), careful.close()]);
+    }
+    expect(done).toBe(cases);
+    // Some 5 ms each on a quiet machine.
+  },
+  120_000 + 20 * cases,
+);

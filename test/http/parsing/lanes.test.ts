@@ -1,0 +1,187 @@
+import { nodeIdAt } from '@limpet/core';
+import { afterAll, beforeEach, expect, test } from 'vitest';
+import { lingerMs, readAheadBytes } from '../../../packages/balancer/src/limits/limits.ts';
+import { spanOf } from '../../support/wait-until.ts';
+import { request } from '../rig/duties.ts';
+import { idOf, respondWithTarget, responseTo } from '../rig/recording-upstream.ts';
+import { Rig, until } from '../rig/rig.ts';
+import { valuesOf } from '../rig/strict-reader.ts';
+
+/** The two lanes on one port: who reads what, and how a connection changes from one to the other. */
+
+let rig: Rig;
+beforeEach(async () => {
+  await rig?.close();
+  rig = await Rig.start({ welcome: { lane: 'fast' } });
+});
+afterAll(() => rig.close());
+
+const handedOver = (): number | undefined => rig.cluster.balancer?.lanes?.handedOver;
+const bodies = (client: Awaited<ReturnType<Rig['ask']>>): readonly string[] =>
+  client.responses.finals.map(({ body }) => body);
+
+test('plain requests, one after the other and a hundred at once: all in the fast lane, answered in order', async () => {
+  const client = await rig.ask(request('/first'));
+  client.send(request('/second', ['Content-Length: 2'], 'POST', 'ab'));
+  await client.finals(2);
+  client.send(Array.from({ length: 100 }, (_, at) => request(`/${at}`)).join(''));
+  await client.finals(102);
+  expect(bodies(client)).toEqual([
+    'GET /first',
+    'POST /second',
+    ...Array.from({ length: 100 }, (_, at) => `GET /${at}`),
+  ]);
+  expect(handedOver()).toBe(0);
+  // One is used while the other rests from its last answer.
+  expect(rig.upstream.connections.length).toBeLessThanOrEqual(2);
+});
+
+test('a request in chunks between plain ones, all in one piece: it and what follows in the careful lane, in order', async () => {
+  const chunked = request('/chunked', ['Transfer-Encoding: chunked'], 'POST', '2\r\nab\r\n0\r\n\r\n');
+  const client = await rig.ask(request('/before') + chunked + request('/after'));
+  await client.finals(3);
+  expect(bodies(client)).toEqual(['GET /before', 'POST /chunked', 'GET /after']);
+  expect(rig.upstream.requests.map(({ body }) => body)).toEqual(['', 'ab', '']);
+  expect(handedOver()).toBe(1);
+  client.send(request('/later'));
+  await client.finals(4);
+  expect(handedOver()).toBe(1);
+});
+
+test('a head that comes in two pieces, and one that comes slowly: both served, the slow one by the careful lane', async () => {
+  const text = request('/halved', ['Content-Length: 4'], 'POST', 'abcd');
+  const quick = rig.client();
+  quick.methods.push('POST');
+  await quick.sendPieces([text.slice(0, 30), text.slice(30)]);
+  expect((await quick.finals(1))[0]?.status).toBe(200);
+  expect(handedOver()).toBe(0);
+  const slow = rig.client();
+  slow.methods.push('POST');
+  slow.send(text.slice(0, -1));
+  await until(() => handedOver() === 1);
+  slow.send(text.slice(-1));
+  expect((await slow.finals(1))[0]?.body).toBe('POST /halved');
+});
+
+test('a client that sends ahead without end: waits outside, and is served all the same', async () => {
+  let respond = (): void => {};
+  rig.upstream.script = (got, connection) => {
+    respond = () => respondWithTarget(got, connection);
+  };
+  const client = rig.client();
+  client.send(request('/held'));
+  await until(() => rig.upstream.requests.length === 1);
+  const count = 400;
+  client.send(request('/next', [`X: ${'x'.repeat(12_000)}`]).repeat(count));
+  await until(() => client.socket.writableLength > readAheadBytes);
+  rig.upstream.script = respondWithTarget;
+  respond();
+  await until(() => rig.upstream.requests.length === count + 1);
+  expect(client.socket.writableLength).toBe(0);
+});
+
+test('the client leaves: a GET is given up at its worker, a POST runs to its end', async () => {
+  rig.upstream.script = () => {};
+  for (const method of ['GET', 'POST']) {
+    const client = rig.client();
+    client.send(request('/held', [], method));
+    await until(() => rig.upstream.requests.at(-1)?.method === method);
+    client.socket.resetAndDestroy();
+  }
+  const [get, post] = rig.upstream.connections;
+  await until(() => get?.isClosed === true);
+  const held = rig.upstream.requests.at(-1);
+  if (held !== undefined) post?.send(responseTo(held, 'ok'));
+  rig.upstream.script = respondWithTarget;
+  expect((await rig.ask(request('/next'))).response?.status).toBe(200);
+  expect(post?.isClosed).toBe(false);
+});
+
+test.each(['fast', 'careful'] as const)(
+  'a client that ends its half behind its request: gets its answer in the %s lane, and the connection ends',
+  async (lane) => {
+    await rig.close();
+    rig = await Rig.start({ welcome: { lane } });
+    const client = rig.client();
+    client.methods.push('GET');
+    client.socket.allowHalfOpen = true;
+    client.socket.end(request('/half'));
+    await client.closed();
+    expect(client.responses.finals.map(({ body }) => body)).toEqual(['GET /half']);
+  },
+);
+
+test('an answer that its client does not take: held back at the worker', async () => {
+  const [pieces, piece] = [24, 'x'.repeat(1024 * 1024)];
+  const head = (id: string) =>
+    `HTTP/1.1 200 OK\r\nlimpet-request: ${id}\r\nContent-Length: ${pieces * piece.length}\r\n\r\n`;
+  rig.upstream.script = (got, connection) => {
+    connection.send(head(idOf(got)));
+    for (let at = 0; at < pieces; at++) connection.send(piece);
+  };
+  const client = rig.client();
+  client.socket.pause();
+  client.send(request('/large'));
+  await until(() => rig.upstream.requests.length === 1);
+  const [connection] = rig.upstream.connections;
+  // It stands still with much of the answer still there.
+  for (let [still, left] = [0, 0]; still < 20; ) {
+    await rig.ask('GET * HTTP/1.1\r\nHost: a\r\n\r\n');
+    const now = connection?.socket.writableLength ?? 0;
+    still = now === left ? still + 1 : 0;
+    left = now;
+  }
+  expect(connection?.socket.writableLength).toBeGreaterThan(8 * piece.length);
+  client.socket.resume();
+  await until(() => client.text.length > pieces * piece.length);
+  expect(connection?.socket.writableLength).toBe(0);
+});
+
+test('the last answer of a connection, large, to a client that takes it late: all of it', async () => {
+  const large = 'x'.repeat(16 * 1024 * 1024);
+  rig.upstream.script = (got, connection) => connection.send(responseTo(got, large));
+  const client = rig.client();
+  client.socket.pause();
+  client.send(request('/large', ['Connection: close']));
+  await until(() => rig.upstream.requests.length === 1);
+  await spanOf(lingerMs + 500);
+  client.socket.resume();
+  await client.closed();
+  expect(client.text.length).toBeGreaterThan(large.length);
+});
+
+test('a worker that closes an idle connection: the next request takes another one', async () => {
+  await rig.ask(request('/first'));
+  const [connection] = rig.upstream.connections;
+  connection?.socket.destroy();
+  await until(() => connection?.isClosed === true);
+  expect((await rig.ask(request('/second', [], 'POST'))).response?.body).toBe('POST /second');
+});
+
+test('the careful lane alone: nothing is read by the fast one', async () => {
+  await rig.close();
+  rig = await Rig.start({ welcome: { lane: 'careful' } });
+  await rig.ask(request('/first'));
+  expect(rig.cluster.balancer?.lanes).toEqual({ connections: 0, handedOver: 0 });
+});
+
+test('requests of several users on one connection, with heads of one length: each has its own session, a forged id none', async () => {
+  const [one = '', other = ''] = [1, 2].map(() => rig.cluster.sessionAt(nodeIdAt(1)));
+  const forged = `${one.slice(0, -1)}${one.endsWith('A') ? 'B' : 'A'}`;
+  const client = rig.client();
+  const sent = [one, one, other, one, forged, forged, one].map((id) => request('/', [`Cookie: JSESSIONID=${id}`]));
+  client.send(sent.join('') + request('/'));
+  await client.finals(8);
+  const sessions = rig.upstream.requests.map(({ fields }) => valuesOf(fields, 'limpet-session').join());
+  expect(sessions).toEqual([one, one, other, one, '', '', one, '']);
+  expect([one === other, new Set(rig.upstream.requests.map(idOf)).size, handedOver()]).toEqual([false, 8, 0]);
+});
+
+test('thousands of pipelined requests that each end at once: all answered', async () => {
+  await rig.close();
+  rig = await Rig.start({ welcome: { lane: 'fast', hasNodes: false } });
+  const client = rig.client();
+  client.send('GET / HTTP/1.1\r\nHost: a\r\n\r\n'.repeat(2_399) + request('/', ['Connection: close']));
+  await client.closed();
+  expect([client.text.match(/HTTP\/1\.1 404/g)?.length, rig.failures]).toEqual([2_400, []]);
+});

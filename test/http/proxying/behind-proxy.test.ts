@@ -1,0 +1,360 @@
+import { connect as connectHttp2 } from 'node:http2';
+import { connect as connectTls } from 'node:tls';
+import { fileURLToPath } from 'node:url';
+import { clientLimitsDefault, nodeIdAt } from '@limpet/core';
+import { afterEach, describe, expect, test } from 'vitest';
+import { proxyHeaderBytesMax } from '../../../packages/balancer/src/limits/limits.ts';
+import { request } from '../rig/duties.ts';
+import { ask as askHttp2 } from '../rig/http2-rig.ts';
+import { respondWithTarget } from '../rig/recording-upstream.ts';
+import { type RawClient, Rig, type RigOptions, until } from '../rig/rig.ts';
+import { valuesOf } from '../rig/strict-reader.ts';
+
+/** Behind other balancers: whom they say the client is, and what they are told of this one. */
+
+let rig: Rig;
+afterEach(async () => {
+  expect(rig.failures).toEqual([]);
+  await rig.close();
+});
+
+type Warned = { readonly peer: string; readonly why: string; readonly untold: number };
+
+/** A balancer that trusts its loopback clients, and what it warned of. */
+async function start(welcome: RigOptions['welcome'], bounds: RigOptions['bounds'] = {}): Promise<Warned[]> {
+  const warned: Warned[] = [];
+  const log = { warn: (what: Warned) => warned.push(what), error: () => {} };
+  rig = await Rig.start({
+    welcome: { trustProxy: ['loopback'], ...welcome },
+    bounds,
+    log: log as unknown as RigOptions['log'] & {},
+  });
+  rig.upstream.script = respondWithTarget;
+  return warned;
+}
+
+/** A field of the last request that the worker got. */
+const received = (name: string): readonly string[] => valuesOf(rig.upstream.requests.at(-1)?.fields ?? [], name);
+
+describe('X-Forwarded-* and Forwarded', () => {
+  const spoofed = [
+    'X-Forwarded-For: 1.1.1.1',
+    'x-forwarded-for: 2.2.2.2:99',
+    'X-Forwarded-Proto: https',
+    'X-Forwarded-Host: shop.example',
+    'X-Forwarded-Port: 99',
+    'X-Forwarded-Anything: x',
+    'X_Forwarded_For: 3.3.3.3',
+    'X_Forwarded_User: anna',
+    'Forwarded: for=4.4.4.4;proto=https',
+    'X-Real-IP: 5.5.5.5',
+  ];
+  const relayed = ['x-forwarded-port', 'x-forwarded-anything'];
+  const dropped = ['x_forwarded_for', 'x_forwarded_user', 'forwarded', 'x-real-ip'];
+
+  test('from a trusted proxy: client, protocol and host appended to, each on one line; other X-Forwarded-*: as they came', async () => {
+    await start({});
+    await rig.ask(request('/', spoofed));
+    expect(received('x-forwarded-for')).toEqual(['1.1.1.1, 2.2.2.2, 127.0.0.1']);
+    expect(received('x-forwarded-proto')).toEqual(['https']);
+    expect(received('x-forwarded-host')).toEqual(['shop.example']);
+    expect(relayed.map(received)).toEqual([['99'], ['x']]);
+    expect(dropped.flatMap(received)).toEqual([]);
+  });
+
+  test('from anybody else: replaced by what the connection shows', async () => {
+    await start({ trustProxy: ['10.0.0.0/8', 'linklocal'] });
+    await rig.ask(request('/', spoofed));
+    expect(received('x-forwarded-for')).toEqual(['127.0.0.1']);
+    expect(received('x-forwarded-proto')).toEqual(['http']);
+    expect(received('x-forwarded-host')).toEqual(['a']);
+    expect([...relayed, ...dropped].flatMap(received)).toEqual([]);
+  });
+});
+
+const line = 'PROXY TCP4 1.2.3.4 10.0.0.1 12345 443\r\n';
+const binary = (rest: string, length = rest.length): string =>
+  `\r\n\r\n\0\r\nQUIT\n\x21\x11${String.fromCharCode(length >> 8, length & 0xff)}${rest}`;
+const four = '\x01\x02\x03\x04\x0a\0\0\x01\x30\x39\x01\xbb';
+
+/** Sends the pieces and gives the client, once it has an answer or is closed. */
+async function send(pieces: readonly string[], client: RawClient = rig.client()): Promise<RawClient> {
+  client.methods.push('GET');
+  await client.sendPieces(pieces);
+  await client.finals(1);
+  return client;
+}
+
+describe('PROXY protocol', () => {
+  const get = request('/p', ['X-Forwarded-For: 9.9.9.9']);
+  const headers: readonly [what: string, header: string, client: string][] = [
+    ['v1', line, '1.2.3.4'],
+    ['v1 of IPv6', 'PROXY TCP6 2001:db8::1 ::1 1 2\r\n', '2001:db8::1'],
+    ['v2', binary(four), '1.2.3.4'],
+    ['v2 with TLVs', binary(`${four}\x01\0\x02h2\xee\0\x01\0`), '1.2.3.4'],
+    // The proxy itself, which is trusted: what it says of its client is believed.
+    ['v1 UNKNOWN', 'PROXY UNKNOWN\r\n', '9.9.9.9, 127.0.0.1'],
+    ['v2 LOCAL', '\r\n\r\n\0\r\nQUIT\n\x20\0\0\0', '9.9.9.9, 127.0.0.1'],
+  ];
+  for (const [what, header, client] of headers) {
+    test(`${what}: in one packet with the request, byte by byte, and by itself: the app sees ${client}`, async () => {
+      const warned = await start({ proxyProtocol: true });
+      for (const pieces of [[header + get], [...(header + get)], [header, get]]) {
+        const { responses } = await send(pieces);
+        expect(responses.finals[0]?.status).toBe(200);
+        expect(received('x-forwarded-for')).toEqual([client]);
+      }
+      expect(warned).toEqual([]);
+    });
+  }
+
+  test("the header of a client that is trusted itself: its X-Forwarded-For is believed, nobody else's", async () => {
+    await start({ proxyProtocol: true, trustProxy: ['loopback', '1.2.3.4'] });
+    await send([line + get]);
+    expect(received('x-forwarded-for')).toEqual(['9.9.9.9, 1.2.3.4']);
+    await send([line.replace('1.2.3.4', '1.2.3.5') + get]);
+    expect(received('x-forwarded-for')).toEqual(['1.2.3.5']);
+  });
+
+  test('every request of the connection is of that client; a second header is no request', async () => {
+    await start({ proxyProtocol: true });
+    const client = await send([line + get]);
+    await send([get], client);
+    await until(() => client.responses.finals.length === 2);
+    expect(received('x-forwarded-for')).toEqual(['1.2.3.4']);
+    client.send(line + get);
+    await client.closed();
+    expect(client.responses.finals.map(({ status }) => status)).toEqual([200, 200, 400]);
+    expect(rig.upstream.requests).toHaveLength(2);
+  });
+
+  const refused: readonly [what: string, bytes: string, why: string][] = [
+    ['none', get, 'no PROXY header'],
+    ['none, TLS', '\x16\x03\x01\x02\0', 'no PROXY header'],
+    ['garbage in it', `PROXY TCP4 nobody 10.0.0.1 1 2\r\n${get}`, 'no addresses of TCP4'],
+    ['a line of 108 bytes', `PROXY UNKNOWN ${'x'.repeat(92)}\r\n${get}`, 'a line of more than 107 bytes'],
+    ['one byte too long', binary(four, proxyHeaderBytesMax - 15), `a header of more than ${proxyHeaderBytesMax} bytes`],
+  ];
+  for (const [what, bytes, why] of refused) {
+    test(`from a trusted proxy: ${what}: closed without an answer, with the reason in the log`, async () => {
+      const warned = await start({ proxyProtocol: true });
+      const client = rig.client();
+      client.send(bytes);
+      await client.closed();
+      expect([client.text, rig.upstream.requests.length]).toEqual(['', 0]);
+      expect(warned).toEqual([{ peer: '127.0.0.1', why, untold: 0 }]);
+    });
+  }
+
+  test('half a header, then the end: told; nothing at all: a look at the port, not told', async () => {
+    const warned = await start({ proxyProtocol: true });
+    const [half, nothing] = [rig.client(), rig.client()];
+    nothing.socket.end();
+    await nothing.closed();
+    half.send('PROXY TCP4 1.2');
+    half.socket.end();
+    await half.closed();
+    expect(warned.map(({ why }) => why)).toEqual(['half a PROXY header']);
+  });
+
+  test('a proxy that is set up wrongly: one line for many connections', async () => {
+    const warned = await start({ proxyProtocol: true });
+    for (let times = 0; times < 20; times += 1) {
+      const client = rig.client();
+      client.send(get);
+      await client.closed();
+    }
+    expect(warned).toHaveLength(1);
+  });
+
+  test('connections are counted by client, not by proxy; those of the proxy itself are not', async () => {
+    await start({ proxyProtocol: true, clientLimits: { ...clientLimitsDefault, addressConnections: 2 } });
+    const statusOf = async (header: string): Promise<number | undefined> =>
+      (await send([header + get])).responses.finals[0]?.status;
+    const one = [await statusOf(line), await statusOf(line), await statusOf(line)];
+    expect(one).toEqual([200, 200, 429]);
+    expect(await statusOf(line.replace('1.2.3.4', '1.2.3.5'))).toBe(200);
+    for (let times = 0; times < 4; times += 1) expect(await statusOf('PROXY UNKNOWN\r\n')).toBe(200);
+  });
+
+  test('connections that wait for their header: exactly as many as may: all are let in; one more: closed and told; a place is free again at once', async () => {
+    const warned = await start({ proxyProtocol: true }, { proxyWaiting: 3 });
+    const waiting = [rig.client(), rig.client(), rig.client()];
+    await until(() => waiting.every(({ socket }) => !socket.connecting));
+    const fourth = rig.client();
+    await fourth.closed();
+    expect([fourth.text, rig.upstream.bytes]).toEqual(['', '']);
+    expect(warned.map(({ why }) => why)).toEqual(['too many connections wait for their PROXY header']);
+    const [first, ...others] = waiting;
+    expect((await send([line + get], first)).responses.finals[0]?.status).toBe(200);
+    // Those that have sent theirs count with all the others.
+    expect((await send([line + get])).responses.finals[0]?.status).toBe(200);
+    for (const client of others) expect((await send([line + get], client)).responses.finals[0]?.status).toBe(200);
+  });
+
+  test('a client that says nothing behind its header: closed like any silent one, without an answer', async () => {
+    await start({ proxyProtocol: true, clientLimits: { ...clientLimitsDefault, firstByteMs: 50 } });
+    const client = rig.client();
+    client.send(line);
+    await client.closed();
+    expect(client.text).toBe('');
+  });
+
+  test('from somebody who is not trusted: no header is owed, and none is read', async () => {
+    await start({ proxyProtocol: true, trustProxy: ['10.0.0.0/8'] });
+    expect((await send([get])).responses.finals[0]?.status).toBe(200);
+    expect(received('x-forwarded-for')).toEqual(['127.0.0.1']);
+    expect((await send([line + get])).responses.finals[0]?.status).toBe(400);
+    expect(rig.upstream.requests).toHaveLength(1);
+  });
+
+  test('off: a header is no request', async () => {
+    await start({});
+    expect((await send([line + get])).responses.finals[0]?.status).toBe(400);
+  });
+
+  test('an upgrade that is not spoken: served, and still of that client', async () => {
+    await start({ proxyProtocol: true });
+    const h2c = request('/h', ['Connection: Upgrade, HTTP2-Settings', 'Upgrade: h2c', 'HTTP2-Settings: AA']);
+    expect((await send([line + h2c])).responses.finals[0]?.status).toBe(200);
+    expect(received('x-forwarded-for')).toEqual(['1.2.3.4']);
+  });
+});
+
+describe('PROXY protocol in front of TLS', () => {
+  const file = (name: string): string => fileURLToPath(new URL(`../../fixtures/tls/${name}`, import.meta.url));
+  const tls = [{ cert: file('one.cert.pem'), key: file('one.key.pem') }];
+
+  /** Sends a header, then makes a handshake on the same connection and sends the text. */
+  async function ask(header: string, text: string): Promise<string> {
+    const { socket } = rig.client();
+    socket.removeAllListeners('data').pause();
+    socket.write(header, 'latin1');
+    const secure = connectTls({ socket, rejectUnauthorized: false });
+    let response = '';
+    let isOver = false;
+    secure.on('data', (chunk: Buffer) => {
+      response += chunk.toString('latin1');
+    });
+    secure
+      .on('error', () => {})
+      .on('close', () => {
+        isOver = true;
+      });
+    secure.write(text);
+    await until(() => isOver);
+    return response;
+  }
+
+  for (const header of [line, binary(four)]) {
+    test(`${JSON.stringify(header.slice(0, 16))}: precedes the handshake: the app sees the client, and https`, async () => {
+      await start({ proxyProtocol: true, tls });
+      const get = request('/t', ['Connection: close', 'X-Forwarded-Proto: http']);
+      const both = await Promise.all([ask(header, get), ask(header.replace('1.2.3.4', '1.2.3.5'), get)]);
+      expect(both.map((text) => text.slice(0, 15))).toEqual(['HTTP/1.1 200 OK', 'HTTP/1.1 200 OK']);
+      const seen = rig.upstream.requests.map(({ fields }) => valuesOf(fields, 'x-forwarded-for')[0]);
+      expect(seen.sort()).toEqual(header === line ? ['1.2.3.4', '1.2.3.5'] : ['1.2.3.4', '1.2.3.4']);
+      expect(received('x-forwarded-proto')).toEqual(['https']);
+    });
+  }
+
+  test('an upgrade that is not spoken, over TLS: served as a plain request', async () => {
+    await start({ proxyProtocol: true, tls });
+    const h2c = request('/h', ['Connection: Upgrade', 'Upgrade: h2c']);
+    expect(await ask(line, h2c)).toMatch(/^HTTP\/1\.1 200 OK\r\n/);
+    expect(received('x-forwarded-for')).toEqual(['1.2.3.4']);
+  });
+
+  test('HTTP/2: every stream is of that client; the health path is answered there, too', async () => {
+    await start({ proxyProtocol: true, tls, http2: true, healthPath: '/healthz' });
+    const { socket } = rig.client();
+    socket.removeAllListeners('data').pause();
+    socket.write(line, 'latin1');
+    const secure = connectTls({ socket, rejectUnauthorized: false, ALPNProtocols: ['h2'] });
+    const session = connectHttp2('https://a', { createConnection: () => secure });
+    session.on('error', () => {});
+    for (const path of ['/one', '/two']) {
+      expect((await askHttp2(session, { ':path': path })).status).toBe(200);
+      expect(received('x-forwarded-for')).toEqual(['1.2.3.4']);
+    }
+    expect(await askHttp2(session, { ':path': '/healthz' })).toMatchObject({ status: 200, body: 'ok\n' });
+    expect(rig.upstream.requests).toHaveLength(2);
+    session.destroy();
+  });
+
+  test('a handshake without a header: closed, with the reason in the log', async () => {
+    const warned = await start({ proxyProtocol: true, tls });
+    expect(await ask('', request('/t'))).toBe('');
+    expect(warned.map(({ why }) => why)).toEqual(['no PROXY header']);
+  });
+});
+
+describe('health path', () => {
+  const paths = ['/healthz', '/healthz?verbose=1'];
+  const askAt = (path: string, method = 'GET', lines: readonly string[] = []) => rig.ask(request(path, lines, method));
+
+  test('a node is ready: 200 to GET and HEAD, with nothing about the nodes; no worker sees it', async () => {
+    await start({ healthPath: '/healthz' });
+    for (const path of paths) {
+      for (const method of ['GET', 'HEAD']) {
+        const { response, text } = await askAt(path, method);
+        expect(response?.status).toBe(200);
+        const head = text.split('\r\n\r\n')[0]?.split('\r\n') ?? [];
+        expect(head.map((field) => field.split(':')[0])).toEqual([
+          ...['HTTP/1.1 200 OK', 'Content-Type', 'Content-Length', 'Cache-Control'],
+          ...['Connection', 'Keep-Alive', 'Date'],
+        ]);
+        expect(response?.body).toBe(method === 'HEAD' ? '' : 'ok\n');
+      }
+    }
+    expect(rig.upstream.requests).toEqual([]);
+  });
+
+  test('another method: 405 with what is allowed; an upgrade: answered like a plain request', async () => {
+    await start({ healthPath: '/healthz' });
+    for (const method of ['POST', 'PUT', 'DELETE', 'OPTIONS']) {
+      const { response } = await askAt('/healthz', method);
+      expect([response?.status, valuesOf(response?.fields ?? [], 'allow')]).toEqual([405, ['GET, HEAD']]);
+    }
+    const upgrade = ['Connection: Upgrade', 'Upgrade: websocket', 'Sec-WebSocket-Version: 13', 'Sec-WebSocket-Key: x'];
+    expect((await askAt('/healthz', 'GET', upgrade)).response?.status).toBe(200);
+    expect(rig.upstream.requests).toEqual([]);
+  });
+
+  test("another path, however alike, and every path without the option: the app's", async () => {
+    await start({ healthPath: '/healthz' });
+    const others = ['/healthz/', '//healthz', '/HEALTHZ', '/healthz%20', '/x/../healthz', '/healthzz'];
+    for (const path of others) await askAt(path);
+    expect(rig.upstream.requests.map(({ target }) => target)).toEqual(others);
+    await rig.close();
+    await start({});
+    await askAt('/healthz');
+    expect(rig.upstream.requests).toHaveLength(1);
+  });
+
+  test('no node is ready: 503 at once', async () => {
+    await start({ healthPath: '/healthz' });
+    rig.cluster.publishWithout([nodeIdAt(1)]);
+    const client = rig.client();
+    const statuses = (): readonly number[] => client.responses.finals.map(({ status }) => status);
+    while (statuses().at(-1) !== 503)
+      await send([request('/healthz')], client).then(() => until(() => statuses().length === client.methods.length));
+    expect(client.responses.finals.at(-1)?.body).toBe('not ready\n');
+    expect(rig.upstream.requests).toEqual([]);
+  });
+
+  test('while it stops: 503 on a connection that is still open, and then its end', async () => {
+    await start({ healthPath: '/healthz' });
+    const client = await send([request('/healthz')]);
+    rig.cluster.balancer?.stop(10_000);
+    // The port closes two turns later: until then requests are served as ever.
+    while (client.responses.finals.at(-1)?.status === 200) {
+      client.methods.push('GET');
+      client.send(request('/healthz'));
+      await until(() => client.responses.finals.length === client.methods.length);
+    }
+    expect(client.responses.finals.at(-1)?.status).toBe(503);
+    expect(valuesOf(client.responses.finals.at(-1)?.fields ?? [], 'connection')).toEqual(['close']);
+    await client.closed();
+  });
+});

@@ -1,0 +1,57 @@
+import { afterEach, expect, test } from 'vitest';
+import { request } from '../rig/duties.ts';
+import { responseTo } from '../rig/recording-upstream.ts';
+import { Rig, until } from '../rig/rig.ts';
+
+/** Bodies that take their time: what has come of them is with the app, whatever the rest does. */
+
+let rig: Rig;
+afterEach(async () => {
+  expect(rig.failures).toEqual([]);
+  await rig.close();
+});
+
+const framings = {
+  length: { line: 'Content-Length: 9', piece: (text: string) => text, end: '' },
+  chunks: { line: 'Transfer-Encoding: chunked', piece: (text: string) => `3\r\n${text}\r\n`, end: '0\r\n\r\n' },
+};
+
+test.each([
+  ['fast', 'length'],
+  ['careful', 'length'],
+  ['fast', 'chunks'],
+  ['pool', 'length'],
+  ['pool', 'chunks'],
+] as const)('a live body, %s, by %s: each piece reaches the app before the next is sent', async (way, by) => {
+  rig = way === 'pool' ? await Rig.startPool() : await Rig.start({ welcome: { lane: way } });
+  // A worker lets the rest come once it takes the request.
+  rig.upstream.onBytes = (connection) => {
+    if (connection.pieces.length === 1 && way !== 'pool') connection.send('HTTP/1.1 102 Processing\r\n\r\n');
+  };
+  rig.upstream.script = (got, connection) => connection.send(responseTo(got, got.body));
+  const { line, piece, end } = framings[by];
+  const client = rig.client();
+  client.send(request('/live', [line], 'POST'));
+  for (const text of ['one', 'two', 'six']) {
+    client.send(piece(text));
+    await until(() => rig.upstream.bytes.includes(text));
+  }
+  client.send(end);
+  expect((await client.finals(1))[0]?.body).toBe('onetwosix');
+});
+
+test('a live PUT whose connection breaks: sent again from its first byte, while it is still coming', async () => {
+  rig = await Rig.startPool();
+  const client = rig.client();
+  client.send(request('/live', ['Content-Length: 9'], 'PUT', 'one'));
+  await until(() => rig.upstream.bytes.includes('one'));
+  client.send('two');
+  await until(() => rig.upstream.bytes.includes('two'));
+  rig.upstream.open[0]?.socket.destroy();
+  await until(
+    () => rig.upstream.connections.length === 2 && rig.upstream.connections[1]?.bytes.endsWith('onetwo') === true,
+  );
+  rig.upstream.script = (got, connection) => connection.send(responseTo(got, got.body));
+  client.send('six');
+  expect((await client.finals(1))[0]?.body).toBe('onetwosix');
+});

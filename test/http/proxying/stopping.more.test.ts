@@ -1,0 +1,150 @@
+import { afterEach, describe, expect, test } from 'vitest';
+import { request } from '../rig/duties.ts';
+import { FrameClient, frame, get, headers, uint32 } from '../rig/http2-frames.ts';
+import { startHttp2Rig } from '../rig/http2-rig.ts';
+import { responseTo } from '../rig/recording-upstream.ts';
+import { type RawClient, Rig, until } from '../rig/rig.ts';
+import { valuesOf } from '../rig/strict-reader.ts';
+import { handshake, openTunnel, standstill } from '../rig/upgrades.ts';
+
+/** A balancer that is asked to stop, and clients that are slower than their workers: what they were promised they get, within its grace. */
+
+let rig: Rig;
+afterEach(async () => {
+  expect(rig.failures).toEqual([]);
+  await rig.close();
+});
+
+const graceMs = 60_000;
+const body = 'x'.repeat(60_000);
+
+/** Waits longer than a balancer would stay that has nothing to wait for: it tells of itself twice a second. */
+async function stays(): Promise<void> {
+  const toldOf = (): number => rig.cluster.told.filter(({ kind }) => kind === 'stats').length;
+  const before = toldOf();
+  await until(() => toldOf() >= before + 3 || rig.cluster.ended.length > 0);
+  expect(rig.cluster.ended).toEqual([]);
+}
+
+/** A client that has stopped reading, so that an answer of a worker that is done with it waits in the balancer. */
+async function stall(): Promise<RawClient> {
+  rig.upstream.script = (got, connection) => connection.send(responseTo(got, body));
+  const client = rig.client();
+  await until(() => !client.socket.connecting);
+  client.socket.pause();
+  // One is begun when all of the one before is with the kernel: until that takes no more.
+  const seen = { sent: 0, taken: 0 };
+  while (seen.taken === seen.sent) {
+    seen.sent += 50;
+    client.methods.push(...Array.from({ length: 50 }, () => 'GET'));
+    client.send(request('/').repeat(50));
+    await standstill(rig, {
+      get taken() {
+        seen.taken = rig.upstream.requests.length;
+        return seen.taken;
+      },
+    });
+  }
+  return client;
+}
+
+describe('stop: HTTP/1', () => {
+  test('an answer that its worker is done with and its client has not taken: the balancer stays, the client gets all of it, and it ends', async () => {
+    rig = await Rig.start();
+    const client = await stall();
+    const begun = rig.upstream.requests.length;
+    rig.cluster.balancer?.stop(graceMs);
+    await stays();
+    client.socket.resume();
+    await client.closed();
+    const { finals } = client.responses;
+    // The next one was on its way before its client could know: it is served, as the last.
+    expect(finals.length).toBe(begun + 1);
+    expect(new Set(finals.map((response) => response.body === body))).toEqual(new Set([true]));
+    expect(valuesOf(finals.at(-1)?.fields ?? [], 'connection')).toEqual(['close']);
+    await until(() => rig.cluster.ended.length === 1);
+  });
+
+  test('a client that never takes it: the balancer ends when its grace is over', async () => {
+    rig = await Rig.start();
+    await stall();
+    rig.cluster.balancer?.stop(1_000);
+    await until(() => rig.cluster.ended.length === 1);
+  });
+
+  test('a request whose body is still coming: the balancer stays, and answers it', async () => {
+    rig = await Rig.start();
+    const client = rig.client();
+    client.methods.push('POST');
+    // A worker lets the rest of a live body come once it takes the request.
+    rig.upstream.onBytes = ({ isForUploads, socket }) => {
+      if (!isForUploads) return;
+      socket.write('HTTP/1.1 102 Processing\r\n\r\n');
+      rig.upstream.onBytes = () => {};
+    };
+    client.send(request('/late', ['Content-Length: 4'], 'POST', 'ab'));
+    await rig.ask(request('/'));
+    rig.cluster.balancer?.stop(graceMs);
+    await stays();
+    client.send('cd');
+    await client.closed();
+    expect(client.responses.finals.map((response) => [response.status, response.body])).toEqual([[200, 'POST /late']]);
+    await until(() => rig.cluster.ended.length === 1);
+  });
+
+  test('an answer to an upgrade that is not taken: the balancer stays, and the client gets all of it', async () => {
+    rig = await Rig.start();
+    const large = 'x'.repeat(16 * 1024 * 1024);
+    let isSent = false;
+    rig.upstream.script = (got, connection) => {
+      const text = responseTo(got, large, [], '403 Forbidden');
+      connection.socket.write(text, 'latin1', () => {
+        isSent = true;
+      });
+    };
+    const client = rig.client();
+    client.methods.push('GET');
+    client.send(handshake());
+    await until(() => client.text !== '');
+    client.socket.pause();
+    await rig.ask('GET * HTTP/1.1\r\nHost: a\r\n\r\n');
+    rig.cluster.balancer?.stop(graceMs);
+    await stays();
+    expect(isSent).toBe(false);
+    client.socket.resume();
+    await client.closed();
+    expect(client.responses.finals.map((response) => [response.status, response.body.length])).toEqual([
+      [403, large.length],
+    ]);
+    await until(() => rig.cluster.ended.length === 1);
+  });
+});
+
+describe('stop: tunnels', () => {
+  test('an open tunnel: does not keep the balancer', async () => {
+    rig = await Rig.start();
+    await openTunnel(rig);
+    rig.cluster.balancer?.stop(graceMs);
+    await until(() => rig.cluster.ended.length === 1);
+  });
+});
+
+describe('stop: HTTP/2', () => {
+  test('an answer that its worker is done with and its client has not taken: the balancer stays, the client gets all of it, and it ends', async () => {
+    rig = await startHttp2Rig();
+    rig.upstream.script = (got, connection) => connection.send(responseTo(got, body));
+    const client = await FrameClient.open(rig.port);
+    const bytesOf = (stream: number): number =>
+      client.of('data', stream).reduce((sum, { payload }) => sum + payload.length, 0);
+    client.send(headers(1, get('/')), headers(3, get('/')));
+    // All that a client takes that never gives room for more.
+    await until(() => bytesOf(1) + bytesOf(3) === 65_535);
+    rig.cluster.balancer?.stop(graceMs);
+    await stays();
+    client.send(frame('windowUpdate', 0, uint32(100_000)));
+    expect([await client.end(1), await client.end(3)]).toEqual(['answered', 'answered']);
+    expect([bytesOf(1), bytesOf(3)]).toEqual([body.length, body.length]);
+    await until(() => rig.cluster.ended.length === 1);
+    expect(await client.closed()).toBe('none');
+  });
+});

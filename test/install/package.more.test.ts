@@ -1,0 +1,159 @@
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { checkPackage, createPackageFromTarballData } from '@arethetypeswrong/core';
+import { publint } from 'publint';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { Client, fetchOnce } from '../support/client.ts';
+import { startCluster } from '../support/cluster.ts';
+import { runCommand } from '../support/command.ts';
+import { readmeApp } from '../support/docs/readme-app.ts';
+import { waitUntil } from '../support/wait-until.ts';
+
+const root = fileURLToPath(new URL('../../', import.meta.url));
+
+/** The app of the README, and the same with `require`. */
+const forms: readonly (readonly [string, string])[] = [
+  ['app.mjs', readmeApp],
+  ['app.cjs', readmeApp.replaceAll(/^import (.+) from (.+);$/gm, 'const $1 = require($2);')],
+];
+
+const base = mkdtempSync(join(tmpdir(), 'limpet-package-'));
+afterAll(() => rmSync(base, { recursive: true, force: true, maxRetries: 5 }));
+/** An empty folder in which the tarball was installed, with express. */
+const folder = join(base, 'empty');
+let tarball = '';
+
+beforeAll(async () => {
+  const packed = await runCommand('npm', ['run', '--silent', 'pack', '--', '--out', base], {
+    folder: root,
+    timeoutMs: 240_000,
+  });
+  expect([packed.code, packed.stderr]).toEqual([0, expect.not.stringContaining('npm error')]);
+  tarball = join(base, readdirSync(base).find((name) => name.endsWith('.tgz')) ?? 'no tarball');
+  mkdirSync(folder);
+  const install = ['install', '--no-fund', '--no-audit', tarball];
+  const installed = await runCommand('npm', install, { folder, timeoutMs: 240_000 });
+  expect([installed.code, installed.stderr]).toEqual([0, expect.not.stringContaining('npm error')]);
+}, 500_000);
+
+const bytesIn = (path: string): number =>
+  readdirSync(path, { recursive: true, withFileTypes: true })
+    .filter((entry) => entry.isFile())
+    .reduce((sum, entry) => sum + statSync(join(entry.parentPath, entry.name)).size, 0);
+
+test('package: it is as small as the README says, with as many packages', () => {
+  const claim = /below ([\d.]+) MB to download and ([\d.]+) MB\s+installed, the (\d+) packages/.exec(
+    readFileSync(join(root, 'README.md'), 'utf8'),
+  );
+  const [, downloaded, installed, count] = claim ?? [];
+  expect(statSync(tarball).size / 1e6).toBeLessThan(Number(downloaded));
+  expect(bytesIn(join(folder, 'node_modules')) / 1e6).toBeLessThan(Number(installed));
+  const lock = JSON.parse(readFileSync(join(folder, 'node_modules/.package-lock.json'), 'utf8'));
+  const others = Object.keys(lock.packages).filter((path) => !/\/limpet$|\/@limpet\/[^/]+$/.test(path));
+  expect(others).toHaveLength(Number(count));
+});
+
+test('package: publint has nothing to say, and the types are not wrong', async () => {
+  const data = Uint8Array.from(readFileSync(tarball));
+  expect((await publint({ pack: { tarball: data.buffer }, strict: true })).messages).toEqual([]);
+  const checked = await checkPackage(createPackageFromTarballData(data));
+  if (!checked.types) throw new Error('the package has no types');
+  const problems = checked.problems.filter(
+    (problem) =>
+      // Every Node that Limpet supports loads ES modules by `require`; the compiler of the next test knows.
+      problem.kind !== 'CJSResolvesToESM' &&
+      // The way before `exports`, which TypeScript 7 has no more.
+      !('resolutionKind' in problem && problem.resolutionKind === 'node10'),
+  );
+  expect(problems).toEqual([]);
+  expect(Object.keys(checked.entrypoints)).toContain('./cluster');
+});
+
+const typed = `
+import { createServer } from 'node:http';
+import { session, type SessionOptions } from 'limpet';
+import { publish, subscribe } from 'limpet/broadcast';
+import { startCluster } from 'limpet/cluster';
+const options: SessionOptions = {};
+const middleware = session(options);
+createServer((request, response) => middleware(request, response, () => response.end(request.sessionID)));
+const end: () => void = subscribe<string>('news', (text) => text.toUpperCase());
+if (options) publish('news', 'text');
+else end();
+export async function run(): Promise<string | undefined> {
+  const cluster = await startCluster({ app: 'app.js', idle: '10m', nodes: 2, store: 'memory' });
+  // @ts-expect-error: a misspelt key
+  await startCluster({ prot: 3 });
+  return cluster.status().nodes[0]?.health;
+}
+`;
+
+test('package: its types hold for ES modules and CommonJS, as Node and as bundlers resolve them', async () => {
+  for (const name of ['use.mts', 'use.cts']) writeFileSync(join(folder, name), typed);
+  mkdirSync(join(folder, 'node_modules/@types'));
+  for (const name of ['@types/node', 'undici-types'])
+    symlinkSync(join(root, 'node_modules', name), join(folder, 'node_modules', name));
+  // Without --skipLibCheck: a declaration that is missing in the package is an error.
+  const usual = ['--noEmit', '--strict', '--target', 'es2023', '--types', 'node', 'use.mts', 'use.cts'];
+  for (const [module, resolution] of [
+    ['nodenext', 'nodenext'],
+    ['node20', 'node16'],
+    ['preserve', 'bundler'],
+  ] as const) {
+    const flags = ['--module', module, '--moduleResolution', resolution];
+    const compiled = await runCommand(join(root, 'node_modules/.bin/tsc'), [...usual, ...flags], { folder });
+    expect([module, compiled.stdout, compiled.code]).toEqual([module, '', 0]);
+  }
+});
+
+test('package: installed with express, it loads both ways, is started by npx, and survives a kill', async () => {
+  const install = ['install', '--no-fund', '--no-audit', 'express'];
+  const installed = await runCommand('npm', install, { folder, timeoutMs: 180_000 });
+  expect([installed.code, installed.stderr]).toEqual([0, expect.not.stringContaining('npm error')]);
+
+  // Those that need nothing of their framework but its types.
+  const entries = ['broadcast', 'cluster', 'express-session', 'fastify', 'fastify-session', 'hono', 'koa', 'next'];
+  for (const load of ['import', 'require']) {
+    const text = entries.map((entry) => `await ${load}('limpet/${entry}');`).join(' ');
+    const loaded = await runCommand('node', ['-e', `(async () => { ${text} })()`], { folder });
+    expect([load, loaded.code, loaded.stderr]).toEqual([load, 0, '']);
+  }
+
+  for (const [name, text] of forms) {
+    writeFileSync(join(folder, name), text);
+    const cluster = await startCluster({
+      app: name,
+      folder,
+      // The sessions of the other form would come back, and one of them is looked for by number.
+      flags: ['--keep-sessions', 'off'],
+      through: ([, , ...args]) => ['npx', 'limpet', ...args],
+    });
+    const page = await fetchOnce(cluster.adminUrl);
+    const program = /src="\.(\/assets\/[^"]+\.js)"/.exec(page.body)?.[1];
+    expect((await fetchOnce(`${cluster.adminUrl}${program}`)).status).toBe(200);
+    const client = new Client(cluster.url);
+    expect((await client.get('/')).body).toBe('visit 1\n');
+    const home = await waitUntil(async () =>
+      (await cluster.status()).nodes.find(({ sessions }) => sessions.primary === 1),
+    );
+    await cluster.kill(home?.id ?? '');
+    expect((await client.get('/')).body).toBe('visit 2\n');
+    await cluster.settled();
+    client.close();
+    // Not by a signal: npx passes none on.
+    const stop = await runCommand('npx', ['limpet', 'stop'], { folder });
+    expect(stop.code).toBe(0);
+    expect(await cluster.ended()).toBe(0);
+  }
+}, 400_000);

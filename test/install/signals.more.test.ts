@@ -1,0 +1,39 @@
+import { expect, test } from 'vitest';
+import { startCluster } from '../support/cluster.ts';
+import { startSteadyLoad } from '../support/load/steady-load.ts';
+import { openStream } from '../support/streams.ts';
+import { spanOf, waitUntil } from '../support/wait-until.ts';
+
+test('signals: a second SIGINT a second after the first: ends at once with 130, no process left', async () => {
+  const cluster = await startCluster();
+  const stream = await openStream(new URL('/sse?ms=20000', cluster.url));
+  stream.on('error', () => {});
+  stream.resume();
+  cluster.supervisor.kill('SIGINT');
+  await spanOf(1_100);
+  expect(cluster.supervisor.exitCode).toBe(null);
+  const sentAt = performance.now();
+  cluster.supervisor.kill('SIGINT');
+  expect(await cluster.ended()).toBe(130);
+  expect(performance.now() - sentAt).toBeLessThan(2_000);
+  const notSaved = {
+    sessions: 0,
+    unsaved: 1,
+    msg: expect.stringMatching(/^1 session not saved: it was ended at once; the session log stays in /),
+  };
+  expect(cluster.events.find(({ event }) => event === 'sessions-saved')).toMatchObject(notSaved);
+  await waitUntil(() => cluster.pids().length === 0, { timeout: 3_000, what: 'the last process to end' });
+});
+
+test('signals: the terminal is closed under 50 requests per second: no failed request, no process left', async () => {
+  // script(1), part of every Debian, gives the cluster a terminal of its own: killing script closes it.
+  const terminal = await startCluster({
+    nodes: 2,
+    through: (command) => ['script', '-qfec', command.map((part) => `'${part}'`).join(' '), '/dev/null'],
+  });
+  const load = startSteadyLoad(new URL('/slow?ms=30', terminal.url), 50);
+  await waitUntil(() => load.answered > 50, { what: 'the load' });
+  terminal.supervisor.kill('SIGKILL');
+  await waitUntil(() => terminal.pids().length === 0, { timeout: 10_000, what: 'every process to end' });
+  expect(await load.end()).toEqual([]);
+});

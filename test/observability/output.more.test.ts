@@ -1,0 +1,64 @@
+import { fileURLToPath } from 'node:url';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { Client } from '../support/client.ts';
+import { endClusters, type SpawnedCluster, startClusterForFile } from '../support/cluster.ts';
+import { runLimpet } from '../support/command.ts';
+import { waitUntil } from '../support/wait-until.ts';
+
+/** What users and apps say, and what of it comes out of the commands. */
+
+let cluster: SpawnedCluster;
+let user: Client;
+beforeAll(async () => {
+  const app = fileURLToPath(new URL('../fixtures/talkative-app.mjs', import.meta.url));
+  cluster = await startClusterForFile({ app, nodes: 1 });
+  user = new Client(cluster.url);
+});
+afterAll(() => {
+  user.close();
+  endClusters();
+});
+
+const command = async (...args: readonly string[]): Promise<string> => {
+  const { code, stdout, stderr } = await runLimpet([...args, '--run-dir', cluster.runDir]);
+  expect([args, code, stderr]).toEqual([args, 0, '']);
+  return stdout;
+};
+
+test('output: lines of JSON of 20 KB, 64 KiB and 1 MB: each is one line for limpet start and limpet logs', async () => {
+  const sizes = [20_000, 65_536, 1_000_000];
+  for (const size of sizes) await user.get(`/?size=${size}`);
+  const sizesIn = (lines: readonly string[]): readonly number[] =>
+    lines.flatMap((line) => {
+      const json = /^(?:n1 )?(\{"msg":"ordered".*\})$/.exec(line)?.[1];
+      return json === undefined ? [] : [JSON.parse(json).items.length];
+    });
+  const told = (): readonly number[] => sizesIn(cluster.events.map(({ msg }) => String(msg)));
+  await waitUntil(() => told().length === sizes.length, { what: 'limpet start to print them' });
+  expect(told()).toEqual(sizes);
+  expect(sizesIn((await command('logs', 'n1')).split('\n'))).toEqual(sizes);
+  expect(sizesIn((await command('logs', '--lines', '2')).split('\n'))).toEqual(sizes.slice(1));
+});
+
+test('output: a user sends an escape sequence and a line end: no command acts on them', async () => {
+  const text = '\x1b[2J\x1b[31mall is lost\nn9 forged';
+  await user.get(`/?text=${encodeURIComponent(text)}`);
+  await waitUntil(() => cluster.output().includes('all is lost'), { what: 'limpet start to print it' });
+  const [{ hash }] = JSON.parse(await command('sessions', '--top', '--json')).sessions;
+  const printed = {
+    start: cluster.output(),
+    logs: await command('logs'),
+    'logs n1': await command('logs', 'n1'),
+    sessions: await command('sessions', '--top'),
+    session: await command('session', hash),
+    curl: await command('curl', 'n1', '/', '-i'),
+  };
+  for (const [name, shown] of Object.entries(printed)) {
+    // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is looked for
+    expect([name, /[\x00-\x08\x0b-\x1f\x7f-\x9f]/.test(shown)]).toEqual([name, false]);
+  }
+  expect(printed.logs).toContain('n1 \\u001b[2Jall is lost\n');
+  expect(printed.sessions).toContain('\\u001b[2Jall is lost\\u000an9 forged 34');
+  expect(printed.session).toContain('  \\u001b[2Jall is lost\\u000an9 forged 34\n');
+  expect(printed.curl).toMatch(/^x-said: of .*\\u009b2J$/m);
+});

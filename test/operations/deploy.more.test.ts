@@ -1,0 +1,56 @@
+import { rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { expect, test } from 'vitest';
+import { counterApp, startCluster } from '../support/cluster.ts';
+import { runLimpet } from '../support/command.ts';
+import { createUsers, startLoad } from '../support/load/load.ts';
+import { operate } from '../support/operate.ts';
+import { versionsSeen } from '../support/versions.ts';
+import { waitUntil } from '../support/wait-until.ts';
+
+test('deploy under load: users move with their sessions, the old nodes end; a program that ends at once changes nothing', async () => {
+  const cluster = await startCluster({ nodes: 2 });
+  const users = await createUsers(cluster.url, 60);
+  const load = startLoad(users, 20);
+  expect(await operate(cluster, 'deploy', counterApp, '--over', '2s')).toMatch(/v2 serves all users/);
+  expect(await versionsSeen(cluster, users)).toEqual(Array(60).fill('v2'));
+  const { versions, nodes } = await cluster.status();
+  expect([versions.map(({ name }) => name), nodes.map(({ id }) => id)]).toEqual([['v2'], ['n3', 'n4']]);
+
+  const broken = join(cluster.folder, 'broken.mjs');
+  writeFileSync(broken, "throw new Error('no such table');\n");
+  const { code, stderr } = await runLimpet(['deploy', broken, '--run-dir', cluster.runDir], { timeoutMs: 60_000 });
+  expect([code, stderr]).toEqual([1, expect.stringMatching(/v3 was taken back: .*no such table/s)]);
+  rmSync(broken);
+  expect(await versionsSeen(cluster, users)).toEqual(Array(60).fill('v2'));
+  expect(await load.end()).toMatchObject({
+    failedReads: 0,
+    lost: 0,
+    doubled: 0,
+    refused: 0,
+    failedWrites: 0,
+    notes: [],
+  });
+  expect(load.otherFailures).toBe(0);
+});
+
+test('a canary that fails too many requests is taken back by itself, and its users go on with what they had', async () => {
+  const cluster = await startCluster({ nodes: 2 });
+  const app = join(cluster.folder, 'failing.mjs');
+  // The counter app, but for one page.
+  const source = `process.env.FAILS = '/api/me';\nawait import(${JSON.stringify(pathToFileURL(counterApp).href)});\n`;
+  writeFileSync(app, source);
+  await operate(cluster, 'canary', 'start', app, '--share', '100', '--errors', '10');
+  const users = await createUsers(cluster.url, 20);
+  await waitUntil(async () => {
+    await Promise.all(users.map(({ client }) => client.get('/api/me')));
+    return (await cluster.status()).versions.length === 1;
+  });
+  expect((await cluster.status()).lastRecall).toEqual({
+    version: 'v2',
+    why: expect.stringMatching(/^\d+ of its last \d+ requests failed, more than 10 %$/),
+  });
+  const counts = await Promise.all(users.map(async ({ client }) => (await client.get('/api/counter')).json().count));
+  expect(counts).toEqual(Array(20).fill(1));
+});

@@ -1,0 +1,116 @@
+import { Agent } from 'node:http';
+import { fileURLToPath } from 'node:url';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { Client, fetchOnce, keptConnections } from '../support/client.ts';
+import { endClusters, type SpawnedCluster, startClusterForFile } from '../support/cluster.ts';
+import { runLimpet } from '../support/command.ts';
+
+const app = fileURLToPath(new URL('../fixtures/own-sessions-app.mjs', import.meta.url));
+const all = ['n1', 'n2', 'n3'];
+let cluster: SpawnedCluster;
+
+beforeAll(async () => {
+  cluster = await startClusterForFile({ app, nodes: 3, balancers: 2 });
+}, 60_000);
+afterAll(endClusters);
+
+let users = 0;
+/** A new connection for each request: either balancer may get it. */
+const newUser = (): Client => new Client(cluster.url, keptConnections(new Agent()));
+const agentOf = (user: number) => ({ 'user-agent': `browser ${user}` });
+
+/** Visits one after the other; gives the nodes and what they have counted. */
+async function visit(client: Client, path: string, times: number, headers = agentOf(++users)): Promise<string[]> {
+  const responses: string[] = [];
+  for (let at = 0; at < times; at++) {
+    const { body, headers: given } = await client.get(path, { headers });
+    for (const name of ['x-session-id', 'authorization'] as const)
+      if (given[name] !== undefined) Object.assign(headers, { [name]: given[name] });
+    responses.push(body);
+  }
+  return responses;
+}
+
+test.each(['/uuid', '/number', '/header', '/bearer', '/agent', '/build'])(
+  'an app with its own sessions, %s: users stay at the process that knows them, and are everywhere',
+  async (path) => {
+    const homes = new Set<string>();
+    for (let user = 0; user < 30; user++) {
+      const responses = await visit(newUser(), path, 3);
+      const [home = ''] = responses[0]?.split(' ') ?? [];
+      expect(responses).toEqual([1, 2, 3].map((count) => `${home} ${count}`));
+      homes.add(home);
+    }
+    expect([...homes].sort()).toEqual(all);
+  },
+);
+
+test('an app with its own sessions: what a new user asks for at once goes to one process; an answer for all gets no cookie', async () => {
+  for (let user = 0; user < 5; user++) {
+    const client = newUser();
+    const headers = { 'accept-language': 'en', 'x-slow': '1', ...agentOf(++users) };
+    const responses = await Promise.all(Array.from({ length: 6 }, () => client.get('/agent', { headers })));
+    const homes = responses.map(({ body }) => body.split(' ')[0]);
+    expect(new Set(homes).size).toBe(1);
+    expect(await visit(client, '/agent', 1, headers)).toEqual([`${homes[0]} 7`]);
+  }
+  expect((await newUser().get('/public')).headers['set-cookie']).toBeUndefined();
+});
+
+test('an app with its own sessions: socket.io without cookies, over two balancers: each connection at one process', async () => {
+  const opened = await Promise.all(
+    Array.from({ length: 20 }, () => fetchOnce(new URL('/socket.io/?EIO=4&transport=polling', cluster.url))),
+  );
+  for (const { body } of opened) {
+    const [, sid = '', node] = /^0\{"sid":"(\w+)","node":"(n\d)"/.exec(body) ?? [];
+    for (let poll = 0; poll < 3; poll++) {
+      const url = new URL(`/socket.io/?EIO=4&transport=polling&t=${poll}&sid=${sid}`, cluster.url);
+      expect(await fetchOnce(url, { agent: new Agent() })).toMatchObject({ status: 200, body: node });
+    }
+  }
+});
+
+test('an app with its own sessions: a node drains, dies, starts anew: its users find another one, once, and the log says so', async () => {
+  const clients = Array.from({ length: 12 }, newUser);
+  const homes = new Map<Client, string>();
+  const look = async (): Promise<readonly Client[]> => {
+    const moved: Client[] = [];
+    for (const client of clients) {
+      const [home = '', count] = (await client.get('/uuid')).body.split(' ');
+      if (count === '1') moved.push(client);
+      else expect(home).toBe(homes.get(client));
+      homes.set(client, home);
+    }
+    return moved;
+  };
+  const at = (node: string) => clients.filter((client) => homes.get(client) === node);
+  expect(await look()).toEqual(clients);
+  expect(await look()).toEqual([]);
+
+  const ofFirst = at('n1');
+  await cluster.kill('n1');
+  expect(await look()).toEqual(ofFirst);
+  await cluster.settled();
+  expect(await look()).toEqual([]);
+  expect(cluster.output()).toMatch(/users are sent to another process than before/);
+
+  const ofSecond = at('n2');
+  await runLimpet(['drain', 'n2', '--run-dir', cluster.runDir]);
+  expect(await look()).toEqual(ofSecond);
+  expect(at('n2')).toEqual([]);
+  await runLimpet(['undrain', 'n2', '--run-dir', cluster.runDir]);
+  await cluster.settled();
+  expect(await look()).toEqual([]);
+
+  await runLimpet(['scale', '4', '--run-dir', cluster.runDir]);
+  expect(await look()).toEqual([]);
+});
+
+test('an app with its own sessions: the log says once what becomes of them, and which lines keep them', () => {
+  const lines = cluster
+    .output()
+    .split('\n')
+    .filter((line) => line.includes('the app has sessions of its own'));
+  expect(lines).toHaveLength(1);
+  expect(lines[0]).toContain("require('limpet/express-session')");
+});

@@ -1,0 +1,78 @@
+import { fileURLToPath } from 'node:url';
+import { describe, expect, test } from 'vitest';
+import { hasProgram, startMemcached, startRedis } from '../../packages/session/testing/server.ts';
+import { Client, type TestResponse } from '../support/client.ts';
+import { startCluster } from '../support/cluster.ts';
+import { operate } from '../support/operate.ts';
+
+const fileOf = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
+
+function expectRefused(response: TestResponse): void {
+  expect([response.status, response.outcome, response.headers['retry-after']]).toEqual([503, 'not-executed', '1']);
+  expect(response.body).toContain('LIMPET_SESSION_SCHEMA');
+}
+
+/** Three versions of an app, each of a higher schema: v2 comes and is taken back, then v3 comes. */
+async function changeVersions(store: string): Promise<void> {
+  const app = fileOf('../fixtures/schema-app.mjs');
+  const cluster = await startCluster({ app, nodes: 2, flags: ['--store', store] });
+  const old = new Client(cluster.url);
+  const fresh = new Client(cluster.url);
+  expect((await old.post('/')).json()).toEqual({ schema: 1, clicks: 1 });
+  await operate(cluster, 'canary', 'start', app, '--share', '100');
+  expect((await fresh.post('/')).json()).toEqual({ schema: 2, clicks: 1 });
+
+  await operate(cluster, 'canary', 'recall', 'v2');
+  expectRefused(await fresh.post('/'));
+  expectRefused(await fresh.get('/'));
+  expect((await old.post('/')).json()).toEqual({ schema: 1, clicks: 2 });
+
+  await operate(cluster, 'canary', 'start', app, '--share', '0', '--name', 'v3');
+  for (const client of [old, fresh]) {
+    const { pathname } = new URL((await operate(cluster, 'canary', 'link', '--to', 'v3')).trim());
+    await client.get(pathname);
+  }
+  expect((await old.post('/')).json()).toEqual({ schema: 3, clicks: 3 });
+  expect((await fresh.post('/')).json()).toEqual({ schema: 3, clicks: 2 });
+  old.close();
+  fresh.close();
+}
+
+describe('schema: a version is taken back', () => {
+  const outcome = 'the older app gets none of its sessions, and the next version has them whole';
+
+  test.each(['buddy', 'memory', 'sealed'])(`schema: a version is taken back, store %s: ${outcome}`, changeVersions);
+
+  test.skipIf(!hasProgram('redis-server'))(`schema: a version is taken back, store redis: ${outcome}`, async () => {
+    const redis = await startRedis();
+    await changeVersions(`redis://127.0.0.1:${redis.port}`);
+    await redis.stop();
+  });
+
+  test.skipIf(!hasProgram('memcached'))(`schema: a version is taken back, store memcached: ${outcome}`, async () => {
+    const memcached = await startMemcached();
+    await changeVersions(`memcached://127.0.0.1:${memcached.port}`);
+    await memcached.stop();
+  });
+
+  const ways = ['express-session', 'fastify', 'fastify-session', 'hono', 'koa', 'nest-express', 'nest-fastify', 'next'];
+
+  test('schema: a version is taken back, with every way to a session: the older app gets none of them', async () => {
+    const cluster = await startCluster({ app: fileOf('../apps/sessions/all.mjs'), nodes: 1 });
+    await operate(cluster, 'canary', 'start', fileOf('../apps/sessions/all-in-schema-2.mjs'), '--share', '100');
+    const users = ways.map((way) => ({ client: new Client(cluster.url), headers: { 'x-app': way } }));
+    const add = { method: 'POST', path: '/add/tea' };
+    for (const { client, headers } of users) {
+      await client.send('/login/mia', { method: 'POST', headers });
+      expect((await client.send(add.path, { ...add, headers })).json()).toMatchObject({
+        name: 'mia',
+        cart: [['tea', 1]],
+      });
+    }
+    await operate(cluster, 'canary', 'recall', 'v2');
+    for (const { client, headers } of users) {
+      expectRefused(await client.send(add.path, { ...add, headers }));
+      client.close();
+    }
+  });
+});

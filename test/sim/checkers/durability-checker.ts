@@ -1,0 +1,140 @@
+import { homeOf, type SessionId } from '@limpet/core';
+import { type Note, SessionLog } from '@limpet/transport';
+import type { Worker } from '../cluster/worker.ts';
+import type { World } from '../cluster/world.ts';
+import type { FaultTrigger } from '../faults/targeted-faults.ts';
+import { logFolder } from '../machine/file-system.ts';
+import { Process } from '../machine/process.ts';
+import { ProcessFiles } from '../machine/process-files.ts';
+
+export type WrittenRecord = Parameters<SessionLog['write']>[0][number];
+
+interface Newest {
+  readonly version: number;
+  readonly isDeleted: boolean;
+  /** The worker that has committed or taken over this version. */
+  readonly by: string;
+}
+
+/** The newest version of each session by all complete writes to the logs. Checks commits, responses and files against it. */
+export class DurabilityChecker {
+  readonly #world: World;
+  readonly #newest = new Map<SessionId, Newest>();
+  readonly #crashed = new Set<SessionId>();
+  readonly #unloggedUses = new Set<SessionId>();
+  /** A session expires even when the log has no room for its tombstone: the versions of those tombstones. */
+  readonly #unloggedEnds = new Map<SessionId, number>();
+  readonly #names = new Map<SessionId, string>();
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  get sessions(): Iterable<SessionId> {
+    return this.#newest.keys();
+  }
+
+  /** `s1`, `s2`, …, for the log of the simulation. */
+  nameOf(id: SessionId): string {
+    const name = this.#names.get(id) ?? `s${this.#names.size + 1}`;
+    this.#names.set(id, name);
+    return name;
+  }
+
+  /** What kind of write this is; null for last uses. */
+  classify(worker: Worker, entry: WrittenRecord): FaultTrigger | null {
+    if (entry.kind === 'touches') return null;
+    if (entry.kind === 'note') return 'id' in entry.note || entry.note.kind === 'settled' ? entry.note.kind : null;
+    if (entry.kind === 'change') {
+      const { bury, destroy } = entry.change.commit;
+      return bury !== null ? 'renewal' : destroy ? 'tombstone' : 'change';
+    }
+    const { id, mark } = entry.record;
+    const newest = this.#newest.get(id);
+    if (mark.version > (newest?.version ?? 0)) return 'tombstone';
+    const indexed = worker.log.find(id);
+    return indexed !== null && worker.log.isOwn(indexed) ? 'rewrite' : 'takeover';
+  }
+
+  written(worker: Worker, entry: WrittenRecord, kind: FaultTrigger | null): void {
+    const world = this.#world;
+    const { address: by } = worker;
+    if (entry.kind === 'touches') return;
+    world.count(`log records: ${kind}`);
+    if (entry.kind === 'note') {
+      world.log.line(by, `logs ${entry.note.kind} ${this.#describe(entry.note)}`);
+      return;
+    }
+    const {
+      id,
+      mark: { version },
+    } = entry.kind === 'whole' ? entry.record : { id: entry.id, mark: entry.change.mark };
+    const name = this.nameOf(id);
+    world.log.line(by, `logs ${name} v${version} (${kind})`);
+    // Compaction may rewrite a version that the next primary has replaced already.
+    if (kind === 'rewrite') return;
+    const before = this.#newest.get(id)?.version ?? 0;
+    const followsExpiry = kind === 'tombstone' && version - 1 === this.#unloggedEnds.get(id);
+    if (version !== before + (kind === 'takeover' ? 0 : 1) && !followsExpiry)
+      world.fail('sequence', `${by} logs a ${kind} of ${name} as v${version} after v${before}`);
+    const { view } = worker.engine;
+    if (view === null || homeOf(world.rank, view, id) !== worker.node)
+      world.fail('sequence', `${by} logs a ${kind} of ${name} and is not its primary`);
+    this.#newest.set(id, {
+      version,
+      by,
+      isDeleted: entry.kind === 'whole' ? entry.record.deleted : kind === 'tombstone',
+    });
+  }
+
+  /** A write that begins with this entry has failed. */
+  refused(entry: WrittenRecord | undefined): void {
+    if (entry?.kind === 'whole' && entry.record.deleted)
+      this.#unloggedEnds.set(entry.record.id, entry.record.mark.version);
+    if (entry?.kind === 'touches') for (const [id] of entry.sessions) this.#unloggedUses.add(id);
+  }
+
+  /** The log had no room for a read of it, so its next primary counts the idle time from an earlier use. */
+  hasUnloggedUse(id: SessionId): boolean {
+    return this.#unloggedUses.has(id);
+  }
+
+  /** A response leaves that shows this version. */
+  shown({ address }: Worker, id: SessionId, version: number): void {
+    const logged = this.#newest.get(id)?.version ?? 0;
+    if (version > logged && version !== this.#unloggedEnds.get(id))
+      this.#world.fail('logged', `${address} shows v${version} of ${this.nameOf(id)}, the logs have v${logged}`);
+  }
+
+  crashed(address: string): void {
+    if (this.#world.settings.copies > 1) return;
+    for (const [id, { by }] of this.#newest) if (by === address) this.#crashed.add(id);
+  }
+
+  /** It had no buddy when its worker crashed. */
+  mayHaveCrashed(id: SessionId): boolean {
+    return this.#crashed.has(id);
+  }
+
+  /** Reads the logs as a new process would, without the memory and the open files of any worker. */
+  checkFiles(): void {
+    const world = this.#world;
+    const { bounds } = world;
+    const files = new ProcessFiles(world.fileSystem, new Process('reader'), null);
+    const log = new SessionLog({ folder: logFolder, name: 'reader', bounds, files });
+    log.follow(Number.MAX_SAFE_INTEGER);
+    for (const [id, { version, isDeleted }] of this.#newest) {
+      const record = log.load(id);
+      if (record?.mark.version !== version || record.deleted !== isDeleted) {
+        world.fail('logged', `the files give v${record?.mark.version ?? 0} of ${this.nameOf(id)}, not v${version}`);
+      } else if (record.log.size > bounds.logEntriesMax || record.answerBytes > bounds.logAnswerBytesMax) {
+        world.fail('bounded', `${this.nameOf(id)} keeps ${record.log.size} requests with ${record.answerBytes} bytes`);
+      }
+    }
+  }
+
+  #describe(note: Note): string {
+    if (note.kind === 'settled') return `for ${note.to}: ${note.verdict}`;
+    return 'id' in note ? this.nameOf(note.id) : '';
+  }
+}

@@ -1,0 +1,51 @@
+import {
+  defaultPlacementRules,
+  familyOf,
+  type NodeId,
+  type PlacementOverride,
+  type PlacementRules,
+  type SessionId,
+  shiftBuckets,
+  type View,
+} from '@limpet/core';
+import type { Rng } from '../machine/rng.ts';
+import type { World } from './world.ts';
+
+const exceptionsMax = 4;
+
+/** What an operator, a tester's link and a canary may ask for, all at once. */
+export function drawPlacementRules(world: World, rng: Rng): PlacementRules {
+  const { allNodes, settings, ledger } = world;
+  const before = world.homing ?? defaultPlacementRules;
+  const arm = () => (settings.hasArms ? rng.int(2) : 0);
+  const exceptions = new Map(before.exceptions.map((exception) => [exception.family, exception]));
+  const sessions = [...ledger.sessions];
+  for (let left = rng.int(exceptionsMax); left > 0 && sessions.length > 0; left -= 1) {
+    const family = familyOf(rng.pick(sessions));
+    const node = rng.chance(0.7) ? rng.pick(allNodes) : null;
+    const exception: PlacementOverride = { family, arm: node === null ? arm() : world.armOf(node), node, since: 0 };
+    if (rng.chance(0.2)) exceptions.delete(family);
+    else exceptions.set(family, exception);
+  }
+  const [from, to] = rng.chance(0.5) ? [0, 1] : [1, 0];
+  const isShifted = settings.hasArms && rng.chance(0.6);
+  const below = rng.chance(0.3) ? shiftBuckets : rng.int(shiftBuckets);
+  const heavy = rng.pick(allNodes);
+  return {
+    main: before.main,
+    shift: isShifted ? { from, to, below } : null,
+    weights: rng.chance(0.3) ? { [heavy]: rng.pick([0.5, 2, 3]) } : {},
+    exceptions: [...exceptions.values()],
+  };
+}
+
+/** Where a session should live, by what was asked for alone: the checkers' own reading of the rules. */
+export function expectedPlacement(view: View, id: SessionId): { readonly arm: number; readonly node: NodeId | null } {
+  const { exceptions, shift } = view.homing ?? defaultPlacementRules;
+  const exception = exceptions.find(({ family }) => id.startsWith(family));
+  if (exception !== undefined) return exception;
+  const bytes = Buffer.from(id, 'base64url');
+  const arm = bytes.readUInt8(0) & 0x0f;
+  const isShifted = shift !== null && shift.from === arm && bytes.readUInt16BE(1) < shift.below;
+  return { arm: isShifted ? shift.to : arm, node: null };
+}

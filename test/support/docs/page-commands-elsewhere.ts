@@ -1,0 +1,70 @@
+/** Commands of the pages that `test/install/page-commands.more.test.ts` does not run, with the file that does, and the text in it that shows it. */
+export const ranElsewhere: { readonly [command: string]: readonly [file: string, text: string] } = {
+  'npm ci': ['.ci/run', 'npm ci '],
+  'npm test': ['.ci/run', 'npm test '],
+  'npm run test:long': ['.ci/run', 'npm run test:long '],
+  'npm start': ['test/tools/tour-page.more.test.ts', 'the tour, command by command'],
+  'npm run kill -- n2': ['test/tools/tour-page.more.test.ts', 'the tour, command by command'],
+  'npm run load': ['test/tools/tour-page.more.test.ts', 'the tour, command by command'],
+  'npx autocannon -c 50 -d 20 http://127.0.0.1:8080/': [
+    'test/tools/tour-page.more.test.ts',
+    'the tour, command by command',
+  ],
+  'npm install git+https://git.example/limpet.git express': ['test/install/package-from-git.long.test.ts', 'git+file:'],
+  'npm install ./limpet-0.1.0.tgz express': ['test/install/package.more.test.ts', "'--no-audit', 'express'"],
+  'npx limpet start app.mjs': ['test/install/package.more.test.ts', 'The app of the README'],
+  'npm run sim -- --seeds 1000 --jobs 2': ['.ci/run', 'npm run --silent sim -- --seeds 2000 --jobs 2'],
+  'npm run sim -- --mutant ids': ['.ci/run', 'npm run --silent sim -- --mutants --jobs 2'],
+  'npm run sim -- --mutants --jobs 2 --report docs/reports/mutants.md': [
+    '.ci/run',
+    'npm run --silent sim -- --mutants --jobs 2',
+  ],
+  'npm run drill -- --seed 11 --kills 10': ['.ci/run', 'npm run --silent drill -- --kills 25'],
+  'LIMPET_FUZZ_SEED=7 npx vitest run --project more test/http/parsing/fuzz.more.test.ts': [
+    'test/http/parsing/fuzz.more.test.ts',
+    "'LIMPET_FUZZ_SEED'",
+  ],
+  [`curl --retry 10 --retry-connrefused --cookie jar --cookie-jar jar --header "Idempotency-Key: \\"$(node -p 'crypto.randomUUID()')\\"" --json '{"payee":"Corner Bakery","amount":"12.34"}' http://127.0.0.1:8080/api/transfer`]:
+    ['test/tools/demo.test.ts', 'a transfer is repeated with the same Idempotency-Key after a kill'],
+  'limpet top': ['test/operations/commands.long.test.ts', "test('top: "],
+  'limpet stop && limpet start app.js': [
+    'test/full-stop/full-stop.more.test.ts',
+    'full stop by `limpet stop`: a person stays signed in, every type comes back, who signed out stays out',
+  ],
+  'limpet canary link --to shop/v2': ['test/upstreams/pool-versions.more.test.ts', 'a link to a version of a pool'],
+  'limpet canary recall shop/v2': ['test/upstreams/pool-versions.more.test.ts', 'recall: nobody does'],
+  'limpet canary link --to home': ['test/upstreams/pool-versions.more.test.ts', "'home'"],
+  'limpet drain n2 --within 2h': ['test/upstreams/upstream-health.more.test.ts', 'a drain: users stay'],
+  'limpet drain n1 --within 2h': ['test/upstreams/upstream-health.more.test.ts', 'a drain: users stay'],
+  'LIMPET_STORE=redis://:password@10.0.0.7 npx limpet start app.mjs': [
+    'test/stores/redis.test.ts',
+    'store redis: a node is killed',
+  ],
+  'npx limpet start app.mjs --host 0.0.0.0 --secret-file session-keys --trust-proxy 10.0.0.0/8': [
+    'test/stores/two-clusters.more.test.ts',
+    '--secret-file',
+  ],
+  [`node -p "require('limpet/package.json').limpet.contract"`]: [
+    'packages/core/src/protocol/release.test.ts',
+    'limpet.contract',
+  ],
+  'npx limpet stop': ['test/takeover/other-version.more.test.ts', 'stop ends it, its sessions go on'],
+  'kill -9 4711': ['test/takeover/other-version.more.test.ts', 'every process is replaced by itself under load'],
+  'kill 4720': ['test/takeover/other-version.more.test.ts', 'every process is replaced by itself under load'],
+  'systemd-analyze verify /etc/systemd/system/shop.service': ['.ci/run', 'systemd-analyze verify'],
+};
+
+/** Those that no test runs, and why. */
+export const ranNowhere: { readonly [command: string]: string } = {
+  'npm install limpet@latest': 'asks the registry for the next release',
+  'npm install @redis/client': 'asks the registry for what is installed here already',
+  "export LIMPET_STORE='redis://:password@10.0.0.7'": 'sets a variable',
+  'npx limpet start node_modules/next/dist/bin/next --node-args "--import=limpet/next" -- start':
+    'Next.js takes 300 MB and a build; `test/adapters/get-session.test.ts` tries what it loads',
+  'openssl s_client -connect shop.example:443 </dev/null 2>/dev/null | openssl x509 -noout -enddate':
+    'asks a server on the network',
+  'cp limpet.service /etc/systemd/system/shop.service': 'changes the machine, as root',
+  'systemctl enable --now shop': 'changes the machine, as root',
+  'sudo -u shop npx limpet status --run-dir /var/lib/shop/limpet': 'needs the user of the lines before it',
+  'npm run bench -- kills': 'measures: only a quiet machine gives figures',
+};

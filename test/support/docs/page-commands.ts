@@ -1,0 +1,47 @@
+import { readTree, repositoryRoot } from '../../house/tree.ts';
+
+/** A block of shell commands on a page. */
+export interface CommandBlock {
+  /** From the root: `docs/operations.md`. */
+  readonly page: string;
+  /** What stands above it. */
+  readonly heading: string;
+  /** Without comments. */
+  readonly commands: readonly string[];
+}
+
+const pages = readTree(repositoryRoot).filter(({ path }) => /^(?:README|docs\/(?!decisions\/).*)\.md$/.test(path));
+
+const withoutComment = (line: string): string => line.replace(/(?:^|\s+)#\s.*$/, '').trim();
+
+/** Every block that is marked as `sh`, in the order of the pages. */
+export const commandBlocks: readonly CommandBlock[] = pages.flatMap(({ path, text }) =>
+  [...text.matchAll(/^```sh\n(.*?)^```$/gms)].map((found) => ({
+    page: path,
+    heading: [...text.slice(0, found.index).matchAll(/^#+ (.+)$/gm)].at(-1)?.[1] ?? '',
+    commands: (found[1] ?? '')
+      .replaceAll(/\\\n\s*/g, '')
+      .split('\n')
+      .map(withoutComment)
+      .filter((line) => line !== ''),
+  })),
+);
+
+const wordsIn = ([, command = '']: RegExpMatchArray): string => command;
+
+/** Commands between the words of the pages, in their tables, and as the new lines of a difference. */
+export const inlineCommands: readonly string[] = pages.flatMap(({ text }) => [
+  ...[...text.replaceAll(/^```.*?^```$/gms, '').matchAll(/`((?:npx |npm run |limpet )[^`]+)`/g)].map(wordsIn),
+  ...[...text.matchAll(/^\+(limpet .+)$/gm)].map(wordsIn),
+]);
+
+/** The simple commands of a line, each as its words: as a shell would split them, without what it sets and redirects. */
+export function splitCommands(line: string): readonly (readonly string[])[] {
+  const commands: string[][] = [[]];
+  for (const [piece] of line.matchAll(/(?:'[^']*'|"(?:[^"\\]|\\.)*"|[^\s'"])+/g)) {
+    if (/^(?:&&|\|\|?|;)$/.test(piece)) commands.push([]);
+    else if (!/^(?:\d?[<>](?:$|[/&])|[A-Z_]+=)/.test(piece))
+      commands.at(-1)?.push(piece.replaceAll(/'([^']*)'|"((?:[^"\\]|\\.)*)"/g, (_, one, other) => one ?? other));
+  }
+  return commands;
+}

@@ -1,0 +1,36 @@
+import { expect, test } from 'vitest';
+import { WebSocket } from 'ws';
+import { eventOf, killSupervisor, startAgain } from '../support/adoption.ts';
+import { counterApp, startCluster } from '../support/cluster.ts';
+import { runLimpet } from '../support/command.ts';
+import { createUsers } from '../support/load/load.ts';
+import { countOf, versionsSeen } from '../support/versions.ts';
+import { waitUntil } from '../support/wait-until.ts';
+
+test('supervisor killed while the nodes of a replaced version end: nobody goes back to it, and the next version can come', async () => {
+  const first = await startCluster({ nodes: 2, flags: ['--drain-time', '8s'] });
+  const users = await createUsers(first.url, 40);
+  const url = new URL('/echo', first.url).href.replace(/^http/, 'ws');
+  for (let at = 0; at < 12; at += 1) {
+    const socket = new WebSocket(url).on('error', () => {});
+    await new Promise((resolve) => socket.once('open', resolve));
+  }
+  const deploy = runLimpet(['deploy', counterApp, '--over', '1s', '--run-dir', first.runDir], { timeoutMs: 60_000 });
+  await waitUntil(async () => (await first.status()).versions.some(({ nodes }) => nodes.length === 0), {
+    what: 'the old nodes to end',
+    timeout: 30_000,
+  });
+  await killSupervisor(first);
+  const second = await startAgain(first, { waitReady: false, flags: ['--drain-time', '8s'] });
+  await waitUntil(() => eventOf(second, 'ready'), { what: 'the second supervisor' });
+  let looks = 0;
+  for (let isOver = false; !isOver; looks += 1) {
+    const { versions, nodes } = await second.status();
+    isOver = versions.length === 1 && nodes.length === 2;
+    expect(countOf(await versionsSeen(second, users), 'v2')).toBe(users.length);
+  }
+  expect(looks).toBeGreaterThan(1);
+  // Its supervisor was gone, so it could not say that all is well.
+  expect((await deploy).code).toBe(1);
+  expect((await second.status()).versions.map(({ name }) => name)).toEqual(['v2']);
+});

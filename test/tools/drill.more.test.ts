@@ -1,0 +1,52 @@
+import { expect, test } from 'vitest';
+import { counterApp } from '../support/cluster.ts';
+import { runLimpet } from '../support/command.ts';
+import { drill, noLoss } from '../support/drill.ts';
+
+test('drill: four kills under an app of the user: nothing is lost, and the report says on how many kills that rests', async () => {
+  const app = [counterApp, '--path', '/', '--path', '/api/counter'];
+  const { code, report, markdown } = await drill(
+    ...app,
+    '--kills',
+    '4',
+    '--sessions',
+    '60',
+    '--only',
+    'kill',
+    '--seed',
+    '7',
+  );
+  expect(report).toMatchObject(noLoss);
+  expect(code).toBe(0);
+  expect(report.kills).toBe(4);
+  expect(report.checked).toBeGreaterThan(500);
+  // Those of the app's visitors among them: each connection is one visitor, however often it asks.
+  const { made, ended, left, heldMost, heldMax, countedMost } = report.sessions;
+  expect(made - ended - left).toBeLessThanOrEqual(60);
+  expect(heldMax).toBe(240);
+  for (const count of [heldMost, countedMost]) {
+    expect(count).toBeGreaterThanOrEqual(60);
+    expect(count).toBeLessThanOrEqual(heldMax);
+  }
+  expect(report.faults).toMatchObject([{ kind: 'kill', faults: 4, kills: 4, firstSuccess: { count: 4 } }]);
+  expect(markdown()).toContain(
+    'passed: each zero rests on 4 kills: with 95 % confidence less often than 0.7500 times per kill',
+  );
+}, 90_000);
+
+test('drill: sessions without a copy: it finds every loss and fails', async () => {
+  const { code, report } = await drill('--store', 'memory', '--kills', '2', '--sessions', '40', '--only', 'kill');
+  expect(code).toBe(1);
+  expect(report.passed).toBe(false);
+  expect(report.lostSessions).toBeGreaterThan(5);
+  expect(report.doubledEffects).toBe(0);
+}, 90_000);
+
+test('drill: wrong flags: all are named, exit code 2', async () => {
+  const { code, stderr } = await runLimpet(['drill', '--kills', 'many', '--only', 'kil', '--path', 'x'], {});
+  expect(code).toBe(2);
+  const { code: idleCode, stderr: idle } = await runLimpet(['drill', '--idle', '1m'], {});
+  expect(idleCode).toBe(2);
+  expect(idle).toContain('--idle is 1m: a drill needs 2m');
+  for (const problem of ['--kills is many', 'did you mean kill?', '--path is x']) expect(stderr).toContain(problem);
+});

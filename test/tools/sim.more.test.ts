@@ -1,0 +1,28 @@
+import { expect, test } from 'vitest';
+import { sim } from '../support/simulator.ts';
+
+test('simulation: the same seed twice: the same log, byte for byte', async () => {
+  const logOf = async (seed: string) => {
+    const { out } = await sim('--seed', seed, '--seeds', '1', '--log');
+    return out.slice(0, out.lastIndexOf('1 seeds,'));
+  };
+  for (const seed of ['7', '16']) {
+    const [first, second, other] = [await logOf(seed), await logOf(seed), await logOf('8')];
+    expect(first.length).toBeGreaterThan(10_000);
+    expect(second).toBe(first);
+    expect(other).not.toBe(first);
+  }
+  // Also after other seeds in the same process.
+  expect((await sim('--seed', '6', '--seeds', '3', '--log')).out).toContain(await logOf('8'));
+});
+
+test('simulation: a rule is broken: it is caught, with its seed; in a world too short to tell, it survives', async () => {
+  const told = await sim('--mutant', 'a change is logged after its response', '--seeds', '20');
+  expect(told.out).toMatch(/after its response: seed \d+, logged: /);
+  expect(told.out).toContain('1 of 1 mutants caught');
+  expect(told.code).toBe(0);
+  // No session moves within a millisecond.
+  const harmless = await sim('--mutant', 'the former primary is not waited for', '--seeds', '1', '--ticks', '1');
+  expect(harmless.out).toContain('SURVIVES 1 seeds');
+  expect(harmless.code).toBe(1);
+});

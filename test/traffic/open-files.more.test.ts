@@ -1,0 +1,94 @@
+import { connect, type Socket } from 'node:net';
+import { fileURLToPath } from 'node:url';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { Client, fetchOnce } from '../support/client.ts';
+import { endClusters, type SpawnedCluster, startClusterForFile } from '../support/cluster.ts';
+import { waitUntil } from '../support/wait-until.ts';
+
+/** Processes that may open 400 files each: half of them for clients, 72 for connections to nodes. */
+const filesMax = 400;
+const app = fileURLToPath(new URL('../fixtures/faulty-app.mjs', import.meta.url));
+
+let cluster: SpawnedCluster;
+beforeAll(async () => {
+  cluster = await startClusterForFile({
+    app,
+    nodes: 2,
+    through: (command) => ['sh', '-c', `ulimit -n ${filesMax} && exec "$@"`, 'sh', ...command],
+  });
+});
+afterAll(() => endClusters());
+
+const deaths = () => cluster.events.filter(({ event }) => event === 'died' || event === 'balancer-died');
+
+/** Connections that have asked for `path`, and the first line that each has got. */
+async function open(
+  count: number,
+  path: string,
+  more = '',
+): Promise<{ readonly sockets: Socket[]; readonly lines: string[] }> {
+  const { port, hostname } = new URL(cluster.url);
+  const lines: string[] = [];
+  const sockets = Array.from({ length: count }, () => {
+    const socket = connect(Number(port), hostname);
+    socket.on('error', () => {});
+    socket.once('data', (bytes) => lines.push(bytes.toString().split('\r\n', 1)[0] ?? ''));
+    socket.write(`GET ${path} HTTP/1.1\r\nHost: a\r\n${more}\r\n`);
+    return socket;
+  });
+  return { sockets, lines };
+}
+
+test('open files: fewer than --connections needs: the start says how many are taken, and by which limit', () => {
+  const said = cluster.events.filter(({ event }) => event === 'warning').map(({ message }) => message);
+  expect(said).toEqual([expect.stringMatching(/takes 200 connections .*--connections.* 400 files .*ulimit -n/)]);
+});
+
+test('open files: an app has opened all it may for two seconds: its node lives, and its sessions are there', async () => {
+  const client = new Client(cluster.url);
+  expect((await client.get('/count')).body).toBe('1');
+  expect(Number((await client.get('/files')).body)).toBeGreaterThan(100);
+  // Long enough for each process to look at itself several times.
+  await new Promise((resolve) => setTimeout(resolve, 2_500));
+  expect([(await client.get('/count')).body, deaths()]).toEqual(['2', []]);
+  client.close();
+});
+
+test('open files: more clients than fit: as many as fit are served, the others told so; the balancer lives', async () => {
+  const { sockets, lines } = await open(300, '/');
+  await waitUntil(() => lines.length === 300);
+  const served = lines.filter((line) => line.endsWith(' 200 OK')).length;
+  expect([served, new Set(lines).size, deaths()]).toEqual([200, 2, []]);
+  for (const socket of sockets) socket.destroy();
+});
+
+test('open files: event streams hold all connections to nodes: a page waits for one, and comes when a stream ends', async () => {
+  const { sockets, lines } = await open(72, '/events');
+  await waitUntil(() => lines.length === 72);
+  await waitUntil(() => cluster.output().includes('nearly used up'));
+  const page = await open(1, '/');
+  await new Promise((resolve) => setTimeout(resolve, 300));
+  expect(page.lines).toEqual([]);
+  sockets[0]?.destroy();
+  await waitUntil(() => page.lines.length === 1);
+  expect([page.lines, deaths()]).toEqual([['HTTP/1.1 200 OK'], []]);
+  for (const socket of [...sockets, ...page.sockets]) socket.destroy();
+});
+
+test('WebSockets that the app refuses, with an answer that is never whole: their connections come free when the clients leave', async () => {
+  const key = 'Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n';
+  const { sockets, lines } = await open(72, '/short', `Connection: Upgrade\r\nUpgrade: websocket\r\n${key}`);
+  await waitUntil(() => lines.length === 72);
+  expect(lines.filter((line) => line !== 'HTTP/1.1 401 Unauthorized')).toEqual([]);
+  for (const socket of sockets) socket.destroy();
+  expect((await fetchOnce(cluster.url)).body).toBe('page');
+});
+
+test('answers shorter than their Content-Length, more than there are connections to nodes: each is refused, and a page is served', async () => {
+  const responses = await Promise.all(
+    Array.from({ length: 100 }, () => fetchOnce(new URL('/short', cluster.url), { method: 'POST' })),
+  );
+  expect(new Set(responses.map(({ status, outcome }) => `${status} ${outcome}`))).toEqual(new Set(['502 executed']));
+  expect((await fetchOnce(cluster.url)).body).toBe('page');
+  expect(cluster.output()).toContain('84 bytes before its Content-Length');
+});

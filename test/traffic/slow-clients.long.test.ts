@@ -1,0 +1,54 @@
+import { expect, test } from 'vitest';
+import { Client } from '../support/client.ts';
+import { startCluster } from '../support/cluster.ts';
+import { HeldClients, openFilesMax } from '../support/load/held-clients.ts';
+import { connectionsTo, memoryOf } from '../support/processes.ts';
+import { waitUntil } from '../support/wait-until.ts';
+
+const wanted = 10_000;
+/** Besides the connections: to the workers, and what every process has open. */
+const spare = 1_500;
+/** 20 KB is aimed at and measured by `npm run bench -- slow-clients`; a heap that has not been collected yet is no failure. */
+const idleBytesMax = 30 * 1024;
+
+test('10,000 connections held without use, with the limits that are usual: the idle ones stay and cost little, all others are cut off', async () => {
+  // Node has raised it as far as the system lets it.
+  expect(openFilesMax(), 'this machine cannot: raise the limit of open files (ulimit -n)').toBeGreaterThan(
+    wanted + spare,
+  );
+  const cluster = await startCluster({ nodes: 2, flags: ['--connections', String(wanted + spare)] });
+  const pid = (await cluster.status()).balancers[0]?.pid ?? 0;
+  const client = new Client(cluster.url);
+  await client.post('/api/counter');
+  const counts: number[] = [];
+  const work = async () => {
+    counts.push((await client.post('/api/counter')).json<{ count: number }>().count);
+  };
+  for (let at = 0; at < 500; at++) await work();
+
+  const port = Number(new URL(cluster.url).port);
+  const memoryBefore = memoryOf(pid);
+  const idle = new HeldClients(cluster.url, { idle: wanted });
+  await idle.held();
+  expect(connectionsTo(port)).toBeGreaterThanOrEqual(wanted);
+  const perIdle = (memoryOf(pid) - memoryBefore) / wanted;
+  expect(perIdle, `${Math.round(perIdle)} bytes for each idle connection`).toBeLessThan(idleBytesMax);
+  for (let at = 0; at < 100; at++) await work();
+  expect(await idle.askIdle()).toBe(wanted);
+  await idle.end();
+  await waitUntil(() => connectionsTo(port) <= 1, { timeout: 30_000, what: 'the idle ones are gone' });
+
+  const slow = new HeldClients(cluster.url, { idle: 2_500, silent: 2_500, heads: 2_500, bodies: 2_100, readers: 400 });
+  await slow.held();
+  const isReaped = () => slow.open.silent === 0 && slow.open.heads === 0 && slow.open.bodies === 0;
+  // A request that fails ends the test.
+  while (!isReaped()) await work();
+  // The readers too, who do not look. Beside the idle ones there is the one that works.
+  while (connectionsTo(port) > 2_501) await work();
+  expect(slow.statuses).toMatchObject({ 'heads 408': 2_500, 'bodies 408': 2_100 });
+  expect([slow.open.idle, await slow.askIdle()]).toEqual([2_500, 2_500]);
+  await slow.end();
+  client.close();
+  // One after the other, each answered: nothing failed and nothing ran twice.
+  expect(counts).toEqual(counts.map((_, at) => at + 2));
+});
