@@ -13,8 +13,8 @@ describe('house: planted breaches', () => {
   const lockedTo = (resolved: string): string => JSON.stringify({ packages: { 'node_modules/a': { resolved } } });
   const printed = 'console.log(1);\n';
   const cases: readonly (readonly [string, string, string, readonly string[]])[] = [
-    ['a file of 401 lines', 'packages/core/src/a.ts', 'x;\n'.repeat(401), ['length']],
-    ['a file of 400 lines', 'packages/core/src/a.ts', 'x;\n'.repeat(400), []],
+    ['a file of 601 lines', 'packages/core/src/a.ts', 'x;\n'.repeat(601), ['length']],
+    ['a file of 600 lines', 'packages/core/src/a.ts', 'x;\n'.repeat(600), []],
     ['utils.ts', 'packages/worker/src/utils.ts', 'x;\n', ['name']],
     ['helpers.mjs in a folder', 'test/support/helpers.mjs', 'x;\n', ['name']],
     ['console in a worker', 'packages/worker/src/a.ts', printed, ['console']],

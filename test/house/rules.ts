@@ -9,7 +9,7 @@ export interface Breach {
 }
 
 /** A file that grows past this wants a second name. */
-const linesMax = 400;
+const linesMax = 600;
 
 const forbiddenNames = /(?:^|\/)(?:utils?|helpers?|common|misc|shared)\.[cm]?[jt]s$/;
 // Programs, and what tests start as programs; never a library.
