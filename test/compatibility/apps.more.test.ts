@@ -117,7 +117,7 @@ describe('admission', () => {
   });
 
   test('admission: not in the ring: 421 with the own view; a newer view lets it in', async () => {
-    const joining = viewOf(1, { ring: [], next: ['n1' as never] });
+    const joining = viewOf(1, { ring: [], leaving: ['n1' as never] });
     const worker = await serveApp('plain.mjs', { view: joining });
     expect(await worker.ask('/')).toMatchObject({ status: 421, headers: { 'limpet-view': '1.1' }, body: '' });
     const waiting = worker.ask('/', { internal: { view: '1.2' } });

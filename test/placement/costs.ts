@@ -47,7 +47,7 @@ const macKey = sipKey(Uint8Array.from({ length: 16 }, (_, at) => 40 + at));
 function makeView(count: number, homing: PlacementRules = defaultPlacementRules): View {
   const ring = listNodes(count);
   const members = Object.fromEntries(ring.map((id) => [id, { id, incarnation: 1 }]));
-  const rest = { next: null, leaving: [], members, copies: 2, keyId: 1, hashVersion: 1 };
+  const rest = { leaving: [], members, copies: 2, keyId: 1, hashVersion: 1 };
   return JSON.parse(JSON.stringify({ term: 1, number: 1, ring, homing, ...rest }));
 }
 

@@ -114,7 +114,7 @@ export class TestCluster {
     const ring = Array.from({ length: nodes }, (_, at) => nodeIdAt(at + 1));
     const members: Record<string, Member> = {};
     for (const id of ring) members[id] = { id, incarnation: 1 };
-    this.view = { term: 1, number: 1, ring, next: null, leaving: [], members, copies: 2, keyId: 1, hashVersion: 1 };
+    this.view = { term: 1, number: 1, ring, leaving: [], members, copies: 2, keyId: 1, hashVersion: 1 };
     this.welcome = {
       kind: 'welcome',
       rankKey: new Uint8Array(16).fill(1),

@@ -13,7 +13,7 @@ import { queueMax, waitersMax } from './limits.ts';
 
 const member = { id: nodeIdAt(1), incarnation: 1 };
 const view: View = {
-  ...{ term: 1, number: 1, ring: [member.id], next: null, leaving: [], members: { [member.id]: member } },
+  ...{ term: 1, number: 1, ring: [member.id], leaving: [], members: { [member.id]: member } },
   ...{ copies: 2, keyId: 1, hashVersion: 1 },
 };
 const key = new Uint8Array(16);

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { type NodeId, nodeIdAt } from '../base/ids.ts';
 import { sipKey } from '../base/siphash.ts';
-import { assign, homeOf, homesAt, nextHomeOf } from './assignment.ts';
+import { assign, homeOf, homesAt } from './assignment.ts';
 import { defaultPlacementRules, shiftBuckets } from './placement-rules.ts';
 import { createHomeTest, createRank } from './rank.ts';
 import { formatSessionId } from './session-id.ts';
@@ -14,38 +14,24 @@ const ids = Array.from({ length: 300 }, (_, n) =>
   formatSessionId({ arm: 0, placement: Uint8Array.of(0, 0, 0, n >>> 8, n), random: new Uint8Array(16) }, key),
 );
 
-function view(ring: readonly NodeId[], next: readonly NodeId[] | null, copies = 2): View {
-  const all = [...new Set([...ring, ...(next ?? [])])];
-  const members = Object.fromEntries(all.map((id) => [id, { id, incarnation: 1 }]));
-  return { term: 1, number: 1, ring, next, leaving: [], members, copies, keyId: 1, hashVersion: 1 };
+function view(ring: readonly NodeId[], copies = 2): View {
+  const members = Object.fromEntries(ring.map((id) => [id, { id, incarnation: 1 }]));
+  return { term: 1, number: 1, ring, leaving: [], members, copies, keyId: 1, hashVersion: 1 };
 }
 
 describe('assignment', () => {
   test('assignment: a stable view: the best `copies` of the ring, primary first', () => {
     for (const copies of [1, 2, 3]) {
-      const stable = view(nodes(1, 2, 3, 4), null, copies);
+      const stable = view(nodes(1, 2, 3, 4), copies);
       for (const id of ids) {
-        const { primary, writeSet } = assign(rank, stable, id);
-        expect(writeSet).toEqual(rank(id, stable.ring).slice(0, copies));
-        expect(writeSet[0]).toBe(primary);
+        const { primary, buddies } = assign(rank, stable, id);
+        expect([primary, ...buddies]).toEqual(rank(id, stable.ring).slice(0, copies));
       }
     }
   });
 
-  test('assignment: a join under way: the write sets of both rings together, each member once', () => {
-    const joining = view(nodes(1, 2, 3), nodes(1, 2, 3, 4));
-    for (const id of ids) {
-      const { primary, writeSet } = assign(rank, joining, id);
-      const after = assign(rank, view(nodes(1, 2, 3, 4), null), id);
-      expect(primary).toBe(assign(rank, view(nodes(1, 2, 3), null), id).primary);
-      expect(writeSet[0]).toBe(primary);
-      expect(new Set(writeSet).size).toBe(writeSet.length);
-      expect(writeSet).toEqual(expect.arrayContaining([...after.writeSet]));
-    }
-  });
-
-  test('assignment: what a node draws from: the placements whose sessions live at it, in both rings and two versions', () => {
-    const plain = view(nodes(1, 2, 3, 4), nodes(1, 2, 3, 4, 5));
+  test('assignment: what a node draws from: the placements whose sessions live at it, in one or two versions', () => {
+    const plain = view(nodes(1, 2, 3, 4));
     const arms = Object.values(plain.members).map((member) => ({ ...member, arm: member.id === 'n1' ? 0 : 1 }));
     const members = Object.fromEntries(arms.map((member) => [member.id, member]));
     const weights = { n2: 3 };
@@ -59,9 +45,9 @@ describe('assignment', () => {
         for (let n = 0; n < 400; n++) {
           const placement = Uint8Array.of((n * 37) & 255, n, 0, n >>> 8, n);
           const id = formatSessionId({ arm, placement, random: new Uint8Array(16) }, key);
-          const isBoth = homeOf(rank, each, id) === node && nextHomeOf(rank, each, id) === node;
-          expect(isHome?.(placement)).toBe(isBoth);
-          if (isBoth) found++;
+          const isHere = homeOf(rank, each, id) === node;
+          expect(isHome?.(placement)).toBe(isHere);
+          if (isHere) found++;
         }
         expect(found).toBeGreaterThan(0);
       }
@@ -72,24 +58,16 @@ describe('assignment', () => {
   test('assignment: the primary dies: its buddy is primary, nobody else is', () => {
     const ring = nodes(1, 2, 3, 4);
     for (const id of ids) {
-      const before = assign(rank, view(ring, null), id);
-      const after = assign(
-        rank,
-        view(
-          ring.filter((node) => node !== before.primary),
-          null,
-        ),
-        id,
-      );
-      expect(after.primary).toBe(before.writeSet[1]);
+      const before = assign(rank, view(ring), id);
+      const after = assign(rank, view(ring.filter((node) => node !== before.primary)), id);
+      expect(after.primary).toBe(before.buddies[0]);
     }
   });
 
   test('assignment: fewer members than copies: all of them; an empty ring: no primary', () => {
     for (const id of ids.slice(0, 5)) {
-      expect(assign(rank, view(nodes(3), null, 3), id)).toEqual({ primary: 'n3', writeSet: ['n3'], lasting: ['n3'] });
-      expect(assign(rank, view([], null), id)).toEqual({ primary: null, writeSet: [], lasting: [] });
-      expect(assign(rank, view([], nodes(5)), id)).toEqual({ primary: null, writeSet: ['n5'], lasting: ['n5'] });
+      expect(assign(rank, view(nodes(3), 3), id)).toEqual({ primary: 'n3', buddies: [] });
+      expect(assign(rank, view([]), id)).toEqual({ primary: null, buddies: [] });
     }
   });
 });

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { type NodeId, nodeIdAt } from '../base/ids.ts';
 import { sipKey } from '../base/siphash.ts';
-import { isOpenIn, layoutsOf, rankIn } from './placement-ring.ts';
+import { isOpenIn, placementRingOf, rankIn } from './placement-ring.ts';
 import {
   changedFamilies,
   defaultPlacementRules,
@@ -27,10 +27,10 @@ const armOfNode = { n1: 0, n2: 0, n3: 0, n4: 1, n5: 1 } as Readonly<Record<strin
 function layoutOf(homing: Partial<PlacementRules>, ring = nodes(1, 2, 3, 4, 5)) {
   const members = Object.fromEntries(ring.map((id) => [id, { id, incarnation: 1, arm: armOfNode[id] ?? 0 }]));
   const view: View = {
-    ...{ term: 1, number: 1, ring, next: null, leaving: [], members, copies: 2, keyId: 1, hashVersion: 1 },
+    ...{ term: 1, number: 1, ring, leaving: [], members, copies: 2, keyId: 1, hashVersion: 1 },
     homing: { ...defaultPlacementRules, ...homing },
   };
-  return layoutsOf(view)[0];
+  return placementRingOf(view);
 }
 const exception = (id: ReturnType<typeof formatSessionId>, arm: number, node: NodeId | null): PlacementOverride => ({
   ...{ family: familyOf(id), arm, node, since: 0 },

@@ -1,10 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { type KeyName, nodeIdAt, parseKeyName, type RequestId } from '../base/ids.ts';
+import { type KeyName, parseKeyName, type RequestId } from '../base/ids.ts';
 import { sipKey } from '../base/siphash.ts';
-import { createRank } from '../placement/rank.ts';
 import { formatSessionId } from '../placement/session-id.ts';
 import type { Commit, StoredResponse } from '../protocol/messages.ts';
-import { type PrimaryEffect, PrimaryMachine } from './primary.ts';
 import { applyCommit, emptyRecord, noMark, snapshot, type WorkingRecord, workingRecord } from './record.ts';
 import {
   findKeyConflict,
@@ -99,10 +97,6 @@ const id = formatSessionId(
   { arm: 0, placement: new Uint8Array(5), random: new Uint8Array(16) },
   sipKey(new Uint8Array(16)),
 );
-const nextId = formatSessionId(
-  { arm: 0, placement: new Uint8Array(5), random: new Uint8Array(16).fill(1) },
-  sipKey(new Uint8Array(16)),
-);
 const markOf = (version: number) => ({ ...noMark, version });
 
 describe('kept answers in a record', () => {
@@ -112,7 +106,7 @@ describe('kept answers in a record', () => {
     return record;
   };
 
-  test('sent whole to a member that lacks it: the table goes along', () => {
+  test('written whole: the table goes along', () => {
     expect(workingRecord(snapshot(recordWith(entry(1), entry(2)))).kept).toEqual(recordWith(entry(1), entry(2)).kept);
   });
 
@@ -120,87 +114,5 @@ describe('kept answers in a record', () => {
     const record = recordWith(entry(1));
     applyCommit(record, markOf(2), commitOf({ request: requestOf(2), destroy: true, kept: [entry(2)] }), 0);
     expect([...record.kept.keys()]).toEqual([name(2)]);
-  });
-});
-
-describe('kept answers at the primary', () => {
-  const self = nodeIdAt(1);
-
-  function machine() {
-    const primary = new PrimaryMachine({
-      self,
-      incarnation: 1,
-      rank: createRank(sipKey(new Uint8Array(16))),
-      idleMs: 1e9,
-      deadlineMs: 1_000,
-    });
-    primary.step(
-      {
-        kind: 'view',
-        view: {
-          term: 1,
-          number: 1,
-          ring: [self],
-          next: null,
-          leaving: [],
-          members: { n1: { id: self, incarnation: 1 } },
-          copies: 1,
-          keyId: 1,
-          hashVersion: 1,
-        },
-      },
-      0,
-    );
-    let token = 0;
-    const settled = (effects: readonly PrimaryEffect[]) =>
-      effects.flatMap((effect) => (effect.kind === 'settled' ? [effect.settled] : []))[0];
-    const create = { createdAt: 0, expiresAt: 9_000 };
-    return {
-      primary,
-      begin(at: typeof id, commit: Commit) {
-        token += 1;
-        primary.step({ kind: 'create', id: at, request: commit.request, token }, 0);
-        return this.commit(at, { ...commit, create });
-      },
-      commit(at: typeof id, commit: Commit) {
-        token += 1;
-        return settled(primary.step({ kind: 'commit', id: at, commit, token }, 0));
-      },
-      keysOf(at: typeof id) {
-        for (const record of primary.records()) if (record.id === at) return [...record.kept.keys()];
-        return null;
-      },
-    };
-  }
-
-  test('another request commits under the same key: nothing of it takes effect, it gets the first answer', () => {
-    const at = machine();
-    at.begin(id, commitOf({ kept: [entry(1)] }));
-    const second = commitOf({
-      request: requestOf(2),
-      change: { set: new Map([['n', new Uint8Array([9])]]), remove: [] },
-      kept: [entry(1, { request: requestOf(2), answer: new Uint8Array([9]) })],
-    });
-    expect(at.commit(id, second)).toEqual({ kind: 'duplicate', answer: entry(1).answer });
-    for (const record of at.primary.records()) expect([...record.attributes]).toEqual([]);
-  });
-
-  test('a new id buries the old one: what was answered under the old id is answered under the new one', () => {
-    const at = machine();
-    at.begin(id, commitOf({ kept: [entry(1)] }));
-    at.begin(nextId, commitOf({ request: requestOf(2), bury: id, kept: [entry(2)] }));
-    expect(at.keysOf(nextId)).toEqual([name(1), name(2)]);
-  });
-
-  test('two requests with one key bury the same id: one of them does', () => {
-    const at = machine();
-    at.begin(id, commitOf({}));
-    at.begin(nextId, commitOf({ request: requestOf(2), bury: id, kept: [entry(2)] }));
-    const third = formatSessionId(
-      { arm: 0, placement: new Uint8Array(5), random: new Uint8Array(16).fill(3) },
-      sipKey(new Uint8Array(16)),
-    );
-    const again = commitOf({ request: requestOf(3), bury: id, kept: [entry(2, { request: requestOf(3) })] });
-    expect(at.begin(third, again)).toEqual({ kind: 'duplicate', answer: entry(2).answer });
   });
 });

@@ -22,7 +22,6 @@ const tableOf = (parts: Partial<View> = {}): RoutingTable => {
     term: 1,
     number: 1,
     ring: [n1, n2, n3],
-    next: null,
     leaving: [],
     members,
     copies: 2,
@@ -45,8 +44,8 @@ describe('route', () => {
     }
   });
 
-  test('session: a joiner or a leaving member: never its home', () => {
-    const table = tableOf({ ring: [n1, n2], next: [n1, n2, n4], leaving: [n3] });
+  test('session: a leaving member: never its home', () => {
+    const table = tableOf({ ring: [n1, n2], leaving: [n3] });
     for (let seed = 0; seed < 50; seed++) {
       expect([n1, n2]).toContain(nodeOf(decideRoute(table, newId(seed), idle, [0, 0])));
     }
@@ -79,8 +78,8 @@ describe('route', () => {
     expect([...picks.values()]).toEqual([300, 300, 300]);
   });
 
-  test('no session: while the ring moves: only members that stay', () => {
-    const table = tableOf({ next: [n1, n2] });
+  test('no session: during a drain: only members that stay', () => {
+    const table = tableOf({ ring: [n1, n2], leaving: [n3] });
     for (let at = 0; at < 20; at++) expect(nodeOf(decideRoute(table, null, idle, [at / 20, 0.5]))).not.toBe(n3);
   });
 

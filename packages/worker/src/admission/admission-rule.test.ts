@@ -13,7 +13,6 @@ const view = (change: Partial<View> = {}): View => ({
   term: 1,
   number: 4,
   ring: [n1, n2],
-  next: null,
   leaving: [],
   members: { n1: { id: n1, incarnation: 2 }, n2: { id: n2, incarnation: 1 } },
   copies: 2,
@@ -39,11 +38,7 @@ test.each([
   ['a former incarnation', { incarnation: 1 }, { kind: 'elsewhere', why: 'not-member' }],
   ['not primary', { node: n2, incarnation: 1 }, { kind: 'elsewhere', why: 'not-primary' }],
   ['no session, in the ring', { node: n2, incarnation: 1, session: null }, { kind: 'serve' }],
-  [
-    'no session, joining',
-    { session: null, view: view({ ring: [n2], next: [n1, n2] }) },
-    { kind: 'elsewhere', why: 'not-in-ring' },
-  ],
+  ['no session, joining', { session: null, view: view({ ring: [n2] }) }, { kind: 'elsewhere', why: 'not-in-ring' }],
   [
     'no session, leaving',
     { session: null, view: view({ ring: [n2], leaving: [n1] }) },

@@ -7,7 +7,7 @@ const viewOf = (...incarnations: readonly number[]): View => {
   const ring = members.map(({ id }) => id);
   const byId = Object.fromEntries(members.map((member) => [member.id, member]));
   const rules = { copies: 2, keyId: 1, hashVersion: 1 } as const;
-  return { term: 1, number: 1, ring, next: null, leaving: [], members: byId, ...rules };
+  return { term: 1, number: 1, ring, leaving: [], members: byId, ...rules };
 };
 
 test('dialled links: a member comes back as another incarnation, another is gone: one link to each that is there', () => {

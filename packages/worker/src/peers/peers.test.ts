@@ -12,7 +12,7 @@ afterEach(() => rmSync(sockets, { recursive: true, force: true }));
 const viewOf = (number: number, incarnations: readonly number[]): View => {
   const ring: NodeId[] = incarnations.map((_, at) => nodeIdAt(at + 1));
   const members = Object.fromEntries(ring.map((id, at) => [id, { id, incarnation: incarnations[at] ?? 0 }]));
-  return { term: 1, number, ring, next: null, leaving: [], members, copies: 1, keyId: 1, hashVersion: 1 };
+  return { term: 1, number, ring, leaving: [], members, copies: 1, keyId: 1, hashVersion: 1 };
 };
 
 test('peers: three nodes: every other one hears all, in order; a former incarnation hears nothing any more', async () => {
