@@ -185,3 +185,15 @@ test('thousands of pipelined requests that each end at once: all answered', asyn
   await client.closed();
   expect([client.text.match(/HTTP\/1\.1 404/g)?.length, rig.failures]).toEqual([2_400, []]);
 });
+
+test.each(['fast', 'careful'] as const)(
+  'a pipelined request with faults in its head and its body: refused for the head in the %s lane',
+  async (lane) => {
+    await rig.close();
+    rig = await Rig.start({ welcome: { lane } });
+    const client = await rig.ask(
+      `${request('/first')}POST / HTTP/2.0\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\nx\r\n`,
+    );
+    expect((await client.finals(2)).map(({ status }) => status)).toEqual([200, 505]);
+  },
+);

@@ -23,12 +23,12 @@ export function refuseBytes(socket: Duplex, code: ErrorCode, options: RefusalOpt
 const broken = new WeakSet<Duplex>();
 
 /** What comes on this connection is not read any further: it ends with a page once everything that came whole before is answered. */
-export function abortConnection(socket: Duplex, code: ErrorCode): void {
+export function abortConnection(socket: Duplex, code: ErrorCode, what = 'the request cannot be read'): void {
   // Node tells again with every further piece of what it cannot read.
   if (broken.has(socket)) return;
   broken.add(socket);
   ignore(socket);
-  const refuse = (isHead: boolean) => refuseBytes(socket, code, { what: 'the request cannot be read', isHead });
+  const refuse = (isHead: boolean) => refuseBytes(socket, code, { what, isHead });
   const turn = lastPipelined(socket);
   if (turn === null) {
     refuse(false);

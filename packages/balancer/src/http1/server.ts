@@ -101,7 +101,12 @@ export function createHttp1Server(
       const code = codeOfClientError(error);
       const limit = limitOf(code);
       if (limit !== null) warnOfLimit(context.log, limit);
-      abortConnection(socket, code);
+      // A fault of the head counts before one of its body, also in a pipelined request that has not had its turn yet.
+      const request = lastPipelined(socket)?.request;
+      const { settings } = context.cluster;
+      const head = request?.complete === false && settings ? buildRequestHead(rawHeadOf(request), settings) : null;
+      if (head?.kind === 'refused') abortConnection(socket, head.code, head.what);
+      else abortConnection(socket, code);
     }
   });
   server.on('upgrade', (request, socket, early) => {
