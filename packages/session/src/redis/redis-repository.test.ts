@@ -165,6 +165,16 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
       expect(await read(await openAnother(), id)).toEqual({ n: 2, m: 1 });
     });
 
+    test('writes: a commit that is overtaken has the change of another running request: that request fails, too', async () => {
+      const id = await begin(a, { n: 1, m: 1 });
+      const [one, two, carried] = [nextRequest(), nextRequest(), nextRequest()];
+      const [atA, atB] = [await a.open(id, one), await b.open(id, two), await b.open(id, carried)];
+      if (atA === null || atB === null) throw new Error('not there');
+      await a.commit(atA, one, inputOf({ n: 2 }));
+      await b.commit(atB, two, inputOf({ n: 3, m: 3 }, { carries: [{ request: carried, keyed: null }] }));
+      expect(await b.safe(atB, carried)).toEqual({ kind: 'overtaken' });
+    });
+
     test('log out: at one node: gone at the other, also for a request that runs there', async () => {
       const id = await begin(a, { n: 1 });
       const running = nextRequest();

@@ -1,4 +1,4 @@
-import type { Encoded, SessionRecord } from '@limpet/core';
+import type { Encoded, RequestId, SessionRecord } from '@limpet/core';
 import type { Verdict } from '../engine/engine.ts';
 import type { ReplacedSession } from './contract.ts';
 
@@ -7,6 +7,8 @@ export class PendingChanges {
   /** The session without these changes. A rollback cannot load it: a server that rejects writes may also have lost data. */
   readonly base: SessionRecord;
   readonly set = new Map<string, Uint8Array>();
+  /** Requests that had not committed yet, and whose changes are in it. */
+  readonly carried: RequestId[] = [];
   readonly remove = new Set<string>();
   /** The attributes it changes as they were in the version that it is made of. */
   readonly before = new Map<string, Encoded | undefined>();

@@ -219,6 +219,7 @@ export class RepositoryEngine implements Engine {
     if (rival !== null) return { kind: 'duplicate', answer: rival.answer };
     if (isNew) session.epoch = this.#epoch;
     this.#versions.apply(session, commit, old);
+    session.next.carried.push(...commit.carries);
     if (old !== null) this.#near.put(old);
     this.#near.put(session);
     this.#writer.send(session);

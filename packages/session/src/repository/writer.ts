@@ -205,8 +205,7 @@ export class Writer {
   #rollBack(session: CachedSession, flight: PendingChanges, verdict: Verdict): Verdict {
     const { base } = flight;
     for (const refused of [flight, session.waiting]) if (refused?.bury) this.#options.spared(refused.bury.id);
-    session.waiting?.settle(verdict);
-    session.waiting = null;
+    discard(session, flight, verdict);
     session.epoch = -1;
     if (base.mark.version === 0) markDeleted(session.record);
     else session.take(workingRecord(base), formatMark(base.mark));
@@ -234,8 +233,7 @@ export class Writer {
         );
       }
       session.take(record, stored.mark);
-      session.waiting?.settle(verdict);
-      session.waiting = null;
+      discard(session, flight, verdict);
       return verdict;
     }
     const fields = new Map(stored.fields);
@@ -250,6 +248,16 @@ export class Writer {
     session.record.mark = this.#options.versions.next(parseMark(stored.mark).version);
     return null;
   }
+}
+
+/** Fails the commits behind `flight`, and the running requests whose changes are lost with them: those would commit nothing, and succeed. */
+function discard(session: CachedSession, flight: PendingChanges, verdict: Verdict): void {
+  for (const request of [...flight.carried, ...(session.waiting?.carried ?? [])]) {
+    session.aborted ??= new Map();
+    if (session.running.has(request) && !session.aborted.has(request)) session.aborted.set(request, verdict);
+  }
+  session.waiting?.settle(verdict);
+  session.waiting = null;
 }
 
 const isSame = (a: Uint8Array | undefined, b: Uint8Array | undefined): boolean =>
