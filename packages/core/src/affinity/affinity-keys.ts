@@ -10,38 +10,38 @@ import { networkOf } from './network.ts';
 import type { PoolVersions } from './pool-versions.ts';
 import { hashValueFromRequest, routeOf, routesFromRequest, sessionIdsFromRequest } from './request-ids.ts';
 
-/** What a method of stickiness finds in a request. */
+/** A value that a stickiness method extracts from a request to identify the client. */
 export interface AffinityKey {
   readonly by: AffinitySource;
-  /** What the pin table knows it by. */
+  /** The digest under which the pin table stores it. */
   readonly key: string;
-  /** The upstream that it names without the table; null: only the table can know. The pool may have lost that upstream. */
+  /** The upstream that the value itself names, which may have left the pool. Null if only the pin table can tell. */
   readonly names: string | null;
-  /** The tag of the address there; null: it names none. */
+  /** The tag of the upstream's address; null if the value names none. */
   readonly address: number | null;
-  /** It follows from weights and names alone. Then nobody can tell old users from new ones. */
+  /** The upstream is chosen by hashing alone, so existing users cannot be told from new ones. */
   readonly isArithmetic: boolean;
-  /** How long the table remembers it when it is not used. */
+  /** The idle timeout of its entry in the pin table. */
   readonly idleMs: number;
 }
 
-/** Everything that a method finds in a request, the likeliest first. */
+/** Returns all keys that one stickiness method finds in a request, the likeliest first. */
 export type AffinityKeyExtractor = (visit: AffinityRequest, nowMs: number) => readonly AffinityKey[];
 
 /**
- * How long the table remembers a move for methods that have no time of their own: longer than most sessions may be idle, so that
- * an upstream that is back does not get users whose sessions are elsewhere by now.
+ * How long the pin table remembers a failover, for methods without their own timeout. It exceeds most session idle timeouts, so that a
+ * recovered upstream does not get back users whose sessions are now elsewhere.
  */
 export const movedIdleMs = 3 * 60 * 60 * 1000;
 
-/** A digest of what a request shows: no table and no message holds an id that opens a session. */
+/** Keys are digests, so that no table or message contains a usable session id. */
 export const affinityDigest = (rankKey: SipKey, pool: string, by: AffinitySource, shown: string): string =>
   digest(rankKey, `${pool} ${by} ${shown}`);
 
 /** A number in [0, 1) that is always the same for a digest. */
 export const drawOf = (key: string): number => Number.parseInt(key.slice(0, 8), 16) / 2 ** 32;
 
-/** The method at work in its pool. Where it is arithmetic, so is the version that somebody sees. A cookie of our own has a file of its own: inserted-cookie.ts. */
+/** Methods that hash also choose the user's version by hash. The `insert` method is in inserted-cookie.ts. */
 export function createKeyExtractor(
   method: Exclude<Stickiness, { readonly kind: 'insert' }>,
   pool: PoolPlan,
@@ -79,7 +79,7 @@ export function createKeyExtractor(
     case 'learn':
       return (visit) => sessionIdsFromRequest(method, visit).map((id) => affinityKey(visit, id, null, method.idleMs));
     case 'detect': {
-      // Only ids that an answer has given out: what else looks like one would pin users to wherever they happened to go first.
+      // Only ids learned from a response count. Other id-like values would pin users to the first upstream that they happened to reach.
       const setAt = ({ key }: AffinityKey, nowMs: number): number => {
         const pin = table.find(key, nowMs);
         return pin === null || pin.upstream === noUpstream ? 0 : pin.setAt;

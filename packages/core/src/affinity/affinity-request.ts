@@ -1,35 +1,34 @@
 import type { Stickiness, UpstreamMode, UpstreamState } from '../upstreams/pool.ts';
 import type { Memo } from './memo.ts';
 
-/** What a request shows of who sends it. */
+/** The parts of a request that can identify its client. */
 export interface AffinityRequest {
   /** Path and query as they were received. */
   readonly target: string;
-  /** The client's own address, without zone and IPv6 mapping; behind trusted proxies what they say. */
+  /** The client's IP address, without zone or IPv6 mapping. Behind trusted proxies, the address that they report. */
   readonly address: string;
-  /** It came over TLS, to us or to a trusted proxy. */
+  /** The client used TLS, to Limpet or to a trusted proxy. */
   readonly isSecure: boolean;
-  /** The value of a field by its name in lower case; `Cookie` is one field however many lines it came in. */
+  /** Looks up a header by its lower-case name. Several `Cookie` lines are joined. */
   readonly header: (name: string) => string | undefined;
-  /** Of its connection. */
+  /** The cache of the request's connection. */
   readonly memo?: Memo | undefined;
 }
 
-/** What an answer shows of whom it is for. */
+/** The parts of a response that can identify its client. */
 export interface AffinityResponse {
   readonly setCookies: readonly string[];
   readonly header: (name: string) => string | undefined;
 }
 
-/** One of the addresses that the name of an upstream's host has: behind a name may be many programs, each with sessions of its own. */
+/** One address of an upstream's host name. A name may resolve to many servers, each with its own sessions. */
 export interface CandidateAddress {
-  /** Stands for it in pins and cookies: `tagOf` its text. */
+  /** `tagOf` the address; identifies it in pins and cookies. */
   readonly tag: number;
-  /** Requests that run there now. */
   readonly inFlight: number;
 }
 
-/** Where somebody is sent, or belongs: an upstream, and the tag of one of its addresses. */
+/** An upstream and the tag of one of its addresses. */
 export interface EndpointRef {
   readonly name: string;
   readonly address: number;
@@ -42,29 +41,30 @@ export interface UpstreamCandidate {
   readonly mode: UpstreamMode;
   readonly health: UpstreamState['health'];
   readonly warmth: number;
-  /** Requests that run there now. */
   readonly inFlight: number;
-  /** It runs as many as it may. */
+  /** The upstream has reached its request limit. */
   readonly isFull: boolean;
   readonly addresses: readonly CandidateAddress[];
-  /** It is one process, and another address another life of it, which knows nothing of the users of the last one. */
+  /** The upstream is a single process, so a new address means a restart that lost its sessions. */
   readonly isOneProcess?: boolean;
 }
 
 /**
- * Why somebody is not sent where he is pinned. `drain`: by arithmetic only, which cannot tell old users from new ones.
- * `failed`: this very request was sent there, and no answer came. `gone`: the pool has no such upstream any more, or that no such address.
- * `restarted`: another process runs there by now.
+ * Why a client is not sent to its pinned upstream.
+ * - `drain`: only with hashing, which cannot tell existing users from new ones.
+ * - `failed`: this request was already sent there and got no response.
+ * - `gone`: the upstream or the address has left the pool.
+ * - `restarted`: another process runs there now.
  */
 export type AffinityMissReason = 'down' | 'drain' | 'off' | 'full' | 'failed' | 'gone' | 'restarted';
 
 /**
- * What names the upstream of a request. `link`: a travel link that the user has followed. `connection`: the request is part of
- * a connection by long polling.
+ * Where an affinity key comes from. `link`: the user has followed a pin link. `connection`: the request belongs to a long-polling
+ * connection.
  */
 export type AffinitySource = Stickiness['kind'] | 'link' | 'connection';
 
-/** Stickiness that was broken: what the log says. */
+/** Describes, for the log, a request that could not go to its pinned upstream. */
 export interface AffinityMiss {
   readonly by: AffinitySource;
   /** The upstream that the client was pinned to. */
@@ -73,8 +73,8 @@ export interface AffinityMiss {
 }
 
 /**
- * Where a request goes, and why. `load`: it is pinned nowhere, and this one has its turn. `company`: another
- * request of the same new client is on its way there. `moved`: the one it is pinned to cannot take it.
+ * Where a request goes, and why. `load`: the client is not pinned. `group`: another request of the same new client is on its way there.
+ * `moved`: the pinned upstream cannot take the request.
  */
 export type UpstreamChoice =
   | {
@@ -83,10 +83,10 @@ export type UpstreamChoice =
       readonly address: CandidateAddress;
       readonly by: AffinitySource | 'load' | 'group' | 'moved';
       readonly broken: AffinityMiss | null;
-      /** The version that he belongs to or was to see, when none of its upstreams can take him; else null. */
+      /** The user's version, if none of its upstreams can take the request; otherwise null. */
       readonly strayedFrom: string | null;
     }
-  /** No upstream may take it. */
+  /** No upstream can take the request. */
   | { readonly kind: 'none'; readonly broken: AffinityMiss | null };
 
 /** What a choice depends on besides the request. */

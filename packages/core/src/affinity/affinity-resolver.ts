@@ -22,28 +22,28 @@ import { type ChosenEndpoint, resolveAffinityKey } from './resolve-key.ts';
 import { cookiesSet, sessionIdsFromResponse } from './response-ids.ts';
 
 /**
- * Whoever sends a request, and where he belongs. One for each request, however often that has to be sent: `choose` before every
- * attempt, `answered` when an upstream's final answer has come.
+ * Finds the upstream for one request, across all its attempts. Call `choose` before every attempt, and `answered` when the final response
+ * arrives.
  */
 export class AffinityResolver {
   readonly #pool: PoolPins;
   readonly #visit: AffinityRequest;
   readonly #affinityKeys: readonly AffinityKey[];
-  /** Of the link that he has followed; null: he is where he belongs. */
+  /** The key in the pin link cookie; null if the user has followed no link. */
   readonly #link: AffinityKey | null;
-  /** He shows nothing that tells him from others, and may have sent more requests at once. */
+  /** Set if the request has no affinity key: a new client may have sent several requests at once. */
   readonly #clientGroup: string | null;
-  /** He shows that he belongs to another upstream than the one he is sent to. */
+  /** The request's keys point to another upstream than the one it is sent to. */
   #isStray = false;
-  /** He was sent elsewhere for a while only. */
+  /** The request goes elsewhere only temporarily, so the user's pins must not change. */
   #isGuest = false;
-  /** What he shows, and does not lead to where he was sent last. */
+  /** The request's keys that do not point to the endpoint of the last attempt. */
   #lost: readonly AffinityKey[] = [];
-  /** Where he belongs as far as is known now: what answers give him leads there. `isSole`: that upstream has no other address. */
+  /** The endpoint to which ids and cookies in the response are pinned. `isSole`: its upstream has only this address. */
   #home: (EndpointRef & { readonly isSole: boolean }) | null = null;
-  /** Where a link has taken him; null: he was sent home. */
+  /** The endpoint chosen by a pin link; null if the request went to `#home`. */
   #away: ChosenEndpoint | null = null;
-  /** The session id in the last answer, if one was detected. */
+  /** The session id detected in the last response. */
   given: DetectedId | null = null;
 
   constructor(pool: PoolPins, visit: AffinityRequest, nowMs: number) {
@@ -62,8 +62,8 @@ export class AffinityResolver {
   }
 
   /**
-   * 32 bits that stand for him as long as he stays at an upstream; null: he shows nothing yet, or only what he has from another one, and
-   * would be counted twice.
+   * A 32-bit hash for counting users, stable while the user stays at one upstream. Null if the request has no key, or only a key from
+   * another upstream: the user would be counted twice.
    */
   get user(): number | null {
     const [first] = this.#affinityKeys;
@@ -76,9 +76,10 @@ export class AffinityResolver {
   }
 
   /**
-   * The upstream and address for the next attempt. `tried`: addresses that this request was sent to in vain. One whose kept connection
-   * broke before anything came back is not among them yet: it may have closed that for being idle, and deserves a fresh one. `signedIn`:
-   * addresses where the client has signed in its connection; null: none.
+   * Chooses the upstream and address for the next attempt.
+   * `tried`: addresses where this request has failed. A keep-alive connection that broke before any response does not count yet, because
+   * the upstream may have closed it as idle.
+   * `signedIn`: addresses where the client has authenticated its connection, or null.
    */
   choose(
     candidates: readonly UpstreamCandidate[],
@@ -95,7 +96,7 @@ export class AffinityResolver {
     return { kind: 'upstream', name: to.name, address: to.address, by: 'link', broken, strayedFrom: null };
   }
 
-  /** The request was sent there for another reason than stickiness; only ids in its answer are learned. */
+  /** Records an endpoint that was not chosen by affinity. Ids in its response are learned, and nothing else is pinned. */
   served(name: string, address: number): void {
     this.#home = { name, address, isSole: true };
     this.#isGuest = true;
@@ -132,7 +133,7 @@ export class AffinityResolver {
     this.#isGuest = by === 'connection' || (plan.failback && isBack);
     this.#lost = lost;
     const endpoint = { name, address: address.tag };
-    // At once: he may have sent more requests.
+    // Pin before the response arrives, because the client may have sent more requests.
     this.#pin(unknown, endpoint, moment.nowMs);
     if (this.#clientGroup !== null && by === 'load') clientGroup.lead(this.#clientGroup, endpoint, moment.nowMs);
     const isSole = candidates.find((candidate) => candidate.name === name)?.addresses.length === 1;
@@ -141,8 +142,8 @@ export class AffinityResolver {
   }
 
   /**
-   * Where the link has taken him, or another upstream of that version when it has to be. Null: he goes home, and his visit is over. What
-   * he belongs to is the same all the time.
+   * Chooses the pin link's upstream or, if that is unavailable, another of the same version. If `to` is null, the link ends and the user
+   * returns to the usual upstream, which a link never changes.
    */
   #travel(
     link: AffinityKey,
@@ -163,8 +164,8 @@ export class AffinityResolver {
   }
 
   /**
-   * The Set-Cookie lines to add to the answer from where he was sent last, which is on its way to him. What it gives out is
-   * remembered. `isBare`: without a cookie of ours that names the upstream.
+   * Learns the session ids in the last attempt's response, and returns the Set-Cookie lines to add to it. `isBare`: omit Limpet's affinity
+   * cookie.
    */
   answered(response: AffinityResponse, moment: ChoiceInputs, isBare = false): readonly string[] {
     const { clientGroup, inserted, link } = this.#pool;
@@ -176,7 +177,7 @@ export class AffinityResolver {
     const linkLines = ofLink === null || isForAll(response) ? [] : [ofLink];
     if (home === null) return linkLines;
     this.#learn(response, home, moment.nowMs);
-    // Nobody has answered him there: he still belongs where he was.
+    // The move is temporary, or the new upstream has not served the user yet: keep the old pins.
     if (this.#isGuest || (away !== null && this.#isStray)) return linkLines;
     this.#pin(this.#lost, home, moment.nowMs);
     if (isForAll(response)) return [];
@@ -189,7 +190,7 @@ export class AffinityResolver {
     return lines.length === 0 ? linkLines : [...lines, ...linkLines];
   }
 
-  /** A detected id names the user's upstream, and the request has no cookie of ours, which would decide instead. */
+  /** Whether a detected id identifies the upstream. False if the request has Limpet's cookie, which takes precedence. */
   get #isDetected(): boolean {
     const isShown = (by: AffinityKey['by']): boolean => this.#affinityKeys.some((affinityKey) => affinityKey.by === by);
     // The user's next request may reach another balancer before that has been told of a new id.
@@ -198,7 +199,7 @@ export class AffinityResolver {
     return isKnown && !isShown('insert');
   }
 
-  /** The beginning of the answer's body, when it may open a connection by long polling. */
+  /** Pins the long-polling connection that a response opens, if any. `body`: the start of the response body. */
   opened(body: string, nowMs: number): void {
     const id = openedConnection(body);
     const endpoint = this.#away === null ? this.#home : { name: this.#away.name, address: this.#away.address.tag };
@@ -207,7 +208,6 @@ export class AffinityResolver {
     this.#pin([connectionAffinityKey(rankKey, plan.name, id)], endpoint, nowMs);
   }
 
-  /** Has these clues lead there from now on. */
   #pin(affinityKeys: readonly AffinityKey[], { name, address }: EndpointRef, nowMs: number): void {
     const { plan, table } = this.#pool;
     for (const { key, idleMs } of affinityKeys) {
@@ -215,7 +215,7 @@ export class AffinityResolver {
     }
   }
 
-  /** Remembers ids that do not lead there by themselves. */
+  /** Pins the session ids in the response, unless they name the endpoint themselves. */
   #learn(
     response: AffinityResponse,
     { name, address, isSole }: EndpointRef & { readonly isSole: boolean },
@@ -231,7 +231,7 @@ export class AffinityResolver {
       for (const id of sessionIdsFromResponse(method, response, nowMs)) {
         const key = affinityDigest(rankKey, plan.name, method.kind, id);
         const isPlain = method.kind === 'route' && isSole && routeOf(id, method.separator) === name;
-        // It may be an id that somebody had before, and was moved with.
+        // An earlier failover may have left a pin for this id, which has to be overwritten.
         if (!isPlain || table.find(key, nowMs) !== null) table.pin({ ...pin, key, idleMs }, nowMs);
       }
     }
@@ -247,14 +247,14 @@ export class AffinityResolver {
     for (const found of likelyIdsFromResponse(response, cookiesSet(response, nowMs))) {
       const key = affinityDigest(rankKey, plan.name, 'detect', found.id);
       const known = table.find(key, nowMs);
-      // A session's id is given out once, and then only to the user who shows it.
+      // A session id is resent only to its own user. A known value sent to another client is therefore no session id.
       const isCommon = known !== null && !this.#affinityKeys.some((affinityKey) => affinityKey.key === key);
       table.pin({ ...pin, key, idleMs, ...(isCommon && { upstream: noUpstream }) }, nowMs);
       if (!isCommon) this.given = found;
     }
   }
 
-  /** Follows the clues until one leads somewhere. */
+  /** Tries the keys in order until one resolves to an endpoint. */
   #look(candidates: readonly UpstreamCandidate[], tried: TriedAddresses, nowMs: number): ResolvedKeys {
     const lost: AffinityKey[] = [];
     const unknown: AffinityKey[] = [];
@@ -268,13 +268,13 @@ export class AffinityResolver {
       }
       lost.push(affinityKey);
       broken ??= lead.broken;
-      // Whatever else has the same name: it may share the sessions, and others do not.
+      // Prefer another address of the same upstream: it may share the sessions, and other upstreams do not.
       if (lead.to !== null) return { known: lead.to, unknown, lost, broken };
     }
     return { known: null, unknown, lost, broken };
   }
 
-  /** To another upstream than the one that `affinityKey` leads to, of the same version while one of it can take him. */
+  /** Chooses a failover upstream, of the same version if one is available. */
   #move(
     affinityKey: AffinityKey,
     from: string,
@@ -291,16 +291,16 @@ export class AffinityResolver {
 
 interface ResolvedKeys {
   readonly known: ChosenEndpoint | null;
-  /** They name nobody yet. */
+  /** Keys that point to no upstream yet. */
   readonly unknown: readonly AffinityKey[];
-  /** They name an upstream that does not take him, or an address that is gone. */
+  /** Keys that point to an unavailable upstream or address. */
   readonly lost: readonly AffinityKey[];
   readonly broken: AffinityMiss | null;
 }
 
 /**
- * A cache may give this answer to everybody, and would give our cookie with it: it says so, or says for how long without keeping it to one
- * user. One that sets cookies of its own is no such answer.
+ * Whether a shared cache may serve this response, and Limpet's cookie with it, to other users. A response that sets its own cookies is
+ * treated as private.
  */
 function isForAll({ header, setCookies }: AffinityResponse): boolean {
   const control = header('cache-control') ?? '';

@@ -2,13 +2,13 @@ import type { SipKey } from '../base/siphash.ts';
 import type { CandidateAddress, UpstreamCandidate } from './affinity-request.ts';
 import { chooseByHash } from './choose-by-hash.ts';
 
-/** Addresses that a request was sent to in vain. */
+/** Addresses where a request has already failed. */
 export type TriedAddresses = ReadonlySet<CandidateAddress>;
 
 export const untried = ({ addresses }: UpstreamCandidate, tried: TriedAddresses): readonly CandidateAddress[] =>
   tried.size === 0 ? addresses : addresses.filter((address) => !tried.has(address));
 
-/** The least busy one, for somebody who belongs nowhere yet. Among equals `draw`, a random number in [0, 1), decides. */
+/** Chooses the address for a new client. `draw`, a random number in [0, 1), breaks ties. */
 export function leastBusy(addresses: readonly CandidateAddress[], draw: number): CandidateAddress | null {
   const first = Math.floor(draw * addresses.length);
   let best: CandidateAddress | null = null;
@@ -18,7 +18,7 @@ export function leastBusy(addresses: readonly CandidateAddress[], draw: number):
   return best;
 }
 
-/** The one that a key belongs to: the same in all balancers, however many requests somebody has under way. */
+/** Hashing sends all concurrent requests with one key to the same address, in every balancer. */
 export function addressByHash(
   addresses: readonly CandidateAddress[],
   key: string,

@@ -2,8 +2,8 @@ import { hashText } from '../base/digest.ts';
 import type { SipKey } from '../base/siphash.ts';
 
 /**
- * The one of these upstreams that a key belongs to: rendezvous hashing by weight, as nodes are ranked (rank.ts), so the keys of one
- * that is missing spread over all others, and no other key moves. Null for none.
+ * Weighted rendezvous hashing, as for nodes (rank.ts): the keys of a missing upstream spread over all others, and no other key moves.
+ * Returns null for an empty list.
  */
 export function chooseByHash<Upstream extends { readonly name: string; readonly weight: number }>(
   upstreams: readonly Upstream[],

@@ -1,10 +1,10 @@
 import type { UpstreamCandidate } from './affinity-request.ts';
 import { type TriedAddresses, untried } from './choose-address.ts';
 
-/** Whether it is to get people who are pinned nowhere, if it can. */
+/** Whether the upstream is configured to get new clients, regardless of its health. */
 export const isOffered = ({ mode, weight }: UpstreamCandidate): boolean => mode === 'serve' && weight > 0;
 
-/** Those who can take somebody who is pinned nowhere. */
+/** The upstreams that can take a new client now. */
 export const openOf = (candidates: readonly UpstreamCandidate[], tried: TriedAddresses): readonly UpstreamCandidate[] =>
   candidates.filter((candidate) => isOffered(candidate) && canTake(candidate, tried));
 
@@ -12,8 +12,8 @@ export const canTake = (candidate: UpstreamCandidate, tried: TriedAddresses): bo
   candidate.health === 'up' && !candidate.isFull && untried(candidate, tried).length > 0;
 
 /**
- * The less busy of two upstreams, drawn by their weights with `draws`, two numbers in [0, 1): one that is twice as heavy is
- * drawn twice as often and may be twice as busy. Null when none of `open` is there.
+ * Draws two upstreams by weight and returns the less busy one, or null if `open` is empty. An upstream with twice the weight is drawn twice
+ * as often and may be twice as busy. `draws`: two numbers in [0, 1).
  */
 export function chooseByLoad(
   open: readonly UpstreamCandidate[],
@@ -27,10 +27,10 @@ export function chooseByLoad(
   return second !== null && business(second) < business(first) ? second : first;
 }
 
-/** The share that counts now. One that starts slowly still gets a hundredth: nobody could see otherwise whether it serves. */
+/** The weight during slow start. At least 1 % remains, because only traffic shows whether the upstream works. */
 export const weightNow = (candidate: UpstreamCandidate): number => candidate.weight * Math.max(candidate.warmth, 0.01);
 
-/** Two that are idle are equal, whatever they weigh: then the first draw decides, and the weights are in that. */
+/** Idle upstreams tie regardless of weight. The first draw then wins, and it is already weighted. */
 const business = (candidate: UpstreamCandidate): number => candidate.inFlight / weightNow(candidate);
 
 function drawByWeight(candidates: readonly UpstreamCandidate[], draw: number): UpstreamCandidate | null {
@@ -39,6 +39,6 @@ function drawByWeight(candidates: readonly UpstreamCandidate[], draw: number): U
     rest -= weightNow(candidate);
     if (rest < 0) return candidate;
   }
-  // Rounding may leave a crumb behind the last one.
+  // Rounding may leave a small remainder after the last candidate.
   return candidates.at(-1) ?? null;
 }

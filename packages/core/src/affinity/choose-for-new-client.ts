@@ -9,26 +9,26 @@ import type { PoolPins } from './pool-pins.ts';
 import type { ChosenEndpoint } from './resolve-key.ts';
 
 export interface NewClientChoice extends ChosenEndpoint {
-  /** The version that he was to see. */
+  /** The version chosen for the user, even if none of its upstreams is available. */
   readonly version: string;
 }
 
-/** Where a request of somebody who belongs nowhere yet stands. */
+/** A request whose client is not pinned yet. */
 export interface NewClient {
   readonly visit: AffinityRequest;
-  /** What he has in common with whoever sends the same; null: each request is a client of its own. */
+  /** The name of its new-client group; null if each request counts as a separate client. */
   readonly clientGroup: string | null;
-  /** Addresses where the client has signed in its connection: anywhere else the user would be signed out. Null: none. */
+  /** Addresses where the client has authenticated its connection, or null. Anywhere else the user would be signed out. */
   readonly signedIn: SignedIn | null;
 }
 
 export type SignedIn = Pick<ReadonlySet<CandidateAddress>, 'has'>;
 
 /**
- * Draws his version, then his upstream among those that take it. Null when nobody takes newcomers.
+ * Chooses a version, then an upstream for it. Returns null if no upstream takes new clients.
  *
- * Requests that a new browser sends at once may come to several balancers, which cannot ask each other in time: so that they go
- * to one upstream all the same, each reckons it from what they have in common.
+ * A new browser's parallel requests may reach several balancers, which cannot coordinate in time. Each balancer therefore hashes the
+ * group's name, so that all choose the same upstream.
  */
 export function chooseForNewClient(
   pool: PoolPins,
@@ -61,7 +61,7 @@ export function chooseForNewClient(
   return candidate && address && { name: candidate.name, address, by: 'load', version };
 }
 
-/** Where others of his company are. */
+/** The endpoint that other requests of the group were sent to, if it is still available. */
 function join(
   { clientGroup }: PoolPins,
   name: string,

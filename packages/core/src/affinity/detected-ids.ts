@@ -1,9 +1,9 @@
 import type { AffinityRequest, AffinityResponse } from './affinity-request.ts';
 import { memoized } from './memo.ts';
 
-/** A session id that an answer gives out. */
+/** A session id found in a response. */
 export interface DetectedId {
-  /** Of its cookie or header. */
+  /** The name of its cookie or header. */
   readonly name: string;
   readonly id: string;
 }
@@ -11,7 +11,7 @@ export interface DetectedId {
 /** A header with a bearer token and a cookie with the same id are one session. */
 const scheme = /^(?:bearer|token)\s+/i;
 
-/** Whether a cookie or header is called like a session. Other ids may be of devices, tests, or builds that all users see. */
+/** Whether a cookie or header name suggests a session. Other ids may identify a device, an experiment or a build. */
 export const isSessionName = (name: string): boolean => /sess|sid|auth|token|login/i.test(name);
 
 /** Headers in which apps send session ids, and clients send them back. */
@@ -25,7 +25,7 @@ const headerIdMax = 4096;
 /** Further cookies of a request are not looked at. */
 const cookiesMax = 32;
 
-/** Signatures of other cookies, what guards forms, and cookies of Limpet's own. */
+/** Signatures of other cookies, CSRF tokens, and Limpet's own cookies. */
 const otherNames = /\.sig$|csrf|xsrf|^(?:__Host-|__Secure-)?limpet-/i;
 
 /**
@@ -36,11 +36,11 @@ export const isState = (value: string): boolean => /^(?:s%3A|s:)?(?:eyJ|e30|Fe26
 
 const cookieIdMin = 16;
 const cookieIdMax = 160;
-/** Changes between small letters, capitals and digits: as many as chance makes in an id, and no words, dates or numbers have. */
+/** A random id switches between lower case, upper case and digits at least this often. Words, dates and numbers do not. */
 const changesMin = 4;
 const changesShare = 0.15;
 
-/** Whether the value of a cookie looks drawn at random, as session ids must be: values that many users have in common do not. */
+/** Whether a cookie value looks random. Session ids do, and values that many users share do not. */
 export function isLikelyId(name: string, value: string): boolean {
   if (value.length < cookieIdMin || value.length > cookieIdMax) return false;
   if (otherNames.test(name) || isState(value)) return false;
@@ -64,7 +64,7 @@ function kindOf(code: number): 0 | 1 | 2 | 3 {
 
 const none: readonly DetectedId[] = [];
 
-/** In headers: clients that get ids so may keep no cookies. Nearly no request has any, and each is looked at. */
+/** For clients that keep no cookies. Runs for every request and rarely finds an id, so that case allocates nothing. */
 export function idsInHeaders({ header }: Pick<AffinityRequest, 'header'>): readonly DetectedId[] {
   let found = none;
   for (const name of headers) {
@@ -76,7 +76,6 @@ export function idsInHeaders({ header }: Pick<AffinityRequest, 'header'>): reado
   return found;
 }
 
-/** What a request shows that may be a session id. */
 export function likelyIdsFromRequest(visit: AffinityRequest): readonly string[] {
   const ids = idsInHeaders(visit).map(({ id }) => id);
   const cookies = visit.header('cookie');
@@ -94,7 +93,7 @@ function idsInCookies(cookies: string): readonly string[] {
   return ids;
 }
 
-/** Of an answer. `cookies`: those that it sets, without those that it takes away. */
+/** `cookies`: the cookies that the response sets, without those that it deletes. */
 export function likelyIdsFromResponse(
   response: AffinityResponse,
   cookies: readonly { readonly name: string; readonly value: string }[],

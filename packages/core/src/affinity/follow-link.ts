@@ -6,9 +6,8 @@ import type { PoolPins } from './pool-pins.ts';
 const nobody: ReadonlySet<never> = new Set();
 
 /**
- * The Set-Cookie lines that take somebody to an upstream, or to a version, of this name; none when he is there already. Null when nobody can
- * go there now: it is down, full, unknown, or an operator has taken it out. An upstream of weight 0 is open to those who have a link:
- * that is how it is tried before the public comes.
+ * The Set-Cookie lines that pin a user to the upstream or version `place`; empty if the user is already pinned there. Null if the target is
+ * down, full, unknown or out of service. A link can reach an upstream of weight 0, so that it can be tested before it gets traffic.
  */
 export function followPoolLink(
   { link, versions }: PoolPins,

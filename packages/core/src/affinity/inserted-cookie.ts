@@ -7,14 +7,14 @@ import type { AffinityRequest, AffinitySource, ChoiceInputs, EndpointRef } from 
 import { memoized } from './memo.ts';
 import { formatPinCookie, type PinCookieKey, parsePinCookie, pinCookieKey, type ReadPinCookie } from './pin-cookie.ts';
 
-/** A cookie whose signature is valid, and what it says. */
+/** A cookie with a valid signature. */
 interface Verified extends ReadPinCookie {
   readonly affinityKeys: readonly AffinityKey[];
 }
 
 const noAffinityKeys: readonly AffinityKey[] = [];
 
-/** A cookie that a pool adds to answers, by which it knows the upstream again. */
+/** The affinity cookie that a pool adds to responses. It names the user's upstream. */
 export class InsertedCookie {
   readonly #method: Extract<Stickiness, { readonly kind: 'insert' }>;
   readonly #name: string;
@@ -33,7 +33,7 @@ export class InsertedCookie {
   ) {
     this.#method = method;
     this.#by = by;
-    // Two pools of one host would overwrite each other's.
+    // Without the suffix, two pools on one host would overwrite each other's cookie.
     const isAlone = pool.name === defaultPool || pool.name === nodePool;
     this.#name = isAlone ? method.cookie : `${method.cookie}-${pool.name}`;
     this.#keys = macKeys.map(pinCookieKey);
@@ -42,12 +42,12 @@ export class InsertedCookie {
     this.#names = new Map(Array.from(this.#tags, ([name, tag]) => [tag, name]));
   }
 
-  /** The upstream that the cookie of a request names. Of one that the pool has lost only the tag is known. */
+  /** Finds the upstream that the request's cookie names. If that upstream has left the pool, only its tag is known. */
   readonly find: AffinityKeyExtractor = (visit, nowMs) => this.#read(visit, nowMs)?.affinityKeys ?? noAffinityKeys;
 
   /**
-   * The Set-Cookie of an answer from there; null when the client has what it needs. A cookie that counts from its first day is not
-   * written again before its user moves.
+   * The Set-Cookie line for a response from this endpoint; null if the client's cookie is up to date. A non-sliding cookie is rewritten
+   * only when its user moves or the signing key changes.
    */
   renew(visit: AffinityRequest, { name, address }: EndpointRef, { nowMs, draws }: ChoiceInputs): string | null {
     const upstream = this.#tags.get(name);
@@ -58,26 +58,26 @@ export class InsertedCookie {
     const isSame = old !== null && old.upstream === upstream && old.address === address;
     if (isSame && !old.isOldKey && !(isSliding && lifeMs !== null)) return null;
     const issuedMs = isSame && !isSliding ? old.issuedMs : nowMs;
-    // Who moves gets a new one: the table may know of the old one that it has moved away from here.
+    // A user who moves gets a new nonce, because the pin table may redirect the old cookie away from this endpoint.
     const nonce = isSame ? old.nonce : ([Math.floor(draws[0] * 2 ** 32), Math.floor(draws[1] * 2 ** 16)] as const);
     const value = formatPinCookie({ upstream, address, issuedMs, nonce }, key);
     return `${this.#nameFor(visit)}=${value}${this.#attributes(visit, issuedMs, nowMs)}`;
   }
 
-  /** Takes it away from a client who has one; null: he has none. */
+  /** The Set-Cookie line that deletes the cookie; null if the client has none. */
   end(visit: AffinityRequest): string | null {
     const name = this.#nameFor(visit);
     if (readCookie(visit.header('cookie'), name).length === 0) return null;
-    // Browsers take a `__Host-` cookie away only by a line that could have set it.
+    // Browsers delete a `__Host-` cookie only if the line has the attributes required to set it.
     return `${name}=; Path=/; Max-Age=0; HttpOnly${visit.isSecure ? '; Secure' : ''}`;
   }
 
-  /** The first cookie that is signed and has not ended. */
+  /** The first cookie that has a valid signature and has not expired. */
   #read(visit: AffinityRequest, nowMs: number): Verified | null {
     const { lifeMs } = this.#method;
     const verify = visit.isSecure ? this.#verifySecure : this.#verifyPlain;
     for (const cookie of memoized(visit.memo, verify, visit.header('cookie') ?? '')) {
-      // A client that keeps it for longer than it was told gets nothing by that.
+      // A client may ignore Max-Age, so the lifetime is checked here too.
       if (lifeMs === null || nowMs < cookie.issuedMs + lifeMs) return cookie;
     }
     return null;
@@ -108,7 +108,7 @@ export class InsertedCookie {
     return `; Path=/${life}; HttpOnly${isSecure ? '; Secure' : ''}${site}`;
   }
 
-  /** Browsers take a `__Host-` cookie from this very host over TLS only: no neighbour under the same domain can plant one. */
+  /** Browsers accept a `__Host-` cookie only from this exact host over TLS, so a sibling subdomain cannot plant one. */
   #nameFor = ({ isSecure }: Pick<AffinityRequest, 'isSecure'>): string =>
     isSecure ? `__Host-${this.#name}` : this.#name;
 }

@@ -4,7 +4,7 @@ interface MemoEntry {
   value: unknown;
 }
 
-/** Functions whose last result is kept; the one that was added first gives way. */
+/** The number of functions whose last result is cached. The oldest entry is evicted first. */
 const resultsMax = 8;
 
 /** The last result of some pure functions, for one client connection: its requests mostly carry the same cookies. */
@@ -16,7 +16,7 @@ export class Memo {
     for (const result of this.#results) {
       if (result.compute !== compute) continue;
       if (result.text !== text) result.value = compute(text);
-      // Also if it is equal: the same string is compared faster than an equal one.
+      // Assign even if equal: V8 compares identical strings faster than equal ones.
       result.text = text;
       return result.value as Value;
     }

@@ -1,7 +1,4 @@
-/**
- * The network of an address: its first `bits4` or `bits6` bits as text, equal for all spellings of one. What is no address stands
- * for itself.
- */
+/** The first `bits4` or `bits6` bits of an IP address in a canonical spelling. Any other text is returned unchanged. */
 export function networkOf(address: string, bits4: number, bits6: number): string {
   const four = parse4(address);
   if (four !== null) return `4 ${cut(four, 8, bits4).join('.')}`;

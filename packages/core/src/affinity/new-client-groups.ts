@@ -2,19 +2,19 @@ import { digest } from '../base/digest.ts';
 import type { SipKey } from '../base/siphash.ts';
 import type { AffinityRequest, EndpointRef } from './affinity-request.ts';
 
-/** Companies at a time; above it the oldest ends. */
+/** Above this many groups, the oldest is dropped. */
 const companiesMax = 10_000;
 /** As many requests as a browser sends at once. More come from a program, or from several people behind one address. */
 const requestsMax = 16;
-/** A company without an answer ends after so long. */
+/** A group that gets no response expires after this time. */
 const groupMs = 10_000;
 /**
- * Requests that a browser sent before it had the first answer may come behind that answer. Programs get no such time: who asks one
- * time after the other without a cookie wants to see all upstreams.
+ * Requests that a browser sent before it had the first response may arrive this much later. Other clients get no grace period: a script
+ * that sends consecutive requests without a cookie should reach all upstreams.
  */
 const stragglersMs = 300;
 
-/** Programs do not say what languages they read, or read all. */
+/** Other clients omit Accept-Language or send `*`. */
 export const isBrowser = ({ header }: AffinityRequest): boolean => (header('accept-language') ?? '*') !== '*';
 
 interface NewClientGroup {
@@ -24,8 +24,8 @@ interface NewClientGroup {
 }
 
 /**
- * Requests that a new client sends at once, before any answer could tell it who has its session. They go to one upstream: else
- * each would begin a session somewhere else, and all but one of them would be lost. Each balancer knows its own.
+ * Sends the parallel first requests of a new client to one upstream. Otherwise each would create a session at a different upstream, and all
+ * but one would be lost. Balancers do not share their groups.
  */
 export class NewClientGroups {
   readonly #groups = new Map<string, NewClientGroup>();
@@ -36,20 +36,20 @@ export class NewClientGroups {
   }
 
   /**
-   * What requests of one client have in common when they show nothing else. Null for what does not even say what it is: load
-   * tests and probes, each request of which is a client of its own.
+   * A fingerprint of a client that has no affinity key. Null without User-Agent, as in load tests and probes: each such request counts as a
+   * separate client.
    */
   nameOf({ address, header }: AffinityRequest): string | null {
     const agent = header('user-agent');
     return agent === undefined ? null : digest(this.#key, `${address} ${agent} ${header('accept-language')}`);
   }
 
-  /** What all balancers reckon from for as long as a company lasts: somebody else may look the same tomorrow. */
+  /** The hash key that all balancers use for a group. It changes over time, because later clients may have the same fingerprint. */
   keyOf(name: string, nowMs: number): string {
     return `${name} ${Math.floor(nowMs / groupMs)}`;
   }
 
-  /** Where another request of this client is on its way to. */
+  /** The endpoint that another request of this client was sent to, or null. */
   join(name: string, nowMs: number): EndpointRef | null {
     const group = this.#groups.get(name);
     if (group === undefined) return null;
@@ -61,7 +61,7 @@ export class NewClientGroups {
     return group.endpoint;
   }
 
-  /** The first of them goes there, or all of them from now on. */
+  /** Starts a group at this endpoint, or redirects an existing one. */
   lead(name: string, endpoint: EndpointRef, nowMs: number): void {
     const group = this.#groups.get(name);
     if (group !== undefined) {
@@ -74,7 +74,7 @@ export class NewClientGroups {
     if (oldest !== undefined) this.#groups.delete(oldest);
   }
 
-  /** One of them has been answered: the client knows now where it belongs. */
+  /** Call on a response: it gives the client an affinity key, so the group is no longer needed. */
   end(name: string, visit: AffinityRequest, nowMs: number): void {
     const group = this.#groups.get(name);
     if (group === undefined) return;

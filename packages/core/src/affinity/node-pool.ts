@@ -8,16 +8,16 @@ import type { CandidateAddress, UpstreamCandidate } from './affinity-request.ts'
 import type { VersionAssignment } from './version-pins.ts';
 
 /**
- * How users find their node, unless an option says otherwise, when the app has sessions of its own: by the session id that it sends, else by
- * a cookie of Limpet's. Where there is such a cookie it decides, because a value that looks like an id may belong to many users. An id is
- * remembered for a week, for as long as people leave a tab open.
+ * The default affinity for apps that keep their own sessions: by detected session id, otherwise by Limpet's cookie. The cookie wins if both
+ * are present, because a value that looks like an id may belong to many users. Ids are remembered for a week, since people leave tabs open
+ * that long.
  */
 export const nodeStickiness: readonly Stickiness[] = [
   { kind: 'insert', cookie: 'limpet-node', lifeMs: null, isSliding: false, sameSite: 'lax' },
   { kind: 'detect', idleMs: 7 * 24 * 60 * 60 * 1000 },
 ];
 
-/** The nodes as a pool: what holds users at foreign programs holds them at a node. */
+/** Describes the nodes as a pool, so that the affinity code for external upstreams works for them too. */
 export const planNodePool = (
   nodes: readonly string[],
   stickiness: readonly Stickiness[],
@@ -36,8 +36,8 @@ export const planNodePool = (
 });
 
 /**
- * The nodes to which a user without a session of Limpet may be sent. New users go to nodes of the version in `greeting`. Nodes of another
- * version only keep users that they have, and not those who have asked for their version or have seen it. `known`: every node so far.
+ * The candidates for a user without a Limpet session. New users go to nodes of the version in `greeting`. Nodes of another version keep
+ * their existing users, except those who have requested the version in `greeting` or are pinned to it. `known`: every node seen so far.
  */
 export function nodeCandidates(
   table: RoutingTable,
@@ -61,7 +61,7 @@ export function nodeCandidates(
 
 const gone = { mode: 'serve', health: 'down', warmth: 1, inFlight: 0, isFull: false, addresses: [] } as const;
 
-/** What stands for one life of a node in pins and cookies. */
+/** Identifies one incarnation of a node in pins and cookies. */
 export const nodeTag = (member: Member): number => tagOf(formatAddress(member));
 
 class NodeAddress implements CandidateAddress {
@@ -86,7 +86,7 @@ class NodeCandidate implements UpstreamCandidate {
   readonly mode: UpstreamCandidate['mode'];
   readonly health = 'up';
   readonly warmth = 1;
-  /** A node that has too much to do says so itself: elsewhere its users would have no session. */
+  /** An overloaded node rejects requests itself. A failover would not help, because its users have no session elsewhere. */
   readonly isFull = false;
   readonly isOneProcess = true;
   readonly addresses: readonly [NodeAddress];

@@ -3,11 +3,10 @@ import { deriveKey } from '../base/digest.ts';
 import { type Sip64, type SipKey, sipHash } from '../base/siphash.ts';
 import { putWord, wordAt } from '../base/uint32.ts';
 
-/*
- * 27 bytes: 1 version, 4 time of issue (seconds), 6 nonce, 8 MAC of all that and what follows, 4 upstream and 4 address, both
- * under a mask that everything before them makes. So nobody can read them, tell whether two cookies name the same ones, or make a
- * cookie that names others; and a nonce may be used twice. Source of the order: Rogaway and Shrimpton, "Deterministic
- * authenticated encryption" (2006).
+/**
+ * 27 bytes: 1 version, 4 time of issue (seconds), 6 nonce, 8 MAC of all other fields, 4 upstream, 4 address. The last two are encrypted
+ * with a mask derived from the preceding bytes. A client cannot read them, compare them between cookies or forge them, even if a nonce
+ * repeats. Source of the construction: Rogaway and Shrimpton, "Deterministic authenticated encryption" (2006).
  */
 export const pinCookieCharacters = 36;
 
@@ -18,7 +17,7 @@ const macAt = 11;
 const hiddenAt = 19;
 const cookieBytes = 27;
 
-/** Both made of a key that signs session ids, so that neither kind of signature can stand for the other. */
+/** Both keys are derived from the key that signs session ids, so that one kind of signature is never valid as the other. */
 export interface PinCookieKey {
   readonly mac: SipKey;
   readonly mask: SipKey;
@@ -30,17 +29,17 @@ export const pinCookieKey = (macKey: SipKey): PinCookieKey => ({
 });
 
 export interface PinCookie {
-  /** Tags. The pool's name goes into that of the upstream: one pool's cookie says nothing to another. */
+  /** `upstream` and `address` are tags. The upstream's tag includes the pool name, so a cookie is valid in one pool only. */
   readonly upstream: number;
   readonly address: number;
-  /** Whole seconds. */
+  /** Rounded down to whole seconds. */
   readonly issuedMs: number;
-  /** 32 and 16 random bits that tell one client from others. Kept as long as he stays where he is. */
+  /** 32 and 16 random bits that identify the client. They change only when the client moves. */
   readonly nonce: readonly [number, number];
 }
 
 export interface ReadPinCookie extends PinCookie {
-  /** Another key signs by now: the cookie wants to be written anew before this one is removed. */
+  /** The signing key has been rotated. The cookie must be reissued before the old key is removed. */
   readonly isOldKey: boolean;
 }
 
@@ -61,7 +60,7 @@ export function formatPinCookie({ upstream, address, issuedMs, nonce }: PinCooki
 /** Written and read within one synchronous call. */
 const scratch = new Uint8Array(cookieBytes);
 
-/** What the cookie says when one of the keys signed it, else null; never throws. */
+/** Returns null unless one of the keys signed the cookie. Never throws. */
 export function parsePinCookie(text: string, keys: readonly PinCookieKey[]): ReadPinCookie | null {
   if (text.length !== pinCookieCharacters || !decode(text, pinCookieCharacters, scratch)) return null;
   if (scratch[0] !== version) return null;
@@ -70,7 +69,7 @@ export function parsePinCookie(text: string, keys: readonly PinCookieKey[]): Rea
     const upstream = (word(hiddenAt) ^ mask.low) >>> 0;
     const address = (word(hiddenAt + 4) ^ mask.high) >>> 0;
     const mac = macOf(scratch, upstream, address, key);
-    // All 64 bits are compared whatever the outcome: an early end would tell a forger how far the MAC is right.
+    // Compare in constant time: an early exit would tell an attacker how much of the MAC is right.
     if (((mac.low ^ word(macAt)) | (mac.high ^ word(macAt + 4))) !== 0) continue;
     const nonce = [word(nonceAt), word(nonceAt + 4) & 0xffff] as const;
     return { upstream, address, issuedMs: word(issuedAt) * 1000, nonce, isOldKey: key !== keys[0] };

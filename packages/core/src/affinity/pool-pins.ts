@@ -14,11 +14,11 @@ export interface AffinitySettings {
   readonly rankKey: SipKey;
   /** The first signs cookies, all verify. */
   readonly macKeys: readonly SipKey[];
-  /** How many they are: which of them gets a client's next request is not known. */
+  /** With more than one balancer, a client's next request may reach any of them. */
   readonly balancers: number;
 }
 
-/** One pool's stickiness at work: what all its visitors have in common. */
+/** The affinity state of one pool, shared by all its requests. */
 export interface PoolPins extends AffinitySettings {
   readonly plan: PoolPlan;
   readonly versions: PoolVersions;
@@ -26,24 +26,24 @@ export interface PoolPins extends AffinitySettings {
   readonly clientGroup: NewClientGroups;
   readonly inserted: readonly InsertedCookie[];
   readonly finders: readonly AffinityKeyExtractor[];
-  /** Names the upstream that a link has taken somebody to, whatever else he shows. Every pool has one. */
+  /** The cookie set by a pin link. It overrides all other affinity keys. */
   readonly link: InsertedCookie;
 }
 
-/** Other balancers tell what they have learned within a millisecond or two, on a busy machine within some more. */
+/** How long to wait for a pin from another balancer. It usually takes 1 or 2 ms, and longer on a busy machine. */
 const newsMs = 30;
-/** Without its process a connection is lost. */
+/** Longer, because a long-polling connection breaks if a request reaches the wrong process. */
 const connectionNewsMs = 150;
 
-/** What another balancer may have just learned, and how long that is worth waiting for. */
+/** A key that another balancer may have just pinned, and how long to wait for that pin. */
 export interface FreshKey {
   readonly key: string;
   readonly ms: number;
 }
 
 /**
- * The keys of what a request shows and an answer that has just gone out by another balancer may have told its client: a connection by long
- * polling, and ids in headers. Cookies of ours need no news.
+ * The request's keys that the client may have just received through another balancer: a long-polling connection id, or ids in headers.
+ * Limpet's own cookies name the upstream, so they need no pin.
  */
 export function freshKeys({ plan, rankKey, balancers }: PoolPins, visit: AffinityRequest): readonly FreshKey[] {
   if (balancers === 1) return [];
@@ -56,7 +56,7 @@ export function freshKeys({ plan, rankKey, balancers }: PoolPins, visit: Affinit
     .map(({ id }) => ({ key: affinityDigest(rankKey, plan.name, 'detect', id), ms: newsMs }));
 }
 
-/** Until the browser ends: whoever has followed a link goes back by another one. */
+/** The cookie lasts until the browser closes or the user follows another link. */
 const linkMethod = { kind: 'insert', cookie: 'limpet-link', lifeMs: null, isSliding: false, sameSite: 'lax' } as const;
 
 /** `table`: one for all pools of a balancer. It outlives a change of the pools. `former`: upstreams that the pool had before. */

@@ -6,20 +6,20 @@ interface NamedUpstream {
   readonly name: string;
 }
 
-/** The version that somebody new is to see. */
+/** The version chosen for a new user. */
 export interface WantedVersion {
   readonly version: string;
-  /** His request names it. Else it was drawn, and he may as well be with others who came with him. */
+  /** The request asks for this version. Otherwise it was drawn at random, and the user's new-client group may override it. */
   readonly isNamed: boolean;
 }
 
-/** What the upstreams of a pool run, and who sees which of it. */
+/** Knows the version of each upstream in a pool, and assigns users to versions. */
 export class PoolVersions {
   readonly #rules: VersionRules;
   /** By upstream. */
   readonly #labels: ReadonlyMap<string, string>;
 
-  /** `former`: upstreams that the pool had. Their users are still of a version. */
+  /** `former`: upstreams that have left the pool. Their users keep their version. */
   constructor({ upstreams, versions = noVersionRules }: PoolPlan, former: readonly UpstreamPlan[]) {
     this.#rules = versions;
     this.#labels = new Map(
@@ -31,7 +31,7 @@ export class PoolVersions {
     return this.#labels.get(upstream) ?? mainVersion;
   }
 
-  /** `there`: those whom newcomers may be given to. A version without any of them is none. `draw`: in [0, 1). */
+  /** `there`: the upstreams configured to get new clients; a version without one is never chosen. `draw`: in [0, 1). */
   choose({ header }: Pick<AffinityRequest, 'header'>, there: readonly NamedUpstream[], draw: number): WantedVersion {
     const isKnown = (version: string): boolean => there.some(({ name }) => this.of(name) === version);
     const choice = chooseVersion(this.#rules, header, isKnown, draw);
@@ -40,7 +40,7 @@ export class PoolVersions {
       : { version: choice.version, isNamed: choice.by !== 'share' };
   }
 
-  /** Those of `open` who take a user of this version: its own; without any the main one's, and without those whoever is left. */
+  /** The upstreams in `open` that run this version. Falls back to those of the main version, then to all. */
   takers<Upstream extends NamedUpstream>(version: string, open: readonly Upstream[]): readonly Upstream[] {
     for (const first of [version, mainVersion]) {
       const own = open.filter(({ name }) => this.of(name) === first);

@@ -16,13 +16,12 @@ export const routesFromRequest = (
   ...(parameter === null ? [] : readParameter(visit.target, parameter)),
 ];
 
-/** What stands behind the separator. The first one counts, since names of upstreams may have dots. */
+/** The text after the first separator. Not the last one, because upstream names may contain dots. */
 export function routeOf(id: string, separator: string): string | null {
   const at = id.indexOf(separator);
   return at < 0 || at + separator.length === id.length ? null : id.slice(at + separator.length);
 }
 
-/** Ids as an answer may have given them out. */
 export const sessionIdsFromRequest = (
   { cookie, header }: StickinessOf<'learn'>,
   visit: AffinityRequest,

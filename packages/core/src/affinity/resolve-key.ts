@@ -10,22 +10,20 @@ import type {
 } from './affinity-request.ts';
 import { addressByHash, type TriedAddresses, untried } from './choose-address.ts';
 
-/** An upstream, one of its addresses, and why these. */
+/** An upstream, one of its addresses, and the reason for the choice. */
 export interface ChosenEndpoint {
   readonly name: string;
   readonly address: CandidateAddress;
   readonly by: Extract<UpstreamChoice, { readonly kind: 'upstream' }>['by'];
 }
 
-/** Where a clue leads to. */
 export type KeyResolution =
   | { readonly kind: 'home'; readonly to: ChosenEndpoint }
-  /** It names nobody yet. */
+  /** The key points to no upstream yet. */
   | { readonly kind: 'unknown' }
-  /** Not there. `to`: another address of the same upstream; `broken` null: nothing is known to be lost by that. */
+  /** The endpoint is unavailable. `to`: another address of the same upstream. `broken` is null if no session is known to be lost. */
   | { readonly kind: 'lost'; readonly to: ChosenEndpoint | null; readonly broken: AffinityMiss | null };
 
-/** What is known besides the request. */
 interface AffinityState {
   readonly table: PinTable;
   readonly rankKey: SipKey;
@@ -52,14 +50,14 @@ export function resolveAffinityKey(
   }
   const to = { name, address, by };
   if (home === null || address.tag === home) return { kind: 'home', to };
-  // A name with one address is one program, which has been started somewhere else.
+  // An upstream with a single address is one server whose address has changed.
   if (candidate?.addresses.length === 1)
     return { kind: 'lost', to, broken: candidate.isOneProcess ? { by, from: name, why: 'restarted' } : null };
   const isThere = candidate?.addresses.some(({ tag }) => tag === home);
   return { kind: 'lost', to, broken: { by, from: name, why: isThere ? 'failed' : 'gone' } };
 }
 
-/** Why nobody who belongs there is sent there; null when he is. */
+/** Why the upstream cannot take its pinned clients; null if it can. */
 function refusalOf(candidate: UpstreamCandidate | undefined, isArithmetic: boolean): AffinityMissReason | null {
   if (candidate === undefined) return 'gone';
   if (candidate.mode === 'off') return 'off';

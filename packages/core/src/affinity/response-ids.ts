@@ -1,7 +1,6 @@
 import type { Stickiness } from '../upstreams/pool.ts';
 import type { AffinityResponse } from './affinity-request.ts';
 
-/** The session ids that an answer gives out by this method. */
 export function sessionIdsFromResponse(
   method: Extract<Stickiness, { readonly kind: 'learn' | 'route' }>,
   response: AffinityResponse,
@@ -14,7 +13,7 @@ export function sessionIdsFromResponse(
   return [...ids, named ?? ''].filter((id) => id !== '');
 }
 
-/** What an answer has cookies for, without those that it takes away. */
+/** The cookies that a response sets, without those that it deletes. */
 export const cookiesSet = ({ setCookies }: AffinityResponse, nowMs: number): readonly SetCookie[] =>
   setCookies.flatMap((line) => readSetCookie(line, nowMs) ?? []);
 
@@ -30,7 +29,7 @@ function readSetCookie(line: string, nowMs: number): SetCookie | null {
   return { name: pair.slice(0, equals).trim(), value: pair.slice(equals + 1).trim() };
 }
 
-/** Log-outs set values that many users have in common, as PHP's `deleted`, and end them at once. `Max-Age` goes before `Expires`. */
+/** A sign-out sets an expired value that many users share, such as PHP's `deleted`. `Max-Age` takes precedence over `Expires`. */
 function hasEnded(attributes: readonly string[], nowMs: number): boolean {
   const attribute = (name: RegExp) => attributes.map((text) => name.exec(text)?.[1]).find(Boolean);
   const maxAge = attribute(/^\s*max-age\s*=\s*(-?\d+)\s*$/i);

@@ -5,19 +5,19 @@ import { defaultPool } from '../upstreams/pool.ts';
 import type { AffinityRequest, ChoiceInputs } from './affinity-request.ts';
 import { InsertedCookie } from './inserted-cookie.ts';
 
-/** Keeps the version that a user has first seen until he has a session, whose id says it. */
+/** Keeps a user on one version until there is a session, whose id contains the version. */
 const cookie = 'limpet-version';
 
-/** What a user without a session is to see. */
+/** The version for a user without a session. */
 export interface VersionAssignment {
   readonly arm: number;
-  /** Drawn at random, because the request names no version: a node that already knows the user goes before it. */
+  /** The request names no version, so it was drawn at random. Affinity to a node takes precedence over it. */
   readonly isDrawn?: true;
-  /** The Set-Cookie that he is to get; null: he has it. */
+  /** Null if the user already has the cookie. */
   readonly setCookie: string | null;
 }
 
-/** Which version of the app users without a session see: each one all the time. */
+/** Assigns users without a session to a version of the app, and keeps them on it. */
 export class VersionPins {
   readonly #plan: VersionPlan;
   readonly #cookie: InsertedCookie;
@@ -32,7 +32,7 @@ export class VersionPins {
     this.#cookie = new InsertedCookie(method, { name: defaultPool, upstreams }, rankKey, macKeys);
   }
 
-  /** Null: no version has this name, or its users are on their way elsewhere. */
+  /** Null if no version has this name, or if its users are being moved to another. */
   armOf(version: string): number | null {
     return Object.hasOwn(this.#plan.arms, version) ? (this.#plan.arms[version] ?? null) : null;
   }
@@ -56,7 +56,7 @@ export class VersionPins {
     };
   }
 
-  /** The Set-Cookie by which a user without a session sees this version from now on. Null: he does, or there is none of this name. */
+  /** The Set-Cookie line that pins a user to this version. Null if the user is already pinned to it, or the version is unknown. */
   pin(visit: AffinityRequest, version: string, moment: ChoiceInputs): string | null {
     return this.#cookie.renew(visit, { name: version, address: 0 }, moment);
   }

@@ -23,7 +23,7 @@ export function decode(text: string, characters: number, target: Uint8Array): bo
   return bad === 0;
 }
 
-/** The characters that spell these bytes, a multiple of 3. */
+/** The number of bytes must be a multiple of 3. */
 export function encode(bytes: Uint8Array): string {
   let text = '';
   for (let at = 0; at < bytes.length; at += 3) {

@@ -1,4 +1,4 @@
-/** What a terminal acts on: control characters but the tab, and what turns the direction of text. */
+/** Characters that a terminal interprets: control characters except tab, and bidirectional overrides. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is looked for
 const controls = /[\x00-\x08\x0a-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]/g;
 /** Loggers write colours into files, too. */

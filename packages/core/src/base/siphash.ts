@@ -1,7 +1,7 @@
 import { wordAt } from './uint32.ts';
 import { assert } from './unreachable.ts';
 
-/** A 128-bit key, ready for use: two 64-bit words as pairs of 32 bits. Make it with `sipKey`; its fields are nobody else's. */
+/** A 128-bit key as four 32-bit words. Create it with `sipKey`; only this file should read its fields. */
 export interface SipKey {
   readonly k0Low: number;
   readonly k0High: number;

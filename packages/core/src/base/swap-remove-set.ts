@@ -1,11 +1,11 @@
-/** One of a crowd. `at` is the crowd's. */
+/** `at` is the item's index. Only the set may change it. */
 export interface SetEntry {
   at: number;
 }
 
 /**
- * Those who are here now, in no order. Each knows its place, so that nobody is looked up: a Map or Set that thousands a second come and go by
- * is made anew all the time, and what it held before stays in memory until a full collection.
+ * An unordered set. Each item stores its own index, so removal needs no lookup. With thousands of insertions and removals per second, a Map
+ * or Set keeps reallocating its table, and the old tables stay in memory until a full garbage collection.
  */
 export class SwapRemoveSet<One extends SetEntry> implements Iterable<One> {
   #all: One[] = [];
@@ -19,7 +19,7 @@ export class SwapRemoveSet<One extends SetEntry> implements Iterable<One> {
     this.#all.push(one);
   }
 
-  /** False for one who is not here. */
+  /** Returns false if the item is not in the set. */
   leave(one: One): boolean {
     if (this.#all[one.at] !== one) return false;
     const last = this.#all.pop() as One;
@@ -29,7 +29,7 @@ export class SwapRemoveSet<One extends SetEntry> implements Iterable<One> {
     return true;
   }
 
-  /** Those who were here; nobody is any more. */
+  /** Removes and returns all items. */
   empty(): readonly One[] {
     const all = this.#all;
     this.#all = [];

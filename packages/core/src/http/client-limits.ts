@@ -1,7 +1,4 @@
-/**
- * What clients may send, how slowly, and how much of one balancer they may take: each an option of `limpet start`.
- * Counts and times hold for every balancer by itself.
- */
+/** Limits on clients, each an option of `limpet start`. They apply to each balancer separately. */
 export interface ClientLimits {
   /** Request line and header lines together, each with its line end, without blanks around values. Larger: 431. */
   readonly headBytes: number;
@@ -11,40 +8,39 @@ export interface ClientLimits {
   readonly cookieBytes: number;
   /** Request target. Longer: 414. */
   readonly targetBytes: number;
-  /** A request's body, without its framing. Larger: 413. 0: as large as it likes. */
+  /** A request's body, without its framing. Larger: 413. 0: no limit. */
   readonly bodyBytes: number;
-  /** Extensions of a body in chunks, over all its chunks. More: 413. 0: any number; of one chunk never more than 16 KiB. */
+  /** All chunk extensions of a body together. More: 413. 0: no limit, except 16 KiB per chunk. */
   readonly chunkExtensionBytes: number;
-  /** A new connection sends its first byte within this, or is closed. */
+  /** A new connection that sends nothing for this long is closed. */
   readonly firstByteMs: number;
-  /** A head is whole within this, from its first byte, or from the beginning of a new connection: else 408. */
+  /** Time to receive a request head, from its first byte or from the start of a new connection. Longer: 408. */
   readonly headTimeMs: number;
-  /** A request is whole within this, from the first byte of its head: else 408. 0: whenever it is. */
+  /** Time to receive a whole request, from its first byte. Longer: 408. 0: no limit. */
   readonly requestTimeMs: number;
-  /** Bytes per second that a body comes with at the least, while anybody wants it: else 408. 0: as slowly as it likes. */
+  /** Minimum bytes per second of a request body, while the balancer is reading it. Slower: 408. 0: no limit. */
   readonly bodyRate: number;
-  /** A body may begin to be slower than that for this long. */
+  /** The grace period before `bodyRate` applies. */
   readonly bodyGraceMs: number;
-  /** A client that takes nothing of what waits for it for this long is cut off. */
+  /** A client that reads none of its pending response for this long is disconnected. */
   readonly writeStallMs: number;
-  /** Connections of one address, or of one IPv6 network of 64 bits. More: 429. */
+  /** Connections from one address or one IPv6 /64 network. More: 429. */
   readonly addressConnections: number;
-  /** Addresses and networks behind which there are many clients: theirs are not counted. Nor are those of trusted proxies. */
+  /** Addresses and networks that many clients share. Like trusted proxies, they are exempt from `addressConnections`. */
   readonly sharedAddresses: readonly string[];
   /** Connections of all clients. More: 503. */
   readonly connections: number;
   /** Requests of one session at a time. More: 429. */
   readonly sessionRequests: number;
-  /** The head of an answer comes within this, once the request is sent: else 504. 0: whenever it does. */
+  /** Time from sending the request to receiving the response head. Longer: 504. 0: no limit. */
   readonly answerTimeMs: number;
-  /** Header lines of an answer, each with its line end. Larger: 502. */
+  /** Header lines of a response, each with its line end. Larger: 502. */
   readonly answerHeadBytes: number;
 }
 
 /** The largest head that `headBytes` can allow. Processes read a little more, for what the balancer adds. */
 export const headBytesCeiling = 1024 * 1024;
 
-/** What holds where nobody has said anything else. */
 export const clientLimitsDefault: ClientLimits = {
   headBytes: 64 * 1024,
   headerLines: 100,

@@ -1,6 +1,6 @@
 /**
- * At most this many values of one name are given. Browsers send two (one per path) by accident, never more; a header
- * stuffed with thousands would buy a MAC check for each of them.
+ * The most values returned for one name. A browser may send two (one per path), but a header stuffed with thousands would cost a MAC check
+ * for each.
  */
 export const cookieValuesMax = 16;
 

@@ -1,8 +1,8 @@
 import { type KeyName, parseKeyName } from '../base/ids.ts';
 
 /**
- * The `Idempotency-Key` of a request (draft-ietf-httpapi-idempotency-key-header): a client's word that two requests with
- * the same key are one. Here only the texts; what becomes of such a request is decided in retry.ts and stored-responses.ts.
+ * With an `Idempotency-Key` (draft-ietf-httpapi-idempotency-key-header), a client declares that two requests are the same. This file only
+ * parses it; retry.ts and stored-responses.ts decide what happens to the request.
  */
 
 export const idempotencyKeyHeader = 'idempotency-key';
@@ -18,7 +18,7 @@ export type KeyHeader =
 const malformed = (why: string): KeyHeader => ({ kind: 'malformed', why });
 
 const printable = /^[\x20-\x7e]*$/;
-/** Without the quote, the backslash and the comma: two headers joined by a proxy are no key, nor is half a string. */
+/** Excludes quote, backslash and comma, to reject an incomplete string and two headers that a proxy has joined. */
 const bare = /^[\x21\x23-\x2b\x2d-\x5b\x5d-\x7e]+$/;
 
 /**
@@ -45,11 +45,11 @@ function unquote(text: string): string | null {
   return isWhole ? inner.replace(/\\(["\\])/g, '$1') : null;
 }
 
-/** A request under a key, as the balancer tells the worker. Both are digests: what a client wrote is kept nowhere. */
+/** The balancer sends the worker only digests, so the client's text is never stored. */
 export interface IdempotencyDigests {
   /** Names the key within its session. */
   readonly key: KeyName;
-  /** Names method, target and body: another print under the same key is another request. */
+  /** The fingerprint of method, target and body. It detects a key that is reused for a different request. */
   readonly print: string;
 }
 
@@ -57,7 +57,6 @@ const printPattern = /^[A-Za-z0-9_-]{22}$/;
 
 export const formatIdempotencyDigests = ({ key, print }: IdempotencyDigests): string => `${key}.${print}`;
 
-/** What `formatIdempotencyDigests` has written, or null. */
 export function parseIdempotencyDigests(text: string): IdempotencyDigests | null {
   const [name = '', print = '', ...more] = text.split('.');
   const key = parseKeyName(name);

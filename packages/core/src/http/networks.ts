@@ -1,4 +1,4 @@
-/** Names that stand for networks wherever addresses of proxies are given; the names that apps on Express know. */
+/** Network names that are accepted in lists of proxies, as in Express's `trust proxy`. */
 export const namedNetworks: { readonly [name: string]: readonly string[] } = {
   loopback: ['127.0.0.0/8', '::1/128'],
   linklocal: ['169.254.0.0/16', 'fe80::/10'],

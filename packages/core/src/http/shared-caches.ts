@@ -1,11 +1,11 @@
-/** Directives by which a shared cache may keep an answer (RFC 9111 §5.2.2), or that speak to such a cache only. */
+/** Directives that let a shared cache store a response (RFC 9111 §5.2.2), or that apply to shared caches only. */
 const forSharedCaches = /^(?:public|s-maxage|proxy-revalidate|private=)/i;
 const keepsOut = /^(?:private|no-store)$/i;
 
 const directivesOf = (control: string): readonly string[] =>
   (control.match(/(?:[^,"]|"(?:\\.|[^"\\])*")+/g) ?? []).map((directive) => directive.trim()).filter(Boolean);
 
-/** Whether these values of Cache-Control let a shared cache give the answer to others, as long as it is fresh. */
+/** Whether this Cache-Control value lets a shared cache serve the response to other users. */
 export function isForSharedCaches(control: string): boolean {
   const directives = directivesOf(control);
   if (directives.some((directive) => keepsOut.test(directive))) return false;
@@ -13,8 +13,8 @@ export function isForSharedCaches(control: string): boolean {
 }
 
 /**
- * Cache-Control for an answer that carries the session of one user. A shared cache would give it to the next one: it may keep an answer with
- * a Set-Cookie (RFC 9111 §7.3). What the browser is told of it stays.
+ * Makes Cache-Control private for a response that carries a user's session. A shared cache may store a response with Set-Cookie (RFC 9111
+ * §7.3) and would serve it to the next user. Directives for the browser are kept.
  */
 export function forOneUser(control: string): string {
   const directives = directivesOf(control).filter((directive) => !forSharedCaches.test(directive));
@@ -23,5 +23,5 @@ export function forOneUser(control: string): string {
     : ['private', ...directives].join(', ');
 }
 
-/** What speaks to the caches of a site alone and goes before Cache-Control there (RFC 9213). */
+/** Headers that override Cache-Control in CDNs (RFC 9213). */
 export const sharedCacheHeaders: readonly string[] = ['cdn-cache-control', 'surrogate-control'];

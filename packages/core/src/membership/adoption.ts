@@ -1,12 +1,12 @@
 import { unreachable } from '../base/unreachable.ts';
 import { compareViews, type Member, type View, type ViewNumber } from '../placement/view.ts';
 
-/** How long a living process has to come back to a new supervisor, in milliseconds (P17). */
+/** How long a running process has to reconnect to a new supervisor. */
 export const greetMs = 1_000;
-/** How long the proof that a silent process is dead is waited for before the others are served without it. */
+/** How long the takeover waits for a killed process to die before it continues anyway. */
 export const proofMs = 1_000;
 
-/** A process that the supervisor before has left behind, and that /proc shows alive. */
+/** A process of the previous supervisor that /proc shows as alive. */
 export interface OrphanProcess {
   readonly role: 'worker' | 'balancer' | 'holder';
   readonly name: string;
@@ -16,18 +16,18 @@ export interface OrphanProcess {
 type ProcessRef = Pick<OrphanProcess, 'name' | 'incarnation'>;
 
 export type AdoptionEvent =
-  /** It has come back and proven that it knows the cluster's key. */
+  /** The process has reconnected and proven that it knows the cluster's key. */
   | ({ readonly kind: 'greeted'; readonly view: View | null } & ProcessRef)
-  /** Proven dead (P7). */
+  /** The kernel has confirmed the death. */
   | ({ readonly kind: 'died' } & ProcessRef)
   | { readonly kind: 'tick' };
 
 export type AdoptionEffect =
-  /** A view that is not on disk, though a process has it: it goes to disk, and to those that lack it. */
+  /** A process has a newer view than the disk. Save it, and send it to the processes that lack it. */
   | { readonly kind: 'learned'; readonly view: View }
-  /** Silent, and not a member: SIGKILL, and wait for the proof. */
+  /** The process has not reconnected and is not a member. Send SIGKILL and report `died`. */
   | ({ readonly kind: 'kill' } & ProcessRef)
-  /** Over. `dead`: members of `adopt` that live no more; the first view of `term` is published without them. */
+  /** The takeover is complete. `dead`: members of `adopt` that have died; the first view of `term` omits them. */
   | { readonly kind: 'begin'; readonly term: number; readonly adopt: View | null; readonly dead: readonly Member[] };
 
 export interface AdoptionOptions {
@@ -35,15 +35,15 @@ export interface AdoptionOptions {
   readonly term: number;
   /** The newest view on disk, null when there is none that can be read. */
   readonly newest: View | null;
-  /** All that live. Members of a view that are not among them are dead at once. */
+  /** All running processes. A member that is not listed counts as dead. */
   readonly processes: readonly OrphanProcess[];
 }
 
 /**
- * Decides how a new supervisor takes over what an earlier one has left (P17): which view is the newest, who is dead, who
- * is silent, and when its own first view is due. Holds no socket, clock or disk.
+ * Decides how a new supervisor takes over a running cluster: which view is the newest, which processes are dead or silent, and when to
+ * publish the first view. Does no I/O.
  *
- * A silent member stays a member: its app may only be busy. The health machine decides about it later.
+ * A silent member stays a member, because its app may only be busy. The health machine decides about it later.
  */
 export class Adoption {
   readonly #term: number;
@@ -67,7 +67,7 @@ export class Adoption {
     return this.#newest;
   }
 
-  /** It has ended: what comes now is for the supervisor's ordinary rules. */
+  /** The takeover is complete, and further events are ignored. */
   get begun(): boolean {
     return this.#begun;
   }
@@ -113,7 +113,7 @@ export class Adoption {
   }
 
   #safeToKill(silent: readonly OrphanProcess[]): readonly OrphanProcess[] {
-    // Whoever holds the port is killed only while another one does.
+    // A process that holds the port is killed only if a responsive balancer holds it too.
     const hasBalancer = [...this.#alive.values()].some(
       (left) => left.role === 'balancer' && this.#greeted.has(nameOf(left)),
     );

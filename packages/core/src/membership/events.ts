@@ -13,15 +13,15 @@ interface ReadyWorker {
 /** What the supervisor saw, or what the operator wants. */
 export type MembershipEvent =
   /**
-   * The start of a life that takes over from a former supervisor (`adopt`): the first view of the new term is due.
-   * `dead`: members of the adopted view that live no more; a death told before this event and not in it is lost.
+   * The takeover of `adopt` is complete, so the first view of the new term is due. `dead` must list all members of the adopted view that
+   * have died: earlier `died` events do not remove them.
    */
   | { readonly kind: 'adopted'; readonly dead: readonly Death[] }
   /** The worker has read the session logs, and its app listens. */
   | ({ readonly kind: 'ready' } & ReadyWorker)
-  /** Proven dead (P7). */
+  /** The kernel has confirmed the death. */
   | { readonly kind: 'died'; readonly death: Death }
-  /** It was drained, was told to end, and has ended: proven like a death, but nobody's loss (P11). */
+  /** A drained worker has exited as requested. It does not count as a death. */
   | { readonly kind: 'left'; readonly node: NodeId; readonly incarnation: number }
   /** The member has taken over every session that this view gives it. Repeated while true. */
   | {
@@ -30,40 +30,40 @@ export type MembershipEvent =
       readonly incarnation: number;
       readonly view: ViewNumber;
     }
-  /** It will not be started again. */
+  /** The node will not be restarted. */
   | { readonly kind: 'givenUp'; readonly node: NodeId }
   /**
-   * The operator wants it out of the ring, until `undrain`. After an adoption one of the two is said of every node: a view
-   * does not name wishes, and until then a drain that was under way goes on.
+   * The operator wants the node out of the ring until `undrain`. Views do not contain the desired state, so after a takeover the caller
+   * sends one of the two events for every node. Until then, a drain in progress continues.
    */
   | { readonly kind: 'drain'; readonly node: NodeId }
   | { readonly kind: 'undrain'; readonly node: NodeId }
-  /** The operator wants these nodes, no others; at least one. Those in the ring beyond them are drained, the last first. */
+  /** The desired set of nodes, at least one. Other nodes in the ring are drained, the last first. */
   | { readonly kind: 'want'; readonly nodes: readonly NodeId[] }
-  /** Sessions are to live so; weights and exceptions may name nodes that are not there. */
+  /** The desired placement rules. Weights and overrides may name nodes that are not members. */
   | { readonly kind: 'home'; readonly homing: PlacementRules }
   | { readonly kind: 'tick' };
 
 export type MembershipEffect =
   /** Write to disk, then send to every process. */
   | { readonly kind: 'publish'; readonly view: View; readonly deaths: readonly Death[] }
-  /** Every member is done with this view; `whole`: and every node that should be in the ring and was not given up is in it. */
+  /** Every member is done with this view. `whole`: every wanted node is in the ring or given up. */
   | { readonly kind: 'settled'; readonly view: ViewNumber; readonly whole: boolean }
-  /** Outside the ring, and nobody needs anything of it any more: have it finish what it runs and end. */
+  /** The worker is out of the ring and no longer needed. Tell it to finish its requests and exit. */
   | { readonly kind: 'drained'; readonly node: NodeId; readonly incarnation: number }
-  /** It is not drained: without it nobody would serve. The wish is forgotten. */
+  /** The drain is refused and forgotten, because no other node would be left to serve. */
   | { readonly kind: 'refused'; readonly node: NodeId; readonly why: 'last' };
 
 export interface MembershipOptions {
   readonly term: number;
-  /** Copies of each session, 1 to 3. */
+  /** See `View.copies`. */
   readonly copies: number;
   readonly keyId: number;
   /** The nodes that should be in the ring. */
   readonly wanted: readonly NodeId[];
   /**
-   * The newest view of a former supervisor's life, null when there is none. Ring, leaving, members, copies and key
-   * go on as they were; nothing is published until `adopted` is told. Nodes of it that are not `wanted` are drained.
+   * The previous supervisor's newest view, or null. Its content carries over, and nothing is published before the `adopted` event. Its
+   * nodes that are not `wanted` are drained.
    */
   readonly adopt: View | null;
 }

@@ -3,15 +3,15 @@ import { unreachable } from '../base/unreachable.ts';
 import type { View } from '../placement/view.ts';
 import type { MembershipEvent } from './membership.ts';
 
-/** How often a worker's event loop sends a heartbeat, in milliseconds. Shorter: a pause is noticed no earlier, each member costs more. */
+/** The interval of heartbeats from a worker's event loop. A shorter one would cost more and detect a pause no earlier. */
 export const beatMs = 100;
-/** Silent for so long, a process or a loop is suspect: it gets no new sessions. In milliseconds. */
+/** A member that is silent for this long is suspect and gets no new sessions. */
 export const suspectMs = 1_000;
-/** A stopped process is killed after so many milliseconds. Its users wait that long: keep it well below the deadline. */
+/** A stopped process is killed after this time. Its users wait that long, so keep it well below the deadline. */
 export const confirmMs = 3_000;
-/** A member whose sessions would end with it (`--store memory`) is given so long to come back, in milliseconds. */
+/** The time to recover for a member whose sessions would be lost if it were killed (`--store memory`). */
 export const custodyMs = 30_000;
-/** The supervisor's own timers may come so late, in milliseconds, before it distrusts what it has not heard. */
+/** If the supervisor's own timer is later than this, missing heartbeats may only be unread. */
 export const lagMsMax = 200;
 
 /** Why a member is silent: its process is stopped, or its event loop is blocked. */
@@ -19,10 +19,10 @@ export type SilenceCause = 'process' | 'loop';
 
 /** What the supervisor saw. `ready`, `died` and `left` are the membership machine's own events. */
 export type HealthEvent =
-  /** The clocks count from here. */
+  /** Starts watching the member. */
   | Extract<MembershipEvent, { readonly kind: 'ready' }>
   | Extract<MembershipEvent, { readonly kind: 'died' }>
-  /** It has ended in order: nobody is to wait for its beats. */
+  /** The member has exited normally, so no more heartbeats are expected. */
   | Extract<MembershipEvent, { readonly kind: 'left' }>
   | { readonly kind: 'view'; readonly view: View }
   /** `inspected`: a debugger may hold the loop. */
@@ -35,18 +35,18 @@ export type HealthEvent =
       readonly isStopped: boolean;
       readonly inspected: boolean;
     }
-  /** Every `beatMs`. `lagMs`: how much later than that it came. */
+  /** Sent every `beatMs`. `lagMs`: how late the timer fired. */
   | { readonly kind: 'tick'; readonly lagMs: number };
 
 /** Why a member that has been silent long enough is not killed. */
 export type KillGuard =
-  /** A debugger is open: the loop may stand at a breakpoint. */
+  /** A debugger is open, so the loop may be paused at a breakpoint. */
   | 'inspector'
-  /** Several are stopped at once, or were a moment ago, or this process itself was late: the machine is slow. */
+  /** The machine seems slow: recently, several members were stopped at once or the supervisor itself was late. */
   | 'machine'
-  /** Another one is being killed. */
+  /** Another member is being killed. */
   | 'another'
-  /** Nobody else is in the ring. */
+  /** The ring has no other member. */
   | 'last'
   /** Its sessions have no buddy, and would end with it. */
   | 'custody';
@@ -55,19 +55,17 @@ interface SilenceInfo {
   readonly node: NodeId;
   readonly incarnation: number;
   readonly clock: SilenceCause;
-  /** How long that clock has stood, in milliseconds. */
   readonly silentMs: number;
 }
 
 export type HealthEffect =
   | ({ readonly kind: 'suspect' } & SilenceInfo)
   | { readonly kind: 'cleared'; readonly node: NodeId; readonly incarnation: number }
-  /** SIGKILL. Only the proof of the death changes the view (P7). */
+  /** Send SIGKILL. The view changes only when the kernel confirms the death. */
   | ({ readonly kind: 'kill' } & SilenceInfo)
-  /** It would be killed but for the guard. Said once for each guard. */
+  /** A guard prevents the kill. Reported again only if the guard changes. */
   | ({ readonly kind: 'spared'; readonly guard: KillGuard } & SilenceInfo);
 
-/** What is to be done about one member now. */
 type HealthDecision =
   | { readonly kind: 'wait' }
   | { readonly kind: 'kill'; readonly clock: SilenceCause; readonly silentMs: number }
@@ -76,7 +74,7 @@ type HealthDecision =
 interface WatchedMember {
   readonly node: NodeId;
   readonly incarnation: number;
-  /** When its process was last heard, or the count of its silence began anew. */
+  /** The time of the last heartbeat, or of the last reset of the silence timer. */
   heardAtMs: number;
   isStopped: boolean;
   inspected: boolean;
@@ -85,17 +83,17 @@ interface WatchedMember {
 }
 
 /**
- * Decides who is suspect and who must be killed for hanging (P8). Holds no socket, clock or process.
+ * Decides which members are suspect and which are killed as hung. Does no I/O.
  *
- * Invariants: at most one kill is under way; never the last member of the ring; never by a clock that counted time in
- * which nobody could have been heard.
+ * Invariants: at most one kill is in progress; the last member of the ring is never killed; time in which the supervisor could not receive
+ * heartbeats does not count as silence.
  */
 export class HealthMachine {
   readonly #hangKillMs: number;
   readonly #isHolding: boolean;
   readonly #watched = new Map<NodeId, WatchedMember>();
   #view: View | null = null;
-  /** Since when nothing has spoken for a slow machine. */
+  /** The time of the last sign of a slow machine. */
   #calmSinceMs = Number.NEGATIVE_INFINITY;
   #killing: WatchedMember | null = null;
 
@@ -105,7 +103,6 @@ export class HealthMachine {
     this.#isHolding = isHolding;
   }
 
-  /** The suspects of this moment. */
   suspects(nowMs: number): readonly (SilenceInfo & { readonly inspected: boolean })[] {
     return [...this.#watched.values()].flatMap((member) => {
       const clock = member.suspicion;
@@ -235,7 +232,7 @@ export class HealthMachine {
 
   #guardOf(member: WatchedMember, clock: SilenceCause, silentMs: number, nowMs: number): KillGuard | null {
     if (clock === 'loop' && member.inspected) return 'inspector';
-    // Also for a while after: a machine that wakes does not wake everyone at once.
+    // The guard lasts a while, because the processes of a paused machine do not all resume at once.
     if (nowMs - this.#calmSinceMs < confirmMs) return 'machine';
     if (this.#killing !== null) return 'another';
     if (this.#view?.ring.some((id) => id !== member.node) !== true) return 'last';
@@ -250,7 +247,7 @@ function aboutOf({ node, incarnation, heardAtMs }: WatchedMember, clock: Silence
   return { node, incarnation, clock, silentMs: nowMs - heardAtMs };
 }
 
-/** Notes the suspicion; the effect, when it is another than before. */
+/** Records the suspicion, and returns an effect if it has changed. */
 function suspectBy(member: WatchedMember, clock: SilenceCause | null, nowMs: number): readonly HealthEffect[] {
   if (clock === member.suspicion) return [];
   member.suspicion = clock;

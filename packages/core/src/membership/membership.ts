@@ -16,9 +16,9 @@ export const firstViewWaitMs = 5_000;
 type JoinCandidate = Omit<Member, 'id'>;
 
 /**
- * Decides who is a member (P7, P9, P11). The only source of views; holds no socket, clock or disk.
+ * Decides which workers are members, and is the only source of views. Does no I/O. See docs/design/membership.md.
  *
- * Invariants: views only go up; the last member of the ring is never drained; a member is `drained` only when the others have
+ * Invariants: view numbers only increase; the last member of the ring is never drained; a member is `drained` only when the others have
  * taken over its sessions.
  */
 export class Membership {
@@ -26,9 +26,9 @@ export class Membership {
   #view: View | null;
   #awaitsAdoption: boolean;
   #wanted: readonly NodeId[];
-  /** Nodes that the operator wants out of the ring. What is observed of them stands elsewhere: two facts, never one. */
+  /** Nodes that the operator wants out of the ring. This is desired state, kept apart from observed state. */
   readonly #out = new Set<NodeId>();
-  /** Ring members that should leave it, in the order in which they will, each with the time since when. */
+  /** The queue of ring members to drain, each with the time when it was queued. */
   readonly #leavers = new Map<NodeId, number>();
   /** Ready and outside the ring: joined one at a time, in order of arrival. */
   readonly #candidates = new Map<NodeId, JoinCandidate>();
@@ -39,13 +39,13 @@ export class Membership {
   readonly #done = new Set<NodeId>();
   /** Addresses that were declared drained. */
   readonly #drained = new Set<string>();
-  /** Addresses of members that a former supervisor let go, and may have told to end. */
+  /** Addresses of members that the previous supervisor was draining, and may have told to exit. */
   readonly #ending = new Set<string>();
   #settled = false;
   #whole = false;
   #firstReadyAt: number | null = null;
   #lastMove: RingChange['kind'] | null = null;
-  /** How sessions should live, and since when; null: as they do, or are about to. */
+  /** Placement rules that wait to be published, and since when. */
   #homing: { readonly desired: PlacementRules; readonly sinceMs: number } | null = null;
 
   constructor(options: MembershipOptions) {
@@ -57,7 +57,7 @@ export class Membership {
     const { adopt } = options;
     if (adopt === null) return;
     for (const id of adopt.ring) this.#known.add(id);
-    // What is under way goes on, until the operator's wishes are told.
+    // Drains in progress continue until the caller reports the desired state.
     for (const id of adopt.leaving) {
       this.#out.add(id);
       const member = adopt.members[id];
@@ -104,7 +104,7 @@ export class Membership {
     }
   }
 
-  /** The first view of this term: what the former supervisor left, without those that died meanwhile. */
+  /** Publishes the first view of this term: the adopted view without the members that have died since. */
   #adopt(dead: readonly Death[], nowMs: number): readonly MembershipEffect[] {
     const adopted = this.#view;
     assert(adopted !== null && this.#awaitsAdoption, 'a view is adopted once');
@@ -119,7 +119,7 @@ export class Membership {
   #takeReady(event: MembershipEvent & { kind: 'ready' }, nowMs: number): readonly MembershipEffect[] {
     const { node, incarnation } = event;
     this.#givenUp.delete(node);
-    // It came up while the operator changed his mind.
+    // The operator drained or removed the node while it was starting.
     if (!this.#isWanted(node)) return [{ kind: 'drained', node, incarnation }];
     this.#candidates.set(node, candidateOf(event));
     this.#firstReadyAt ??= nowMs;
@@ -135,7 +135,7 @@ export class Membership {
     const serving = ring.length > 0 ? ring : this.#wanted;
     const others = serving.filter((id) => id !== node && this.#isWanted(id));
     if (serving.includes(node) && others.length === 0) {
-      // Also one that a former supervisor was about to let go: it is wanted after all.
+      // This also cancels a drain that the previous supervisor began.
       const isKnown = this.#out.delete(node);
       return [{ kind: 'refused', node, why: 'last' }, ...(isKnown ? this.#desired(nowMs) : [])];
     }
@@ -143,18 +143,18 @@ export class Membership {
     return this.#desired(nowMs);
   }
 
-  /** The operator wants something else. */
+  /** Applies a change of the desired state. */
   #desired(nowMs: number): readonly MembershipEffect[] {
     return [...this.#replan(nowMs), ...this.#move(nowMs), ...this.#settle()];
   }
 
-  /** After the operator, or a view, has changed who should leave: queues, and takes back what nobody wants any more. */
+  /** Queues the members that should leave, and cancels joins and drains that are no longer wanted. */
   #replan(nowMs: number): readonly MembershipEffect[] {
     const effects: MembershipEffect[] = [];
     for (const [node, { incarnation }] of this.#candidates) {
       if (this.#isWanted(node)) continue;
       this.#candidates.delete(node);
-      // One that was leaving is declared drained when it is.
+      // A leaving member is declared drained later, by `#settle`.
       if (this.#view?.members[node] === undefined) effects.push({ kind: 'drained', node, incarnation });
     }
     const view = this.#view;
@@ -168,13 +168,13 @@ export class Membership {
     for (const node of this.#leavers.keys()) {
       if (this.#isWanted(node) || !view.ring.includes(node)) this.#leavers.delete(node);
     }
-    // Of several that came to be unwanted together, the last goes first.
+    // If several nodes become unwanted together, the last is drained first.
     for (const node of [...view.ring].reverse()) {
       if (!this.#isWanted(node) && !this.#leavers.has(node)) this.#leavers.set(node, nowMs);
     }
   }
 
-  /** A leaving member that is wanted again, and was not told to end, joins as it is. */
+  /** A leaving member that is wanted again rejoins without a restart, unless it may have been told to exit. */
   #takeBack(view: View, id: NodeId): void {
     const member = view.members[id];
     if (member === undefined || !this.#isWanted(id)) return;
@@ -183,7 +183,7 @@ export class Membership {
     this.#candidates.set(id, candidateOf(member));
   }
 
-  /** Makes the next join, drain or change of homing that is due. */
+  /** Publishes the next join, drain or placement change that is due. */
   #move(nowMs: number): readonly MembershipEffect[] {
     const view = this.#view;
     if (this.#awaitsAdoption) return [];
@@ -215,7 +215,7 @@ export class Membership {
       : { ...view, homing: this.#homing?.desired ?? defaultPlacementRules };
   }
 
-  /** A wish that changes before its turn has come has waited since the first one. */
+  /** Rules that replace pending rules inherit their waiting time. */
   #requestPlacementRules(desired: PlacementRules, nowMs: number): void {
     const { homing = defaultPlacementRules } = this.#view ?? {};
     const waiting = this.#homing !== null && !isSamePlacementRules(this.#homing.desired, homing) ? this.#homing : null;
@@ -238,7 +238,7 @@ export class Membership {
     return joining(view, { id, ...candidate });
   }
 
-  /** The first view waits for all that are wanted, but not for ever: the late ones join. */
+  /** The first view waits for all wanted nodes, at most `firstViewWaitMs`. Late nodes join afterwards. */
   #mayStart(nowMs: number): boolean {
     const awaited = (node: NodeId) => this.#isWanted(node) && !this.#candidates.has(node) && !this.#givenUp.has(node);
     return (
@@ -308,7 +308,7 @@ export class Membership {
     const whole = this.#wanted.every(
       (node) => !this.#isWanted(node) || view.ring.includes(node) || this.#givenUp.has(node),
     );
-    // Told again when the operator, or a node that is given up, changes what is whole.
+    // `settled` is repeated only if `whole` changes, through the operator or because a node is given up.
     if (this.#settled && whole === this.#whole) return effects;
     this.#settled = true;
     this.#whole = whole;

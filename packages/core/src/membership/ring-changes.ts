@@ -3,7 +3,7 @@ import type { NodeId } from '../base/ids.ts';
 /** How long a drain waits for a node that died to be back in the ring, in milliseconds. */
 export const rejoinWaitMs = 10_000;
 
-/** What the ring may do next: one thing at a time (P9, P11, P22). */
+/** The ring changes one step at a time. */
 export type RingChange =
   | { readonly kind: 'join'; readonly node: NodeId }
   | { readonly kind: 'drain'; readonly node: NodeId }
@@ -15,7 +15,7 @@ export interface RingChangeInput {
   readonly joiners: readonly { readonly node: NodeId; readonly returning: boolean }[];
   /** The ring member that should leave next, and since when. */
   readonly leaver: { readonly node: NodeId; readonly sinceMs: number } | null;
-  /** Since when sessions should live elsewhere than they do; null: they need not. */
+  /** Since when new placement rules are pending; null if none are. */
   readonly rehomeSinceMs: number | null;
   /** Every member is done with the view. */
   readonly settled: boolean;
@@ -28,10 +28,9 @@ export interface RingChangeInput {
 }
 
 /**
- * Decides the next change of the ring. A node that returns after a crash goes first: until then sessions are more
- * crowded than they need be. Otherwise joins and drains take turns, and after `rejoinWaitMs` a drain takes its turn even
- * though some node does nothing but die and return. Of a drain and sessions that should live elsewhere, what was asked for
- * first goes first: either may be asked for again and again.
+ * Decides the next change of the ring. A node that returns after a crash goes first, because the others carry its load until then.
+ * Otherwise joins and drains alternate, and after `rejoinWaitMs` a drain gets its turn even if a node is in a crash loop. Drains and
+ * placement changes go in order of request, so that neither starves the other.
  */
 export function decideRingChange(input: RingChangeInput): RingChange {
   const { joiners, settled, missing, last, nowMs } = input;
@@ -48,7 +47,7 @@ export function decideRingChange(input: RingChangeInput): RingChange {
   return isOverdue ? join : { kind: 'wait' };
 }
 
-/** What the operator wants of the members there are. */
+/** The pending drain or placement change, whichever is older. */
 function pendingChangeOf({ leaver, rehomeSinceMs, leaving }: RingChangeInput): PendingRingChange | null {
   const drain: PendingRingChange | null =
     leaver === null || leaving ? null : { move: { kind: 'drain', node: leaver.node }, sinceMs: leaver.sinceMs };

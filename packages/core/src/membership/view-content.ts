@@ -1,13 +1,12 @@
 import { type NodeId, nodeIndexOf } from '../base/ids.ts';
 import type { Member, View } from '../placement/view.ts';
 
-/** A view's content before it has a number: pure changes of one into the next. */
+/** Pure functions that derive the content of the next view. The caller numbers it. */
 
 export const sorted = (ids: readonly NodeId[]): readonly NodeId[] =>
   [...ids].sort((a, b) => nodeIndexOf(a) - nodeIndexOf(b));
 const minus = (ids: readonly NodeId[], node: NodeId): readonly NodeId[] => ids.filter((id) => id !== node);
 
-/** Without a member that has ended. */
 export function withoutMember(view: View, node: NodeId): View {
   const { [node]: _, ...members } = view.members;
   return { ...view, ring: minus(view.ring, node), leaving: minus(view.leaving, node), members };

@@ -5,7 +5,7 @@ import type { HomeTest, Rank } from './rank.ts';
 import { shiftBucketIn } from './session-id.ts';
 import type { View } from './view.ts';
 
-/** Who holds a session in a view. */
+/** The nodes responsible for a session in a view. */
 export interface Assignment {
   /** Rank 1 in the ring: the only member that commits. Null when the ring is empty. */
   readonly primary: NodeId | null;
@@ -13,24 +13,23 @@ export interface Assignment {
   readonly buddies: readonly NodeId[];
 }
 
-/** Arithmetic only: every process with the view and the key computes the same answer. */
+/** Every process with the same view and key computes the same result. */
 export function assign(rank: Rank, view: View, id: SessionId): Assignment {
   const [primary = null, ...buddies] = rankIn(placementRingOf(view), rank, id, view.copies);
   return { primary, buddies };
 }
 
-/** The primary alone: what a balancer asks for on every request. */
+/** Computes only the primary, which a balancer needs for every request. */
 export const homeOf = (rank: Rank, view: View, id: SessionId): NodeId | null =>
   rankIn(placementRingOf(view), rank, id, 1)[0] ?? null;
 
-/** The same for all sessions of a user: nothing but what their ids have in common decides. */
+/** The primary of all sessions of a user. Ranking reads only the prefix that their ids share. */
 export const homeOfFamily = (rank: Rank, view: View, family: SessionFamily): NodeId | null =>
   homeOf(rank, view, family as string as SessionId);
 
-/** Whether new sessions can have their home at the node. */
 export const acceptsNewSessions = (view: View, node: NodeId): boolean => isOpenIn(placementRingOf(view), node);
 
-/** Tells which placements have their home at the node, for ids of its own arm; null when it takes no new sessions. */
+/** Returns a test for whether the node is the primary of a placement in its own arm; null if it takes no new sessions. */
 export function homesAt(isBest: HomeTest, view: View, node: NodeId): ((placement: Uint8Array) => boolean) | null {
   const layout = placementRingOf(view);
   if (!isOpenIn(layout, node)) return null;

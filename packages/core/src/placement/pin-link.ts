@@ -1,21 +1,21 @@
 import { deriveKey, digest } from '../base/digest.ts';
 import type { SipKey } from '../base/siphash.ts';
 
-/** Below this path of the public port are links that take whoever follows them, with what he has, to another place. */
+/** The path prefix of pin links on the public port. A pin link moves the user who follows it, sessions included. */
 export const pinLinkPath = '/.limpet/to/';
 
-/** Where a link leads. `home`: where he would be without any link. */
+/** Where a link leads. `home`: back to the user's normal placement. */
 export type PinTarget =
   | { readonly kind: 'version' | 'node' | 'upstream'; readonly name: string }
   | { readonly kind: 'home' };
 
 export interface PinLink {
   readonly to: PinTarget;
-  /** Whole seconds; then it leads nowhere any more. */
+  /** When the link expires, rounded down to whole seconds. */
   readonly untilMs: number;
 }
 
-/** The path of the link, signed: `/.limpet/to/node:n5/<end>/<signature>`. Whoever has it may go there; nobody can make another. */
+/** Returns `/.limpet/to/node:n5/<expiry>/<signature>`. Any client can use the link, but cannot forge another. */
 export function formatPinLink({ to, untilMs }: PinLink, macKey: SipKey): string {
   const place = to.kind === 'home' ? 'home' : `${to.kind}:${encodeURIComponent(to.name)}`;
   const signed = `${place}/${Math.floor(untilMs / 1000).toString(36)}`;
@@ -24,7 +24,7 @@ export function formatPinLink({ to, untilMs }: PinLink, macKey: SipKey): string 
 
 const linkKey = (macKey: SipKey): SipKey => deriveKey(macKey, 'travel link');
 
-/** What a path says that one of the keys has signed and whose time has not come; else null. `path`: without its query. */
+/** Returns null unless one of the keys signed the link and it has not expired. `path` must not include the query. */
 export function parsePinLink(path: string, macKeys: readonly SipKey[], nowMs: number): PinLink | null {
   if (!path.startsWith(pinLinkPath) || path.length > linkCharactersMax) return null;
   const found = /^(home|(version|node|upstream):([^/]+))\/([0-9a-z]{1,8})\/([0-9a-f]{16})$/.exec(
@@ -42,7 +42,7 @@ export function parsePinLink(path: string, macKeys: readonly SipKey[], nowMs: nu
 
 const linkCharactersMax = 400;
 
-/** Of texts of one length, in the same time whatever they hold. */
+/** Compares strings of equal length in constant time. */
 function isSame(a: string, b: string): boolean {
   let difference = 0;
   for (let at = 0; at < a.length; at++) difference |= a.charCodeAt(at) ^ b.charCodeAt(at);

@@ -11,16 +11,16 @@ import type { Rank } from './rank.ts';
 import { armOf, shiftBucketOf } from './session-id.ts';
 import type { View } from './view.ts';
 
-/** A ring with all that decides who is at home where in it. */
+/** The ring and placement rules of a view, indexed for ranking. */
 export interface PlacementRing {
   readonly ring: readonly NodeId[];
   readonly homing: PlacementRules;
   /** The arm of each member of the ring. */
   readonly arms: ReadonlyMap<NodeId, number>;
   readonly exceptions: ReadonlyMap<SessionFamily, PlacementOverride>;
-  /** By arm: the ring in groups, the one that ranks before the others first. Filled as arms are asked for. */
+  /** Caches the result of `groupsOf` by arm. */
   readonly groups: Map<number, readonly (readonly NodeId[])[]>;
-  /** One arm and no exceptions: the hash alone decides. */
+  /** There is one arm and no override, so the hash alone decides. */
   readonly isPlain: boolean;
 }
 
@@ -45,7 +45,7 @@ function layOut(view: View): PlacementRing {
   return { ring, homing, arms, exceptions, groups: new Map(), isPlain };
 }
 
-/** P23: the arm itself, then the main one, then whoever is left. */
+/** Splits the ring in order of preference: the members of this arm, those of the main arm, all others. */
 export function groupsOf(layout: PlacementRing, arm: number): readonly (readonly NodeId[])[] {
   const known = layout.groups.get(arm);
   if (known !== undefined) return known;
@@ -59,7 +59,7 @@ export function groupsOf(layout: PlacementRing, arm: number): readonly (readonly
   return groups;
 }
 
-/** Where a shift has brought the sessions of an arm that have this lot. */
+/** The arm that serves sessions of `arm` after the shift. `lot` returns their shift bucket. */
 export const shiftedArm = ({ homing: { shift } }: PlacementRing, arm: number, lot: () => number): number =>
   shift !== null && shift.from === arm && lot() < shift.below ? shift.to : arm;
 
@@ -70,7 +70,7 @@ export function rankIn(layout: PlacementRing, rank: Rank, id: SessionId, top: nu
   const exception = exceptions.get(familyOf(id));
   const arm = exception?.arm ?? shiftedArm(layout, armOf(id), () => shiftBucketOf(id));
   const place = exception?.node ?? null;
-  // One that has come back with another version of the app is not where they were put.
+  // An override ignores its node if that has restarted with another version of the app.
   const found: NodeId[] = place !== null && arms.get(place) === arm ? [place] : [];
   for (const group of groupsOf(layout, arm)) {
     if (found.length >= top) break;
@@ -81,10 +81,10 @@ export function rankIn(layout: PlacementRing, rank: Rank, id: SessionId, top: nu
   return found;
 }
 
-/** An arm of which more than that is shifted takes no new sessions: drawing a placement that stays would take too long. */
+/** An arm with more shifted buckets takes no new sessions: drawing a placement in an unshifted bucket would take too long. */
 const openBelow = (shiftBuckets / 16) * 15;
 
-/** Whether new sessions of the node's own arm can have their home at it: not where they live in another one. */
+/** Whether the node can be the primary of new sessions of its own arm. False if nearly all of them are shifted to another arm. */
 export function isOpenIn(layout: PlacementRing, node: NodeId): boolean {
   const { shift } = layout.homing;
   const arm = layout.arms.get(node);

@@ -2,13 +2,13 @@ import type { NodeId, SessionId } from '../base/ids.ts';
 import type { Weights } from './rank.ts';
 
 /**
- * What decides where sessions live beside the hash of their placement (P22, P23). Part of a view, so that it is changed as
- * the ring is: state first, then the route.
+ * The inputs of placement besides the hash. They are part of the view, so a change hands sessions over just as a change of the ring does.
+ * See docs/design/placement.md.
  */
 export interface PlacementRules {
-  /** The arm whose members take sessions of an arm that has none, and new ones that nobody has sent elsewhere. */
+  /** The default arm for new sessions, and the fallback for sessions whose arm has no members. */
   readonly main: number;
-  /** Sessions on their way from one arm to another; null: each arm has its own. */
+  /** A gradual move of sessions between two arms, or null. */
   readonly shift: VersionShift | null;
   /** Each above 0. */
   readonly weights: Weights;
@@ -16,35 +16,35 @@ export interface PlacementRules {
   readonly exceptions: readonly PlacementOverride[];
 }
 
-/** Sessions of the arm `from` live in the arm `to` when their lot is below `below`: none at 0, all at `shiftBuckets`. */
+/** The arm `to` serves those sessions of `from` whose shift bucket is less than `below`: none at 0, all at `shiftBuckets`. */
 export interface VersionShift {
   readonly from: number;
   readonly to: number;
   readonly below: number;
 }
 
-/** How finely sessions are shifted: each has a lot from 0 to this, less one. */
+/** The granularity of a shift. Each session falls into one of this many buckets. */
 export const shiftBuckets = 65_536;
 
-/** One user's sessions that live where somebody has put them (P22). */
+/** Assigns one user's sessions to an arm, and optionally to a node. */
 export interface PlacementOverride {
   readonly family: SessionFamily;
   readonly arm: number;
-  /** The member of that arm they live on while it is in the ring; null: whichever ranks first. */
+  /** The member of that arm that serves them while it is in the ring. If null, the hash decides. */
   readonly node: NodeId | null;
   /** Milliseconds since the epoch. */
   readonly since: number;
 }
 
-/** Each is in every view. */
+/** Bounded because every view contains all overrides. */
 export const overridesMax = 10_000;
 
-/** What the ids of one user have in common, over every log-in: arm and placement, as the first 8 characters spell them. */
+/** The first 8 characters of a session id (arm and placement), which all ids of one user share. */
 export type SessionFamily = string & { readonly brand: 'Family' };
 
 const familyCharacters = 8;
 
-/** Regenerated and renewed ids are of the same family (P15): whoever was put somewhere stays there when signing in. */
+/** Regenerated and renewed ids keep their family, so an override survives a sign-in. */
 export const familyOf = (id: SessionId): SessionFamily => id.slice(0, familyCharacters) as SessionFamily;
 
 export const defaultPlacementRules: PlacementRules = { main: 0, shift: null, weights: {}, exceptions: [] };
@@ -52,7 +52,7 @@ export const defaultPlacementRules: PlacementRules = { main: 0, shift: null, wei
 export const isSamePlacementRules = (a: PlacementRules, b: PlacementRules): boolean =>
   a === b || JSON.stringify(a) === JSON.stringify(b);
 
-/** The families that live by another exception, or by none any more; null when something else differs. */
+/** The families whose override was added, changed or removed; null if other rules differ too. */
 export function changedFamilies(a: PlacementRules, b: PlacementRules): ReadonlySet<SessionFamily> | null {
   if (a === b) return new Set();
   if (!isSamePlacementRules({ ...a, exceptions: [] }, { ...b, exceptions: [] })) return null;

@@ -4,14 +4,14 @@ import type { Sip64 } from '../base/siphash.ts';
 const slots = 32_768;
 
 /**
- * The best member for placements that were asked for lately, by their hash: most requests come from users who have just
- * sent one. Each hash has one slot, and whoever comes last has it: nothing to sweep, and never more than 256 KB.
+ * Caches the best member by placement hash, because most requests come from users who have just sent one. The cache is direct-mapped and a
+ * collision overwrites, so it needs no sweep and stays at 256 KB.
  */
 export class RankCache {
-  /** Two words a slot: the high half of the hash; the low one, with the member's place from 1 in the bits that chose the slot. */
+  /** Two words per slot: the hash's high half, and its low half with the slot bits replaced by the member's index plus 1. */
   readonly #words = new Int32Array(2 * slots);
 
-  /** The member's place, or -1. All 64 bits of the hash are compared. */
+  /** The member's index, or -1. All 64 bits of the hash are compared. */
   find({ high, low }: Sip64): number {
     const slot = 2 * (low & (slots - 1));
     const found = this.#words[slot + 1] ?? 0;

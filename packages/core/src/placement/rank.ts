@@ -21,7 +21,7 @@ export type PlacementRank = (
   top?: number,
 ) => readonly NodeId[];
 
-/** Tells of which placements `node` is the best of `set`: a node draws until it has one (P15). `set` must stay as it is. */
+/** Returns a test for whether `node` ranks first. A node draws placements for a new id until one passes. `set` must not change. */
 export type HomeTest = (node: NodeId, set: readonly NodeId[], weights?: Weights) => (placement: Uint8Array) => boolean;
 
 /** A set of members as ranking reads it: everything that does not depend on the placement, in flat arrays. */
@@ -36,16 +36,16 @@ interface RankedMembers {
   readonly recent: RankCache | null;
 }
 
-/** Members from which on it is quicker to remember. */
+/** From this many members on, the cache is faster than ranking. */
 const recentFrom = 16;
 
-/** Up to this many winners are kept sorted by insertion; more would cost the square of it. */
+/** Up to this many results are kept by insertion sort, whose cost is quadratic. */
 const insertionMax = 64;
 
-// Public and fixed for ever (`hashVersion` 1): a seed only tells members apart; what is secret is the placement's hash.
+// Fixed for `hashVersion` 1. It can be public, because a seed only distinguishes members; the placement's hash is the secret.
 const seedKey = sipKey(Uint8Array.from({ length: 16 }, (_, at) => at));
 
-/** From the id alone, not the incarnation: a worker that comes back finds its sessions' homes where they were. */
+/** Ignores the incarnation, so that a restarted worker gets its sessions back. */
 function seedOf(id: NodeId): Sip64 {
   return sipHash(
     seedKey,
@@ -53,13 +53,13 @@ function seedOf(id: NodeId): Sip64 {
   );
 }
 
-/** One field per `set` array. A view is frozen, so every ranking in it finds its own field again; it goes with the view. */
+/** Cached per `set` array. All rankings in a view use the same arrays, and the entries are collected with the view. */
 const fields = new WeakMap<readonly NodeId[], RankedMembers>();
 
 function fieldOf(set: readonly NodeId[], given: Weights): RankedMembers {
   const known = fields.get(set);
   const isFrozen = Object.isFrozen(set);
-  // Else the ids are compared, too: a caller that changed its array in place must not be answered from the array it was.
+  // The caller may have changed an unfrozen array in place, so its ids are compared too.
   if (known !== undefined && known.given === given && (isFrozen || isSame(known.ids, set))) return known;
   const seeds = new Int32Array(2 * set.length);
   const weights = new Float64Array(set.length);
@@ -83,9 +83,9 @@ function isSame(a: readonly NodeId[], b: readonly NodeId[]): boolean {
 }
 
 /**
- * A member's luck for one placement: strictly between 0 and 1, in steps of 2⁻⁵² (one more bit and the greatest would
- * round up to 1). The mix is a bijection of 64 bits in which every bit of the input reaches every bit of the output.
- * It needs no secrecy: `hash` is already unpredictable, only the members' draws must not depend on each other.
+ * A member's pseudo-random number for one placement: strictly between 0 and 1, in steps of 2⁻⁵² (with one more bit the greatest would round
+ * up to 1). The mix is a 64-bit bijection in which every input bit affects every output bit. It need not be secret, because `hash` is
+ * already unpredictable; it only has to make the members' draws independent.
  */
 function draw(hash: Sip64, seeds: Int32Array, at: number): number {
   let a = hash.high ^ (seeds[2 * at] ?? 0);
@@ -120,7 +120,7 @@ function wins(hash: Sip64, field: RankedMembers, a: number, b: number): boolean 
   return difference !== 0 ? difference > 0 : (field.ids[a] ?? '') < (field.ids[b] ?? '');
 }
 
-// The best so far: filled and read within one synchronous call, so that a ranking allocates only its answer.
+// Scratch space for one synchronous call, so that a ranking allocates only its result.
 const bestScores = new Float64Array(insertionMax);
 const bestMembers = new Int32Array(insertionMax);
 
@@ -177,7 +177,7 @@ export function createPlacementRank(key: SipKey): PlacementRank {
   return (placement, set, weights, top) => rankHash(sipHash(key, placement), set, weights, top);
 }
 
-/** Ranks the placement bytes of session ids under the cluster's key: nobody without it can aim an id at a node. */
+/** Ranks the placement bytes of session ids. Without the cluster's key, an attacker cannot aim an id at a node. */
 export function createRank(key: SipKey): Rank {
   const placement = new Uint8Array(placementBytes);
   return (id, set, weights, top) => {
@@ -186,7 +186,7 @@ export function createRank(key: SipKey): Rank {
   };
 }
 
-/** A test ends at the first member that ranks before the node: of n, after about ln n on an average. */
+/** A test stops at the first member that outranks the node: on average after about ln n of n members. */
 export function createHomeTest(key: SipKey): HomeTest {
   return (node, set, weights = evenWeights) => {
     const field = fieldOf(set, weights);

@@ -55,8 +55,7 @@ export function parseSessionId(text: string, macKeys: readonly SipKey[]): Sessio
   let found = 0;
   for (const key of macKeys) {
     const mac = sipHash(key, scratch, macAt);
-    // All 64 bits and all keys are compared whatever the outcome: an early end would tell a forger how far the MAC is
-    // right, and which key signs.
+    // Compare all bits under all keys: an early exit would tell an attacker how much of the MAC is right, and which key signs.
     const difference = (mac.low ^ low) | (mac.high ^ high);
     found |= ~(difference | -difference) >>> 31;
   }
@@ -70,20 +69,20 @@ export function parseSessionId(text: string, macKeys: readonly SipKey[]): Sessio
 const signed = /^(?:s(?::|%3[Aa]))?([A-Za-z0-9_-]{40})\.(?:[A-Za-z0-9+/]|%2[BbFf]){43}$/;
 
 /**
- * What of a cookie's value may be an id: all of it, or what an app's session layer has signed. That signature is the
- * app's to check, under a secret that only it knows; whether the id is genuine its MAC says, as always.
+ * Strips the signature that an app's session middleware has added to a cookie value. Only the app has the secret to check it; Limpet relies
+ * on the id's own MAC.
  */
 export const unsigned = (value: string): string =>
   value.length === sessionIdCharacters ? value : (signed.exec(value)?.[1] ?? value);
 
-/** The 5 bytes that are ranked. Kept by `regenerate` and `renew`, so that a new id has the same home (P15). */
+/** The 5 bytes that are ranked. `regenerate` and `renew` keep them, so that the new id has the same primary. */
 export function placementOf(id: SessionId): Uint8Array {
   const placement = new Uint8Array(placementBytes);
   readPlacement(id, placement);
   return placement;
 }
 
-/** The same into an array of 5 bytes that the caller keeps: ranking does it on every request. */
+/** Like `placementOf` without the allocation, because ranking runs on every request. */
 export function readPlacement(id: SessionId, target: Uint8Array): void {
   // Version and placement are the first 6 bytes: 8 whole characters.
   decode(id, 8, scratch);
@@ -95,13 +94,13 @@ export function readIdBytes(id: SessionId, target: Uint8Array): void {
   decode(id, sessionIdCharacters, target);
 }
 
-/** The arm that the session was made in (P23). */
+/** The arm in which the session was created. */
 export function armOf(id: SessionId): number {
   decode(id, 4, scratch);
   return (scratch[0] ?? 0) & armMax;
 }
 
-/** 0 to 65,535: which sessions of an arm are shifted first. Of the placement as it is, which its rank tells nothing about. */
+/** 0 to 65,535; lower buckets are shifted first. Taken from the unhashed placement, so it is independent of the ranking. */
 export const shiftBucketIn = (placement: Uint8Array): number => ((placement[0] ?? 0) << 8) | (placement[1] ?? 0);
 
 export function shiftBucketOf(id: SessionId): number {
@@ -109,10 +108,10 @@ export function shiftBucketOf(id: SessionId): number {
   return ((scratch[placementAt] ?? 0) << 8) | (scratch[placementAt + 1] ?? 0);
 }
 
-// A public constant: what hides the id is that 32 bits are left of 168 that are secret, not this key.
+// This key can be public: the id is hidden because its 168 secret bits are reduced to 32.
 const shortKey = sipKey(new Uint8Array(16).fill(0x4c));
 
-/** 8 hex digits that name a session in logs. They open nothing: 2¹³⁶ ids share each of them, and none can be made from it. */
+/** 8 hex digits that identify a session in logs. They give no access, because 2¹³⁶ ids share each value. */
 export function shortHash(id: SessionId): string {
   const characters = new Uint8Array(id.length);
   for (let at = 0; at < id.length; at++) characters[at] = id.charCodeAt(at);

@@ -1,6 +1,6 @@
 import { readCookie } from '../http/cookie.ts';
 
-/** Which version of an app a user without a session is to see. Asked in this order: header, cookie, shares; nobody else than them: the main one. */
+/** Chooses the version for a user without a session. Precedence: header, cookie, shares, main version. */
 export interface VersionRules {
   /** Lower case: the request header whose value names the version; null: none does. */
   readonly header: string | null;
@@ -14,7 +14,7 @@ export type Shares = Readonly<Record<string, number>>;
 
 export const noVersionRules: VersionRules = { header: null, cookie: null, shares: {} };
 
-/** What a version can be called: it stands in metrics, links and variables. */
+/** Restricted because version names appear in metrics, links and environment variables. */
 export const versionNamePattern = /^[A-Za-z0-9][A-Za-z0-9._-]{0,31}$/;
 
 export const isVersionName = (name: string): boolean => versionNamePattern.test(name);
@@ -26,8 +26,8 @@ export interface VersionChoice {
 }
 
 /**
- * Null: the main version. `header`: the value of a request's field by its name in lower case. `isKnown`: a name that no
- * version has chooses nothing. `draw`: in [0, 1).
+ * Returns null for the main version. `header` looks up a request header by its lower-case name. Versions that fail `isKnown` are ignored.
+ * `draw`: in [0, 1).
  */
 export function chooseVersion(
   rules: VersionRules,
@@ -44,7 +44,7 @@ export function chooseVersion(
   let left = draw * 100;
   for (const [version, share] of Object.entries(rules.shares)) {
     left -= share;
-    // The part of one that is not there goes to the main version, not to the next in the list.
+    // The share of a missing version goes to the main version, not to the next in the list.
     if (left < 0) return isKnown(version) ? { version, by: 'share' } : null;
   }
   return null;

@@ -1,7 +1,7 @@
 import type { NodeId } from '../base/ids.ts';
 import type { PlacementRules } from './placement-rules.ts';
 
-/** Orders views: by term (one per life of a supervisor), then by number. */
+/** Orders views by term (one per supervisor process), then by number. */
 export interface ViewNumber {
   readonly term: number;
   readonly number: number;
@@ -10,9 +10,9 @@ export interface ViewNumber {
 /** One incarnation of a node, as a view lists it. */
 export interface Member {
   readonly id: NodeId;
-  /** Counts the starts of this node, from 1. Identity is id and incarnation: a restarted process never inherits a place. */
+  /** Counts the starts of this node, from 1. A restarted process is a new member. */
   readonly incarnation: number;
-  /** Which version of the app it runs (P23), 0 to 15; 0 when absent. */
+  /** Which version of the app it runs, 0 to 15; 0 when absent. */
   readonly arm?: number;
 }
 
@@ -23,9 +23,9 @@ export interface Member {
 export interface View extends ViewNumber {
   /** Members that may be primary. */
   readonly ring: readonly NodeId[];
-  /** What decides, beside the hash, where sessions live; nothing when absent. */
+  /** `defaultPlacementRules` when absent. */
   readonly homing?: PlacementRules;
-  /** Members that finish what they run and take nothing new. */
+  /** Members that finish their running requests and take no new ones. */
   readonly leaving: readonly NodeId[];
   /** Every member of `ring` and `leaving`. */
   readonly members: { readonly [id: string]: Member };
@@ -33,7 +33,7 @@ export interface View extends ViewNumber {
   readonly copies: number;
   /** Which key ranks placements: its number only, never the key. */
   readonly keyId: number;
-  /** Which ranking function; two of them would be two placements. */
+  /** Identifies the ranking function. Processes with different functions would disagree on placement. */
   readonly hashVersion: 1;
 }
 

@@ -1,15 +1,15 @@
 import type { SessionFamily } from '../placement/placement-rules.ts';
 
-/** What processes count of themselves and tell the supervisor: running totals, so that a message that is lost loses nothing. */
+/** Counters that processes report to the supervisor. They are running totals, so a lost message loses no counts. */
 
-/** How often values fell where: a histogram. */
+/** A snapshot of a histogram. */
 export interface Distribution {
-  /** One more than there are bounds: how many values were at most that bound, and above the one before; the last: above all. */
+  /** One non-cumulative count per upper bound (inclusive), and a last one for values above all bounds. */
   readonly counts: readonly number[];
   readonly sum: number;
 }
 
-/** Counts values between fixed bounds. Noting one makes nothing that a collector has to clear away. */
+/** A histogram with fixed buckets. Recording a value allocates nothing. */
 export class Histogram {
   readonly #bounds: readonly number[];
   readonly #counts: Float64Array;
@@ -33,7 +33,6 @@ export class Histogram {
   }
 }
 
-/** Both together. */
 export function addDistributions(one: Distribution, other: Distribution): Distribution {
   const longer = one.counts.length >= other.counts.length ? one : other;
   return {
@@ -44,55 +43,53 @@ export function addDistributions(one: Distribution, other: Distribution): Distri
 
 export const emptyDistribution: Distribution = { counts: [], sum: 0 };
 
-/** Bounds of how long clients wait for an answer, in milliseconds. */
+/** Histogram buckets for the response time that clients see. */
 export const latencyBoundsMs: readonly number[] = [
   0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000,
 ];
-/** Bounds of how long a response waits until its change is stored, in milliseconds. */
+/** Histogram buckets for how long a response waits until its change is stored. */
 export const replicationBoundsMs: readonly number[] = [0.1, 0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 1_000, 10_000];
-/** Bounds of what a session takes, in bytes. */
+/** Histogram buckets for session sizes. */
 export const sessionBoundsBytes: readonly number[] = [256, 1_024, 4_096, 16_384, 65_536, 262_144, 1_048_576];
 
-/** What a process takes of its machine. */
 export interface ProcessUsage {
-  /** Since it began. */
+  /** Since the process started. */
   readonly cpuMs: number;
   readonly memoryBytes: number;
-  /** The longest that its loop was late since it last said so. */
+  /** The longest event loop delay since the last report. */
   readonly loopLagMs: number;
 }
 
-/** What one user's requests ask of his node. */
+/** The load that one user puts on a node. */
 export interface UserLoad {
   readonly family: SessionFamily;
-  /** How many are under way on average. */
+  /** The average number of requests in flight. */
   readonly load: number;
 }
 
-/** What a balancer has counted of the requests that one node has answered. */
+/** A balancer's counters for the requests to one node. */
 export interface NodeCounters {
-  /** Null: no node was asked, the balancer has answered itself. */
+  /** Null for responses that the balancer made itself. */
   readonly node: string | null;
-  /** Requests that are not over. */
   readonly inFlight: number;
   /** WebSockets that are open. */
   readonly tunnels: number;
-  /** Answers by status code, and by the lane that has read the request. */
+  /** Responses by status code, and by the lane that read the request. */
   readonly codes: readonly (readonly [code: number, fast: number, careful: number])[];
   readonly latency: Distribution;
   /** Attempts beyond the first one of each request. */
   readonly retries: number;
-  /** Those that went to another node than the attempt before. */
+  /** Retries that went to another node than the previous attempt. */
   readonly failovers: number;
 }
 
-/** What nodes have met at a repository of sessions. */
+/** Failures of the session repository, as nodes have seen them. */
 export interface RepositoryCounters {
-  /** Requests that were refused, or whose outcome is unknown, because it did not answer or rejected a command. */
+  /** Requests that were refused, or whose outcome is unknown, because the repository did not respond or rejected a command. */
   readonly refused: number;
-  /** Sessions of which it had lost changes, written again from memory. */
+  /** Sessions that were rewritten from memory because the repository had lost changes. */
   readonly restored: number;
-  /** Changes that were answered as saved and are gone. */
+  /** Changes that were acknowledged to the client and then lost. */
   readonly lost: number;
   /** The latest error reply or connection error. `at`: milliseconds since the epoch. */
   readonly lastError?: { readonly text: string; readonly at: number };
@@ -112,9 +109,9 @@ export function addRepositoryCounters(one: RepositoryCounters, other: Repository
 
 /** The state of one worker's session log. */
 export interface LogStats {
-  /** Of its files. */
+  /** The size of its files. */
   readonly bytes: number;
-  /** Of the records in them that are still needed. */
+  /** The size of the records that are still needed. */
   readonly liveBytes: number;
   /** Torn or damaged records that this worker has skipped. Every worker reads every log, so several workers count the same record. */
   readonly damaged: number;
@@ -124,14 +121,13 @@ export interface LogStats {
   readonly error: string | null;
 }
 
-/** What a worker has counted. */
 export interface WorkerCounters {
   /** Sessions that requests have asked for here and that were read from another worker's log. */
   readonly claims: number;
-  /** Sessions that were not begun because the node has as many, or such large ones, as it may. */
+  /** Sessions that were not created because the node had reached its limit of sessions or bytes. */
   readonly refused?: number;
   readonly replication: Distribution;
-  /** Of sessions, each time that one is changed. */
+  /** The size of a session, sampled at each change. */
   readonly sessionBytes: Distribution;
   /** Absent where sessions are in no repository. */
   readonly repository?: RepositoryCounters;

@@ -7,49 +7,56 @@ import type { StoreRejection } from './store.ts';
 export const internalPrefix = 'limpet-';
 
 export const internalHeaders = {
-  /** Request id; echoed by the worker on every final response, else the balancer refuses the answer. */
+  /** The request id. The worker echoes it on every final response; the balancer rejects a response without it. */
   request: 'limpet-request',
   /** View number of the sender (`term.number`), both ways. */
   view: 'limpet-view',
-  /** 1, 2, 3: which attempt of this request. Above 1 the request log is asked before the handler runs (P1). */
+  /** The attempt number, 1 to 3. On a retry the worker checks the request log before the handler runs. */
   attempt: 'limpet-attempt',
-  /** What an earlier attempt brought back: `nothing` or `head` (P20). Absent on the first attempt. */
+  /** How much of a response earlier attempts received: `nothing` or `head`. Absent on the first attempt. */
   prior: 'limpet-prior',
   /** The session id the balancer found and verified, absent when there is none. The worker's app uses this one. */
   session: 'limpet-session',
   /** Digests of the Idempotency-Key and of the request it came with (idempotency-key.ts). Absent without a key. */
   key: 'limpet-key',
-  /** Milliseconds that Limpet may still add to this request (claims, acknowledgements, views). */
+  /** Milliseconds that Limpet may still delay this request, for example to wait for a view or a session handover. */
   deadline: 'limpet-deadline',
-  /** `192.0.2.7 51234 https`: whose request it is, as the app is to see it on its socket. */
+  /** `192.0.2.7 51234 https`: the client's address, port and scheme, which the app sees on its socket. */
   client: 'limpet-client',
-  /** `1`: the worker answers 102 once it has admitted the request; until then the body is held back (P20). */
+  /** `1`: the balancer holds the body back until the worker admits the request with a 102. */
   admit: 'limpet-admit',
   /** `1`: the client has sent further session ids. A worker where this one has ended answers 421 `ended`, and the next is tried. */
   others: 'limpet-others',
   /** `1`: the supervisor's own probe, answered by the worker with 204 in front of the app. */
   probe: 'limpet-probe',
-  /** `none` on a response of an app that has not asked for Limpet's sessions: what it knows of its users is in its own memory. */
+  /** `none` on a response of an app that does not use Limpet's sessions, and so may keep user state in its own memory. */
   sessions: 'limpet-sessions',
-  /** On a response made by Limpet in the worker instead of the app: a WorkerVerdict. Never let out under this name. */
+  /** A WorkerVerdict, on a response that the worker made in place of the app. Never sent to clients under this name. */
   verdict: 'limpet-verdict',
 } as const;
 
-/** What a client learns when Limpet, not the app, answered: the one public header, `Limpet-Outcome`. */
+/** The one public header. It tells the client what happened to the request when Limpet responds in place of the app. */
 export const outcomeHeader = 'limpet-outcome';
 
 /**
- * `not-executed`: certain that nothing ran, 503 with Retry-After. `unknown`: cannot be known, 502 (worker died) or 504
- * (deadline). `executed`: it ran and its answer is lost, 502. Both 503 with Retry-After where it is harmless to run it
- * again. `gone`: the session ended while the request ran, 409. `overtaken`: it ran, and another node had changed the same data of the session: nothing of its change was saved, 409. `running`: an earlier request with the same
- * Idempotency-Key still runs, 409. `full`: it ran, and there was no room for the new session it would have begun, or for its change in the session log, 503 with
- * Retry-After. `too-large`: it ran, and its session would have been too large to be kept: nothing of it was changed, 500.
+ * - `not-executed` (503 with Retry-After): the request certainly did not run.
+ * - `unknown` (502 if the worker died, 504 at the deadline): it may have run.
+ * - `executed` (502): it ran, and its response is lost.
+ * - `gone` (409): the session ended while it ran.
+ * - `overtaken` (409): it ran, but another node had changed the same session data. Its change was not saved.
+ * - `running` (409): an earlier request with the same Idempotency-Key is still running.
+ * - `full` (503 with Retry-After): it ran, but there was no room for its new session, or for its change in the session log.
+ * - `too-large` (500): it ran, but the session would have exceeded its size limit. Its change was not saved.
+ *
+ * `unknown` and `executed` become 503 with Retry-After if the request is harmless to repeat.
  */
 export type Outcome = 'not-executed' | 'unknown' | 'executed' | 'gone' | 'overtaken' | 'running' | 'full' | 'too-large';
 
 /**
- * What a worker says in the place of its app. `reused`: this Idempotency-Key was another request's, nothing was executed, 422.
- * `schema`: another version of the app has written the session, and this one cannot read it, 503.
- * `unwritable`: the session log could not take the change, 503 with the outcome `full`. A StoreRejection: the same of a repository.
+ * Why a worker responded in place of its app.
+ * - `reused` (422): the Idempotency-Key belongs to a different request. Nothing was executed.
+ * - `schema` (503): another version of the app wrote the session, and this one cannot read it.
+ * - `unwritable` (503, outcome `full`): the change could not be written to the session log.
+ * - A StoreRejection: the repository rejected the change.
  */
 export type WorkerVerdict = Outcome | 'reused' | 'schema' | 'unwritable' | StoreRejection;
