@@ -6,7 +6,7 @@ import { type App, addressOf, Browser, hours, Site, seconds } from './site.test-
 
 const names = ['n1', 'n2', 'n3'] as const;
 const letters = ['a', 'b', 'c'] as const;
-/** Each upstream has its own. */
+/** Each upstream has its own addresses. */
 const addresses = new Map(names.flatMap((name) => letters.map((letter) => [name + letter, addressOf(name + letter)])));
 
 /** Anything that may happen to an upstream. */
@@ -74,7 +74,7 @@ describe.each(ways)('pins by %s', (_, stickiness, app) => {
             !old.isFull &&
             !one.dead.includes(old.name as 'n1');
           if (sent.to === null) {
-            // Nobody else could take him either.
+            // A request may be refused only if no upstream can take it.
             const isOpen = (name: (typeof names)[number]) => {
               const { health, mode, isFull } = site.upstream(name);
               return health === 'up' && mode === 'serve' && !isFull && !one.dead.includes(name);

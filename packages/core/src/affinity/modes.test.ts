@@ -2,10 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { Stickiness } from '../upstreams/pool.ts';
 import { type App, Browser, hours, minutes, Site, seconds } from './site.test-suite.ts';
 
-/*
- * What other balancers call their kinds of stickiness, each by the words of its documentation. The words stand above what they
- * are held to.
- */
+/** The stickiness modes of other load balancers. Each quotation from their documentation precedes the check for it. */
 
 const insert = (options: Partial<Extract<Stickiness, { kind: 'insert' }>>): Stickiness => ({
   kind: 'insert',
@@ -18,7 +15,7 @@ const insert = (options: Partial<Extract<Stickiness, { kind: 'insert' }>>): Stic
 
 let sessions = 0;
 
-/** Sets its own cookie for a user who has none, and says nothing to one who has. */
+/** Sets a session cookie only for a user who has none. */
 const withCookie =
   (name: string): App =>
   (_, cookie) =>
@@ -26,7 +23,7 @@ const withCookie =
 
 const serving = ['n1', 'n2', 'n3'];
 
-/** Where as many new clients go as it takes to see them all. */
+/** The upstreams that new clients reach. Sends enough clients to reach them all. */
 const spread = (site: Site): readonly string[] => {
   const seen = Array.from({ length: 40 }, (_, client) => site.visit(new Browser(`203.0.113.${client}`)) ?? 'nowhere');
   return [...new Set(seen)].sort();

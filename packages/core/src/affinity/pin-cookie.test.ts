@@ -52,7 +52,7 @@ describe('pin cookie', () => {
       Buffer.from(formatPinCookie({ upstream, address: 3, issuedMs: 0, nonce: [1, 2] }, key), 'base64url').readUInt32LE(
         19,
       );
-    // Under one mask the difference of what is hidden would be the difference of the tags, which anybody can compute.
+    // With a shared mask, the XOR of the encrypted fields would equal the XOR of the tags, which are public.
     expect(hidden(a) ^ hidden(b)).not.toBe(a ^ b);
   });
 });

@@ -6,7 +6,7 @@ const insert: Stickiness = { kind: 'insert', cookie: 'pin', lifeMs: null, isSlid
 const learn: Stickiness = { kind: 'learn', cookie: 'SID', header: null, idleMs: hours };
 const route: Stickiness = { kind: 'route', cookie: 'SID', parameter: null, separator: '.' };
 
-/** As Tomcat: who comes with an id of another upstream begins anew. */
+/** Like Tomcat, starts a new session for an id from another upstream. */
 function withSessions(): App {
   const sessions = new Map<string, string>();
   return (upstream, cookie) => {
@@ -28,13 +28,13 @@ const sharing = (share: number) => ({ header: 'x-version', cookie: 'version', sh
 const open = (ways: readonly Stickiness[], options: Partial<PoolPlan> & { readonly balancers?: number } = {}): Site =>
   new Site(ways, { upstreams, versions: sharing(5), app: withSessions(), ...options });
 
-/** Each looks like nobody else. */
+/** Each browser has its own fingerprint, so they form no new-client group. */
 const browsers = (count: number): readonly Browser[] =>
   Array.from({ length: count }, (_, at) => new Browser('192.0.2.1', { 'user-agent': `browser ${at}` }));
 
 const versionAt = (name: string | null): string => (name?.startsWith('c') ? 'v2' : 'main');
 
-/** The same in every run, in no order. */
+/** A pseudo-random order that is the same in every run. */
 function* shuffled<T>(all: readonly T[], count: number): Generator<T> {
   let seed = 7;
   for (let at = 0; at < count; at++) {
@@ -54,7 +54,7 @@ describe.each([
     const users = browsers(1_000);
     const drawn = new Map(users.map((user) => [user, versionAt(site.visit(user))]));
     const canary = [...drawn.values()].filter((version) => version === 'v2').length;
-    // Each is drawn for himself: 50, give or take 7, and four times that at most.
+    // The draws are independent: mean 50, standard deviation 7. Four deviations are allowed.
     expect(Math.abs(canary - 50)).toBeLessThan(28);
     const click = (dead: readonly string[] = []): void => {
       for (const user of shuffled(users, 3_000)) {
@@ -64,7 +64,7 @@ describe.each([
       }
     };
     click();
-    // Nobody knows of it before requests fail.
+    // Requests fail before the upstream is marked as down.
     click(['c1']);
     site.set('c1', { health: 'down' });
     click();
@@ -93,7 +93,7 @@ describe.each([
     expect(site.follow(user, 'v2')).toBe(true);
     const away = site.visit(user);
     expect(versionAt(away)).toBe('v2');
-    // Once more: he stays with what he has there.
+    // Following the link again keeps the user on the same upstream.
     site.follow(user, 'v2');
     for (let visit = 0; visit < 10; visit++) expect(site.send(user).choice).toMatchObject({ name: away, by: 'link' });
     expect(versionAt(site.visit(other))).toBe('main');
@@ -103,7 +103,7 @@ describe.each([
     site.follow(user, null);
     const back = site.visit(user);
     expect([versionAt(back), site.visit(user)]).toEqual(['main', back]);
-    // The program itself has overwritten the cookie with the id of the session that he had.
+    // With the other methods, the upstream has overwritten the cookie that held the user's old session id.
     if (ways[0] === insert) expect(back).toBe(home);
     expect(site.follow(user, 'c1')).toBe(away !== 'c1');
     expect(site.follow(user, next ?? '')).toBe(true);
@@ -130,7 +130,7 @@ test('versions of a pool: a new user names one, by header or cookie: he gets it,
   const site = open([insert], { versions: sharing(0) });
   const named = new Browser('192.0.2.1', { 'user-agent': 'a', 'x-version': 'v2' });
   const other = new Browser('192.0.2.1', { 'user-agent': 'a' });
-  // They look alike and come together: that is no reason to take one for the other.
+  // Concurrent clients with the same fingerprint must still get their own versions.
   const [first, second] = [site.send(other), site.send(named)];
   expect([versionAt(first.to), versionAt(second.to)]).toEqual(['main', 'v2']);
   second.respond();
@@ -155,7 +155,7 @@ test('versions of a pool: none of one can take its users: the other does, and th
   site.set('c2', { health: 'up' });
   expect(site.send(user).choice).toMatchObject({ name: 'c2', by: 'moved', strayedFrom: 'main' });
   expect(site.send(late).choice).toMatchObject({ name: 'c2', by: 'load', strayedFrom: 'main' });
-  // One that an operator has closed is not missing.
+  // A version that the operator has taken out of service does not count as missing.
   site.set('n1', { health: 'up' });
   site.reload({ versions: sharing(100) });
   site.set('c1', { mode: 'off' });

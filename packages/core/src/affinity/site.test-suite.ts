@@ -22,12 +22,12 @@ export const keys = {
   macKeys: [sipKey(new Uint8Array(16).fill(2)), sipKey(new Uint8Array(16).fill(3))],
 };
 
-/** What the program behind an upstream puts into its answer to a request with these cookies. */
+/** The response of an upstream to a request with these cookies. */
 export type App = (upstream: string, cookie: string) => Partial<AffinityResponse>;
 
 const nothing: App = () => ({});
 
-/** A browser: it keeps cookies for as long as it is told, and shows them. */
+/** Stores cookies until they expire, and sends them. */
 export class Browser {
   readonly #jar = new Map<string, { readonly value: string; readonly endsAt: number }>();
   readonly address: string;
@@ -59,23 +59,23 @@ export class Browser {
   }
 }
 
-/** A request whose answer has not come yet. */
+/** A request whose response has not arrived yet. */
 export interface PendingRequest {
-  /** Where it went; null when nobody took it. */
+  /** The chosen upstream; null if none could take the request. */
   readonly to: string | null;
-  /** Which of its addresses. */
+  /** The chosen address. */
   readonly at: CandidateAddress | null;
   readonly choice: UpstreamChoice;
-  /** What he is counted by there. */
+  /** See `AffinityResolver.user`. */
   readonly user: number | null;
-  /** Lets the answer come. Gives back the Set-Cookie lines that Limpet added. */
+  /** Delivers the response, and returns the Set-Cookie lines that Limpet added. */
   readonly respond: () => readonly string[];
 }
 
-/** An address that nobody is busy at. */
+/** An idle address. */
 export const addressOf = (address: string): CandidateAddress => ({ tag: tagOf(address), inFlight: 0 });
 
-/** A pool behind as many balancers as wanted, which tell each other through a supervisor; time passes when it is told to. */
+/** A pool behind several balancers that exchange pins through a supervisor. The test advances the clock. */
 export class Site {
   nowMs = Date.UTC(2026, 0, 1);
   plan: PoolPlan;
@@ -84,9 +84,9 @@ export class Site {
   readonly #upstreams = new Map<string, UpstreamCandidate>();
   readonly #supervisor = new PinTable();
   readonly #balancers: PoolPins[] = [];
-  /** As they are told. */
+  /** The number of balancers in their settings. */
   readonly #count: number;
-  /** As balancers get them that come from now on. */
+  /** The keys for balancers that start from now on. */
   macKeys = keys.macKeys;
   #seed = 1;
 
@@ -141,7 +141,7 @@ export class Site {
     this.#balancers.splice(0, this.#balancers.length, ...this.#balancers.map(({ table }) => this.#pinsIn(table)));
   }
 
-  /** The first of them dies with all it has not told. */
+  /** Kills the first balancer, which loses the pins that it has not reported. */
   killBalancer(): void {
     this.#balancers.shift();
   }
@@ -159,7 +159,7 @@ export class Site {
 
   remove = (upstream: string): boolean => this.#upstreams.delete(upstream);
 
-  /** Sends a request to one of the balancers. `dead`: upstreams of which nobody knows yet that they do not answer. */
+  /** Sends a request to one of the balancers. `dead`: upstreams that fail but are not marked as down yet. */
   send(
     browser: Browser,
     target = '/',
@@ -190,14 +190,14 @@ export class Site {
     return { to, at, choice, user: resolver.user, respond };
   }
 
-  /** Sends a request and lets its answer come: the upstream that gave it. */
+  /** Sends a request, delivers its response, and returns the upstream that served it. */
   visit(browser: Browser, target = '/', options: { by?: number; dead?: readonly string[] } = {}): string | null {
     const sent = this.send(browser, target, options);
     sent.respond();
     return sent.to;
   }
 
-  /** Follows a link; null: the one home. Gives back whether it leads anywhere. */
+  /** Follows a pin link to `place`, or home if that is null. Returns whether the target is available. */
   follow(browser: Browser, place: string | null): boolean {
     const [pins] = this.#balancers;
     const visit = this.#visitOf(browser, '/');

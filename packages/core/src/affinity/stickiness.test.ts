@@ -7,11 +7,11 @@ const learn: Stickiness = { kind: 'learn', cookie: 'connect.sid', header: null, 
 const insert: Stickiness = { kind: 'insert', cookie: 'limpet', lifeMs: null, isSliding: false, sameSite: 'lax' };
 const ip: Stickiness = { kind: 'ip', idleMs: 3 * hours, bits4: 32, bits6: 64 };
 
-/** Begins a session for whoever has none, as Tomcat does with a jvmRoute, and one for whoever comes from another node. */
+/** Like Tomcat with a jvmRoute, starts a session for a client that has none or has one from another upstream. */
 const tomcat: App = (upstream, cookie) =>
   cookie.endsWith(`.${upstream}`) ? {} : { setCookies: [`JSESSIONID=${nextId()}.${upstream}; Path=/; HttpOnly`] };
 
-/** Keeps the id that it is shown. */
+/** Keeps the id that the client sends. */
 const express: App = (_, cookie) =>
   cookie.includes('connect.sid') ? {} : { setCookies: [`connect.sid=s%3A${nextId()}.signature; Path=/`] };
 

@@ -10,7 +10,7 @@ test.each([
   ['\x1b[2Jgone\nn9 forged\r', '\\u001b[2Jgone\\u000an9 forged\\u000d'],
   ['\x9b2J and \x7f', '\\u009b2J and \\u007f'],
   ['\u202etxt.exe', '\\u202etxt.exe'],
-  // Without its colours it would be a command of another kind.
+  // Stripping the colour code leaves another escape sequence.
   ['\x1b\x1b[1m[2J', '\\u001b[2J'],
 ])('printable: %j', (text, shown) => {
   expect(printable(text)).toBe(shown);

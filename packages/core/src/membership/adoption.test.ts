@@ -39,7 +39,7 @@ const said = (effects: readonly AdoptionEffect[]) =>
     return `begin ${effect.term} after ${after} without ${effect.dead.map(({ id }) => id).join() || 'nobody'}`;
   });
 
-/** Lets those greet, then the time pass. */
+/** Reconnects these processes, then advances the clock. */
 function after(adoption: Adoption, greeting: readonly OrphanProcess[]) {
   for (const left of greeting) expect(adoption.step(greet(left, newest), 10)).toEqual([]);
   expect(adoption.step({ kind: 'tick' }, greetMs - 1)).toEqual([]);

@@ -13,7 +13,7 @@ export const drain = (node: NodeId) => ({ kind: 'drain', node }) as const;
 export const undrain = (node: NodeId) => ({ kind: 'undrain', node }) as const;
 export const left = (node: NodeId, incarnation = 1) => ({ kind: 'left', node, incarnation }) as const;
 
-/** What came of a step, short: `n1,n2`, `n1 (n2 leaves)`, `settled`, `drained n2.1`. */
+/** The effects of a step in short form: `n1,n2`, `n1 (n2 leaves)`, `settled`, `drained n2.1`. */
 export const told = (effects: readonly MembershipEffect[]): readonly string[] => effects.map(format);
 
 function format(effect: MembershipEffect): string {

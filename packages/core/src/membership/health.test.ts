@@ -27,7 +27,7 @@ interface Trouble {
   readonly inspected?: readonly NodeId[];
 }
 
-/** Members that beat on time unless told otherwise, and the lines of what the machine says, as `3.0 s kill n1 process`. */
+/** Simulates members with punctual heartbeats by default, and records effects as lines like `3.0 s kill n1 process`. */
 class Story {
   readonly machine: HealthMachine;
   readonly lines: string[] = [];
@@ -65,7 +65,7 @@ class Story {
     return this;
   }
 
-  /** The supervisor itself does not run for so long. */
+  /** Pauses the supervisor itself. */
   oversleep(ms: number): this {
     this.nowMs += ms;
     this.#say(this.machine.step({ kind: 'tick', lagMs: ms - beatMs }, this.nowMs));
@@ -82,7 +82,7 @@ class Story {
     return this;
   }
 
-  /** It was drained and has ended in order. */
+  /** The member exits normally after a drain. */
   leaves(node: NodeId): this {
     this.#living.delete(node);
     this.machine.step({ kind: 'left', node, incarnation: 1 }, this.nowMs);

@@ -11,7 +11,7 @@ import type { Welcome } from './welcome.ts';
 /** An attribute's value as the codec encoded it. It is never serialised again, so every reader of the log gets the same bytes. */
 export type Encoded = Uint8Array;
 
-/** Identifies one committed version. A version made by one incarnation in one view is unique, so equal marks mean equal records. */
+/** Identifies one committed version. An incarnation creates each version once per view, so equal stamps mean equal records. */
 export interface VersionStamp {
   readonly version: number;
   /** The view in which the primary committed it. */
@@ -19,10 +19,13 @@ export interface VersionStamp {
   readonly by: string;
 }
 
-/** What a session's request log remembers of one request (P1, P2, P20). */
+/** One request in a session's request log, which keeps a retry from running it twice. */
 export interface RequestLogEntry {
   readonly request: RequestId;
-  /** `committed`: its effect is in this record. `carried`: another request's commit published its unfinished changes (P16): never run again, never answered. */
+  /**
+   * `committed`: the request's change is in this record. `carried`: another request's commit included its unfinished changes, so it must
+   * not run again and has no response to replay.
+   */
   readonly state: 'committed' | 'carried';
   readonly version: number;
   /** How many commits this request has made: tells a repeated commit from the request's next one. 0 while only carried. */
@@ -33,17 +36,17 @@ export interface RequestLogEntry {
   readonly at: number;
 }
 
-/** The answer of a request with an Idempotency-Key, kept for the key's life (P2). */
+/** The response to a request with an Idempotency-Key, stored until the key expires. */
 export interface StoredResponse {
   readonly key: KeyName;
-  /** Of the request's method, target and body: the same key with another print is another request. */
+  /** The fingerprint of method, target and body. It detects a key that is reused for a different request. */
   readonly print: string;
   readonly request: RequestId;
-  /** As in the log. `carried`: never run again, never answered (P16). */
+  /** See `RequestLogEntry.state`. */
   readonly state: 'committed' | 'carried';
-  /** As in the log; null: carried, or committed and the answer was not whole at its commit, is too large, or had to go. */
+  /** Null if the request was only carried, or if its response was incomplete at the commit, too large, or evicted. */
   readonly answer: Uint8Array | null;
-  /** End of the key's life, milliseconds since the epoch. Never after the session's. */
+  /** When the key expires, in milliseconds since the epoch. Never later than the session. */
   readonly until: number;
 }
 
@@ -52,13 +55,13 @@ export interface SessionRecord {
   readonly id: SessionId;
   readonly mark: VersionStamp;
   readonly attributes: ReadonlyMap<string, Encoded>;
-  /** True for a tombstone: the session was destroyed and must not return (P13). */
+  /** True for a tombstone, which keeps older records from reviving a destroyed session. */
   readonly deleted: boolean;
   /** Milliseconds since the epoch. */
   readonly createdAt: number;
   /** Absolute end of life, milliseconds since the epoch. */
   readonly expiresAt: number;
-  /** Last use known here, milliseconds since the epoch: what the idle limit counts from (P14). */
+  /** The last use known to this process, in milliseconds since the epoch. The idle timeout counts from it. */
   readonly touchedAt: number;
   readonly log: readonly RequestLogEntry[];
   readonly kept: readonly StoredResponse[];
@@ -70,44 +73,47 @@ export interface Change {
   readonly remove: readonly string[];
 }
 
-/** One commit, without the place it takes in the record's history. */
+/** One commit, without its version stamp. */
 export interface Commit {
   readonly request: RequestId;
   /** Which commit of this request it is, from 1. */
   readonly ordinal: number;
   readonly change: Change;
   readonly destroy: boolean;
-  /** Running requests whose unfinished changes it carries (P16). */
+  /** Running requests whose unfinished changes it contains. */
   readonly carries: readonly RequestId[];
   readonly answer: Uint8Array | null;
-  /** What is known under the request's key, if it has one, and under those of the requests it carries; with `bury` also those of the old id, which go on under the new one. */
+  /**
+   * The Idempotency-Key entries of this request and of the requests that it carries. With `bury`, also the entries of the old id, which
+   * move to the new one.
+   */
   readonly kept: readonly StoredResponse[];
   /** Set when this commit is the first of a session. */
   readonly create: { readonly createdAt: number; readonly expiresAt: number } | null;
-  /** `regenerate` and `renew`: the old id, buried in the same write (P15). Its placement bytes are the same. */
+  /** For `regenerate` and `renew`: the old id, which gets a tombstone in the same write. It has the same placement bytes. */
   readonly bury: SessionId | null;
   readonly at: number;
 }
 
-/** How a worker ended, told with the view that removes it. */
+/** How a worker ended. Sent with the view that removes it. */
 export interface Death {
   readonly node: NodeId;
   readonly incarnation: number;
   /**
-   * `killed`: a signal from outside (SIGKILL, SIGTERM, …). `self`: uncaught error, exit, abort, out of memory (P21).
-   * `unknown`: nobody was there to see it.
+   * `killed`: a signal from outside (SIGKILL, SIGTERM, …). `self`: uncaught error, exit, abort or out of memory. `unknown`: the exit status
+   * was not observed.
    */
   readonly cause: 'killed' | 'self' | 'unknown';
-  /** `SIGKILL`, `exit 1`: for people. */
+  /** For display: `SIGKILL`, `exit 1`. */
   readonly how: string;
-  /** The requests that were running when it died of its own, where it could say so; null when it could not. */
+  /** The requests that were running when it crashed; null if it could not report them. */
   readonly running: readonly RequestId[] | null;
 }
 
 /** The kind of process at a control link. `app` is a worker; a holder keeps the listening socket open. */
 export type ControlRole = 'app' | 'balancer' | 'holder' | 'command';
 
-/** How a balancer starts a process that inherits the listening socket, for a supervisor that does not have it (P18). */
+/** How a balancer starts a process that inherits the listening socket, for a supervisor that does not have the socket. */
 export interface SpawnSpec {
   readonly file: string;
   readonly argv: readonly string[];
@@ -124,13 +130,13 @@ export type FromSupervisor =
   | { readonly kind: 'views'; readonly views: readonly View[]; readonly deaths: readonly Death[] }
   /** Every member is done with this view. `whole`: every wanted node is in the ring or given up. */
   | { readonly kind: 'settled'; readonly view: ViewNumber; readonly whole: boolean }
-  /** To a balancer: these members are suspect now, all others are not (P8). They get no new sessions. */
+  /** To a balancer: the complete list of suspect members. They get no new sessions. */
   | { readonly kind: 'suspects'; readonly members: readonly Pick<Member, 'id' | 'incarnation'>[] }
-  /** To a balancer: all upstreams of all pools as they are now, at its greeting and whenever something of it changes. */
+  /** To a balancer: the state of all upstreams. Sent after the handshake and on every change. */
   | { readonly kind: 'upstreams'; readonly states: readonly UpstreamState[] }
-  /** To a balancer: who belongs to which upstream, as others have learned it. */
+  /** To a balancer: pins from other balancers. */
   | { readonly kind: 'pins'; readonly pins: readonly Pin[] }
-  /** Answers the greeting of a process that has the keys: `proof` shows that the supervisor has them, too (P17). */
+  /** The reply to the `hello` of a process that has the keys. `proof` shows that the supervisor has them too. */
   | { readonly kind: 'challenge'; readonly nonce: Uint8Array; readonly proof: Uint8Array }
   /** To a balancer: seal and open TLS session tickets with this from now on. */
   | { readonly kind: 'ticket-key'; readonly key: Uint8Array }
@@ -144,15 +150,15 @@ export type FromSupervisor =
   | { readonly kind: 'instance'; readonly number: number }
   /** To a worker: its sockets were deleted and their folder has been made again; listen on new ones. */
   | { readonly kind: 'renew-sockets' }
-  /** To a worker that waits for it: run the app's code. */
+  /** To a worker with `awaitsRun`: run the app's code. */
   | { readonly kind: 'run' }
-  /** To a worker: name so many of the heaviest sessions here; answered by `heaviest`. */
+  /** To a worker: list its `count` largest sessions; answered by `heaviest`. */
   | { readonly kind: 'heaviest'; readonly sequence: number; readonly count: number }
   /** To a worker: show the session of this id or short hash; answered by `found`. */
   | { readonly kind: 'find'; readonly sequence: number; readonly name: string }
   /**
-   * Finish what runs, for at most `graceMs`, then exit 0. A worker closes its WebSockets over `spreadMs` of it (P11), and
-   * its app has `ownEndMs` more for an end of its own. `flushes`: it ends with a `flush`, because no other worker goes on.
+   * Finish running requests within `graceMs`, then exit 0. A worker spreads the closing of its WebSockets over `spreadMs` of that time, and
+   * its app gets another `ownEndMs` for its own shutdown. `flushes`: end with a `flush`, because no other worker remains.
    */
   | {
       readonly kind: 'stop';
@@ -181,14 +187,14 @@ export type ToSupervisor =
     }
   /** The answer to a challenge; null: the supervisor has other keys. */
   | { readonly kind: 'proof'; readonly proof: Uint8Array | null }
-  /** What came of `spawn`; `pid` null: it could not be started, `why` says why. */
+  /** The result of `spawn`. If it failed, `pid` is null and `why` has the reason. */
   | {
       readonly kind: 'spawned';
       readonly sequence: number;
       readonly pid: number | null;
       readonly why: string;
     }
-  /** The app listens. `listening`: other ports of the app and where they went. */
+  /** The app is listening. `notes` describes its extra ports. */
   | { readonly kind: 'ready'; readonly notes: readonly string[] }
   /** Repeated while true: the worker has taken over every session that this view gives it. */
   | {
@@ -208,36 +214,35 @@ export type ToSupervisor =
       readonly log?: LogStats;
       readonly inFlight: number;
       readonly bytes: number;
-      /** Sessions that users asked for, with an id once given out, and that no member held any more. */
+      /** Sessions that users requested with a valid id and that no longer existed. */
       readonly unheld: number;
-      /** What the whole process takes. */
       readonly use?: ProcessUsage;
-      /** What it has counted since it began. */
+      /** Totals since the worker started. */
       readonly work?: WorkerCounters;
     }
-  /** Of a balancer, every second: what it takes, and what it has counted since it began. */
+  /** From a balancer, every second: its resource usage, and its totals since it started. */
   | {
       readonly kind: 'traffic';
       readonly use: ProcessUsage;
       readonly nodes: readonly NodeCounters[];
-      /** The busiest users, where that is asked for. */
+      /** The busiest users, if `findsBusy` is set. */
       readonly users: readonly UserLoad[];
     }
-  /** Of a balancer: what it has seen of upstreams. Each second, and at once when one of them does not let it connect. */
+  /** From a balancer, every second, and immediately when it cannot connect to an upstream. */
   | { readonly kind: 'upstream-reports'; readonly reports: readonly UpstreamReport[] }
-  /** Of a balancer: who belongs to which upstream, as it has just learned it; all that it knows when it is welcomed. */
+  /** From a balancer: its new pins or, after a `welcome`, all its pins. */
   | { readonly kind: 'pins'; readonly pins: readonly Pin[] }
-  /** Of a worker's event loop, every `beatMs`. `inspected`: a debugger is open. */
+  /** From a worker's event loop, every `beatMs`. `inspected`: a debugger is open. */
   | { readonly kind: 'beat'; readonly inspected: boolean; readonly debuggerPort: number }
   | { readonly kind: 'heaviest'; readonly sequence: number; readonly sessions: readonly HeavySession[] }
   /** Null: it is not primary of such a session. */
   | { readonly kind: 'found'; readonly sequence: number; readonly session: HeldSession | null }
   /** `unsaved`: sessions with changes that the repository did not take; 0 and null when there are none. */
   | { readonly kind: 'flushed'; readonly unsaved: number; readonly why: string | null }
-  /** A balancer saw a connection to this member end: look at it now (P7). */
+  /** From a balancer: a connection to this member broke, so check now whether it has died. */
   | { readonly kind: 'reset'; readonly node: NodeId; readonly incarnation: number }
   | { readonly kind: 'probed'; readonly sequence: number; readonly ok: boolean }
-  /** Of a balancer: a user has followed a link that takes his sessions there (P22). */
+  /** From a balancer: a user has followed a pin link, so move the user's sessions to its target. */
   | { readonly kind: 'put'; readonly family: SessionFamily; readonly to: PinTarget }
   | { readonly kind: 'failed'; readonly code: string; readonly message: string }
   | { readonly kind: 'ask'; readonly sequence: number; readonly question: string; readonly body: unknown };

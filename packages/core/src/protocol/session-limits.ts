@@ -1,12 +1,12 @@
 import type { NodeId, SessionId } from '../base/ids.ts';
 
-/** What sessions may take. The same at every node of a cluster. */
+/** The same at every node of a cluster. */
 export interface SessionLimits {
-  /** Above it the node says so, once per session: bytes of all its attributes together, names included. */
+  /** The node warns once about each larger session. The size covers all attributes, including their names. */
   readonly warnBytes: number;
-  /** Above it the change that makes a session so heavy is refused. */
+  /** A change that would make a session larger than this is refused. */
   readonly bytesMax: number;
-  /** Sessions that a node is primary of. With so many it makes no new ones; what a death or a drain brings it takes. */
+  /** A node that is the primary of this many sessions creates no more. It still takes over sessions after a death or a drain. */
   readonly nodeSessions: number;
   /** The same for the bytes of all of them. */
   readonly nodeBytes: number;
@@ -19,32 +19,32 @@ export const sessionLimitsDefault: SessionLimits = {
   nodeBytes: 1024 ** 3,
 };
 
-/** Whether a node that holds this much may make another session of so many bytes. Nobody's session ever ends for want of room. */
+/** Whether a node may create another session of this size. Existing sessions are never evicted to make room. */
 export const hasRoom = (
   held: { readonly sessions: number; readonly bytes: number },
   bytes: number,
   { nodeSessions, nodeBytes }: SessionLimits = sessionLimitsDefault,
 ): boolean => held.sessions < nodeSessions && held.bytes + bytes <= nodeBytes;
 
-/** What a session takes at each node that holds it beyond its data, about: `npm run bench -- memory`. */
+/** The approximate memory overhead of a session beyond its data. Measure it with `npm run bench -- memory`. */
 export const recordBytes = 450;
 
-/** A session as the list of the heaviest shows it. */
+/** An entry in the list of the largest sessions. */
 export interface HeavySession {
   readonly id: SessionId;
   readonly bytes: number;
-  /** The heaviest first, only so many. */
+  /** Only the largest, in descending order. */
   readonly attributes: readonly (readonly [name: string, bytes: number])[];
-  /** How many there are in all. */
+  /** Includes the attributes that are not listed. */
   readonly attributeCount: number;
 }
 
-/** A session where it is now, as its primary shows it. */
+/** A session as its primary reports it. */
 export interface HeldSession extends HeavySession {
   /** Goes up with each change. */
   readonly version: number;
-  /** When it was begun, in milliseconds since the epoch. */
+  /** Milliseconds since the epoch. */
   readonly createdAt: number;
-  /** The other members that hold this version. */
+  /** The members that would take over the session if its primary died. */
   readonly buddies: readonly NodeId[];
 }

@@ -4,7 +4,7 @@ export interface RepositoryHost {
   readonly port: number;
 }
 
-/** What the URL of a repository says, secrets included. */
+/** A parsed repository URL, including its credentials. */
 export interface RepositoryAddress {
   readonly kind: 'redis' | 'memcached';
   readonly isTls: boolean;
@@ -27,18 +27,18 @@ const schemes: { readonly [scheme: string]: Pick<RepositoryAddress, 'kind' | 'is
 };
 const sentinelPort = 26_379;
 const hostsMax = 64;
-/** Whoever reads settings has made the path absolute. */
+/** Matches a `--store` value that names a module. The path was made absolute when the settings were read. */
 export const modulePattern = /^(?!\w{2,20}:).*\.[cm]?[jt]s$/;
 
-/** A module that brings the client of a Redis server: the operator's own. */
+/** The operator's own module that exports a Redis client. */
 export interface ClientModule {
   readonly kind: 'module';
   readonly file: string;
 }
 
 /**
- * A central repository of sessions, named by its URL, or by the module that brings a client for it. Written out, logged or made into JSON it shows no name, no password
- * and no query; only `place` and `reveal` do, for whoever connects.
+ * A central session repository, given by URL or by client module. Its string and JSON forms omit the credentials, so it is safe to log.
+ * Only `place` and `reveal` expose them, for the code that connects.
  */
 export class Repository {
   readonly #url: string;
@@ -49,7 +49,7 @@ export class Repository {
     this.#place = place;
   }
 
-  /** The repository at `url`, or what is wrong with it, in words that hold nothing of it but its scheme, hosts and options. */
+  /** Returns the repository or an error message. The message never contains credentials. */
   static parse(url: string): Repository | string {
     if (modulePattern.test(url)) return new Repository(url, { kind: 'module', file: url });
     const place = parsePlace(url);
@@ -78,12 +78,15 @@ export class Repository {
 }
 
 /**
- * Where sessions live. `buddy`: with their node and a copy of it; `memory`: with their node; `sealed`: with their client, in
- * its cookie; else in a repository, with a node's memory in front of it.
+ * Where sessions are stored.
+ * - `buddy`: in the session log, from which another node takes them over after a crash.
+ * - `memory`: the same without that takeover, so sessions end when their node dies.
+ * - `sealed`: in the client's cookie.
+ * - A Repository: there, with a cache in each node.
  */
 export type Store = 'buddy' | 'memory' | 'sealed' | Repository;
 
-/** What becomes of sessions while their repository does not answer. `fail`: nothing is promised that it does not have. */
+/** What happens while the repository is unavailable. With `fail`, no change is acknowledged that it has not stored. */
 export type StoreTrouble = 'fail' | 'serve-from-memory';
 
 /** Why a repository has rejected a command, and the error that the client gets. */
@@ -158,7 +161,7 @@ function parseHost(text: string, usual: number): RepositoryHost | null {
   return host === undefined || number < 1 || number > 65_535 ? null : { host, port: number };
 }
 
-/** A password may hold any character, percent-encoded; one that was written as it is stays so. */
+/** Decodes a user name or password. Text that is not valid percent-encoding is taken literally. */
 function decodePart(text: string | undefined): string | null {
   if (text === undefined || text === '') return null;
   try {

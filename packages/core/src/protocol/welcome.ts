@@ -11,100 +11,100 @@ export interface Welcome {
   readonly rankKey: Uint8Array;
   /** 16 bytes each: MACs of session ids. The first signs, all verify. */
   readonly macKeys: readonly Uint8Array[];
-  /** 16 bytes: with it this process and a later supervisor prove themselves to each other (P17). */
+  /** 16 bytes with which this process and a later supervisor authenticate each other. */
   readonly proofKey: Uint8Array;
   readonly cookieName: string;
   readonly headerName: string | null;
-  /** As `--store` names it. The URL of a repository holds its secrets for a worker's app, and is without them for everybody else. */
+  /** The value of `--store`. Only workers get the credentials in a repository URL. */
   readonly store: string;
-  /** Worker: what becomes of sessions while the repository does not answer. */
+  /** Worker: what happens while the repository is unavailable. */
   readonly storeTrouble?: StoreTrouble;
   readonly deadlineMs: number;
   readonly idleMs: number;
   readonly absoluteMs: number;
   readonly secureCookie: boolean | 'auto';
-  /** Life of an Idempotency-Key's answer, milliseconds; `keyLifeMsDefault` when absent. */
+  /** How long the response for an Idempotency-Key is stored; `keyLifeMsDefault` when absent. */
   readonly keyLifeMs?: number;
   /** Routes whose requests may run again after a death, as the operator wrote them (replayable.ts); none when absent. */
   readonly replayable?: readonly string[];
-  /** Worker: what sessions may take; `sessionLimitsDefault` when absent. */
+  /** Worker: `sessionLimitsDefault` when absent. */
   readonly sessionLimits?: SessionLimits;
-  /** Worker: it is ready when it listens and its app has called `process.send('ready')`; when it listens, where absent. */
+  /** Worker: to be ready, the app must call `process.send('ready')` as well as listen. */
   readonly waitReady?: boolean;
-  /** Worker: it runs the app's code when it is told `run`; at once, where absent. */
+  /** Worker: do not run the app's code before the `run` message. */
   readonly awaitsRun?: boolean;
-  /** Without a supervisor for so long a process ends itself; 0: never. */
+  /** A process exits after this long without a supervisor; 0: never. */
   readonly orphanMs: number;
-  /** Worker: when the machine's clock stood at zero, in milliseconds since the epoch; absent: by each process's own start. */
+  /** Worker: the origin of the machine's monotonic clock, in Unix milliseconds. When absent, each process uses its own start time. */
   readonly clockZeroMs?: number;
   /** Worker: the folder of all session logs, and how often its own is synced to disk (0: never). Absent where the store has no log. */
   readonly sessionLog?: { readonly folder: string; readonly syncMs: number };
-  /** Balancer: addresses and CIDR blocks whose X-Forwarded-* are believed; none when absent. */
+  /** Balancer: addresses and CIDR blocks whose X-Forwarded-* headers are trusted; none when absent. */
   readonly trustProxy?: readonly string[];
-  /** Balancer: connections from these addresses begin with a header of the PROXY protocol. */
+  /** Balancer: connections from `trustProxy` addresses begin with a PROXY protocol header. */
   readonly proxyProtocol?: boolean;
   /** Balancer: the path on the public port that tells whether requests are served; none when absent or null. */
   readonly healthPath?: string | null;
-  /** Balancer: programs that Limpet did not start, and which requests go to them; none when absent. The rest goes to the nodes. */
+  /** Balancer: pools of external upstreams; none when absent. Requests that match no pool go to the nodes. */
   readonly pools?: readonly PoolPlan[];
   /** Balancer: how many of them share the port; 1 when absent. */
   readonly balancers?: number;
-  /** Balancer: false: there is no app, and what no pool serves is served by nobody; true when absent. */
+  /** Balancer: false if there is no app, so that only pools serve requests; true when absent. */
   readonly hasNodes?: boolean;
   /** Balancer: how users without a session of Limpet find their node; the default when absent. */
   readonly nodeStickiness?: NodeStickiness;
   /** Balancer: which version of the app new users see. */
   readonly versions?: VersionPlan;
-  /** Balancer: it tells who the busiest users are; it does not when absent. */
+  /** Balancer: report the busiest users; off when absent. */
   readonly findsBusy?: boolean;
-  /** Balancer: a client's kept connection may be idle this long, milliseconds; 75,000 when absent. */
+  /** Balancer: the idle timeout of keep-alive connections from clients; 75,000 when absent. */
   readonly keepAliveMs?: number;
-  /** Balancer: what it speaks TLS with; plain HTTP when absent or empty. */
+  /** Balancer: its certificates; plain HTTP when absent or empty. */
   readonly tls?: readonly CertificateFiles[];
-  /** Balancer: what it lets clients do; `clientLimitsDefault` when absent. */
+  /** Balancer: `clientLimitsDefault` when absent. */
   readonly clientLimits?: ClientLimits;
-  /** Balancer and holder: there is a second listening socket, descriptor 4, whose plain HTTP is told to go to TLS on port `to`. */
+  /** Balancer and port holder: descriptor 4 is a second listening socket, which redirects plain HTTP to TLS on port `to`. */
   readonly redirect?: { readonly to: number };
   /** Balancer: 48 bytes that TLS session tickets are sealed with, the same for all; each has its own when absent. */
   readonly ticketKey?: Uint8Array;
-  /** Balancer: it speaks HTTP/2, too, where it speaks TLS; it does not when absent. */
+  /** Balancer: offer HTTP/2 over TLS; off when absent. */
   readonly http2?: boolean;
   /** Balancer: which lane reads requests; `auto` when absent. */
   readonly lane?: Lane;
-  /** Balancer: what its own log has; `warn` when absent. */
+  /** Balancer: `warn` when absent. */
   readonly logLevel?: LogLevel;
-  /** Balancer: where and how it writes down requests; it does not when absent or null. */
+  /** Balancer: no access log when absent or null. */
   readonly accessLog?: AccessLogSettings | null;
-  /** Worker: a failure drill's operations stand in front of the app under this name, which nobody can guess; absent: they do not. */
+  /** Worker: the unguessable name under which it serves the operations of a failure drill; none when absent. */
   readonly drillEndpoint?: string;
 }
 
 export interface VersionPlan extends VersionRules {
-  /** Whom no rule sends elsewhere sees this one. */
+  /** The version for users to whom no rule applies. */
   readonly main: string;
-  /** Of each version that may be chosen. */
+  /** The arm of each version that can be chosen. */
   readonly arms: Readonly<Record<string, number>>;
 }
 
-/** What is said: this and what is worse. */
+/** The lowest severity that is logged. */
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 
 export interface AccessLogSettings {
   /** `combined`: as nginx and Apache write it. */
   readonly format: 'json' | 'combined';
-  /** Which share of the requests gets a line, 0 to 1. Those that fail all do. */
+  /** The share of requests that is logged, 0 to 1. Failed requests are always logged. */
   readonly sample: number;
-  /** Balancers append to one. */
+  /** All balancers append to the same file. */
   readonly file: string;
 }
 
 /**
- * `fast`: plain requests are read by the balancer's own reader, all others by node:http. `careful`: all by node:http, for the day
- * on which something is wrong with the former. `auto`: what this version holds for right.
+ * `fast`: the balancer's own parser reads simple requests, and node:http all others. `careful`: node:http reads all requests, as a fallback
+ * in case that parser has a bug. `auto`: the default of this release.
  */
 export type Lane = 'auto' | 'fast' | 'careful';
 
-/** A certificate, with what it was issued by, and its private key: paths of PEM files. Who asks for its name gets it; the first is everybody else's. */
+/** Paths of the PEM files with a certificate chain and its private key. SNI selects the certificate; the first is the default. */
 export interface CertificateFiles {
   readonly cert: string;
   readonly key: string;

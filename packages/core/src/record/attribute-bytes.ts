@@ -1,6 +1,6 @@
 import type { Change, Encoded } from '../protocol/messages.ts';
 
-/** What an attribute counts for wherever sessions are weighed: its name, and its encoded value. */
+/** The size of an attribute, as all session limits count it. */
 export const attributeBytes = (name: string, value: Encoded): number => name.length + value.length;
 
 export function bytesOfAll(attributes: Iterable<readonly [string, Encoded]>): number {
@@ -9,7 +9,7 @@ export function bytesOfAll(attributes: Iterable<readonly [string, Encoded]>): nu
   return bytes;
 }
 
-/** How much heavier `change` makes a session with these attributes; negative when it makes it lighter. */
+/** Negative if the change shrinks the session. */
 export function bytesAdded(attributes: ReadonlyMap<string, Encoded>, { set, remove }: Change): number {
   let bytes = 0;
   for (const name of remove) bytes -= bytesAt(attributes, name);

@@ -3,14 +3,14 @@ export interface RequestLogBounds {
   /** Requests that a session's log remembers; the oldest go first. A retry of one that has gone is taken for a new request. */
   readonly logEntriesMax: number;
   /**
-   * Bytes of undelivered answers in a session's log; above it the oldest lose their answers, not their ids: a retry is then
-   * told `executed`.
+   * Bytes of undelivered responses in a request log. Above it, the oldest entries lose their responses but keep their ids, so a retry gets
+   * the outcome `executed`.
    */
   readonly logAnswerBytesMax: number;
 }
 
 export const bounds: RequestLogBounds = {
   logEntriesMax: 2_000,
-  // Room for four of the largest.
+  // Room for four responses of the maximum size.
   logAnswerBytesMax: 256 * 1024,
 };

@@ -1,15 +1,15 @@
 import type { Encoded } from '../protocol/messages.ts';
 
 /**
- * The attribute with the idle limit of one session, where the app has given it one of its own: whole milliseconds as digits, or nothing. As an
- * attribute it is in every log, repository and sealed cookie. Apps do not see it.
+ * The hidden attribute with a session's own idle timeout: whole milliseconds as digits, or empty. As an attribute, it reaches every log,
+ * repository and sealed cookie without extra code.
  */
 export const idleTimeoutAttribute = '$life';
 
 const zero = 0x30;
 const isDigit = (byte: number | undefined): boolean => byte !== undefined && byte >= zero && byte <= zero + 9;
 
-/** Null: the limit of the cluster holds. The digits are the end of a string as V8 writes it. */
+/** Null if the cluster's timeout applies. A string serialized by V8 ends with its characters, so the digits are read from the end. */
 export function readIdleTimeout(encoded: Encoded | undefined): number | null {
   if (encoded === undefined) return null;
   let at = encoded.length;

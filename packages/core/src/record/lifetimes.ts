@@ -1,4 +1,4 @@
-/** How long things of a session are kept: what follows from the options of the cluster. */
+/** The cluster options from which the retention times below are derived. */
 export interface Lifetimes {
   /** Idle limit of a session, in milliseconds. */
   readonly idleMs: number;
@@ -15,7 +15,7 @@ export const touchGraceMs = ({ idleMs }: Lifetimes): number => Math.min(idleMs /
 /** How often last uses are written to the log. */
 export const touchEveryMs = (lifetimes: Lifetimes): number => 0.8 * touchGraceMs(lifetimes);
 
-/** Request ids are remembered at least this long: twice the longest deadline (P2). */
+/** Request ids are remembered at least this long, so that they outlast every retry. */
 export const logKeptMs = ({ deadlineMs }: Lifetimes): number => Math.max(logKeptMsMin, 2 * deadlineMs);
 
 /**
@@ -24,5 +24,5 @@ export const logKeptMs = ({ deadlineMs }: Lifetimes): number => Math.max(logKept
 export const tombstoneKeptMs = (lifetimes: Lifetimes): number =>
   Math.max(lifetimes.idleMs + 2 * touchGraceMs(lifetimes), logKeptMs(lifetimes));
 
-/** The home may know of a later use than other workers, so they remember a session longer, by so many milliseconds. */
+/** The primary may know of a later use than other workers do, so they remember a session this much longer. */
 export const endedMarginMs = 60_000;

@@ -12,17 +12,17 @@ type LogBounds = Pick<RequestLogBounds, 'logEntriesMax' | 'logAnswerBytesMax'>;
 export class WorkingRecord {
   readonly id: SessionId;
   mark: VersionStamp = noMark;
-  /** Of all attributes (attribute-bytes.ts). */
+  /** The size of all attributes (attribute-bytes.ts). */
   bytes = 0;
   deleted = false;
   createdAt = 0;
   expiresAt = 0;
   touchedAt = 0;
-  /** Its own idle limit in milliseconds, null: that of the cluster. */
+  /** The session's own idle timeout; null if the cluster's applies. */
   lifeMs: number | null = null;
-  /** Bytes of all answers in `log`. */
+  /** Bytes of all responses in `log`. */
   answerBytes = 0;
-  /** The session layer's: what requests that run on it here have decoded of it. Null while none does. */
+  /** Owned by the session layer: the decoded attributes that running requests share. Null while no request runs. */
   live: unknown = null;
   readonly attributes = new Map<string, Encoded>();
   /** The requests that have committed, oldest first. */
@@ -34,7 +34,7 @@ export class WorkingRecord {
   }
 }
 
-/** The mark before the first version. */
+/** The version stamp before the first commit. */
 export const noMark: VersionStamp = { version: 0, view: { term: 0, number: 0 }, by: '' };
 
 export const sameMark = (a: VersionStamp, b: VersionStamp): boolean =>
@@ -43,7 +43,7 @@ export const sameMark = (a: VersionStamp, b: VersionStamp): boolean =>
 /** A session before its first commit. */
 export const emptyRecord = (id: SessionId): WorkingRecord => new WorkingRecord(id);
 
-/** Property by property: what V8 copies from objects that were decoded would get a hidden class each (0085). */
+/** Copies property by property: with a spread of decoded objects, V8 would give each copy its own hidden class. */
 export function workingRecord(given: SessionRecord): WorkingRecord {
   const { attributes, log, kept } = given;
   const record = new WorkingRecord(given.id);
@@ -78,15 +78,12 @@ export function snapshot(record: WorkingRecord, hasLog = true): SessionRecord {
   };
 }
 
-/**
- * What is kept of a session over a full stop: no log, because the requests in it were those of balancers that have ended,
- * and none of them can come again.
- */
+/** Omits the request log, for a copy that no retry can reach, such as one that outlasts the balancers. */
 export const snapshotWithoutLog = (record: WorkingRecord): SessionRecord => snapshot(record, false);
 
 /**
- * Makes `mark` out of the version before it. Used for a new commit and for one read from the session log: equal inputs, equal records.
- * `keptFrom`: requests logged before that are forgotten.
+ * Advances the record to the version `mark`. Must be deterministic, because it applies both new commits and those read from the session
+ * log. Requests logged before `keptFrom` are forgotten.
  */
 export function applyCommit(
   record: WorkingRecord,
@@ -107,21 +104,20 @@ export function applyCommit(
     record.lifeMs = readIdleTimeout(commit.change.set.get(idleTimeoutAttribute));
   if (commit.destroy) {
     markDeleted(record);
-    // Whoever signs out wants nothing of what was shown before to be shown again.
+    // After a sign-out, responses from before it must not be replayed.
     record.kept.clear();
   }
   touch(record, commit.at);
   remember(record, mark.version, commit, keptFrom, limits);
 }
 
-/** Later news of a session's use; earlier news changes nothing. */
 export function touch(record: WorkingRecord, at: number): void {
   if (at > record.touchedAt) record.touchedAt = at;
 }
 
 /**
- * A tombstone keeps its log, its kept answers and its end of life, nothing else (P13). It is kept until every older record of the session is past
- * its idle limit: where the session had one of its own, it counts from its end.
+ * Turns the record into a tombstone, which keeps the request log, stored responses and expiry. It must outlast every older record of the
+ * session, so the session's own idle timeout is added to `touchedAt`.
  */
 export function markDeleted(record: WorkingRecord): void {
   if (!record.deleted && record.lifeMs !== null) record.touchedAt += record.lifeMs;
@@ -131,7 +127,7 @@ export function markDeleted(record: WorkingRecord): void {
   record.bytes = 0;
 }
 
-/** The tombstone that `commit.markDeleted` makes of the old id: its log entry is kept under both ids (P15). */
+/** Turns the old id in `commit.bury` into a tombstone. The request is logged under both ids, because a retry has the old one. */
 export function markReplaced(
   record: WorkingRecord,
   mark: VersionStamp,
@@ -148,7 +144,7 @@ export function markReplaced(
 
 function remember(record: WorkingRecord, version: number, commit: Commit, keptFrom: number, limits: LogBounds): void {
   const { request, ordinal: commits, answer, at } = commit;
-  // Set anew so that the map stays ordered by age: forgetting stops at the first entry that is young enough.
+  // Reinsert to keep the map ordered by age: `forgetRequests` stops at the first entry that is recent enough.
   forget(record, request);
   record.log.set(request, { request, state: 'committed', version, commits, answer, at });
   record.answerBytes += bytesOf(answer);
@@ -165,7 +161,7 @@ function remember(record: WorkingRecord, version: number, commit: Commit, keptFr
   }
 }
 
-/** Drops what is older than any retry can be: else the log of an idle session would stay as long as the session. */
+/** Drops requests that are too old to be retried. Otherwise an idle session would keep its request log until it expires. */
 export function forgetRequests(record: WorkingRecord, keptFrom: number, { logEntriesMax }: LogBounds = bounds): void {
   for (const [id, entry] of record.log) {
     if (record.log.size <= logEntriesMax && entry.at >= keptFrom) return;
@@ -182,7 +178,7 @@ function forget(record: WorkingRecord, request: RequestId): void {
 
 const bytesOf = (response: Uint8Array | null): number => response?.length ?? 0;
 
-/** The answer has left: its bytes need not be kept, the id stays (P2). */
+/** Frees a response that was sent or no longer fits. The request id stays, so that a retry does not run the request again. */
 export function dropResponse(record: WorkingRecord, request: RequestId): void {
   const entry = record.log.get(request);
   if (entry === undefined || entry.answer === null) return;

@@ -2,26 +2,23 @@ import type { KeyName, RequestId } from '../base/ids.ts';
 import type { IdempotencyDigests } from '../http/idempotency-key.ts';
 import type { Commit, StoredResponse } from '../protocol/messages.ts';
 
-/** How long the answer under a key is kept when nobody says otherwise, in milliseconds. It ends with the session at the latest. */
+/** The default lifetime of an Idempotency-Key. A key never outlives its session. */
 export const keyLifeMsDefault = 24 * 3_600_000;
-/** Keys per session. Beyond, the oldest is forgotten: a repetition of it would be a new request. */
+/** Keys per session. Above it the oldest is forgotten, and a repeat of its request would run again. */
 export const keptKeysMax = 1_000;
-/** Bytes of kept answers per session. Beyond, the oldest answers go first and leave their keys: `executed`, not a second run. */
+/** Bytes of stored responses per session. Above it the oldest are dropped. Their keys stay, so a repeat gets `executed`. */
 export const keptBytesMax = 256 * 1024;
 
-/**
- * The answers of a session's requests with an Idempotency-Key, oldest first (P2). Changed by commits only, so that
- * reading the session log again gives the same table.
- */
+/** A session's responses by Idempotency-Key, oldest first. Only commits change the table, so replaying the session log rebuilds it. */
 export type StoredResponses = Map<KeyName, StoredResponse>;
 
-/** A running request whose unfinished changes another's commit publishes (P16). */
+/** A running request whose unfinished changes are included in another request's commit. */
 export interface CarriedRequest {
   readonly request: RequestId;
   readonly keyed: IdempotencyDigests | null;
 }
 
-/** What a commit says about the keys of its own request and of those it carries. `until`: milliseconds since the epoch. */
+/** The Idempotency-Key entries of a commit's own request and of those that it carries. `until`: milliseconds since the epoch. */
 export function storedResponsesOf(
   own: CarriedRequest & { readonly answer: Uint8Array | null },
   carries: readonly CarriedRequest[],
@@ -36,14 +33,14 @@ export function storedResponsesOf(
   return kept;
 }
 
-/** Takes up the entries of a commit made at `at`, and lets go what is over or too much. */
+/** Adds the entries of a commit made at `at`, and evicts entries that have expired or exceed the limits. */
 export function storeResponses(table: StoredResponses, entries: readonly StoredResponse[], at: number): void {
   if (entries.length === 0) return;
   for (const entry of entries) {
     const known = table.get(entry.key);
-    // It has committed by itself before, or is carried once more.
+    // The request has already committed or been carried: keep that entry.
     if (entry.state === 'carried' && known !== undefined && known.until > at) continue;
-    // A later commit of the same request, made while its answer was not whole yet or out already.
+    // A later commit of the same request may lack the response, which was incomplete or already sent. Keep the stored one.
     const answer = entry.answer ?? (known?.request === entry.request ? known.answer : null);
     table.delete(entry.key);
     table.set(entry.key, { ...entry, answer });
@@ -65,7 +62,6 @@ export function storeResponses(table: StoredResponses, entries: readonly StoredR
   }
 }
 
-/** What the table knows of a key at `nowMs`; null for one whose life is over. */
 export function findStoredResponse(table: StoredResponses, key: KeyName, nowMs: number): StoredResponse | null {
   const entry = table.get(key);
   return entry !== undefined && entry.until > nowMs ? entry : null;

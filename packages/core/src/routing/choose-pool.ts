@@ -1,17 +1,16 @@
 import type { PoolPlan } from '../upstreams/pool.ts';
 
 /**
- * The pool that serves this host and path; null: none does. The most exact host decides, a name before `*.` and that before any
- * host; then the longest path; then the order of the list. `host`: as in a Host line. `path`: as it was received, with
- * whatever stands behind it: what the program there makes of `..` and `%2F` is its own affair, and nothing is allowed by being
- * in a pool.
+ * The pool that serves this host and path, or null. The most specific host wins (exact name, then `*.`, then any host), then the longest
+ * path, then the first in the list. `host`: the Host header. `path`: the raw request target. `..` and `%2F` are left to the upstream,
+ * because pool paths are not access control.
  */
 export function choosePool<Pool extends Pick<PoolPlan, 'hosts' | 'paths'>>(
   pools: readonly Pool[],
   host: string,
   path: string,
 ): Pool | null {
-  // Most have none, or one for everything.
+  // Fast path: most clusters have no pool, or one for all requests.
   const [first] = pools;
   if (first === undefined) return null;
   if (pools.length === 1 && first.hosts.length === 0 && first.paths.length === 0) return first;
@@ -35,10 +34,9 @@ interface MatchScore {
   readonly path: number;
 }
 
-/** More than any name has characters. */
+/** Longer than any host name, so an exact match beats every wildcard. */
 const exact = 1_000;
 
-/** Without port and the dot that may end a full name, lower case. */
 const nameOf = (host: string): string => host.toLowerCase().replace(/:\d*$/, '').replace(/\.$/, '');
 
 function fitHost(hosts: readonly string[], name: string): number {
@@ -46,7 +44,7 @@ function fitHost(hosts: readonly string[], name: string): number {
   for (const host of hosts) {
     const wanted = host.toLowerCase();
     if (wanted === name) return exact;
-    // `*.example.org` has everything below example.org, and not that itself.
+    // `*.example.org` matches all subdomains, but not example.org itself.
     if (wanted.startsWith('*.') && name.endsWith(wanted.slice(1))) fit = Math.max(fit, wanted.length);
   }
   return fit;
@@ -57,7 +55,7 @@ function fitPath(paths: readonly string[], path: string): number {
   for (const prefix of paths) {
     const whole = prefix.replace(/\/+$/, '');
     if (!path.startsWith(whole)) continue;
-    // `/shop` has `/shop/cart` and `/shop;jsessionid=…`, and not `/shopping`.
+    // `/shop` matches `/shop/cart` and `/shop;jsessionid=…`, but not `/shopping`.
     const next = path[whole.length];
     if (next === undefined || next === '/' || next === '?' || next === ';') fit = Math.max(fit, whole.length);
   }

@@ -1,35 +1,35 @@
 import type { SessionId } from '../base/ids.ts';
 
-/** How long a death is remembered, and what is refused for it. */
+/** How long a crash is remembered, and how long a refusal lasts. */
 export const suspicionMs = 60_000;
-/** Routes, and routes of one session, that are remembered; the oldest gives way. */
+/** The size of each table (by route, and by session and route). The oldest entry is evicted first. */
 export const suspectsMax = 1_000;
-/** Worker deaths within `suspicionMs` by one route of one session after which the session is refused there. */
+/** After this many crashes within `suspicionMs` by one session on one route, the session is refused on that route. */
 export const sessionDeathsMax = 2;
-/** When so many routes of one session have ended workers within `suspicionMs`, it is refused on all routes without a recent answer. */
+/** A session that crashes workers on this many routes within `suspicionMs` is refused on all routes without a recent response. */
 export const sessionRoutesMax = 3;
 /**
- * Worker deaths by one route within `suspicionMs` after which it is refused to everybody: clients that repeat a
- * crashing request must not use up the starts a node has (5 in 30 s) on every node in turn.
+ * After this many crashes within `suspicionMs`, a route is refused for all clients. Otherwise clients that repeat a crashing request would
+ * use up the restarts (5 in 30 s) of one node after another.
  */
 export const routeDeathsMax = 3;
 /**
- * A route that has been answered so often since its last death is free again: the death was not its own. A request
- * that happened to run alone where a timer threw is taken for the culprit, and its route may be everybody's.
+ * A route is cleared after this many responses since its last crash. A request that happened to run alone when a timer threw gets the
+ * blame, and its route may be one that all users need.
  */
 export const servedMin = 10;
-/** Answers whose routes are remembered: what is answered all the time does not end workers by itself. */
+/** The routes of this many recent responses are remembered. A route that keeps responding does not crash workers by itself. */
 const answersKept = 512;
-/** What a death counts for one of several requests there, if others are answered on its route. */
+/** The weight of a crash for one of several running requests, if its route has responded recently. */
 const doubtfulWeight = 0.5;
 
-/** What is known of a request before it is sent. `watched`: one at a time, only while the cluster is settled and whole. */
+/** Checked before a request is sent. `watched`: send such requests one at a time, and only while the cluster is settled and whole. */
 export type SuspectStatus =
   | { readonly kind: 'free' }
   | { readonly kind: 'watched' }
   | { readonly kind: 'refused'; readonly why: 'route' | 'session'; readonly forMs: number };
 
-/** A worker that died of its own under a request. */
+/** A worker that crashed while running a request. */
 export interface CrashEvidence {
   /** Address of the worker. One death counts once, however many requests it ended. */
   readonly ended: string;
@@ -52,9 +52,9 @@ interface CrashHistory {
 }
 
 /**
- * The memory of requests that ended a worker, or may have (P21). A death under several requests accuses each of them, and the next
- * answer to such a request acquits it: only what ends workers is never answered. Bounded; the time is passed in. Each balancer has its
- * own: a request comes back to any of them, so a route may be tried once more by each.
+ * Remembers requests that may have crashed a worker (query of death; see docs/design/retries.md). A crash makes every running request a
+ * suspect. The next response to such a request clears it, because a request that crashes workers never gets one. Balancers do not share
+ * this state, so each of them may let a crashing route through again.
  */
 export class CrashSuspects {
   readonly #routes = new Map<string, CrashHistory>();
@@ -69,7 +69,7 @@ export class CrashSuspects {
     return `${method} ${query < 0 ? target : target.slice(0, query)}`;
   }
 
-  /** No request is suspected: the standing of each is `free`. */
+  /** No request is suspected, so every status is `free`. */
   get isEmpty(): boolean {
     return this.#routes.size === 0 && this.#visits.size === 0;
   }
@@ -79,7 +79,7 @@ export class CrashSuspects {
     return this.#answered.includes(route);
   }
 
-  /** Notes that a worker died under this request. Says to whom such requests are refused from now on, if that is new. */
+  /** Records a crash during this request. If it triggers a new refusal, returns the scope of that refusal. */
   note(
     route: string,
     session: SessionId | null,
@@ -88,13 +88,13 @@ export class CrashSuspects {
   ): 'session' | 'route' | null {
     const isDoubtful = !isCertain && this.isAnswered(route);
     const death: CrashRecord = { atMs: nowMs, isCertain, weight: isDoubtful ? doubtfulWeight : 1 };
-    // Others are answered there: it is this session's affair, if anybody's.
+    // If the route works for other clients, the crash counts only against this session.
     const isRouteRefused = !isDoubtful && count(this.#routes, route, ended, death, routeDeathsMax);
     const isRefused = session !== null && count(this.#visits, visit(session, route), ended, death, sessionDeathsMax);
     return isRouteRefused ? 'route' : isRefused ? 'session' : null;
   }
 
-  /** A worker has answered such a request. */
+  /** Records a response, which may clear the route and the session. */
   served(route: string, session: SessionId | null): void {
     this.#answered[this.#answers % answersKept] = route;
     this.#answers += 1;
@@ -102,7 +102,6 @@ export class CrashSuspects {
     if (this.#visits.size > 0 && session !== null) acquit(this.#visits, visit(session, route));
   }
 
-  /** What is known of a request with this route and session. */
   standing(route: string, session: SessionId | null, nowMs: number): SuspectStatus {
     if (this.isEmpty) return { kind: 'free' };
     const own = session === null ? null : read(this.#visits, visit(session, route), nowMs);
@@ -118,7 +117,7 @@ export class CrashSuspects {
     return weigh(own) >= 1 || weigh(ofAll) >= 1 ? { kind: 'watched' } : { kind: 'free' };
   }
 
-  /** How long a session is refused that ends workers by one route after the other; 0: it does not. */
+  /** The remaining refusal time of a session that has crashed workers on several routes; 0 if there is none. */
   #refusedForMs(session: SessionId, nowMs: number): number {
     /** The last death by each of its routes. */
     const lastMs: number[] = [];
@@ -140,7 +139,7 @@ const weigh = (record: CrashHistory | null): number => {
   return sum;
 };
 
-/** True when it is refused from now on. */
+/** Returns true if this crash triggers a refusal. */
 function count(
   table: Map<string, CrashHistory>,
   key: string,
@@ -164,7 +163,7 @@ function count(
   return isNew;
 }
 
-/** An answer speaks against all that was only suspected, and many against the rest. */
+/** One response clears the uncertain crashes, and `servedMin` responses clear the certain ones too. */
 function acquit(table: Map<string, CrashHistory>, key: string): void {
   const record = table.get(key);
   if (record === undefined) return;
@@ -174,7 +173,7 @@ function acquit(table: Map<string, CrashHistory>, key: string): void {
   if (record.deaths.size === 0) table.delete(key);
 }
 
-/** What counts still; null: nothing. */
+/** The history without expired crashes; null if nothing is left. */
 function read(table: Map<string, CrashHistory>, key: string, nowMs: number): CrashHistory | null {
   const record = table.get(key);
   if (record === undefined) return null;

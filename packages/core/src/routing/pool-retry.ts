@@ -3,8 +3,8 @@ import type { Outcome } from '../protocol/headers.ts';
 import { decideOutcome, isHarmless, isIdempotent, type PriorResponse } from './retry.ts';
 
 /**
- * What follows an attempt at a program that Limpet did not start. Nobody proves its death and it keeps no log of requests, so
- * less may be sent again than to a node (retry.ts): what certainly did not arrive, and once more what is as good twice as once.
+ * Retry rules for external upstreams. Limpet cannot confirm their death and they keep no request log, so less is retried than for nodes
+ * (retry.ts): requests that were never sent and, once, idempotent requests.
  */
 
 /** Attempts that an upstream may have run: the first, and one more. */
@@ -12,18 +12,18 @@ export const poolRunsMax = 2;
 /** Connections that may fail before a request is given up. */
 export const poolUnsentMax = 8;
 
-/** How an attempt has ended without an answer that could be relayed. */
+/** How an attempt failed. */
 export type PoolAttemptEnd =
   /** No connection could be made: nothing was sent. */
   | { readonly kind: 'unsent' }
   | { readonly kind: 'broken'; readonly back: 'nothing' | 'head' | 'part'; readonly out: boolean }
   | { readonly kind: 'late' }
-  /** What came back is no HTTP, or can be read in two ways. */
+  /** The response is invalid or ambiguous HTTP. */
   | { readonly kind: 'malformed' };
 
 export interface PoolRetryInput {
   readonly method: string;
-  /** The whole body is at hand. */
+  /** The whole body is buffered, so it can be sent again. */
   readonly replayable: boolean;
   readonly end: PoolAttemptEnd;
   /** Attempts so far that an upstream may have run, this one included when something was sent. */
@@ -32,14 +32,14 @@ export interface PoolRetryInput {
   readonly unsent: number;
   /** Addresses in the pool that it could be sent to. */
   readonly addresses: number;
-  /** What earlier attempts have brought back; null when certainly nothing has run before this one. */
+  /** How much of a response earlier attempts received; null if none of them can have run. */
   readonly prior: PriorResponse | null;
 }
 
 export type PoolRetryDecision =
-  /** Part of an answer is out: end it so that the client sees that it is incomplete. */
+  /** The client has part of the response. Abort it, so that the client sees that it is incomplete. */
   | { readonly kind: 'cut' }
-  /** `pause`: every address has been tried, and only time can help. */
+  /** `pause`: every address has been tried, so wait before the next attempt. */
   | { readonly kind: 'again'; readonly prior: PriorResponse | null; readonly pause: boolean }
   | { readonly kind: 'respond'; readonly outcome: Outcome; readonly status: 502 | 503 | 504 };
 
@@ -48,7 +48,7 @@ export function decidePoolRetry(attempted: PoolRetryInput): PoolRetryDecision {
   switch (end.kind) {
     case 'unsent': {
       const isHopeless = !replayable || unsent >= poolUnsentMax;
-      // An earlier attempt may still run somewhere: nobody has seen it end.
+      // An earlier attempt may still be running at its upstream.
       if (isHopeless)
         return { kind: 'respond', ...decideOutcome(prior, isHarmless({ method, mayRun: prior !== null })) };
       return { kind: 'again', prior, pause: unsent >= addresses };

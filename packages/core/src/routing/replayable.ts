@@ -13,7 +13,6 @@ export interface ReplayableRoute {
   readonly isOpen: boolean;
 }
 
-/** Routes that can be declared. */
 export const replayableMax = 100;
 
 const methodPattern = /^[A-Z][A-Z-]{0,31}$/;
@@ -38,7 +37,7 @@ export function parseReplayable(text: string): ReplayableRoute | string {
   return { method, segments, isOpen };
 }
 
-/** The routes of a Welcome, whose texts were checked when the options were read; what is none all the same declares nothing. */
+/** Parses the routes in a Welcome. They were validated with the options, so an invalid one is simply ignored. */
 export const parseReplayables = (texts: readonly string[]): readonly ReplayableRoute[] =>
   texts.map(parseReplayable).filter((route) => typeof route !== 'string');
 
@@ -49,7 +48,7 @@ export function isReplayable(routes: readonly ReplayableRoute[], method: string,
   const path = query < 0 ? target : target.slice(0, query);
   if (!path.startsWith('/')) return false;
   const segments = path.slice(1).split('/');
-  // `/cart/../transfer` is /transfer for many apps: what they may read in another way is not what was declared.
+  // Many apps read `/cart/../transfer` as `/transfer`, so an ambiguous path never matches.
   if (!isPlain(segments)) return false;
   return routes.some((route) => route.method === method && fits(route, segments));
 }

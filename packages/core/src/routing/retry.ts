@@ -4,8 +4,8 @@ import type { Outcome } from '../protocol/headers.ts';
 import type { Death, RequestLogEntry, StoredResponse } from '../protocol/messages.ts';
 
 /**
- * P20 and P21: what follows an attempt, as values. The one place where retries are decided: the balancer asks
- * `decideRetry`, the worker that is given a request again asks `decideRetried`.
+ * Retry rules for requests to nodes; see docs/design/retries.md. The balancer calls `decideRetry` after a failed attempt, and the worker
+ * calls `decideRetried` when it receives a retry.
  */
 
 /** Methods without effect on the server (RFC 9110 §9.2.1 and the method registry). */
@@ -13,29 +13,27 @@ const safeMethods = new Set(['GET', 'HEAD', 'OPTIONS', 'TRACE', 'QUERY', 'PROPFI
 /** Methods whose repetition has the effect of one (RFC 9110 §9.2.2), beyond the safe ones. */
 const repeatableMethods = new Set(['PUT', 'DELETE']);
 
-/** Whether the method changes nothing on the server. */
 export const isSafe = (method: string): boolean => safeMethods.has(method);
 
-/** Whether running the method twice is as good as once. */
 export const isIdempotent = (method: string): boolean => safeMethods.has(method) || repeatableMethods.has(method);
 
-/** What an earlier attempt brought back. A head proves that its handler ran. */
+/** How much of a response an earlier attempt received. A head proves that the handler ran. */
 export type PriorResponse = 'nothing' | 'head';
 
-/** Re-routes after 421, each after a refresh (P19). */
+/** Retries after a 421, each with a refreshed view. */
 export const reroutesMax = 3;
 /** Connections that may fail in one view. After that only a newer one is worth another try. */
 export const unsentMax = 3;
 /**
- * Worker deaths of one kind, its own perhaps or certainly somebody's, that one request may see (P21). A request that ends
- * its workers does so in one way: a crash that it was among and a kill from outside are not both its doing.
+ * The limit of worker deaths during one request, counted separately for crashes and for kills from outside. A request that brings workers
+ * down does so in one way, so it did not cause both kinds.
  */
 export const deathsMax = 2;
-/** Attempts that reached a worker, as many as may have run. Above it the world is too unquiet to go on. */
+/** The limit of attempts that may have run at a worker. */
 export const attemptsMax = 3;
-/** Repetitions that may be under way at a time, whatever else is. */
+/** Concurrent retries that are always allowed. */
 const retriesMin = 10;
-/** Of all that is under way, so much may be repetitions: more, and trouble feeds on itself. */
+/** The retry budget, as a share of the requests in flight. More retries would amplify an overload. */
 const retryShare = 0.2;
 const backoffMinMs = 5;
 const backoffMaxMs = 80;
@@ -52,19 +50,19 @@ export type AttemptEnd =
   | { readonly kind: 'reset'; readonly back: 'nothing' | 'head' | 'part' }
   /** No first byte within the response timeout. */
   | { readonly kind: 'late' }
-  /** An answer that is not this request's, or no HTTP. */
+  /** The response belongs to another request, or is invalid HTTP. */
   | { readonly kind: 'malformed' };
 
-/** A request after an attempt that brought no answer to relay. */
+/** The state of a request after a failed attempt. */
 export interface RetryInput {
   readonly method: string;
   /** The client, by an Idempotency-Key, or the operator, by a route, has said that it may run again after a death. */
   readonly declared: boolean;
   /** With a session id the new primary's log is asked before anything runs, so every method may be sent there. */
   readonly hasSession: boolean;
-  /** The whole body is at hand. */
+  /** The whole body is buffered, so it can be sent again. */
   readonly replayable: boolean;
-  /** A byte of the answer has gone to the client. */
+  /** Part of the response has been sent to the client. */
   readonly out: boolean;
   readonly end: AttemptEnd;
   /** Attempts so far that a worker may have run, this one included when something was sent. */
@@ -75,42 +73,43 @@ export interface RetryInput {
   readonly unsent: number;
   /** Workers that died under this request so far, this one included. */
   readonly deaths: number;
-  /** Those of them that it may have ended, by what is known of their deaths. */
+  /** The deaths that this request may have caused. */
   readonly suspected: number;
-  /** Those of them that it certainly did not end. The rest may be either. */
+  /** The deaths that it certainly did not cause. Those with an unknown cause are in neither count. */
   readonly cleared: number;
-  /** What earlier attempts left behind; null when certainly nothing has run before this one. */
+  /** How much of a response earlier attempts received; null if none of them can have run. */
   readonly prior: PriorResponse | null;
   /** An earlier attempt may still run: its connection broke and its worker lives. */
   readonly mayRun: boolean;
 }
 
 /**
- * What another attempt waits for. `none`: a death is known, or the connection alone broke. `refresh`: the view that a 421
- * told of. `moment`: that the view drops the member, for a while. `view`: a newer view, however long it takes.
+ * What the next attempt waits for.
+ * - `none`: the death is already known, or only the connection broke.
+ * - `refresh`: the view that a 421 named.
+ * - `moment`: briefly, for a view without the member.
+ * - `view`: any newer view.
  */
 export type RetryWait = 'none' | 'refresh' | 'moment' | 'view';
 
-/** What to do next. */
 export type RetryDecision =
-  /** Part of an answer is out: end it so that the client sees that it is incomplete. */
+  /** The client has part of the response. Abort it, so that the client sees that it is incomplete. */
   | { readonly kind: 'cut' }
   | {
       readonly kind: 'again';
       readonly prior: PriorResponse | null;
       readonly wait: RetryWait;
-      /** A suspect: one at a time, and only while the cluster is settled and whole (P21). */
+      /** Quarantine: such requests run one at a time, and only while the cluster is settled and whole. */
       readonly serial: boolean;
     }
   | {
       readonly kind: 'respond';
       readonly outcome: Outcome;
       readonly status: 502 | 503 | 504;
-      /** Certain to have ended a worker: its route is watched and its answer held back until the cluster is whole. */
+      /** The request crashed a worker. Its route is watched, and this response is delayed until the cluster is whole. */
       readonly culprit: boolean;
     };
 
-/** P20 and P21, row by row. */
 export function decideRetry(attempted: RetryInput): RetryDecision {
   const { end, prior } = attempted;
   if (attempted.out) return { kind: 'cut' };
@@ -125,8 +124,8 @@ export function decideRetry(attempted: RetryInput): RetryDecision {
     case 'died':
       return decideAfterDeath(attempted, end);
     case 'reset': {
-      // The worker lives and may still be running it: its log cannot know yet. Only what may run
-      // twice is sent again, once: what was declared may run again after a death, never beside itself.
+      // The worker is alive and may still be running the request, so the request log cannot tell yet. Only idempotent requests are retried,
+      // once. A `declared` request may run again after a death, but never concurrently with itself.
       const seen = stronger(prior, end.back === 'nothing' ? 'nothing' : 'head');
       const mayRun = attempted.replayable && isIdempotent(attempted.method) && prior === null;
       return mayRun ? again(seen, 'none') : respond(seen);
@@ -178,14 +177,11 @@ const respond = (prior: PriorResponse | null, { isCulprit = false, isHarmless = 
 
 const stronger = (a: PriorResponse | null, b: PriorResponse): PriorResponse => (a === 'head' ? 'head' : b);
 
-/** Whether a request changes nothing, and nothing of it runs any more: its time ended while it merely waited. */
+/** Whether the client can safely repeat the request: it changes nothing, and no attempt is still running. */
 export const isHarmless = ({ method, mayRun }: Pick<RetryInput, 'method' | 'mayRun'>): boolean =>
   isSafe(method) && !mayRun;
 
-/**
- * What the client learns when no further attempt is made: nothing ran, cannot be known, or ran and its answer is lost.
- * 503: it may come back, for nothing ran or it is harmless to run it again.
- */
+/** The response when no further attempt is made. 503 invites the client to retry, because nothing ran or a repeat is harmless. */
 export function decideOutcome(
   prior: PriorResponse | null,
   harmless: boolean,
@@ -194,27 +190,29 @@ export function decideOutcome(
   return { outcome: prior === 'head' ? 'executed' : 'unknown', status: harmless ? 503 : 502 };
 }
 
-/** How many of the requests under way at a balancer may be repetitions at a time. The others wait for their turn. */
+/** How many retries a balancer may have in flight. Further retries wait. */
 export const planRetries = (underWay: number): number => Math.max(retriesMin, Math.floor(retryShare * underWay));
 
 /**
- * Milliseconds before another attempt after a stale view or a connection that could not be made: whatever woke this request
- * woke all the others. `failures`: of both kinds so far, from 1. `draw`: from 0 to 1, evenly.
+ * Milliseconds to wait after a stale view or a failed connect. The delay is random because the same event wakes many requests. `failures`:
+ * the count of both kinds, from 1. `draw`: uniform from 0 to 1.
  */
 export const planBackoff = (failures: number, draw: number): number =>
   draw * Math.min(backoffMaxMs, backoffMinMs * 2 ** (failures - 1));
 
 /**
- * How far a request is suspected of its worker's death. `alone`: nothing else ran there. `among`: one of several.
- * `none`: the worker was killed from outside, or named the running requests and this was not one of them. `unsure`: nobody
- * knows how it died; whoever is blamed for what it did not do is refused to its user.
+ * How strongly a request is suspected of causing its worker's death.
+ * - `alone`: it was the only running request.
+ * - `among`: it was one of several.
+ * - `none`: the worker was killed from outside, or its crash report does not list the request.
+ * - `unsure`: the cause is unknown. The request is not blamed, because a wrong guess would lock its user out.
  */
 export type Suspicion = 'none' | 'unsure' | 'among' | 'alone';
 
 /** Whether a death of this kind counts against the request. */
 export const implicatesRequest = (suspicion: Suspicion): boolean => suspicion === 'among' || suspicion === 'alone';
 
-/** P21: the suspicion against a request that was in flight to a worker when it died. */
+/** For a request that was in flight to a worker when it died. */
 export function decideSuspicion(death: Death | null, request: RequestId, inFlight: number): Suspicion {
   if (death === null || death.cause === 'unknown') return 'unsure';
   if (death.cause === 'killed') return 'none';
@@ -223,10 +221,10 @@ export function decideSuspicion(death: Death | null, request: RequestId, inFligh
   return death.running.length > 1 ? 'among' : 'alone';
 }
 
-/** What a worker does with a request that an earlier attempt may have run: its stored answer, a verdict, or the handler. */
+/** What a worker does with a retry: send the stored response, report an outcome, or run the handler. */
 export type RetriedAction = 'respond' | 'executed' | 'run' | 'unknown';
 
-/** P1 and P20 at the worker, asked before the handler runs: `entry` is what the session's log knows of the request id. */
+/** The worker calls this before the handler runs. `entry`: the request's entry in the session's request log. */
 export function decideRetried(
   entry: RequestLogEntry | null,
   request: Pick<RetryInput, 'method' | 'declared'>,
@@ -234,7 +232,7 @@ export function decideRetried(
 ): RetriedAction {
   if (entry !== null) {
     if (entry.answer !== null) return 'respond';
-    // A carried request's changes were published half-way by another's commit: running it again would double them (P16).
+    // Another request's commit included part of a carried request's changes. A second run would apply them twice.
     return entry.state === 'carried' ? 'unknown' : 'executed';
   }
   if (mayRunAgain(request)) return 'run';
@@ -244,7 +242,7 @@ export function decideRetried(
 /** What a worker does with a request whose Idempotency-Key its session knows. `reused`: the key was another request's. */
 export type RepeatedKeyAction = 'respond' | 'executed' | 'unknown' | 'reused';
 
-/** P2 at the worker: `print` is that of the request that has come. */
+/** `print`: the fingerprint of the incoming request. */
 export function decideRepeated(kept: StoredResponse, print: string): RepeatedKeyAction {
   if (kept.print !== print) return 'reused';
   if (kept.answer !== null) return 'respond';

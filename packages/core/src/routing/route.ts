@@ -6,13 +6,13 @@ import { evenWeights, type Rank, type Weights } from '../placement/rank.ts';
 import { parseSessionId, unsigned } from '../placement/session-id.ts';
 import type { Member, View } from '../placement/view.ts';
 
-/** Where a request goes, and why. `session`: the home of its id. `load`: two random members, the less busy one. */
+/** Where a request goes, and why. `session`: the session's primary. `load`: the less busy of two random members. */
 export type Route =
   | { readonly kind: 'member'; readonly member: Member; readonly by: 'session' | 'load' }
   /** No member may take it in this view. */
   | { readonly kind: 'none' };
 
-/** What a balancer routes by: one immutable object, swapped by one assignment when a view comes. */
+/** Immutable, so that a balancer switches to a new view with one assignment. */
 export interface RoutingTable {
   readonly view: View;
   /** By arm: members for requests without a session. */
@@ -20,7 +20,7 @@ export interface RoutingTable {
   readonly rank: Rank;
 }
 
-/** The routing table of a view. `isSuspect`: takes no new sessions while its arm has a member that is not (P8). */
+/** A suspect member gets no new sessions, unless all members of its arm are suspect. */
 export function planRoutes(view: View, rank: Rank, isSuspect: (member: Member) => boolean = () => false): RoutingTable {
   const homes = view.ring.filter((node) => acceptsNewSessions(view, node));
   const open = new Map<number, readonly NodeId[]>();
@@ -44,17 +44,16 @@ export function openTo({ open, view }: RoutingTable, arm: number | null): readon
   return open.get(arm ?? main) ?? open.get(main) ?? [...open.values()].flat();
 }
 
-/** A request without a session. */
 export interface SessionlessRequest {
-  /** The version it is to see; null: the main one. */
+  /** The version chosen for the user; null for the main one. */
   readonly arm: number | null;
-  /** A member just seen to fail: not drawn while there is another. */
+  /** A member that has just failed. It is chosen only if there is no other. */
   readonly avoid: NodeId | null;
 }
 
 /**
- * Picks the member for one attempt. With an id: its home, whatever the load. Without: of two drawn by `draws`, two numbers
- * in [0, 1), the one with fewer requests in flight for its weight.
+ * Picks the member for one attempt. A request with a session goes to its primary, regardless of load. Any other goes to the less busy of
+ * two random members, relative to their weights. `draws`: two numbers in [0, 1).
  */
 export function decideRoute(
   table: RoutingTable,
@@ -80,7 +79,7 @@ export function decideRoute(
   return loadOf(b) < loadOf(a) ? b : a;
 }
 
-/** Each node as often as its weight says; null without any. */
+/** A weighted random choice; null for an empty list. */
 function drawBy(weights: Weights, nodes: readonly NodeId[], draw: number): NodeId | null {
   let left = draw * nodes.reduce((sum, node) => sum + (weights[node] ?? 1), 0);
   for (const node of nodes) {
@@ -104,9 +103,8 @@ export interface SessionNames {
 }
 
 /**
- * The session id of a request, or null: the header first, then the first cookie of the name whose MAC holds, bare or signed
- * by the app's own session layer. A forged,
- * foreign or garbled id is none: never ranked, never looked up, never passed on.
+ * The session id of a request, or null. Tries the header, then the first cookie with a valid MAC, which the app's session middleware may
+ * have signed too. An invalid id is ignored: it is never ranked, looked up or passed on.
  */
 export const findSession = (
   headerValue: string | undefined,
@@ -114,7 +112,7 @@ export const findSession = (
   names: SessionNames,
 ): SessionId | null => findSessions(headerValue, cookie, names)[0] ?? null;
 
-/** All of them, each once. A browser has several cookies of one name when their domain or path has changed with a release. */
+/** All distinct valid ids. A browser has several cookies of one name after a release has changed their domain or path. */
 export function findSessions(
   headerValue: string | undefined,
   cookie: string | undefined,

@@ -92,7 +92,7 @@ describe('a change from the former home of a session', () => {
     expect(goesOnFrom(markOf(5), null, 'n2.1', moved)).toBe(false);
     expect(goesOnFrom(markOf(6), taken, 'n2.1', moved)).toBe(false);
     expect(goesOnFrom(markOf(5), taken, 'n3.1', moved)).toBe(false);
-    // What came in between has ended the row: it begins anew.
+    // Another commit came in between, so a new run of versions starts.
     expect(takenBy(markOf(6), taken, 'n2.1', markOf(6), markOf(7)).base).toEqual(markOf(6));
   });
 });

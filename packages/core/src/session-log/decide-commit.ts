@@ -3,9 +3,9 @@ import type { Commit, VersionStamp } from '../protocol/messages.ts';
 import { sameMark, type WorkingRecord } from '../record/record.ts';
 import { findKeyConflict } from '../record/stored-responses.ts';
 
-/** What becomes of a commit at the home of its session. */
+/** What the session's primary does with a commit. */
 export type CommitDecision =
-  /** Makes the next version. `commit` has in addition what goes on from the session that it buries. */
+  /** Create the next version. `commit` now includes the stored responses of the session that it replaces. */
   | { readonly kind: 'make'; readonly commit: Commit }
   /** This commit, or a later one of the same request, is in the session: sent twice, or another attempt was quicker. */
   | { readonly kind: 'made'; readonly answer: Uint8Array | null; readonly version: number }
@@ -26,7 +26,7 @@ export function decideCommit(record: WorkingRecord, old: WorkingRecord | null, c
   return { kind: 'make', commit: { ...commit, kept: [...old.kept.values(), ...commit.kept] } };
 }
 
-/** Tells a commit from all others, also from that of another attempt of its request. */
+/** Identifies a commit, even among the attempts of one request. */
 export type CommitName = Pick<Commit, 'request' | 'ordinal' | 'at'>;
 
 /** Whether this very commit is the latest of its request in the session. */
@@ -35,26 +35,26 @@ export function hasCommit({ log }: WorkingRecord, { request, ordinal, at }: Comm
   return entry?.commits === ordinal && entry.at === at;
 }
 
-/** Requests logged before that are forgotten. One that still runs may come again whenever its worker dies: its entry stays, however old. */
+/** The cutoff time for the request log. A running request is retried if its worker dies, so its entry stays at any age. */
 export function logKeptFrom(record: WorkingRecord, running: Iterable<RequestId>, at: number, keptMs: number): number {
   let from = at - keptMs;
   for (const request of running) from = Math.min(from, record.log.get(request)?.at ?? from);
   return from;
 }
 
-/** Versions that a session has taken, one behind the other, of requests that run at one former home. */
+/** A run of consecutive versions that one former primary has forwarded. */
 export interface ForwardedVersions {
   /** The address of that member. */
   readonly by: string;
-  /** The version that they had there when the session moved. */
+  /** The version that this member had when the session moved. */
   readonly base: VersionStamp;
   readonly last: VersionStamp;
 }
 
 /**
- * Whether a change that the member `from` has made on the version `base` goes on from what the session is now: from this very version, or
- * from an earlier one, when all that was made since came from the same member, whose requests see each other's changes. Any other commit in
- * between would be overwritten by whole attributes that lack it.
+ * Whether a change that the member `from` made on version `base` can still be applied. It can if `base` is current, or if all later
+ * versions came from the same member, whose requests see each other's changes. A change replaces whole attributes, so it would overwrite
+ * any other commit in between.
  */
 export const goesOnFrom = (
   mark: VersionStamp,
@@ -63,7 +63,7 @@ export const goesOnFrom = (
   base: VersionStamp,
 ): boolean => sameMark(base, mark) || (isOf(taken, from, mark) && base.version >= taken.base.version);
 
-/** After a change of `from` on `base` has made the version `made` out of `mark`. */
+/** Extends or restarts the run, after a change by `from` on `base` has advanced the session from `mark` to `made`. */
 export const takenBy = (
   mark: VersionStamp,
   taken: ForwardedVersions | null,

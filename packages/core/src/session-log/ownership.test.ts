@@ -16,7 +16,7 @@ function viewOf(number: number, ring: readonly NodeId[]): View {
   return { term: 1, number, ring, leaving: [], members, copies: 2, keyId: 1, hashVersion: 1 };
 }
 
-/** A session with these homes in these views. */
+/** A session with these primaries in these views. */
 function sessionAt(...homes: readonly (readonly [View, NodeId])[]): SessionId {
   for (let drawn = 0; ; drawn += 1) {
     const placement = Uint8Array.from([drawn >> 8, drawn, 3, 4, 5]);

@@ -4,8 +4,8 @@ import type { Rank } from '../placement/rank.ts';
 import { compareViews, formatAddress, type Member, type View, type ViewNumber } from '../placement/view.ts';
 
 /**
- * Whether this member may serve a session. `no`: its home is elsewhere. `wait`: its home is here, but a former home may have written a
- * record that has not been read here.
+ * Whether this member may serve a session. `no`: another member is its primary. `wait`: this member is the primary, but a former primary
+ * may have written a record that it has not read yet.
  */
 export type Permission = 'yes' | 'wait' | 'no';
 
@@ -57,7 +57,7 @@ export class Ownership {
     return this.#members.has(address);
   }
 
-  /** Whether `may` says yes for every session whose home is here. */
+  /** Whether `may` says yes for every session whose primary is this member. */
   get isClear(): boolean {
     return this.#view !== null && this.#first === null && this.#unreleased.length === 0;
   }
@@ -98,7 +98,7 @@ export class Ownership {
     this.#unreleased = this.#unreleased.filter((view) => addressesOf(view).some((one) => !this.#hasLeft(one, view)));
   }
 
-  /** A session waits only for its own former homes: a death waits for no process, and a stopped member delays only its own users. */
+  /** A session waits only for its own former primaries, so a failover waits for no process and a stopped member delays only its users. */
   may(id: SessionId): Permission {
     if (this.#view === null) return 'wait';
     if (this.homeOf(id) !== this.#address) return 'no';
@@ -110,7 +110,7 @@ export class Ownership {
     return 'yes';
   }
 
-  /** The address of the session's home; null when the ring is empty. */
+  /** The address of the session's primary; null when the ring is empty. */
   homeOf(id: SessionId, view = this.#view): string | null {
     const node = view === null ? null : homeOf(this.#rank, view, id);
     const member = node === null ? undefined : view?.members[node];
@@ -121,7 +121,7 @@ export class Ownership {
   hasEnded(address: string): boolean {
     if (this.#view === null || this.#members.has(address)) return false;
     const released = this.#published.get(address)?.released;
-    // A worker that was killed before it had published anything is known by its successor.
+    // A worker may be killed before it publishes anything. A newer incarnation of its node proves that it has ended.
     const [node = '', incarnation] = address.split('.');
     if ((this.#view.members[node]?.incarnation ?? 0) > Number(incarnation)) return true;
     return this.#ended.has(address) || (released !== undefined && compareViews(released, this.#view) < 0);

@@ -1,22 +1,22 @@
 import type { PoolPlan } from './pool.ts';
 
-/** Users of one upstream that are remembered; the longest away are forgotten first, and then there are more than it says. */
+/** Users tracked per upstream. Above it the least recently seen are forgotten, and the count is too low. */
 export const usersMax = 100_000;
-/** A session ends unused after so long, in milliseconds, as in Tomcat, Jetty and Limpet itself. */
+/** The assumed idle timeout of sessions: the default of Tomcat, Jetty and Limpet. */
 export const sessionIdleMs = 30 * 60_000;
 
-/** For how long a user of the pool may be away and still have a session there, as far as its stickiness tells. */
+/** Estimates the idle timeout of the pool's sessions from its stickiness settings. */
 export function idleMsOf({ stickiness }: Pick<PoolPlan, 'stickiness'>): number {
   const known = stickiness.flatMap((way) => ('idleMs' in way && way.idleMs !== null ? [way.idleMs] : []));
   return known.length === 0 ? sessionIdleMs : Math.max(...known);
 }
 
-/** Who an upstream has served lately. A user who has been away for `idleMs` counts as gone: his session there has ended. */
+/** The users that an upstream has served recently. After `idleMs` without a request, a user's session counts as expired. */
 export class ActiveUsers {
   #sinceMs: number;
   readonly #idleMs: number;
   readonly #max: number;
-  /** When each was last seen, the longest away first. */
+  /** Ordered with the least recently seen user first. */
   readonly #seenAtMs = new Map<number, number>();
 
   constructor(idleMs: number, nowMs: number, max: number = usersMax) {
@@ -38,12 +38,12 @@ export class ActiveUsers {
     return this.#seenAtMs.size;
   }
 
-  /** It has counted for long enough to know everybody. Before that somebody may come back whom it has never seen. */
+  /** Whether the count is complete. During the first `idleMs`, users with a live session may not have been seen yet. */
   isWhole(nowMs: number): boolean {
     return nowMs - this.#sinceMs >= this.#idleMs;
   }
 
-  /** They are served elsewhere now, and whoever has not noticed may come back. */
+  /** Starts over after the users were sent elsewhere. The count is incomplete again, because idle users may still return. */
   restart(nowMs: number): void {
     this.#seenAtMs.clear();
     this.#sinceMs = nowMs;

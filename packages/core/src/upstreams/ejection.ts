@@ -1,19 +1,19 @@
-/** Answers are counted over so long, in milliseconds, and then anew. */
+/** Responses are counted in fixed windows of this length. */
 export const windowMs = 10_000;
-/** So many failures within a window, and more than what was served: no newcomers for a while. */
+/** An upstream is ejected when a window has this many failures, and more failures than successes. */
 export const failuresMax = 5;
-/** The first time out, in milliseconds; each further one is twice as long as the one before. */
+/** The length of the first ejection. Each further one doubles it. */
 export const baseEjectionMs = 10_000;
 export const ejectionMsMax = 300_000;
 
-/** What balancers' own requests have met at one upstream. */
+/** The results of client requests to one upstream (passive health checks). */
 export interface OutlierStats {
   readonly sinceMs: number;
   readonly served: number;
   readonly failed: number;
-  /** Times out without a good spell as long as the last one between them. */
+  /** Consecutive ejections. The count restarts after a healthy period as long as the last ejection. */
   readonly ejections: number;
-  /** Newcomers stay away until then. */
+  /** The upstream gets no new clients until then. */
   readonly outUntilMs: number;
 }
 
@@ -27,7 +27,7 @@ export const isEjected = ({ outUntilMs }: OutlierStats, nowMs: number): boolean 
 export const ejectionMsOf = ({ ejections }: OutlierStats): number =>
   Math.min(ejectionMsMax, baseEjectionMs * 2 ** (ejections - 1));
 
-/** Counts on. What comes while it is out is of users that it had before: the next window judges it. */
+/** Also counts during an ejection, when the responses go to the upstream's existing users. */
 export function countResponses(before: OutlierStats, served: number, failed: number, nowMs: number): OutlierStats {
   const isOver = nowMs - before.sinceMs >= windowMs;
   const from = isOver ? { sinceMs: nowMs, served: 0, failed: 0 } : before;

@@ -1,45 +1,44 @@
-/** Somebody who is to be sent to one upstream: what balancers tell each other by way of the supervisor. */
+/** Binds a client to an upstream. Balancers exchange pins through the supervisor. */
 export interface Pin {
   readonly pool: string;
-  /** A digest of the pool and of what he shows: a session id, an address. */
+  /** A digest of the pool name and the client's session id or address. */
   readonly key: string;
   readonly upstream: string;
-  /** Tag of the address there. */
+  /** The tag of the upstream's address. */
   readonly address: number;
-  /** An upstream's answer said so. Else a request was enough, and requests can be made up by anybody. */
+  /** The pin was learned from a response. Otherwise it comes from a request alone, which any client can make up. */
   readonly isLearned: boolean;
-  /** When it was decided, milliseconds since the epoch: of two that differ the later holds. */
+  /** Milliseconds since the epoch. Of two conflicting pins, the later wins. */
   readonly setAt: number;
   readonly usedAt: number;
-  /** Forgotten when unused for so long. */
+  /** The pin expires when unused for this long. */
   readonly idleMs: number;
 }
 
-/** The upstream of a value that many users have in common: it leads nowhere. */
+/** Marks a value that many users share, so that it is not used for affinity. */
 export const noUpstream = '';
 
-/** Pins of either kind that a process remembers, about 20 MB of each; the longest unused gives way. */
+/** The limit for learned pins, and again for the others: about 20 MB each. The least recently used pin is evicted. */
 export const pinsMax = 100_000;
 
-/** A use is told to the others when so much of the idle time has passed since the last one that was. */
+/** Uses of a pin are reported to other processes at most once per this share of its idle timeout. */
 const toldShare = 1 / 8;
 
 interface PinEntry {
   readonly pin: Pin;
   usedAt: number;
-  /** The `usedAt` that the others know. */
+  /** The last `usedAt` that other processes know. */
   toldAt: number;
 }
 
 /**
- * Who is pinned to which upstream, as far as that cannot be read from the request itself. Each balancer has one, and the
- * supervisor: what one of them is told goes to all others, so a balancer's death forgets nothing.
+ * Maps clients to upstreams where the request does not name one, like a stick table in HAProxy. Each balancer and the supervisor have a
+ * copy and exchange changes, so the pins survive a balancer's death.
  *
- * Pins that requests alone have made are counted apart from those that answers taught: a flood of made-up ids pushes out
- * nothing but the like.
+ * Pins learned from responses have their own limit, so that a flood of made-up ids cannot evict them.
  */
 export class PinTable {
-  /** In order of use, the longest unused first. */
+  /** Ordered with the least recently used first. */
   readonly #learned = new Map<string, PinEntry>();
   readonly #claimed = new Map<string, PinEntry>();
   readonly #news = new Set<PinEntry>();
@@ -53,7 +52,7 @@ export class PinTable {
     return this.#learned.size + this.#claimed.size;
   }
 
-  /** Where this key is pinned to, null when nowhere. That is a use of it. */
+  /** A lookup counts as a use of the pin. */
   find(key: string, nowMs: number): Pin | null {
     const entry = this.#entry(key);
     if (entry === undefined) return null;
@@ -69,10 +68,10 @@ export class PinTable {
     return entry.pin;
   }
 
-  /** Pins a key from now on. The same again is a use. */
+  /** Setting an identical pin only counts as a use. */
   pin(wanted: Omit<Pin, 'setAt' | 'usedAt'>, nowMs: number): void {
     const known = this.find(wanted.key, nowMs);
-    // What an answer has taught stays of that kind when the user is moved.
+    // A learned pin stays learned when its user is moved.
     const wasLearned = this.#learned.has(wanted.key);
     const isLearned = wanted.isLearned || wasLearned;
     const isSame = known?.upstream === wanted.upstream && known.address === wanted.address;
@@ -80,7 +79,7 @@ export class PinTable {
     this.#tell(this.#put({ ...wanted, isLearned, setAt: nowMs, usedAt: nowMs }));
   }
 
-  /** Takes over what others tell. Gives back what was new here: that is what a supervisor passes on. */
+  /** Merges pins from other processes. Returns those that were new, for the supervisor to pass on. */
   learn(pins: readonly Pin[], nowMs: number): readonly Pin[] {
     return pins.filter((pin) => {
       const known = this.#entry(pin.key);
@@ -90,7 +89,7 @@ export class PinTable {
     });
   }
 
-  /** What the others do not know yet; they do after this. */
+  /** Returns the pins to send to other processes, and clears that list. */
   news(): readonly Pin[] {
     if (this.#news.size === 0) return [];
     const pins = Array.from(this.#news, current);
@@ -98,7 +97,7 @@ export class PinTable {
     return pins;
   }
 
-  /** Everything, for somebody who knows nothing yet. */
+  /** All unexpired pins, for a process that has just connected. */
   all(nowMs: number): readonly Pin[] {
     return [...this.#learned.values(), ...this.#claimed.values()]
       .filter((entry) => !hasEnded(entry, nowMs))
@@ -139,7 +138,7 @@ const current = ({ pin, usedAt }: UsedPin): Pin => (usedAt === pin.usedAt ? pin 
 
 const hasEnded = ({ pin, usedAt }: UsedPin, nowMs: number): boolean => nowMs - usedAt >= pin.idleMs;
 
-/** A total order, so that all tables end equal in whichever order they are told. */
+/** A total order, so that all tables converge regardless of the order of messages. */
 function isNewer(pin: Pin, known: UsedPin): boolean {
   if (pin.setAt !== known.pin.setAt) return pin.setAt > known.pin.setAt;
   if (pin.upstream !== known.pin.upstream) return pin.upstream > known.pin.upstream;

@@ -1,38 +1,38 @@
 import type { VersionRules } from '../placement/versions.ts';
 
-/** The version of upstreams that say nothing of theirs. */
+/** The version of upstreams that do not specify one. */
 export const mainVersion = 'main';
 
-/** A program that Limpet did not start: one address behind a pool. */
+/** An external upstream: a server that Limpet did not start. */
 export interface UpstreamPlan {
-  /** Unique in its pool: what a route names, what people see. */
+  /** Unique in its pool. Used as the route suffix in session ids, and for display. */
   readonly name: string;
-  /** `http:` or `https:`, with a host and a port, without a path. The host is resolved again and again. */
+  /** `http:` or `https:`, with a host and a port, without a path. The host name is resolved periodically. */
   readonly url: string;
-  /** Share of those who are sent nowhere yet: 0 gets none of them, 2 twice as many as 1. */
+  /** Its relative share of new clients. With 0 it gets none. */
   readonly weight: number;
-  /** Requests that may run there at a time, over all balancers; null: as many as come. */
+  /** The limit of concurrent requests across all balancers; null: no limit. */
   readonly requestsMax: number | null;
-  /** What it runs, where a pool has several versions; absent: `mainVersion`. */
+  /** `mainVersion` when absent. */
   readonly version?: string;
 }
 
 /** How a request finds the upstream that has its session. Times in milliseconds. */
 export type Stickiness =
-  /** The upstream's name stands behind the session id: Tomcat's `JSESSIONID=….n1`, and `;jsessionid=….n1` in the path. */
+  /** The session id ends with the upstream's name: Tomcat's `JSESSIONID=….n1`, or `;jsessionid=….n1` in the path. */
   | { readonly kind: 'route'; readonly cookie: string; readonly parameter: string | null; readonly separator: string }
-  /** The id that an answer gives (a cookie, or a response header) is remembered with the upstream it came from. */
+  /** The id in a response's cookie or header is pinned to the upstream that sent it. */
   | {
       readonly kind: 'learn';
       readonly cookie: string | null;
       readonly header: string | null;
       readonly idleMs: number;
     }
-  /** As `learn`, when the name of the cookie or header is not known: every value in an answer that looks like a session id counts. */
+  /** Like `learn`, without a configured name: every value in a response that looks like a session id is pinned. */
   | { readonly kind: 'detect'; readonly idleMs: number }
   /**
-   * A signed cookie of our own. Beside `detect` it is for those alone whom no id shows. `lifeMs` null: until the browser ends; `isSliding`: counted from the last answer. `sameSite`
-   * `none`: for pages in other sites' frames, over TLS only.
+   * Limpet adds its own signed cookie; together with `detect`, only for clients without a detected id. `lifeMs` null: until the browser
+   * closes. `isSliding`: the lifetime counts from the last response. `sameSite` `none`: for pages in other sites' frames, over TLS only.
    */
   | {
       readonly kind: 'insert';
@@ -43,41 +43,41 @@ export type Stickiness =
     }
   /** The same value goes to the same upstream. `name`: of the cookie, header or query parameter. */
   | { readonly kind: 'hash'; readonly of: 'cookie' | 'header' | 'query' | 'path'; readonly name: string }
-  /** Clients of one network go to one upstream, until they have been away for so long; null: always, by arithmetic. */
+  /** Clients of one network go to one upstream until they are idle for `idleMs`. If that is null, a hash chooses the upstream. */
   | { readonly kind: 'ip'; readonly idleMs: number | null; readonly bits4: number; readonly bits6: number };
 
-/** Requests of ours that find out whether an upstream serves. Times in milliseconds. */
+/** An active health check. */
 export interface HealthCheck {
   readonly path: string;
-  /** Status codes that are good: `200`, `200-399`. */
+  /** Status codes that pass: `200`, `200-399`. */
   readonly status: string;
   /** A text that the body must contain; null: any body. */
   readonly body: string | null;
   readonly everyMs: number;
   readonly timeoutMs: number;
-  /** So many failures in a row: down. */
+  /** Consecutive failures that mark an address as down. */
   readonly fall: number;
-  /** So many successes in a row: up again. */
+  /** Consecutive successes that mark it as up again. */
   readonly rise: number;
 }
 
-/** Upstreams that serve the same, and who is sent there. */
+/** A group of interchangeable upstreams, and the requests that go to it. */
 export interface PoolPlan {
   readonly name: string;
-  /** Host names of requests that go there, `*.example.org` for all below one; none: any host. */
+  /** The host names that it serves; `*.example.org` matches subdomains. Empty: any host. */
   readonly hosts: readonly string[];
   /** Path prefixes, whole segments; none: any path. The longest that fits decides between pools. */
   readonly paths: readonly string[];
   readonly upstreams: readonly UpstreamPlan[];
   /** In order of preference: the first that names an upstream decides. None: the better of two random choices. */
   readonly stickiness: readonly Stickiness[];
-  /** An upstream that serves again gets back the users whom others took over from it. Else they stay where they are. */
+  /** Whether users return to their upstream when it recovers. Otherwise they stay where the failover sent them. */
   readonly failback: boolean;
-  /** Null: an upstream is judged by its answers alone. */
+  /** Null: passive health checks only. */
   readonly check: HealthCheck | null;
-  /** An upstream that is up again gets its share of newcomers little by little over this time. */
+  /** A recovered upstream's share of new clients ramps up over this time. */
   readonly slowStartMs: number;
-  /** A file of certificates that https upstreams are verified by, beside the usual ones; null: the usual ones. */
+  /** A file of CA certificates to trust for https upstreams, in addition to Node's own; or null. */
   readonly caFile: string | null;
   /** False: certificates of https upstreams are not verified. */
   readonly isVerified: boolean;
@@ -87,68 +87,68 @@ export interface PoolPlan {
 
 /** How users whose session is not Limpet's find their node. */
 export interface NodeStickiness {
-  /** Null: no option says it. */
+  /** Null if not configured. */
   readonly stickiness: readonly Stickiness[] | null;
-  /** A node that is back gets back the users whom others took over from it. */
+  /** Whether users return to their node when it is back. */
   readonly failback: boolean;
 }
 
 /** The pool of upstreams that were given without one. */
 export const defaultPool = 'default';
 
-/** The nodes of the app, where their users are held there by other sessions than Limpet's. No pool that is written down can have this name. */
+/** The pool of the app's nodes, for users whose sessions are not Limpet's. A configured pool cannot have this name. */
 export const nodePool = '_nodes';
 
-/** How an upstream is called where there may be several pools: `n1`, `shop/n1`. */
+/** The display name of an upstream: `n1`, `shop/n1`. */
 export const formatUpstream = (pool: string, upstream: string): string =>
   pool === defaultPool ? upstream : `${pool}/${upstream}`;
 
-/** What the operator wants of an upstream. Not what is observed. */
+/** The operator's desired state for an upstream, independent of its health. */
 export type UpstreamMode =
   | 'serve'
-  /** Only those who are pinned there. */
+  /** Serves only clients that are pinned to it. */
   | 'drain'
-  /** Nobody. */
+  /** Gets no requests. */
   | 'off';
 
-/** What balancers are told of an upstream at present. */
+/** The current state of an upstream, as the supervisor sends it to balancers. */
 export interface UpstreamState {
   readonly pool: string;
   readonly name: string;
   readonly mode: UpstreamMode;
-  /** As the checks and the balancers' own requests have found it. */
+  /** The result of active and passive health checks. */
   readonly health: 'up' | 'down';
-  /** Between 0 and 1: how much of its weight counts while it starts slowly. 0: it fails too often, and gets newcomers only when nobody else can take them. */
+  /** The factor on its weight during slow start, 0 to 1. It is 0 while the upstream is ejected for failing requests. */
   readonly warmth: number;
   /** The addresses its host name has now, `10.0.0.7:8080`. Each is one connection pool; a request takes the less busy. */
   readonly addresses: readonly string[];
-  /** Requests that one balancer may have there: its share of `requestsMax`; null: as many as come. */
+  /** One balancer's share of `requestsMax`; null: no limit. */
   readonly places: number | null;
 }
 
 /** Users that one report names. Above it some are counted a second later, or not at all. */
 export const usersReportedMax = 10_000;
 
-/** What one balancer has seen of an upstream since it last said so. */
+/** One balancer's statistics for an upstream since its last report. */
 export interface UpstreamReport {
   readonly pool: string;
   readonly name: string;
   /** Requests and tunnels that this balancer has there now. */
   readonly inFlight: number;
-  /** Answers with a status below 500. */
+  /** Responses with a status below 500. */
   readonly served: number;
-  /** Answers with 500 and above. */
+  /** Responses with a status of 500 or above. */
   readonly errors: number;
   /** Connections that could not be made: nothing was sent. */
   readonly refused: number;
-  /** Connections that broke off under a request, and answers that were none. */
+  /** Connections that broke during a request, and invalid responses. */
   readonly broken: number;
-  /** Requests without an answer in time. */
+  /** Requests that timed out. */
   readonly late: number;
-  /** How many of all these were failures without anything served since, the last of earlier reports included. */
+  /** Consecutive failures since the last success, counted across reports. */
   readonly failedInRow: number;
-  /** Requests that belong there and were sent elsewhere, or nowhere: stickiness was broken. */
+  /** Affinity misses: requests pinned to this upstream that were sent elsewhere or refused. */
   readonly moved: number;
-  /** Who was served there: a hash of 32 bits for each, once, `usersReportedMax` at most. A drain is over when they have gone. */
+  /** Distinct 32-bit hashes of the users served, at most `usersReportedMax`. A drain ends when these users are gone. */
   readonly users: readonly number[];
 }

@@ -1,6 +1,6 @@
 /**
- * What each of `balancers` may have of `places` at a time, together exactly all of them. Each has at least one: without it
- * nobody who comes by way of that balancer would ever be served there, so with fewer places than balancers it is too many.
+ * Divides a request limit among the balancers. Each gets at least 1, or its clients could never reach the upstream. A limit below the
+ * number of balancers is therefore exceeded.
  */
 export function splitRequestLimit(places: number, balancers: number): readonly number[] {
   const each = Math.floor(places / balancers);

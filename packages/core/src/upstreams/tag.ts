@@ -1,7 +1,7 @@
 import { hashText } from '../base/digest.ts';
 import { sipKey } from '../base/siphash.ts';
 
-// Public: it only makes a short name of a long one.
+// The key can be public, because a tag only shortens a name.
 const tagKey = sipKey(new Uint8Array(16).fill(0x70));
 
 /** 32 bits that stand for the name of an upstream, or for an address, in cookies and pins. */

@@ -17,7 +17,7 @@ class Pool {
   readonly said: (UpstreamHealthEffect & { readonly atMs: number })[] = [];
   readonly checks: (readonly [upstream: string, atMs: number])[] = [];
   nowMs = 0;
-  /** Checks that fail take so long to do so. */
+  /** How long a failing check takes. */
   hangMs = 0;
   readonly #late: { readonly result: UpstreamHealthEvent; readonly atMs: number }[] = [];
 

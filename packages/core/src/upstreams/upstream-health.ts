@@ -19,24 +19,23 @@ import {
 } from './ejection.ts';
 import type { PoolPlan, UpstreamMode, UpstreamReport, UpstreamState } from './pool.ts';
 
-/** So much of its weight counts when a slow start begins; then it rises in steps of this size. */
+/** A slow start begins at this share of the weight, and rises in steps of the same size. */
 export const slowStartStep = 0.1;
 
-/** What was seen or is wanted of an upstream. */
 export type UpstreamHealthEvent =
-  /** The addresses that its host name stands for now, or why that cannot be known: then it keeps those it had. */
+  /** The result of a DNS lookup. After a failure the upstream keeps its previous addresses. */
   | ({ readonly kind: 'resolved'; readonly upstream: string } & Resolution)
-  /** A check is over. `why`: what it has failed by; null: it was good. */
+  /** A check has finished. `why`: why it failed, or null if it passed. */
   | {
       readonly kind: 'checked';
       readonly upstream: string;
       readonly address: string;
       readonly why: string | null;
     }
-  /** What a balancer's own requests have met there. */
+  /** The results of client requests, as a balancer reported them. */
   | { readonly kind: 'observed'; readonly upstream: string; readonly seen: Observation }
   | { readonly kind: 'want'; readonly upstream: string; readonly mode: UpstreamMode }
-  /** The pool has other upstreams from now on. Those that it had keep what is known of them. */
+  /** The pool's list of upstreams has changed. Those that remain keep their state. */
   | { readonly kind: 'upstreams'; readonly upstreams: PoolPlan['upstreams'] }
   | { readonly kind: 'tick' };
 
@@ -45,11 +44,11 @@ export type Resolution = { readonly addresses: readonly string[] } | { readonly 
 type Observation = Pick<UpstreamReport, 'served' | 'errors' | 'broken' | 'late' | 'refused'>;
 
 export type UpstreamHealthEffect =
-  /** Ask the address now; answered by `checked`. */
+  /** Check the address now, and report `checked`. */
   | { readonly kind: 'check'; readonly upstream: string; readonly address: string }
   | { readonly kind: 'up'; readonly upstream: string }
   | { readonly kind: 'down'; readonly upstream: string; readonly why: string }
-  /** It fails too many requests. Those who are pinned there stay: elsewhere their sessions would be gone for certain. */
+  /** The upstream fails too many requests. Pinned clients stay, because elsewhere they would certainly lose their sessions. */
   | { readonly kind: 'ejected'; readonly upstream: string; readonly why: string; readonly forMs: number }
   | { readonly kind: 'readmitted'; readonly upstream: string };
 
@@ -59,22 +58,22 @@ interface WatchedUpstream {
   mode: UpstreamMode;
   /** Null before its name was looked up. */
   addresses: Map<string, AddressHealth> | null;
-  /** Why it has none. */
+  /** Why it has no addresses. */
   unresolved: string | null;
   isUp: boolean;
   outlierStats: OutlierStats;
   isOut: boolean;
   /** When its slow start began. */
   coldSinceMs: number;
-  /** Why it is down or out; null when it is neither. */
+  /** Why it is down or ejected; otherwise null. */
   why: string | null;
 }
 
 /**
- * Observed health of the upstreams of one pool. Holds no socket, clock or dice.
+ * Tracks the health of one pool's upstreams. Does no I/O.
  *
- * Two judges: checks say who is down, and then everybody leaves; failed requests say who gets no newcomers. At most half
- * of a pool is out by the second, and never the last one that takes newcomers.
+ * Failed health checks mark an upstream as down, and all its clients fail over. Failed requests only eject it, which keeps new clients
+ * away. At most half of a pool is ejected, and never the last upstream that takes new clients.
  */
 export class UpstreamHealthMachine {
   readonly #plan: Pick<PoolPlan, 'name' | 'slowStartMs'>;
@@ -87,7 +86,7 @@ export class UpstreamHealthMachine {
     this.#plan = plan;
     this.#rhythm = plan.check === null ? connectSchedule : { ...plan.check, isSteady: true };
     this.#random = random;
-    // Whoever is there from the beginning is as cold as all others.
+    // The initial upstreams need no slow start, because they all start together.
     this.#upstreams = watched(plan.upstreams, new Map(), Number.NEGATIVE_INFINITY);
   }
 
@@ -102,7 +101,7 @@ export class UpstreamHealthMachine {
     return this.#upstreams.get(upstream)?.mode ?? 'serve';
   }
 
-  /** Why it is down or out; null when it is neither. */
+  /** Why the upstream is down or ejected; otherwise null. */
   whyOf(upstream: string): string | null {
     return this.#upstreams.get(upstream)?.why ?? null;
   }
@@ -114,7 +113,7 @@ export class UpstreamHealthMachine {
       return [];
     }
     const upstream = this.#upstreams.get(event.upstream);
-    // Of a pool that has changed meanwhile.
+    // The upstream has left the pool meanwhile.
     if (upstream === undefined) return [];
     switch (event.kind) {
       case 'resolved':
@@ -137,7 +136,7 @@ export class UpstreamHealthMachine {
     }
   }
 
-  /** What balancers need to know now, but for the places that each has. */
+  /** The states to send to balancers. The caller adds each balancer's request limit. */
   states(nowMs: number): readonly Omit<UpstreamState, 'places'>[] {
     return [...this.#upstreams.values()].map((upstream) => ({
       pool: this.#plan.name,
@@ -152,7 +151,7 @@ export class UpstreamHealthMachine {
   #resolve(upstream: WatchedUpstream, found: Resolution, nowMs: number): readonly UpstreamHealthEffect[] {
     const before = upstream.addresses;
     if ('why' in found) {
-      // Names fail for a while more often than programs move: checks tell whether anybody is still there.
+      // Keep the old addresses: DNS fails more often than servers move, and checks show whether they still work.
       upstream.addresses ??= new Map();
       if (upstream.addresses.size === 0) upstream.unresolved = found.why;
     } else {
@@ -166,7 +165,7 @@ export class UpstreamHealthMachine {
 
   #observe(upstream: WatchedUpstream, seen: Observation, nowMs: number): readonly UpstreamHealthEffect[] {
     if (seen.refused > 0) {
-      // Nobody says which of its addresses it was.
+      // The report does not say which address failed, so check them all.
       for (const [address, health] of upstream.addresses ?? []) {
         upstream.addresses?.set(address, afterConnectFailure(health, nowMs));
       }
@@ -189,7 +188,7 @@ export class UpstreamHealthMachine {
     return [...checks, { kind: 'ejected', upstream: upstream.name, why: upstream.why, forMs }];
   }
 
-  /** Others can take its newcomers, and not half of the pool is out. */
+  /** Whether it may be ejected: another upstream takes new clients, and at most half of the pool would be ejected. */
   #isSpare(upstream: WatchedUpstream): boolean {
     const all = [...this.#upstreams.values()];
     const isRoom = 2 * (all.filter(({ isOut }) => isOut).length + 1) <= all.length;
@@ -213,7 +212,7 @@ export class UpstreamHealthMachine {
     });
   }
 
-  /** One address that serves is enough. */
+  /** An upstream is up if any of its addresses is. */
   #judge(upstream: WatchedUpstream, nowMs: number): readonly UpstreamHealthEffect[] {
     const addresses = [...(upstream.addresses?.values() ?? [])];
     const isUp = addresses.some((address) => address.isUp);
@@ -224,7 +223,7 @@ export class UpstreamHealthMachine {
       upstream.coldSinceMs = nowMs;
       return [{ kind: 'up', upstream: upstream.name }];
     }
-    // Whoever comes back may be another process: it is judged anew.
+    // End the ejection, because the upstream may come back as a new process.
     upstream.isOut = false;
     upstream.why = addresses.find(({ why }) => why !== null)?.why ?? upstream.unresolved ?? 'its name has no address';
     return [{ kind: 'down', upstream: upstream.name, why: upstream.why }];
@@ -234,7 +233,7 @@ export class UpstreamHealthMachine {
     const { slowStartMs } = this.#plan;
     const elapsedMs = nowMs - coldSinceMs;
     if (elapsedMs >= slowStartMs) return 1;
-    // In steps: balancers are told of each change.
+    // The weight rises in steps, because every change is sent to the balancers.
     return Math.min(1, (1 + Math.floor(elapsedMs / (slowStartMs * slowStartStep))) * slowStartStep);
   }
 }
@@ -265,7 +264,7 @@ const newUpstream = (name: string, coldSinceMs: number): Omit<WatchedUpstream, '
 const isWelcoming = ({ mode, isUp, isOut, weight }: WatchedUpstream): boolean =>
   mode === 'serve' && isUp && !isOut && weight > 0;
 
-/** Of an upstream that is down all of them: whoever tries it as a last resort needs one. */
+/** The healthy addresses. If the upstream is down, all of them: a balancer may still try it as a last resort. */
 function usableOf({ addresses, isUp }: WatchedUpstream): readonly string[] {
   const all = [...(addresses ?? [])];
   return all.filter(([, health]) => health.isUp || !isUp).map(([address]) => address);

@@ -2,10 +2,9 @@ import { names } from './names.ts';
 import { codeOfShape, shapes } from './shapes.ts';
 
 /**
- * The encoding of messages between processes: plain objects, arrays, maps, byte arrays, strings, numbers, booleans, null
- * and undefined, each behind one byte that says what follows. A fifth of the processor time of V8's own serialiser and a
- * third of its bytes for the messages of a write: property names and other words of the protocol (`names.ts`) are one
- * byte. Both ends are of one version: the tags are no format for disks.
+ * The encoding of messages between processes: plain objects, arrays, maps, byte arrays, strings, numbers, booleans, null and undefined,
+ * each after a one-byte tag. For small messages it is faster and shorter than V8's serialiser, because the words in `names.ts` are sent as
+ * one-byte codes. Both ends must have the same tables, so do not use it for files.
  */
 
 const tag = {
@@ -31,7 +30,7 @@ const tag = {
   shape: 14,
 } as const;
 
-/** Nested deeper than this is no message of ours. */
+/** No valid message is nested deeper. */
 const depthMax = 64;
 const asciiMax = 96;
 const wordBytes = 8;
@@ -58,7 +57,7 @@ function room(bytes: number): void {
   scratch = larger;
 }
 
-/** The bytes of `value` behind `reserved` bytes left for the caller. Throws Unencodable. */
+/** Encodes `value` after `reserved` bytes that the caller fills in. Throws Unencodable. */
 export function encodeCompact(value: unknown, reserved: number): Buffer {
   at = reserved;
   try {
@@ -202,7 +201,7 @@ let source: Uint8Array = scratch;
 /** Where the message being read ends in `source`. */
 let end = 0;
 
-/** The value that `bytes` hold between `from` and `to`; nothing in it refers to them. Throws when they hold none, or more than one. */
+/** The result shares no memory with `bytes`. Throws unless the range contains exactly one value. */
 export function decodeCompact(bytes: Uint8Array, from: number, to: number = bytes.length): unknown {
   source = bytes;
   at = from;
@@ -238,7 +237,7 @@ function read(depth: number): unknown {
       doubleBytes.set(take(wordBytes));
       return double[0];
     case tag.bytes:
-      // Memory of its own: a view would keep everything that was read with it.
+      // Copy, because a view would keep the whole read buffer alive.
       return new Uint8Array(take(readWhole()));
     case tag.array:
       return readArray(depth);
@@ -256,12 +255,12 @@ function read(depth: number): unknown {
   }
 }
 
-/** Smaller ones V8 keeps in the object itself, and of larger ones a few would keep too much. */
+/** The sizes that are pooled. V8 stores smaller arrays inline, and a few larger ones would keep too much memory alive. */
 const [sharedMin, sharedMax] = [65, 1024];
 let shared = new Uint8Array(0);
 let sharedAt = 0;
 
-/** Memory for an array of a few hundred bytes costs more than all else in a message. Answers are dropped when they have left: they share it. */
+/** Reads short-lived bytes, such as a response, into a pool: allocating a few hundred bytes costs more than the rest of a message. */
 function readBrief(depth: number): unknown {
   if (source[at] !== tag.bytes) return read(depth);
   at += 1;
@@ -296,7 +295,7 @@ function take(length: number): Uint8Array {
   return source.subarray(from, at);
 }
 
-/** A count is believed only as far as there are bytes for it: each entry has at least one. */
+/** Each entry takes at least one byte, so a count above the remaining bytes is corrupt. */
 function readCount(): number {
   const count = readWhole();
   if (count > end - at) throw new Error('the message ends early');

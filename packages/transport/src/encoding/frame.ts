@@ -2,7 +2,7 @@ import { LimpetError } from '@limpet/core';
 import { decodeCompact, encodeCompact, Unencodable } from './compact.ts';
 import { deserialize, serialize } from './payload.ts';
 
-/** Largest payload of a frame, in bytes. The largest message is a whole session record, 1 MB. */
+/** The largest payload of a frame. It bounds the memory that a corrupt length can make a reader allocate. */
 export const frameBytesMax = 16 * 1024 * 1024;
 
 const headBytes = 4;
@@ -10,8 +10,8 @@ const headBytes = 4;
 const v8Mark = 0xff;
 
 /**
- * A frame: the payload's length as 4 bytes, big-endian, then the message, compact or, where that has no tag for
- * something in it, as `v8.serialize` writes it. Throws LIMPET_FRAME_TOO_LARGE.
+ * A frame is the payload's length (4 bytes, big-endian) and the payload. The payload uses the compact encoding or, for values that it does
+ * not support, `v8.serialize`. Throws LIMPET_FRAME_TOO_LARGE.
  */
 export function encodeFrame(message: unknown): Buffer {
   const frame = encodePayload(message, headBytes);
@@ -21,7 +21,7 @@ export function encodeFrame(message: unknown): Buffer {
   return frame;
 }
 
-/** A message without its length, behind `reserved` bytes left for the caller. Throws for what cannot be copied. */
+/** Encodes a message after `reserved` bytes that the caller fills in. Throws if it cannot be serialized. */
 export function encodePayload(message: unknown, reserved = 0): Buffer {
   try {
     return encodeCompact(message, reserved);
@@ -31,20 +31,17 @@ export function encodePayload(message: unknown, reserved = 0): Buffer {
   }
 }
 
-/** What `encodePayload` made the bytes from `from` to `to` of; nothing in it refers to them. Throws when they hold no message. */
+/** The result shares no memory with `bytes`. Throws if the range contains no valid message. */
 export const decodePayload = (bytes: Uint8Array, from = 0, to: number = bytes.length): unknown =>
   bytes[from] === v8Mark ? deserialize(bytes.subarray(from, to)) : decodeCompact(bytes, from, to);
 
-/**
- * Cuts a stream of bytes into messages, however the bytes arrive. Each byte is copied at most once, so that delivery
- * byte by byte costs as many steps as there are bytes.
- */
+/** Splits a byte stream into messages. Each byte is copied at most once, so the cost is linear even for one-byte chunks. */
 export class FrameReader {
   readonly #message: (message: unknown) => void;
-  /** How much of a head that was cut in two has come, and its value so far. */
+  /** The bytes read so far of a length prefix that spans chunks. `#head` is its partial value. */
   #headRead = 0;
   #head = 0;
-  /** The payload of a frame that was cut in two; null between frames. */
+  /** The payload of a frame that spans chunks; null between frames. */
   #body: Buffer | null = null;
   #filled = 0;
   #stopped = false;
@@ -59,14 +56,14 @@ export class FrameReader {
     return this.#headRead > 0 || this.#body !== null;
   }
 
-  /** No further message is given out, not even of the bytes being read now. */
+  /** Delivers no further message, not even from the current chunk. */
   stop(): void {
     this.#stopped = true;
   }
 
   /**
-   * Null, or LIMPET_FRAME_TOO_LARGE or LIMPET_FRAME_BROKEN: where the next frame begins is then unknown, and the stream
-   * is lost. A value and not an exception, so that it cannot be mistaken for one of the receiver of the messages.
+   * Returns null, LIMPET_FRAME_TOO_LARGE or LIMPET_FRAME_BROKEN. After an error the stream is unusable, because the start of the next frame
+   * is unknown. Errors are returned, so that the caller can tell them from exceptions of the message handler.
    */
   feed(chunk: Buffer): LimpetError | null {
     let at = 0;

@@ -1,4 +1,4 @@
-/** Words that messages are full of: property names and kinds. At most 256; unknown words are spelled out. */
+/** Property names and kinds that are encoded by their index here. At most 256; other words are spelled out. */
 export const names: readonly string[] = (
   'kind id view term number previous version by mark buried commit request ordinal change set remove destroy carries ' +
   'answer create createdAt expiresAt bury at record attributes deleted log state commits committed carried write ack ' +

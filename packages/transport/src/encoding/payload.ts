@@ -8,8 +8,8 @@ interface HostObjectReader {
 const { _readHostObject: readView } = DefaultDeserializer.prototype as unknown as HostObjectReader;
 
 /**
- * Gives every typed array and Buffer memory of its own. Node's own deserialiser makes them views of the bytes it reads:
- * an attribute of 100 bytes, kept for hours, would keep the whole read (64 KiB) or the response sent with it.
+ * Copies every typed array and Buffer. Node's deserialiser returns views of its input, so a long-lived value of 100 bytes would keep the
+ * whole read buffer (64 KiB) alive.
  */
 class OwningDeserializer extends DefaultDeserializer implements HostObjectReader {
   _readHostObject(): NodeJS.ArrayBufferView {
@@ -22,7 +22,7 @@ class OwningDeserializer extends DefaultDeserializer implements HostObjectReader
   }
 }
 
-/** `value` in the format of `v8.serialize`, behind `reserved` bytes left for the caller. Throws for what cannot be copied. */
+/** Like `v8.serialize`, after `reserved` bytes that the caller fills in. Throws if the value cannot be serialized. */
 export function serialize(value: unknown, reserved: Uint8Array): Buffer {
   const serializer = new DefaultSerializer();
   serializer.writeRawBytes(reserved);
@@ -31,7 +31,7 @@ export function serialize(value: unknown, reserved: Uint8Array): Buffer {
   return labelPortable(serializer.releaseBuffer(), reserved.length);
 }
 
-/** The value that `bytes` hold; nothing in it refers to them. Throws when they hold none. */
+/** The result shares no memory with `bytes`. Throws if they contain no valid value. */
 export function deserialize(bytes: Uint8Array): unknown {
   const deserializer = new OwningDeserializer(bytes);
   deserializer.readHeader();

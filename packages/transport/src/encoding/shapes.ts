@@ -1,18 +1,18 @@
 /** Reads the next value of a message. */
 type ReadValue = (depth: number) => unknown;
 
-/** An object that messages are full of: the names of its properties in their order, and how it is made of their values. */
+/** A known object layout: its property names in order, and a function that builds it from their values. */
 interface MessageShape {
   readonly names: readonly string[];
-  /** `brief` reads what is let go soon: bytes in it share their memory with others. */
+  /** `brief` reads a short-lived value, whose bytes may go into pooled memory. */
   make(read: ReadValue, depth: number, brief: ReadValue): object;
 }
 
 const shape = (names: string, make: MessageShape['make']): MessageShape => ({ names: names.split(' '), make });
 
 /**
- * The objects of writes, acknowledgements and records. They travel as a number and their values: naming each property takes both ends most of
- * the time of such a message. Made by literals, so that V8 gives all of a kind one hidden class. At most 256; others are spelled out.
+ * Objects that are encoded as an index and their values, because property names would take most of the time at both ends. Each is built by
+ * a literal, so that V8 uses one hidden class per shape. At most 256; other objects are spelled out.
  */
 export const shapes: readonly MessageShape[] = [
   shape('term number', (r, d) => ({ term: r(d), number: r(d) })),

@@ -5,7 +5,7 @@ import { checkSocketPath } from './socket-path.ts';
 
 /** Pause before the first new attempt, in milliseconds. It doubles with every attempt that fails. */
 const redialMsMin = 5;
-/** The longest pause. Higher: less work while the far end is away; lower: it is found again sooner. */
+/** The longest pause. It trades wasted attempts while the peer is down against the delay in reconnecting. */
 const redialMsMax = 250;
 
 export interface DialOptions extends SendOptions {
@@ -16,8 +16,8 @@ export interface DialOptions extends SendOptions {
 }
 
 /**
- * Connects to whoever listens on `path`, now or later: the first attempt is made at once, and `open` tells when it, or
- * any after it, has succeeded. With `redial: false` a failed attempt is told by `close`. Throws LIMPET_SOCKET_PATH.
+ * Connects to the socket `path`, and retries until a process listens there. `open` is called for each connection made. With `redial:
+ * false`, a failed attempt calls `close`. Throws LIMPET_SOCKET_PATH.
  */
 export function dial<In, Out>(path: string, handlers: LinkHandlers<In>, options: DialOptions = {}): Link<In, Out> {
   checkSocketPath(path);
@@ -97,7 +97,7 @@ class DialledLink<In, Out> implements Link<In, Out> {
       message: (message) => this.#handlers.message(message),
       close: (error) => {
         this.#link = null;
-        // A far end that accepts and hangs up at once counts as away: else two processes would spin at full speed.
+        // Keep backing off from a peer that accepts and closes at once, or both processes would spin.
         if (performance.now() - openedAt >= redialMsMax) this.#pauseMs = redialMsMin;
         this.#handlers.close?.(error);
         this.#redial();

@@ -64,7 +64,7 @@ function call(options?: Parameters<typeof dial>[2]) {
   return { ...there, link };
 }
 
-/** A listener below frames that does not read. */
+/** A raw socket server that never reads. */
 async function deafServer(): Promise<{ sockets: Socket[]; server: Server }> {
   const sockets: Socket[] = [];
   const server = createServer({ pauseOnConnect: true }, (socket) => {

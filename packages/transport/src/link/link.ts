@@ -2,26 +2,26 @@ import type { Socket } from 'node:net';
 import { LimpetError } from '@limpet/core';
 import { encodeFrame, FrameReader } from '../encoding/frame.ts';
 
-/** What a link tells its owner. All are called from the event loop, never from within `send`, `dial` or `listen`. */
+/** Handlers are called from the event loop, never from within `send`, `dial` or `listen`. */
 export interface LinkHandlers<In> {
-  /** Connected. With `dial`: at every new connection, too; nothing of an earlier one will come any more. */
+  /** With `dial`, also called after each reconnect. No message of an earlier connection follows. */
   open?(): void;
   /** Messages in the order in which they were sent. */
   message(message: In): void;
-  /** The connection is over: null when one of the sides closed it in order. Messages sent last may not have arrived. */
+  /** `error` is null if either side closed normally. The last messages sent may not have arrived. */
   close?(error: Error | null): void;
 }
 
-/** One end of a connection between two processes: messages `In` come, messages `Out` go, whole and in order. */
+/** One end of a connection between two processes. Messages arrive complete and in order. */
 export interface Link<_In, Out> {
   /**
-   * Queues the message; it leaves with everything else sent in the same tick. False when it was dropped: not connected,
-   * or too much is waiting, which ends the connection. Throws LIMPET_FRAME_TOO_LARGE and for what cannot be copied.
+   * Queues the message, to be written with all others of the same tick. Returns false if it was dropped: the link is not connected, or the
+   * queue is full, which ends the connection. Throws if the message cannot be serialized, or LIMPET_FRAME_TOO_LARGE.
    */
   send(message: Out): boolean;
   /** Writes the queued messages now. */
   flush(): void;
-  /** Ends the link for good once what was sent is written (at most `lingerMs`). No message is given out any more. */
+  /** Closes the link permanently once the queue is written, waiting at most `lingerMs`. No further message is delivered. */
   close(): void;
   readonly connected: boolean;
   /** Bytes sent that the kernel has not taken yet. */
@@ -29,8 +29,8 @@ export interface Link<_In, Out> {
 }
 
 /**
- * Bytes that may wait for a slow reader. Higher: longer pauses of the far end are ridden out; lower: less memory for
- * each of them. A reader that far behind is broken, and both ends start over with a new connection.
+ * The limit of the send queue. It trades memory against how long the peer may pause. A peer that is further behind counts as broken, and
+ * both ends start over with a new connection.
  */
 export const queuedBytesMax = 64 * 1024 * 1024;
 
@@ -39,7 +39,7 @@ export interface SendOptions {
   readonly queuedBytesMax?: number;
 }
 
-/** How long `close` waits for a far end that does not read. */
+/** How long `close` waits for a peer that does not read. */
 const lingerMs = 1000;
 
 /** A link over one connected socket. */
@@ -47,7 +47,7 @@ export class SocketLink<In, Out> implements Link<In, Out> {
   readonly #socket: Socket;
   readonly #queuedBytesMax: number;
   #reader: FrameReader | null = null;
-  /** Sent since the last write. They are written together: a write costs the socket more than a frame does. */
+  /** Frames are batched, because a socket write costs more than encoding a frame. */
   #frames: Buffer[] = [];
   #frameBytes = 0;
   #closing = false;
@@ -58,9 +58,9 @@ export class SocketLink<In, Out> implements Link<In, Out> {
     this.#queuedBytesMax = queuedMax;
   }
 
-  /** Begins to take what `read` is given. Apart from the constructor because a listener's handlers are made from the link. */
+  /** Starts delivering messages. Separate from the constructor, because a listener needs the link to create its handlers. */
   start(handlers: LinkHandlers<In>): void {
-    // Both ends are Limpet's own and the socket's folder is private (0700): the type is the sender's promise.
+    // The cast is unchecked, because both ends are Limpet and the socket's folder is private (0700).
     const reader = new FrameReader((message) => handlers.message(message as In));
     this.#reader = reader;
     let failure: Error | null = null;
@@ -99,7 +99,6 @@ export class SocketLink<In, Out> implements Link<In, Out> {
     return true;
   }
 
-  /** Writes what was sent since the last time. */
   flush(): void {
     const [first] = this.#frames;
     if (first === undefined) return;
@@ -119,7 +118,7 @@ export class SocketLink<In, Out> implements Link<In, Out> {
     this.#socket.destroySoon();
   }
 
-  /** Bytes of the socket. Nothing of them is kept. */
+  /** Keeps no reference to `chunk`, so the caller may reuse it. */
   read(chunk: Buffer): void {
     const reader = this.#reader;
     if (reader === null) return;
@@ -129,7 +128,7 @@ export class SocketLink<In, Out> implements Link<In, Out> {
       handled = true;
       if (broken !== null) this.#abort(broken);
     } finally {
-      // The owner's handler threw. Should the process live on, this stream must not: the rest of the chunk is lost.
+      // The handler threw, and the rest of the chunk is lost. Close the stream in case the process survives.
       if (!handled) this.#abort(new LimpetError('LIMPET_FRAME_BROKEN', { what: 'its receiver failed' }));
     }
   }

@@ -5,7 +5,7 @@ import { LimpetError } from '@limpet/core';
 import { type Link, type LinkHandlers, type SendOptions, SocketLink } from './link.ts';
 import { checkSocketPath } from './socket-path.ts';
 
-/** Of each link, and: */
+/** The send options apply to each accepted link. */
 export interface ListenOptions extends SendOptions {
   /** Whether the process may end while the socket and its links are open. Default false. */
   readonly unref?: boolean;
@@ -14,14 +14,14 @@ export interface ListenOptions extends SendOptions {
 export interface LinkListener {
   /** Stops listening, removes the socket file, closes every link; resolves when all of them are gone. */
   close(): Promise<void>;
-  /** Listens under the path anew when somebody has deleted the file. Links go on. */
+  /** Recreates the socket file if it was deleted. Existing links stay open. */
   renew(): Promise<void>;
 }
 
 /**
- * Listens on the Unix socket `path` (mode 0600; its folder should be 0700). `onLink` gives the handlers of each new
- * link. The file of a process that is gone is replaced; rejects with LIMPET_SOCKET_IN_USE when somebody answers on it,
- * with LIMPET_SOCKET_PATH when the path is too long.
+ * Listens on the Unix socket `path` (mode 0600; its folder should be 0700), replacing a stale socket file. `onLink` returns the handlers
+ * for each new link. Rejects with LIMPET_SOCKET_IN_USE if another process listens there, and with LIMPET_SOCKET_PATH if the path is too
+ * long.
  */
 export async function listen<In, Out>(
   path: string,
@@ -42,7 +42,7 @@ export async function listen<In, Out>(
   return {
     async renew() {
       if (existsSync(path)) return;
-      // First: a server that is closed removes the file of its path.
+      // Close first: closing a server unlinks its path, and would remove the new file.
       server.close();
       server = await open(path, take, options);
     },
@@ -92,7 +92,7 @@ function tryBind(server: Server, path: string): Promise<void> {
 async function removeStale(path: string, inUse: unknown): Promise<void> {
   const file = await lstat(path).catch(() => null);
   if (file === null) return;
-  // Connecting to an ordinary file is refused like connecting to a dead socket: without this look it would be deleted.
+  // A regular file refuses connections just like a stale socket, so without this check it would be deleted.
   if (!file.isSocket()) throw inUse;
   if (await isAnswered(path)) throw new LimpetError('LIMPET_SOCKET_IN_USE', { path }, inUse);
   await unlink(path).catch((error: unknown) => {
@@ -100,7 +100,7 @@ async function removeStale(path: string, inUse: unknown): Promise<void> {
   });
 }
 
-/** Whether a process listens on the socket. Only a refusal is a no: a full backlog (EAGAIN) is somebody, too. */
+/** Whether a process listens on the socket. Only a refusal or a missing file means no; a full backlog (EAGAIN) means yes. */
 function isAnswered(path: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(path);

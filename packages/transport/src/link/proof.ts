@@ -1,49 +1,47 @@
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 
-/** Bytes of a nonce: drawn anew for each greeting, so that a proof heard once is worth nothing later. */
+/** Each handshake has new nonces, so that a proof cannot be replayed. */
 const nonceBytes = 16;
 
-/** Who says it: one end's proof must not do for the other's. */
+/** Part of the MAC, so that one end's proof is not valid for the other. */
 export type ProvingEnd = 'supervisor' | 'process';
 
-/** What both ends have said in this greeting. */
 export interface HandshakeTranscript {
-  /** `app n2.3`: who greets. */
+  /** The connecting process, such as `app n2.3`. */
   readonly who: string;
-  /** Of the greeting process. */
+  /** The connecting process's nonce. */
   readonly nonce: Uint8Array;
-  /** Of the supervisor, in its answer. */
+  /** The supervisor's nonce. */
   readonly challenge: Uint8Array;
 }
 
-/** A fresh nonce. */
 export const randomNonce = (): Uint8Array => new Uint8Array(randomBytes(nonceBytes));
 
-/** Proves knowledge of the key without giving it away: HMAC-SHA-256 over what this greeting alone has said. */
+/** Proves knowledge of the key without revealing it. */
 export function prove(key: Uint8Array, end: ProvingEnd, { who, nonce, challenge }: HandshakeTranscript): Uint8Array {
   const mac = createHmac('sha256', key);
-  // Lengths first: no two greetings are the same bytes in a row.
+  // Length prefixes keep different transcripts from concatenating to the same bytes.
   for (const part of [Buffer.from(`limpet greeting 1 ${end}`), Buffer.from(who), nonce, challenge]) {
     mac.update(`${part.length} `).update(part);
   }
   return new Uint8Array(mac.digest());
 }
 
-/** Whether `proof` is that of the far end, compared in constant time. */
+/** Compares in constant time. */
 export function isProof(key: Uint8Array, end: ProvingEnd, greeting: HandshakeTranscript, proof: Uint8Array): boolean {
   const expected = prove(key, end, greeting);
   return proof instanceof Uint8Array && proof.length === expected.length && timingSafeEqual(proof, expected);
 }
 
-/** A supervisor's answer to a greeting, as far as the proof is concerned. */
+/** The supervisor's reply in a handshake. */
 export interface Challenge {
   readonly nonce: Uint8Array;
   readonly proof: Uint8Array;
 }
 
 /**
- * The greeting process's half. Until the far end has proven itself nothing it says is to be believed; a process that
- * has no keys yet (it has just been started) believes whoever listens in the private folder.
+ * The connecting process's side of the handshake. Messages must not be trusted until `isProven`. A newly started process has no keys yet,
+ * and trusts any listener in the private folder.
  */
 export class Prover {
   readonly #who: string;
@@ -57,19 +55,19 @@ export class Prover {
     this.#key = key;
   }
 
-  /** Whether what comes on the present connection is the supervisor's word. */
+  /** Whether the peer of the current connection is trusted as the supervisor. */
   get isProven(): boolean {
     return this.#isProven;
   }
 
-  /** A new connection: the nonce for its greeting, null while there are no keys. */
+  /** Call for each new connection. Returns the nonce to send, or null while the process has no keys. */
   begin(): Uint8Array | null {
     this.#nonce = this.#key() === null ? null : randomNonce();
     this.#isProven = this.#nonce === null;
     return this.#nonce;
   }
 
-  /** This end's proof, null when the far end has other keys. */
+  /** This end's proof; null if the peer has other keys. */
   answer(challenge: Challenge): Uint8Array | null {
     const key = this.#key();
     const nonce = this.#nonce;
@@ -80,14 +78,14 @@ export class Prover {
   }
 }
 
-/** `app n2.3`: a greeting's `who`. */
+/** The `who` of a handshake, such as `app n2.3`. */
 export const peerNameOf = (from: {
   readonly role: string;
   readonly name: string;
   readonly incarnation: number;
 }): string => `${from.role} ${from.name}.${from.incarnation}`;
 
-/** The supervisor's half, for one greeting. */
+/** The supervisor's side of one handshake. */
 export class Verifier {
   readonly #key: Uint8Array;
   #greeting: HandshakeTranscript | null = null;
@@ -96,13 +94,12 @@ export class Verifier {
     this.#key = key;
   }
 
-  /** The answer to a greeting with a nonce. */
   challenge(from: Parameters<typeof peerNameOf>[0], nonce: Uint8Array): Challenge {
     this.#greeting = { who: peerNameOf(from), nonce, challenge: randomNonce() };
     return { nonce: this.#greeting.challenge, proof: prove(this.#key, 'supervisor', this.#greeting) };
   }
 
-  /** Whether the process has answered with the proof; each challenge is good for one answer. */
+  /** Each challenge allows only one try. */
   accepts(proof: Uint8Array | null): boolean {
     const greeting = this.#greeting;
     this.#greeting = null;

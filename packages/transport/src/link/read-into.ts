@@ -1,14 +1,14 @@
 import type { OnReadOpts } from 'node:net';
 
-/** All that the kernel has for a socket at most, at a time. */
+/** The most bytes read from a socket at once. */
 const readBytes = 64 * 1024;
-/** Larger pieces are given away as they lie, smaller ones copied. */
+/** Chunks up to this size are copied. Larger ones are handed over with their buffer. */
 const copiedBytes = 32 * 1024;
 const received = Buffer.allocUnsafeSlow(readBytes);
 
 /**
- * For `connect`: has a socket read into memory that all sockets of this thread share. To make some for each read, as Node does otherwise, takes
- * longer than the read. `take` gets bytes that are gone when it returns.
+ * The `onread` option for `connect`, with one buffer for all sockets of this thread. Node would otherwise allocate one per read, which
+ * takes longer than the read. The bytes are valid only until `take` returns.
  */
 export const readInto = (take: (bytes: Buffer) => void): OnReadOpts => ({
   buffer: received,
@@ -18,7 +18,7 @@ export const readInto = (take: (bytes: Buffer) => void): OnReadOpts => ({
   },
 });
 
-/** The same for whoever keeps what he gets: `take` is given pieces that are his. */
+/** Like `readInto`, but `take` may keep the chunks. */
 export function readPieces(take: (piece: Buffer) => void): OnReadOpts {
   let into = received;
   return {
@@ -27,7 +27,7 @@ export function readPieces(take: (piece: Buffer) => void): OnReadOpts {
       const piece = into.subarray(0, bytes);
       if (bytes <= copiedBytes) take(Buffer.from(piece));
       else {
-        // More of this kind will come. What all share is nobody's to give.
+        // More large chunks are likely, so the next read gets its own buffer. The shared buffer must never be handed over.
         const isShared = into === received;
         into = Buffer.allocUnsafeSlow(readBytes);
         take(isShared ? Buffer.from(piece) : piece);

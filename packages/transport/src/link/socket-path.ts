@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { LimpetError } from '@limpet/core';
 
-/** Longest path of a Unix socket, in bytes. The kernel's limit is 107, and Node 20 cuts there without a word: two names become one. */
+/** The kernel limits a socket path to 107 bytes. Node 20 silently truncates longer ones, so two paths could collide. */
 export const socketPathBytesMax = 100;
 
 /** The path of `file` in `folder`. Throws LIMPET_SOCKET_PATH when it is too long. */
@@ -11,7 +11,6 @@ export function socketPath(folder: string, file: string): string {
   return path;
 }
 
-/** Throws LIMPET_SOCKET_PATH for a path that must not be given to the kernel. */
 export function checkSocketPath(path: string): void {
   // Bytes, not characters: a folder named in Greek has twice as many.
   const bytes = Buffer.byteLength(path);

@@ -1,12 +1,12 @@
-/** Milliseconds since the machine was started, or from another moment that is one for all its processes. */
+/** The monotonic clock, whose origin (usually the boot) is the same for all processes of the machine. */
 const machineMs = (): number => Number(process.hrtime.bigint()) / 1e6;
 
-/** When the machine's own clock stood at zero, by what the time of day is now: in milliseconds since the epoch. */
+/** The origin of the monotonic clock in Unix milliseconds, according to the current wall clock. */
 export const clockZeroNow = (): number => Date.now() - machineMs();
 
 /**
- * The time as all processes of a cluster have it, in milliseconds since the epoch. The time of day may be set while they run; each
- * process would go on by what it was at its own start, and one that starts later would take sessions in use for long forgotten.
+ * A clock in Unix milliseconds on which all processes of a cluster agree. Without it, a process started after the wall clock was changed
+ * would disagree with the others, and could expire sessions that are in use.
  */
 export function clusterClock(zeroMs: number | undefined): () => number {
   const startMs = zeroMs === undefined ? performance.timeOrigin : zeroMs + machineMs() - performance.now();

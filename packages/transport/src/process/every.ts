@@ -1,4 +1,4 @@
-/** All that a thread does every so often it does in its turns, this far apart, in milliseconds. */
+/** The interval of the timer that the periodic tasks of a thread share. */
 const turnMs = 50;
 
 interface PeriodicTask {
@@ -17,7 +17,7 @@ function takeTurn(): void {
     try {
       act();
     } catch (error) {
-      // As if it had a timer of its own: should the app live on after it, so do the others here.
+      // Rethrow later, so that the other tasks still run if the app handles uncaught errors.
       setImmediate(() => {
         throw error;
       });
@@ -26,9 +26,8 @@ function takeTurn(): void {
 }
 
 /**
- * Calls `act` every `ms` milliseconds until the result is called; keeps no process alive. From 50 ms on it is rounded to turns that all
- * have in common: with timers of their own the parts of an idle process would wake it several times as often, and to wake costs more
- * than what most of them do.
+ * Calls `act` every `ms` until the returned function is called, without keeping the process alive. Intervals from 50 ms are rounded to a
+ * shared timer: separate timers would wake an idle process far more often, and waking costs more than most tasks.
  */
 export function every(ms: number, act: () => void): () => void {
   if (ms < turnMs) {

@@ -1,12 +1,12 @@
 import type { ProcessUsage } from '@limpet/core';
 import { every } from './every.ts';
 
-/** Between two looks at the loop: it is late by at most so much without being seen. */
+/** The sampling interval. Shorter delays of the event loop may go unnoticed. */
 const lookMs = 50;
 
 /**
- * Watches what this process takes, from now on. Each call of the result says how late the loop has been since the last one. Not by
- * Node's `monitorEventLoopDelay`: after each reset it leaves out the first delay, which may be the long one.
+ * Returns a function that reports the resource usage, with the longest event loop delay since its last call. Node's `monitorEventLoopDelay`
+ * is not used, because it drops the first delay after each reset, which may be the long one.
  */
 export function watchUsage(): () => ProcessUsage {
   let lookedAt = performance.now();
@@ -18,7 +18,7 @@ export function watchUsage(): () => ProcessUsage {
   };
   every(lookMs, look);
   let memoryBytes = 0;
-  /** Node opens a file for it, which fails while the process has no file descriptor left: the last figure stands then. */
+  /** `rss()` opens a file, which fails when the process is out of descriptors. The last value is reported then. */
   const readMemory = (): number => {
     try {
       memoryBytes = process.memoryUsage.rss();

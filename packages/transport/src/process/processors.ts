@@ -3,15 +3,15 @@ import { availableParallelism } from 'node:os';
 import { dirname, join } from 'node:path';
 
 /**
- * How many threads of this process can run at once: as many as there are processors, or as many as the quota of its control
- * group is worth, the `--cpus` of a container. Newer versions of Node see the quota themselves; Node 20 does not.
+ * The number of processors, limited by the cgroup quota (a container's `--cpus`). Newer versions of Node apply the quota themselves; Node
+ * 20 does not.
  */
 export const availableProcessors = (): number =>
   Math.max(1, Math.min(availableParallelism(), Math.floor(quotaOf(read))));
 
 /**
- * Processors that the quotas on this process allow, Infinity when there is none. `read` gives a file's content, null where
- * there is none. A group is bound by all above it; in a container the innermost one that can be seen is the root.
+ * The cgroup quota in processors, or Infinity. `read` returns a file's content, or null. The quotas of all ancestors apply too, and in a
+ * container the process's own group may appear as the root.
  */
 export function quotaOf(read: (path: string) => string | null): number {
   const quotas = (read('/proc/self/cgroup') ?? '').split('\n').flatMap((line) => {

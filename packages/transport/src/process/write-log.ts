@@ -1,9 +1,6 @@
 import { writeSync } from 'node:fs';
 
-/**
- * Writes to a file of output at once. What the disk has no room for is lost: a process that ended for want of a log line would take
- * requests and sessions with it.
- */
+/** Writes log output synchronously, and drops it if the disk is full: a crash over a log line would fail the running requests. */
 export function writeLog(fd: number, text: string | Uint8Array): void {
   const bytes = typeof text === 'string' ? Buffer.from(text) : text;
   try {

@@ -10,23 +10,21 @@ import {
   type SessionFileHeader,
 } from './session-file.ts';
 
-/** Bytes asked for at once; a larger record is read in one piece. */
+/** The size of one read. A larger record is read whole. */
 const chunkBytes = 256 * 1024;
 
-/** What became of a file. */
 export interface ReadOutcome {
-  /** Null when not even that could be read. */
+  /** Null if the header is unreadable. */
   readonly header: SessionFileHeader | null;
-  /** Records that were written and are not what was written, or are missing. */
+  /** The number of damaged or missing records. */
   readonly lost: number;
   /** The first thing wrong with the file, in words; null when nothing is. */
   readonly why: string | null;
 }
 
 /**
- * Reads a session file record by record. `each` gets the id and a function that decodes the value (it throws when it
- * cannot); what it returns is why the record is none, null when it is well. A damaged record is left out and the next
- * one read; behind a damaged length nothing can be read. Never rejects.
+ * Reads a session file record by record. `each` gets the id and a function that decodes the value or throws. It returns why the record is
+ * invalid, or null. A damaged record is skipped, but a damaged length makes the rest of the file unreadable. Never rejects.
  */
 export async function readSessionFile(
   path: string,
@@ -82,7 +80,7 @@ function tryEach(body: Buffer, each: (id: string, read: () => unknown) => string
   }
 }
 
-/** The bytes of a file in order, without holding more of it than is looked at. */
+/** Reads a file sequentially, with only one chunk in memory. */
 class FileBytes {
   readonly #file: FileHandle;
   #buffer: Buffer = Buffer.alloc(0);

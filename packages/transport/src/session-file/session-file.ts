@@ -17,13 +17,13 @@ export const sessionFileFormat = 1;
 
 const fileNamePattern = /^n\d+\.\d+\.(?:app|keeper)\.sessions$/;
 
-/** Whether `name` is that of a finished session file; drafts and what was set aside have others. */
+/** False for unfinished files and files that were set aside, which have other names. */
 export const isSessionFileName = (name: string): boolean => fileNamePattern.test(name);
 
 export const headerBytes = 64;
 export const recordHeadBytes = 12;
 export const idBytes = 40;
-/** Largest body of a record: a session of 1 MB and the answers it keeps, with room. */
+/** Ample for a session of 1 MB with its stored responses. */
 export const recordBytesMax = 16 * 1024 * 1024;
 
 const magic = Buffer.from('LIMPETSF', 'latin1');
@@ -52,17 +52,17 @@ export interface SessionFileHeader {
   readonly bytes: number;
   /** Milliseconds since the epoch. */
   readonly savedAt: number;
-  /** How far the clock that the records go by was ahead of the time of day, in milliseconds. To the second in the file. */
+  /** How far the cluster clock was ahead of the wall clock. The file stores whole seconds. */
   readonly aheadMs: number;
 }
 
 export type ParsedHeader =
   | { readonly kind: 'header'; readonly header: SessionFileHeader }
-  /** Not a file that this version can read, and not a broken one. */
+  /** The file has a format that this version cannot read. */
   | { readonly kind: 'unknown'; readonly why: string }
   | { readonly kind: 'damaged'; readonly why: string };
 
-/** What the first bytes of a file say. Magic and format are where they are in every format. */
+/** The magic and the format number have the same offsets in every format. */
 export function parseHeader(buffer: Buffer): ParsedHeader {
   if (buffer.length < headerBytes) return { kind: 'damaged', why: `it has only ${buffer.length} bytes` };
   if (!buffer.subarray(0, magic.length).equals(magic)) return { kind: 'damaged', why: 'it does not begin like one' };
@@ -92,7 +92,7 @@ export function parseHeader(buffer: Buffer): ParsedHeader {
   };
 }
 
-/** The head of a record: null when it is not what was written, and then nobody knows where the next one begins. */
+/** Null if the head is damaged. The start of the next record is then unknown. */
 export function parseRecordHead(head: Buffer): { readonly bytes: number; readonly sum: number } | null {
   if (head.readUInt32BE(8) !== crc32(head.subarray(0, 8))) return null;
   const bytes = head.readUInt32BE(0);

@@ -1,6 +1,6 @@
 import { wideBit } from './byte-writer.ts';
 
-/** Reads what ByteWriter has written. Throws a RangeError where the bytes end too soon. Nothing that it gives refers to them. */
+/** Reads the output of ByteWriter. Throws a RangeError on truncated input. Results share no memory with the buffer. */
 export class ByteReader {
   readonly #buffer: Buffer;
   #at: number;
@@ -32,13 +32,13 @@ export class ByteReader {
   bytes(): Uint8Array {
     const length = this.count();
     const begin = this.#skip(length);
-    // A copy: what is kept for hours must not keep the whole read.
+    // Copy, because the value may live for hours and must not hold on to the read buffer.
     const copy = new Uint8Array(length);
     copy.set(this.#buffer.subarray(begin, begin + length));
     return copy;
   }
 
-  /** As many values as the count says that stands before them. */
+  /** Reads a count, then that many values. */
   list<Value>(read: () => Value): Value[] {
     const values: Value[] = [];
     for (let left = this.count(); left > 0; left -= 1) values.push(read());

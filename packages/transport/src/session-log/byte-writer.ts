@@ -1,10 +1,10 @@
 const bytesAtFirst = 64 * 1024;
-/** Longer texts are left to the platform: below, its call costs more than the characters. */
+/** Up to this length, a loop in JavaScript is faster than the native call of `Buffer.write`. */
 const shortText = 48;
 /** Set in the length of a text that is written as UTF-16: UTF-8 cannot hold half of a surrogate pair. */
 export const wideBit = 2 ** 31;
 
-/** Writes values one behind the other into memory that it keeps for the next record. */
+/** Appends values to a buffer that is reused for the next record. */
 export class ByteWriter {
   #buffer = Buffer.allocUnsafeSlow(bytesAtFirst);
   #view = new DataView(this.#buffer.buffer);
@@ -14,7 +14,7 @@ export class ByteWriter {
     return this.#at;
   }
 
-  /** What has been written from there on; valid until something more is. */
+  /** The result is valid only until the next write. */
   from(begin: number, end = this.#at): Buffer {
     return this.#buffer.subarray(begin, end);
   }
@@ -23,7 +23,7 @@ export class ByteWriter {
     this.#at = 0;
   }
 
-  /** Leaves room for what is filled in later. */
+  /** Reserves bytes that the caller fills in later. */
   skip(bytes: number): void {
     this.#reserve(bytes);
     this.#at += bytes;

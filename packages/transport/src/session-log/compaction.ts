@@ -3,18 +3,18 @@ import type { SessionIndex } from './session-index.ts';
 
 export interface CompactionParts {
   readonly index: SessionIndex;
-  /** The number of the own log in the index. */
+  /** The number of this process's log in the index. */
   readonly log: number;
   readonly writer: LogWriter;
   /** Whether the log has enough outdated records. */
   readonly isDue: () => boolean;
-  /** Calls back when everything written or read so far is as durable as it has to be; with false when that failed. */
+  /** Calls back when all records written or read so far are durable enough to delete older ones; with false if the sync failed. */
   readonly whenDurable: (done: (isDurable: boolean) => void) => void;
 }
 
-/** Looking at one index entry takes as long as rewriting about so many bytes. */
+/** The cost of scanning one index entry, in bytes rewritten in the same time. */
 const lookBytes = 2;
-/** What rewriting a session costs beyond its bytes. */
+/** The fixed cost of rewriting a session, in the same unit. */
 const rewriteBytes = 1_024;
 
 /** Rewrites the sessions that need the oldest segment, and deletes it. It works in slices, between requests. */
@@ -31,7 +31,7 @@ export class Compaction {
     this.#parts = parts;
   }
 
-  /** Does work worth about `bytesMax`. `rewrite` appends a session whole, or gives false. True when there is more to do at once. */
+  /** Does about `bytesMax` of work, and returns true if more is ready. `rewrite` appends a whole session, or returns false. */
   step(bytesMax: number, rewrite: (key: Uint8Array) => boolean): boolean {
     const { index, log } = this.#parts;
     const segment = this.#isDeleting ? null : (this.#segment ?? this.#begin());
@@ -66,7 +66,7 @@ export class Compaction {
     this.#isDeleting = true;
     whenDurable((isDurable) => {
       this.#isDeleting = false;
-      // The state first: a reader that has missed the segment must not keep what it knew before it.
+      // Publish first: a reader that missed this segment must drop its index entries from older ones.
       if (isDurable && writer.publish({ firstSegment: segment + 1 }) && writer.delete(segment)) this.#segment = null;
     });
     return this.#segment === null;

@@ -17,15 +17,14 @@ import type { IndexEntry } from './session-index.ts';
 
 /** What a record is made from. */
 export type RecordInput =
-  /** The next version of a session whose version before is in the own log, or its first. `bytes`: of all attributes that it has then. */
+  /** A session's first version, or the successor of a version in this process's log. `bytes`: the size of its attributes afterwards. */
   | { readonly kind: 'change'; readonly id: SessionId; readonly change: LoggedChange; readonly bytes: number }
-  /** A whole session. One that is in another log is taken over by this, under the next epoch. `epoch`: for a copy that keeps its own. */
+  /** A whole session. If it is in another log, this takes it over under the next epoch. A copy passes `epoch` to keep its own. */
   | { readonly kind: 'whole'; readonly record: SessionRecord; readonly epoch?: number }
-  /** Last uses, in milliseconds since the epoch, of sessions in the own log. */
+  /** The last uses, in Unix milliseconds, of sessions in this process's log. */
   | { readonly kind: 'touches'; readonly sessions: readonly (readonly [SessionId, number])[] }
   | { readonly kind: 'note'; readonly note: Note };
 
-/** The session that the record is of; null: of none. */
 export function idOf(entry: RecordInput): SessionId | null {
   if (entry.kind === 'whole') return entry.record.id;
   return entry.kind === 'change' ? entry.id : null;
@@ -122,13 +121,13 @@ const noSession: RecordHead = {
   formerLifeSeconds: 0,
 };
 
-/** The idle limit that these attributes give their session, in whole seconds; null when they say nothing of it. */
+/** The session's own idle timeout in whole seconds; null if these attributes do not set it. */
 function lifeIn(attributes: ReadonlyMap<string, Encoded>): number | null {
   const encoded = attributes.get(idleTimeoutAttribute);
   return encoded === undefined ? null : toSeconds(readIdleTimeout(encoded) ?? 0);
 }
 
-/** About what a session takes when it is written whole. One in use remembers thousands of requests. */
+/** Estimates the size of a whole record. It includes the request log, which has thousands of entries in a busy session. */
 export function estimateBytes({ bytes, answerBytes, log, kept }: WorkingRecord): number {
   let keptBytes = 0;
   for (const { answer } of kept.values()) keptBytes += 128 + (answer?.length ?? 0);

@@ -22,7 +22,7 @@ export class FreeSpace {
     this.#reserveBytes = reserveBytes;
   }
 
-  /** Whether so many bytes can be written without using the reserve. */
+  /** Whether `bytes` can be written without using the reserve. */
   take(bytes: number): boolean {
     this.#allowance -= bytes;
     if (this.#allowance < 0) this.measure(bytes);

@@ -51,7 +51,7 @@ test('sessions saved by an earlier version: in the log, each by its newest recor
   expect(report).toEqual({ sessions: 2, unverified: 1, expired: 0, damaged: [], error: null });
   const reader = new TestLogOwner(folder, 'n1.1');
   reader.followAll();
-  // A newer view is right before a higher version.
+  // A newer view wins over a higher version.
   expect([plain, moved, ended].map((id) => reader.get(id))).toEqual([{ n: '4' }, { n: '6' }, null]);
   expect(reader.log.load(plain)?.touchedAt).toBe(5_000);
   expect(reader.log.load(ended)?.deleted).toBe(true);

@@ -19,13 +19,13 @@ import {
 import type { Segments } from './segments.ts';
 import { type LoggedChange, readChange, readWhole } from './session-body.ts';
 
-/** Not verified again: a member that had the session has written it. */
+/** The MAC is not checked again, because only workers write records. */
 export const idOfRecord = (record: Buffer): SessionId =>
   record.toString('base64url', idAt, idAt + idBytes) as SessionId;
 
 /**
- * Makes a session out of its newest record and those that this one goes on from, by the same function that made it: equal changes, equal
- * sessions. Null when one of them is not what was written.
+ * Rebuilds a session from its chain of records. It replays them through `applyCommit`, so the result equals the writer's. Returns null if a
+ * record is damaged.
  */
 export function loadSession(
   segments: Segments,
@@ -47,7 +47,7 @@ export function loadSession(
       place = previous;
     }
   } catch (error) {
-    // A failed read says nothing about the record.
+    // Only a truncated body means damage. After an I/O error the record may still be intact.
     if (error instanceof RangeError) return null;
     throw error;
   }

@@ -28,7 +28,7 @@ export function unlessMissing<Value>(act: () => Value): Value | null {
   }
 }
 
-/** Brings a file or folder to disk, on the thread pool. One that was deleted meanwhile is no error. */
+/** Syncs a file or folder to disk, on the thread pool. A path that was deleted meanwhile is ignored. */
 export async function syncPath(path: string): Promise<void> {
   try {
     const file = await fs.promises.open(path, 'r');

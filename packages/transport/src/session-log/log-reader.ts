@@ -3,7 +3,7 @@ import { segmentHeadBytes } from './segment.ts';
 import type { Segment, Segments } from './segments.ts';
 
 const chunkBytes = 256 * 1024;
-/** One for all logs: a record is looked at while it is read, and not kept. */
+/** Shared by all readers, which is safe because no callback keeps a record. */
 let chunk = Buffer.allocUnsafeSlow(chunkBytes);
 const syncBytes = Buffer.alloc(4);
 
@@ -86,7 +86,7 @@ export class LogReader {
     return { used: bytes, isAtEnd: false };
   }
 
-  /** Passes on the records of all complete writes at the start of the chunk, and gives their bytes. */
+  /** Passes on the records of all complete writes at the start of the chunk, and returns their total size. */
   #take(segment: Segment, available: number, each: EachRecord): number {
     let at = 0;
     for (;;) {
@@ -101,7 +101,7 @@ export class LogReader {
   }
 }
 
-/** Null unless a complete and sound record begins there. */
+/** Null unless a complete, intact record begins at `at`. */
 function recordAt({ sync }: Segment, at: number, available: number): Buffer | null {
   const length = at + recordHeadBytes > available ? null : lengthOfRecord(chunk, at, sync);
   if (length === null || at + length > available) return null;
@@ -109,7 +109,7 @@ function recordAt({ sync }: Segment, at: number, available: number): Buffer | nu
   return isIntact(record) ? record : null;
 }
 
-/** Where the first sound record of the chunk begins; -1 when there is none. */
+/** The offset of the first intact record in the chunk, or -1. */
 function findSound(segment: Segment, available: number): number {
   syncBytes.writeUInt32LE(segment.sync);
   const read = chunk.subarray(0, available);

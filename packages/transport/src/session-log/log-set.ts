@@ -31,9 +31,9 @@ export interface FollowedLog {
   readonly reader: LogReader | null;
   /** Index entries that point below this segment are void. */
   firstSegment: number;
-  /** Bytes of the records that the index needs of it. */
+  /** Bytes of its records that are still needed. */
   live: number;
-  /** Of the index entries that point into it: sessions, the bytes of their attributes, and tombstones. */
+  /** This and the next two total the index entries that point into the log. `bytes` counts attributes. */
   sessions: number;
   bytes: number;
   tombstones: number;
@@ -54,7 +54,7 @@ export class LogSet {
   readonly #logs = new Map<number, FollowedLog>();
   #listed: readonly string[] = [];
   #numbers = 0;
-  /** Of logs that are gone, and notes that could not be read. */
+  /** Damaged records in logs that were closed, plus unreadable notes. */
   #damaged = 0;
   /** Why the last full pass failed; null when it did not. */
   why: string | null = null;

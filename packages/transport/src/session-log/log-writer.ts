@@ -35,12 +35,12 @@ export class LogWriter {
     this.#segmentBytes = segmentBytes;
   }
 
-  /** Of all segments. */
+  /** The size of all segments. */
   get bytes(): number {
     return this.#sealedBytes + this.#offset;
   }
 
-  /** Where the next append goes in the segment that `prepare` has given. */
+  /** The offset of the next append in the segment that `prepare` returned. */
   get offset(): number {
     return this.#offset;
   }
@@ -55,10 +55,10 @@ export class LogWriter {
     return this.#state.firstSegment < this.#missingBelow;
   }
 
-  /** The segment for the next append of so many bytes; null when there is none. */
+  /** The segment for the next append of this size; null if none can be written. */
   prepare(bytes: number): Segment | null {
     if (this.#isClosed) return null;
-    // The state first: without it, later workers cannot tell that this one has ended, and would keep its log.
+    // Publish the state first. Without it, later workers cannot tell that this one has ended, and would keep its log.
     if (this.#current === null && this.#published !== this.#state && !this.publish({})) return null;
     const isLarge = this.#offset > segmentHeadBytes && this.#offset + bytes > this.#segmentBytes();
     // Without a file descriptor for a new segment, the current one grows on.
@@ -66,7 +66,7 @@ export class LogWriter {
     return this.#offset > offsetMax ? null : this.#current;
   }
 
-  /** False when it could not be written: then no reader takes any of it. */
+  /** Returns false if the write failed. Readers then ignore all of it. */
   append(segment: Segment, bytes: Buffer): boolean {
     try {
       this.#cutTorn();
@@ -83,7 +83,7 @@ export class LogWriter {
     return true;
   }
 
-  /** Begins the next segment. As soon as its head is complete, readers take the one before for final. */
+  /** Starts the next segment. Once its head is complete, readers treat the previous one as final. */
   roll(): boolean {
     return this.#attempt(() => {
       const number = (this.#current?.number ?? 0) + 1;
@@ -115,7 +115,7 @@ export class LogWriter {
   /** Changes the state file; false when that failed, and `repair` will try again. */
   publish(change: Partial<LogState>): boolean {
     this.#state = { ...this.#state, ...change };
-    // Without a state a new worker waits, and does not take an incomplete log for the whole.
+    // Withhold the state, so that a new worker waits instead of relying on an incomplete log.
     if (this.hasMissing) return true;
     return this.#attempt(() => {
       this.#stateFile ??= this.#create(join(this.#segments.folder, stateName));
@@ -124,7 +124,7 @@ export class LogWriter {
     });
   }
 
-  /** Begins the log anew if another program has deleted its files, and publishes a state that is overdue. */
+  /** Starts a new segment if another program has deleted files of the log, and retries a failed `publish`. */
   repair(): void {
     this.#attempt(() => {
       const names = unlessMissing(() => this.#files.readdirSync(this.#segments.folder)) ?? [];
@@ -163,7 +163,7 @@ export class LogWriter {
   }
 
   #write(file: number, bytes: Buffer, at: number): void {
-    // A disk that is nearly full takes a part, and fails at the next write.
+    // On a nearly full disk a write is partial, and only the next one fails.
     for (let done = 0; done < bytes.length; ) {
       done += this.#files.writeSync(file, bytes, done, bytes.length - done, at + done);
     }

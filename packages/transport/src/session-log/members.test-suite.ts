@@ -20,7 +20,7 @@ const key = sipKey(new Uint8Array(16));
 const encoder = new TextEncoder();
 let drawn = 0;
 
-/** A session id not used before, spread over all tables as drawn ones are. */
+/** A new session id. Like random ids, these spread over all tables of the index. */
 export function nextId(): SessionId {
   drawn += 1;
   const random = Uint8Array.from({ length: 16 }, (_, at) => Math.imul(drawn + at, 2_654_435_761) >>> ((at % 4) * 8));
@@ -39,7 +39,7 @@ export function logFolder(): string {
   return folder;
 }
 
-/** A member as far as its log goes: it has the sessions that it has written. */
+/** The part of a worker that writes its session log. */
 export class TestLogOwner {
   readonly log: SessionLog;
   readonly #by: string;
@@ -51,7 +51,7 @@ export class TestLogOwner {
     onTestFinished(() => this.log.close());
   }
 
-  /** Sets attributes of a session, whoever had it before; false when there was no room. */
+  /** Sets attributes of a session, taking it over if necessary. Returns false if there was no room. */
   set(id: SessionId, values: Readonly<Record<string, string>>, at = 1_000, more: Partial<Commit> = {}): boolean {
     const found = this.log.find(id);
     const record = this.log.load(id) ?? emptyRecord(id);

@@ -5,7 +5,7 @@ import { readCommit, readMark, readView, writeCommit, writeMark, writeView } fro
 
 /** A message in a worker's log, for the workers that follow it. */
 export type Note =
-  /** End all sessions with this value under this name. */
+  /** Asks the other workers to end all sessions whose `attribute` has this value. */
   | {
       readonly kind: 'end-all';
       readonly view: ViewNumber;
@@ -13,7 +13,7 @@ export type Note =
       readonly attribute: string;
       readonly value: Encoded;
     }
-  /** The answer. `isWhole`: the worker has looked at all its sessions in the view of the question, and ended each that matched. */
+  /** The reply to `end-all`. `isWhole`: the worker has checked all its sessions in the requested view, and ended every match. */
   | {
       readonly kind: 'ended-all';
       readonly to: string;
@@ -23,9 +23,9 @@ export type Note =
     }
   /** These requests run here on a session that has moved. They may still change it. */
   | { readonly kind: 'running'; readonly id: SessionId; readonly requests: readonly RequestId[] }
-  /** One of them has ended. */
+  /** A request listed in `running` has ended. */
   | { readonly kind: 'finished'; readonly id: SessionId; readonly request: RequestId }
-  /** What one of them has changed: for the session's home to commit. */
+  /** A change by such a request, for the session's new primary to commit. */
   | {
       readonly kind: 'forward';
       readonly id: SessionId;
@@ -36,7 +36,7 @@ export type Note =
       readonly follows: CommitName | null;
       /** The version that the change was made on. */
       readonly base: VersionStamp;
-      /** The same of the session that `commit.bury` ends. */
+      /** The base version of the session that `commit.bury` replaces. */
       readonly replacedBase: VersionStamp | null;
     }
   /** The result of a `forward` of the member with this address. */
@@ -45,11 +45,11 @@ export type Note =
       readonly to: string;
       readonly sequence: number;
       readonly verdict: 'safe' | 'refused' | 'gone';
-      /** The version that it has made. */
+      /** The version that the commit created. */
       readonly mark: VersionStamp | null;
     };
 
-/** In files by their place here: what is added goes to the end. */
+/** Files store the index in this list, so add new kinds at the end. */
 const kinds = ['end-all', 'ended-all', 'running', 'finished', 'forward', 'settled'] as const;
 const verdicts = ['safe', 'refused', 'gone'] as const;
 

@@ -1,10 +1,10 @@
 import { crc32 } from 'node:zlib';
 
-/** What a record is. The numbers are in files: none is ever used for something else. */
+/** These numbers are stored in files, so never reuse one. */
 export const recordKinds = {
   /** A commit, to be applied to the version before it. */
   change: 1,
-  /** A session with all that belongs to it; also one that has ended. */
+  /** A complete session or a tombstone. */
   whole: 2,
   /** When sessions were last used. */
   touches: 3,
@@ -42,7 +42,7 @@ const afterAt = 104;
 /** What is known of a record without reading its body. */
 export interface RecordHead extends SessionSummary {
   readonly kind: RecordKind;
-  /** Where the record is that a change is to be applied to; length 0: nowhere. */
+  /** The record to which a change applies; length 0 if there is none. */
   readonly previous: RecordPosition;
 }
 
@@ -56,11 +56,11 @@ export interface SessionSummary {
   readonly touchedAt: number;
   /** The absolute limit, in Unix milliseconds, rounded up to a second. */
   readonly expiresAt: number;
-  /** Segment of the newest whole record that is needed. */
+  /** The segment in which the session's chain of records begins. */
   readonly base: number;
-  /** Bytes of all records that are needed, this one included. */
+  /** Bytes of all records needed to rebuild the session, including this one. */
   readonly chain: number;
-  /** Of all attributes that the session then has, names included. */
+  /** The size of all attributes in this version, including their names. */
   readonly bytes: number;
   /** Its own idle limit, in seconds; 0: that of the cluster. */
   readonly lifeSeconds: number;
@@ -80,7 +80,6 @@ export interface RecordPosition {
 
 export const noPosition: RecordPosition = { segment: 0, offset: 0, length: 0 };
 
-/** Whole seconds, as 32 bits hold them. */
 export const toSeconds = (ms: number): number => Math.min(Math.ceil(ms / 1_000), 2 ** 32 - 1);
 
 let lastView: DataView = new DataView(new ArrayBuffer(0));
@@ -94,7 +93,7 @@ function viewOf({ buffer }: Buffer): DataView {
 const sumOf = (record: Buffer): number =>
   crc32(new Uint8Array(record.buffer, record.byteOffset + lengthAt, record.length - lengthAt));
 
-/** Fills in the head of a record whose body is behind it. `id`: raw bytes. `after`: bytes of the later records of the same write. */
+/** Fills in the head of a record whose body is already written. `after`: bytes of the later records of the same write. */
 export function sealRecord(record: Buffer, sync: number, head: RecordHead, id: Uint8Array | null, after: number): void {
   const view = viewOf(record);
   const at = record.byteOffset;
@@ -119,14 +118,13 @@ export function sealRecord(record: Buffer, sync: number, head: RecordHead, id: U
   view.setUint32(at + sumAt, sumOf(record), true);
 }
 
-/** Bytes of the record that begins at `at`; null when none of this segment does. */
+/** Null if no record of this segment begins at `at`. */
 export function lengthOfRecord(buffer: Buffer, at: number, sync: number): number | null {
   if (buffer.readUInt32LE(at) !== sync) return null;
   const length = buffer.readUInt32LE(at + lengthAt);
   return length < recordHeadBytes || length > recordBytesMax ? null : length;
 }
 
-/** Whether a whole record is what was written. */
 export const isIntact = (record: Buffer): boolean => record.readUInt32LE(sumAt) === sumOf(record);
 
 export const kindOf = (record: Buffer): RecordKind => record[kindAt] as RecordKind;

@@ -1,9 +1,9 @@
 import { randomBytes } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 
-/*
- * A segment is a file of a log: a head of 32 bytes, then records. The numbers of a log's segments go up by one; the oldest are deleted when
- * what is live in them has been written anew.
+/**
+ * A segment is one file of a log: a 32-byte head, then records. Segments are numbered consecutively. Compaction deletes the oldest after
+ * rewriting its live records.
  */
 
 /** Goes up when an earlier version could not read the records. The head of a segment is the same in all formats. */
@@ -18,11 +18,13 @@ const namePattern = /^[0-9]{8,15}\.log$/;
 
 export const segmentName = (number: number): string => `${String(number).padStart(8, '0')}.log`;
 
-/** The number of the segment that is called so; null when it is none. */
 export const parseSegmentName = (name: string): number | null =>
   namePattern.test(name) ? Number(name.slice(0, -'.log'.length)) : null;
 
-/** `sync` begins every record of the segment: behind damage the next one is found by it. Random, so that no user can write one into a session. */
+/**
+ * `sync` is a marker at the start of every record, by which a reader finds the next record after damage. It is random, so that a user
+ * cannot fake a record inside session data.
+ */
 export function makeSegmentHead(): { readonly head: Buffer; readonly sync: number } {
   const head = Buffer.alloc(segmentHeadBytes);
   magic.copy(head);
@@ -35,7 +37,7 @@ export function makeSegmentHead(): { readonly head: Buffer; readonly sync: numbe
 
 export type SegmentHead =
   | { readonly kind: 'segment'; readonly sync: number; readonly isDamaged: boolean }
-  /** It is being written, or its writer was killed in that. */
+  /** The head is still being written, or its writer was killed before finishing it. */
   | { readonly kind: 'unfinished' }
   | { readonly kind: 'unreadable'; readonly why: string };
 

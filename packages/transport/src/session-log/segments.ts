@@ -8,7 +8,7 @@ export interface Segment {
   readonly number: number;
   readonly file: number;
   readonly sync: number;
-  /** Records were written to it, or read from it, since it was last brought to disk. */
+  /** Records were written to it or read from it since the last sync. */
   isDirty: boolean;
 }
 
@@ -44,7 +44,7 @@ export class Segments {
   /** Opens the first readable segment above this number; null when there is none. */
   openAfter(number: number): Segment | null {
     for (let after = number; ; ) {
-      // Listed anew each time: compaction may delete every file of a listing before one of them is opened.
+      // List again each time: compaction may delete every listed file before one of them is opened.
       const next = this.list().find((one) => one > after);
       if (next === undefined) return null;
       const segment = this.#open.get(next) ?? this.#openFile(next);
@@ -91,7 +91,7 @@ export class Segments {
     }
   }
 
-  /** Brings the dirty segments to disk, and the names of new ones. */
+  /** Syncs the dirty segments, and the folders if segments were added. */
   async sync(): Promise<void> {
     const dirty = [...this.#open.values()].filter(({ isDirty }) => isDirty);
     const folders = this.#isFolderDirty ? [this.folder, dirname(this.folder)] : [];

@@ -13,13 +13,13 @@ import type {
 import type { ByteReader } from './byte-reader.ts';
 import type { ByteWriter } from './byte-writer.ts';
 
-/* The order of the fields is the format (segment.ts): what is added goes behind what there is, under a new format number. */
+/** The field order is the file format. Add new fields at the end, and raise `logFormat` in segment.ts. */
 
-/** A commit, with what a reader needs besides to make the same version out of it. */
+/** A commit with the other inputs that a reader needs to replay it. */
 export interface LoggedChange {
   readonly mark: VersionStamp;
   readonly commit: Commit;
-  /** Requests logged before that are forgotten. */
+  /** Requests logged before this time are forgotten. */
   readonly keptFrom: number;
 }
 

@@ -6,7 +6,7 @@ export interface IndexEntry extends RecordPosition, SessionSummary {
   readonly log: number;
 }
 
-/** Bytes of an id that tell it from all others: everything but its MAC, less two that are random. */
+/** The prefix of an id that serves as its key. It omits the MAC and two of the 16 random bytes, and is still unique. */
 export const keyBytes = 20;
 
 const keyWords = keyBytes / 4;
@@ -14,11 +14,11 @@ const logAt = keyWords;
 const [segmentAt, offsetAt, lengthAt, baseAt, chainAt, versionAt, bytesAt, lifeAt] = [6, 7, 8, 9, 10, 11, 12, 13];
 const [formerLifeAt, expiresAt] = [14, 15];
 const entryWords = 20;
-/** The last four words of an entry, as two numbers. */
+/** The last four words of an entry, indexed as two 64-bit floats. */
 const [epochAt, touchedAt] = [8, 9];
 const entryFloats = entryWords / 2;
 const deletedBit = 0x8000_0000;
-/** Enough that to enlarge or to go through one of them, at a million sessions, takes less than a millisecond. */
+/** With a million sessions, resizing or scanning one shard takes less than a millisecond. */
 const shardCount = 2_048;
 const capacityMin = 4;
 
@@ -29,8 +29,8 @@ interface Shard {
 }
 
 /**
- * All sessions of a cluster in tables of numbers: 80 bytes each, about 115 with their free places, and nothing of it in the heap, so that
- * no collection ever looks at it.
+ * Indexes all sessions of a cluster in sharded hash tables: 80 bytes per session, about 115 with the free slots. The tables are typed
+ * arrays outside the heap, so the garbage collector never scans them.
  */
 export class SessionIndex {
   readonly #shards: (Shard | undefined)[] = new Array(shardCount).fill(undefined);
@@ -43,7 +43,7 @@ export class SessionIndex {
     return this.#size;
   }
 
-  /** Of the tables, free places included. */
+  /** The memory of all tables, including free slots. */
   get bytes(): number {
     return this.#places * entryWords * 4;
   }
@@ -98,7 +98,7 @@ export class SessionIndex {
     shard.floats[place * entryFloats + touchedAt] = entry.touchedAt;
   }
 
-  /** Later news of a use; earlier news, and news of a session that is not here, changes nothing. */
+  /** Ignores an unknown session, and a use that is older than the recorded one. */
   touch(id: Uint8Array, at: number, usedAt: number): void {
     const shard = this.#shards[this.#take(id, at)];
     if (shard === undefined) return;
@@ -125,8 +125,8 @@ export class SessionIndex {
   }
 
   /**
-   * Shows the entries of the table `number`, and gives the number of the next; 0 after the last. `visit` may change or delete any entry:
-   * it is given what there was when the table was begun. `key` has the first `keyBytes` bytes of the id.
+   * Visits the entries of table `number`. Returns the number of the next table, or 0 after the last. The callback gets a snapshot, so it
+   * may change or delete any entry. `key`: the first `keyBytes` bytes of the id.
    */
   visit(number: number, visit: (key: Uint8Array, entry: IndexEntry) => void): number {
     const shard = this.#shards[number];
@@ -146,7 +146,7 @@ export class SessionIndex {
     return this.#sizes[number] ?? 0;
   }
 
-  /** Adds the keys of the table whose sessions need this segment of the log, or an earlier one. Gives the next table, as `visit` does. */
+  /** Adds to `keys` the table's sessions that need this segment of the log or an earlier one. Returns the next table, like `visit`. */
   findNeeding(number: number, log: number, segment: number, keys: Uint8Array[]): number {
     const shard = this.#shards[number];
     for (let place = 0; shard !== undefined && place < shard.capacity; place += 1) {
@@ -165,7 +165,7 @@ export class SessionIndex {
     return next % shardCount;
   }
 
-  /** Reads the key, and gives the number of its table. The bytes that choose are random: ids are drawn, not chosen. */
+  /** Loads `#key` and returns the number of its table. No hash is needed, because these bytes of an id are random. */
   #take(id: Uint8Array, at: number): number {
     const key = this.#key;
     for (let word = 0, byte = at; word < keyWords; word += 1, byte += 4) {
@@ -175,7 +175,7 @@ export class SessionIndex {
     return slotOf(key[2], shardCount);
   }
 
-  /** The place of the key, or the free one where it would be. */
+  /** The slot of `#key`, or the free slot where it belongs. */
   #find({ words, capacity }: Shard): number {
     const key = this.#key;
     let place = slotOf(key[3], capacity);
@@ -207,12 +207,12 @@ function makeShard(capacity: number): Shard {
   return { words: new Uint32Array(buffer), floats: new Float64Array(buffer), capacity };
 }
 
-/** Of 30 bits: V8 divides larger numbers as floats, which is much slower. */
+/** Masked to 30 bits, because V8 divides larger numbers as floats, which is much slower. */
 const slotOf = (word: number | undefined, slots: number): number => ((word ?? 0) & 0x3fff_ffff) % slots;
 
 const isFree = ({ words }: Shard, place: number): boolean => words[place * entryWords + logAt] === 0;
 
-/** The bytes that `#take` has read, on every kind of processor. */
+/** The inverse of `#take`, independent of the processor's byte order. */
 function keyAt({ words }: Shard, place: number): Uint8Array {
   const key = new Uint8Array(keyBytes);
   for (let byte = 0; byte < keyBytes; byte += 1) {
@@ -242,13 +242,13 @@ function entryAt({ words, floats }: Shard, place: number): IndexEntry {
   };
 }
 
-/** Moves up what stands behind the place and could not stand nearer to its own: else a search would end at the gap. */
+/** Backward-shift deletion: moves later entries into the gap, because linear probing would stop at it. */
 function closeGap(shard: Shard, place: number): void {
   const { words, capacity } = shard;
   let gap = place;
   for (let next = (place + 1) % capacity; !isFree(shard, next); next = (next + 1) % capacity) {
     const wanted = slotOf(words[next * entryWords + 3], capacity);
-    // Cyclic distances from where each would like to stand.
+    // An entry must not move in front of its ideal slot. Distances wrap around.
     if ((next - wanted + capacity) % capacity < (next - gap + capacity) % capacity) continue;
     words.copyWithin(gap * entryWords, next * entryWords, (next + 1) * entryWords);
     gap = next;

@@ -160,7 +160,7 @@ describe('session log: compaction', () => {
     former.set(id, { n: '1' });
     home.followAll();
     home.set(id, { n: '2' });
-    // It has not read what the new home has written.
+    // The former primary has not read the new primary's records.
     const other = nextId();
     for (let n = 0; n < 50; n += 1) former.set(other, { n: 'x'.repeat(200) });
     former.compactAll();

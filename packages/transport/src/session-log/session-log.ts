@@ -22,9 +22,9 @@ import { idAt, parseRecordHead, type RecordHead, recordHeadBytes, recordKinds, s
 import { type IndexEntry, SessionIndex } from './session-index.ts';
 
 export interface SessionLogOptions {
-  /** Of all logs of the cluster. */
+  /** The folder with all logs of the cluster. */
   readonly folder: string;
-  /** Names the log of this process: no other process has ever had it. */
+  /** The name of this process's log. No other process may ever have used it. */
   readonly name: string;
   readonly bounds?: RequestLogBounds;
   /** How large a segment becomes at least, in bytes. */
@@ -36,12 +36,12 @@ export interface SessionLogOptions {
 
 const segmentBytesMinDefault = 4 * 1024 * 1024;
 const segmentBytesMax = 256 * 1024 * 1024;
-/** Up to so many bytes a session is read from its changes, however small it is. */
+/** A chain of changes below this size is never rewritten as a whole record, however small the session is. */
 const chainBytesMin = 4 * 1024;
 
 /**
- * The log of this process, and an index over the logs of all processes of the cluster. Nothing waits: a record that `write` has accepted
- * outlives the process.
+ * The log of this process, and an index of all logs of the cluster. Writes are synchronous: a record that `write` has accepted outlives the
+ * process. See docs/design/session-log.md.
  */
 export class SessionLog {
   readonly #bounds: RequestLogBounds;
@@ -84,12 +84,12 @@ export class SessionLog {
     return this.#index.size;
   }
 
-  /** Sessions whose newest record is in the own log, without tombstones, and the bytes of their attributes. */
+  /** The sessions whose newest record is in this process's log, without tombstones, and the bytes of their attributes. */
   get own(): { readonly sessions: number; readonly bytes: number } {
     return this.#logs.own;
   }
 
-  /** Bytes of the own log, of its live records, and of the index. */
+  /** Bytes of this process's log, of its live records, and of the index. */
   get sizes(): { readonly log: number; readonly live: number; readonly index: number } {
     return { log: this.#writer.bytes, live: this.#logs.own.live, index: this.#index.bytes };
   }
@@ -99,7 +99,7 @@ export class SessionLog {
     return this.#logs.damaged + this.#unreadable;
   }
 
-  /** Why the own log cannot be written or synced; null when it can. */
+  /** Why this process's log cannot be written or synced; null when it can. */
   get why(): string | null {
     return this.#space.why ?? this.#writer.why ?? this.#whyUnsynced;
   }
@@ -114,7 +114,7 @@ export class SessionLog {
     return this.#logs.all.flatMap(({ segments }) => segments.unknown ?? []);
   }
 
-  /** The names of all logs but the own one. */
+  /** The names of the other processes' logs. */
   get others(): readonly string[] {
     return this.#logs.all.flatMap(({ name, reader }) => (reader === null ? [] : [name]));
   }
@@ -123,13 +123,13 @@ export class SessionLog {
     return this.findByKey(rawId(id));
   }
 
-  /** `key`: as `visit` shows it. */
+  /** `key`: as passed by `visit`. */
   findByKey(key: Uint8Array): IndexEntry | null {
     const entry = this.#index.get(key);
     return entry === null || this.#dropIfVoid(key, entry) ? null : entry;
   }
 
-  /** Whether the newest record of the session is in the own log. */
+  /** Whether the session's newest record is in this process's log. */
   isOwn({ log }: IndexEntry): boolean {
     return log === this.#logs.own.number;
   }
@@ -140,8 +140,8 @@ export class SessionLog {
   }
 
   /**
-   * Appends all entries, or none and gives false. `usesReserve`: for records that free space or end a session, which are written as long
-   * as any space is left.
+   * Appends all entries, or appends none and returns false. `usesReserve`: for records that free space or end a session, which are written
+   * as long as any space is left.
    */
   write(entries: readonly RecordInput[], usesReserve = false): boolean {
     const bytes = this.#bytes;
@@ -213,7 +213,7 @@ export class SessionLog {
     });
   }
 
-  /** The id of a session that `visit` has shown; null when it has gone since, or its record is damaged. */
+  /** The full id for a key from `visit`; null if the session is gone or its record is damaged. */
   idOf(key: Uint8Array): SessionId | null {
     const entry = this.findByKey(key);
     if (entry === null) return null;
@@ -239,7 +239,7 @@ export class SessionLog {
     this.#logs.tidy(hasEnded, isMember);
   }
 
-  /** Notices that files of the own log were deleted, and how much space is free. */
+  /** Repairs this process's log if its files were deleted, and measures the free space. */
   check(): void {
     this.#writer.repair();
     this.#space.measure();
@@ -253,8 +253,8 @@ export class SessionLog {
   }
 
   /**
-   * Frees outdated records of the own log, with work worth about `bytesMax`; true when there is more to do. Requests logged before
-   * `keptFrom` are forgotten. `cached` gives a session that is in memory, which saves reading it.
+   * Does about `bytesMax` of compaction work on this process's log, and returns true if there is more. Requests logged before `keptFrom`
+   * are forgotten. `cached` returns a session that is in memory, which saves reading it.
    */
   compact(bytesMax: number, keptFrom: number, cached: (id: SessionId) => WorkingRecord | null = () => null): boolean {
     return this.#compaction.step(bytesMax, (key) => {
@@ -268,7 +268,7 @@ export class SessionLog {
     });
   }
 
-  /** Brings all records written or read so far to disk: a worker that was killed cannot sync its own. Rejects when the disk fails. */
+  /** Syncs all records written or read so far, because a killed worker cannot sync its own. Rejects if the disk fails. */
   sync(): Promise<void> {
     const sync = this.#lastSync.then(async () => {
       for (const { segments } of this.#logs.all) await segments.sync();

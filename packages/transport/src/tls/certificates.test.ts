@@ -67,7 +67,7 @@ test('certificates: a file is written anew, replaced or removed: seen', () => {
   rmSync(files.cert);
   copyFileSync(fixture('one.key.pem'), files.key);
   seen.add(stampOf([files]));
-  // One that cannot be looked at: nothing that may end a balancer.
+  // A file that `stat` fails on must not crash a balancer.
   symlinkSync(files.cert, files.cert);
   expect(stampOf([files])).toBe(stampOf([{ ...files, cert: join(files.key, 'x') }]));
   rmSync(files.cert);

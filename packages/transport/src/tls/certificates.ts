@@ -3,7 +3,7 @@ import { readFileSync, statSync } from 'node:fs';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { type CertificateFiles, LimpetError } from '@limpet/core';
 
-/** The oldest version of TLS that is spoken (RFC 8996). */
+/** RFC 8996 deprecates older versions. */
 export const tlsVersionMin = 'TLSv1.2';
 
 const dnsName = /^[A-Za-z0-9._-]{1,253}$/;
@@ -15,11 +15,11 @@ interface LoadedCertificate {
   readonly leaf: X509Certificate;
 }
 
-/** Certificates with their keys as they were read, and which of them a client gets. */
+/** Loads certificates with their keys, and selects one by SNI. */
 export class Certificates {
   readonly #loaded: readonly LoadedCertificate[];
 
-  /** Throws LIMPET_TLS with the file and what is wrong with it. At least one pair. */
+  /** Needs at least one pair. Throws LIMPET_TLS with the file and the reason. */
   constructor(files: readonly CertificateFiles[]) {
     this.#loaded = files.map(loadPair);
   }
@@ -32,8 +32,8 @@ export class Certificates {
   }
 
   /**
-   * The first certificate that is valid for the name; undefined: none is. The name comes from a stranger, and Node throws
-   * at some: only what is a DNS name, and no address, is looked up (RFC 6066 §3, RFC 9525).
+   * The first certificate that is valid for the name. The name is untrusted and Node throws on some inputs, so only names with DNS syntax
+   * are looked up (RFC 6066 §3, RFC 9525).
    */
   contextFor(name: string): SecureContext | undefined {
     if (!dnsName.test(name)) return undefined;
@@ -41,7 +41,7 @@ export class Certificates {
   }
 }
 
-/** Changes when one of the files has been written anew or replaced; what cannot be looked at counts as a state of its own. */
+/** Changes when one of the files is rewritten, replaced or becomes inaccessible. */
 export function stampOf(files: readonly CertificateFiles[]): string {
   return files
     .flatMap(({ cert, key }) => [cert, key])

@@ -17,7 +17,7 @@ export function trustOf({ caFile, isVerified }: Pick<PoolPlan, 'caFile' | 'isVer
   if (caFile === null) return trust;
   const pem = readTlsFile(caFile);
   try {
-    // Only to refuse here, with its name, what OpenSSL would pass over in silence.
+    // Parsed only to report a bad file by name. OpenSSL would silently ignore it.
     new X509Certificate(pem);
   } catch (error) {
     throw new LimpetError('LIMPET_TLS', { file: caFile, why: 'it has no certificate in PEM' }, error);
