@@ -26,7 +26,7 @@ export const hasRoom = (
   { nodeSessions, nodeBytes }: SessionLimits = sessionLimitsDefault,
 ): boolean => held.sessions < nodeSessions && held.bytes + bytes <= nodeBytes;
 
-/** The approximate memory overhead of a session beyond its data. Measure it with `npm run bench -- memory`. */
+/** The estimated overhead of a session beyond its data. The status uses it for nodes that report no session log size. */
 export const recordBytes = 450;
 
 /** An entry in the list of the largest sessions. */
