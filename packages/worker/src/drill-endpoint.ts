@@ -4,7 +4,7 @@ import type { Duplex } from 'node:stream';
 import { type Session, type SessionMiddleware, session } from '@limpet/session';
 import type { ServerInterceptor } from './http/app-server.ts';
 
-/** What the drill keeps in a session. Prefixed: the app of the user has names of its own. */
+/** The drill's session attributes, prefixed so that they do not collide with the app's. */
 interface DrillAttributes {
   limpetDrillUser?: string;
   limpetDrillCounter?: number;
@@ -18,15 +18,14 @@ interface EndpointRequest {
   readonly query: URLSearchParams;
 }
 
-/** What a page keeps of the data layer's answer, in characters: the sums of an account, say. */
+/** Characters of a simulated database result that a page caches in the session. */
 const dataLength = 1_000;
-/** A fault or an operation that takes longer than this is no drill any more, in milliseconds. */
+/** The longest duration of a fault or an operation. */
 const msMax = 120_000;
 
 /**
- * Puts the operations that a failure drill knows in front of the app, under a path that only the drill can guess, in the app's own process
- * and with the product's own `session()`. Only there when the supervisor's welcome brings its token; every
- * other request goes its usual way.
+ * Serves the operations of a failure drill under a secret path, in the app's process and with the real `session()`. It is installed only if
+ * the supervisor's welcome contains its token. All other requests go to the app.
  */
 export class DrillEndpoint implements ServerInterceptor {
   readonly #front: ServerInterceptor;
@@ -34,7 +33,7 @@ export class DrillEndpoint implements ServerInterceptor {
   readonly #address: string;
   readonly #withSession: SessionMiddleware;
 
-  /** `address`: which incarnation answers, told in every answer. */
+  /** `address` names this node and incarnation in every response. */
   constructor(front: ServerInterceptor, token: string, address: string, withSession: SessionMiddleware = session()) {
     this.#withSession = withSession;
     this.#front = front;
@@ -62,7 +61,7 @@ export class DrillEndpoint implements ServerInterceptor {
     const fault = faults[`${req.method} ${name}`];
     if (fault !== undefined) {
       fault(visit.query);
-      // An answer that leaves before the end of its process would let another request be taken for the culprit.
+      // Fatal faults send no response: if the request finished before the crash, another one would be blamed.
       if (name === 'block') this.#respond(res, null);
       return;
     }
@@ -99,11 +98,11 @@ export class DrillEndpoint implements ServerInterceptor {
   }
 }
 
-/** What the middleware has put there; the public type of a request is declared by the published package only. */
+/** Needs a cast because only the published package declares `req.session`. */
 const sessionOf = (req: IncomingMessage): Session & DrillAttributes =>
   (req as IncomingMessage & { readonly session: Session & DrillAttributes }).session;
 
-/** The session as it is now; null: nobody has signed in. */
+/** Returns null if no user is signed in. */
 function show(kept: DrillAttributes): object | null {
   const { limpetDrillUser: user, limpetDrillCounter: counter = 0, limpetDrillList: list = [] } = kept;
   return user === undefined ? null : { user, counter, list };
@@ -114,8 +113,8 @@ const spanOf = (query: URLSearchParams, name = 'ms'): number =>
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
 /**
- * Reads and changes the session in one step, half of the given time after the request came and half before it is
- * answered: what it has changed is unfinished for that long, and others of the session may meet it.
+ * Reads and changes the session halfway through the requested duration. The change stays uncommitted for the second half, during which
+ * other requests of the session can see it.
  */
 async function changeSlowly(
   { req, query }: EndpointRequest,
@@ -132,8 +131,8 @@ async function changeSlowly(
 }
 
 /**
- * A page that needs data: from the session when it is there, else from a data layer that takes `data` milliseconds, and then kept. Whether it was
- * there. Who is not signed in is shown no data.
+ * Simulates a page that caches data in the session; a miss takes `data` milliseconds. Returns whether it was a hit. Anonymous users get no
+ * data.
  */
 async function findData({ req, query }: EndpointRequest): Promise<boolean> {
   const kept = sessionOf(req);
@@ -148,7 +147,7 @@ type EndpointHandler = (visit: EndpointRequest) => Promise<object | null>;
 
 const operations: Readonly<Record<string, EndpointHandler>> = {
   'POST login': async ({ req, query }) => {
-    // By its callback, which express-session has, too: a comparison puts the door before that.
+    // Uses the callback form, because comparisons run this endpoint with express-session.
     await new Promise<void>((resolve, reject) => {
       sessionOf(req).regenerate((error) => (error ? reject(error) : resolve()));
     });
@@ -175,7 +174,7 @@ const operations: Readonly<Record<string, EndpointHandler>> = {
   },
 };
 
-/** What a bad page does to its process. */
+/** Ways in which a faulty handler can block or crash its process. */
 const faults: Readonly<Record<string, (query: URLSearchParams) => void>> = {
   'GET block': (query) => {
     const until = performance.now() + spanOf(query);

@@ -1,4 +1,4 @@
-/** What `--import` is given to make a worker of a process that the supervisor started. */
+/** The module that the supervisor passes to `--import` to turn the app's process into a worker. */
 export const preloadEntry: URL = new URL('./preload.js', import.meta.url);
 export { decideRelease } from './admission/release-rule.ts';
 export { type LimpetResponse, RequestAdmission } from './admission/request-admission.ts';

@@ -1,7 +1,6 @@
 /**
- * Imported in front of the app (`--import`). Forked children inherit the flag, and worker threads the environment: both
- * would take the node's socket if they went on. The supervisor's own mark is in the environment of one process only, and
- * gone before the app's first line.
+ * Loaded before the app (`--import`). Forked children inherit the flag and worker threads the environment, and neither may take the node's
+ * socket. So only the main thread reads the worker's identity, and removes it from the environment before the app starts.
  */
 import { setFlagsFromString } from 'node:v8';
 import { isMainThread } from 'node:worker_threads';
@@ -9,10 +8,10 @@ import { takeIdentity } from './control/identity.ts';
 
 const run = isMainThread ? takeIdentity(process.env) : null;
 if (run !== null) {
-  // As in a balancer: what is made for a request dies with it, and is to be made among the young objects (decision 0122), and
-  // buffers are freed without a helper thread (0127).
+  // As in a balancer: a request's objects are short-lived and belong in the young generation, and buffers are freed without a helper thread
+  // (docs/design/performance.md).
   setFlagsFromString('--no-allocation-site-pretenuring');
   setFlagsFromString('--no-concurrent-array-buffer-sweeping');
-  // Loaded only here: a forked child of the app pays for this file alone.
+  // Imported dynamically, so that the app's forked children do not load the whole worker.
   await (await import('./start.ts')).startWorker(run);
 }

@@ -9,7 +9,7 @@ import type { StoreOptions, WorkerStore } from './store/store.ts';
 /** How often statistics are sent, in milliseconds. While sessions move they go with every heartbeat, for the progress of commands. */
 const statsEveryMs = 500;
 
-/** Sends the supervisor heartbeats and statistics. The result reports that the worker is done with a view. */
+/** Sends the supervisor heartbeats and statistics. Returns a function that reports that the worker is done with a view. */
 export function startReports(
   control: ControlClient,
   views: ViewFeed,

@@ -41,19 +41,19 @@ import { createSessionIdGenerator } from './store/session-id-generator.ts';
 import { SessionLocator } from './store/session-locator.ts';
 import type { StoreOptions, WorkerStore } from './store/store.ts';
 
-/** The supervisor listens before it starts anyone: an answer that takes longer will not come. */
+/** The supervisor listens before it starts a worker, so waiting longer would not help. */
 const welcomeMs = 10_000;
-/** What running requests get when a worker without a supervisor is told to stop. */
+/** How long requests may finish when a worker stops without a supervisor. */
 const orphanGraceMs = 10_000;
 /** How long a flush waits for requests that still run. */
 const flushIdleMs = 1_000;
-/** How long the app may go on opening servers before the first one is taken for the app's. */
+/** How long the app may open more servers before the first is chosen to receive requests. */
 const graceMs = 300;
 
-/** Makes a worker of this process. Resolves when the app may run; ends the process when there is no supervisor. */
+/** Turns this process into a worker. Resolves when the app may run, and exits if there is no supervisor. */
 export async function startWorker(run: WorkerIdentity): Promise<void> {
   lowerHelperPriority();
-  // The supervisor follows files, but an operator may have given pipes: a reader that is gone must not end the worker.
+  // Output normally goes to files, but an operator may use pipes. A closed pipe must not crash the worker.
   process.stdout.on('error', () => {});
   process.stderr.on('error', () => {});
   tolerateFullDisk();
@@ -139,15 +139,15 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
   const notes = new PortNotices();
   const note = (text: string): void => {
     notes.add(text);
-    // Into the node's own output, where the app says on which port it listens.
+    // Goes to the node's output, next to the app's own line about its port.
     process.stdout.write(`limpet: ${text}\n`);
   };
   const readiness = new Readiness(
     welcome.waitReady === true,
     () => void control.send({ kind: 'ready', notes: notes.all }),
   );
-  // Not heard between two supervisors: every one is told when it welcomes this worker. One that was told to end by a
-  // former supervisor is ready for nothing: it must not join.
+  // `ready` is lost while no supervisor runs, so it is repeated at each welcome. A worker that a former supervisor told to stop must not
+  // join again.
   control.onWelcome(() => {
     if (!stopper.stopping) readiness.repeat();
   });
@@ -185,13 +185,12 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
       part.renew().catch((error: unknown) => note(`a deleted socket of this node cannot be made anew: ${error}`));
     }
   });
-  // The link keeps no process alive, and one that waits has nothing else to do.
+  // The control link is unreferenced, so without a timer the waiting process would exit.
   const alive = setInterval(() => {}, 60_000);
   await control.mayRun;
   clearInterval(alive);
 }
 
-/** The drill's own operations stand before the app only where the supervisor has said so. */
 const frontOf = (admission: AppRequestHandler, token: string | undefined, address: string): ServerInterceptor =>
   token === undefined ? admission : new DrillEndpoint(admission, token, address);
 
@@ -220,7 +219,7 @@ async function flush(store: WorkerStore, running: RunningRequests, control: Cont
   control.send({ kind: 'flushed', ...(await store.flush()) });
 }
 
-/** One line in the life of a cluster: the node that makes the mark says it. */
+/** Warns once per cluster: only the node that creates the marker file prints the line. */
 function tellOnce(sockets: string, file: string): void {
   try {
     closeSync(openSync(join(sockets, 'overwritten'), 'wx'));

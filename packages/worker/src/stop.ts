@@ -4,19 +4,18 @@ import type { RunningRequests } from './admission/running-requests.ts';
 import type { WebSockets } from './http/websockets.ts';
 import type { AppSocketPath } from './listen/app-socket.ts';
 
-/** What the app gets for its own end where no supervisor says how long. */
+/** The time for the app's own shutdown, unless the supervisor sets one. */
 const ownEndMsDefault = 2_000;
-/** A request that a balancer has sent before it knew of the stop is in a socket here, unread, and must find its 421. */
+/** Time to read the requests that a balancer sent before it knew of the stop, so that they get their 421. */
 const onTheirWayMs = 50;
 
 export interface StopTimes {
-  /** WebSockets are closed evenly over so many milliseconds. */
+  /** The period over which WebSockets are closed. */
   readonly spreadMs?: number;
   /** From SIGTERM to the end of the process. */
   readonly ownEndMs?: number;
 }
 
-/** The end of a worker in good order. */
 export class GracefulStop {
   readonly #endpoint: AppSocketPath;
   readonly #running: RunningRequests;
@@ -50,9 +49,9 @@ export class GracefulStop {
   }
 
   /**
-   * SIGTERM and SIGINT from outside do nothing while there is a supervisor: a service manager signals every process of a
-   * cluster, and workers that went at once would take the requests with them that the supervisor is about to drain. Without a supervisor they stop the worker.
-   * The app's own listeners for a signal run as the app wrote them.
+   * Ignores SIGTERM and SIGINT while there is a supervisor. A service manager signals every process of a cluster, and workers that exited
+   * at once would drop the requests that the supervisor is about to drain. Without a supervisor the signals stop the worker. The app's own
+   * signal listeners run as usual.
    */
   watch(
     admission: AppRequestHandler,
@@ -72,15 +71,14 @@ export class GracefulStop {
     if (!this.#isSupervised()) void this.stopAlone(this.#graceMs);
   }
 
-  /** The same without a supervisor: the whole cluster is taken to end, so the store is flushed. */
+  /** Stops without a supervisor. The whole cluster is assumed to be stopping, so the store is flushed. */
   stopAlone(graceMs: number): Promise<void> {
     return this.stop(graceMs, { last: this.#flush });
   }
 
   /**
-   * Takes nothing new, lets running requests end for at most `graceMs` and closes WebSockets over `spreadMs` of it, does
-   * `last`, then ends the process: by the app's own SIGTERM listeners where it has some (that is how it would be told
-   * without Limpet), which have `ownEndMs` for it, and with exit code 0.
+   * Refuses new requests, waits up to `graceMs` for running ones while closing WebSockets over `spreadMs`, calls `last`, and exits with
+   * code 0. If the app has SIGTERM listeners, they run before the exit, as they would without Limpet, for up to `ownEndMs`.
    */
   async stop(
     graceMs: number,

@@ -5,16 +5,15 @@ import { decodePrimitive, encodePrimitive, notPrimitive } from './primitives.ts'
 import { serialize } from './v8-format.ts';
 
 /**
- * What comes back from a copy: plain objects (also those without a prototype, which come back with the ordinary one),
- * arrays with their holes, Date, Map, Set, RegExp, BigInt, boxed primitives, ArrayBuffer, DataView, every typed array,
- * Buffer as Buffer; cycles and shared references within one attribute. What does not survive and is not refused:
- * getters become values; frozen is forgotten; two attributes that share an object hold one each.
- * Errors are refused: only name, message and stack of them would travel.
+ * These values survive encoding: plain objects (a null prototype becomes the ordinary one), arrays with their holes, Date, Map, Set,
+ * RegExp, BigInt, boxed primitives, ArrayBuffer, DataView, typed arrays, Buffer, and cycles and shared references within one attribute.
+ * These change silently: getters become values, frozen objects become writable, and two attributes that share an object get a copy each.
+ * Errors are refused, because only their name, message and stack would survive.
  */
 
 /**
- * Throws LIMPET_NOT_COPYABLE, naming the path, when `value` would not come back as it is. Gives at most how many bytes it
- * takes: so large a value alone has to be encoded to know whether it is too large.
+ * Throws LIMPET_NOT_COPYABLE, with the path, if `value` would not survive encoding. Returns an upper bound of its encoded size, so that
+ * only large values have to be encoded for the size check.
  */
 export function assertCopyable(attribute: string, value: unknown): number {
   const found = inspectValue(attribute, value);
@@ -30,10 +29,7 @@ export function encode(attribute: string, value: unknown): Encoded {
 
 const toBytes = (value: unknown): Encoded => encodePrimitive(value) ?? serialize(value);
 
-/**
- * How V8's format begins an array without holes, and a number held as a double. Also the letters A and N of a string,
- * which costs only time.
- */
+/** V8's tags for a dense array and a double. The letters A and N in a string match too, which only costs time. */
 const denseArrayTag = 0x41;
 const doubleTag = 0x4e;
 
@@ -46,8 +42,8 @@ export const canonicalize = (bytes: Encoded): Encoded =>
   bytes.indexOf(denseArrayTag) === -1 && bytes.indexOf(doubleTag) === -1 ? bytes : toBytes(decode(bytes));
 
 /**
- * The bytes without the walk in front and before `canonicalize`, for comparing a value that was checked when it was stored.
- * Still refuses what the serialiser itself refuses.
+ * `encode` without validation and `canonicalize`, for comparing a value that was validated on assignment. Still throws if V8 refuses the
+ * value.
  */
 export function encodeChecked(attribute: string, value: unknown): Encoded {
   try {
@@ -78,7 +74,7 @@ function ownCopy(view: ArrayBufferView): ArrayBufferView {
   return new View(bytes.buffer);
 }
 
-/** The value that `encode` made these bytes of. A key named `__proto__` comes back as an own property, never as the prototype. */
+/** A key named `__proto__` is decoded as an own property, never as the prototype. */
 export function decode(bytes: Encoded): unknown {
   const primitive = decodePrimitive(bytes);
   if (primitive !== notPrimitive) return primitive;
@@ -90,7 +86,6 @@ export function decode(bytes: Encoded): unknown {
 /** Up to this length a loop is faster than a call into Node. */
 const shortBytesMax = 64;
 
-/** Whether two encoded values are equal byte by byte. */
 export function isSameEncoding(a: Encoded, b: Encoded): boolean {
   if (a === b) return true;
   if (a.length !== b.length) return false;

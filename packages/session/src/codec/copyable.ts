@@ -3,7 +3,7 @@ import { types } from 'node:util';
 /** How deep a value may be nested. More than any form or cart needs, less than what exhausts a stack. */
 export const depthMax = 200;
 
-/** Up to this length every index of an array is looked at; above it only those present, for a sparse one may be huge. */
+/** Longer arrays are walked by their keys instead of by index, because a sparse array may be huge. */
 const denseLengthMax = 4_096;
 
 /** Why a value cannot be copied: where in it, and what is there. */
@@ -69,7 +69,7 @@ function shapeFromAnotherRealm(value: object, prototype: object): ValueKind {
 const isNative = (type: unknown): boolean =>
   typeof type === 'function' && Function.prototype.toString.call(type).endsWith('{ [native code] }');
 
-/** The name that people know a refused object by. */
+/** Describes a refused object for the error message. */
 function describe(value: object): string {
   if (types.isProxy(value)) return 'a Proxy';
   if (types.isNativeError(value)) return `an Error (${value.name})`;
@@ -82,11 +82,11 @@ const identifier = /^[A-Za-z_$][\w$]*$/;
 const propertyStep = (key: string): string => (identifier.test(key) ? `.${key}` : `[${JSON.stringify(key)}]`);
 const entryStep = (key: unknown): string => `.get(${typeof key === 'object' ? '…' : String(key).slice(0, 40)})`;
 
-/** More than the serialiser writes for any value that holds no others and no text: tag, length, number, place in an array. */
+/** An upper bound for a number, or for the overhead of another value: tag, length and array index. */
 const smallBytes = 16;
 const textBytes = (text: string): number => smallBytes + 2 * text.length;
 
-/** At most how many bytes a value takes that is copied whole; infinite where that is not cheap to say. */
+/** An upper bound of the encoded size. Infinite if it cannot be computed cheaply. */
 function leafBytes(value: object): number {
   if (ArrayBuffer.isView(value) || types.isAnyArrayBuffer(value)) return smallBytes + value.byteLength;
   return types.isDate(value) ? smallBytes : Number.POSITIVE_INFINITY;
@@ -101,14 +101,14 @@ function primitiveBytes(value: unknown): number {
 class ValueWalker {
   readonly #seen = new Set<object>();
   readonly #thorough: boolean;
-  /** At most how many bytes what it has come by takes when it is encoded. */
+  /** An upper bound of the encoded size of the values visited so far. */
   bytesMax = 0;
 
   constructor(thorough: boolean) {
     this.#thorough = thorough;
   }
 
-  /** The refusal with the rest of the path, outermost step first, or null. */
+  /** Returns the first problem, with its path relative to `value`, or null. */
   visit(value: unknown, depth: number): CopyProblem | null {
     if (typeof value === 'function')
       return { path: '', what: value.name ? `a function (${value.name})` : 'a function' };
@@ -183,8 +183,8 @@ class ValueWalker {
 }
 
 /**
- * The first thing in `value` that would not come back as it is, or at most how many bytes it takes when it is encoded.
- * `thorough` also looks where only the serialiser's own refusal leads: proxies, and named properties of arrays.
+ * Returns the first part of `value` that would not survive encoding, or else an upper bound of its encoded size. `thorough` also checks for
+ * proxies and named properties of arrays, to explain why V8 has refused a value.
  */
 export function inspectValue(attribute: string, value: unknown, thorough = false): CopyProblem | number {
   const isPlain = typeof value !== 'object' && typeof value !== 'function' && typeof value !== 'symbol';

@@ -4,8 +4,8 @@ import { decode, encodeChecked } from './codec.ts';
 const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;
 
 /**
- * A deep copy of one attribute's value that can give its contents back: every object it was made of then holds what its
- * copy holds, and stays the object that other requests have references to.
+ * A deep copy of an attribute's value that can be written back in place, so that other requests' references to the original objects stay
+ * valid.
  */
 export class DeepCopy {
   readonly value: unknown;
@@ -18,7 +18,7 @@ export class DeepCopy {
     this.#pair(this.value, original);
   }
 
-  /** The value that the attribute has afterwards: the original object, unless that was frozen and is now another. */
+  /** Writes the copy back. Returns the attribute's value: the original object, or its copy if the original is frozen. */
   giveBack(): unknown {
     for (const [copy, original] of this.#originals) this.#fill(original, copy);
     return this.#homeOf(this.value);
@@ -29,7 +29,7 @@ export class DeepCopy {
     return value === this.#original;
   }
 
-  /** The copy has its parts in the order of the original. */
+  /** Relies on the copy having its parts in the same order as the original. */
   #pair(copy: unknown, original: unknown): void {
     if (!isObject(copy) || !isObject(original) || this.#originals.has(copy)) return;
     if (Object.isExtensible(original)) this.#originals.set(copy, original);
@@ -50,7 +50,7 @@ export class DeepCopy {
     else {
       const parts = partsOf(copy).map((part) => this.#homeOf(part));
       const before = partsOf(original);
-      // Left alone when nothing has changed: somebody may be in the middle of going through it.
+      // An unchanged object is not refilled, because another request may be iterating over it.
       if (parts.length === before.length && parts.every((part, index) => Object.is(part, before[index]))) return;
       refill(original, copy, parts);
     }
@@ -60,7 +60,7 @@ export class DeepCopy {
 const bytesOf = ({ buffer, byteOffset, byteLength }: ArrayBufferView): Uint8Array =>
   new Uint8Array(buffer, byteOffset, byteLength);
 
-/** Keys and values in turn, of whatever holds other values; nothing for the rest. */
+/** A container's keys and values, alternating. Empty for other objects. */
 function partsOf(value: object): readonly unknown[] {
   if (types.isMap(value)) return [...value].flat(1);
   if (types.isSet(value)) return [...value];

@@ -2,17 +2,17 @@ import type { Encoded } from '@limpet/core';
 import { serialize } from './v8-format.ts';
 
 /**
- * Most attributes are a user's id, a name or a counter. These are written and read here, in the bytes that `v8.serialize` gives: to
- * begin and end V8's own serialiser takes many times as long as such a value.
+ * A fast path for the most common attributes: user ids, names and counters. It produces the same bytes as `v8.serialize`, whose setup costs
+ * many times more than encoding such a value.
  */
 
-/** How the format begins: a mark and its version. What another version has written V8 reads itself. */
+/** The format's header. Values of another format version are left to V8. */
 const [mark = 0, version = 0] = serialize(null);
 const headBytes = 2;
 
 const tag = { null: 0x30, undefined: 0x5f, true: 0x54, false: 0x46, int32: 0x49, latin1: 0x22 } as const;
 
-/** Characters of a string: as many as fit into the smallest memory that V8 gives a byte array, next to all else. */
+/** The longest string on the fast path, chosen for the size of V8's smallest allocation for a byte array. */
 const lengthMax = 61;
 
 /** The start of a value, with room for `more` bytes. */
@@ -24,7 +24,7 @@ function ofTag(what: number, more = 0): Uint8Array {
   return bytes;
 }
 
-/** Null: not one of them. */
+/** Returns null if the value has no fast path. */
 export function encodePrimitive(value: unknown): Encoded | null {
   switch (typeof value) {
     case 'undefined':
@@ -40,7 +40,7 @@ export function encodePrimitive(value: unknown): Encoded | null {
   }
 }
 
-/** In groups of seven bits, the lowest first, the sign in the lowest of all. */
+/** A zigzag varint: groups of seven bits, lowest first, with the sign in the lowest bit. */
 function encodeInt32(value: number): Encoded {
   let left = ((value << 1) ^ (value >> 31)) >>> 0;
   const bytes = ofTag(tag.int32, Math.ceil((32 - Math.clz32(left | 1)) / 7));
@@ -61,7 +61,7 @@ function encodeLatin1(text: string): Encoded | null {
   return bytes;
 }
 
-/** Of bytes that hold something else. */
+/** Returned by `decodePrimitive` for values without a fast path. */
 export const notPrimitive: unique symbol = Symbol('not a primitive');
 
 export function decodePrimitive(bytes: Encoded): unknown {

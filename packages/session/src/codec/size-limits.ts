@@ -10,18 +10,17 @@ import {
 import type { SessionHandle } from '../engine/engine.ts';
 import { encode } from './codec.ts';
 
-/** How heavy a session may be. */
 export type SizeLimits = Pick<SessionLimits, 'warnBytes' | 'bytesMax'>;
 
-/** Sessions remembered as told of. One that was forgotten is told of once more. */
+/** How many sessions are remembered as already warned about. An evicted one causes another warning. */
 const toldMax = 10_000;
 const told = new Set<SessionId>();
 
 const format = (bytes: number): string => bytes.toLocaleString('en');
 
 /**
- * Throws LIMPET_SESSION_TOO_LARGE when this attribute alone is heavier than a session may be. `mostBytes`: what the value takes at the most,
- * as `assertCopyable` says; only where that is too much is it looked at closely.
+ * Throws LIMPET_SESSION_TOO_LARGE if this attribute alone exceeds the limit. The value is encoded only if `mostBytes`, the upper bound from
+ * `assertCopyable`, exceeds it.
  */
 export function assertAttributeFits(name: string, value: unknown, mostBytes: number, { bytesMax }: SizeLimits): void {
   if (name.length + mostBytes <= bytesMax) return;
@@ -30,8 +29,8 @@ export function assertAttributeFits(name: string, value: unknown, mostBytes: num
 }
 
 /**
- * Throws LIMPET_SESSION_TOO_LARGE when `change` would make the session heavier than it may be. One that is so already, since
- * the limit was lowered, may still become lighter.
+ * Throws LIMPET_SESSION_TOO_LARGE if `change` would grow the session beyond the limit. A session that already exceeds a lowered limit may
+ * still shrink.
  */
 export function assertSessionFits(
   held: Pick<SessionHandle, 'attributes' | 'bytes'>,
@@ -47,7 +46,6 @@ export function assertSessionFits(
 const tooLarge = (bytes: number, [name, heaviest]: readonly [string, number], bytesMax: number): LimpetError =>
   new LimpetError('LIMPET_SESSION_TOO_LARGE', { bytes, name, heaviest, max: bytesMax });
 
-/** The attribute that takes most, and how much. */
 function heaviestOf(attributes: SessionHandle['attributes']): readonly [name: string, bytes: number] {
   let heaviest: readonly [string, number] = ['', 0];
   for (const [name, value] of attributes) {
@@ -57,7 +55,7 @@ function heaviestOf(attributes: SessionHandle['attributes']): readonly [name: st
   return heaviest;
 }
 
-/** When a request is done: says once that a session has become heavy, and by what. */
+/** Called at the end of a request. Warns once about each large session, naming its largest attribute. */
 export function watchSize({ id, bytes, attributes }: SessionHandle, { warnBytes }: SizeLimits): void {
   if (bytes <= warnBytes || told.has(id)) return;
   told.add(id);

@@ -1,21 +1,21 @@
-/** What a cookie promises by its name. Browsers refuse one that does not keep it (RFC 6265bis §4.1.3). */
+/** Name prefixes that require certain attributes. Browsers reject a cookie without them (RFC 6265bis §4.1.3). */
 export type CookiePrefix = '__Host-' | '__Secure-';
 
-/** What an app may say of the cookie that its name may promise otherwise. */
+/** The cookie attributes that a prefix constrains. */
 export interface PromisedAttributes {
   readonly path?: string | undefined;
   readonly domain?: string | undefined;
   readonly secure?: boolean | 'auto' | undefined;
 }
 
-/** The prefix of a cookie's name, in any case of its letters, as browsers look for it; null: none. */
+/** Matches case-insensitively, as browsers do. */
 export function prefixOf(name: string): CookiePrefix | null {
   const lower = name.toLowerCase();
   if (lower.startsWith('__host-')) return '__Host-';
   return lower.startsWith('__secure-') ? '__Secure-' : null;
 }
 
-/** What of these attributes the name promises otherwise, one sentence each. */
+/** Returns a message for each attribute that conflicts with the prefix. */
 export function findContradictions(
   prefix: CookiePrefix | null,
   { path, domain, secure }: PromisedAttributes,

@@ -4,18 +4,17 @@ import { readCookie } from '@limpet/core';
 /** What a request may do with the header that carries the id for clients without a cookie jar. */
 export interface IdHeader {
   readonly name: string;
-  /** The client has sent an id in it: it learns there when its session ends. */
+  /** The request has the header, so the response uses it to report the end of the session. */
   readonly isSent: boolean;
-  /** Whether a new id may be shown in it. */
+  /** Whether the response may carry a new id in the header. */
   readonly isAnswered: boolean;
 }
 
 let hasWarned = false;
 
 /**
- * Null: no header, or not for this request. A page of another site may use it only where the app has said so, whatever
- * its CORS settings let through. And a browser that has the cookie is not shown the id: a script of the page could read
- * it there, which `HttpOnly` is to prevent.
+ * Returns null if no header is configured or this request may not use it. Cross-site requests need `crossSite`, whatever CORS allows. A
+ * browser that has the cookie does not get the id in the header, where scripts could read it despite `HttpOnly`.
  */
 export function idHeaderFor(
   req: IncomingMessage,
@@ -37,7 +36,7 @@ export function idHeaderFor(
   return null;
 }
 
-/** Browsers say so themselves, and no script can make them say otherwise; over plain HTTP they name the origin only. */
+/** Scripts cannot forge Sec-Fetch-Site. Over plain HTTP browsers send only Origin. */
 function isCrossSite(headers: IncomingMessage['headers']): boolean {
   const site = headers['sec-fetch-site'];
   if (site !== undefined) return site === 'cross-site';

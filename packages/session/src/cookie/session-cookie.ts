@@ -8,27 +8,27 @@ export type CookiePriority = 'low' | 'medium' | 'high';
 
 /** Attributes of the session cookie, as express-session names them. */
 export interface CookieOptions {
-  /** `/` unless said otherwise. */
+  /** Default: `/`. */
   readonly path?: string;
-  /** Keeps scripts of the page from reading it. True unless said otherwise. */
+  /** Hides the cookie from the page's scripts. Default: true. */
   readonly httpOnly?: boolean;
-  /** `'auto'`, the default: when the request came over TLS, here or at the balancer. */
+  /** With `'auto'`, the default, the cookie is Secure if the request reached the app or the balancer over TLS. */
   readonly secure?: boolean | 'auto';
-  /** `'lax'` unless said otherwise. */
+  /** Default: `'lax'`. */
   readonly sameSite?: SameSite;
   readonly domain?: string;
   /** Keeps one cookie per site that embeds this one (CHIPS). Browsers take it with `secure` only. */
   readonly partitioned?: boolean;
-  /** What a browser with too many cookies keeps longest. */
+  /** A browser with too many cookies evicts those of low priority first. */
   readonly priority?: CookiePriority;
   /**
-   * Milliseconds that the browser keeps it; absent: until the browser ends. The session ends when it is not used for so long, at `--absolute` at
-   * the latest; absent: for `--idle`.
+   * The cookie's lifetime in milliseconds. It is also the session's idle timeout, and `--absolute` still applies. By default the cookie
+   * lasts until the browser closes, and the idle timeout is `--idle`.
    */
   readonly maxAge?: number;
 }
 
-/** `req.session.cookie`: the cookie as this response would send it. Setting anything of it sends it. */
+/** `req.session.cookie`. Setting any property makes this response send the cookie. */
 export interface SessionCookie {
   path: string;
   httpOnly: boolean;
@@ -37,12 +37,12 @@ export interface SessionCookie {
   domain: string | undefined;
   partitioned: boolean;
   priority: CookiePriority | undefined;
-  /** When the browser forgets it, null: when it ends. */
+  /** Null if the cookie lasts until the browser closes. */
   expires: Date | null;
-  /** Milliseconds from now on, null: until the browser ends. */
+  /** Milliseconds from now, or null if the cookie lasts until the browser closes. */
   get maxAge(): number | null;
   set maxAge(maxAge: number | null | undefined);
-  /** What `maxAge` was set to last, here or by an earlier request of the session: for so long it may go unused. */
+  /** The last value that any request of the session assigned to `maxAge`. It is the session's idle timeout. */
   readonly originalMaxAge: number | null;
 }
 
@@ -59,8 +59,8 @@ export class ResponseCookie implements SessionCookie {
   #hasNewLife = false;
 
   /**
-   * With a prefix, setting what its name promises otherwise throws LIMPET_SESSION_OPTION. `refuseUncaught` answers the request when the app
-   * does not catch it.
+   * Setting an attribute that conflicts with `prefix` throws LIMPET_SESSION_OPTION. `refuseUncaught` responds to the request if the app
+   * does not catch that.
    */
   constructor(
     options: CookieOptions,
@@ -128,7 +128,7 @@ export class ResponseCookie implements SessionCookie {
   }
   set expires(expires: Date | null) {
     if (expires !== null && Number.isNaN(expires.getTime())) this.#refuse(['cookie.expires: wants a date or null']);
-    // Said once more, it is no reason to send the cookie again.
+    // An unchanged date must not cause the cookie to be sent again.
     if (expires?.getTime() === this.#expires?.getTime()) return;
     this.#expires = expires;
     this.#changed = true;
@@ -152,7 +152,7 @@ export class ResponseCookie implements SessionCookie {
     return { path, httpOnly, secure, sameSite, domain, partitioned, priority, expires, originalMaxAge };
   }
 
-  /** Refused here and not when the head is written, where no error page could follow. */
+  /** Validates on assignment, because no error page can be sent once the head is being written. */
   #change(attributes: CookieAttributes): void {
     const problems = [...findContradictions(this.#prefix, attributes)];
     const before = this.#options;
@@ -175,7 +175,7 @@ export class ResponseCookie implements SessionCookie {
     });
   }
 
-  /** Whether the app has set something of it, so that it is sent even for a session the client knows. */
+  /** Whether the app has set a property. The cookie is then sent even if the client has the id. */
   static isChanged(cookie: ResponseCookie): boolean {
     return cookie.#changed;
   }
@@ -192,7 +192,7 @@ export class ResponseCookie implements SessionCookie {
     return stringifySetCookie({ ...ResponseCookie.#place(cookie, name, isSecure), value: id, ...life });
   }
 
-  /** The `Set-Cookie` line that takes it away. */
+  /** The `Set-Cookie` line that deletes the cookie. */
   static take(cookie: ResponseCookie, name: string, isSecure: boolean): string {
     return stringifySetCookie({
       ...ResponseCookie.#place(cookie, name, isSecure),

@@ -1,7 +1,6 @@
 import { Histogram, replicationBoundsMs, sessionBoundsBytes, type WorkerCounters } from '@limpet/core';
 import type { Verdict } from './engine.ts';
 
-/** Counts what an engine does. */
 export class EngineCounters {
   #claims = 0;
   #refused = 0;
@@ -13,12 +12,12 @@ export class EngineCounters {
     this.#claims += 1;
   }
 
-  /** A response has waited so long for another worker to store its change; 0 where this one has stored it. */
+  /** Records how long a response waited for another worker to commit its change: 0 for a local commit. */
   waited(ms: number): void {
     this.#replication.note(ms);
   }
 
-  /** A session was changed, and now has so many bytes. */
+  /** Records a session's size after a change. */
   changed(bytes: number): void {
     this.#sessionBytes.note(bytes);
   }

@@ -13,14 +13,14 @@ import type {
 } from '@limpet/core';
 
 /**
- * A session as its primary holds it: encoded attributes as last committed. One object per session and process, shared
- * by all requests of that session; `live` belongs to the session layer and holds the decoded values they share (P16).
+ * A session's encoded attributes as last committed. All requests of the session in a process share one handle. `live` belongs to the
+ * session layer and holds their shared decoded values.
  */
 export interface SessionHandle {
   readonly id: SessionId;
   readonly mark: VersionStamp;
   readonly attributes: ReadonlyMap<string, Encoded>;
-  /** Of all attributes, names included. */
+  /** The size of all attributes, including their names. */
   readonly bytes: number;
   readonly deleted: boolean;
   /** Milliseconds since the epoch. */
@@ -29,26 +29,26 @@ export interface SessionHandle {
   live: unknown;
 }
 
-/** How a commit, or the wait for one, ended. Only `safe` lets a response leave (P4). */
+/** The result of a commit, or of waiting for one. Only `safe` releases the app's response. */
 export type Verdict =
   | { readonly kind: 'safe' }
-  /** Destroyed or regenerated meanwhile: 409 when the request had written (P16). */
+  /** The session was destroyed or regenerated meanwhile. A request that has written gets a 409. */
   | { readonly kind: 'gone' }
-  /** Somebody else has changed the same attributes, in a repository that several use: nothing of the request's is saved. */
+  /** Another process has changed the same attributes in the repository. The request's change is not saved. */
   | { readonly kind: 'overtaken' }
-  /** The repository has answered the write with an error: nothing of it was saved. */
+  /** The repository has rejected the write, and nothing was saved. */
   | { readonly kind: 'rejected'; readonly why: StoreRejection }
-  /** The session would be heavier than it may be: the request has changed nothing. */
+  /** The session would exceed its size limit. Nothing was changed. */
   | { readonly kind: 'too-large' }
-  /** The commit would have begun a session, and the node has no room for another. Said at once. */
+  /** The node has no room for a new session. Always returned synchronously. */
   | { readonly kind: 'full' }
   /** The session log could not take the change. Nothing was changed, and earlier commits stay. Never the result of a promise. */
   | { readonly kind: 'unwritable' }
-  /** The session could not be loaded, in time, at this node or by this version of the app: nothing has run on it. */
+  /** The session could not be loaded: it timed out, has moved, or has a schema that this app version cannot read. Nothing has run. */
   | { readonly kind: 'unloaded'; readonly why: 'deadline' | 'moved' | 'schema' }
-  /** Cannot be known in time, or no longer ours to commit: 504 or 502 `unknown`. */
+  /** The result did not arrive in time (504), or this worker may no longer commit the session (502). */
   | { readonly kind: 'unknown'; readonly why: 'deadline' | 'handed-over' }
-  /** Another attempt of the same request has committed: its answer, when it is known (P2). */
+  /** Another attempt of the same request has committed. `answer` is its response, if that was stored. */
   | { readonly kind: 'duplicate'; readonly answer: Uint8Array | null };
 
 export const safe: Verdict = { kind: 'safe' };
@@ -56,7 +56,7 @@ export const gone: Verdict = { kind: 'gone' };
 export const unwritable: Verdict = { kind: 'unwritable' };
 export const unknown: Verdict = { kind: 'unknown', why: 'handed-over' };
 
-/** What a client gets instead of an answer of the app. `refused`: nothing more is known than the status of the error. */
+/** Why a client gets Limpet's response instead of the app's. With `refused`, only the error's status is known. */
 export type SessionRefusal =
   | Exclude<Verdict, { readonly kind: 'safe' }>
   | { readonly kind: 'refused'; readonly status: number };
@@ -66,23 +66,23 @@ export interface CommitInput {
   readonly destroy: boolean;
   readonly carries: readonly CarriedRequest[];
   readonly answer: Uint8Array | null;
-  /** The request's Idempotency-Key: the answer is kept under it, and a second request with it commits nothing. */
+  /** The request's Idempotency-Key. The response is stored under it, and a second request with it commits nothing. */
   readonly keyed: IdempotencyDigests | null;
-  /** The id buried by the same write: `regenerate`, `renew`. */
+  /** The old id, which gets a tombstone in the same write (`regenerate`, `renew`). */
   readonly bury: SessionId | null;
 }
 
-/** What a session remembers of a request that has come again: under its id, and under its Idempotency-Key. */
+/** What a session has stored about a repeated request, by request id (`entry`) and by Idempotency-Key (`kept`). */
 export interface RecordedRequest {
   readonly entry: RequestLogEntry | null;
   readonly kept: StoredResponse | null;
 }
 
-/** Puts sessions into the hands of their clients. */
+/** Encrypts sessions into cookies. */
 export interface Sealer {
   /**
-   * What the cookie of this request's answer holds: the whole session as it is now, and nothing that the request changes later. Null:
-   * the client has it already, unless it is wanted all the same. Throws LIMPET_SEAL_TOO_LARGE.
+   * Returns the cookie value with the session's current state; later changes are not in it. Returns null if the client already has it,
+   * unless `isWanted`. Throws LIMPET_SEAL_TOO_LARGE.
    */
   seal(held: SessionHandle, request: RequestId, isWanted: boolean): string | null;
 }
@@ -92,16 +92,16 @@ export interface Sealer {
  * and the memory of an app that runs alone.
  */
 export interface Engine {
-  /** Where the clients have the sessions themselves: `parse` then reads one out of its cookie, for the `open` that follows at once. */
+  /** Present if sessions are stored in cookies. `parse` then decrypts the session, and `open` must follow at once. */
   readonly sealer?: Sealer;
   /**
-   * Somebody else may have changed the session, and its client may have seen that: the next `open` gives what is so by now, not what is in
-   * memory here. Absent where nobody else can, or where every `open` asks anyway.
+   * Makes the next `open` revalidate the cached session, because the client may have seen another process's change. Absent if no other
+   * process can change it, or if every `open` reads the store.
    */
   doubt?(id: SessionId): void;
-  /** A new id whose home is this node; with `sibling`, one that keeps its placement (P15). */
+  /** Generates an id whose primary is this node, or one with the placement of `sibling`. */
   mint(sibling: SessionId | null): SessionId;
-  /** The id spelled by `text` when its MAC is right, else null. */
+  /** Returns null unless `text` is an id with a valid MAC. */
   parse(text: string): SessionId | null;
   /**
    * The session, or null when there is none (unknown, expired or destroyed). Synchronous, unless it has to come from
@@ -109,28 +109,27 @@ export interface Engine {
    * node serves it; never throws. `request` counts as running here until `close`.
    */
   open(id: SessionId, request: RequestId, waitMs?: number): SessionHandle | null | Promise<SessionHandle | null>;
-  /** A new session, not committed yet: nobody else sees it before its first commit. */
+  /** Creates a session, which other requests cannot see before its first commit. */
   create(id: SessionId, request: RequestId): SessionHandle;
   /**
-   * Makes one version out of `input` in this very step; the verdict comes when it is safe. An empty change still logs the
-   * request. A running request may commit several times; `duplicate` is for a request the log knew before it was opened,
-   * and for one whose key another request has committed under.
-   * `held.attributes` holds the change, by the same byte arrays, when this returns, unless it returned any other
-   * verdict than `safe`.
+   * Creates a version from `input` synchronously; the verdict follows when it is stored. An empty change still logs the request. A request
+   * may commit several times. It gets `duplicate` if it was in the request log before it opened the session, or if another request has
+   * committed with its key. On return `held.attributes` contains the change's own byte arrays, unless a verdict other than `safe` was
+   * returned.
    */
   commit(held: SessionHandle, request: RequestId, input: CommitInput): Verdict | Promise<Verdict>;
-  /** Resolves once everything committed so far on `held` is safe: what gates a read. */
+  /** Resolves once all commits so far on `held` are stored. The response to a read waits for this. */
   safe(held: SessionHandle, request: RequestId): Verdict | Promise<Verdict>;
-  /** What the session's log remembers of the request, asked before a retried handler runs. */
+  /** The request's entry in the session's request log, checked before a retried handler runs. */
   logged(held: SessionHandle, request: RequestId): RequestLogEntry | null;
   /**
-   * The same, and what is kept under the key, for an id that may have ended: `open` finds no buried or destroyed session, and
-   * yet a retry of the request that ended it has its answer there (P15).
+   * Like `logged`, plus the response stored under the key. Unlike `open` it also finds ended sessions, so that a retry of the request that
+   * ended one gets its response.
    */
   recall(id: SessionId, request: RequestId, key: KeyName | null): RecordedRequest | Promise<RecordedRequest>;
-  /** The kernel has accepted the last byte of the answer: it need not be kept (P2). */
+  /** The kernel has accepted the last byte of the response, so it need not be kept for a retry. */
   delivered(held: SessionHandle, request: RequestId): void;
-  /** Extends the idle limit. */
+  /** Resets the idle timeout. */
   touch(held: SessionHandle): void;
   /** The request no longer runs here. */
   close(id: SessionId, request: RequestId): void;

@@ -10,7 +10,7 @@ import {
   type ViewNumber,
 } from '@limpet/core';
 
-/** P1, decided in one step at the worker. */
+/** Whether this worker may serve a request ("Admission" in docs/protocol.md). */
 export type AdmissionRule =
   | { readonly kind: 'serve' }
   /** The balancer knows a newer view: wait for it. */
@@ -22,7 +22,7 @@ export interface AdmissionInput {
   readonly node: NodeId;
   readonly incarnation: number;
   readonly view: View | null;
-  /** The view the balancer routed by. An older one does not matter: this worker's own decides. */
+  /** The view that the balancer routed by. If it is older, the worker's own view decides. */
   readonly asked: ViewNumber;
   readonly session: SessionId | null;
   readonly rank: Rank;
@@ -32,7 +32,7 @@ export function decideAdmission({ node, incarnation, view, asked, session, rank 
   if (view === null || compareViews(asked, view) > 0) return { kind: 'wait' };
   if (!hasMember(view, node, incarnation)) return { kind: 'elsewhere', why: 'not-member' };
   if (session === null) {
-    // A session born here would have its home here: a member that leaves takes none.
+    // This node would be the primary of a session created here, and a draining member takes no new sessions.
     return acceptsNewSessions(view, node) ? { kind: 'serve' } : { kind: 'elsewhere', why: 'not-in-ring' };
   }
   return homeOf(rank, view, session) === node ? { kind: 'serve' } : { kind: 'elsewhere', why: 'not-primary' };

@@ -14,26 +14,26 @@ import type { LastProcessCookie } from './last-process-cookie.ts';
 import { type LimpetResponse, RequestAdmission, type RequestAdmissionOptions } from './request-admission.ts';
 
 export interface AppRequestHandlerOptions extends RequestAdmissionOptions {
-  /** Where the balancer names no deadline. */
+  /** Used when the balancer sends no deadline. */
   readonly deadlineMs: number;
   readonly lastProcessCookie: LastProcessCookie;
   readonly webSockets: WebSockets;
-  /** Whether the app has asked for Limpet's sessions; absent: it has. */
+  /** Whether the app uses Limpet's sessions. Default: true. */
   readonly hasSessions?: () => boolean;
 }
 
-/** For code that asks which request it runs for; without a listener it is a call. */
+/** Lets code find the request that it runs for. Without a subscriber, `runStores` is a plain call. */
 const exchanges = channel(exchangeChannel);
 
 /**
- * Leads from a request to its context. Not a WeakMap: a small collection takes the values of an old one for alive, and a context leads
- * back to its request, so that all of every request would stay until the next full one.
+ * The key of a request's context. A minor garbage collection treats the values of an old WeakMap as alive, and a context refers to its
+ * request, so a WeakMap would keep every request in memory until the next full collection.
  */
 const met = Symbol('limpet.context');
 const taken = Symbol('limpet.head');
 type RequestWithContext = IncomingMessage & { [met]?: WorkerRequestContext; [taken]?: InternalHead | null };
 
-/** One request between its head and its first listener in the app. */
+/** A request whose head is parsed and which the app has not seen yet. */
 interface ArrivingRequest {
   readonly head: InternalHead;
   readonly req: IncomingMessage;
@@ -43,10 +43,7 @@ interface ArrivingRequest {
   readonly proceed: () => void;
 }
 
-/**
- * What every request passes before the app sees it: internal headers off, its context for `session()`,
- * then whatever the reception decides.
- */
+/** Runs before the app for every request: removes the internal headers, creates the context for `session()` and applies admission. */
 export class AppRequestHandler implements ServerInterceptor {
   readonly #options: AppRequestHandlerOptions;
   readonly #gates = new WeakMap<Duplex, Gate>();
@@ -66,7 +63,7 @@ export class AppRequestHandler implements ServerInterceptor {
     return (req as RequestWithContext)[met] ?? null;
   }
 
-  /** From now on every request is answered 421: certain that nothing of it has run. */
+  /** From now on every request gets a 421, which tells the balancer that it has not run. */
   stop(): void {
     this.#admission.stop();
   }
@@ -87,7 +84,7 @@ export class AppRequestHandler implements ServerInterceptor {
   }
 
   upgrade(req: IncomingMessage, socket: Duplex, proceed: () => void): void {
-    // Node listens for its errors no longer, and the app not yet, or never: a client that resets must not end the worker.
+    // Node has removed its error listener, and the app may never add one. A reset by the client must not crash the worker.
     socket.on('error', () => {});
     const arrival = this.#arrive(req, null, socket, proceed);
     if (arrival !== null) {
@@ -97,7 +94,7 @@ export class AppRequestHandler implements ServerInterceptor {
     socket.end('HTTP/1.1 400 Bad Request\r\ncontent-length: 0\r\nconnection: close\r\n\r\n');
   }
 
-  /** The error was of another request, which is refused for it. This one has not begun, and the balancer may send it again. */
+  /** The parser failed because of another request's exception. This request has not started, so the balancer may retry it. */
   unread(bytes: Buffer, socket: Socket): boolean {
     const request = findRequestId(bytes);
     const gate = this.#gates.get(socket);
@@ -190,12 +187,12 @@ export class AppRequestHandler implements ServerInterceptor {
   }
 }
 
-/** The answer to an upgrade; a little longer than balancers wait for it. */
+/** The time limit for the response to an upgrade, a little longer than the balancer's. */
 const upgradeResponseMs = 12_000;
 
 let hasToldShort = false;
 
-/** The end of the connection is all that can tell a reader that no more comes. */
+/** Closing the connection is the only way to tell the balancer that the rest of the body will not come. */
 function endShort(request: RequestId, missing: number, socket: Socket): void {
   socket.destroySoon();
   if (hasToldShort) return;

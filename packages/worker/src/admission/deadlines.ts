@@ -1,21 +1,20 @@
 import { type SetEntry, SwapRemoveSet } from '@limpet/core';
 
-/** A wait ends at most so much later than it should, in milliseconds. */
+/** The timer's interval: a deadline fires at most this late. */
 const lookMs = 20;
 
-/** A wait that is not over. */
 export interface Deadline extends SetEntry {
   /** On the monotonic clock. */
   readonly untilMs: number;
   readonly late: () => void;
 }
 
-/** Ends what waits too long. With one timer for all: nearly every wait is over at once, and a timer of its own would take longer than that. */
+/** Timeouts that share one timer. Most waits end almost at once, and a timer for each would cost more than the wait. */
 export class Deadlines {
   readonly #waits = new SwapRemoveSet<Deadline>();
   #timer: NodeJS.Timeout | null = null;
 
-  /** `late` is called after `waitMs`, unless the result is taken back before. */
+  /** Calls `late` after `waitMs`, unless `takeBack` cancels the deadline first. */
   add(waitMs: number, late: () => void): Deadline {
     const due = { untilMs: performance.now() + waitMs, late, at: 0 };
     this.#waits.enter(due);
@@ -28,11 +27,11 @@ export class Deadlines {
   }
 
   #look(): void {
-    // Before anybody is told: should that throw, and the app live on, the others' waits still end.
+    // The timer is set first, so that the other deadlines still fire if a callback throws and the app survives.
     this.#timer = this.#waits.size === 0 ? null : setTimeout(() => this.#look(), lookMs);
     const now = performance.now();
     for (const due of [...this.#waits]) {
-      // One that has just ended may have taken others back.
+      // An earlier callback may have cancelled this deadline.
       if (due.untilMs <= now && this.#waits.leave(due)) due.late();
     }
   }

@@ -20,36 +20,36 @@ import {
 import { Deadlines } from './deadlines.ts';
 import { decideRelease } from './release-rule.ts';
 
-/** Larger answers are not kept for a retry (P2). */
+/** Larger responses are not stored for a retry. */
 const responseBytesMax = 64 * 1024;
 
-/** How long a connection that has been answered may still bring the rest of its request. */
+/** How long the rest of a request is read after Limpet has responded to it. */
 const unreadMs = 1_000;
 
-/** Of all answers that wait in this process. */
+/** Shared by all held responses of this process. */
 const deadlines = new Deadlines();
 
 type WriteCallback = (error?: Error | null) => void;
 
-/** What Node knows of the framing of an answer; null, or missing: it does not say. */
+/** Node's internal fields for the framing of a response. Null or absent means unknown. */
 type FramedResponse = ServerResponse & {
   readonly _contentLength?: number | null;
   readonly _hasBody?: boolean;
   readonly _header?: string | null;
 };
-/** Without what is being written: `bytesWritten` counts that already. */
+/** Unlike `bytesWritten`, `_bytesDispatched` excludes the write in progress. */
 type CountingSocket = Socket & { readonly _bytesDispatched?: number };
 
-/** One request on a connection, and how far its answer has come. */
+/** A request and its response, as the gate sees them. */
 export interface GatedExchange {
   readonly context: WorkerRequestContext;
-  /** Null for an upgrade: its answer is written by hand. */
+  /** Null for an upgrade, whose response the app writes directly to the socket. */
   readonly response: ServerResponse | null;
-  /** The lines for the head, asked when it leaves: the view may have changed since the request came. */
+  /** The header lines to add. Called when the head is sent, because the view may have changed since the request arrived. */
   readonly lines: () => string;
-  /** The Set-Cookie line among them, or nothing. */
+  /** The Set-Cookie line among them, or an empty string. */
   readonly cookieLine?: () => string;
-  /** Milliseconds that Limpet may hold each piece once the head is out. */
+  /** How long Limpet may hold each chunk after the head is sent. */
   readonly pieceWaitMs: number;
   readonly upgrade?: UpgradeObserver | undefined;
 }
@@ -63,34 +63,36 @@ export interface UpgradeObserver {
 }
 
 /**
- * The release gate of one connection from a balancer (P4): no byte of a response leaves before everything its request
- * has touched is committed. With the session log that is a synchronous step; a response waits only for a repository, or for the new home of a
- * session that has moved. It overrides `_write` and `_writev` of the accepted socket, below
- * ServerResponse, so that `headersSent`, back-pressure, `pipe` and `finish` are Node's own: a held write is a write whose
- * callback has not been called. The balancer never pipelines, so one socket has one response at a time.
+ * Holds back the responses on one connection from a balancer: no byte is sent before everything that its request has used is committed.
+ * With the session log that is a synchronous step; a response waits only for a repository, or for the new primary of a session that has
+ * moved.
+ *
+ * The gate overrides `_write` and `_writev` of the socket, below ServerResponse, so `headersSent`, back-pressure, `pipe` and `finish` work
+ * as usual: a held write is a write whose callback has not been called. The balancer never pipelines, so a socket has one response at a
+ * time.
  */
 export class Gate {
   readonly #socket: Socket;
   #exchange: GatedExchange | null = null;
   #headOut = false;
-  /** Any byte of the final response has left. */
+  /** Whether any byte of the final response has been sent. */
   #released = false;
-  /** Limpet has answered instead: whatever the app still writes goes nowhere. */
+  /** Limpet has responded instead of the app, whose further writes are discarded. */
   #cut = false;
   #rest: Buffer | null = null;
-  /** What the connection had carried before the head of this answer, with the lines that are put into that. */
+  /** Bytes sent on the connection before this response, plus those that Limpet adds to its head. */
   #bytesBefore = 0;
-  /** How much longer the head is than the app has written it: other lines for caches may stand in it. */
+  /** Bytes by which `markPrivate` has lengthened the head. */
   #headGrowth = 0;
 
   constructor(socket: Socket) {
     this.#socket = socket;
     socket._write = (chunk, encoding, done) => this.#take([{ chunk, encoding }], done);
-    // Node ends a response with an empty piece. Without it most responses are one string, which is cheaper to write than a list.
+    // Node ends a response with an empty chunk. Without it most responses are one string, which is cheaper to write than a list.
     socket._writev = (pieces, done) => this.#take(pieces.filter(hasBytes), done);
   }
 
-  /** The next bytes written are the answer of this request. */
+  /** The next bytes written are the response to this request. */
   begin(exchange: GatedExchange): void {
     this.#exchange = exchange;
     this.#headOut = false;
@@ -99,14 +101,14 @@ export class Gate {
     this.#headGrowth = 0;
   }
 
-  /** Its answer is over; what is written now (Node's own 400) is nobody's. */
+  /** The response is complete. Later writes, such as Node's own 400, belong to no request. */
   finish(exchange: GatedExchange): void {
     if (this.#exchange === exchange) this.#exchange = null;
   }
 
   /**
-   * Bytes that the answer has less than its Content-Length says, once the app has ended it. Node leaves the connection open then, and the
-   * client waits for them.
+   * How many bytes an ended response is short of its Content-Length. Node leaves the connection open in that case, and the client would
+   * wait for them.
    */
   get missingBytes(): number {
     const response = this.#exchange?.response as FramedResponse | null | undefined;
@@ -115,12 +117,12 @@ export class Gate {
     return Math.max(0, length - (this.#socket.bytesWritten - this.#bytesBefore - (response._header?.length ?? 0)));
   }
 
-  /** Whether Limpet has answered in the place of the app. */
+  /** Whether Limpet has responded instead of the app. */
   get cut(): boolean {
     return this.#cut;
   }
 
-  /** Ends the exchange with bytes that are not the app's, and the connection behind them. */
+  /** Sends these bytes instead of the app's response, then closes the connection. */
   respond(bytes: string | Buffer, done: WriteCallback = () => {}): void {
     this.#cut = true;
     const request = this.#exchange?.response?.req;
@@ -131,12 +133,12 @@ export class Gate {
   }
 
   /**
-   * The app has not caught an error of this request's session, and will hardly answer any more. Nothing that it still writes leaves; what
-   * has left must look incomplete.
+   * Responds for an app that has not caught a session error and is unlikely to respond itself. Its further writes are discarded. If part of
+   * its response was sent, the connection is closed so that the client sees it as incomplete.
    */
   refuse(exchange: GatedExchange, refusal: SessionRefusal | Promise<SessionRefusal>): void {
     if (this.#exchange !== exchange) {
-      // An upgraded connection speaks its own protocol: its end is all that can be said.
+      // An upgraded connection no longer speaks HTTP, so closing it is the only signal.
       if (exchange.response === null) this.#socket.destroy();
       return;
     }
@@ -165,7 +167,7 @@ export class Gate {
     refusal.then(told, (error: unknown) => told(refused(exchange.context.request, error)));
   }
 
-  /** Closing with part of the request unread resets the connection, and the balancer might never read the answer. */
+  /** Closing with part of the request unread resets the connection, and the balancer might never read the response. */
   #closeAfter(request: IncomingMessage | undefined): void {
     const close = (): void => void this.#socket.destroy();
     if (request === undefined || request.complete) {
@@ -178,8 +180,8 @@ export class Gate {
   }
 
   /**
-   * The answer of an earlier attempt, as it was written then, with this attempt's echo. It says that the connection ends with
-   * it: the balancer would send its next request into the closing.
+   * Sends the stored response of an earlier attempt, with this attempt's internal headers. Without `connection: close` the balancer would
+   * send its next request on the closing connection.
    */
   replay(exchange: GatedExchange, response: Uint8Array, done?: WriteCallback): void {
     const stored: WriteChunk = {
@@ -195,13 +197,13 @@ export class Gate {
     else if (exchange === null) this.#native(pieces, done);
     else if (exchange.context.participant === null || (!this.#headOut && isInterim(pieces)))
       this.#release(exchange, pieces, done);
-    // Whoever refuses an upgrade may close its connection in the same breath. Who accepts it has more to do in this one.
+    // An app that refuses an upgrade may close the socket in this tick. One that accepts it may still change the session in this tick.
     else if (exchange.response === null && !isSwitching(pieces)) this.#ask(exchange, pieces, done);
-    // `end()` writes first and is ended afterwards: only the next tick knows whether this is all.
+    // `end()` writes before it sets `writableEnded`, so only the next tick shows whether the response is complete.
     else process.nextTick(() => this.#ask(exchange, pieces, done));
   }
 
-  /** A commit point: everything the request has touched up to here. */
+  /** A commit point: commits everything that the request has used so far. */
   #ask(exchange: GatedExchange, written: readonly WriteChunk[], done: WriteCallback): void {
     const participant = exchange.context.participant;
     if (participant === null || this.#socket.destroyed) {
@@ -230,7 +232,7 @@ export class Gate {
       if (isHead) context.waitLeftMs -= performance.now() - from;
       this.#obey(exchange, found, pieces, done);
     };
-    // The deadline is one of waiting: the app's own work does not count. Once the head is out each piece has its own.
+    // Only waiting counts towards the deadline, not the app's own work. After the head, each chunk has its own deadline.
     const waitMs = isHead ? Math.max(0, context.waitLeftMs) : exchange.pieceWaitMs;
     const due = deadlines.add(waitMs, () => decide({ kind: 'unknown', why: 'deadline' }));
     verdict.then(decide, (error: unknown) => decide(refused(context.request, error)));
@@ -288,16 +290,16 @@ export class Gate {
     });
   }
 
-  /** Whether the response is complete, small, and nothing of it has left: a retry can be answered with it. */
+  /** Whether the response is complete, small and still unsent, so that it can be stored for a retry. */
   #isWhole({ response }: GatedExchange, pieces: readonly WriteChunk[]): boolean {
     if (response === null || !response.writableEnded || this.#released || this.#rest !== null) return false;
     let units = 0;
     for (const { chunk } of pieces) units += chunk.length;
-    // More is queued behind these pieces when the socket counts more than they have.
+    // A larger `writableLength` means that more chunks are queued behind these.
     return units <= responseBytesMax && this.#socket.writableLength === units;
   }
 
-  /** An upgraded connection speaks its own protocol: after the head nothing is held any more. */
+  /** After the head of an upgrade the connection no longer speaks HTTP, and its writes are not held. */
   #stepAside(): void {
     this.#exchange = null;
     this.#socket._write = Socket.prototype._write;
@@ -310,7 +312,7 @@ export class Gate {
       done();
       return;
     }
-    // Node ends the process when bytes come under the encoding of a string.
+    // Node aborts the process if a Buffer is written with a string encoding.
     const encoding = typeof first.chunk === 'string' ? first.encoding : ('buffer' as BufferEncoding);
     if (pieces.length === 1) Socket.prototype._write.call(this.#socket, first.chunk, encoding, done);
     else nativeWritev.call(this.#socket, [...pieces], done);
@@ -324,7 +326,7 @@ function smallResponse(pieces: readonly WriteChunk[]): Buffer | null {
   return bytes.length > responseBytesMax ? null : bytes;
 }
 
-/** A commit that fails, instead of ending in a verdict, is a fault of the app's data: this answer is lost, the worker is not. */
+/** A commit throws when the app's data is invalid. That fails this response and must not crash the worker. */
 function refused(request: RequestId, error: unknown): Verdict & SessionRefusal {
   warnFailed(request, error);
   return { kind: 'unknown', why: 'handed-over' };

@@ -1,14 +1,14 @@
 import type { IdempotencyDigests, SessionId } from '@limpet/core';
 
-/** Who runs under a key, and what it came with. */
+/** The request that holds a key, and its fingerprint. */
 interface KeyLock {
   readonly holder: object;
   readonly print: string;
 }
 
 /**
- * The Idempotency-Keys whose first request runs here. Taken in one step before anything is asked: whoever ran before has
- * committed by then, and nobody else begins.
+ * Locks the Idempotency-Keys of running requests. A request takes the lock before it looks for a stored response, so any earlier request
+ * with the key has committed by then, and no other can start.
  */
 export class IdempotencyLocks {
   readonly #turns = new Map<string, KeyLock>();
@@ -22,7 +22,7 @@ export class IdempotencyLocks {
     return 'taken';
   }
 
-  /** The holder's handler is done. Does nothing for whoever never had the turn. */
+  /** Releases the lock if `holder` has it. */
   give(session: SessionId, { key }: IdempotencyDigests, holder: object): void {
     const name = `${session} ${key}`;
     if (this.#turns.get(name)?.holder === holder) this.#turns.delete(name);

@@ -4,8 +4,8 @@ import { readCookie } from '@limpet/core';
 import type { Engine, WorkerRequestContext } from '@limpet/session';
 
 /**
- * After a client has come from elsewhere, answers to requests that it had sent there before may still reach it. For so long
- * it is not trusted to have been here only, in milliseconds.
+ * After a client has switched to this process, responses from the previous one may still reach it. The cached session is revalidated for
+ * this long.
  */
 export const settlingMs = 10_000;
 
@@ -14,16 +14,16 @@ const noLine = (): string => '';
 export interface LastProcessCookieOptions {
   readonly engine: Pick<Engine, 'doubt'>;
   readonly cookieName: string;
-  /** Whether the cookie is sent over TLS only; `auto`: when the request came so. */
+  /** Whether the cookie is `Secure`. With `auto` it is if the request came over TLS. */
   readonly secureCookie: boolean | 'auto';
   /** Milliseconds since the epoch. */
   readonly now?: () => number;
 }
 
 /**
- * Which process has answered a client last, told by a cookie of the client: `<process>.<since when, in seconds>`. Where it was
- * this one, nobody else has shown the client a newer session than the one in memory here. Otherwise, and without the cookie, the
- * memory is compared with the repository before the app sees it. It is given only when it changes.
+ * A cookie that names the last process to respond to a client: `<process>.<since when, in seconds>`. If it names this process, the client
+ * has seen no newer session than the cached one. Otherwise, or without the cookie, the cache is checked against the repository before the
+ * app sees the session. The cookie is sent only when it changes.
  */
 export class LastProcessCookie {
   readonly #options: LastProcessCookieOptions;
@@ -37,7 +37,7 @@ export class LastProcessCookie {
     this.#name = `${options.cookieName}-last`;
   }
 
-  /** Before anything is opened for the request. Gives the line for the head of its answer, asked for when that leaves. */
+  /** Call before the session is opened. Returns a function that builds the Set-Cookie line when the response head is sent. */
   meet(req: IncomingMessage, context: WorkerRequestContext): () => string {
     const { engine } = this.#options;
     if (engine.doubt === undefined) return noLine;
@@ -49,7 +49,7 @@ export class LastProcessCookie {
     return () => {
       const held = context.participant?.held() ?? null;
       if (wasHere || held === null || held.deleted || held.mark.version === 0) return '';
-      // No other process has ever answered with a session that begins here.
+      // No other process can have served a session that was created here.
       const from = session === null ? 0 : Math.ceil(this.#now() / 1_000);
       return this.#line(req, `${this.#process}.${from.toString(36)}`);
     };

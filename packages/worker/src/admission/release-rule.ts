@@ -2,21 +2,21 @@ import { unreachable, type WorkerVerdict } from '@limpet/core';
 import type { SessionRefusal, Verdict } from '@limpet/session';
 import { isLimpetStatus, type LimpetStatus } from '../http/response-head.ts';
 
-/** What becomes of a held response, or of a further piece of one (P4). */
+/** What the gate does with a held response or chunk. */
 export type ReleaseDecision =
   | { readonly kind: 'release' }
-  /** Part of it is out: it must look incomplete. */
+  /** Part of the response was sent: close the connection so that it looks incomplete. */
   | { readonly kind: 'cut' }
-  /** The stored answer of another attempt of the same request. */
+  /** The stored response of another attempt of the same request. */
   | { readonly kind: 'replay'; readonly answer: Uint8Array }
   | {
       readonly kind: 'respond';
       readonly status: LimpetStatus;
-      /** Null: nothing is known but the status. */
+      /** Null if only the status is known. */
       readonly verdict: WorkerVerdict | null;
     };
 
-/** `isOut`: some of the response has left already. */
+/** `isOut`: part of the response has been sent. */
 export function decideRelease(verdict: Verdict | SessionRefusal, isOut: boolean): ReleaseDecision {
   if (verdict.kind === 'safe') return { kind: 'release' };
   if (isOut) return { kind: 'cut' };

@@ -31,7 +31,7 @@ export interface RequestAdmissionOptions {
   readonly replayable: readonly ReplayableRoute[];
 }
 
-/** What Limpet itself answers, and what that says about the request; null: it is a probe, and served. */
+/** A response by Limpet instead of the app. The verdict says what happened to the request, and is null for a successful probe. */
 export type LimpetResponse =
   | { readonly status: 204; readonly verdict: null }
   | { readonly status: 421 | 503; readonly verdict: 'not-executed' }
@@ -41,7 +41,7 @@ export type LimpetResponse =
   | { readonly status: 409; readonly verdict: 'running' }
   | { readonly status: 422; readonly verdict: 'reused' };
 
-/** One request at the door, and what can become of it. */
+/** A request that awaits admission, with a callback for each possible result. */
 export interface AdmissionRequest {
   readonly context: WorkerRequestContext;
   readonly method: string;
@@ -49,23 +49,23 @@ export interface AdmissionRequest {
   /** The view the balancer routed by. */
   readonly view: ViewNumber;
   readonly attempt: number;
-  /** What earlier attempts left behind; null: certain that nothing of it has run anywhere. */
+  /** How far earlier attempts got. Null if the request has certainly not run anywhere. */
   readonly prior: PriorResponse | null;
   readonly isProbe: boolean;
-  /** The client has sent further sessions: they are tried when this one has ended. */
+  /** The client sent more session ids, which the balancer tries if this session has ended. */
   readonly hasOthers?: boolean;
-  /** Nobody waits for an answer any more. */
+  /** Whether the connection has closed. */
   readonly isGone: () => boolean;
-  /** To the app. */
+  /** Passes the request to the app. */
   readonly proceed: () => void;
   readonly replay: (response: Uint8Array) => void;
   readonly respond: (response: LimpetResponse) => void;
 }
 
 /**
- * Decides what becomes of a request before the app sees it, in this order: view and primary (P1), the supervisor's probe,
- * its turn under its key, the log of a retried one and the answers kept under its key (P2, P20). Without waiting, all of
- * it is one synchronous step, so nothing changes between the decision and the handler. Knows nothing of HTTP.
+ * Decides whether a request reaches the app. It checks, in order: view and primary, the supervisor's probe, the idempotency lock, and the
+ * results stored for a retry or an Idempotency-Key. A request that need not wait is decided synchronously, so nothing changes between the
+ * decision and the handler. Independent of HTTP.
  */
 export class RequestAdmission {
   readonly #options: RequestAdmissionOptions;
@@ -76,12 +76,12 @@ export class RequestAdmission {
     this.#options = options;
   }
 
-  /** From now on every request is answered 421: certain that nothing of it has run. */
+  /** From now on every request gets a 421, which tells the balancer that it has not run. */
   stop(): void {
     this.#stopping = true;
   }
 
-  /** It counts as running until the function returned is called: when its response is over, or the connection. */
+  /** Counts the request as running. Call the returned function when its response or its connection ends. */
   enter(context: WorkerRequestContext): () => void {
     const { engine, running } = this.#options;
     const run = running.begin(context.request);
@@ -95,7 +95,7 @@ export class RequestAdmission {
         running.end(run);
         this.#giveTurn(context);
       };
-      // The session layer closes what it has opened, when its handler is done; without it the reception was the only one.
+      // A participant closes the session when the handler is done. Without one, only admission can have opened it.
       if (context.participant !== null) {
         context.participant.end(end);
         return;
@@ -121,7 +121,7 @@ export class RequestAdmission {
       this.#probe(visit);
       return;
     }
-    // An earlier attempt may have ended the session itself: the log tells.
+    // Not for a retry: an earlier attempt may itself have ended the session, which the request log shows.
     if (visit.hasOthers && visit.attempt === 1 && session !== null) this.#preferLiving(visit, session);
     else this.#begin(visit);
   }
@@ -143,7 +143,7 @@ export class RequestAdmission {
     );
   }
 
-  /** Has the next session tried, unless an earlier request under the same key has ended this one: it would run there again. */
+  /** Asks the balancer to try the next session, unless a request with the same key ended this one and would thus run twice. */
   #passOn(visit: AdmissionRequest): void {
     this.#recall(
       visit,
@@ -163,7 +163,7 @@ export class RequestAdmission {
     else this.#proceed(visit);
   }
 
-  /** One request at a time runs under a key of a session. `free`: no key, or no session that it could belong to. */
+  /** Only one request at a time runs per session and Idempotency-Key. Returns `free` if the request lacks either. */
   #takeTurn(context: WorkerRequestContext): 'free' | 'taken' | 'running' | 'reused' {
     const { session, keyed } = context;
     return session === null || keyed === null ? 'free' : this.#turns.take(session, keyed, context);
@@ -185,7 +185,7 @@ export class RequestAdmission {
     });
   }
 
-  /** Proves that a session whose primary died is served again: whatever stands in a user's way stands in the probe's. */
+  /** Shows that a session is served again after its primary died: the probe waits for the same things as a user's request. */
   #probe(visit: AdmissionRequest): void {
     this.#recall(
       visit,
@@ -194,10 +194,10 @@ export class RequestAdmission {
     );
   }
 
-  /** What an earlier attempt, or an earlier request under the same key, has left behind decides before the handler runs. */
+  /** Looks for the result of an earlier attempt, or of a request with the same key, before the handler runs. */
   #askFirst(visit: AdmissionRequest): void {
     if (visit.prior !== null && this.#options.running.overlaps(visit.context.request)) {
-      // An earlier attempt gave up on the connection, not on the handler: what it will have done is not in the log yet.
+      // The handler of an earlier attempt is still running, so its result is not in the request log yet.
       visit.respond({ status: 502, verdict: 'unknown' });
       return;
     }
@@ -243,7 +243,7 @@ export class RequestAdmission {
     return decideRetried(entry, { method, declared }, prior ?? 'nothing');
   }
 
-  /** Loads the session and looks the request up in it; what is found is safe to be shown (P4). */
+  /** Loads the session and looks the request up in it. The result is committed, so the client may see it. */
   #recall(
     { context, isGone }: AdmissionRequest,
     recalled: (found: RecordedRequest) => void,
@@ -275,11 +275,11 @@ export class RequestAdmission {
     Promise.resolve(engine.open(session, request)).then(
       (held) => {
         if (visit.isGone()) {
-          // It may have left before it was opened.
+          // The request may have ended before the session was opened, and then nothing else closes it.
           engine.close(session, request);
           return;
         }
-        // `session()` takes its place, if the handler meets it.
+        // `session()` replaces this participant if it runs for the request.
         if (held !== null) context.participant = new ResponseRecorder(engine, held, request, keyed);
         visit.proceed();
       },
@@ -292,7 +292,7 @@ export class RequestAdmission {
 
 const refused: LimpetResponse = { status: 421, verdict: 'not-executed' };
 
-/** The session could not be loaded. In time: what an earlier attempt did stays in the dark. Here: it is loaded elsewhere. */
+/** Responds when the session could not be loaded: it has moved, or the load failed and the result of any earlier attempt is unknown. */
 function giveUp(visit: AdmissionRequest, error: unknown): void {
   if (error instanceof LimpetError && error.code === 'LIMPET_MOVED') visit.respond(refused);
   else if (visit.prior === null) visit.respond({ status: 503, verdict: 'not-executed' });

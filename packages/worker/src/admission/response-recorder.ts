@@ -2,8 +2,8 @@ import type { IdempotencyDigests, RequestId } from '@limpet/core';
 import type { CommitInput, Engine, Participant, SessionHandle, Verdict } from '@limpet/session';
 
 /**
- * Stands for a request with an Idempotency-Key whose handler has not met `session()`, or never does: its answer is kept in the
- * client's session all the same, by a commit that changes nothing else.
+ * Stores the response to a request with an Idempotency-Key for which `session()` has not run. Its commit changes nothing else in the
+ * client's session.
  */
 export class ResponseRecorder implements Participant {
   readonly #engine: Engine;
@@ -19,7 +19,7 @@ export class ResponseRecorder implements Participant {
     this.#keyed = keyed;
   }
 
-  /** Without an answer the key alone: known before a byte is out, it is never run a second time. */
+  /** Without a response, commits only the key. That happens before the first byte is sent, so the request never runs twice. */
   reach(answer: Uint8Array | null): Verdict | Promise<Verdict> {
     if (this.#isLogged && answer === null) return { kind: 'safe' };
     this.#isLogged = true;
@@ -42,7 +42,7 @@ export class ResponseRecorder implements Participant {
   end(over: () => void): void {
     if (!this.#isLogged) {
       const verdict = this.reach(null);
-      // Nobody waits for it any more: the response is over.
+      // The response has ended, so a failure cannot be reported.
       if (verdict instanceof Promise) verdict.catch(() => {});
     }
     this.#engine.close(this.#held.id, this.#request);
@@ -54,5 +54,5 @@ export class ResponseRecorder implements Participant {
   }
 }
 
-/** The session has ended meanwhile: the handler has lost nothing by it, only the answer is not kept. */
+/** If the session has ended meanwhile, no change is lost: the response is sent, but not stored. */
 const unlessGone = (verdict: Verdict): Verdict => (verdict.kind === 'gone' ? { kind: 'safe' } : verdict);

@@ -1,29 +1,28 @@
 import { type RequestId, type SetEntry, SwapRemoveSet } from '@limpet/core';
 
-/** One request that runs here. */
 export interface RunningRequest extends SetEntry {
   readonly request: RequestId;
   /** Its connection has ended before its handler. */
   isLingering: boolean;
 }
 
-/** The requests that run in this worker: what a death note names, and what a stop waits for. */
+/** The requests that run in this worker. A crash report lists them, and a graceful stop waits for them. */
 export class RunningRequests {
   readonly #runs = new SwapRemoveSet<RunningRequest>();
   #size = 0;
   readonly #waiting = new Set<() => void>();
 
-  /** Without those whose connection has ended. */
+  /** Excludes requests whose connection has ended. */
   get size(): number {
     return this.#size;
   }
 
-  /** What may end the worker: also handlers that nobody waits for any more. */
+  /** Includes handlers whose connection has ended, since they too can crash the worker. */
   list(): readonly RequestId[] {
     return [...new Set([...this.#runs].map(({ request }) => request))];
   }
 
-  /** Two attempts of one request may overlap here: the first gave up on the connection, not on the handler. */
+  /** Two attempts of one request may overlap, because a handler keeps running when the balancer abandons its connection. */
   begin(request: RequestId): RunningRequest {
     const run = { request, isLingering: false, at: 0 };
     this.#runs.enter(run);

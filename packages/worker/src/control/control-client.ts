@@ -3,29 +3,29 @@ import { dial, type Link, type LinkHandlers, Prover, peerNameOf, socketPath } fr
 import type { WorkerIdentity } from './identity.ts';
 import type { ViewFeed } from './view-feed.ts';
 
-/** The worker's link with the supervisor. It opens itself anew for as long as the process lives. */
+/** The worker's link to the supervisor. It reconnects for as long as the process lives. */
 export interface ControlClient {
   readonly welcome: Welcome;
   readonly connected: boolean;
-  /** False: not connected, dropped. Whoever must be heard repeats itself. */
+  /** Returns false and drops the message while disconnected. The caller has to repeat messages that must arrive. */
   send(message: ToSupervisor): boolean;
-  /** Called at every welcome from now on: a supervisor that came back knows nothing of what the one before was told. */
+  /** Calls the listener at every later welcome, because a restarted supervisor has not seen earlier messages. */
   onWelcome(listener: () => void): void;
   /** Resolves when the app's code may run. */
   readonly mayRun: Promise<void>;
-  /** Everything but `welcome` and `views`. */
+  /** Receives all messages except the handshake, `views`, `run` and `instance`. */
   onMessage(listener: (message: FromSupervisor) => void): void;
 }
 
 export interface ControlOptions {
   readonly version: string;
-  /** How long the first answer may take. */
+  /** The time limit for the first welcome. */
   readonly welcomeMs: number;
-  /** Without a supervisor for as long as the welcome said. */
+  /** Called after `welcome.orphanMs` without a supervisor. */
   readonly orphaned: () => void;
 }
 
-/** Dials the supervisor as the app's loop, and resolves when it has answered. Rejects with LIMPET_NO_SUPERVISOR. */
+/** Connects to the supervisor and resolves at its welcome. Rejects with LIMPET_NO_SUPERVISOR. */
 export function connectControl(run: WorkerIdentity, views: ViewFeed, options: ControlOptions): Promise<ControlClient> {
   return new Promise((resolve, reject) => {
     const listeners: ((message: FromSupervisor) => void)[] = [];
@@ -95,7 +95,7 @@ export function connectControl(run: WorkerIdentity, views: ViewFeed, options: Co
         orphanTimer.unref();
       },
     };
-    // An app whose own work is done may end: this link must not keep it alive. Until the welcome its timer does.
+    // The link must not keep a finished app alive. Until the welcome, `welcomeTimer` keeps the process running.
     const link: Link<FromSupervisor, ToSupervisor> = dial(path, handlers, { unref: true });
   });
 }

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { formatAddress, LimpetError, type RequestId } from '@limpet/core';
 import type { WorkerIdentity } from './identity.ts';
 
-/** What a worker that dies of its own leaves behind: the suspects of P21. */
+/** Written by a crashing worker. The running requests are the suspects ("Query of death" in docs/protocol.md). */
 interface CrashReportFile {
   readonly running: readonly RequestId[];
   readonly code: number;
@@ -15,19 +15,19 @@ interface CrashReportFile {
 const deathNotePath = (run: WorkerIdentity): string =>
   join(run.sockets, `${formatAddress({ id: run.node, incarnation: run.incarnation })}.death`);
 
-/** The line is for people: a page of JSON thrown as an error is not. */
+/** Keeps the line readable when an app throws a page of JSON. */
 const errorCharactersMax = 500;
 
 /**
- * Writes the note on every end that this process brings on itself. Synchronous and to a file: a message on a link would
- * die with the loop that has to send it. A signal from outside leaves none, which is what tells the two apart.
+ * Writes the crash report whenever the process exits by itself. It writes a file synchronously, because the event loop would not run again
+ * to send a message. A kill from outside leaves no report, which is how the supervisor tells the two apart.
  */
 export function writeCrashReportOnExit(
   run: WorkerIdentity,
   running: () => readonly RequestId[],
   isStopping: () => boolean,
 ): void {
-  // Given up for the note: an app may end because it has opened every file that it may.
+  // Reserves a file descriptor for the report, since the app may crash because it has none left.
   const spare = openSync(process.execPath, 'r');
   let error: string | null = null;
   process.on('uncaughtExceptionMonitor', (cause: unknown) => {
@@ -42,7 +42,7 @@ export function writeCrashReportOnExit(
       closeSync(spare);
       writeFileSync(deathNotePath(run), JSON.stringify(note), { mode: 0o600 });
     } catch {
-      // The folder is gone, so is the supervisor: the exit code has to tell.
+      // If the folder is gone, so is the supervisor. The exit code still shows the crash.
     }
   });
 }

@@ -1,6 +1,6 @@
 import { assertStarter, LimpetError, type NodeId, parseNodeId } from '@limpet/core';
 
-/** Who this worker is, as the supervisor told it in its environment. No secrets: keys come over the control link. */
+/** Passed by the supervisor in the environment. It contains no secrets: keys come over the control link. */
 export interface WorkerIdentity {
   readonly node: NodeId;
   readonly incarnation: number;
@@ -10,7 +10,10 @@ export interface WorkerIdentity {
 
 const variable = 'LIMPET_RUN';
 
-/** Reads who this worker is and removes it at once, so that nothing the app starts takes itself for the worker. Null: not started as a worker. */
+/**
+ * Reads the identity and removes it from the environment, so that the app's child processes do not inherit it. Returns null if the process
+ * was not started as a worker.
+ */
 export function takeIdentity(env: NodeJS.ProcessEnv): WorkerIdentity | null {
   const text = env[variable];
   if (text === undefined) return null;

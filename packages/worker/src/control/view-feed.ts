@@ -1,9 +1,9 @@
 import { assert, compareViews, type Death, type View, type ViewNumber } from '@limpet/core';
 
-/** Told of views newer than all before, in order, with the deaths they tell of. */
+/** Receives new views in order, with the deaths that they report. */
 export type ViewListener = (views: readonly View[], deaths: readonly Death[]) => void;
 
-/** The views this process has seen: the present one, and who waits for the next. */
+/** Holds the current view and notifies subscribers of newer ones. */
 export class ViewFeed {
   #current: View | null = null;
   readonly #listeners = new Set<ViewListener>();
@@ -12,7 +12,7 @@ export class ViewFeed {
     return this.#current;
   }
 
-  /** Views never go back: what is not newer is dropped (a supervisor that came back repeats itself). */
+  /** Ignores views that are not newer than the current one, which a restarted supervisor sends again. */
   apply(views: readonly View[], deaths: readonly Death[]): void {
     const fresh: View[] = [];
     for (const view of views) {
@@ -26,7 +26,7 @@ export class ViewFeed {
     for (const listener of [...this.#listeners]) listener(fresh, deaths);
   }
 
-  /** Returns what ends it. */
+  /** Returns a function that unsubscribes. */
   subscribe(listener: ViewListener): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);

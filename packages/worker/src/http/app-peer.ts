@@ -3,16 +3,16 @@ import type { Socket } from 'node:net';
 import { adaptExpress, isJudgingProxy } from './proxy-trust.ts';
 
 /**
- * What the app sees at the other end of a connection. One from a balancer carries the requests of many clients, one after
- * the other: the socket shows whose request is being answered, so that access lists and rate limits by address hold.
+ * A connection from a balancer carries the requests of many clients in turn. The socket shows the app the address of the current client, so
+ * that access lists and rate limits by address keep working.
  */
 
-/** As the balancer names the client: `192.0.2.7 51234 https`. Only taken apart when the app asks. */
+/** The client in the balancer's format, `192.0.2.7 51234 https`. Parsed only when the app asks. */
 const client = Symbol('limpet.client');
 type ClientSocket = Socket & { [client]?: string; _httpMessage?: { readonly req?: { readonly app?: unknown } } | null };
 
 const balancer = '127.0.0.1';
-/** Before its first request a connection is the balancer's own. */
+/** Before its first request, a connection shows the balancer's address. */
 const nobody = `${balancer} 0 http`;
 
 type PeerProperty = 'remoteAddress' | 'remoteFamily' | 'remotePort' | 'encrypted';
@@ -35,7 +35,7 @@ const peer: PropertyDescriptorMap = Object.fromEntries(
       configurable: true,
       enumerable: false,
       get(this: ClientSocket) {
-        // An app that a function of the user's calls is no listener of the server: it is met here.
+        // An Express app that is called from a wrapper function is not a listener of the server, so it is first seen here.
         adaptExpress(this._httpMessage?.req?.app);
         return read(this[client] ?? nobody);
       },
@@ -60,12 +60,12 @@ export function presentPeer(socket: Socket, localPort: number): void {
   });
 }
 
-/** From now on the connection is this client's. */
+/** Makes the socket show this client's address. */
 export function presentClient(socket: Socket, told: string): void {
   (socket as ClientSocket)[client] = told;
 }
 
-/** Keeps the client of a request that is over: what still looks at its socket must not see the next one's. */
+/** Keeps the client address of a finished request, so that late readers of `req.socket` do not see the next client's. */
 class FinishedRequest implements ProxyHandler<ClientSocket> {
   readonly #told: string;
 
@@ -79,9 +79,9 @@ class FinishedRequest implements ProxyHandler<ClientSocket> {
   }
 }
 
-/** The request is answered, its connection free for another client's. */
+/** Call when the response is complete and the connection may be reused for another client. */
 export function keepClient(req: IncomingMessage & { client?: Socket }, told: string): void {
   req.socket = new Proxy(req.socket, new FinishedRequest(told));
-  // Node's other name for it.
+  // Node's alias of `req.socket`.
   req.client = req.socket;
 }

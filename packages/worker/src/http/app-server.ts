@@ -4,9 +4,9 @@ import type { Duplex } from 'node:stream';
 import { keepPrototypes } from './keep-prototypes.ts';
 
 /**
- * The balancer closes idle connections, the worker never does: a request on its way would meet the closing. 0 also keeps
- * the `Keep-Alive` hint out of responses. Header limits are the balancer's business too: internal headers stand last
- * and would be the first to be cut off.
+ * Server settings that are fixed at 0. Only the balancer closes idle connections, because a close by the worker would race with the next
+ * request. 0 also keeps the `Keep-Alive` hint out of responses. The balancer limits headers too: here the internal ones come last and would
+ * be dropped first.
  */
 const pinned = [
   'keepAliveTimeout',
@@ -25,8 +25,8 @@ export function pinTimeouts(server: Server): void {
 }
 
 /**
- * A body never ends by end-of-file: cut by a kill, it would look complete. Node frames every body by itself, unless the
- * app takes the framing header away from it.
+ * Keeps the app from removing Transfer-Encoding. The body would then end with the connection, and would look complete even if a kill had
+ * truncated it.
  */
 export function keepFraming(): void {
   const { removeHeader } = ServerResponse.prototype;
@@ -36,14 +36,14 @@ export function keepFraming(): void {
   };
 }
 
-/** What stands in front of the app on its server: told of connections and requests before the app's own listeners. */
+/** Receives a server's connections and requests before the app's listeners do. */
 export interface ServerInterceptor {
   /** `port`: what the app asked to listen on. */
   connection(socket: Socket, port: number): void;
-  /** Calls `proceed` in this step or later, or answers by itself. */
+  /** Either calls `proceed`, now or later, or responds itself. */
   request(req: IncomingMessage, res: ServerResponse, proceed: () => void): void;
   upgrade(req: IncomingMessage, socket: Duplex, proceed: () => void): void;
-  /** Bytes of a request that Node's parser has not read, since an error went through it before. False: nothing can be said of them. */
+  /** Handles a request that Node's parser skipped after an earlier exception. Returns false if it cannot identify the request. */
   unread?(bytes: Buffer, socket: Socket): boolean;
 }
 

@@ -16,26 +16,26 @@ export interface InternalHead {
   readonly request: RequestId;
   readonly view: ViewNumber;
   readonly attempt: number;
-  /** Null: certain that nothing of it has run anywhere (first attempt, or only 421s and refused connections). */
+  /** Null if the request has certainly not run anywhere: the first attempt, or after only 421s and refused connections. */
   readonly prior: PriorResponse | null;
   /** As sent: its MAC is not checked yet. */
   readonly session: string | null;
   /** Its Idempotency-Key, null without one. */
   readonly keyed: IdempotencyDigests | null;
-  /** Null: the cluster's own. */
+  /** Null for the cluster's default. */
   readonly deadlineMs: number | null;
-  /** Whose request it is: address, port and protocol. */
+  /** The client's address, port and protocol. */
   readonly client: string;
   readonly admit: boolean;
   readonly probe: boolean;
-  /** The client has sent further sessions, to be tried where this one has ended. */
+  /** The client sent more session ids, which the balancer tries if this session has ended. */
   readonly hasOthers: boolean;
 }
 
-/** What HTTP clients write by themselves behind the headers they are given. */
+/** Headers that HTTP clients append after those of their caller. */
 const framing = new Set(['content-length', 'transfer-encoding', 'connection', 'upgrade', 'host']);
 
-/** What is read, in the order in which `readHead` takes it. A list: a table would have to make each name of each request known to V8 first. */
+/** In the order that `readHead` expects. With an object instead of a list, V8 would have to intern every header name of every request. */
 const names: readonly string[] = [
   internalHeaders.request,
   internalHeaders.view,
@@ -54,9 +54,8 @@ const attemptMax = 1000;
 const deadlineMsMax = 600_000;
 
 /**
- * Reads the internal headers and removes them from everything that the app can see, but for the request's id: it stands where
- * libraries look for one, unless the request came with its own. Null: this request did not come from
- * a balancer (no request id, or one that no balancer makes).
+ * Reads the internal headers and hides them from the app. The request id is exposed as X-Request-Id, unless the request has one. Returns
+ * null if the request did not come from a balancer (its id is missing or invalid).
  */
 export function takeInternalHead(req: IncomingMessage): InternalHead | null {
   const raw = req.rawHeaders;
@@ -64,7 +63,7 @@ export function takeInternalHead(req: IncomingMessage): InternalHead | null {
   while (end >= 2 && framing.has((raw[end - 2] ?? '').toLowerCase())) end -= 2;
   let start = end;
   const values: (string | undefined)[] = names.map(() => undefined);
-  // Only the last ones: a client's header of such a name, let through by mistake, stands before the balancer's and says nothing here.
+  // Only the trailing headers count. If a client's header of the same name slips through, it precedes the balancer's and is ignored.
   for (; start >= 2; start -= 2) {
     const name = (raw[start - 2] ?? '').toLowerCase();
     if (!name.startsWith(internalPrefix)) break;
@@ -142,19 +141,19 @@ function countSymbolOf(req: IncomingMessage): symbol | null {
   return countSymbol;
 }
 
-/** Puts `lines` in the place of the internal ones. */
+/** Replaces the internal headers with `lines`. */
 function replace(req: IncomingMessage, start: number, end: number, lines: readonly string[]): void {
   const symbol = countSymbolOf(req);
-  // Not by `Reflect`, which takes ten times as long.
+  // A cast, because `Reflect` takes ten times as long.
   const built = req as unknown as { [count: symbol]: number; headers: object | null };
   if (symbol !== null && built[symbol] === req.rawHeaders.length) {
     req.rawHeaders.splice(start, end - start, ...lines);
     built[symbol] = req.rawHeaders.length;
-    // Already built once, for Host and Expect: built anew, without the internal ones, when the app asks.
+    // Node may have built `headers` for Host and Expect. Null makes it rebuild them on the next access.
     built.headers = null;
     return;
   }
-  // A Node that counts otherwise: both are built now and cleaned.
+  // Fallback for a Node with other internals: build both objects now and delete the internal headers.
   const { headers, headersDistinct } = req;
   const taken = req.rawHeaders.splice(start, end - start, ...lines);
   for (let at = 0; at < taken.length; at += 2) {

@@ -1,10 +1,10 @@
-/** Bytes of a frame's head at most: two, a length of eight, a mask of four (RFC 6455, 5.2). */
+/** The longest frame header: 2 bytes, an 8-byte length and a 4-byte mask (RFC 6455, 5.2). */
 const frameHeadMax = 14;
 const headEnd = Buffer.from('\r\n\r\n');
 
 /**
- * Follows what an app writes into an upgraded connection, from its 101 on, only as far as to know where frames begin and
- * end: a control frame of our own may stand between two of them, never inside one.
+ * Tracks frame boundaries in the app's writes to an upgraded connection, from the 101 on, so that Limpet can insert a control frame between
+ * two frames.
  */
 export class OutgoingFrames {
   /** Bytes of the end of the HTTP head seen so far; 4: the head is over. */

@@ -1,9 +1,8 @@
 import { subscribe } from 'node:diagnostics_channel';
 
 /**
- * Express and Fastify ask the app's `trust proxy` whether the other end of the connection is a proxy whose X-Forwarded-*
- * count. Here that is the balancer, on this machine, while `req.socket.remoteAddress` is the client. So these properties of
- * a request are worked out with the balancer's address, where the app trusts that.
+ * Express and Fastify honour X-Forwarded-* only if the peer matches the app's `trust proxy`. The real peer is the local balancer, but
+ * `req.socket.remoteAddress` shows the client. So these request properties are computed with the balancer's address, if the app trusts it.
  */
 const judged = ['ip', 'ips', 'protocol', 'host', 'hostname'] as const;
 
@@ -15,10 +14,10 @@ interface ExpressRequest {
 
 let isJudging = false;
 
-/** The address of the other end is asked for in order to judge it. */
+/** True while a framework reads the peer address for its `trust proxy` check. */
 export const isJudgingProxy = (): boolean => isJudging;
 
-/** Takes note of a server's listener: does nothing unless it is an Express app. */
+/** Does nothing unless the listener is an Express app. */
 export function adaptExpress(listener: unknown): void {
   if (typeof listener !== 'function' || !('request' in listener) || !('settings' in listener)) return;
   adapt(listener.request, ({ app }: ExpressRequest) => {
@@ -29,18 +28,18 @@ export function adaptExpress(listener: unknown): void {
 
 type Class = new (...args: unknown[]) => object;
 
-/** Fastify tells of each app when it is made. */
+/** Fastify announces each new app on a diagnostics channel. */
 export function adaptFastify(): void {
   subscribe('fastify.initialization', (message) => {
     const { fastify } = message as { readonly fastify: object };
     const symbol = Object.getOwnPropertySymbols(fastify).find(({ description }) => description === 'fastify.Request');
     const made: unknown = symbol && Reflect.get(fastify, symbol);
-    // Only with `trustProxy` are these properties its own.
+    // The class has its own `ips` only with `trustProxy`.
     if (symbol === undefined || typeof made !== 'function' || !Object.hasOwn(made.prototype, 'ips')) return;
     const ips = getterOf(made.prototype, 'ips') ?? (() => []);
     // The properties of Fastify's own class cannot be redefined.
     const Judged = class extends (made as Class) {};
-    // Behind a proxy that is trusted stands another address, the client's.
+    // If the balancer is trusted, `ips` also contains the client's address.
     adapt(Judged.prototype, (request: object) => (judge(request, ips) as readonly unknown[]).length > 1);
     Reflect.set(fastify, symbol, Judged);
   });

@@ -7,17 +7,17 @@ import {
   type WorkerVerdict,
 } from '@limpet/core';
 
-/** One piece of what Node writes to a connection, as a stream hands it over. */
+/** One chunk as a stream passes it to `_writev`. */
 export interface WriteChunk {
   readonly chunk: string | Buffer;
   readonly encoding: BufferEncoding;
 }
 
-/** The lines that the worker adds to every final head: the echo, and the view it answers in (P1). */
+/** The headers that the worker adds to every final response: the request id and its current view. */
 export const internalLines = (request: RequestId, view: View | null): string =>
   `${internalHeaders.request}: ${request}\r\n${internalHeaders.view}: ${view?.term ?? 0}.${view?.number ?? 0}\r\n`;
 
-/** Added while the app has not asked for Limpet's sessions: its users are held at this node by other means. */
+/** Added while the app does not use Limpet's sessions, so that the balancer keeps affinity by other means. */
 export const noSessionsLine = `${internalHeaders.sessions}: none\r\n`;
 
 const reasons = {
@@ -36,7 +36,7 @@ export type LimpetStatus = keyof typeof reasons;
 
 export const isLimpetStatus = (status: number): status is LimpetStatus => Object.hasOwn(reasons, status);
 
-/** A whole response by Limpet instead of the app: empty, and the last on its connection unless `keep`. */
+/** An empty response that Limpet sends instead of the app's. It closes the connection unless `keep` is set. */
 export function limpetResponse(
   status: LimpetStatus,
   lines: string,
@@ -49,20 +49,21 @@ export function limpetResponse(
 }
 
 const crlf = '\r\n';
-/** A status line and a little more: an app that writes its own heads byte by byte is refused sooner than buffered. */
+/** The most bytes buffered while waiting for the end of a status line that the app writes in parts. */
 const unbrokenMax = 16_384;
 
-/** Bytes with the lines put in; `head`: whether the final head's first line has passed. */
+/** The result of `injectLines`. `head` is true if the chunks contain the final status line. */
 export interface Injected {
   readonly pieces: readonly WriteChunk[];
   readonly head: boolean;
-  /** The start of a head whose first line is not complete yet: to be put in front of the next bytes. */
+  /** An incomplete status line, to be prepended to the next write. */
   readonly rest: Buffer | null;
 }
 
 /**
- * Puts `lines` right behind the status line of the first final head (101 is one) in `pieces`. Heads of 102 and 103 pass as
- * they are; a 100 is left out, for the balancer has asked for the body itself and takes one for a broken answer. Works on the bytes, so the app's own ServerResponse never sees a header it did not set.
+ * Inserts `lines` after the first final status line (101 counts as final). 102 and 103 pass unchanged. A 100 is dropped, because the
+ * balancer has sent its own and would treat this one as an invalid response. Works on bytes, so the app's ServerResponse never shows a
+ * header that the app did not set.
  */
 export function injectLines(pieces: readonly WriteChunk[], lines: string): Injected {
   const out: WriteChunk[] = [];
@@ -92,8 +93,8 @@ const setsCookie = (head: string, name: string): boolean =>
   anyCookie.test(head) && head.toLowerCase().includes(`set-cookie: ${name.toLowerCase()}`);
 
 /**
- * The same answer, kept from shared caches when it gives a client its session: the app's own session layer may have written that cookie, and
- * thinks of no caches. `lines` are those that will be put in.
+ * Keeps a response that sets the session cookie out of shared caches, which the app's own session middleware does not do. `lines` are the
+ * headers that Limpet is going to add.
  */
 export function markPrivate(
   pieces: readonly WriteChunk[],
@@ -111,7 +112,7 @@ export function markPrivate(
   return [{ chunk, encoding: first.encoding }, ...pieces.slice(1)];
 }
 
-/** Whether all of it is interim responses: nothing of the app's answer yet. */
+/** Whether the chunks contain only interim (1xx) responses. */
 export function isInterim(pieces: readonly WriteChunk[]): boolean {
   return pieces.every((piece) => skipInterim(piece) === piece.chunk.length);
 }
@@ -120,7 +121,7 @@ export function isInterim(pieces: readonly WriteChunk[]): boolean {
 export const isSwitching = ([first]: readonly WriteChunk[]): boolean =>
   first !== undefined && startOf(first, 0) === 'HTTP/1.1 101';
 
-/** What an app's `writeContinue()` has put in front is gone. */
+/** Removes the leading 100 responses of `writeContinue()`. */
 function withoutContinue(piece: WriteChunk | undefined): WriteChunk | undefined {
   if (piece === undefined || !startsInterim(piece, 0) || startOf(piece, 0) !== 'HTTP/1.1 100') return piece;
   const end = piece.chunk.indexOf(crlf + crlf);
@@ -145,7 +146,7 @@ const startOf = ({ chunk }: WriteChunk, at: number): string =>
   typeof chunk === 'string' ? chunk.slice(at, at + 12) : chunk.toString('latin1', at, at + 12);
 
 function startsInterim(piece: WriteChunk, at: number): boolean {
-  // The first digit of the status stands at 9: `HTTP/1.1 1`.
+  // The first digit of the status is at index 9: `HTTP/1.1 1`.
   const { chunk } = piece;
   if (typeof chunk === 'string' && chunk[at + 9] !== '1') return false;
   const start = startOf(piece, at);
@@ -171,7 +172,6 @@ function injectBroken(before: readonly WriteChunk[], broken: readonly WriteChunk
   return { pieces: before, head: false, rest: joined.chunk as Buffer };
 }
 
-/** All bytes of the pieces in one buffer. */
 export function joinChunks(pieces: readonly WriteChunk[]): Buffer {
   const first = pieces[0];
   if (pieces.length === 1 && typeof first?.chunk === 'string') return Buffer.from(first.chunk, first.encoding);

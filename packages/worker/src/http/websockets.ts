@@ -2,9 +2,9 @@ import { Socket } from 'node:net';
 import { OutgoingFrames } from './outgoing-frames.ts';
 import { joinChunks, type WriteChunk } from './response-head.ts';
 
-/** A close frame with code 1001, "going away" (RFC 6455, 7.4.1): clients connect anew, to another node. */
+/** A close frame with code 1001, "going away" (RFC 6455, 7.4.1), after which clients reconnect to another node. */
 const goingAway = Buffer.from([0x88, 0x02, 0x03, 0xe9]);
-/** What a client gets to answer the close frame, before its connection is cut. */
+/** How long a client has to reply to the close frame before it is disconnected. */
 const closeMs = 2_000;
 
 type WriteCallback = (error?: Error | null) => void;
@@ -13,9 +13,8 @@ const { _write: nativeWrite } = Socket.prototype;
 const nativeWritev = Socket.prototype._writev as Writev;
 
 /**
- * The WebSockets that are open here. An app's library knows how to close its own, but no app expects that its node is
- * drained; so the close frame is put between two frames of the app, and the rest is the protocol's: the client answers,
- * the app's library sees that answer as it would a client's own close, and ends the connection.
+ * Closes the open WebSockets during a drain, of which the app knows nothing. Limpet inserts a close frame between two of the app's frames.
+ * The app's library takes the client's reply for a normal close, and ends the connection.
  */
 export class WebSockets {
   readonly #open = new Set<WebSocketEnd>();
@@ -25,10 +24,10 @@ export class WebSockets {
     return this.#open.size;
   }
 
-  /** From now on `socket` speaks WebSocket. `head`: what the app writes first, its 101 or a refusal. */
+  /** Tracks `socket` after an upgrade request. `head` is the app's first write: a 101 or a refusal. */
   follow(socket: Socket, head: Buffer): void {
     if (!head.toString('latin1', 0, 12).endsWith(' 101')) {
-      // The app may refuse and never close the connection. Only a socket that is read tells that the other side has closed it.
+      // The app may refuse and never close the connection. The socket has to be read to notice that the peer has closed it.
       socket.once('end', () => socket.end()).resume();
       return;
     }
@@ -42,7 +41,7 @@ export class WebSockets {
     });
   }
 
-  /** Closes them one by one, evenly over `spreadMs`, so that not all clients come anew at once. Resolves when none is open. */
+  /** Spreads the closes over `spreadMs`, so that clients do not all reconnect at once. Resolves when all are closed. */
   async closeAll(spreadMs: number): Promise<void> {
     const ends = [...this.#open];
     for (const [i, end] of ends.entries()) setTimeout(() => end.goAway(), (spreadMs * i) / ends.length);
@@ -54,7 +53,7 @@ class WebSocketEnd {
   readonly #socket: Socket;
   readonly #frames = new OutgoingFrames();
   #isLeaving = false;
-  /** Our close frame is out: no frame may follow it. */
+  /** Limpet's close frame has been sent, and no frame may follow it. */
   #isOver = false;
 
   constructor(socket: Socket, head: Buffer) {
@@ -83,13 +82,13 @@ class WebSocketEnd {
       if (this.#isLeaving) this.#tryClose();
     };
     if (pieces.length === 1 && first !== undefined) {
-      // Node ends the process when bytes come under the encoding of a string.
+      // Node aborts the process if a Buffer is written with a string encoding.
       const encoding = typeof first.chunk === 'string' ? first.encoding : ('buffer' as BufferEncoding);
       nativeWrite.call(this.#socket, first.chunk, encoding, written);
     } else nativeWritev.call(this.#socket, pieces, written);
   }
 
-  /** Behind whatever the app has queued: the stream keeps the order of writes. */
+  /** Sends the close frame only at a frame boundary, and after the app's queued writes. */
   #tryClose(): void {
     if (this.#isOver || this.#frames.isClosed || !this.#frames.isBetween || this.#socket.writableLength > 0) return;
     this.#isOver = true;

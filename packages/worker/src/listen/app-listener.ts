@@ -10,19 +10,18 @@ import type { ListenRequest } from './listen-arguments.ts';
 
 type RequestedPort = Extract<ListenRequest, { kind: 'port' }>;
 
-/** A server that is, or may become, the app's. */
+/** A server that is, or may become, the one that receives the balancer's requests. */
 interface ServerCandidate {
   readonly server: HttpServer;
   readonly asked: AddressInfo;
-  /** As the app named it; null: all addresses. */
+  /** As the app passed it. Null means all addresses. */
   readonly host: string | null;
-  /** Listens on this private path; null: on a TCP port that Node chose, as it asked. */
+  /** Its private socket path. Null until it has one, as for a server that asked for port 0. */
   privatePath: string | null;
-  /** Feeds it from the node's socket when it has a TCP port of its own. */
+  /** Passes it the connections of the node's socket, if it does not listen there itself. */
   feeder: Server | null;
 }
 
-/** What admission is to know of a server that it stands in front of. */
 interface InterceptedServer {
   /** What the app asked to listen on. */
   port: number;
@@ -34,22 +33,23 @@ export interface AppListenerOptions {
   readonly front: ServerInterceptor;
   /** The public port, null when the environment names none. */
   readonly port: number | null;
-  /** How long after a server listens another one may still ask for the public port and be the app's instead. */
+  /** How long the choice waits for another server that asks for the public port. */
   readonly graceMs: number;
-  /** The app's server listens on the node's socket. May be told again when a better one comes. */
+  /** Called when a server listens on the node's socket, and again if a better candidate replaces it. */
   readonly chosen: (server: HttpServer) => void;
-  /** A port of the app is somewhere else: one line for people. */
+  /** Logs a line about one of the app's ports. */
   readonly note: (text: string) => void;
-  /** Opens the app's other ports where the app asked for them; null: they are only open at a free loopback port. */
+  /** Opens the app's other ports at the requested addresses. Without it they are open only on free loopback ports. */
   readonly ownPorts?: ExtraPorts | null;
 }
 
 /**
- * Decides which server of the app is the one that the balancer reaches: the `http.Server` that asks for the public port,
- * else the first that asks for a port other than 0, else (only when no other ever asked) the first that asks for port 0.
- * Nobody can know at the first `listen` whether a better one follows, so every candidate listens on a private path at
- * once, synchronously as Node does, and the choice is made by `graceMs` later, or at once for the public port.
- * A choice by grace is taken back when the public port is asked for after all: an app may open its metrics first and wait for its database.
+ * Chooses the server that receives the balancer's requests: the `http.Server` that asks for the public port, else the first that asks for a
+ * fixed port, else the first that asks for port 0.
+ *
+ * A better candidate may follow the first `listen`. So each listens on a private path at once, synchronously as in Node, and the choice is
+ * made after `graceMs`, or at once for the public port. A later request for the public port overrides the choice, because an app may open
+ * its metrics port first and then wait for its database.
  */
 export class AppListener {
   readonly #options: AppListenerOptions;
@@ -57,7 +57,7 @@ export class AppListener {
   readonly #lastResort = new Set<ServerCandidate>();
   readonly #direct = new WeakSet<Socket>();
   readonly #fed = new WeakSet<Socket>();
-  /** Servers that admission stands in front of: for good, also when they are closed and opened again. */
+  /** A server stays intercepted when it is closed and reopened. */
   readonly #fronts = new WeakMap<Server, InterceptedServer>();
   #app: ServerCandidate | null = null;
 
@@ -65,7 +65,7 @@ export class AppListener {
     this.#options = options;
   }
 
-  /** Called in the place of `net.Server.listen` for every request of a TCP port. */
+  /** Replaces `net.Server.listen` for TCP ports. */
   listen(server: Server, asked: RequestedPort, args: readonly unknown[]): void {
     if (asked.port === 0) {
       Reflect.apply(nativeListen, server, args);
@@ -76,7 +76,7 @@ export class AppListener {
     else this.#stand(server, asked);
   }
 
-  /** Somebody has deleted the node's socket: opens another one under its name. */
+  /** Recreates the node's socket if its file was deleted. */
   async renew(): Promise<void> {
     const { appSocket } = this.#options;
     const candidate = this.#app;
@@ -129,7 +129,7 @@ export class AppListener {
     );
   }
 
-  /** It listens for others than the balancer from now on, if it has been the app's before. */
+  /** Lets the connections of a former candidate bypass admission. */
   #standAside(server: Server): void {
     const known = this.#fronts.get(server);
     if (known !== undefined) known.originOf = () => 'direct';
@@ -141,7 +141,7 @@ export class AppListener {
     const candidate: ServerCandidate = { server, asked: address, host: asked.host, privatePath: null, feeder: null };
     this.#lastResort.add(candidate);
     server.once('close', () => this.#leave(candidate));
-    // Twice the time: a server with a port of its own goes before it.
+    // Wait twice as long: a server that asked for a fixed port is preferred to one on port 0.
     server.once('listening', () => this.#later(() => this.#chooseLastResort(), 2 * this.#options.graceMs));
   }
 
@@ -171,7 +171,7 @@ export class AppListener {
     void Promise.all(exposed).then(() => chosen(candidate.server));
   }
 
-  /** The only server of the app asked for any port at all: it keeps that, refuses connections there, and is fed from the node's socket. */
+  /** The app's only server asked for port 0. It keeps its port but refuses connections there, and gets those of the node's socket. */
   #chooseLastResort(): void {
     const [candidate] = this.#lastResort;
     if (candidate === undefined || this.#app !== null || this.#candidates.size > 0) return;
@@ -181,7 +181,7 @@ export class AppListener {
     const port = typeof address === 'object' && address !== null ? address.port : 0;
     this.#front(candidate.server, port, (socket) => {
       if (this.#fed.has(socket)) return 'balancer';
-      // A way past the balancer, and past admission, is no way in.
+      // A direct connection would bypass the balancer and admission.
       return this.#app === candidate ? 'refused' : 'direct';
     });
     const feed = (socket: Socket): void => {
@@ -199,7 +199,7 @@ export class AppListener {
     );
   }
 
-  /** Not the app's server after all: it is reached on a free loopback port. */
+  /** Makes a candidate that was not chosen reachable on a free loopback port. */
   async #expose(candidate: ServerCandidate): Promise<void> {
     candidate.feeder?.close();
     if (candidate.asked.port === 0) return;
@@ -242,10 +242,10 @@ export class AppListener {
   #listenPrivately(server: HttpServer, asked: RequestedPort, listens: (path: string) => void): void {
     const path = this.#options.appSocket.makePrivate();
     presentAddress(server, requestedAddress(asked.host, asked.port));
-    // Before the app's own listener: when that runs, the door is open.
+    // Prepended, so that the node's socket is open when the app's own listener runs.
     const onListening = (): void => listens(path);
     server.prependOnceListener('listening', onListening);
-    // A monitor, not a listener: an error that nobody handles must still end the app.
+    // `errorMonitor` does not handle the error, so an unhandled one still ends the app.
     (server as EventEmitter).once(errorMonitor, () => server.removeListener('listening', onListening));
     const { backlog, signal } = asked;
     const where = { path, ...(backlog && { backlog }), ...(signal && { signal }) };

@@ -4,13 +4,13 @@ import { formatAddress } from '@limpet/core';
 import { socketPath } from '@limpet/transport';
 import type { WorkerIdentity } from '../control/identity.ts';
 
-/** Node's own, kept before it is patched. */
+/** Saved before `patchListen` replaces it. */
 export const nativeListen = Server.prototype.listen;
 
 /**
- * The path of the node's socket, and private paths to listen on until it is known which server takes it. Publishing is
- * one rename: the file is never there before someone listens, and another server can take it over at once. Closing a
- * server unlinks the private name only, which is gone by then.
+ * The path of the node's socket, and private paths on which servers listen until one is chosen. Publishing is a rename, so the file never
+ * exists without a listener, and another server can replace it atomically. Closing a server unlinks only its private name, which is gone by
+ * then.
  */
 export class AppSocketPath {
   readonly #run: WorkerIdentity;
@@ -26,7 +26,7 @@ export class AppSocketPath {
     return socketPath(this.#run.sockets, `${this.#base}.http`);
   }
 
-  /** Not longer than the public path: what fits there fits here. */
+  /** No longer than the public path, so it also fits the length limit of socket paths. */
   makePrivate(): string {
     return socketPath(this.#run.sockets, `${this.#base}.l${(this.#made++).toString(36)}`);
   }
@@ -36,21 +36,21 @@ export class AppSocketPath {
     renameSync(privatePath, this.path);
   }
 
-  /** New connections find nobody; those that are open go on. */
+  /** New connections fail; open ones continue. */
   shut(): void {
     rmSync(this.path, { force: true });
   }
 }
 
-/** Listens where Node listens, past the patch. Rejects with the error of the socket. */
+/** Listens with the unpatched `listen`. Rejects with the socket's error. */
 export function openServer(
   where: { readonly path: string } | { readonly port: 0; readonly host: '127.0.0.1' },
   take: (socket: Socket) => void,
 ): Promise<Server> {
   return new Promise((resolve, reject) => {
-    // Half-closed peers still get their answer: the same as http.Server asks of its own listener.
+    // As in http.Server, a half-closed peer still gets its response.
     const server = new Server({ allowHalfOpen: true, noDelay: true }, take);
-    // Later ones are of connections that could not be accepted, when no descriptor is left: only those are lost.
+    // Later errors are failed accepts, for lack of file descriptors. They affect only those connections and are ignored.
     server.on('error', reject);
     Reflect.apply(nativeListen, server, [where, () => resolve(server)]);
     server.unref();

@@ -2,14 +2,14 @@ import { Socket } from 'node:dgram';
 import type { AddressInfo } from 'node:net';
 import { type ExtraPortOptions, PortMarker } from './extra-ports.ts';
 
-/** How soon a node notices that the one with the port has ended. */
+/** How often a node tries to bind a port that is in use. */
 const retryMs = 250;
 
 type BindFunction = (...args: unknown[]) => Socket;
 
 /**
- * A UDP port of the app: the first node has it, and another one when that ends. In the others the socket says that it listens, and gets
- * nothing.
+ * The first node to bind one of the app's UDP ports has it, and another takes over when that node exits. On the other nodes the socket
+ * emits `listening` but receives nothing.
  */
 export function shareDatagramPorts(options: ExtraPortOptions): void {
   const bind = Socket.prototype.bind as BindFunction;
@@ -25,7 +25,7 @@ interface BindRequest {
   readonly address?: string;
 }
 
-/** Null: a descriptor, or something that Node refuses. */
+/** Returns null for a descriptor or for arguments that Node rejects. */
 function readAddress([first, second]: readonly unknown[]): BindRequest | null {
   const options = typeof first === 'object' && first !== null ? (first as Partial<BindRequest>) : null;
   const port = Number(options === null ? first : options.port);
@@ -47,14 +47,14 @@ function waitForPort(socket: Socket, asked: BindRequest, again: () => void, { so
     try {
       again();
     } catch {
-      // The app has sent something: Node has given the socket another port for that, which it keeps.
+      // The app has sent a datagram, so Node has bound the socket to another port, which it keeps.
     }
   };
   socket.emit = function waiting(this: Socket, event: string, ...args: unknown[]): boolean {
     const error = event === 'error' ? (args[0] as NodeJS.ErrnoException) : null;
     if (error?.code === 'EADDRINUSE' && error.syscall === 'bind') {
       setTimeout(retry, retryMs).unref();
-      // At once a node may have the port that has not left its mark yet.
+      // Not on the first failure: another node may have the port and not have written its marker yet.
       if (isWaiting && !mark.isThere) {
         mark.make();
         note(`UDP port ${asked.port} of the app cannot be opened: another program has it`);
@@ -70,7 +70,7 @@ function waitForPort(socket: Socket, asked: BindRequest, again: () => void, { so
     mark.make();
     socket.emit = emit;
     socket.address = address;
-    // The app has heard that it listens.
+    // A waiting socket has already emitted `listening`.
     if (!isWaiting) return Reflect.apply(emit, this, [event, ...args]);
     note(`UDP port ${asked.port} of the app is open at this node now`);
     return true;

@@ -3,7 +3,7 @@ import { Server, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { nativeListen } from './app-socket.ts';
 
-/** How soon a node notices that the one with the port has ended. */
+/** How often a node tries to bind a port that is in use. */
 const retryMs = 250;
 
 /** Where the app asked to listen. */
@@ -12,7 +12,7 @@ export interface ExtraPortAddress {
   readonly host: string | null;
 }
 
-/** A file that exists as soon as a node of this cluster has had a port, or has said that it cannot be had. */
+/** A file that shows that a node of this cluster has opened a port, or has reported that it cannot. */
 export class PortMarker {
   readonly #path: string;
 
@@ -28,19 +28,19 @@ export class PortMarker {
     try {
       writeFileSync(this.#path, '');
     } catch {
-      // On a full disk: at worst another node says that a port is taken.
+      // The disk may be full. At worst another node reports the port as taken.
     }
   }
 }
 
 export interface ExtraPortOptions {
-  /** The folder of the cluster's sockets: a node that has a port leaves its mark here. */
+  /** The folder of the cluster's sockets, which also holds the port markers. */
   readonly sockets: string;
-  /** One line for people. */
+  /** Logs a line for the operator. */
   readonly note: (text: string) => void;
 }
 
-/** How a server takes its connections; Node keeps these on every one. */
+/** The options of `net.createServer`, which Node keeps as properties of the server. */
 interface AcceptOptions {
   readonly allowHalfOpen?: boolean;
   readonly pauseOnConnect?: boolean;
@@ -50,8 +50,8 @@ interface AcceptOptions {
 }
 
 /**
- * Ports of the app besides the public one, such as SMTP or metrics. Every node runs the server, and the port is open where
- * the app asked for it at one node at a time: the system gives it to the first. The others ask again until it is free.
+ * The app's ports besides the public one, such as SMTP or metrics. Every node runs the server, but only the first can bind the requested
+ * address. The others retry until it is free.
  */
 export class ExtraPorts {
   readonly #options: ExtraPortOptions;
@@ -71,7 +71,7 @@ export class ExtraPorts {
     });
   }
 
-  /** This node ends: another one may have them. Connections go on. */
+  /** Frees the ports for another node. Open connections continue. */
   close(): void {
     for (const port of this.#open) port.close();
   }
@@ -111,7 +111,7 @@ class ExtraPort {
     feeder.on('error', (error: NodeJS.ErrnoException) => this.#failed(error.code ?? error.message));
     const { port, host } = this.#address;
     Reflect.apply(nativeListen, feeder, [{ port, ...(host !== null && { host }) }, () => this.#opened()]);
-    // The server itself keeps the process alive, as long as the app wants that.
+    // Only the app's own server decides whether the process stays alive.
     feeder.unref();
   }
 
@@ -125,7 +125,7 @@ class ExtraPort {
 
   #failed(code: string): void {
     const isTaken = code === 'EADDRINUSE';
-    // At once a node may have the port that has not left its mark yet.
+    // Not on the first try: another node may have the port and not have written its marker yet.
     if ((!isTaken || this.#tries === 2) && !this.#mark.isThere) {
       this.#tell(isTaken ? 'another program has it' : code);
     }

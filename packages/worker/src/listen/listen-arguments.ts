@@ -1,4 +1,4 @@
-/** What one call of `server.listen(…)` asks for, all of its forms made one. */
+/** The normalized arguments of `server.listen(…)`. */
 export type ListenRequest =
   | {
       readonly kind: 'port';
@@ -8,7 +8,7 @@ export type ListenRequest =
       readonly signal: AbortSignal | null;
       readonly callback: (() => void) | null;
     }
-  /** A Unix path, an inherited descriptor, a handle, or something that Node itself refuses: not ours. */
+  /** A Unix path, a descriptor, a handle or invalid arguments, all of which are left to Node. */
   | { readonly kind: 'other' };
 
 const other: ListenRequest = { kind: 'other' };

@@ -10,7 +10,7 @@ import { nativeListen } from './app-socket.ts';
 import { readListenArguments } from './listen-arguments.ts';
 
 export interface ListenPatchOptions extends AppListenerOptions {
-  /** What the app asked for cannot be had here: told before it is thrown to the app. */
+  /** Called with the error for an unsupported call, before it is thrown to the app. */
   readonly refused: (error: LimpetError) => void;
 }
 
@@ -23,7 +23,7 @@ export function patchListen(options: ListenPatchOptions): Pick<AppListener, 'ren
   };
   Server.prototype.listen = function listen(this: Server, ...args: unknown[]): Server {
     const asked = readListenArguments(args);
-    // A server that listens already: Node's own error says so best.
+    // If the server is already listening, Node throws its usual error.
     if (asked.kind === 'other' || this.listening) return Reflect.apply(nativeListen, this, args);
     const module = this instanceof HttpServer ? null : moduleOf(this);
     if (module !== null && !isService(this, asked.port, options.port))
@@ -35,12 +35,12 @@ export function patchListen(options: ListenPatchOptions): Pick<AppListener, 'ren
   meetExpress();
   adaptFastify();
   cluster.fork = () => refuse(new LimpetError('LIMPET_APP_CLUSTER'));
-  // `import { fork } from 'node:cluster'` is a binding of its own until told.
+  // Without this, `import { fork } from 'node:cluster'` would still get the original.
   syncBuiltinESMExports();
   return listener;
 }
 
-/** Whatever wraps an app's listeners later, such as socket.io: each was added to a server first. */
+/** Detects Express apps when they are added to a server, before a library such as socket.io wraps them. */
 function meetExpress(): void {
   const { on } = HttpServer.prototype;
   const adding = function meet(this: HttpServer, event: string, listener: (...args: unknown[]) => void): HttpServer {
@@ -50,11 +50,11 @@ function meetExpress(): void {
   Object.assign(HttpServer.prototype, { on: adding, addListener: adding });
 }
 
-/** gRPC beside the app: it takes streams and no requests, and has a port of its own. */
+/** Recognizes a gRPC server, which listens for streams only, on a port of its own. */
 const isService = (server: Server, port: number, publicPort: number | null): boolean =>
   port !== publicPort && server.listenerCount('stream') > 0 && server.listenerCount('request') === 0;
 
-/** The module of an HTTP server that speaks something else than plain HTTP/1.1, null for a server of bytes. */
+/** Returns null for a raw TCP or TLS server. */
 function moduleOf(server: Server): 'https' | 'http2' | null {
   for (let proto: object | null = server; proto !== null; proto = Object.getPrototypeOf(proto)) {
     const name: unknown = proto.constructor?.name;

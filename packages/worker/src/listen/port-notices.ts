@@ -1,7 +1,7 @@
 /** The latest notes are kept: an app may open and close ports for as long as it runs. */
 const notesMax = 100;
 
-/** What people should know of the ports of this node's app. */
+/** Messages for the operator about the app's ports on this node. */
 export class PortNotices {
   readonly all: string[] = [];
 

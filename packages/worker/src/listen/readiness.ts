@@ -1,10 +1,10 @@
-/** What an app written for pm2's `wait_ready` says when it can serve. */
+/** The message that apps send for pm2's `wait_ready`. */
 const word = 'ready';
 
 /**
- * When the app may be given requests: when it listens and, where the operator wants to wait for it, has called
- * `process.send('ready')`. A worker has no IPC channel (it would end with its supervisor), so `process.send` is made
- * here, and only then: libraries take its presence for a parent that listens.
+ * The app is ready when it listens and, if the operator requires it, has called `process.send('ready')`. A worker has no IPC channel, which
+ * would end with its supervisor, so `process.send` is defined here. It is defined only when required, because libraries take it as a sign
+ * that a parent is listening.
  */
 export class Readiness {
   readonly #tell: () => void;
@@ -23,7 +23,7 @@ export class Readiness {
     this.#check();
   }
 
-  /** Somebody new wants to know. */
+  /** Reports readiness again, for example to a new supervisor. */
   repeat(): void {
     if (this.#isTold) this.#tell();
   }
@@ -34,7 +34,7 @@ export class Readiness {
     this.#tell();
   }
 
-  /** Node's own: a callback may stand in the second, third or fourth place. Anything but the word goes nowhere. */
+  /** As in Node, the callback may be the second, third or fourth argument. Other messages are discarded. */
   readonly #send = (message: unknown, ...others: readonly unknown[]): boolean => {
     if (message === word) {
       this.#isSaid = true;

@@ -1,6 +1,6 @@
 import type { Member, NodeId, View } from '@limpet/core';
 
-/** The links that a member has dialled: one to each other member in its present incarnation, none to a former one. */
+/** Keeps one outgoing link to the current incarnation of each other member. */
 export class DialledLinks<Link extends { close(): void }> {
   readonly #self: NodeId;
   readonly #dial: (member: Member) => Link;

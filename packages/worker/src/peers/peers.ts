@@ -5,9 +5,9 @@ import type { WorkerIdentity } from '../control/identity.ts';
 import type { ViewFeed } from '../control/view-feed.ts';
 import { DialledLinks } from './dialled-links.ts';
 
-/** Bytes that may wait for a member whose app reads slowly. Above, messages to it are dropped, and it alone misses them. */
+/** The queue limit for a member that reads slowly. Above it, messages to that member are dropped. */
 const waitingBytesMax = 8 * 1024 * 1024;
-/** How often dropped messages are told at most, in milliseconds. */
+/** The shortest interval between warnings about dropped messages. */
 const toldEveryMs = 10_000;
 
 interface Envelope {
@@ -15,10 +15,7 @@ interface Envelope {
   readonly message: unknown;
 }
 
-/**
- * Messages between the apps of the nodes. Their links are made when an app first asks for them.
- * Nothing is repeated: what a member does not get is lost.
- */
+/** Messages between the apps of the nodes, delivered at most once. The links are opened when the app first subscribes. */
 export class AppPeers implements Peers {
   readonly #run: WorkerIdentity;
   readonly #views: ViewFeed;
@@ -60,7 +57,7 @@ export class AppPeers implements Peers {
     this.#views.subscribe((views) => this.#links.follow(views.at(-1) as View));
   }
 
-  /** Somebody has deleted the socket. */
+  /** Recreates the socket if its file was deleted. */
   async renew(): Promise<void> {
     await this.#listener?.renew();
   }

@@ -2,18 +2,18 @@ import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { writeLog } from '@limpet/transport';
 
-/** What the disk of an output file says when it takes nothing. */
+/** The errors of a disk that is full or cannot be written. */
 const fullCodes: ReadonlySet<unknown> = new Set(['ENOSPC', 'EDQUOT', 'EFBIG', 'EIO', 'EROFS']);
 
 type FsWriteCallback = (error: NodeJS.ErrnoException | null, written?: number, data?: unknown) => void;
 
 /**
- * Keeps a full disk from ending the app. The output of a node is a file, which the app has not chosen: neither `process.stdout.write`
- * nor a logger that writes to descriptor 1 itself, as pino does, expects an error there. What has no room is lost.
+ * Keeps a full disk from crashing the app, by dropping output that does not fit. Limpet redirects a node's output to a file, and neither
+ * callers of `process.stdout.write` nor loggers that write to descriptor 1, such as pino, expect an error there.
  */
 export function tolerateFullDisk(): void {
   for (const stream of [process.stdout, process.stderr]) {
-    // Of a file: pipes and terminals tell their errors as events.
+    // Only files need this: pipes and terminals report errors as events.
     if (stream.isTTY || Reflect.get(stream, '_type') !== 'fs') continue;
     stream._write = (chunk: Uint8Array, _encoding, done) => {
       writeLog(stream.fd, chunk);
@@ -39,13 +39,13 @@ export function tolerateFullDisk(): void {
       Reflect.apply(write, fs, [fd, data, ...rest, typeof callback === 'function' ? told : callback]);
     },
   };
-  // `util.promisify` reads from a property of `write` what its promise gives.
+  // `util.promisify` takes the shape of its result from a property of `write`.
   Object.defineProperties(followed.write, Object.getOwnPropertyDescriptors(write));
   Object.assign(fs, followed);
   syncBuiltinESMExports();
 }
 
-/** Bytes that a write was to write: all, or `length` from `offset` on. */
+/** The number of bytes that the call asked to write. */
 function sizeOf(data: string | NodeJS.ArrayBufferView, [offset, length]: readonly unknown[]): number {
   if (typeof data === 'string') return Buffer.byteLength(data);
   const start = typeof offset === 'number' ? offset : 0;

@@ -1,14 +1,14 @@
 import { readdirSync } from 'node:fs';
 import { getPriority, setPriority } from 'node:os';
 
-/** How much less they get than a loop when both want the processor: 5 is about a third (sched(7)). */
+/** With 5, a helper thread gets about a third of the processor time of a competing event loop (sched(7)). */
 export const helperNiceness = 5;
 
 /**
- * Lets the loops go before V8's helper threads: a process that has just started, or comes to its first view change, has
- * half a second of work for its compiler, and a request is shorter than that. On Linux the niceness is a thread's own
- * (setpriority(2)), and more of it needs no privilege. To be called before anything else has started a thread; all that
- * come later are as before. Elsewhere, and where it is refused, nothing changes.
+ * Gives event loops priority over V8's helper threads. After a start or the first view change the compiler has half a second of work, which
+ * would delay requests. On Linux niceness is per thread (setpriority(2)), and raising it needs no privilege.
+ *
+ * Call it before anything else starts a thread; later threads are not affected. Does nothing on other systems or if refused.
  */
 export function lowerHelperPriority(): void {
   if (process.platform !== 'linux') return;
@@ -18,6 +18,6 @@ export function lowerHelperPriority(): void {
       if (thread !== process.pid) setPriority(thread, niceness);
     }
   } catch {
-    // Only speed is at stake.
+    // A failure affects only speed.
   }
 }

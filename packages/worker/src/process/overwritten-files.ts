@@ -4,22 +4,21 @@ import { fileURLToPath } from 'node:url';
 
 /** Larger files are not compared. */
 const bytesMax = 1024 * 1024;
-/** Files that are remembered, the latest: an app may write one for each upload. */
+/** Only the latest files are tracked, because an app may write one per upload. */
 const filesMax = 1_000;
 
 type FsFunction = (...args: unknown[]) => unknown;
 
 /**
- * Finds out that nodes write the same file over each other: an app that keeps its data in memory and saves all of it loses
- * what the other nodes have saved. It is certain when a file that this process has written is not as it has last written or read it, and
- * is replaced by something else all the same.
+ * Detects that nodes overwrite each other's file, as when an app keeps its data in memory and saves all of it. A file is reported when it
+ * has changed since this process last wrote or read it, and this process replaces it with different content.
  */
 export class OverwrittenFiles {
   readonly #found: (file: string) => void;
-  /** How each file was when this process last wrote or read it; only of files that it writes whole. */
+  /** The stamp of each file at this process's last write or read. Only files that it writes whole are tracked. */
   readonly #known = new Map<string, string>();
 
-  /** `found`: told of each such file, by its path from the working directory. */
+  /** `found` receives the file's path relative to the working directory. */
   constructor(found: (file: string) => void) {
     this.#found = found;
   }
@@ -41,13 +40,13 @@ export class OverwrittenFiles {
     if (this.#known.size > filesMax) this.#known.delete(oldest);
   }
 
-  /** It knows what stands there. */
+  /** This process has read the file, so it knows the other nodes' changes. */
   read(path: string): void {
     if (this.#known.has(path)) this.#known.set(path, stampOf(path));
   }
 }
 
-/** Empty: the file cannot be looked at. The app's own call tells why, where that concerns the app. */
+/** Returns an empty string if `stat` fails. The app's own call reports any error that concerns it. */
 function stampOf(path: string): string {
   try {
     const { ino, size, mtimeNs } = fs.statSync(path, { bigint: true });
@@ -66,7 +65,7 @@ function contentOf(path: string): Buffer | null {
   }
 }
 
-/** Follows the app's calls of `node:fs`. Module bindings are to be synchronised afterwards. */
+/** Patches `node:fs`. The caller has to run `syncBuiltinESMExports` afterwards. */
 export function followFiles(files: OverwrittenFiles): void {
   const write = (args: unknown[]): (() => void) | null => {
     const path = pathOf(args[0]);
@@ -123,13 +122,13 @@ function follow(
   Reflect.set(module, name, followed);
 }
 
-/** Null: a descriptor, or something that Node refuses. */
+/** Returns null for anything but a string or a file URL. */
 function pathOf(file: unknown): string | null {
   if (typeof file === 'string') return resolve(file);
   return file instanceof URL && file.protocol === 'file:' ? fileURLToPath(file) : null;
 }
 
-/** Not appended, and not only when there is none. */
+/** Whether the write replaces the file, as opposed to appending or creating it exclusively. */
 function isWhole(options: unknown): boolean {
   const flag: unknown = typeof options === 'object' && options !== null ? Reflect.get(options, 'flag') : undefined;
   return flag === undefined || flag === 'w';

@@ -6,7 +6,7 @@ export const followBytes = 256 * 1024;
 export const compactBytes = 96 * 1024;
 /** Compaction that has fallen behind the writes also does this share of its backlog in each turn: longer turns are better than a full log. */
 export const compactBacklogShare = 1 / 64;
-/** From so many sessions on, a backlog is worked off with the shortest pauses: a takeover would take minutes. */
+/** From this many sessions on, a backlog is processed with the shortest pauses. Otherwise a takeover would take minutes. */
 export const manySessions = 100_000;
 /** Index entries that housekeeping looks at in one turn. */
 export const looksPerTurn = 250;
@@ -16,7 +16,7 @@ export const turnMs = 50;
 export const turnBusyMs = 4;
 /** The same while a request waits for another worker's log. */
 export const turnSoonMs = 1;
-/** A worker that has waited for long looks less often: after this share of the time that it has waited. */
+/** Back-off: the polling interval is this share of the time already waited. */
 export const backOffShare = 1 / 4;
 /** How often files are checked and deleted, in milliseconds. */
 export const tidyEveryMs = 1_000;

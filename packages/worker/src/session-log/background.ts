@@ -49,7 +49,7 @@ export class Background {
   #logBytes = 0;
   /** Bytes of work by which compaction is behind the writes. */
   #compactBacklog = 0;
-  /** Why the last turn failed; null when it did not. */
+  /** The error of the last turn, or null. */
   why: string | null = null;
 
   constructor(options: LogEngineOptions, parts: BackgroundParts) {
@@ -59,13 +59,13 @@ export class Background {
     this.soon();
   }
 
-  /** The view has changed: the logs are read at once, so that the users of a dead worker wait for no timer. */
+  /** Reads the logs at once after a view change, so that a dead worker's users need not wait for a timer. */
   entered(): void {
     this.#waitingSinceMs = this.#options.now();
     this.#turn('view');
   }
 
-  /** Something here has begun to wait for another worker's log. */
+  /** Schedules an early turn for a caller that has started to wait for another worker's log. */
   soon(): void {
     this.#waitingSinceMs = this.#options.now();
     this.#turnWithin(turnSoonMs);
@@ -132,7 +132,7 @@ export class Background {
     if (news.some(({ note }) => note.kind === 'forward' && ownership.may(note.id) !== 'no'))
       this.#waitingSinceMs = now();
     if (!isQuick) ownership.read(states, isAtEnd);
-    // Forwarded changes go before any request here is given their session.
+    // Forwarded changes are committed before any waiting request gets their session.
     notes.settle(sessions, formers);
     handovers.sweep((name) => isAtEnd && !isQuick && ownership.hasEnded(name), now());
     for (const one of news) endAll.hear(one);
@@ -150,7 +150,7 @@ export class Background {
     // An index that is behind the logs may lack the last use of a session.
     const isKeeping = isAtEnd && housekeeping.step(view, ownership.isClear);
     this.#report(view);
-    // Compaction drops notes.
+    // Compaction drops notes, which the new primary may not have read yet.
     if (this.#parts.formers.isFresh) return isKeeping;
     // Compaction has to keep up with the requests, however much they write between two turns.
     const backlog = this.#compactBacklog + 2 * Math.max(0, log.sizes.log - this.#logBytes);

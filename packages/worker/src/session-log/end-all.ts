@@ -31,8 +31,8 @@ const incomplete: EndAllResult = { sessions: 0, isWhole: false };
 const nothing = { change: { set: new Map(), remove: [] }, carries: [], answer: null, keyed: null, bury: null };
 
 /**
- * Log out everywhere: ends all sessions that have a value under a name. There is no index: each member looks through its own sessions.
- * That finds all of them only within one view, so it begins again when the view changes before all members have answered.
+ * Log out everywhere: ends all sessions in which an attribute has a given value. There is no index by value, so each member scans its own
+ * sessions. That is complete only within one view, so the search restarts if the view changes before all members have replied.
  */
 export class EndAll {
   readonly #options: EndAllOptions;
@@ -67,8 +67,8 @@ export class EndAll {
   }
 
   /**
-   * Resolves with their number when each session that was acknowledged before the call has ended. Rejects with LIMPET_DEADLINE when that
-   * takes too long; some may have ended then, and the call may be repeated.
+   * Resolves with the number of ended sessions, once every match that was acknowledged before the call has ended. Rejects with
+   * LIMPET_DEADLINE when that takes too long; some may have ended then, and the call may be repeated.
    */
   async everywhere(attribute: string, value: Encoded): Promise<number> {
     const { ownership, deadlineMs, now, say } = this.#options;

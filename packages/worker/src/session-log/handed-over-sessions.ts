@@ -24,9 +24,9 @@ interface ForwardedCommit {
 
 interface HandedOverSession {
   readonly record: WorkingRecord;
-  /** What the next change is made on, as the home knows it. */
+  /** The primary's version on which the next change builds. */
   base: VersionStamp;
-  /** The member that is home now, as an address; null: nobody. */
+  /** The address of the current primary, or null if there is none. */
   home: string | null;
   readonly running: Set<RequestId>;
   readonly pending: Map<number, ForwardedCommit>;
@@ -40,9 +40,9 @@ interface HandedOverSession {
 }
 
 export interface HandedOverSessionsOptions {
-  /** The address of the session's home in the present view. */
+  /** The address of the session's primary in the current view. */
   readonly homeOf: (id: SessionId) => string | null;
-  /** Into the own log, or to this member itself when it is the home again. */
+  /** Writes a note to this worker's log, or delivers it directly if this worker is the primary again. */
   readonly say: (note: Note, home: string | null) => void;
   readonly view: () => ViewNumber;
   readonly bounds: RequestLogBounds;
@@ -50,14 +50,14 @@ export interface HandedOverSessionsOptions {
   readonly now: () => number;
 }
 
-/** Compaction may delete a note before it is read, so a change that is not settled after so many milliseconds is sent again. */
+/** Compaction may delete a note before it is read, so an unconfirmed change is resent at this interval. */
 const resendMs = 500;
 
 const handedOver: Verdict = { kind: 'unknown', why: 'handed-over' };
 
 /**
- * Sessions whose home is elsewhere, with requests that began here. Their changes go to the home by way of the log, and only the home makes
- * versions out of them.
+ * Sessions that have another primary while requests still run on them here. Their changes are forwarded through the log, because only the
+ * primary creates versions.
  */
 export class HandedOverSessions {
   readonly #options: HandedOverSessionsOptions;
@@ -68,22 +68,22 @@ export class HandedOverSessions {
     this.#options = options;
   }
 
-  /** Whether a change waits for its home. */
+  /** Whether a forwarded change awaits the primary's result. */
   get isWaiting(): boolean {
     for (const { pending } of this.#sessions.values()) if (pending.size > 0) return true;
     return false;
   }
 
-  /** Whether a session has moved just now, so that its new home may not have read the note about its requests. */
+  /** Whether a session has just moved, so that its new primary may not have read the note about its requests. */
   get isFresh(): boolean {
     for (const { since } of this.#sessions.values()) if (this.#options.now() - since < resendMs) return true;
     return false;
   }
 
-  /** The session has moved while these requests run on it, or was begun here although its home is elsewhere. */
+  /** The session has moved while these requests run on it, or was created here although this worker may not serve it. */
   add(record: WorkingRecord, requests: Iterable<RequestId>): void {
     const { id } = record;
-    // It was here, went, came back and goes again, and requests of the first time still run: those of the second are told `handed-over`.
+    // The session is leaving a second time while requests from its first stay still run. The newer requests get `handed-over`.
     if (this.#sessions.has(id)) return;
     const running = new Set(requests);
     const home = this.#options.homeOf(id);
@@ -111,7 +111,7 @@ export class HandedOverSessions {
     return this.#sessions.get(id)?.record.deleted === false;
   }
 
-  /** Whether the session, which has come back here, has to wait for requests that began before it went. */
+  /** Whether a session that has moved back here has to wait for requests from before it left. */
   isRunning(id: SessionId, now: () => number): boolean {
     const former = this.#sessions.get(id);
     return former !== undefined && former.running.size > 0 && now() < former.since + handoverMs;
@@ -121,7 +121,7 @@ export class HandedOverSessions {
     const former = this.#sessions.get(id);
     if (former === undefined || former.isCut) return handedOver;
     const { record, pending } = former;
-    // The next change of a request of this session is made on top of this one.
+    // Applied locally too, because the next change builds on this one.
     applyCommit(record, record.mark, commit, 0, this.#options.bounds);
     const replaced = commit.bury === null ? undefined : this.#sessions.get(commit.bury);
     const verdict = new Promise<Verdict>((settle) => {
@@ -138,7 +138,7 @@ export class HandedOverSessions {
     return verdict;
   }
 
-  /** What a response shows that was changed here must have been made at the home. */
+  /** Waits until the primary has committed the forwarded changes, since the response may show them. */
   safe(id: SessionId): Verdict | Promise<Verdict> {
     const former = this.#sessions.get(id);
     if (former === undefined || former.isCut) return handedOver;
@@ -167,7 +167,7 @@ export class HandedOverSessions {
     }
   }
 
-  /** A new view: who is home now gets what the one before has not settled. */
+  /** After a view change, sends the unconfirmed changes to the new primary. */
   entered(): void {
     for (const [id, former] of this.#sessions) {
       const home = this.#options.homeOf(id);

@@ -1,19 +1,18 @@
 import type { RequestId, SessionId } from '@limpet/core';
 
-/** How long a session waits for requests that still run at its former home, in milliseconds. What they change later may come too late. */
+/** How long a session waits for requests that still run at its former primary. Their later changes may be refused. */
 export const handoverMs = 2_000;
 
 interface Handover {
-  /** The requests, and the log of the member that they run at. */
+  /** Maps each request to the log of the member that runs it. */
   readonly running: Map<RequestId, string>;
   readonly untilMs: number;
 }
 
-/** Sessions that requests still run on at another member than their home. */
+/** Tracks the requests that still run at a session's former primary. */
 export class Handovers {
   readonly #handovers = new Map<SessionId, Handover>();
 
-  /** Whether one of the sessions passes the test. */
   some(test: (id: SessionId) => boolean): boolean {
     for (const id of this.#handovers.keys()) if (test(id)) return true;
     return false;
@@ -39,7 +38,7 @@ export class Handovers {
     }
   }
 
-  /** Whether the session has to wait: another change would keep those of the running requests from being made. */
+  /** Whether new requests have to wait, because they would cause the forwarded changes to be refused. */
   isOpen(id: SessionId, now: () => number): boolean {
     const handover = this.#handovers.get(id);
     return handover !== undefined && now() < handover.untilMs;

@@ -19,17 +19,16 @@ import {
 import type { SessionLog } from '@limpet/transport';
 import type { LiveSession } from './live-sessions.ts';
 
-/** The result of a commit. */
 export type CommitOutcome =
   | Exclude<CommitDecision, { readonly kind: 'make' }>
   | { readonly kind: 'new'; readonly mark: VersionStamp }
   /** The log has no room: nothing has changed. */
   | { readonly kind: 'unwritable' };
 
-/** Stands in the mark of a tombstone, in place of an address, when the session has ended with its node. */
+/** Replaces the address in a tombstone's version stamp when the session was lost with its node. */
 export const lostBy = 'lost';
 
-/** Makes the versions of sessions whose home is here. Each is in the log when this returns. */
+/** Commits changes to the sessions whose primary this worker is. All writes to the log are synchronous. */
 export class HomeCommits {
   readonly #log: SessionLog;
   readonly #address: string;
@@ -52,7 +51,7 @@ export class HomeCommits {
     this.#logKeptMs = options.logKeptMs;
   }
 
-  /** `old`: the session that `commit.markDeleted` names. */
+  /** `old` is the session that this one replaces (`commit.bury`). */
   make(session: LiveSession, old: LiveSession | null, commit: Commit, view: View): CommitOutcome {
     const { record, running } = session;
     const decision = decideCommit(record, old?.record ?? null, commit);
@@ -69,7 +68,7 @@ export class HomeCommits {
     const change = session.isAdopted
       ? ({ kind: 'change', id: record.id, change: { mark, commit: made, keptFrom }, bytes } as const)
       : ({ kind: 'whole', record: this.#resultOf(record, mark, made, keptFrom) } as const);
-    // In one piece: never both ids of a user, nor none.
+    // One append, so that a crash leaves exactly one of the two ids valid.
     const entries = grave === null ? [change] : [change, { kind: 'whole', record: snapshot(grave) } as const];
     if (!this.#log.write(entries, made.destroy)) return { kind: 'unwritable' };
     applyCommit(record, mark, made, keptFrom, this.#bounds);
@@ -80,7 +79,7 @@ export class HomeCommits {
     return { kind: 'new', mark };
   }
 
-  /** Copies the session into the own log, unless it is there. False when the log has no room. */
+  /** Copies the session into this worker's log, unless it is there. Returns false if the log is full. */
   adopt(session: LiveSession, usesReserve = false): boolean {
     if (session.isAdopted) return true;
     const { record } = session;
@@ -93,7 +92,7 @@ export class HomeCommits {
     return true;
   }
 
-  /** Ends a session that no request has ended. It gets a tombstone: the next home grants a longer idle time, and could bring it back. */
+  /** Ends an expired or lost session. Without a tombstone the next primary, which adds a grace period, could revive it. */
   end(session: LiveSession, view: View, at: number, by = this.#address): void {
     const { record } = session;
     record.mark = { ...this.#next(record, view), by };

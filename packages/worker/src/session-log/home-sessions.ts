@@ -31,7 +31,7 @@ export interface HomeSessionsOptions extends Lifetimes {
   readonly log: SessionLog;
   readonly commits: HomeCommits;
   readonly now: () => number;
-  /** Whether the session has to wait for requests that run at its former home. */
+  /** Whether the session has to wait for requests that run at its former primary. */
   readonly isHandedOver: (id: SessionId) => boolean;
   /** A request needed a session from another worker's log. */
   readonly claimed: () => void;
@@ -39,18 +39,18 @@ export interface HomeSessionsOptions extends Lifetimes {
   readonly renewed: (id: SessionId) => void;
 }
 
-/** A session leaves the heap when it was not used for one to two times so many milliseconds. */
+/** An unused session is evicted from the cache after one to two of these intervals. */
 const rotateEveryMs = 30_000;
 
-/** Sessions whose home is here. */
+/** The sessions whose primary (home) this worker is. */
 export class HomeSessions {
   readonly live = new LiveSessions();
-  /** Made, and not committed: nobody else can open them. */
+  /** New sessions before their first commit, which other requests cannot open. */
   readonly unborn = new Map<SessionId, LiveSession>();
   readonly #options: HomeSessionsOptions;
   #usesLoggedAtMs = 0;
   #rotatedAtMs = 0;
-  /** The first view with this member: what was forwarded before was meant for another. */
+  /** The first view with this member. Changes forwarded in earlier views were meant for another. */
   #since: ViewNumber | null = null;
 
   constructor(options: HomeSessionsOptions) {
@@ -63,7 +63,7 @@ export class HomeSessions {
     return view;
   }
 
-  /** Those that the view has taken away while requests run on them. */
+  /** Applies a view. Returns the sessions that it moves away while requests run on them. */
   enter(view: View): readonly LiveSession[] {
     const { ownership } = this.#options;
     this.#since ??= numberOf(view);
@@ -80,8 +80,8 @@ export class HomeSessions {
   }
 
   /**
-   * The session, ended ones too; null when there is none. Undefined when it is not known yet. Throws LIMPET_MOVED when its home is elsewhere.
-   * `isForwarded`: for a change of one of the requests that others wait for.
+   * Returns the session or its tombstone, null if there is neither, or undefined if the caller has to wait. Throws LIMPET_MOVED if another
+   * worker is its primary. With `isForwarded` it does not wait for the handover, of which the forwarded change is a part.
    */
   take(id: SessionId, isForwarded = false): LiveSession | null | undefined {
     const { ownership, isHandedOver, claimed } = this.#options;
@@ -130,7 +130,7 @@ export class HomeSessions {
     return session;
   }
 
-  /** The object that a request was given, when the session is still here. */
+  /** Finds the session of a request's record. Returns null if it has moved away or was reloaded. */
   of(record: WorkingRecord): LiveSession | null {
     const session = this.live.peek(record.id) ?? this.unborn.get(record.id);
     return session?.record === record ? session : null;
@@ -157,8 +157,8 @@ export class HomeSessions {
   }
 
   /**
-   * Notes a use. It is logged with the next batch, or at once if the logged use is older than the grace: so a death never hides more from
-   * the next home than that one grants.
+   * Records a use. It is logged with the next batch, or at once if the logged use is older than the grace period, so that the next
+   * primary's grace period covers any use lost in a crash.
    */
   use(session: LiveSession): void {
     const { record } = session;
@@ -167,7 +167,7 @@ export class HomeSessions {
     touch(record, now());
     session.graceMs = 0;
     const unloggedMs = record.touchedAt - session.loggedUseAt;
-    // After so long other workers may have forgotten the session, and only a whole record reminds them.
+    // By now other workers may have dropped the session from their indexes, and only a whole record restores it.
     if (unloggedMs > (record.lifeMs ?? idleMs)) session.isAdopted = false;
     commits.adopt(session);
     if (unloggedMs > touchGraceMs(this.#options)) this.logUses([session]);
@@ -201,7 +201,7 @@ export class HomeSessions {
     } else for (const [id, at] of uses) log.touch(id, at);
   }
 
-  /** The result of a change from the session's former home; null when it is another's to settle, undefined when it must wait. */
+  /** Commits a change from the former primary. Returns null if it is meant for another worker, and undefined if it has to wait. */
   forwarded(
     from: string,
     { id, view, sequence, commit, follows, base, replacedBase }: Forward,
@@ -226,7 +226,7 @@ export class HomeSessions {
     const isInOrder = follows === null || hasCommit(record, follows);
     // A request that has begun here has not seen the change, and would overwrite it.
     const isUnused = session.running.length === 0;
-    // The session has gone on without it, or lacks the change that it builds on.
+    // Also refused if the session has changed meanwhile, or lacks the change that this one builds on.
     if (!(isUnused && isInOrder && mayReplace && goesOnFrom(record.mark, taken, from, base)))
       return { ...settled, verdict: 'refused', mark: null };
     const before = record.mark;
@@ -246,7 +246,7 @@ export class HomeSessions {
     if (known?.seen === ownership.view) return known;
     const entry = log.find(id);
     const record = this.cached(id) ?? log.load(id);
-    // It was at another home meanwhile, and has changed there.
+    // Another primary has changed the session since it was cached.
     if (known?.record !== record) this.live.delete(id);
     if (entry === null || record === null) return null;
     const isAdopted = log.isOwn(entry);

@@ -23,30 +23,30 @@ export interface HousekeepingOptions extends Lifetimes {
 /** What one round through the index has found. */
 interface SweepCounts {
   readonly view: View;
-  /** It began when every session of this worker was known, so it misses none. */
+  /** The round began when this worker knew all its sessions, so it misses none. */
   readonly isComplete: boolean;
   readonly adopts: boolean;
   primary: number;
   buddy: number;
-  /** Sessions and tombstones whose home is here, and which are still in another log. */
+  /** This worker's sessions and tombstones that are still in another log. */
   unadopted: number;
-  /** Sessions in the own log whose home is elsewhere. */
+  /** Sessions in this worker's log that have another primary. */
   departed: number;
 }
 
-/** Reading and writing a session takes as long as so many looks, and one more for each so many bytes. */
+/** The cost of copying a session, in index lookups: `looksPerWrite`, plus one for each `bytesPerLook` bytes. */
 const [looksPerWrite, bytesPerLook] = [5, 256];
 /** The pause after a round that has nothing to follow up, in milliseconds. */
 const restMs = 200;
-/** Adoption waits at most so long after a view change, in milliseconds: a node that crashed is usually back by then, and takes its sessions itself. */
+/** The longest delay of adoption after a view change. A crashed node is usually back by then, and adopts its sessions itself. */
 const adoptAfterMsMax = 1_000;
 
-/** As much of an id as decides its home. */
+/** The prefix of an id that determines its primary. */
 export const placementOfKey = (key: Uint8Array): SessionId => Buffer.from(key).toString('base64url', 0, 6) as SessionId;
 
 /**
- * Goes round through the index: ends and forgets expired sessions, counts the others, and copies this worker's sessions into its own log,
- * so that the logs of workers that have ended can be deleted.
+ * Sweeps the index in rounds: ends and forgets expired sessions, counts the others, and copies this worker's sessions into its own log
+ * (adoption), so that the logs of dead workers can be deleted.
  */
 export class Housekeeping {
   readonly #options: HousekeepingOptions;
@@ -59,14 +59,14 @@ export class Housekeeping {
   #unadopted = 0;
   /** The newest view in which all sessions of this worker were in its log. */
   adopted: View | null = null;
-  /** The same, or the rest did not fit into the log. */
+  /** Like `adopted`, but also set if the remaining sessions did not fit into the log. */
   done: View | null = null;
 
   constructor(options: HousekeepingOptions) {
     this.#options = options;
   }
 
-  /** `buddy` is of the last round, and so is `primary` while sessions move. */
+  /** `buddy` comes from the last round, and so does `primary` while sessions move. */
   get counts(): Readonly<Record<'primary' | 'buddy' | 'unadopted', number>> {
     const last = this.#last;
     const isMoving = last !== null && last.unadopted + last.departed > 0;
@@ -84,7 +84,7 @@ export class Housekeeping {
       const key = this.#keys.at(-1);
       if (key !== undefined) {
         left -= this.#look(round, key);
-        // Only now: a session whose read has thrown must not count as adopted.
+        // Popped last, so that a session whose read throws does not count as adopted.
         this.#keys.pop();
       } else if (this.#table !== null) this.#table = log.visit(this.#table, (one) => this.#keys.push(one)) || null;
       else return this.#finish(round);
@@ -119,7 +119,7 @@ export class Housekeeping {
     return false;
   }
 
-  /** Gives the cost, in looks. */
+  /** Returns the cost in index lookups. */
   #look(round: SweepCounts, key: Uint8Array): number {
     const { log, self, rank, now } = this.#options;
     const entry = log.findByKey(key);

@@ -6,12 +6,12 @@ export interface LiveSession {
   readonly running: RequestId[];
   /** The view in which it was last checked that no other worker has changed it. */
   seen: View | null;
-  /** Whether its newest record is in the own log. */
+  /** Whether its newest record is in this worker's log. */
   isAdopted: boolean;
   taken: ForwardedVersions | null;
   /** The last use that the log has. */
   loggedUseAt: number;
-  /** The idle limit is so much longer: a former home may have died before it wrote the last use. */
+  /** Added to the idle timeout, because a former primary may have died before it logged the last use. */
   graceMs: number;
 }
 
@@ -57,7 +57,6 @@ export class LiveSessions {
     return session;
   }
 
-  /** A session here has become larger by so many bytes. */
   grown(bytes: number): void {
     this.#youngBytes += Math.max(0, bytes);
   }
@@ -66,7 +65,7 @@ export class LiveSessions {
     if (!this.#young.delete(id)) this.#old.delete(id);
   }
 
-  /** Drops the sessions that were not used since the last call and have no running request, and gives them. */
+  /** Evicts and returns the sessions that were not used since the last call and have no running request. */
   rotate(): readonly LiveSession[] {
     const dropped: LiveSession[] = [];
     for (const [id, session] of this.#old) {

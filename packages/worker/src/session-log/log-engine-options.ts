@@ -4,7 +4,7 @@ import type { SessionLog } from '@limpet/transport';
 export interface LogEngineOptions {
   readonly node: NodeId;
   readonly incarnation: number;
-  /** With the address of this member as its name. */
+  /** This member's log, named after its address. */
   readonly log: SessionLog;
   readonly rank: Rank;
   readonly mint: (sibling: SessionId | null) => SessionId;
@@ -13,14 +13,14 @@ export interface LogEngineOptions {
   readonly deadlineMs: number;
   readonly idleMs: number;
   readonly absoluteMs: number;
-  /** How long the answer of a request with an Idempotency-Key is kept, in milliseconds; at most as long as its session. */
+  /** How long the response to a request with an Idempotency-Key is stored, at most until its session expires. */
   readonly keyLifeMs: number;
   /** Milliseconds since the epoch on a clock that never goes back. */
   readonly now: () => number;
   readonly limits?: SessionLimits;
   readonly bounds?: RequestLogBounds;
-  /** Repeated while true: this worker has taken over its sessions of the view. */
+  /** Called repeatedly once this worker has taken over its sessions of the view. */
   readonly done: (view: View) => void;
-  /** Calls `act` every `ms` until the result is called; the shared timer of the process when absent. */
+  /** Calls `act` every `ms`, and returns a function that stops it. Default: the process's shared timer. */
   readonly every?: (ms: number, act: () => void) => () => void;
 }

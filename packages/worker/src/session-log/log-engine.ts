@@ -44,9 +44,9 @@ import { LogWaiters } from './log-waiters.ts';
 import { NoteExchange } from './note-exchange.ts';
 import { SessionScanner } from './session-scanner.ts';
 
-/** So many ids are drawn at most, to find one that waits for no other worker. */
+/** The most ids that are generated in search of one that need not wait for another worker. */
 const generatorsMax = 8;
-/** For so many workers that have ended it is remembered how many of their sessions were taken over. */
+/** The number of dead workers for which takeover counts are kept. */
 const tookMax = 32;
 
 interface PendingOpen {
@@ -120,7 +120,7 @@ export class LogEngine implements Engine {
     this.#background = new Background(options, { ...parts, waits: this.#waits });
   }
 
-  // ——— What the runtime of the worker feeds in, and asks ———
+  // ——— Called by the worker ———
 
   get view(): View | null {
     return this.#ownership.view;
@@ -136,7 +136,7 @@ export class LogEngine implements Engine {
     return [this.#address, ...this.#log.others];
   }
 
-  /** Sessions that requests asked for, with a genuine id, and that expired long ago or ended with their node. */
+  /** Counts requested sessions that have a valid id but expired long ago or were lost with their node. */
   get unheld(): number {
     return this.#unheld.count;
   }
@@ -156,12 +156,11 @@ export class LogEngine implements Engine {
     return { bytes: sizes.log, liveBytes: sizes.live, damaged, refused: this.#unwritable, error };
   }
 
-  /** Whether the home of the session is here. */
   isPrimary(id: SessionId): boolean {
     return this.view !== null && this.#ownership.may(id) !== 'no';
   }
 
-  /** Views in order, none skipped. */
+  /** The caller must pass every view, in order. */
   enter(view: View): void {
     if (!this.#ownership.enter(view)) return;
     if (this.#ownership.isMember) {
@@ -190,7 +189,7 @@ export class LogEngine implements Engine {
   // ——— Engine ———
 
   mint(sibling: SessionId | null): SessionId {
-    // A session that has ended keeps its user on this node, but only while its home is here.
+    // The new id keeps the placement of an ended session only while this worker is its primary.
     if (sibling !== null && (this.isPrimary(sibling) || this.#formers.isLive(sibling)))
       return this.#options.mint(sibling);
     for (let generators = 1; ; generators += 1) {
@@ -219,7 +218,7 @@ export class LogEngine implements Engine {
     const session = this.#sessions.create(id);
     beginRequest(session, request);
     if (this.#ownership.may(id) === 'yes') return session.record;
-    // Its home is elsewhere, or a worker in an earlier view still takes itself for the home and would deny that the session exists.
+    // Another worker is the primary, or still acts as the primary in an earlier view and would deny that the session exists.
     this.#sessions.unborn.delete(id);
     this.#formers.add(session.record, [request]);
     return session.record;
@@ -234,7 +233,7 @@ export class LogEngine implements Engine {
     const isNew = commit.create !== null && input.bury === null;
     if (isNew && !this.#hasRoom(bytesOfAll(input.change.set))) return this.#work.full();
     const old = this.#replacedBy(input.bury);
-    // If the old session was at another home since the request opened it, the request has outdated data.
+    // If the old session has had another primary since the request opened it, the request's data is outdated.
     if (old === undefined || old?.running.includes(request) === false) return handedOver;
     const outcome = this.#sessions.commit(session, old, commit);
     if (outcome.kind === 'new' && !input.destroy) this.#work.changed(record.bytes);
@@ -242,7 +241,7 @@ export class LogEngine implements Engine {
   }
 
   safe(held: SessionHandle, request: RequestId): Verdict | Promise<Verdict> {
-    // What a session at home here shows is in the log.
+    // At the primary, every commit is already in the log.
     return this.#formers.has(held.id, request) ? this.#formers.safe(held.id) : safe;
   }
 
@@ -323,7 +322,7 @@ export class LogEngine implements Engine {
     return { request, ordinal, change, destroy, carries: named, answer, kept, create, bury, at };
   }
 
-  /** Null when there is nothing to bury; undefined when it is not here. */
+  /** Returns null if no session needs a tombstone, and undefined if this worker cannot serve that session now. */
   #replacedBy(id: SessionId | null): LiveSession | null | undefined {
     if (id === null || this.#sessions.unborn.has(id)) return null;
     try {

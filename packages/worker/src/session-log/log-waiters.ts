@@ -2,12 +2,12 @@ import { LimpetError } from '@limpet/core';
 
 interface LogWaiter {
   readonly untilMs: number;
-  /** True when the wait is over: it has told its caller. */
+  /** Returns true if it has settled the promise. */
   readonly look: () => boolean;
   readonly late: () => void;
 }
 
-/** Requests that wait until something is known here. `look` is called after the logs were read. */
+/** Requests that wait for records in other workers' logs. `look` is called after each read of the logs. */
 export class LogWaiters {
   readonly #waits = new Set<LogWaiter>();
   readonly #now: () => number;
@@ -23,8 +23,8 @@ export class LogWaiters {
   }
 
   /**
-   * What `find` gives, at once when it can, else as soon as it gives anything but undefined. Rejects with what it throws,
-   * or with LIMPET_DEADLINE after `waitMs`.
+   * Returns the first result of `find` that is not undefined, synchronously if possible. Rejects if `find` throws, or with LIMPET_DEADLINE
+   * after `waitMs`.
    */
   for<Found>(find: () => Found | undefined, waitMs: number): Found | Promise<Found> {
     try {

@@ -13,24 +13,24 @@ export interface NoteExchangeOptions {
 /** A note that is dropped costs its request a wait or a timeout, never a change that was acknowledged. */
 const unsaidMax = 256;
 
-/** What members tell each other: each writes it into its own log, and reads it in those of the others. */
+/** Messages (notes) between members: each writes them to its own log and reads those in the other logs. */
 export class NoteExchange {
   readonly #options: NoteExchangeOptions;
   /** Notes that the log had no room for yet, in their order. */
   #unsaid: readonly Note[] = [];
-  /** Changes from former homes, in their order: this member may be one itself. */
+  /** Forwarded changes and their results, in order. This member may have sent some itself. */
   #forwards: readonly ReceivedNote[] = [];
 
   constructor(options: NoteExchangeOptions) {
     this.#options = options;
   }
 
-  /** Whether something waits that others have said. */
+  /** Whether received notes await processing. */
   get isBusy(): boolean {
     return this.#forwards.length > 0;
   }
 
-  /** `to`: the address of the only member that it concerns, where it is known; it may be this one. */
+  /** `to` is the recipient's address, if known. It may be this member's. */
   say(note: Note, to: string | null = null): void {
     if (to === this.#options.address) this.hear({ log: to, note });
     else this.#unsaid = [...this.#unsaid, note];
@@ -49,13 +49,13 @@ export class NoteExchange {
     if (note.kind === 'forward' || (note.kind === 'settled' && note.to === address)) {
       this.#forwards = [...this.#forwards, news];
     }
-    // What runs here is known here.
+    // `HandedOverSessions` already tracks this worker's own requests.
     if (log === address) return;
     if (note.kind === 'running') handovers.running(note.id, note.requests, log, now());
     if (note.kind === 'finished') handovers.finished(note.id, note.request);
   }
 
-  /** Makes the changes of requests at former homes, and tells the requests here what has become of theirs. */
+  /** Commits the changes that former primaries have forwarded, and delivers the results of those that this worker has forwarded. */
   settle(sessions: HomeSessions, formers: HandedOverSessions): void {
     const waiting = this.#forwards;
     this.#forwards = [];

@@ -11,7 +11,7 @@ export interface SessionScannerOptions {
   readonly sessions: HomeSessions;
 }
 
-/** Reads the sessions whose home is here, without counting as a use of them. */
+/** Reads the sessions whose primary this worker is, without resetting their idle timeouts. */
 export class SessionScanner implements SessionSource {
   readonly #options: SessionScannerOptions;
 

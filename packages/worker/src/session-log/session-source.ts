@@ -2,7 +2,7 @@ import type { NodeId, SessionId, WorkingRecord } from '@limpet/core';
 
 /** The sessions whose primary this node is, for commands that look through them. */
 export interface SessionSource {
-  /** Null stands for no session: it lets the caller pause. `isWanted` may spare the source sessions by their size. */
+  /** Yields null now and then, so that the caller can pause. The source may skip sessions whose size `isWanted` rejects. */
   ids(isWanted?: (bytes: number) => boolean): Iterable<SessionId | null>;
   /** Null when this node has no such session, or is not its primary. */
   record(id: SessionId): WorkingRecord | null;

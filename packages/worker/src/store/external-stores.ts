@@ -10,17 +10,14 @@ import { every } from '@limpet/transport';
 import { reportAgainMs } from '../session-log/background-limits.ts';
 import type { StoreOptions, WorkerStore } from './store.ts';
 
-/** How often the same trouble is told at most, in milliseconds. */
+/** The shortest interval between identical error messages. */
 const tellEveryMs = 10_000;
-/**
- * What a node keeps in its own memory of sessions that the repository has anyway: about 3 KB each beyond their data. Who was not there for
- * longest is read again when needed.
- */
+/** Limits of a node's LRU cache of the repository. A session takes about 3 KB in addition to its data. */
 const nearSessions = 50_000;
 const nearBytes = 256 * 1024 ** 2;
-/** A repository that has taken nothing for so long is not waited for at a full stop. */
+/** A full stop gives up on a repository that has accepted no write for this long. */
 const settleMs = 5_000;
-/** A worker that ends waits so long for what the repository does not have yet. */
+/** How long a stopping worker waits for its pending writes. */
 const leaveMs = 2_000;
 
 const noStats = { primary: 0, buddy: 0, unadopted: 0, bytes: 0, unheld: 0, work: new EngineCounters().read() };
@@ -80,7 +77,7 @@ async function openRepositoryStore(
   };
 }
 
-/** Has everything written for as long as the repository takes some of it; gives how many sessions are not. */
+/** Writes pending changes for as long as that makes progress. Returns the number of unsaved sessions. */
 async function settleAll(engine: RepositoryEngine): Promise<number> {
   let left = Number.POSITIVE_INFINITY;
   for (;;) {
@@ -90,7 +87,7 @@ async function settleAll(engine: RepositoryEngine): Promise<number> {
   }
 }
 
-/** Nothing is in this process once its requests are answered. */
+/** With sealed cookies the process keeps no session data between requests. */
 async function openSealed({ welcome, mint }: StoreOptions): Promise<WorkerStore> {
   const { macKeys, cookieName, idleMs, absoluteMs } = welcome;
   const { SealedEngine } = await loadStores();
@@ -109,7 +106,7 @@ async function openSealed({ welcome, mint }: StoreOptions): Promise<WorkerStore>
   };
 }
 
-/** Into the node's own output. The same words again only after a while. */
+/** Logs to stderr, with a rate limit for each text. */
 function teller(repository: string): (text: string) => void {
   const toldAt = new Map<string, number>();
   return (text) => {

@@ -3,7 +3,7 @@ import { eachInSlices, type SessionSource } from '../session-log/session-source.
 
 const attributesMax = 5;
 
-/** The heaviest sessions of this node, the heaviest first, without standing in the way of requests. */
+/** Finds this node's largest sessions, largest first, without blocking requests. */
 export async function findHeaviest(source: SessionSource, count: number): Promise<readonly HeavySession[]> {
   const found: WorkingRecord[] = [];
   const isWanted = (bytes: number) => found.length < count || bytes > (found.at(-1)?.bytes ?? 0);

@@ -14,13 +14,13 @@ import {
   type View,
 } from '@limpet/core';
 
-/** Far beyond luck: n draws are expected among n nodes. Reaching it means that this node cannot be rank 1 at all. */
+/** With n nodes, n draws are expected. The limit is reached only if this node can never rank first. */
 const drawsMax = 100_000;
 
 const drawn = new Uint8Array(4_096);
 let used = drawn.length;
 
-/** Each byte is given out once. A call of the cryptographic source takes longer than all else that a draw needs. */
+/** Takes random bytes from a pool, each only once, because a call of `randomFillSync` costs more than the rest of a draw. */
 function fillAtRandom(bytes: Uint8Array<ArrayBuffer>): Uint8Array {
   if (used + bytes.length > drawn.length) {
     randomFillSync(drawn);
@@ -31,9 +31,8 @@ function fillAtRandom(bytes: Uint8Array<ArrayBuffer>): Uint8Array {
 }
 
 /**
- * Makes session ids whose home is `node` (P15): placement bytes are drawn until it is rank 1 in the ring.
- * A node that is home to nothing finishes what runs: its ids find theirs wherever they fall. `fill`
- * must come from a cryptographic source: ids are secret.
+ * Generates session ids whose primary is `node`, by drawing placement bytes until it ranks first. A node that can be no primary, such as a
+ * draining one, takes the first draw. `fill` must be cryptographically secure, because ids are secret.
  */
 export function createSessionIdGenerator(
   node: NodeId,

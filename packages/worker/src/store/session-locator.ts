@@ -6,7 +6,7 @@ import type { ViewFeed } from '../control/view-feed.ts';
 /** How many deaths an app can still ask about. */
 const deathsMax = 64;
 
-/** What an app may tell its users of where their session lives: nothing here decides anything. */
+/** Tells the app where a session is, for display only. */
 export class SessionLocator {
   readonly #views: ViewFeed;
   readonly #rank: Rank;
@@ -20,7 +20,7 @@ export class SessionLocator {
     views.subscribe((_, deaths) => this.#note(deaths));
   }
 
-  /** The nodes that hold the session of this request, and its size; null without a session. */
+  /** The primary, buddy and size of the request's session, or null if it has none. */
   of(req: IncomingMessage): SessionLocation | null {
     const held = this.#contextOf(req)?.participant?.held() ?? null;
     const view = this.#views.current;

@@ -28,6 +28,6 @@ export interface StoreOptions {
   readonly views: ViewFeed;
   readonly mint: (sibling: SessionId | null) => SessionId;
   readonly parse: (text: string) => SessionId | null;
-  /** Repeated while true: the worker has taken over its sessions of the view. `took`: how many, from each worker that has ended. */
+  /** Called repeatedly once the worker has taken over its sessions of the view. `took` counts them by dead worker. */
   readonly done: (view: View, took: Readonly<Record<string, number>>) => void;
 }
