@@ -27,5 +27,5 @@ export {
 } from './runtime/standalone.ts';
 export { contract, loadedFrom, version } from './runtime/version.ts';
 
-/** The engines of sessions that are not in the nodes' memory: loaded where they are asked for, since each file costs every start. */
+/** Loads the repository and sealed-cookie engines on demand, so that they do not slow down every start. */
 export const loadStores = () => import('./stores.ts');

@@ -8,7 +8,7 @@ import { RepositoryEngine, type RepositoryEngineOptions } from './repository/rep
 
 export type { RepositoryEngine, RepositoryEngineOptions } from './repository/repository-engine.ts';
 
-/** The engine of a process whose sessions are in the repository at `place`. Resolves before the repository is reached. */
+/** Creates the engine for the repository at `place`, without waiting for a connection. */
 export async function openRepository(
   place: Repository['place'],
   options: RepositoryEngineOptions,
@@ -26,12 +26,12 @@ export async function openRepository(
   return engine;
 }
 
-/** Throws LIMPET_NO_CLIENT when a package is missing that the store needs: said once, before any process is started. */
+/** Throws LIMPET_NO_CLIENT if the store's client package is missing. Called once, before any process is started. */
 export function assertStore(store: Store): void {
   if (store instanceof Repository && store.place.kind === 'redis') assertLibrary();
 }
 
-/** Uses of a session that are noted by writing all of it are noted less often, in parts of the idle limit. */
+/** Expiry refreshes per idle timeout with memcached, where each rewrites the whole session. */
 const usesPerIdle = 20;
 
 async function connect(

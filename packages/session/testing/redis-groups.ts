@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import { freePort, startRedis, startServer, type TestServer } from './server.ts';
 
 const run = promisify(execFile);
-/** A new replica is served without waiting for others to come. */
+/** The master syncs a new replica without waiting for more replicas. */
 const atOnce = ['--repl-diskless-sync-delay', '0'];
 
 /** Several servers that stand for one repository. */
@@ -55,7 +55,7 @@ async function findMaster(servers: readonly TestServer[], port: number): Promise
 /** Three masters with a replica each. A master that is silent for a second is replaced. */
 export async function startRedisCluster(): Promise<RedisGroup> {
   const servers: TestServer[] = [];
-  // Unless it is said, the members speak to each other 10,000 ports above, where outgoing connections take theirs from.
+  // The cluster bus defaults to the port plus 10,000, which can be in the ephemeral range.
   for (let count = 0; count < 6; count += 1) {
     const between = ['--cluster-port', String(await freePort())];
     servers.push(

@@ -12,7 +12,7 @@ export interface TestServer {
   readonly pid: number;
   readonly folder: string;
   signal(name: NodeJS.Signals): void;
-  /** Starts it anew on the same port, empty, after it has ended. */
+  /** Restarts the ended server on the same port, without its data. */
   restart(): Promise<void>;
   stop(): Promise<void>;
 }
@@ -30,7 +30,7 @@ process.on('exit', () => {
   for (const child of running) child.kill('SIGKILL');
 });
 
-/** A port that was free a moment ago; below the range that outgoing connections take theirs from. */
+/** A port that was free a moment ago, below the ephemeral range. */
 export async function freePort(): Promise<number> {
   for (;;) {
     const port = 20_000 + Math.floor(Math.random() * 12_000);
@@ -53,7 +53,7 @@ async function answers(port: number): Promise<boolean> {
   return isThere;
 }
 
-/** More than that in a row are no accident: it does not start at all. */
+/** More failures in a row mean that the server cannot start, not that its ports were taken. */
 const triesMax = 5;
 
 /** `argumentsOf`: its command line for a port and a folder. What it prints is in `output.log` there. */
@@ -117,7 +117,7 @@ export const startRedis = (more: readonly string[] = []): Promise<TestServer> =>
     ...more,
   ]);
 
-/** The same, spoken to over TLS only. */
+/** Redis that accepts only TLS. */
 export const startRedisOverTls = (cert: string, key: string, more: readonly string[] = []): Promise<TestServer> =>
   startServer('redis-server', (port, folder) => [
     ...['--port', '0', '--tls-port', String(port), '--bind', '127.0.0.1', '--dir', folder, '--save', ''],

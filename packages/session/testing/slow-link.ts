@@ -1,19 +1,19 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 
-/** A server as it is seen from far away. */
+/** A TCP proxy that adds latency. */
 export interface SlowLink {
   readonly port: number;
   /** Ends its connections; new ones can be made. */
   cut(): void;
-  /** Nothing more comes through its connections, either way, and neither end is told; new ones can be made. */
+  /** Silently drops all further data on the open connections. New connections work. */
   lose(): void;
   /** New connections go to this port, as after a change of a DNS name; open ones stay. */
   redirect(port: number): void;
   stop(): void;
 }
 
-/** Passes everything on to `port` at once, and what comes back `delayMs` later, in its order. */
+/** Forwards requests to `port` at once, and delays replies by `delayMs`, in order. */
 export async function startSlowLink(port: number, delayMs: number): Promise<SlowLink> {
   let target = port;
   const sockets = new Set<Socket>();

@@ -11,7 +11,7 @@ const ours = fc.oneof(
   fc.array(fc.integer({ min: 128, max: 255 }), { maxLength: 61 }).map((units) => String.fromCharCode(...units)),
 );
 
-/** V8 holds a whole number that was reckoned as a fraction, and writes it so once; when it has read it, no more. */
+/** V8 may write a computed integer as a double, but writes it as an integer after a round trip. */
 const settled = (value: unknown): Uint8Array => serialize(deserialize(serialize(value)));
 
 test('the bytes are those of V8, and each reads what the other has written', () => {

@@ -12,7 +12,7 @@ const headBytes = 2;
 
 const tag = { null: 0x30, undefined: 0x5f, true: 0x54, false: 0x46, int32: 0x49, latin1: 0x22 } as const;
 
-/** The longest string on the fast path, chosen for the size of V8's smallest allocation for a byte array. */
+/** The longest string on the fast path, which keeps the byte arrays small and cheap for V8 to allocate. */
 const lengthMax = 61;
 
 /** The start of a value, with room for `more` bytes. */

@@ -51,10 +51,7 @@ const valuesOf = (held: SessionHandle | null): unknown =>
   held === null ? null : Object.fromEntries([...held.attributes].map(([name, bytes]) => [name, decode(bytes)]));
 const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text));
 
-/**
- * What every engine promises the session layer; all of them pass it alike. `isKeeping`: the engine has the sessions itself, so it can
- * also remember what their requests have done.
- */
+/** The contract that every engine must meet. `isKeeping`: the engine stores sessions itself, and so has a request log. */
 export function describeEngine(
   name: string,
   makeEngine: () => EngineUnderTest | Promise<EngineUnderTest>,

@@ -34,35 +34,34 @@ const sweepEveryMs = 1_000;
 export const tombstonesMax = 10_000;
 
 export interface MemoryEngineOptions {
-  /** The first makes ids, all of them are accepted. */
+  /** The first key signs ids; all keys are accepted. */
   readonly macKeys: readonly SipKey[];
-  /** Names the maker of a version; `n1` in a worker, the process otherwise. */
+  /** The writer's name in version stamps. Default: `memory`. */
   readonly node?: string;
-  /** Draws an id; with `sibling`, one that keeps its placement. Random placement when absent. */
+  /** Generates an id, with the placement of `sibling` if given. Default: a random placement. */
   readonly mint?: (sibling: SessionId | null) => SessionId;
-  /** A session not used for so long ends, in milliseconds. */
+  /** The idle timeout. */
   readonly idleMs: number;
-  /** A session ends so long after it was made, whatever its use, in milliseconds. */
+  /** The maximum lifetime of a session, however often it is used. */
   readonly absoluteMs: number;
-  /** How long the answer of a request with an Idempotency-Key is kept, in milliseconds; `keyLifeMsDefault` unless given. */
+  /** How long the response to a request with an Idempotency-Key is stored. Default: `keyLifeMsDefault`. */
   readonly keyLifeMs?: number;
   /** Milliseconds since the epoch. */
   readonly now?: () => number;
 }
 
-/** What the memory engine holds at the moment. */
 interface MemoryCounts {
   readonly sessions: number;
   readonly tombstones: number;
   /** Requests that have opened or made a session and not closed it. */
   readonly running: number;
-  /** Of all attributes, names included. */
+  /** The size of all attributes, including their names. */
   readonly bytes: number;
 }
 
 export interface MemoryEngine extends Engine {
   readonly counts: MemoryCounts;
-  /** Ends all sessions whose encoded value under this name matches, and gives their number. */
+  /** Ends all sessions whose encoded attribute matches, and returns their number. */
   endAll(attribute: string, matches: (value: Encoded) => boolean): number;
   ids(): Iterable<SessionId>;
   /** Ends the sweep and forgets everything. */
@@ -79,7 +78,7 @@ class MemorySession implements SessionHandle {
   bytes = 0;
   readonly log = new MemoryLog();
   readonly kept: StoredResponses = new Map();
-  /** Requests running here; true: the log knew the request before it began, so nothing of it is done again. */
+  /** The running requests. True marks a duplicate: it was in the request log before it started, and must not commit again. */
   readonly running = new Map<RequestId, boolean>();
   readonly createdAt: number;
   readonly expiresAt: number;
@@ -97,7 +96,7 @@ class MemorySession implements SessionHandle {
   }
 }
 
-/** Sessions in the memory of this process, one copy each: every verdict is there at once. */
+/** Keeps sessions only in this process's memory. Every verdict is synchronous. */
 export function createMemoryEngine(options: MemoryEngineOptions): MemoryEngine {
   return new InMemoryEngine(options);
 }
@@ -107,7 +106,7 @@ class InMemoryEngine implements MemoryEngine {
   readonly #by: string;
   readonly #now: () => number;
   readonly #sessions = new Map<SessionId, MemorySession>();
-  /** Made but not committed: nobody else can open them. */
+  /** New sessions before their first commit, which other requests cannot open. */
   readonly #unborn = new Map<SessionId, MemorySession>();
   readonly #tombstones = new Map<SessionId, MemorySession>();
   #bytes = 0;
@@ -276,7 +275,7 @@ class InMemoryEngine implements MemoryEngine {
     return session.running.size === 0 && now - session.usedAt >= idleMs;
   }
 
-  /** Requests still running on it find it deleted; nobody opens it again. */
+  /** Running requests see the session as deleted, and it cannot be opened again. */
   #end(session: MemorySession): void {
     session.deleted = true;
     this.#bytes -= session.bytes;
@@ -311,7 +310,7 @@ class InMemoryEngine implements MemoryEngine {
     }
     const now = this.#now();
     for (const session of this.#tombstones.values()) {
-      // An id cannot be forged or drawn twice, so the tombstone serves retries only: as long as the log would.
+      // An id cannot be forged or generated twice, so a tombstone serves only retries and need not outlive the request log.
       if (session.running.size > 0 || now - session.usedAt < tombstoneMs) continue;
       this.#forget(session);
     }

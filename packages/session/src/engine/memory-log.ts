@@ -2,7 +2,7 @@ import type { RequestId, RequestLogEntry } from '@limpet/core';
 
 /** How many requests one session's log remembers. */
 export const logEntriesMax = 256;
-/** How many of them with their answers, which may be 64 KiB each. */
+/** How many entries keep their response, which may have 64 KiB. */
 export const logResponsesMax = 8;
 /** How long a request is remembered: well above twice the longest deadline, in milliseconds. */
 const logEntryMs = 60_000;
@@ -34,7 +34,7 @@ export class MemoryLog {
     this.#entries.set(request, { ...entry, answer: null });
   }
 
-  /** The buried session's log takes over this entry: a retry under the old id finds it (P15). */
+  /** Copies an entry into a replaced session's log, so that a retry with the old id finds it. */
   take(entry: RequestLogEntry): void {
     this.#put(entry);
   }

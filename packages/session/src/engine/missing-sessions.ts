@@ -1,9 +1,9 @@
 import type { SessionId } from '@limpet/core';
 
-/** Ids remembered as counted. A user of a forgotten one who comes back once more is counted twice. */
+/** How many counted ids are remembered. An evicted id is counted again if its user returns. */
 const countedMax = 10_000;
 
-/** Counts the sessions that requests asked for and that no member held: each once, however often its user comes back. */
+/** Counts sessions that were requested and not found, each only once. */
 export class MissingSessionCounter {
   readonly #counted = new Set<SessionId>();
   #count = 0;

@@ -1,21 +1,21 @@
 import type { LimpetError } from '@limpet/core';
 
-/** What refuses the request that an error belongs to. Registered by name: the worker around the app may have a copy of this file of its own. */
+/** The key of an error's callback that refuses its request. A global symbol, because the worker may have its own copy of this module. */
 const refusal = Symbol.for('limpet.refusal');
 
-/** An app wraps an error in another now and then: so many causes are looked at. */
+/** How far the `cause` chain is followed, since apps wrap errors. */
 const causesMax = 8;
 
 type Refusable = { readonly [refusal]?: () => void };
 
 let isGuarding = false;
 
-/** By its name: one that comes from the worker around the app is of the worker's copy of the class. */
+/** `instanceof LimpetError` would miss errors from the worker's copy of the class. */
 const isOwnError = (error: unknown): error is LimpetError => error instanceof Error && error.name === 'LimpetError';
 
 /**
- * Says whose request an error of the session layer belongs to. The app may catch it like any other error. When it does not, `refuse` is
- * called and the process goes on: what one user does must not end the requests of all others.
+ * Ties a session error to its request. If the app does not catch it, `refuse` is called and the process keeps running, so that one user's
+ * error does not end the requests of all others.
  */
 export function assignError(error: unknown, refuse: (error: LimpetError) => void): void {
   if (!isOwnError(error) || refusal in error) return;
@@ -28,7 +28,7 @@ export function assignError(error: unknown, refuse: (error: LimpetError) => void
   guardProcess();
 }
 
-/** What `work` throws refuses this request alone when the app does not catch it. */
+/** Runs `work`, and applies `assignError` to any error that it throws. */
 export function orRefuse<Result>(refuse: (error: LimpetError) => void, work: () => Result): Result {
   try {
     return work();
@@ -38,7 +38,7 @@ export function orRefuse<Result>(refuse: (error: LimpetError) => void, work: () 
   }
 }
 
-/** Refuses the request that an uncaught error belongs to. False: it is an error of the app's own, and nothing is done here. */
+/** Refuses the request of an uncaught session error. Returns false, and does nothing, for the app's own errors. */
 export function refuseUncaught(error: unknown): boolean {
   const refuse = findRefusal(error);
   refuse?.();
@@ -56,8 +56,8 @@ function findRefusal(error: unknown): (() => void) | null {
 }
 
 /**
- * Node asks here whether anybody handles an uncaught error. A listener would answer for the app's own errors as well, and those end
- * the process, or reach the app's listeners, as without Limpet.
+ * Wraps `process.emit`, because an `uncaughtException` listener would also swallow the app's own errors. Those must still end the process
+ * or reach the app's listeners.
  */
 function guardProcess(): void {
   if (isGuarding) return;

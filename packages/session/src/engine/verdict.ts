@@ -1,22 +1,20 @@
 import { LimpetError, type RequestId, storeRejections } from '@limpet/core';
 import type { Verdict } from './engine.ts';
 
-/** A verdict, there at once or later. */
 export type PendingVerdict = Verdict | Promise<Verdict>;
 
 /**
- * What is said of a request whose session could not be opened. `hasBegun`: its handler was at work before it asked for it, and what it has
- * done must not be done again elsewhere (P1).
+ * The verdict for a request whose session could not be opened. With `hasBegun`, its handler has already started, so it must not be retried
+ * on another node.
  */
 export function unloadedBy(error: unknown, hasBegun = false): Verdict {
   const code = error instanceof LimpetError ? error.code : null;
-  // Refused here, and sent nowhere else.
+  // The balancer does not retry this verdict.
   if (code === 'LIMPET_SESSION_SCHEMA') return { kind: 'unloaded', why: 'schema' };
   if (hasBegun) return { kind: 'unknown', why: code === 'LIMPET_DEADLINE' ? 'deadline' : 'handed-over' };
   return { kind: 'unloaded', why: code === 'LIMPET_MOVED' ? 'moved' : 'deadline' };
 }
 
-/** Whether a change was refused because the session would be heavier than it may be. */
 export const isTooLarge = (error: unknown): boolean =>
   error instanceof LimpetError && (error.code === 'LIMPET_SESSION_TOO_LARGE' || error.code === 'LIMPET_SEAL_TOO_LARGE');
 
@@ -26,7 +24,7 @@ export function combineVerdicts(first: PendingVerdict, second: PendingVerdict): 
   return Promise.all([first, second]).then(([a, b]) => (a.kind === 'safe' ? b : a));
 }
 
-/** What `save()` and its like fail with, or null when all is safe. */
+/** The error with which `save()` and similar methods reject, or null for `safe`. */
 function errorOf(verdict: Verdict): LimpetError | null {
   switch (verdict.kind) {
     case 'safe':
@@ -60,13 +58,12 @@ function errorOf(verdict: Verdict): LimpetError | null {
   }
 }
 
-/** Resolves when the verdict is safe, rejects otherwise. */
 export async function rejectUnsafe(pending: PendingVerdict): Promise<void> {
   const error = errorOf(await pending);
   if (error !== null) throw error;
 }
 
-/** Says which request's commit has failed where the app could not catch it. */
+/** Warns of a commit that failed where the app could not catch the error. */
 export function warnFailed(request: RequestId, error: unknown): void {
   const { name = 'Warning', message = String(error) } = error instanceof Error ? error : {};
   process.emitWarning(`request ${request}: ${message}`, name, error instanceof LimpetError ? error.code : undefined);

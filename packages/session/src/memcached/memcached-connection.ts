@@ -2,11 +2,11 @@ import { connect, type Socket } from 'node:net';
 import type { RepositoryHost } from '@limpet/core';
 import { connectMs, LivenessProbes, silentMs } from '../repository/liveness-probes.ts';
 
-/** What a server has said to one command: its last line, and the item before it if there was one. */
+/** The last line of a reply, and the item before it, if any. */
 export interface MemcachedReply {
   readonly line: string;
   readonly value: Buffer | null;
-  /** Names this version of the item (`gets`). */
+  /** The item's CAS token, from `gets`. */
   readonly unique: string;
 }
 
@@ -16,12 +16,12 @@ interface PendingCommand {
 }
 
 const reconnectMs = 200;
-/** Commands under way to one server: beyond, they fail at once. */
+/** The most pending commands per server. Further commands fail at once. */
 const waitingMax = 20_000;
 const lineEnd = '\r\n';
 const itemLine = /^VALUE \S+ \d+ (\d+)(?: (\d+))?$/;
 
-/** One server of memcached, by its text protocol. Commands are sent as they come, answers come in the same order. */
+/** A connection to one memcached server, using the text protocol. Commands are pipelined, and replies arrive in order. */
 export class MemcachedConnection {
   readonly #host: RepositoryHost;
   readonly #trouble: (why: string) => void;
@@ -30,7 +30,7 @@ export class MemcachedConnection {
   #isClosed = false;
   #received: Buffer[] = [];
   #receivedBytes = 0;
-  /** So many bytes are wanted before it is worth looking. */
+  /** Parsing resumes when this many bytes have arrived. */
   #wantedBytes = 0;
   #item: Pick<MemcachedReply, 'value' | 'unique'> = noItem;
   readonly #calls = new LivenessProbes();
@@ -41,7 +41,7 @@ export class MemcachedConnection {
     this.#connect();
   }
 
-  /** Rejects when the connection is lost before the answer: whether the command was carried out is not known then. */
+  /** Rejects if the connection is lost before the reply. The command may or may not have been executed then. */
   ask(command: string, data: Buffer | null = null): Promise<MemcachedReply> {
     return new Promise((resolve, reject) => {
       const socket = this.#socket;
@@ -60,7 +60,7 @@ export class MemcachedConnection {
     });
   }
 
-  /** Resolves when the server answers at all. */
+  /** Resolves on any reply. */
   ping(): Promise<unknown> {
     const late = (): void => void this.#socket?.destroy(new Error('it does not answer'));
     return this.#calls.ask('', () => this.ask('version'), silentMs, late);

@@ -107,7 +107,7 @@ describe.skipIf(!hasProgram('memcached'))('memcached', () => {
     expect(refused).toBeLessThan(40);
     await server?.restart();
     await until(async () => !(await seen()).includes('refused'), 'the server to be back');
-    // It has come back empty, and this node still had them in memory.
+    // The server has restarted empty, and this node still had the sessions cached.
     expect(await Promise.all(ids.map((id) => read(a, id)))).toEqual(ids.map((_, n) => ({ n })));
   });
 });

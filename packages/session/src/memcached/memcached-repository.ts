@@ -13,11 +13,11 @@ import { classifyError } from '../repository/server-error.ts';
 import { isOfLiving } from '../repository/stored-record.ts';
 import { MemcachedConnection, type MemcachedReply } from './memcached-connection.ts';
 
-/** Others write the same session between our look and our write: so often it is tried again. */
+/** The most compare-and-swap attempts while other processes write the same session. */
 const triesMax = 20;
-/** Up to this, memcached takes a life for seconds from now on; above it, for a time since 1970. */
+/** memcached reads an expiry up to this as relative seconds, and a larger one as a Unix time. */
 const relativeSecondsMax = 30 * 86_400;
-/** Its clock has whole seconds, and an item must not end before its session. */
+/** memcached's clock has whole seconds, and an item must not expire before its session. */
 const spareMs = 2_000;
 
 const prefix = 'limpet:';
@@ -28,8 +28,8 @@ interface Item {
 }
 
 /**
- * Sessions in memcached, an item each, whole. A write looks at the item and replaces it only if it is the same still (`cas`). Of several
- * servers each has the sessions that its name ranks highest for.
+ * Stores each session as one memcached item, which is replaced by compare-and-swap (`cas`). Sessions are spread over the servers by
+ * rendezvous hashing.
  */
 export class MemcachedRepository implements RepositoryClient {
   readonly isTracking = false;
@@ -37,7 +37,7 @@ export class MemcachedRepository implements RepositoryClient {
   readonly #trouble: (why: string) => void;
   readonly #servers: readonly { readonly name: string; readonly connection: MemcachedConnection }[];
 
-  /** `usedEveryMs`: how often the use of a session is noted, which writes all of it. */
+  /** `usedEveryMs`: how often a session's expiry is refreshed, which rewrites the whole item. */
   constructor(hosts: readonly RepositoryHost[], usedEveryMs: number, trouble: (why: string) => void) {
     this.usedEveryMs = usedEveryMs;
     this.#trouble = trouble;
@@ -66,7 +66,7 @@ export class MemcachedRepository implements RepositoryClient {
       for (const [field, value] of write.set) fields.set(field, value);
       return { mark: write.mark, fields, touchedAt: write.touchedAt };
     });
-    // Two items, so two steps: should this process end between them, nobody was told of the new session.
+    // Two items need two writes. A crash between them is harmless, because the client has not received the new id yet.
     if (made === 'done' && write.bury !== null) await this.#bury(write.bury);
     return made;
   }
@@ -95,7 +95,7 @@ export class MemcachedRepository implements RepositoryClient {
     for (const { connection } of this.#servers) connection.close();
   }
 
-  /** Replaces what is there by what `make` gives for it, unless that is a word. */
+  /** Replaces the item with the result of `make`. If that is a string, it is returned and nothing is written. */
   async #change(
     key: string,
     endsAt: number,
@@ -150,7 +150,7 @@ export class MemcachedRepository implements RepositoryClient {
     return this.#serverOf(key).ask(`${verb} ${key} 0 ${until} ${data.length}${unique && ` ${unique}`}`, data);
   }
 
-  /** By rank, as nodes are found: a server more or less moves its own share only. */
+  /** Rendezvous hashing: adding or removing a server moves only that server's share. */
   #serverOf(key: string): MemcachedConnection {
     let [best, highest] = [this.#servers[0], ''];
     for (const server of this.#servers.length > 1 ? this.#servers : []) {

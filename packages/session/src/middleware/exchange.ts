@@ -13,9 +13,9 @@ export interface SessionExchange {
   readonly res: ServerResponse;
   readonly engine: Engine;
   readonly request: RequestId;
-  /** The id that the client sent, genuine but perhaps of no session. */
+  /** The id that the client sent. Its MAC is valid, but the session may not exist. */
   readonly presented: SessionId | null;
-  /** Null when no gate holds the response: commits happen here then. */
+  /** Null outside a worker's gate. The middleware then commits by itself. */
   readonly context: WorkerRequestContext | null;
   readonly cookieName: string;
   readonly idHeader: IdHeader | null;
@@ -33,7 +33,7 @@ export function exchangeOf(req: IncomingMessage, res: ServerResponse, options: S
   const secure = options.cookie?.secure ?? runtime?.secureCookie ?? 'auto';
   const sizeLimits = runtime?.sizeLimits;
   if (runtime !== null && context !== null) {
-    // The balancer has taken the id from the header if there was a genuine one.
+    // The balancer prefers a valid id in the header, so its choice is ignored if this request may not use the header.
     const isRefused = idHeader === null && name !== null && req.headers[name.toLowerCase()] !== undefined;
     const { engine } = runtime;
     const found =
@@ -49,8 +49,8 @@ export function exchangeOf(req: IncomingMessage, res: ServerResponse, options: S
 }
 
 /**
- * The first genuine id in the header, else in the cookies. A browser has several cookies of one name when their domain or path has changed with a
- * release: one whose session has ended does not stand before one that lives.
+ * The first valid id in the header, else in the cookies. A browser has several cookies of one name after their domain or path has changed,
+ * so a live session is preferred to an ended one.
  */
 export function findId(
   req: IncomingMessage,
@@ -66,11 +66,11 @@ export function findId(
   if (texts.length === 1) return engine.parse(texts[0] ?? '');
   const genuine = texts.filter((text) => engine.parse(text) !== null);
   const chosen = genuine.length > 1 ? (genuine.find((text) => isLiving(engine, text)) ?? genuine[0]) : genuine[0];
-  // Once more, where that reads the session out of its cookie for the `open` that follows.
+  // Parsed again, because the sealed engine's `open` returns the session that was parsed last.
   return chosen === undefined ? null : engine.parse(chosen);
 }
 
-/** Where it has to be asked for elsewhere, nothing is known. */
+/** A session that cannot be opened synchronously counts as live. */
 function isLiving(engine: Engine, text: string): boolean {
   const [id, request] = [engine.parse(text), randomRequestId()];
   if (id === null) return false;

@@ -5,7 +5,7 @@ import { Harness } from '../request/request-harness.test-suite.ts';
 import { type AppHandler, count, serve } from './http-harness.test-suite.ts';
 import { session } from './middleware.ts';
 
-/** What apps know from express-session and nothing else here shows (test/conformance/express-session.md). */
+/** Behaviour of express-session that no other test covers (test/conformance/express-session.md). */
 
 describe('as in express-session: responses', () => {
   const endings: readonly (readonly [string, AppHandler, string])[] = [

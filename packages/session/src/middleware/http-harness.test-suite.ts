@@ -7,7 +7,7 @@ import type { UntypedSession } from '../request/request-harness.test-suite.ts';
 import { session } from './middleware.ts';
 import type { SessionOptions } from './options.ts';
 
-/** What stands behind `session()` in a test. */
+/** The handler after `session()`. */
 export type AppHandler = (req: IncomingMessage & { session: UntypedSession }, res: ServerResponse) => unknown;
 const servers: Server[] = [];
 afterEach(() => {
@@ -25,7 +25,7 @@ export async function listen(server: Server): Promise<HarnessClient> {
   return new HarnessClient(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
 }
 
-/** The same with `session()` in front of `handler`; what fails is answered with its code. */
+/** Like `listen`, with `session()` before `handler`. An error's code becomes the response. */
 export const serve = (handler: AppHandler, options?: SessionOptions): Promise<HarnessClient> => {
   const withSession = session(options);
   return listen(

@@ -8,7 +8,7 @@ import { refuseRequest } from './refusal.ts';
 import { lingerMs } from './response-end.ts';
 import { onHead } from './response-head.ts';
 
-/** How long a request waits for its turn when no cluster says otherwise, in milliseconds. */
+/** How long a request waits for the lock outside a cluster. */
 const waitMsDefault = 10_000;
 /** Requests of one session that wait for one lock. */
 export const waitersMax = 100;
@@ -16,13 +16,14 @@ export const waitersMax = 100;
 type LockWaiter = () => void;
 
 /**
- * Lets one request of a session at a time into the routes it stands in front of: `app.post('/transfer', lock(), …)`, behind
- * `session()`. Each call makes a lock of its own; one shared by several routes covers them together. It ends when the
- * response does, or when a stream has begun, and it covers what is read of the session behind it, not before. A request whose turn does
- * not come in time fails with LIMPET_ROUTE_LOCKED (503); one without a session does not wait.
+ * Lets only one request per session at a time into a route: `app.post('/transfer', lock(), …)`, after `session()`. Each call creates a
+ * separate lock, which several routes may share. The lock is released when the response ends or starts streaming. It does not protect
+ * values that earlier middleware has read.
+ *
+ * A request that waits too long fails with LIMPET_ROUTE_LOCKED (503). A request without a session does not wait.
  */
 export function lock(): SessionMiddleware {
-  /** Who waits for each session that is in the route. */
+  /** The queue of each session that holds the lock. */
   const inside = new WeakMap<SessionHandle, LockWaiter[]>();
   return (req, res, next) => {
     const session = requestSessionOf(req);
@@ -33,7 +34,7 @@ export function lock(): SessionMiddleware {
       return;
     }
     const held = session.held();
-    // A WebSocket's request has no end: it would keep everybody else out.
+    // A WebSocket's request never ends, so it would hold the lock forever.
     if (held === null || (req as { upgrade?: boolean }).upgrade === true) return next();
     const leave = (): void => {
       const waiter = inside.get(held)?.shift();
@@ -63,7 +64,7 @@ export function lock(): SessionMiddleware {
     const waiter = (): void => {
       clearTimeout(timer);
       if (context !== null) context.waitLeftMs -= performance.now() - from;
-      // Its client has left: nothing of it has begun, and nothing need.
+      // Skip the handler if the client has disconnected while waiting.
       if (res.destroyed) leave();
       else enter();
     };
@@ -75,16 +76,16 @@ export function lock(): SessionMiddleware {
   };
 }
 
-/** Calls back once: when the answer has been given whole, when a piece of a longer one has, or some time after the client has left. */
+/** Calls `over` once: when the response ends, when it starts streaming, or `lingerMs` after the client has disconnected. */
 function onceOver(res: ServerResponse, over: () => void): void {
   let isOver = false;
   const finish = (): void => {
     if (isOver) return;
     isOver = true;
-    // Not within the call that ended this answer: what the next one throws is not that one's.
+    // Deferred, so that an error of the next handler is not thrown from this response's `end()`.
     queueMicrotask(over);
   };
-  // An answer that is whole has ended, and committed, before anything else runs.
+  // Deferred, so that an `end()` that writes the head completes first.
   onHead(res, () => {
     queueMicrotask(finish);
     return { setCookie: null, headers: [], status: null };
@@ -98,7 +99,7 @@ function onceOver(res: ServerResponse, over: () => void): void {
   const linger = (): void => {
     if (!isOver) setTimeout(finish, lingerMs).unref();
   };
-  // Nobody would tell of a client that has left before.
+  // A response that is already closed emits no further `close`.
   if (res.closed) linger();
   else res.once('close', linger);
 }

@@ -55,7 +55,7 @@ const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve)
 
 test('middleware: the client left while its session was being loaded: its handler does not run, and nothing stays open', async () => {
   const { context, handled, loaded } = arrive();
-  // The connection ends, and the reception closes what was opened.
+  // The connection ends, and admission closes the session.
   context.isOver = true;
   loaded(null);
   await turn();

@@ -21,10 +21,10 @@ import { type HeadAddition, onHead } from './response-head.ts';
 import { commitHead, cookieOf, describeHead } from './session-head.ts';
 import { indexBy } from './sessions.ts';
 
-/** As Connect, Express and their kin call a middleware. */
+/** A middleware for Connect, Express and compatible frameworks. */
 export type SessionMiddleware = (req: IncomingMessage, res: ServerResponse, next: (error?: unknown) => void) => void;
 
-/** Leads from a request to its session; mounting `session()` twice is harmless. A WeakMap would cost the collector far more. */
+/** The key of a request's session, which also makes a second `session()` harmless. A WeakMap would cost the garbage collector far more. */
 const met = Symbol('limpet.session');
 const begun = Symbol('limpet.begun');
 type RequestWithSession = Omit<IncomingMessage, 'session'> & {
@@ -32,17 +32,17 @@ type RequestWithSession = Omit<IncomingMessage, 'session'> & {
   session?: Session | undefined;
 };
 
-/** Said of a request whose handler is at work before it asks for its session. */
+/** Marks a request whose handler starts before its session is opened. */
 export const noteBegun = (req: IncomingMessage): void => void Reflect.set(req, begun, true);
 
-/** The session layer's part in this request, null before `session()` has let it through. */
+/** Null until `session()` has run for the request. */
 export const requestSessionOf = (req: IncomingMessage): RequestSession | null =>
   (req as RequestWithSession)[met] ?? null;
 
 /**
- * Gives each request `req.session` and `req.sessionID`. What a handler changes there is committed when the response
- * leaves. Under `limpet start` the change is in the session log before a byte of the response goes out; alone
- * (`node app.js`, a unit test) it lives in this process's memory. Throws LIMPET_SESSION_OPTION for options it does not know.
+ * Gives each request `req.session` and `req.sessionID`. Changes are committed when the response is sent. Under `limpet start` they are in
+ * the store before its first byte; without a cluster (`node app.js`, a unit test) they stay in this process's memory. Throws
+ * LIMPET_SESSION_OPTION for unknown or invalid options.
  */
 export function session(options: SessionOptions = {}): SessionMiddleware {
   const runtime = currentRuntime();
@@ -59,7 +59,7 @@ export function session(options: SessionOptions = {}): SessionMiddleware {
     const opened = openReadable(engine, presented, request, context?.waitLeftMs);
     if (!(opened instanceof Promise)) return begin(exchange, opened, next);
     const from = performance.now();
-    // The client has left: nothing of its handler has run, and nothing need. One that is at work goes on.
+    // If the client has disconnected, the handler is skipped, unless it has already started.
     const isUnwanted = (): boolean => {
       if (context?.isOver !== true || res.writableEnded !== false || begun in req) return false;
       engine.close(presented, request);
@@ -92,8 +92,8 @@ function begin(exchange: SessionExchange, held: SessionHandle | null, next: () =
 }
 
 /**
- * `req.sessionID`: drawn when it is asked for. One getter for all requests: with one of its own, V8 would give each request
- * slow properties, and all of the app's framework would look things up in it for longer.
+ * `req.sessionID`, generated on first access. All requests share one getter: a closure for each would put `req` into V8's dictionary mode
+ * and slow down every property access in the framework.
  */
 const sessionIdProperty: PropertyDescriptor & ThisType<IncomingMessage> = {
   configurable: true,
@@ -131,7 +131,7 @@ class Attachment implements ResponseHooks, Participant {
       if (context.isOver) endLate(exchange, () => this.end());
       return;
     }
-    // For an upgrade, engine.io shows something that is less than a response.
+    // For an upgrade, engine.io passes a stub response without events.
     const connection = typeof res.once === 'function' ? res : req.socket;
     if (connection.closed) this.end();
     else connection.once('close', () => this.end());
@@ -193,13 +193,13 @@ class Attachment implements ResponseHooks, Participant {
   }
 }
 
-/** Nobody tells of an end that has been: `session()` comes behind the answer, or its client has left. */
+/** Ends the use of a session that was opened after the response or the connection had ended, which the worker does not report again. */
 function endLate({ req, res }: SessionExchange, end: () => void): void {
-  // For a socket that was upgraded long ago there is no response: the session is its own as long as it is open. Any other connection is
-  // the balancer's, and serves many.
+  // An upgraded socket has no response and keeps its session until it closes. Any other connection belongs to the balancer and serves many
+  // clients.
   const isSocket = res.writableEnded === undefined && req.headers.upgrade !== undefined && !req.socket.destroyed;
   if (isSocket) req.socket.once('close', end);
-  // It may still be changed for a while, as without its client.
+  // The handler may still change the session for a while, as after a disconnect.
   else if (res.writableEnded) setTimeout(end, lingerMs).unref();
   else end();
 }

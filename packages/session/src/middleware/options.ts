@@ -5,30 +5,29 @@ import type { SchemaOptions } from '../request/schema.ts';
 import type { Runtime } from '../runtime/context.ts';
 import { cookieNameDefault } from '../runtime/standalone.ts';
 
-/** What `session()` takes. Everything has a default; under `limpet start` the names come from its options. */
+/** The options of `session()`. Under `limpet start` the cookie and header names default to those of the cluster. */
 export interface SessionOptions extends SchemaOptions {
-  /** The cookie's name; `JSESSIONID` unless said otherwise. */
+  /** The cookie's name. Default: `JSESSIONID`. */
   readonly name?: string;
   /**
    * A header that carries the id too, for clients without a cookie jar; null: none. Under `limpet start` the balancers look
    * for the one of `--session-header`, which is also the default here.
    */
   readonly header?: string | null;
-  /** Lets pages of other sites use the header. False unless said otherwise; your CORS settings have to allow it as well. */
+  /** Lets pages of other sites use the header. Your CORS settings have to allow it too. Default: false. */
   readonly crossSite?: boolean;
   readonly cookie?: CookieOptions;
-  /** Sends the cookie with every response of a session, so that its `maxAge` starts anew. */
+  /** Sends the cookie with every response of a session, which restarts its `maxAge`. */
   readonly rolling?: boolean;
   /**
-   * What `req.session = null` does: `'destroy'` ends the session; `'keep'`, the default, leaves it as it was last committed, without what this
-   * request has changed since.
+   * The effect of `req.session = null`: `'destroy'` ends the session; `'keep'`, the default, discards the request's uncommitted changes.
    */
   readonly unset?: 'destroy' | 'keep';
-  /** The attribute that says whose session it is, such as `'userId'`: `sessions.destroyAll(userId)` finds them by it. */
+  /** The attribute that identifies the user, such as `'userId'`, for `sessions.destroyAll(userId)`. */
   readonly index?: string;
 }
 
-/** Where the balancers look for an id; null when there are none. */
+/** The cookie and the header in which balancers look for an id. */
 export type ClusterNames = Pick<Runtime, 'cookieName' | 'headerName'>;
 
 const token = /^[!#$%&'*+.^_`|~0-9A-Za-z-]{1,128}$/;
@@ -81,7 +80,7 @@ const cookieRules: Readonly<Record<keyof CookieOptions, OptionRule>> = {
   },
 };
 
-/** Options of express-session that mean nothing here: what to do instead. */
+/** Unsupported options of express-session, each with advice. */
 const foreignOptions: Readonly<Record<string, string>> = {
   secret: 'leave it out: the keys belong to the cluster (limpet start --secret-file)',
   resave: 'leave it out: only what changed is written',
@@ -116,7 +115,7 @@ export function checkOptions(options: SessionOptions, cluster: ClusterNames | nu
   refuse(problems);
 }
 
-/** The same where another session layer has all the other options. */
+/** `checkOptions` for a store, where another session middleware takes all other options. */
 export function checkSchemaOptions(options: SchemaOptions): void {
   refuse(findProblems('', options, schemaRules, {}));
 }
@@ -125,7 +124,7 @@ function refuse(problems: readonly string[]): void {
   if (problems.length > 0) throw new LimpetError('LIMPET_SESSION_OPTION', { problems: problems.join('; ') });
 }
 
-/** What only the cookie's own grammar refuses: a domain or path with a space or a semicolon in it. */
+/** Finds violations of the cookie syntax, such as a semicolon in the domain or path. */
 function findUnsendable(cookie: CookieOptions = {}): string[] {
   try {
     ResponseCookie.take(new ResponseCookie(cookie), 'a', true);
@@ -135,7 +134,7 @@ function findUnsendable(cookie: CookieOptions = {}): string[] {
   }
 }
 
-/** An id that travels under a name no balancer looks for would reach any node but its own. */
+/** Balancers would not find an id under another name, and would send its requests to the wrong nodes. */
 function findStrayNames({ name, header }: SessionOptions, cluster: ClusterNames): string[] {
   const problems: string[] = [];
   if (name !== undefined && name !== cluster.cookieName)

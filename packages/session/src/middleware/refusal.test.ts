@@ -6,7 +6,7 @@ import { session } from './middleware.ts';
 
 type Handler = (own: UntypedSession, res: ServerResponse) => unknown;
 
-/** Without a cluster, and with nothing that catches. */
+/** A server without a cluster or an error handler. */
 function serveBare(handler: Handler) {
   const enter = session();
   return listen(

@@ -4,7 +4,7 @@ import type { SessionRefusal, Verdict } from '../engine/engine.ts';
 import type { PendingVerdict } from '../engine/verdict.ts';
 import type { WorkerRequestContext } from '../runtime/context.ts';
 
-/** What `error`, thrown by a session and not caught by the app, says to the client of its request. */
+/** Maps an uncaught session error to the client's response. */
 function refusalBy({ code, status }: LimpetError): SessionRefusal {
   switch (code) {
     case 'LIMPET_SESSION_GONE':
@@ -23,7 +23,7 @@ function refusalBy({ code, status }: LimpetError): SessionRefusal {
       return { kind: 'unloaded', why: 'schema' };
     case 'LIMPET_DEADLINE':
       return { kind: 'unknown', why: 'deadline' };
-    // 421 would have the request run again elsewhere, and its handler was at work.
+    // A 421 would make the balancer retry a request whose handler has already run.
     case 'LIMPET_MOVED':
     case 'LIMPET_HANDED_OVER':
       return { kind: 'unknown', why: 'handed-over' };
@@ -38,25 +38,25 @@ export interface FailedRequest {
   /** Null when it is not known. */
   readonly res: ServerResponse | null;
   readonly context: Partial<WorkerRequestContext> | null;
-  /** Commits what else the request has changed, as before any answer. */
+  /** Commits the request's other changes, as before any response. */
   readonly reach: () => PendingVerdict;
 }
 
-/** Answers the request with the status of the error, and warns the operator once for each kind of error. */
+/** Responds with the error's status, and warns the operator. */
 export function refuseRequest({ req, res, context, reach }: FailedRequest, error: LimpetError): void {
   warnUncaught(error);
   const choose = (reached: Verdict): SessionRefusal => (reached.kind === 'safe' ? refusalBy(error) : reached);
   const reached = reach();
   const refusal = reached instanceof Promise ? reached.then(choose) : choose(reached);
   if (context?.refuse !== undefined) context.refuse(refusal);
-  // What stands for the response of an upgrade is none: its client learns by the end of the connection.
+  // An upgrade has no real response object, so the connection is closed instead.
   else if (req.headers.upgrade !== undefined && res?.writableEnded === undefined) req.socket.destroy();
   else if (res !== null) void Promise.resolve(refusal).then((known) => refuseAlone(res, known, error.status));
 }
 
 const told = new Set<string>();
 
-/** Says it once for each kind of error: an app that does it does it with many requests. */
+/** Warns once per error code, because the same mistake usually affects many requests. */
 export function warnUncaught({ code, message, stack = '' }: LimpetError): void {
   if (told.has(code)) return;
   told.add(code);
@@ -66,19 +66,19 @@ export function warnUncaught({ code, message, stack = '' }: LimpetError): void {
   );
 }
 
-/** How long a connection that has been answered may still bring the rest of its request. */
+/** How long the rest of a request is read after Limpet has responded to it. */
 const unreadMs = 1_000;
 
 const outcomes: ReadonlySet<string> = new Set<Outcome>(['gone', 'overtaken', 'too-large', 'full']);
 
 /**
- * Answers without the app where no gate holds its answer. The bytes go to the connection and not by `res`: the app does not know of them,
- * and what it still does with its response must not fail.
+ * Responds instead of the app when there is no gate. It writes to the socket, because using `res` would make the app's later calls on it
+ * throw.
  */
 function refuseAlone(res: ServerResponse, { kind }: SessionRefusal, status: number): void {
   const { socket } = res;
   if (res.writableEnded || res.destroyed) return;
-  // Node holds a head back until the first piece of a body; once it is out, the answer must look incomplete.
+  // Node buffers the head until the first chunk of the body. Once it is sent, the response can only be aborted.
   const isOut = res.headersSent && Reflect.get(res, '_headerSent') !== false;
   if (isOut || socket === null || res.req?.httpVersionMajor !== 1) {
     if (!res.headersSent) res.writeHead(status).end();
@@ -88,7 +88,7 @@ function refuseAlone(res: ServerResponse, { kind }: SessionRefusal, status: numb
   const outcome = outcomes.has(kind) ? `${outcomeHeader}: ${kind}\r\n` : '';
   const lines = `${outcome}content-length: 0\r\nconnection: close\r\n`;
   socket.end(`HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\n${lines}\r\n`);
-  // Closing with part of the request unread resets the connection, and the client might never read the answer.
+  // Closing with part of the request unread resets the connection, and the client might never read the response.
   res.req.resume();
   setTimeout(() => socket.destroy(), unreadMs).unref();
 }

@@ -1,7 +1,7 @@
 import type { ServerResponse } from 'node:http';
 import type { RequestSession } from '../request/request-session.ts';
 
-/** How long a request whose client has gone may still change its session before it counts as over, in milliseconds. */
+/** How long a handler may still change its session after the client has disconnected. */
 export const lingerMs = 30_000;
 
 /** Ends a request's use of its session when both the handler and the connection are done with the response. */

@@ -6,7 +6,7 @@ export interface HeadAddition {
   /** A `Set-Cookie` line, next to those of the app. */
   readonly setCookie: string | null;
   readonly headers: readonly (readonly [name: string, value: string])[];
-  /** Replaces the status, null: the app's own. */
+  /** Replaces the app's status, unless null. */
   readonly status: number | null;
 }
 
@@ -18,9 +18,8 @@ type HeadersArgument = OutgoingHttpHeaders | readonly unknown[] | undefined;
 const isSetCookie = (name: unknown): boolean => typeof name === 'string' && name.toLowerCase() === 'set-cookie';
 
 /**
- * Calls `decide` once, when the head is about to be written, whichever way the app does it: `end`, `write`,
- * `flushHeaders` and `pipe` all come by `writeHead`. When `decide` throws, the next head asks again, so that an error page
- * can follow.
+ * Calls `decide` once, just before the head is written: `end`, `write`, `flushHeaders` and `pipe` all call `writeHead`. If `decide` throws,
+ * the next `writeHead` calls it again, so that an error page can follow.
  */
 export function onHead(
   res: ServerResponse,
@@ -55,27 +54,27 @@ function pairsOf(given: HeadersArgument): readonly (readonly [name: string, valu
   return list.flatMap((name, at) => (at % 2 === 0 ? [[String(name), list[at + 1]] as const] : []));
 }
 
-/** What the head will say to caches: what `writeHead` is given goes before what was set earlier. */
+/** The effective Cache-Control: the argument of `writeHead` overrides a header set earlier. */
 function readCacheControl(res: ServerResponse, given: HeadersArgument): string {
   const own = pairsOf(given).filter(([name]) => name.toLowerCase() === 'cache-control');
-  // engine.io has a response of its own for a WebSocket, which knows `setHeader` only.
+  // engine.io's stub response for a WebSocket may lack `getHeader`.
   return String((own.length > 0 ? own.map(([, value]) => value) : res.getHeader?.('cache-control')) ?? '');
 }
 
-/** The headers to pass on, without those by which a shared cache might give this user's session to another. */
+/** Replaces the caching headers, so that no shared cache gives this user's session to another. Returns the argument for `writeHead`. */
 function keepFromSharedCaches(res: ServerResponse, given: HeadersArgument): HeadersArgument {
   if (typeof res.removeHeader !== 'function') return given;
   const control = forOneUser(readCacheControl(res, given));
   const replaced = ['cache-control', ...sharedCacheHeaders];
   for (const name of replaced) res.removeHeader(name);
   const others = pairsOf(given).filter(([name]) => !replaced.includes(name.toLowerCase()));
-  // Node joins no list with headers that were set: of two cookies in it one would be left.
+  // After a `setHeader`, Node would keep only one of two cookies in a header list.
   if (Array.isArray(given)) return [...others.flat(), 'Cache-Control', control];
   res.setHeader('Cache-Control', control);
   return given && (Object.fromEntries(others) as OutgoingHttpHeaders);
 }
 
-/** The headers to pass on, with the cookie in them, or in the response when they name none. */
+/** Adds the cookie to the argument of `writeHead` if that sets cookies, otherwise to the response. Returns the argument. */
 function withCookie(res: ServerResponse, given: HeadersArgument, line: string): HeadersArgument {
   if (Array.isArray(given)) return withCookieInList(res, flatten(given), line);
   const entries = Object.entries(given ?? {});
@@ -89,13 +88,13 @@ function withCookie(res: ServerResponse, given: HeadersArgument, line: string): 
   return { ...(given as OutgoingHttpHeaders), [name]: [...lines, line] };
 }
 
-/** engine.io has a response of its own for a WebSocket, which knows `setHeader` only: a throw there would end the process. */
+/** engine.io's stub response for a WebSocket lacks `appendHeader`, and a throw there would end the process. */
 function appendCookie(res: ServerResponse, line: string): void {
   if (typeof res.appendHeader === 'function') res.appendHeader('Set-Cookie', line);
   else (res as ServerResponse).setHeader('Set-Cookie', line);
 }
 
-/** Headers that writeHead is given replace those set before of the same name: join whichever the app's cookies are in. */
+/** The argument of `writeHead` replaces earlier headers of the same name, so the cookie has to go where the app's cookies are. */
 function withCookieInList(res: ServerResponse, list: readonly unknown[], line: string): readonly unknown[] {
   const hasOwn = list.some((name, index) => index % 2 === 0 && isSetCookie(name));
   if (hasOwn || !res.hasHeader('set-cookie')) return [...list, 'Set-Cookie', line];

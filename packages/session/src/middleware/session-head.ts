@@ -11,7 +11,7 @@ import type { SessionExchange } from './exchange.ts';
 import type { SessionOptions } from './options.ts';
 import { type HeadAddition, noAddition } from './response-head.ts';
 
-/** What is said of a session's cookie: by the app, and of its life by the request that set it last. */
+/** The app's cookie options, with the `maxAge` that is stored in the session, if any. */
 export function cookieOf({ cookie }: SessionOptions, held: SessionHandle | null): CookieOptions {
   const stored = held?.attributes.get(idleTimeoutAttribute);
   if (stored === undefined) return cookie ?? {};
@@ -20,7 +20,7 @@ export function cookieOf({ cookie }: SessionOptions, held: SessionHandle | null)
   return maxAge === null ? others : { ...others, maxAge };
 }
 
-/** Alone, the commit is made where the head is written: everything is in this process, so every verdict is there at once. */
+/** Without a worker, the commit happens when the head is written. The in-memory engine's verdicts are synchronous. */
 export function commitHead(
   exchange: SessionExchange,
   requestSession: RequestSession,
@@ -45,7 +45,7 @@ export function describeHead(
   const { options } = exchange;
   const isRolling = options.rolling === true;
   const isRenewing = cookieOf(options, requestSession.held()).maxAge !== undefined;
-  // A cookie that the client has can wait for an answer that is not for everybody.
+  // Refreshing the cookie can wait for a response that is not meant for shared caches.
   const mayRepeat = (isRolling || isRenewing) && !isForSharedCaches(cacheControl());
   const isChanged = used !== null && ResponseCookie.isChanged(used);
   const announcement = requestSession.announce(isChanged || (mayRepeat && isRolling), mayRepeat && isRenewing);
@@ -58,10 +58,10 @@ export function describeHead(
   };
 }
 
-/** What the client is told: its session's id, or all of the session. */
+/** `id` is the session id, or the whole sealed session. */
 type ClientToken = { readonly kind: 'give'; readonly id: string } | { readonly kind: 'keep' | 'take' };
 
-/** Where clients carry their sessions: commits, as no head could follow, and gives what is to be carried from now on. */
+/** With sealed cookies the session has to be in this head, so it is committed and sealed now. */
 function sealed(
   { engine, request }: SessionExchange,
   requestSession: RequestSession,
@@ -82,7 +82,7 @@ function sealed(
   }
 }
 
-/** The id when it is new, nothing in its place when it has ended. */
+/** The header carries a new id, or is empty when the session has ended. */
 function headerLines(idHeader: IdHeader | null, announcement: ClientToken): HeadAddition['headers'] {
   if (announcement.kind === 'give' && idHeader?.isAnswered) return [[idHeader.name, announcement.id]];
   return announcement.kind === 'take' && idHeader?.isSent ? [[idHeader.name, '']] : [];
@@ -101,7 +101,7 @@ function setCookieLine(
   return hasCookie ? ResponseCookie.take(cookie, cookieName, isSecure(req)) : null;
 }
 
-/** Over TLS to this server, or to the balancer, which sets X-Forwarded-Proto and lets no client's through. */
+/** Whether the client used TLS. The balancer sets X-Forwarded-Proto and removes a client's own. */
 function isSecure(req: IncomingMessage): boolean {
   if ((req.socket as Partial<TLSSocket> | undefined)?.encrypted) return true;
   const forwarded = req.headers['x-forwarded-proto'];

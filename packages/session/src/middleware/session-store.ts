@@ -11,19 +11,18 @@ import { checkSchemaOptions } from './options.ts';
 import { warnUncaught } from './refusal.ts';
 import { type StoredSession, type StoreExchange, StoreRequest } from './store-request.ts';
 
-/** As express-session calls back: `null`, and what was asked for. */
+/** A store callback as in express-session. */
 export type StoreCallback<Result = unknown> = (error: unknown, result?: Result) => void;
 
-/** New ids outside of any request, which nobody may ever save: so many are remembered. */
+/** How many ids are remembered that were generated outside a request and may never be saved. */
 const unsavedMax = 1_000;
-/** Sessions that `all` reads before it lets the loop go on. */
+/** How many sessions `all` reads before it yields to the event loop. */
 const readAtOnce = 100;
 
 /**
- * A session store with the methods that express-session asks for, on Limpet's sessions. Within a request it works on that
- * request's part in the session, so that the answer waits for what it has changed. Outside of one, as for a socket or a
- * job, each call stands for itself and calls back when it is safe. It holds what is at home in this node: the session of
- * another one is refused with LIMPET_MOVED.
+ * An express-session store on top of Limpet's sessions. Within a request, changes belong to that request, and its response waits for them.
+ * Outside one, as in a socket handler or a job, each call is a separate commit and calls back when that is stored. A session whose primary
+ * is another node is refused with LIMPET_MOVED.
  */
 export class SessionStore extends EventEmitter {
   readonly #requests = new WeakMap<IncomingMessage, StoreRequest>();
@@ -37,7 +36,7 @@ export class SessionStore extends EventEmitter {
     followExchanges();
   }
 
-  /** The id for a new session of this request. The one it had, if any, ends in the same write. */
+  /** Returns the id for a new session. The request's previous session, if any, ends in the same write. */
   begin(request: IncomingMessage): SessionId {
     const known = this.#requests.get(request);
     if (known?.isOver === false) return known.begin();
@@ -61,12 +60,12 @@ export class SessionStore extends EventEmitter {
     this.#settle(callback, () => this.#get(sid));
   }
 
-  /** Stores what differs from what the request has read; outside of a request everything. A session that has ended stays so. */
+  /** Stores the attributes that the request has changed, or all of them outside a request. An ended session is not revived. */
   set(sid: string, session: StoredSession, callback?: StoreCallback): void {
     this.#settle(callback, () => this.#change(sid, session, (own) => own.write(session)), session);
   }
 
-  /** Moves the expiry. Of a request's own session also what changed unseen: express-session compares what JSON shows of it. */
+  /** Refreshes the expiry. For a request's own session it also stores changes that express-session misses because it compares JSON. */
   touch(sid: string, session: StoredSession, callback?: StoreCallback): void {
     const isLive = 'req' in session;
     this.#settle(
@@ -85,7 +84,7 @@ export class SessionStore extends EventEmitter {
     });
   }
 
-  /** Every session that this node answers for and this version of the app can read, each with its `id`. */
+  /** Lists this node's sessions that this version of the app can read, each with its `id`. */
   all(callback: StoreCallback<(StoredSession & { readonly id: string })[]>): void {
     this.#settle(callback, async () => {
       const found: (StoredSession & { readonly id: string })[] = [];
@@ -94,7 +93,7 @@ export class SessionStore extends EventEmitter {
     });
   }
 
-  /** How many `all` would give. */
+  /** Counts the sessions that `all` lists. */
   length(callback: StoreCallback<number>): void {
     this.#settle(callback, async () => {
       let count = 0;
@@ -103,7 +102,7 @@ export class SessionStore extends EventEmitter {
     });
   }
 
-  /** Ends what `all` would give. */
+  /** Ends the sessions that `all` lists. */
   clear(callback?: StoreCallback): void {
     this.#settle(callback, async () => {
       for await (const [id] of this.#each()) await this.#alone(id, (own) => own?.destroy() ?? null);
@@ -131,7 +130,7 @@ export class SessionStore extends EventEmitter {
     if (known !== undefined) return this.#read(id);
     const exchange = exchangeOf(current);
     if (exchange.isGated && exchange.context.session === null) warnOfOtherCookie();
-    // The client has left: nothing of its request has run, and nothing need.
+    // The client has disconnected. Never calling back keeps the handler from running.
     if (exchange.context.isOver) return new Promise(() => {});
     try {
       const held = await load(engine, exchange, id);
@@ -157,7 +156,7 @@ export class SessionStore extends EventEmitter {
     return known.save();
   }
 
-  /** The session object of express-session knows its request, wherever it is saved. */
+  /** An express-session object refers to its request, even when it is saved from another async context. */
   #requestOf(session: object | null): StoreRequest | undefined {
     const request: unknown = (session && Reflect.get(session, 'req')) ?? currentExchange()?.request;
     const known = this.#requests.get(request as IncomingMessage);
@@ -179,7 +178,7 @@ export class SessionStore extends EventEmitter {
     return this.#alone(id, (own) => own?.read(Date.now()) ?? null);
   }
 
-  /** Does something with a session for no request; null: there is none. */
+  /** Runs `act` on a session outside any request. `act` gets null if the session does not exist. */
   async #alone<Result>(id: SessionId, act: (own: StoreRequest | null) => Result): Promise<Awaited<Result>> {
     const engine = engineNow();
     const exchange = outside();
@@ -197,7 +196,7 @@ export class SessionStore extends EventEmitter {
     }
   }
 
-  /** At once when the work is done at once: an answer that is just ending then leaves whole. */
+  /** Calls back synchronously if `work` is synchronous, so that an ending response is written in one piece. */
   #settle<Result>(
     callback: StoreCallback<Result> | undefined,
     work: () => Result | Promise<Result>,
@@ -219,7 +218,7 @@ export class SessionStore extends EventEmitter {
       told(null, result);
       return;
     }
-    // Outside of the promise, whose rejection an error of the callback would become.
+    // `nextTick` keeps an exception in the callback from becoming a promise rejection.
     result.then(
       (found) => process.nextTick(told, null, found),
       (error: unknown) => process.nextTick(told, own(error)),
@@ -246,7 +245,7 @@ function exchangeOf({ request, response }: CurrentExchange): StoreExchange {
   return context === null ? { ...outside(), response } : { context, response, isGated: true };
 }
 
-/** Opens it, and waits until what is found is safe: this session layer shows it to the app at once and as a whole (P4). */
+/** Opens the session and waits until its commits are stored, because express-session hands all of it to the app without access tracking. */
 async function load(engine: Engine, { context }: StoreExchange, id: SessionId): Promise<SessionHandle | null> {
   const from = performance.now();
   try {

@@ -4,7 +4,7 @@ import { assignError } from '../engine/request-errors.ts';
 import { currentRuntime, standaloneEngine } from '../runtime/standalone.ts';
 import { warnUncaught } from './refusal.ts';
 
-/** What names a user in an index: compared by value and type, so `7` is not `'7'`. */
+/** A user's identifier. It is compared by value and type, so `7` is not `'7'`. */
 export type IndexValue = string | number | bigint;
 
 let indexed: string | null = null;
@@ -17,15 +17,15 @@ export function indexBy(attribute: string): void {
 }
 
 /**
- * Whether an encoded value is this one. V8 holds, and encodes, a string cut out of one with other letters with two bytes for each
- * of its own, so equal strings may come as two different byte sequences.
+ * Returns a test for equality with `value`. Equal strings can have two encodings, because V8 keeps two bytes per character for a substring
+ * of a non-Latin-1 string.
  */
 export function matcherOf(value: Encoded): (own: Encoded) => boolean {
   const text = decode(value);
   if (typeof text !== 'string') return (own) => isSameEncoding(own, value);
   const narrow = Buffer.from(text, 'latin1').toString('latin1');
   const usual = narrow === text ? encode('', narrow) : value;
-  // Two bytes each, behind a header, a tag, the length and what aligns them.
+  // Two bytes per character, after the header, tag, length and padding.
   const wideMin = 2 * text.length + 4;
   return (own) => {
     if (isSameEncoding(own, usual)) return true;
@@ -36,10 +36,9 @@ export function matcherOf(value: Encoded): (own: Encoded) => boolean {
 /** The sessions of the whole cluster. */
 export const sessions = {
   /**
-   * Log out everywhere: ends every session whose attribute named by `session({ index })` is `value`, on all nodes, also that of
-   * the request that calls it. Resolves with their number when each that was acknowledged before the call is gone for
-   * good, whichever node dies. A log-in that is answered later may stay.
-   * Rejects with LIMPET_DEADLINE when it could not be had in time: then repeat it.
+   * Log out everywhere: ends every session, on all nodes and including the caller's, whose `session({ index })` attribute is `value`.
+   * Resolves with their number once all that were acknowledged before the call have ended; no crash brings them back. A later sign-in may
+   * remain. On LIMPET_DEADLINE, repeat the call.
    */
   async destroyAll(value: IndexValue): Promise<number> {
     if (indexed === null)
@@ -54,7 +53,7 @@ export const sessions = {
     try {
       return await runtime.endAll(indexed, bytes);
     } catch (error) {
-      // There is no request here that could be refused. A timeout in the cluster must not end the node all the same.
+      // There is no request to refuse here, but an uncaught timeout still must not crash the node.
       assignError(error, warnUncaught);
       throw error;
     }

@@ -15,24 +15,24 @@ import { cookieName, currentRuntime } from '../runtime/standalone.ts';
 import { refuseRequest, warnUncaught } from './refusal.ts';
 import { ResponseEnd } from './response-end.ts';
 
-/** A session as the app's own session layer has it: its attributes, and the data of its cookie. */
+/** A session in the format of express-session. */
 export interface StoredSession {
   cookie: CookieData;
   [attribute: string]: unknown;
 }
 
-/** The request that a store works for. `context`: null where no gate holds the answer. */
+/** The request that a store works for. `isGated`: a worker's gate holds its response. */
 export interface StoreExchange {
   readonly context: Pick<WorkerRequestContext, 'request' | 'keyed'> & Partial<WorkerRequestContext>;
-  /** Null when nobody waits for an answer with it. */
+  /** Null outside an HTTP request. */
   readonly response: ServerResponse | null;
   readonly isGated: boolean;
 }
 
 /**
- * One request of an app whose sessions belong to another session layer, such as express-session, and live here. That layer
- * reads a whole session and writes a whole one; here it becomes what `req.session` of Limpet's own middleware would have
- * been told: the attributes that this request has changed. So two overlapping requests do not undo each other's changes.
+ * One request of an app that uses Limpet as the store of another middleware, such as express-session. That middleware reads and writes
+ * whole sessions. This class commits only the attributes that the request has changed, so overlapping requests do not undo each other's
+ * changes.
  */
 export class StoreRequest {
   readonly #machine: RequestSession;
@@ -41,18 +41,18 @@ export class StoreRequest {
   readonly #response: ServerResponse | null;
   /** The attributes as this request has read or written them last. */
   readonly #known = new Map<string, Encoded>();
-  /** What changes are told to; undefined after `destroy`. */
+  /** The facade that receives the changes. Undefined after `destroy`. */
   #session: Session | undefined;
   #hasId: boolean;
   #wantedLife: WantedIdleTimeout | null = null;
-  /** The session that ends in the write that makes the present one. */
+  /** The session that ends in the write that creates the current one. */
   former: SessionId | null = null;
-  /** Its answer is over: whoever still changes the session does it for no request. */
+  /** The response has ended, so later changes count as made outside a request. */
   isOver = false;
-  /** The app ends its answer, and its session layer is at work before a byte of it is written. */
+  /** True during `res.end()`, in which the middleware saves the session. */
   #isEnding = false;
 
-  /** Answers the request with an error of its session that the app has not caught. */
+  /** Responds to the request after a session error that the app has not caught. */
   readonly refuse = (error: LimpetError): void => {
     const res = this.#response;
     if (res === null) warnUncaught(error);
@@ -84,7 +84,7 @@ export class StoreRequest {
     if (response !== null) this.#follow(context, response);
   }
 
-  /** The session could not be loaded: the client learns that, or another node serves it, whatever the app answers. */
+  /** The session could not be loaded. The app's response is replaced by an error, or by a retry on another node. */
   fail(error: unknown): void {
     this.#machine.fail(unloadedBy(error));
   }
@@ -93,7 +93,7 @@ export class StoreRequest {
     return this.#machine.id;
   }
 
-  /** The id for a session that begins now. The one before it, if any, ends in the same write. */
+  /** Returns the id for a new session. The previous session, if any, ends in the same write. */
   begin(): SessionId {
     if (this.#hasId) {
       this.former = this.#machine.id;
@@ -120,10 +120,10 @@ export class StoreRequest {
     return cookie === null ? null : { ...attributes, cookie };
   }
 
-  /** The same anew: what this request has changed since its last save is taken back. */
+  /** Discards the request's unsaved changes and reads the session again. */
   async reload(now: number): Promise<StoredSession | null> {
     if (this.#machine.held()?.deleted) {
-      // Waits until the end is safe. What was changed meanwhile is refused by the answer.
+      // Waits until the tombstone is stored. The response reports any changes that were refused.
       await this.#machine.save().catch(() => {});
       return null;
     }
@@ -133,8 +133,8 @@ export class StoreRequest {
   }
 
   /**
-   * Takes over what differs from what this request has read. Throws LIMPET_NOT_COPYABLE, LIMPET_SESSION_TOO_LARGE and LIMPET_SESSION_GONE. An answer
-   * that the app is ending cannot be changed by the app any more: it is replaced by an error.
+   * Applies the differences from what this request has read. Throws LIMPET_NOT_COPYABLE, LIMPET_SESSION_TOO_LARGE or LIMPET_SESSION_GONE.
+   * During `res.end()` the app can no longer handle a size error, so Limpet replaces the response.
    */
   write(session: StoredSession): void {
     try {
@@ -172,12 +172,12 @@ export class StoreRequest {
     this.#machine.touch();
   }
 
-  /** Resolves when everything written is saved. Null: nobody need wait, because the answer itself does. */
+  /** Resolves when all changes are stored. Returns null if the gate is going to wait for that instead. */
   save(): Promise<void> | null {
     return this.#isHeldBack ? null : this.#machine.save();
   }
 
-  /** The same for the end of the session. */
+  /** Returns a promise or null, like `save`. */
   destroy(): Promise<void> | null {
     const destroyed = this.#machine.destroy();
     if (!this.#isHeldBack) return destroyed;
@@ -185,12 +185,12 @@ export class StoreRequest {
     return null;
   }
 
-  /** For a request without an answer; one with an answer ends by itself. */
+  /** Needed only without a response, whose end does this otherwise. */
   end(): void {
     this.#machine.end();
   }
 
-  /** Nothing of the answer has been written, and all of it comes now, through the gate, which commits and waits (P4). */
+  /** Whether the whole response is about to pass through the gate, which commits and waits. */
   get #isHeldBack(): boolean {
     return this.#isGated && this.#isEnding && this.#response?.headersSent === false;
   }
@@ -244,8 +244,8 @@ export class StoreRequest {
 }
 
 /**
- * A session layer that saves while the answer ends can only complain when it is out. So what cannot be copied is refused
- * before, where the app can still answer with an error of its own; it is dropped, that one mistake is reported once.
+ * express-session saves during `res.end()` and reports errors only after the response. So values are checked before, while the app can
+ * still send an error page. An invalid value is deleted, so that it throws only once.
  */
 function refuseUncopyable(session: unknown): void {
   if (typeof session !== 'object' || session === null) return;

@@ -13,13 +13,12 @@ import { findId } from './exchange.ts';
 import { refuseRequest } from './refusal.ts';
 
 /**
- * The session of a client for something that is no request of its own: a message of its socket, a job it has begun.
- * `request` is the one that opened the socket. What `use` changes is one write, like that of a request: resolved when it is
- * saved, and taken back when `use` throws. No cookie can follow, so the session cannot begin, end or change its id here.
+ * Uses a client's session outside a request, such as for a WebSocket message or a job. `request` is the one that opened the socket. The
+ * changes of `use` are one commit: the promise resolves when it is stored, and they are rolled back if `use` throws. No cookie can be sent,
+ * so the session cannot be created, destroyed or given a new id.
  *
- * Rejects with LIMPET_NO_SESSION when the client has none or has logged out, and with LIMPET_MOVED when another node has
- * it by now: close the connection then, and the client comes back to that node. With LIMPET_SESSION_SCHEMA when this version of the
- * app cannot read it.
+ * Rejects with LIMPET_NO_SESSION if the client has none or has logged out, and with LIMPET_SESSION_SCHEMA if this version of the app cannot
+ * read it. On LIMPET_MOVED, close the connection, so that the client reconnects to the session's new node.
  */
 export async function withSession<Result>(
   request: IncomingMessage,
@@ -53,7 +52,7 @@ async function useSession<Result>(
     engine.close(id, own.request);
     throw error;
   };
-  // Nothing tells where the client's latest request was answered.
+  // Another process may have served the client's latest request.
   engine.doubt?.(id);
   const held = await Promise.resolve(openReadable(engine, id, own.request)).catch(leave);
   if (held === null) return leave(new LimpetError('LIMPET_NO_SESSION'));

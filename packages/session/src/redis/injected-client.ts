@@ -6,7 +6,7 @@ import { afterHandshake } from './redis-client.ts';
 import type { ConnectRedis, RedisArgument, RedisConnection, RedisListener } from './redis-repository.ts';
 import { scan } from './redis-scan.ts';
 
-/** Of ioredis and iovalkey. `nodes`: a Cluster. */
+/** An ioredis or iovalkey client. Only a Cluster has `nodes`. */
 interface IoClient extends EventEmitter {
   readonly options?: { readonly keyPrefix?: string; readonly db?: number };
   sendCommand(command: unknown): unknown;
@@ -15,7 +15,7 @@ interface IoClient extends EventEmitter {
   disconnect(reconnect?: boolean): void;
 }
 
-/** Of node-redis, for one server. */
+/** A node-redis client for a single server. */
 interface NodeClient extends EventEmitter {
   readonly isReady: boolean;
   readonly isOpen: boolean;
@@ -27,12 +27,12 @@ interface NodeClient extends EventEmitter {
 const has = <T>(value: unknown, ...names: readonly (string & keyof T)[]): value is T =>
   typeof value === 'object' && value !== null && names.every((name) => typeof Reflect.get(value, name) === 'function');
 
-/** RESP's letters for texts and maps, as node-redis numbers them. */
+/** The character codes of RESP's bulk string (`$`) and map (`%`) types. */
 const replies = { typeMapping: { 36: Buffer, 37: Array } };
 
 /**
- * Connects by the operator's own client: the module's default export, or what that gives when it is a function. What such a client
- * is told of changes is its own affair, so every request asks the server whether its session has changed.
+ * Uses the operator's own client: the module's default export, or its result if it is a function. Limpet gets no invalidation messages from
+ * such a client, so every request reads its session from the server.
  */
 export async function loadInjected(file: string): Promise<ConnectRedis> {
   const { default: exported } = (await import(pathToFileURL(file).href)) as { readonly default?: unknown };

@@ -5,9 +5,9 @@ import { connectMs, silentMs } from '../repository/liveness-probes.ts';
 import { reasonOf } from '../repository/server-error.ts';
 import type { RedisArgument, RedisListener } from './redis-repository.ts';
 
-/** The longest pause between two tries to connect, in milliseconds. */
+/** The longest delay between connection attempts. */
 export const reconnectMsMax = 500;
-/** Commands that wait for a server that does not answer: beyond, they fail at once. */
+/** The most pending commands. Further commands fail at once. */
 const waitingMax = 20_000;
 
 /** How a server, a proxy or an ACL refuses CLIENT TRACKING. */
@@ -17,11 +17,11 @@ export type RedisLibrary = typeof import('@redis/client');
 
 export type CommonClientOptions = ReturnType<typeof optionsOf>;
 
-/** What all kinds of clients are made with. */
+/** The options shared by single-server, Cluster and Sentinel clients. */
 export function optionsOf(library: RedisLibrary, place: RepositoryAddress, listener: RedisListener) {
   const { invalidations } = listener;
   let isTrackingRefused = false;
-  // Made for the library's own cache: it turns tracking on at every connection, and is told of every change and loss.
+  // Poses as the library's client-side cache, to enable tracking on each connection and learn of invalidations and disconnects.
   class Tracker extends library.BasicPooledClientSideCache {
     override trackingOn(): string[] {
       return isTrackingRefused ? ['PING'] : ['CLIENT', 'TRACKING', 'ON', 'NOLOOP'];
@@ -47,7 +47,7 @@ export function optionsOf(library: RedisLibrary, place: RepositoryAddress, liste
     socket,
     // Queued commands would be sent right behind the handshake, into database 0 if SELECT fails. In a Cluster they would wait for a dead master.
     client: { ...login, socket, commandsQueueMaxLength: waitingMax, disableOfflineQueue: true },
-    /** Takes the errors of connections. */
+    /** Handles connection errors. */
     report(error: unknown): void {
       const why = reasonOf(error);
       if (trackingRefusal.test(why)) {
@@ -67,7 +67,7 @@ interface Connecting {
   destroy(): unknown;
 }
 
-/** A single server is tried again by the library; of a Cluster or Sentinels it gives up when none is reached. */
+/** Retries `connect`. The library does that for a single server, but gives up when it reaches no Cluster node or Sentinel. */
 export function stayConnected(
   client: Connecting,
   report: (error: unknown) => void,
@@ -91,7 +91,7 @@ export function stayConnected(
   void connect();
   return {
     renew() {
-      // One that is not ready is being connected by the library, which would go on with that beside us.
+      // The library is already reconnecting a client that is not ready, and would continue in parallel.
       if (isConnecting || isClosed || !client.isReady) return;
       isConnecting = true;
       void Promise.resolve(client.destroy()).catch(report).then(connect);

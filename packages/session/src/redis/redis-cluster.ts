@@ -5,20 +5,20 @@ import { type CommonClientOptions, type RedisLibrary, reconnectMsMax, stayConnec
 import type { RedisConnection } from './redis-repository.ts';
 import { scan } from './redis-scan.ts';
 
-/** A member that has been away for so long may have a successor, in milliseconds. */
+/** After a master has been unreachable for this long, the library checks for a failover. */
 const refreshMs = 300;
 
-/** Connects to a Cluster by node-redis: each session is at the master of its slot. */
+/** Connects to a Redis Cluster with node-redis. */
 export function connectCluster(
   library: RedisLibrary,
   { hosts }: RepositoryAddress,
   { socket, client: defaults, clientSideCache, replies, report }: CommonClientOptions,
 ): RedisConnection {
   const client = library.createCluster({
-    // These are asked for the slots alone, and one that is silent must not be waited for.
+    // Root nodes only provide the slot map, so an unresponsive one gets a short timeout.
     rootNodes: hosts.map((host) => ({ ...defaults, socket: { ...socket, ...host, socketTimeout: connectMs } })),
     defaults,
-    // Else nobody would be served until every master is reached, for as long as one of them is dead.
+    // Otherwise the client would wait for every master, and one dead master would block all sessions.
     minimizeConnections: true,
     topologyRefreshOnReconnectionAttemptStrategy: refreshMs,
     clientSideCache,
@@ -30,8 +30,8 @@ export function connectCluster(
   let isLooking = false;
 
   /**
-   * The library looks for the successor of a master whose connection it has lost, not of one that is silent, or was never reached.
-   * Others are asked first: new connections disturb everybody.
+   * The library checks for a failover after a lost connection, but not for a master that hangs or was never reached. The other masters are
+   * asked first, because reconnecting disturbs all requests.
    */
   const lookForSuccessor = async (address: string): Promise<void> => {
     if (isLooking) return;
@@ -61,7 +61,7 @@ export function connectCluster(
           .map((master) => [master.address, async (words) => (await reach(master)).sendCommand(words, replies)]),
     },
     send: (key, isReadonly, words) => client.sendCommand(key, isReadonly, words, replies),
-    // One that does not answer has its own sessions only.
+    // One reply is enough: an unresponsive master affects only its own sessions.
     ping: () =>
       Promise.any(
         client.masters.map((master) => {

@@ -12,7 +12,7 @@ import { connectCluster } from './redis-cluster.ts';
 import type { ConnectRedis, RedisConnection } from './redis-repository.ts';
 import { scan } from './redis-scan.ts';
 
-/** Throws LIMPET_NO_CLIENT where node-redis is not installed: it is for those only who keep sessions in Redis. */
+/** Throws LIMPET_NO_CLIENT if node-redis, which only Redis users need, is not installed. */
 export function assertLibrary(): void {
   try {
     import.meta.resolve('@redis/client');

@@ -12,9 +12,9 @@ import {
 
 /** A key of this process in the database of the sessions. Redis reports a flush without its database; the key shows which it was. */
 export interface Markers {
-  /** Gives the name of a new key. */
+  /** Creates a key and returns its name. */
   create(): Promise<string>;
-  /** False: the key does not exist. */
+  /** Returns false if the key does not exist. */
   extend(key: string): Promise<boolean>;
 }
 

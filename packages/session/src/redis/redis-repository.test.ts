@@ -129,7 +129,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
         expect(await read(far, id)).toEqual({ n: 1 });
         far.doubt?.(id);
         expect(await read(far, id)).toEqual({ n: 2 });
-        // A write of its own, made of what it had, is under way, and another one comes from elsewhere.
+        // This node's write, based on its cached version, is in flight when another node writes.
         const own = write(far, id, { m: 1 });
         expect(await write(a, id, { n: 3 })).toBe('safe');
         far.doubt?.(id);
@@ -159,7 +159,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
       const [atA, atB] = [await a.open(id, one), await b.open(id, two)];
       if (atA === null || atB === null) throw new Error('not there');
       expect(await a.commit(atA, one, inputOf({ n: 2 }))).toEqual({ kind: 'safe' });
-      // Too soon for the news of it, or not: the version in Redis decides.
+      // Whether or not the invalidation has arrived, the version in Redis decides.
       expect(await b.commit(atB, two, inputOf({ n: 3, m: 3 }))).toEqual({ kind: 'overtaken' });
       expect(valuesOf(atB)).toEqual({ n: 2, m: 1 });
       expect(await read(await openAnother(), id)).toEqual({ n: 2, m: 1 });
@@ -214,7 +214,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
       const id = await begin(a, { n: 0 });
       for (let made = 0; made < 200; ) {
         const request = nextRequest();
-        // Now while it is read, now while it is written, now between the two.
+        // The disconnect may hit a read, a write, or the time between them.
         const cut = made % 10 === 0 ? operator('CLIENT', 'KILL', 'TYPE', 'normal', 'SKIPME', 'yes') : null;
         const held = await Promise.resolve(a.open(id, request)).catch(() => null);
         if (held !== null) {
@@ -261,7 +261,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
       const from = performance.now();
       expect(await a.commit(held, request, inputOf({ n: 2 }))).toEqual({ kind: 'unknown', why: 'deadline' });
       expect(performance.now() - from).toBeLessThan(1_500);
-      // A throw instead of a rejection would end the process of whoever serves requests by it.
+      // A synchronous throw instead of a rejection would crash the worker.
       await expect(a.open(id, nextRequest())).rejects.toThrow('silent');
       expect(a.troubles).toEqual({ refused: 2, restored: 0, lost: 0 });
       redis.signal('SIGCONT');

@@ -14,21 +14,20 @@ import type { SendToServer } from './redis-tracking.ts';
 
 export type RedisArgument = string | Buffer;
 
-/** A connection to Redis, whichever library it is of. Texts of replies are Buffers, a hash is a flat list. */
+/** A connection to Redis, independent of the client library. In replies, strings are Buffers and a hash is a flat list. */
 export interface RedisConnection {
   /** Null: the connection receives no invalidation messages. `servers`: the connected masters, by address. */
   readonly tracking: { readonly isCluster: boolean; servers(): readonly (readonly [string, SendToServer])[] } | null;
   /** Replaces the connection, so that its address is resolved again. Absent where the library finds the master itself. */
   reconnect?(): void;
-  /** Sends a command about `key`, which says where it goes in a Cluster. */
+  /** In a Cluster, `key` selects the master. */
   send(key: string, isReadonly: boolean, words: RedisArgument[]): Promise<unknown>;
   ping(): Promise<unknown>;
-  /** All keys that begin so, from every master. */
+  /** All keys with the prefix, from every master. */
   keys(prefix: string): AsyncIterable<readonly string[]>;
   close(): Promise<void>;
 }
 
-/** What a connection reports. */
 export interface RedisListener extends Pick<RepositoryListener, 'trouble' | 'notice'> {
   readonly invalidations: Pick<Invalidations, 'changed' | 'lost' | 'flushed' | 'refused'>;
 }
@@ -41,7 +40,7 @@ const markerLifeMs = 300_000;
 const reconnectEveryMs = 1_000;
 const prefix = 'limpet:';
 const markField = 'mark';
-/** Sessions that `endAll` looks at together. */
+/** How many sessions `endAll` checks concurrently. */
 const lookedAtOnce = 100;
 
 const word = (value: Uint8Array): Buffer => Buffer.from(value.buffer, value.byteOffset, value.byteLength);
@@ -53,8 +52,8 @@ function wordsOf(fields: StoredFields): RedisArgument[] {
 }
 
 /**
- * Sessions in Redis or Valkey, a hash each with a field per attribute. Versions are compared by the server, in the script
- * that writes. The key holds no id: whoever reads the repository's keys cannot take over a session.
+ * Stores each session in Redis or Valkey as a hash with a field per attribute. The write script compares versions on the server. Keys
+ * contain only a digest of the id, so reading them does not allow hijacking a session.
  */
 export class RedisRepository implements RepositoryClient {
   readonly usedEveryMs = 1_000;
@@ -80,7 +79,7 @@ export class RedisRepository implements RepositoryClient {
     return this.#redis.tracking !== null && this.#invalidations.isReliable;
   }
 
-  /** The placement in braces: a new id of the same user keeps it, so both are on one server of a Cluster, and in one write. */
+  /** The placement is the hash tag. A regenerated id keeps it, so both ids are in one Cluster slot and one script can write both. */
   nameOf(id: SessionId): string {
     const placement = Buffer.from(placementOf(id)).toString('base64url');
     const digest = createHash('sha256').update(id).digest('base64url').slice(0, 27);
@@ -97,7 +96,7 @@ export class RedisRepository implements RepositoryClient {
     for (let at = 0; at + 1 < flat.length; at += 2) {
       const [field, value] = [String(flat[at]), flat[at + 1] as Buffer];
       if (field === markField) mark = value.toString();
-      // A copy: the reply is a part of a larger buffer, which it would keep.
+      // Copied, because a slice would keep the whole reply buffer in memory.
       else fields.set(field, new Uint8Array(value));
     }
     return mark === null ? null : { mark, fields };
@@ -126,7 +125,7 @@ export class RedisRepository implements RepositoryClient {
     const end = async (key: string): Promise<boolean> => {
       const value = (await this.#read(key, ['HGET', key, field])) as Buffer | null;
       if (value === null || !matches(value)) return false;
-      // Nobody else makes a version of this name; who has loaded the one before is told.
+      // A unique version stamp, so that every process that has cached the session notices the change.
       const mark = `0 ended-${randomBytes(12).toString('hex')}`;
       return (await this.#run(endScript, [key], [mark, String(endsAt)])) === 1;
     };
@@ -211,7 +210,7 @@ export class RedisRepository implements RepositoryClient {
     if (!this.#isClosed) this.#redis.reconnect?.();
   }
 
-  /** By the script's name; a server that does not know it, new or restarted, gets the text. */
+  /** Tries EVALSHA first. A new or restarted server does not know the script and gets its text. */
   async #evaluate({ sha, text }: Script, keys: readonly string[], words: readonly RedisArgument[]): Promise<unknown> {
     const [key = ''] = keys;
     const rest = [String(keys.length), ...keys, ...words];

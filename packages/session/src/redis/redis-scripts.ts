@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 
-/** A script and the name that the server knows it by once it has run. */
+/** A Lua script and its digest for EVALSHA. */
 export interface Script {
   readonly text: string;
   readonly sha: string;
@@ -36,7 +36,7 @@ end
 need('HSET', 'mark', '')
 need('PEXPIREAT', '0')`;
 
-/** Takes away what a session that has ended does not keep: attributes, and answers under an Idempotency-Key. */
+/** `clear` deletes the fields that a tombstone does not keep: attributes, and responses stored under an Idempotency-Key. */
 const clear = `
 local function clear(key)
   for _, field in ipairs(call('HKEYS', key)) do
@@ -49,11 +49,12 @@ local function put(key, first, last)
 end`;
 
 /**
- * Each script ends by reading what it has written: with the write the server forgets who wants to hear of the next one, and
- * a read tells it anew.
+ * This script and `extendScript` end with a read, because a write removes the key from the server's tracking table, and a read adds it
+ * again.
  *
- * KEYS: the session, and the one that it buries. ARGV: the version it is made of, the new one, end of life, whether the fields are all there are, how
- * many fields go and their names, how many are set and name and value of each; the buried one's version, end of life, fields.
+ * KEYS: the session, and optionally the one that it replaces.
+ * ARGV: expected version, new version, expiry, whether the write is whole, count and names of the removed fields, count and name-value
+ * pairs of the set fields; then the version, expiry and fields of the replaced session.
  */
 export const writeScript = script(`${clear}
 local there = call('HGET', KEYS[1], 'mark')
@@ -75,14 +76,14 @@ end
 call('HGET', KEYS[1], 'mark')
 return 1`);
 
-/** ARGV: end of life, fields. Gives the version that is there. */
+/** ARGV: expiry, fields. Returns the stored version. */
 export const extendScript = script(`${clear}
 if call('EXISTS', KEYS[1]) == 0 then return false end
 put(KEYS[1], 2, #ARGV)
 call('PEXPIREAT', KEYS[1], ARGV[1])
 return call('HGET', KEYS[1], 'mark')`);
 
-/** Ends a session whatever its version. ARGV: the new version, end of life. Gives whether it has lived until now. */
+/** Ends a session whatever its version. ARGV: new version, expiry. Returns 1 if the session was live. */
 export const endScript = script(`${clear}
 local head = call('HGET', KEYS[1], 'head')
 if not head or not string.find(head, 'lives', 1, true) then return 0 end

@@ -20,31 +20,31 @@ function snapshotOf(record: WorkingRecord): SessionRecord {
   return { id, mark, createdAt, expiresAt, touchedAt, deleted, attributes, log, kept };
 }
 
-/** A session that a repository has, as this process holds it: one object for all its requests, whatever comes from there. */
+/** This process's copy of a session in the repository. All its requests share the object, also across reloads. */
 export class CachedSession extends RecordHandle {
   readonly name: string;
-  /** The version that the repository has, as far as is known here; null: none yet. */
+  /** The last known version in the repository, or null before the first write. */
   stored: string | null = null;
-  /** It was the newest version when this many losses of connection had been seen; -1: it may have changed since. */
+  /** The engine's epoch (its count of lost connections) in which this copy was current, or -1 if it may be stale. */
   epoch = -1;
-  /** When the repository forgets it, in milliseconds since the epoch. */
+  /** When it expires in the repository, in milliseconds since the epoch. */
   endsAt = 0;
-  /** Requests running here; true: the log knew the request before it began, so nothing of it is done again. */
+  /** The running requests. True marks a duplicate: it was in the request log before it started, and must not commit again. */
   readonly running = new Map<RequestId, boolean>();
   /** Requests that were running when a rejected write was rolled back. They may have made or read its changes, so none may succeed. */
   aborted: Map<RequestId, Verdict> | null = null;
-  /** Answers that have left, and that the repository need not keep. */
+  /** Requests whose responses were delivered and can be dropped from the repository. */
   readonly delivered = new Set<RequestId>();
-  /** On its way to the repository. */
+  /** The write in progress. */
   flight: PendingChanges | null = null;
-  /** To go next. */
+  /** The changes for the next write. */
   waiting: PendingChanges | null = null;
   /** The write of another session that has ended this one. */
   replacedBy: PendingChanges | null = null;
-  /** As counted in the memory that sessions take here. */
+  /** The bytes that the cache has counted for this session. */
   weight = 0;
   isCounted = false;
-  /** What the repository has of the log and of the kept answers, or is being sent. */
+  /** The request log entries and stored responses that are in the repository or queued for it. */
   #logged = new Set<RequestId>();
   #kept = new Map<KeyName, StoredResponse>();
 
@@ -57,12 +57,12 @@ export class CachedSession extends RecordHandle {
     return this.flight !== null || this.waiting !== null || this.replacedBy !== null;
   }
 
-  /** What everything committed so far waits for. */
+  /** The verdict of the latest commit. */
   get safety(): Verdict | Promise<Verdict> {
     return (this.waiting ?? this.flight ?? this.replacedBy)?.verdict ?? safe;
   }
 
-  /** The repository has this version, and nothing here differs from it. */
+  /** Replaces the cached record with the repository's version `mark`. */
   take(record: WorkingRecord, mark: string): void {
     this.record = record;
     this.stored = mark;
@@ -76,7 +76,7 @@ export class CachedSession extends RecordHandle {
     return this.waiting;
   }
 
-  /** The log entries whose answers have left, without them. */
+  /** Returns the request log entries of delivered responses, encoded without those responses. */
   takeDelivered(): ReadonlyMap<string, Uint8Array> {
     const fields = new Map<string, Uint8Array>();
     for (const request of this.delivered) {
@@ -93,7 +93,7 @@ export class CachedSession extends RecordHandle {
     for (const name of names) if (!before.has(name)) before.set(name, this.record.attributes.get(name));
   }
 
-  /** Notes what a commit has made of the record: the attributes it set or removed, the requests it has logged. */
+  /** Queues the attributes and request log entries that a commit has changed. */
   noteCommit(changed: Iterable<string>, requests: readonly RequestId[]): void {
     const { record, next } = this;
     for (const name of changed) {
@@ -106,7 +106,7 @@ export class CachedSession extends RecordHandle {
     if (record.kept.size > 0 || this.#kept.size > 0) this.#noteKept();
   }
 
-  /** In the order of the log: what was forgotten stood at its beginning. */
+  /** `#logged` has the order of the request log, so evicted entries are at its start. */
   #noteLog(requests: readonly RequestId[]): void {
     const { log } = this.record;
     for (const request of requests) {

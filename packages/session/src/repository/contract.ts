@@ -1,18 +1,18 @@
 import type { SessionId } from '@limpet/core';
 
-/** A session's parts by the names they are stored under (stored-record.ts). */
+/** A session's fields by name (stored-record.ts). */
 export type StoredFields = ReadonlyMap<string, Uint8Array>;
 
 /** A session as a repository has it: one version, whole. */
 export interface StoredVersion {
-  /** Names this version; no two are named alike. */
+  /** Identifies this version uniquely. */
   readonly mark: string;
   readonly fields: StoredFields;
-  /** Last use that was noted with it, in milliseconds since the epoch; undefined: the repository keeps count itself, so it is in use. */
+  /** The last recorded use, in milliseconds since the epoch. Undefined if the repository enforces the idle timeout itself. */
   readonly touchedAt?: number | undefined;
 }
 
-/** A session that ends in the same write as another begins. What is left of it: nothing but these. */
+/** A session that ends in the write that creates its successor. `set` has the fields of its tombstone. */
 export interface ReplacedSession {
   readonly id: SessionId;
   readonly mark: string;
@@ -21,29 +21,29 @@ export interface ReplacedSession {
   readonly endsAt: number;
 }
 
-/** One version made out of another. */
+/** A conditional write of a new version. */
 export interface VersionWrite {
-  /** The version that it was made of; null: there must be none. */
+  /** The expected version. Null means that the session must not exist. */
   readonly from: string | null;
   readonly mark: string;
   readonly set: StoredFields;
   readonly remove: ReadonlySet<string>;
-  /** `set` is all of it: attributes that are there and not in it go. */
+  /** `set` is the whole session, and other stored attributes are deleted. */
   readonly isWhole: boolean;
-  /** Last use of it, in milliseconds since the epoch. */
+  /** The last use, in milliseconds since the epoch. */
   readonly touchedAt: number;
-  /** When the repository forgets it, in milliseconds since the epoch. */
+  /** When it expires in the repository, in milliseconds since the epoch. */
   readonly endsAt: number;
   readonly bury: ReplacedSession | null;
 }
 
-/** Hears of what others do, in the order of the answers on the same connection. */
+/** Receives the repository's events, in order with the replies on the same connection. */
 export interface RepositoryListener {
   /** The session may have changed or ended. */
   changed(name: string): void;
-  /** A connection was lost: nothing is known of what has changed since. */
+  /** A connection was lost, so invalidations may have been missed. */
   lost(): void;
-  /** Somebody has emptied the repository. */
+  /** The repository was flushed. */
   emptied(): void;
   /** A connection error or an error reply, without secrets: for the log and `status`. */
   trouble(why: string): void;
@@ -52,24 +52,24 @@ export interface RepositoryListener {
 }
 
 /**
- * A store of versions that several clusters may share. Every promise rejects when the connection is lost, which says
- * nothing about a write, or with a Rejection; none of them has a time limit of its own.
+ * A versioned store that several clusters may share. A method rejects with a Rejection if the server refuses it, or with another error if
+ * the connection is lost, in which case a write's outcome is unknown. No method has its own timeout.
  */
 export interface RepositoryClient {
-  /** Whether `changed` tells of every change to what this client has loaded or written; else each use must load. */
+  /** Whether `changed` reports every change to sessions that this client has loaded or written. If not, each request has to load. */
   readonly isTracking: boolean;
-  /** How often it is told that a session is in use, in milliseconds. */
+  /** How often the expiry of a session in use is refreshed. */
   readonly usedEveryMs: number;
-  /** What the repository calls the session: what `changed` names. */
+  /** The session's key in the repository, as passed to `changed`. */
   nameOf(id: SessionId): string;
   load(id: SessionId): Promise<StoredVersion | null>;
-  /** All of it or nothing. `conflict`: the version there is another than `from`. `too-large`: more than its servers take. A write that is sent twice is `done` twice. */
+  /** Atomic and idempotent. Returns `conflict` if the stored version is not `from`, and `too-large` above the server's size limit. */
   write(id: SessionId, write: VersionWrite): Promise<'done' | 'conflict' | 'too-large'>;
-  /** Moves the end of a session that has not changed otherwise; gives the version there is. */
+  /** Refreshes the expiry without creating a version. Returns the stored version. */
   extend(id: SessionId, endsAt: number, set: StoredFields, touchedAt: number): Promise<string | null>;
-  /** Resolves when the repository answers at all. */
+  /** Resolves if the repository is reachable. */
   ping(): Promise<unknown>;
-  /** Ends every session whose attribute, stored under this name, matches; gives what it calls them. Others hear of it, this process does not. */
+  /** Ends every session whose `field` matches, and yields their keys. Only other processes get `changed` for them. */
   endAll(field: string, matches: (value: Uint8Array) => boolean, endsAt: number): AsyncIterable<string>;
   close(): Promise<void>;
 }

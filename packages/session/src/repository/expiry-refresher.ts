@@ -12,8 +12,8 @@ export interface ExpiryRefresherOptions {
 }
 
 /**
- * Moves the ends of the sessions that are being used, which no answer waits for. The repository then forgets a session to the
- * millisecond when it has not been used for its idle limit.
+ * Refreshes the expiry of sessions in use, in the background. The expiry is computed from the last use, so the delay does not lengthen the
+ * idle timeout.
  */
 export class ExpiryRefresher {
   readonly #options: ExpiryRefresherOptions;
@@ -27,7 +27,7 @@ export class ExpiryRefresher {
 
   note(session: CachedSession): void {
     this.#used.add(session);
-    // Else the repository would forget it before it is told.
+    // A session that could expire before the next batch is refreshed at once.
     const { client, now } = this.#options;
     if (session.endsAt - now() < 2 * client.usedEveryMs) this.#tell(session);
   }
@@ -41,7 +41,7 @@ export class ExpiryRefresher {
     clearInterval(this.#timer);
   }
 
-  /** What is being written brings its own end; what it does not bring is told after it. */
+  /** Skips a session with a pending write, which sets an expiry itself. The session stays queued for the next batch. */
   #tell(session: CachedSession): void {
     if (session.isUnwritten) return;
     this.#used.delete(session);

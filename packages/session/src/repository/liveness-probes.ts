@@ -1,21 +1,21 @@
-/** Within this a server takes a connection, in milliseconds. */
+/** The connect timeout. */
 export const connectMs = 2_000;
-/** A connection that says nothing for so long is made anew, in milliseconds. */
+/** A connection without a reply for this long is replaced. */
 export const silentMs = 8_000;
 
-/** Asks servers whether they are there, each one question at a time, and tells of those that stay silent. */
+/** Detects unresponsive servers, with at most one probe in flight for each. */
 export class LivenessProbes {
   readonly #open = new Map<string, Promise<unknown>>();
 
   /**
-   * The answer to `question`, or to the one before it while that has none. `late` is called for every `ms` that pass without one. A
-   * socket's own clock is no help: it starts anew with everything that is sent.
+   * Sends `question`, or joins the probe in flight. Calls `late` every `ms` until the reply. A socket timeout would not work, because every
+   * write resets it.
    */
   ask(server: string, question: () => Promise<unknown>, ms: number, late: () => void): Promise<unknown> {
     const open = this.#open.get(server);
     if (open !== undefined) return open;
     let isOver = false;
-    // What came while the loop was busy is read first.
+    // `setImmediate` lets a reply that arrived while the event loop was blocked be read first.
     const timer = setInterval(() => setImmediate(() => isOver || late()), ms).unref();
     const answer = question().finally(() => {
       isOver = true;

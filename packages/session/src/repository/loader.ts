@@ -12,7 +12,7 @@ export interface LoaderOptions {
   readonly timeoutMs: number;
   readonly near: SessionCache;
   readonly writer: Writer;
-  /** How many losses of connection have been seen. */
+  /** The number of lost connections so far. */
   readonly epoch: () => number;
   readonly silent: () => LimpetError;
   /** The repository has no such session. */
@@ -20,15 +20,15 @@ export interface LoaderOptions {
 }
 
 interface PendingLoad {
-  /** Something has changed that the answer may not show. */
+  /** The session was invalidated during the load, so the result may be stale. */
   isOutrun: boolean;
   readonly found: Promise<CachedSession | null>;
 }
 
-/** Between two questions after a lost connection, in milliseconds. */
+/** The retry delay after a lost connection. */
 const againMs = 50;
 
-/** Brings sessions from the repository into memory. Who asks for the same one meanwhile waits for the same answer. */
+/** Loads sessions from the repository into the cache. Concurrent loads of one session share a query. */
 export class Loader {
   readonly #options: LoaderOptions;
   readonly #loads = new Map<string, PendingLoad>();
@@ -37,7 +37,7 @@ export class Loader {
     this.#options = options;
   }
 
-  /** What is under way for this name may be old when it comes. */
+  /** Marks a load in progress for this key as possibly stale. */
   outrun(name: string): void {
     const load = this.#loads.get(name);
     if (load !== undefined) load.isOutrun = true;
@@ -72,7 +72,7 @@ export class Loader {
     return load.found;
   }
 
-  /** With an error of its own for each request: one that the app does not catch refuses the request that it belongs to. */
+  /** Gives each request its own error object, because an uncaught error refuses only the one request that it is tied to. */
   #share(found: PendingLoad['found']): PendingLoad['found'] {
     return found.catch((error: unknown) => {
       throw error instanceof LimpetError ? this.#options.silent() : error;
@@ -80,8 +80,8 @@ export class Loader {
   }
 
   /**
-   * What is being written here finds out by itself what has become of the session. A write that was under way before anyone asked may
-   * have been the older one, the next one is not.
+   * A pending write revalidates the session by its version check. The write in flight may predate the load, so this also waits for the next
+   * write, or loads again.
    */
   async #written(session: CachedSession): Promise<CachedSession | null> {
     await session.safety;
@@ -90,7 +90,7 @@ export class Loader {
     return session;
   }
 
-  /** A connection that is lost is soon there again: so it is asked anew for as long as anyone waits. */
+  /** Retries until the timeout, because a lost connection is usually restored quickly. */
   async #ask(id: SessionId): Promise<StoredVersion | null> {
     const { client, health, timeoutMs, silent } = this.#options;
     const untilMs = performance.now() + timeoutMs;

@@ -1,4 +1,4 @@
-/** A wait counts turns of this length, in milliseconds. */
+/** The resolution of a timeout. */
 const turnMs = 50;
 
 interface PendingTimeout {
@@ -7,8 +7,8 @@ interface PendingTimeout {
 }
 
 /**
- * Waits that end. They count turns of the loop, not time: an app that has blocked the loop for seconds finds the answers
- * that came meanwhile in its sockets, and must not take them for missing.
+ * Timeouts that count timer ticks instead of elapsed time. After the app has blocked the event loop, replies may be waiting in the sockets,
+ * and must not count as late.
  */
 export class LoopTimeouts {
   readonly #waits = new Set<PendingTimeout>();
@@ -21,7 +21,7 @@ export class LoopTimeouts {
     return () => void this.#waits.delete(wait);
   }
 
-  /** What `answer` gives, or what `late` gives or throws when that takes longer than `ms`. */
+  /** Settles like `answer`, or after `ms` with the result or exception of `late`. */
   within<T>(ms: number, answer: Promise<T>, late: () => T): Promise<T> {
     return new Promise((resolve, reject) => {
       const done = this.start(ms, () => {

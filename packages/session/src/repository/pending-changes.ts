@@ -2,22 +2,22 @@ import type { Encoded, SessionRecord } from '@limpet/core';
 import type { Verdict } from '../engine/engine.ts';
 import type { ReplacedSession } from './contract.ts';
 
-/** What commits have made of a session and the repository does not have yet: written as one version, so all of it or nothing. */
+/** Commits that the repository does not have yet. They are written atomically, as one version. */
 export class PendingChanges {
   /** The session without these changes. A rollback cannot load it: a server that rejects writes may also have lost data. */
   readonly base: SessionRecord;
   readonly set = new Map<string, Uint8Array>();
   readonly remove = new Set<string>();
-  /** The attributes it changes as they were in the version that it is made of. */
+  /** The previous values of the changed attributes, for detecting conflicts. */
   readonly before = new Map<string, Encoded | undefined>();
   /** Everything is written, not only `set`: the session ends, or the repository has lost it. */
   isWhole = false;
   bury: ReplacedSession | null = null;
-  /** Called when the repository has it. */
+  /** Called when the write has succeeded. */
   written: () => void = () => {};
-  /** Somebody counts the time that its requests wait. */
+  /** Whether the timeout for its requests has been started. */
   isAwaited = false;
-  /** Its requests have been answered as if it were written. */
+  /** Its requests were acknowledged before the write succeeded (`serve-from-memory`). */
   isPromised = false;
   readonly verdict: Promise<Verdict>;
   #settle: (verdict: Verdict) => void = () => {};
@@ -39,7 +39,7 @@ export class PendingChanges {
     this.remove.add(field);
   }
 
-  /** The first word counts. */
+  /** Only the first call has an effect. */
   settle(verdict: Verdict): void {
     this.#settle(verdict);
   }

@@ -34,25 +34,25 @@ export interface RepositoryEngineOptions extends VersionBuilderOptions {
   readonly mint: (sibling: SessionId | null) => SessionId;
   readonly parse: (text: string) => SessionId | null;
   readonly absoluteMs: number;
-  /** Of what this process keeps in its own memory. */
+  /** The limits of this process's cache. */
   readonly near: SessionCacheLimits;
   readonly trouble: StoreTrouble;
-  /** How long one question to the repository is waited for, in milliseconds: a request asks twice at most, for its session and with its commit. */
+  /** The timeout of one query. A request makes at most two: a load and a write. */
   readonly timeoutMs?: number;
   /** Milliseconds since the epoch. */
   readonly now?: () => number;
-  /** What an operator should know. */
+  /** Logs a message for the operator. */
   readonly tell: (text: string) => void;
 }
 
-/** Twice this and what the app takes is under 2 s. */
+/** Keeps two timeouts plus a typical handler under 2 s. */
 const timeoutMsDefault = 800;
 const sweepEveryMs = 1_000;
 const gone: Verdict = { kind: 'gone' };
 
 /**
- * Sessions in a central repository, with this process's memory in front: read from there while nothing has changed, written
- * through with a comparison of versions before an answer may leave. Whoever else uses the repository may change them at any time.
+ * Keeps sessions in a central repository, with a write-through cache in this process. A response waits for its write. Writes compare
+ * versions, because other processes may change a session at any time.
  */
 export class RepositoryEngine implements Engine {
   readonly #options: RepositoryEngineOptions;
@@ -71,7 +71,7 @@ export class RepositoryEngine implements Engine {
   readonly #sweep: NodeJS.Timeout;
   readonly doubt?: (id: SessionId) => void;
   readonly #loader: Loader;
-  /** Requests that wait for a session: who has left meanwhile does not count as running on it. */
+  /** Requests that wait for a load. One that is closed meanwhile is removed, so that it does not count as running. */
   readonly #opening = new Set<string>();
   #epoch = 0;
 
@@ -113,44 +113,44 @@ export class RepositoryEngine implements Engine {
     this.#sweep = setInterval(() => this.#near.dropOver((session) => this.#isForgotten(session)), sweepEveryMs).unref();
   }
 
-  /** What this process has in its memory: others may have more. */
+  /** Counts only this process's cache. */
   get counts(): { readonly sessions: number; readonly bytes: number } {
     return { sessions: this.#near.living, bytes: this.#near.bytes };
   }
 
-  /** What went wrong at the repository, as far as it was noticed here. */
+  /** The repository errors that this process has seen. */
   get troubles(): RepositoryCounters {
     return this.#trouble.read();
   }
 
-  /** Sessions that were not begun: this process has no room for more that are in use, or that the repository has not taken yet. */
+  /** New sessions that were refused because the cache is full of sessions in use or with pending writes. */
   get refused(): number {
     return this.#refused;
   }
 
-  /** Sessions that requests asked for, with an id once given out, and that the repository does not have. */
+  /** Counts requested sessions that have a valid id but are not in the repository. */
   get unheld(): number {
     return this.#unheld.count;
   }
 
-  /** The session as it is in memory here, null when it is not. */
+  /** Returns null if the session is not cached. */
   record(id: SessionId): WorkingRecord | null {
     return this.#near.get(id)?.record ?? null;
   }
 
-  /** Sessions in memory that live. */
+  /** The cached sessions, without tombstones. */
   *held(): IterableIterator<CachedSession> {
     for (const session of this.#near.all()) if (!session.deleted) yield session;
   }
 
-  // ——— What the repository tells ———
+  // ——— Events of the repository ———
 
   changed(name: string): void {
     const session = this.#outrun(name);
     if (session?.running.size === 0 && !session.isUnwritten) this.#near.drop(session);
   }
 
-  /** What is in memory of it, and what is being loaded, may be old. */
+  /** Marks the cached session, and any load in progress, as possibly stale. */
   #outrun(name: string): CachedSession | undefined {
     this.#loader.outrun(name);
     const session = this.#near.named(name);
@@ -158,12 +158,12 @@ export class RepositoryEngine implements Engine {
     return session;
   }
 
-  /** Nothing is known to be the newest any more. */
+  /** Marks all cached sessions as possibly stale. */
   lost(): void {
     this.#epoch += 1;
   }
 
-  /** Somebody has emptied the repository, and means it. */
+  /** A flush is deliberate, so cached sessions are dropped instead of being restored. */
   emptied(): void {
     this.lost();
     for (const session of [...this.#near.all()]) if (!session.isUnwritten) this.#near.drop(session);
@@ -284,7 +284,7 @@ export class RepositoryEngine implements Engine {
     return sessions;
   }
 
-  /** Resolves when everything is written, or the time is over; gives how many sessions are not. */
+  /** Waits up to `limitMs` for pending writes. Returns the number of sessions still unwritten. */
   async settle(limitMs: number): Promise<number> {
     const unwritten = (): readonly CachedSession[] => [...this.#near.all()].filter((session) => session.isUnwritten);
     this.#uses.tellAll();
@@ -333,7 +333,7 @@ export class RepositoryEngine implements Engine {
     });
     return this.#timeouts.within(Math.min(waitMs, this.#timeoutMs), loaded, late).then(
       (session) => {
-        // Who has left meanwhile has been closed already.
+        // A request that was closed while it waited must not be registered as running.
         if (session === null || !this.#opening.delete(asking)) return session;
         return this.#enter(session, request);
       },
@@ -361,7 +361,7 @@ export class RepositoryEngine implements Engine {
     );
   }
 
-  /** The repository has let it go by now. */
+  /** Whether the session has expired in the repository. */
   #isForgotten(session: CachedSession): boolean {
     const isUsed = session.running.size > 0 || session.isUnwritten;
     return !isUsed && this.#now() >= this.#versions.endOf(session);
@@ -374,7 +374,7 @@ export class RepositoryEngine implements Engine {
     this.#near.drop(session);
   }
 
-  /** The session as it is here; one that is not leaves a tombstone all the same. */
+  /** An uncached session gets an empty record, so that its tombstone is still written. */
   #toReplace(id: SessionId): CachedSession {
     return this.#near.get(id) ?? new CachedSession(emptyRecord(id), this.#client.nameOf(id));
   }
@@ -388,7 +388,7 @@ const isUnsaved = ({ kind }: Verdict): boolean => kind === 'unknown' || kind ===
 
 const living = (session: CachedSession | null): CachedSession | null | Promise<null> => {
   if (session === null || !session.deleted) return session;
-  // That a session has ended is told once its end is written: else it could come back before the user's eyes.
+  // Reports the end only once the tombstone is written. Otherwise the user could see the session come back.
   const { safety } = session;
   if (!(safety instanceof Promise)) return null;
   return safety.then((verdict) => {

@@ -25,7 +25,7 @@ const mint = (sibling: SessionId | null): SessionId =>
 
 let nodes = 0;
 
-/** The engine of another node: all of them know each other's ids. */
+/** Opens the engine of another node. All nodes accept each other's ids. */
 export async function openNode(url: string, options: Partial<RepositoryEngineOptions> = {}): Promise<RepositoryEngine> {
   const repository = Repository.parse(url);
   if (typeof repository === 'string') throw new Error(repository);
@@ -38,7 +38,7 @@ export async function openNode(url: string, options: Partial<RepositoryEngineOpt
       trouble: 'fail',
       tell: () => {},
     },
-    // A busy machine is no failure; who measures the wait says so.
+    // Long enough for a busy machine. Tests of the timeout set their own.
     timeoutMs: 10_000,
     ...{ near: { sessions: 1_000, bytes: 10_000_000 }, ...lifetimes },
     ...options,
@@ -96,7 +96,7 @@ export async function write(
   }
 }
 
-/** Looks until it is so. */
+/** Polls until the condition holds. */
 export async function until(isSo: () => boolean | Promise<boolean>, what: string): Promise<void> {
   const endsAt = performance.now() + 20_000;
   while (!(await isSo())) {

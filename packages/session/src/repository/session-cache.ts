@@ -6,12 +6,12 @@ export interface SessionCacheLimits {
   readonly bytes: number;
 }
 
-/** How many are looked at to make room for one: those in use, or not written yet, stay. */
+/** How many sessions one eviction examines. Those in use or with pending writes are skipped. */
 const lookedAtMax = 100;
-/** Sessions let go in one turn, so that it never blocks the loop for long. */
+/** How many sessions one sweep examines, so that it does not block the event loop. */
 const sweptMax = 2_000;
 
-/** The sessions in this process's memory, those used last at the end. Whoever was not used for longest makes room. */
+/** An LRU cache of sessions. The most recently used is last. */
 export class SessionCache {
   readonly #limits: SessionCacheLimits;
   readonly #byId = new Map<SessionId, CachedSession>();
@@ -23,14 +23,14 @@ export class SessionCache {
     this.#limits = limits;
   }
 
-  /** Tombstones left out. */
+  /** Excludes tombstones. */
   get living(): number {
     return this.#living;
   }
   get bytes(): number {
     return this.#bytes;
   }
-  /** Nothing more could go to make room. */
+  /** True after `put` only if nothing more could be evicted. */
   get isFull(): boolean {
     return this.#byId.size >= this.#limits.sessions || this.#bytes >= this.#limits.bytes;
   }
@@ -47,7 +47,7 @@ export class SessionCache {
     return this.#byId.values();
   }
 
-  /** Takes it in, or notes that it was used or has changed. */
+  /** Adds the session, or updates its size and its LRU position. */
   put(session: CachedSession): void {
     this.#byId.delete(session.id);
     this.#byId.set(session.id, session);
@@ -66,7 +66,7 @@ export class SessionCache {
     this.#count(session, false);
   }
 
-  /** Lets go what was not used for so long that it is over: it stands at the beginning, but for sessions with a longer life than others. */
+  /** Drops expired sessions. They are near the front, mixed with sessions that have a longer idle timeout. */
   dropOver(isOver: (session: CachedSession) => boolean): void {
     let looked = 0;
     for (const session of this.#byId.values()) {

@@ -5,7 +5,7 @@ const consequences: { readonly [T in StoreTrouble]: string } = {
   'serve-from-memory': 'sessions in memory are served, and written when it does',
 };
 
-/** Counts what a process has met at its repository, and tells the operator of it. */
+/** Counts and logs this process's repository errors. */
 export class StoreErrors {
   readonly #tell: (text: string) => void;
   #refused = 0;
@@ -17,7 +17,7 @@ export class StoreErrors {
     this.#tell = tell;
   }
 
-  /** A request was refused, or nobody knows whether its change is saved. */
+  /** A request was refused, or the outcome of its write is unknown. */
   refused(): void {
     this.#refused += 1;
   }
@@ -32,13 +32,13 @@ export class StoreErrors {
     this.#tell(`the repository: ${text}`);
   }
 
-  /** An older version of a session is there than one that it has acknowledged, or none. */
+  /** The repository had lost an acknowledged version, which was rewritten from the cache. */
   restored(): void {
     this.#restored += 1;
     this.#tell('the repository has lost changes to a session: they are written again from memory');
   }
 
-  /** An answer has said that something is saved, and it is gone for good. */
+  /** A change that was acknowledged to a client is permanently lost. */
   lost(why: string): void {
     this.#lost += 1;
     this.#tell(`a change is lost that was answered as saved: ${why}`);

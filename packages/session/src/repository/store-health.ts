@@ -1,10 +1,10 @@
 import type { LoopTimeouts } from './loop-timeouts.ts';
 import { Rejection } from './server-error.ts';
 
-/** How often the repository is asked whether it is there, in milliseconds. */
+/** The ping interval. */
 const askEveryMs = 250;
 
-/** Whether the repository answers, from all that it is asked, and from a question of its own now and then. */
+/** Tracks whether the repository responds, from all queries and a periodic ping. */
 export class StoreHealth {
   readonly #timeouts: LoopTimeouts;
   readonly #timeoutMs: number;
@@ -12,12 +12,12 @@ export class StoreHealth {
   readonly #timer: NodeJS.Timeout;
   #isSilent = false;
   #isAsking = false;
-  /** Questions that wait for their answers. */
+  /** The number of pending queries. */
   #open = 0;
-  /** Ends the wait for an answer to any of them; null while nothing is asked. */
+  /** Cancels the timeout for the next reply. Null if none is set. */
   #heard: (() => void) | null = null;
 
-  /** `turned`: it has gone silent, or answers again. */
+  /** `turned` is called when the repository stops or resumes responding. */
   constructor(
     timeouts: LoopTimeouts,
     timeoutMs: number,
@@ -34,7 +34,7 @@ export class StoreHealth {
     return this.#isSilent;
   }
 
-  /** Gives the same promise, listened to. A Rejection is an answer; after any other failure the wait goes on. */
+  /** Observes a query and passes on its result. A Rejection counts as a reply; after any other failure the timeout keeps running. */
   async listen<T>(question: Promise<T>): Promise<T> {
     this.#open += 1;
     this.#wait();
@@ -65,7 +65,7 @@ export class StoreHealth {
     clearInterval(this.#timer);
   }
 
-  /** One question at a time: those that wait are answered together, when the repository is back. */
+  /** One ping at a time: more would only queue up until the repository is back. */
   #ask(ping: () => Promise<unknown>): void {
     if (this.#isAsking) return;
     this.#isAsking = true;

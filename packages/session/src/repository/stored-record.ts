@@ -12,26 +12,26 @@ import {
 import type { StoredVersion } from './contract.ts';
 
 /*
- * The fields of a stored session: `head`; an attribute under its name as a JSON string, so that every name has one spelling and
- * begins with a quotation mark; `r` and a request's id; `k` and the digest of an Idempotency-Key. Whoever reads them may
- * be an older or newer version: what it does not know it leaves alone.
+ * The fields of a stored session are `head`; each attribute's name as a JSON string, which has one spelling and starts with a quote; `r`
+ * plus a request id; and `k` plus the digest of an Idempotency-Key. Readers leave unknown fields alone, since other Limpet versions may
+ * share the repository.
  */
 export const headField = 'head';
 export const attributeField = (name: string): string => JSON.stringify(name);
 export const requestField = (request: string): string => `r${request}`;
 export const keyField = (key: string): string => `k${key}`;
 
-/** Whether the field goes when the session ends: an attribute, or an answer under an Idempotency-Key. */
+/** Whether the field is deleted when the session ends: an attribute, or a response stored under an Idempotency-Key. */
 export const isOfLiving = (field: string): boolean => field.startsWith('"') || field.startsWith('k');
 
-/** Whether the field is one of the log. */
+/** Whether the field is a request log entry. */
 export const isOfLog = (field: string): boolean => field.startsWith('r');
 
 const noView = { term: 0, number: 0 } as const;
 const empty = new Uint8Array();
 const newline = 10;
 
-/** `3 n1.x7 1`: the version and who made it, a writer that never makes two of one name. */
+/** The version number, a space, and a name that its writer never uses twice. */
 export const formatMark = ({ version, by }: VersionStamp): string => `${version} ${by}`;
 
 export function parseMark(text: string): VersionStamp {
@@ -41,7 +41,7 @@ export function parseMark(text: string): VersionStamp {
 
 const text = (words: readonly (string | number)[]): Uint8Array => Buffer.from(words.join(' '), 'latin1');
 
-/** Words, and after a line break the answer if there is one: an empty answer is not the same as none. */
+/** The words, then a line break and the response if there is one. An empty response thus differs from none. */
 const withAnswer = (words: readonly (string | number)[], answer: Uint8Array | null): Uint8Array =>
   answer === null ? text(words) : Buffer.concat([text(words), Buffer.from('\n'), answer]);
 
@@ -62,11 +62,10 @@ export const encodeEntry = ({ state, version, commits, at, answer }: RequestLogE
 export const encodeKept = ({ print, request, state, until, answer }: StoredResponse): Uint8Array =>
   withAnswer([print, request, state, until], answer);
 
-/** Whether both tell of the same commit; its answer may have been dropped meanwhile. */
+/** Whether both entries describe the same commit. The response is ignored, since it may have been dropped. */
 export const isSameEntry = (a: Uint8Array | undefined, b: Uint8Array): boolean =>
   a !== undefined && readAnswer(a).words.join() === readAnswer(b).words.join();
 
-/** All fields of a record. */
 export function encodeRecord(record: WorkingRecord): Map<string, Uint8Array> {
   const fields = new Map<string, Uint8Array>([[headField, encodeHead(record)]]);
   for (const [name, value] of record.attributes) fields.set(attributeField(name), value);
@@ -75,7 +74,7 @@ export function encodeRecord(record: WorkingRecord): Map<string, Uint8Array> {
   return fields;
 }
 
-/** The record that a repository has given. `touchedAt`: its use is news of now. */
+/** The caller supplies `touchedAt`, because the fields do not contain the last use. */
 export function decodeRecord(id: SessionId, { mark, fields }: StoredVersion, touchedAt: number): WorkingRecord {
   const [createdAt, expiresAt, state] = readAnswer(fields.get(headField) ?? empty).words;
   const attributes = new Map<string, Uint8Array>();

@@ -16,15 +16,15 @@ import type { CachedSession } from './cached-session.ts';
 import { encodeRecord, formatMark } from './stored-record.ts';
 
 export interface VersionBuilderOptions extends Lifetimes {
-  /** Names this process, and no other one ever. */
+  /** A name for this process that no other process ever has. */
   readonly writer: string;
-  /** How long the answer of a request with an Idempotency-Key is kept, in milliseconds; `keyLifeMsDefault` unless given. */
+  /** How long the response to a request with an Idempotency-Key is stored. Default: `keyLifeMsDefault`. */
   readonly keyLifeMs?: number;
 }
 
 const noView = { term: 0, number: 0 } as const;
 
-/** Makes versions out of commits, in memory, by the same functions as the session log. */
+/** Applies commits to cached sessions, with the same functions as the session log. */
 export class VersionBuilder {
   readonly #options: VersionBuilderOptions;
   #made = 0;
@@ -46,7 +46,7 @@ export class VersionBuilder {
     };
   }
 
-  /** `old`: the session that ends with it. What was answered under the old id is answered under the new one, too. */
+  /** `old` is the session that this one replaces. Its stored responses are carried over to the new id. */
   apply(session: CachedSession, commit: Commit, old: CachedSession | null): void {
     const { record } = session;
     const keptFrom = commit.at - logKeptMs(this.#options);
@@ -71,13 +71,13 @@ export class VersionBuilder {
     };
   }
 
-  /** No two are alike, also when the one before it is lost by the repository and its number is used again. */
+  /** Stamps are unique even if the repository loses a version and its number is reused. */
   next(version: number): VersionStamp {
     this.#made += 1;
     return { version: version + 1, view: noView, by: `${this.#options.writer}.${this.#made.toString(36)}` };
   }
 
-  /** When the repository forgets the session, in milliseconds since the epoch. */
+  /** When the session expires in the repository, in milliseconds since the epoch. */
   endOf({ record }: CachedSession): number {
     const lifeMs = record.deleted ? tombstoneKeptMs(this.#options) : (record.lifeMs ?? this.#options.idleMs);
     return Math.floor(Math.min(record.touchedAt + lifeMs, record.expiresAt));

@@ -23,15 +23,15 @@ export interface WriterOptions {
   readonly client: RepositoryClient;
   readonly health: StoreHealth;
   readonly timeouts: LoopTimeouts;
-  /** A commit is waited for so long, in milliseconds. */
+  /** How long a request waits for its write. */
   readonly timeoutMs: number;
-  /** What takes longer is answered as if it were written. */
+  /** Whether a write that times out or is rejected is acknowledged anyway (`serve-from-memory`). */
   readonly isPromising: boolean;
   readonly now: () => number;
   readonly versions: VersionBuilder;
-  /** Its size or its place may have changed. */
+  /** Called after each write, so that the cache can update the session's size and position. */
   readonly written: (session: CachedSession) => void;
-  /** A session that was to end with the beginning of another one, which is refused: it is as the repository has it. */
+  /** Called for a replaced session when the write of its successor is refused. The repository's version stays valid. */
   readonly spared: (id: SessionId) => void;
   readonly trouble: StoreErrors;
   readonly tell: (text: string) => void;
@@ -40,12 +40,12 @@ export interface WriterOptions {
 const safe: Verdict = { kind: 'safe' };
 const gone: Verdict = { kind: 'gone' };
 const overtaken: Verdict = { kind: 'overtaken' };
-/** After a lost connection the same write is sent again, in milliseconds. */
+/** The delay before a failed write is retried. */
 const againMs = 200;
 
 /**
- * Brings commits to the repository: one write per session at a time, and what is committed meanwhile goes together in the next.
- * When somebody else has been quicker, changes of other attributes are made on top of theirs, and of the same ones refused.
+ * Writes commits to the repository, one write per session at a time. Commits made meanwhile are batched into the next. If another process
+ * wrote first, changes to different attributes are merged, and changes to the same ones are refused.
  */
 export class Writer {
   readonly #options: WriterOptions;
@@ -55,7 +55,7 @@ export class Writer {
     this.#options = options;
   }
 
-  /** Sends in this very step, unless a write is under way. */
+  /** Starts the write synchronously, unless one is in flight. */
   send(session: CachedSession): void {
     const { waiting } = session;
     if (waiting !== null && !waiting.isAwaited) this.#await(waiting, session.flight?.isPromised === true);
@@ -67,8 +67,8 @@ export class Writer {
   }
 
   /**
-   * Makes what the repository has given the session here; null: there is none. What is older there than here, or missing, was
-   * lost by it, by a restart or a change of masters, and is written anew. An end is never undone.
+   * Reconciles the cached session with the loaded one, and returns null if there is no session. If the repository's version is older or
+   * missing, it was lost in a restart or failover and is rewritten from the cache. An ended session is never revived.
    */
   adopt(near: CachedSession | null, id: SessionId, name: string, stored: StoredVersion | null): CachedSession | null {
     const now = this.#options.now();
@@ -82,16 +82,16 @@ export class Writer {
         near.record.touchedAt = Math.max(near.record.touchedAt, stored.touchedAt ?? now);
         return near;
       }
-      // Each version is made of the one before it: two with one number mean that the repository has forgotten the first.
+      // Each version builds on the previous one, so two with the same number mean that the repository lost the first.
       if (stored !== null && !isEnded(stored) && parseMark(stored.mark).version === near.mark.version)
         this.#options.trouble.lost('the repository had forgotten it, and somebody else has changed the session since');
     }
     if (stored === null) return null;
-    // What was not noted yet when another node had it is granted.
+    // The grace period covers uses that another node had not recorded yet.
     const graceMs = this.#options.client.usedEveryMs;
     const touchedAt = stored.touchedAt === undefined ? now : Math.min(now, stored.touchedAt + graceMs);
     const record = decodeRecord(id, stored, touchedAt);
-    // So near its end every use is noted at once (expiry-refresher.ts).
+    // With such a short idle timeout every use is recorded at once (expiry-refresher.ts), so no grace is needed.
     const isExact = record.lifeMs !== null && record.lifeMs <= 2 * graceMs;
     if (isExact && stored.touchedAt !== undefined) record.touchedAt = Math.min(now, stored.touchedAt);
     const session = near ?? new CachedSession(record, name);
@@ -107,7 +107,7 @@ export class Writer {
     this.send(session);
   }
 
-  /** Its requests wait so long, whatever becomes of it. */
+  /** Limits how long requests wait. The write itself continues after the timeout. */
   #await(unwritten: PendingChanges, isBlocked: boolean): void {
     const { timeouts, timeoutMs, isPromising, health } = this.#options;
     unwritten.isAwaited = true;
@@ -144,7 +144,7 @@ export class Writer {
         const made = await health.listen(client.write(session.id, write));
         if (made === 'too-large') return this.#refuseTooLarge(session, flight);
         const stored = made === 'done' ? null : await health.listen(client.load(session.id));
-        // Or it was written before, its answer was lost, and somebody else has gone on from there.
+        // A conflict can also mean that this write succeeded, its reply was lost, and another process has built on it.
         const isOutrun = made === 'conflict' && stored !== null && isIn(stored, flight);
         if (made === 'done' || isOutrun) {
           session.stored = write.mark;
@@ -213,7 +213,7 @@ export class Writer {
     return verdict;
   }
 
-  /** Another version is there than the one that was changed here. Null: the change can be written on top of it. */
+  /** Resolves a version conflict. Returns null if the write can be retried on top of the stored version. */
   #merge(session: CachedSession, flight: PendingChanges, stored: StoredVersion | null): Verdict | null {
     const isBehind = stored !== null && parseMark(stored.mark).version < versionOf(session.stored);
     if (stored === null || (isBehind && !isEnded(stored))) {
@@ -255,7 +255,7 @@ export class Writer {
 const isSame = (a: Uint8Array | undefined, b: Uint8Array | undefined): boolean =>
   a === undefined || b === undefined ? a === b : isSameEncoding(a, b);
 
-/** Whether what is there is made of this write: the log has the requests of it. */
+/** Whether the stored version includes this write, judged by its request log entries. */
 const isIn = ({ fields }: StoredVersion, { set }: PendingChanges): boolean => {
   const entries = [...set].filter(([field]) => isOfLog(field));
   return entries.length > 0 && entries.every(([field, entry]) => isSameEntry(fields.get(field), entry));

@@ -35,7 +35,7 @@ export class AccessTracker {
     this.#hooks = hooks;
   }
 
-  /** The idle limit that the app asks for by now; null: none. */
+  /** The idle timeout that the app currently asks for, or null. */
   wantedLife(): WantedIdleTimeout | null {
     return this.#hooks.wantedLife?.() ?? null;
   }

@@ -12,7 +12,7 @@ type DraftValue =
   | { readonly kind: 'removed' }
   | { readonly kind: 'copied'; readonly replica: DeepCopy };
 
-/** Runs `change` on copies of the attributes and makes them the session's when it has returned; else nothing has happened. */
+/** Runs `change` on copies of the attributes, and applies them to the session only if it returns without throwing. */
 export function updateSession<Result>(
   session: AttributeOwner,
   part: SessionScope,
@@ -32,7 +32,7 @@ export function updateSession<Result>(
   }
 }
 
-/** What `change` sees: copies of what it looks at, which count only once `adopt` is called. */
+/** Copies each attribute that `change` reads. The session is unchanged until `adopt`. */
 class Draft implements AttributeOwner {
   readonly #session: AttributeOwner;
   readonly #own = new Map<string, DraftValue>();
@@ -63,7 +63,7 @@ class Draft implements AttributeOwner {
   }
 
   write(_part: SessionScope, name: string, value: unknown): void {
-    // Of an asynchronous function that went on: it has been told that nothing of it counts.
+    // An async `change` has continued after `update` refused it.
     if (this.#isOver) throw new LimpetError('LIMPET_UPDATE_ASYNC');
     this.#own.set(name, { kind: 'written', value });
   }
@@ -72,12 +72,12 @@ class Draft implements AttributeOwner {
     this.#own.set(name, { kind: 'removed' });
   }
 
-  /** Nothing done to it from now on counts. */
+  /** Later assignments throw. */
   close(): void {
     this.#isOver = true;
   }
 
-  /** All of it becomes the session's, or, when one part is refused, nothing. */
+  /** Applies all changes to the session, or none if one is refused. */
   adopt(part: SessionScope): void {
     for (const [name, own] of this.#own) {
       if (own.kind === 'removed') continue;
@@ -107,7 +107,7 @@ class Draft implements AttributeOwner {
   }
 }
 
-/** Bytes of a value whose size has been looked at. */
+/** Passed as `mostBytes` for a value whose size has been checked. */
 const alreadyFits = 0;
 
 function shownBy(own: DraftValue): unknown {

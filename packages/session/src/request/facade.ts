@@ -7,17 +7,17 @@ import { schemaAttribute } from './schema.ts';
 import type { SessionScope } from './session-scope.ts';
 import type { Session, SessionCallback, SessionData } from './types.ts';
 
-/** Where the attributes that a facade shows are. */
+/** Holds the attributes behind a facade. */
 export interface AttributeOwner {
   read(part: SessionScope, name: string): unknown;
   has(part: SessionScope, name: string): boolean;
   list(part: SessionScope): string[];
-  /** `bytesMax`: at most so many bytes does the value take. */
+  /** `mostBytes` is an upper bound of the value's encoded size. */
   write(part: SessionScope, name: string, value: unknown, mostBytes: number): void;
   remove(part: SessionScope, name: string): void;
 }
 
-/** What stands behind `req.session`: one request's part in the session (request-session.ts). */
+/** The implementation of `req.session` (request-session.ts). */
 export interface FacadeOwner extends AttributeOwner {
   idOf(part: SessionScope): SessionId;
   readonly cookie: SessionCookie;
@@ -44,7 +44,7 @@ const reservedNames: ReadonlyMap<string, string> = new Map([
   ['constructor', 'is not safe in copies of the session'],
 ]);
 
-/** What attributes inherit from: makes `console.log(req.session)` show them, and `req.session.hasOwnProperty` work. */
+/** Makes `console.log(req.session)` show the attributes, and `req.session.hasOwnProperty` work. */
 const facadePrototype: object = Object.create(Object.prototype, {
   [inspect.custom]: {
     value(this: object, _depth: number, options: object, show: typeof inspect) {
@@ -57,8 +57,8 @@ const facadePrototype: object = Object.create(Object.prototype, {
 const emptyTarget: object = Object.create(facadePrototype);
 
 /**
- * Calls back, or gives a promise that nobody has to catch: an app may ignore how its `destroy()` went. What is refused at once is thrown, unless
- * there is a callback to hear of it.
+ * Calls back, or returns a promise whose rejection the app may ignore, as is common with `destroy()`. Without a callback, synchronous
+ * errors are thrown.
  */
 function respond(
   facade: Session,
@@ -102,7 +102,7 @@ function createMethods(owner: FacadeOwner, { refuse }: SessionScope, facade: Ses
   ]);
 }
 
-/** `req.session`: notes every attribute that is read, written, deleted or listed, for this request alone (P16). */
+/** Creates `req.session`: a proxy that records which attributes this request reads, writes, deletes or lists. */
 export function createFacade(owner: FacadeOwner, part: SessionScope): Session {
   return new SessionHandler(owner, part).facade as Session;
 }
@@ -177,7 +177,7 @@ class AttributesHandler implements ProxyHandler<object> {
     return false;
   }
 
-  /** What stands under a reserved name. */
+  /** The value of a reserved name. */
   protected reserved(target: object, name: string): unknown {
     return Reflect.get(target, name);
   }

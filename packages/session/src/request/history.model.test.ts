@@ -28,7 +28,7 @@ const action: fc.Arbitrary<Action> = fc.oneof(
   fc.record({ kind: fc.constantFrom('save', 'rollback', 'reload', 'end', 'failover') }),
 );
 
-/** Changes what is there in place, where it is something that can be. */
+/** Mutates the attribute in place, if its value is mutable. */
 function change(session: Record<string, unknown>, name: string, value: unknown): void {
   const there = session[name];
   if (there instanceof Map) there.set('changed', value);
@@ -39,7 +39,7 @@ function change(session: Record<string, unknown>, name: string, value: unknown):
     Reflect.defineProperty(there, 'changed', { value, writable: true, enumerable: true, configurable: true });
 }
 
-/** The session as another node goes on with it: the bytes that were committed, and nothing else. */
+/** Continues the session on another node, from the committed bytes only. */
 function failover(harness: Harness, id: SessionId): [Harness, SessionId] {
   const request = nextRequest();
   const bytes = structuredClone(

@@ -2,18 +2,18 @@ import { type Encoded, idleTimeoutAttribute, readIdleTimeout } from '@limpet/cor
 import { encode, isSameEncoding } from '../codec/codec.ts';
 import type { SessionHandle } from '../engine/engine.ts';
 
-/** How long a session may go unused, as the app says by its cookie. */
+/** The idle timeout that follows from the cookie's `maxAge`. */
 export interface WantedIdleTimeout {
-  /** Milliseconds, null: as long as the cluster lets any session. */
+  /** Null for the cluster's default. */
   readonly ms: number | null;
-  /** Said of this very session, in this request. Otherwise by the options of `session()`, for sessions that nothing was said of. */
+  /** True if this request set it. Otherwise it comes from the options of `session()`, and does not override a stored timeout. */
   readonly isOwn: boolean;
 }
 
 const encodeLife = (ms: number | null): Encoded =>
   encode(idleTimeoutAttribute, ms === null ? '' : String(Math.round(ms)));
 
-/** What the session's life becomes with the next commit; undefined: it stays. */
+/** The idle timeout to store with the next commit, or undefined if it is unchanged. */
 export function idleTimeoutAfterChange(
   { attributes }: SessionHandle,
   wanted: WantedIdleTimeout | null,
@@ -27,7 +27,7 @@ export function idleTimeoutAfterChange(
 
 let hasWarned = false;
 
-/** Said once: sessions end earlier than their cookie says. */
+/** Warns once if `--absolute` ends sessions before their cookie's `maxAge`. */
 export function warnOfCappedTimeout({ attributes, createdAt, expiresAt }: SessionHandle): void {
   if (hasWarned || expiresAt === 0) return;
   const lifeMs = readIdleTimeout(attributes.get(idleTimeoutAttribute));

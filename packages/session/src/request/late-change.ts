@@ -1,6 +1,6 @@
 let hasWarned = false;
 
-/** Said once per process: whoever does it does it with every request. */
+/** Warns once per process, because the same mistake usually affects every request. */
 export function warnLateChange(name: string): void {
   if (hasWarned) return;
   hasWarned = true;

@@ -1,6 +1,6 @@
 import type { AccessTracker } from './access-tracker.ts';
 
-/** What a request has in its session's log, and what it could put there now. */
+/** Whether a request is in its session's request log, and what it could store there now. */
 export interface RequestLogState {
   readonly isKeyed: boolean;
   readonly isLogged: boolean;
@@ -9,12 +9,12 @@ export interface RequestLogState {
   readonly hasResponse: boolean;
 }
 
-/** Whether a commit that changes nothing is made all the same, for the request's id or its answer (P2, P16). */
+/** Whether a commit without changes is still needed, to record the request's id or response for a retry. */
 export function needsLogEntry(
   touches: AccessTracker,
   { isKeyed, isLogged, isEnd, hasResponse }: RequestLogState,
 ): boolean {
-  // A key is known before a byte of its answer is out: whoever repeats it later must not make it run again.
+  // The key is committed before the first byte of the response, so that a repeated request does not run again.
   if (isKeyed && !isLogged) return true;
   const belongsThere = touches.hasWritten || isLogged || touches.isCarried;
   return belongsThere && (hasResponse || (isEnd && !isLogged));

@@ -76,7 +76,7 @@ function act(client: Client, action: Action): void {
 function check(harness: Harness, id: SessionId, clients: readonly Client[], released: Client | null): void {
   const committed = harness.committed(id);
   const there = new Set(names.flatMap((name) => tagsOf(committed?.[name])));
-  // A death now: whoever is not in the log is run again, so nothing of it may be in what survives.
+  // After a crash now, a request that is not in the request log would run again, so none of its changes may be committed.
   for (const { tag, running } of clients) {
     const hasEffect = [...there].some((found) => found.startsWith(`${tag}:`));
     if (hasEffect) expect(harness.logged(id, running.request), `${tag} has an effect`).not.toBeNull();

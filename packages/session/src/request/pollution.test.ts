@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { Harness, type UntypedSession } from './request-harness.test-suite.ts';
 
-/** Where an attacker puts the prototype's name: what a body parser makes of a request, given to the session in every way apps do. */
+/** Keys for prototype pollution, passed from a parsed body to the session in each way that apps use. */
 const keys = ['__proto__', 'constructor', 'prototype', '__defineGetter__'] as const;
 const shapes: readonly (readonly [string, (key: string) => unknown])[] = [
   ['an object', (key) => JSON.parse(`{"${key}":{"polluted":1}}`)],

@@ -9,7 +9,6 @@ import { createMemoryEngine } from '../engine/memory-engine.ts';
 import { RequestSession } from './request-session.ts';
 import type { Session } from './types.ts';
 
-/** What a test keeps in a session: anything. */
 export type UntypedSession = Session & Record<string, unknown>;
 
 /** One commit as the engine was given it. */

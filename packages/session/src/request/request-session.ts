@@ -21,10 +21,10 @@ import { abortScope, assertChangeable, newScope, type SessionScope } from './ses
 import { type CollectedChanges, isEmpty, noChange, SharedAttributes } from './shared-attributes.ts';
 import type { SessionData } from './types.ts';
 
-/** The answer that a commit keeps, and the id that ends with it: that of the session itself makes a tombstone. */
+/** The response to store, and the id that gets a tombstone. If that is the session's own id, the commit destroys it. */
 type CommitExtras = Pick<CommitInput, 'answer' | 'bury'>;
 
-/** The session layer's part in one request: turns what the app does with `req.session` into commits (P16). */
+/** Turns one request's use of `req.session` into commits (docs/session-write.md). */
 export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
   readonly #engine: Engine;
   readonly #request: RequestId;
@@ -35,17 +35,17 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
   readonly #opened: SessionId[];
   #scope: SessionScope;
   #cookie: ResponseCookie | null = null;
-  /** `regenerate` has been called: this session ends in the write that makes the new one. */
+  /** After `regenerate`: the old session, which ends in the write that creates the new one. */
   #bury: SessionHandle | null = null;
-  /** `renew` has been called: the id under which the session goes on. */
+  /** After `renew`: the session's new id. */
   #renewing: SessionId | null = null;
   #destroying: PendingVerdict | null = null;
   #isDestroyed = false;
   #isHeadDecided = false;
   #isAnnounced = false;
-  /** A commit point has been passed, or bytes of the answer were out before there was a session. */
+  /** A commit point has passed, or the response had started before the session was attached. */
   #hasReached: boolean;
-  /** The log knows this request as committed. */
+  /** The request has committed at least once. */
   #isLogged = false;
   #isFinished = false;
   #failure: Verdict | null = null;
@@ -63,7 +63,7 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
     this.#presented = presented;
     this.#hooks = hooks;
     this.#hasReached = hooks.isHeadSent();
-    // What `open` was asked for counts as running here whether or not it led to a session.
+    // The engine may count the request as running on the presented id even if `open` found no session.
     this.#opened = presented === null ? [] : [presented];
     this.#scope = newScope(request, keyed, hooks, held === null ? presented : null);
     if (held !== null) this.#enter(this.#scope, held);
@@ -74,12 +74,12 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
     return this.#scope.held;
   }
 
-  /** The session could not be loaded: whatever the app answers, the client learns that, or the node it has moved to serves it. */
+  /** The session could not be loaded. The app's response is replaced by an error, or by a retry on another node. */
   fail(verdict: Verdict): void {
     this.#failure = verdict;
   }
 
-  // What the app does with the attributes, by way of the facade.
+  // Attribute access, called by the facade.
 
   read(scope: SessionScope, name: string): unknown {
     return scope.live?.get(scope.touches, name);
@@ -104,7 +104,7 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
     scope.live.delete(scope.touches, name);
   }
 
-  /** The id of what `req.session` is now. */
+  /** The id of the current `req.session`. */
   get id(): SessionId {
     return this.#renewing ?? this.idOf(this.#scope);
   }
@@ -121,12 +121,12 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
     return this.#cookie;
   }
 
-  /** The cookie if the app has looked at it, so that it may have changed it. */
+  /** Null unless the cookie has been accessed and so may have changed. */
   get usedCookie(): ResponseCookie | null {
     return this.#cookie;
   }
 
-  // What the app does with the session as a whole.
+  // The methods of `req.session`.
 
   regenerate(): Promise<void> {
     this.#assertHeadNotSent('regenerated');
@@ -157,7 +157,7 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
     return rejectUnsafe(this.#destroying);
   }
 
-  /** `req.session` was taken away by the app: ends the session in the write that has the answer. */
+  /** The app has unset `req.session`. The session ends in the commit that stores the response. */
   discard(): void {
     if (this.#scope.held !== null) this.#leavePart();
   }
@@ -186,9 +186,12 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
     if (held !== null && !isDraft && !held.deleted) this.#engine.touch(held);
   }
 
-  // What the response does.
+  // Called while the response is written.
 
-  /** Decides what the head about to be written tells the client, `isRenewing`: also when the session has changed. From here on no new id can be given. */
+  /**
+   * Decides whether the response head sets or clears the id. With `isRenewing`, a change to the session also resends it. No new id can be
+   * issued afterwards.
+   */
   announce(isRolling: boolean, isRenewing = false): SessionIdUpdate {
     this.#isHeadDecided = true;
     const { held, live, isDraft, touches } = this.#scope;
@@ -202,13 +205,13 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
     return id !== this.#presented || isRolling || isRenewed ? { kind: 'give', id } : { kind: 'keep' };
   }
 
-  /** Throws what a commit would, while the app can still answer with an error of its own. */
+  /** Throws for a value that cannot be serialized, while the app can still send an error page. */
   assertCommittable(): void {
     const { held, live, touches } = this.#scope;
     if (held !== null && live !== null && !held.deleted) live.assertCopyable(touches);
   }
 
-  /** `isUnheard`: the client gets no head of the app's, so no id that it would have given is used. */
+  /** A commit point. With `isUnheard` the app's head is not sent, so a new id that the client would never learn is not committed. */
   reach(response: Uint8Array | null, isUnheard = false): PendingVerdict {
     this.#hasReached = true;
     try {
@@ -220,7 +223,7 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
     }
   }
 
-  /** A commit has failed below the app, where nobody could catch it: says it, and lets no success out. */
+  /** Handles a commit error that the app cannot catch: warns, and returns a verdict that fails the response. */
   refuse(error: unknown): Verdict {
     const { live, touches } = this.#scope;
     warnFailed(this.#request, error);
@@ -246,7 +249,7 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
     if (held !== null && !isDraft && this.#isLogged) this.#engine.delivered(held, this.#request);
   }
 
-  /** Commits what is left and leaves. A head that never went out takes the id it would have given with it. */
+  /** Commits remaining changes and closes the session. A new id is discarded if no head was written. */
   end(): void {
     if (this.#isFinished) return;
     this.commitRest();
@@ -256,20 +259,21 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
   }
 
   /**
-   * The app ends its answer. What a stream has changed since its last write may have no write behind it any more, so it is
-   * committed here; when that fails, its end is held back. An answer of which nothing has been written yet commits when it
-   * is, as one version with its answer: a node that died between two would leave a request of which only the effect is known.
+   * Called by `res.end()`. A stream may end without another write, so its last changes are committed here; if that fails, the end of the
+   * response is withheld.
+   * An unstarted response commits in the gate instead, together with its bytes. With two commits, a crash between them would keep the
+   * change but lose the response.
    */
   commitLast(): void {
     if (this.#hasReached) this.#failure ??= this.commitRest();
   }
 
-  /** Commits what is left while the app may still be at work, for a client that has gone away. Gives what it failed with. */
+  /** Commits remaining changes without waiting for the result. Returns a verdict only if the commit throws. */
   commitRest(): Verdict | null {
     if (this.#isFinished || this.#failure !== null) return null;
     try {
       const verdict = this.#commit(null, true);
-      // Nobody waits for it any more: the response is over.
+      // The response has ended, so a failure cannot be reported.
       if (verdict instanceof Promise) verdict.catch(() => {});
       return null;
     } catch (error) {
@@ -284,7 +288,7 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
     if (!this.#opened.includes(held.id)) this.#opened.push(held.id);
   }
 
-  /** `req.session` is over and another, empty one begins. A session that was committed is to be buried. */
+  /** Replaces the scope with an empty one. A committed session is marked for a tombstone. */
   #leavePart(): void {
     const former = this.#scope;
     former.isOver = true;
@@ -307,7 +311,7 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
 
   #isTooLate(scope: SessionScope, name: string): boolean {
     assertChangeable(scope, name);
-    if (this.#engine.sealer !== undefined) this.#assertHeadNotSent('changed'); // The session went with the head.
+    if (this.#engine.sealer !== undefined) this.#assertHeadNotSent('changed'); // The head carries the session.
     if (this.#isFinished) warnLateChange(name);
     return this.#isFinished;
   }
@@ -321,7 +325,7 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
     return held === null || isDraft ? safe : this.#engine.safe(held, this.#request);
   }
 
-  /** One version out of what this request has touched and differs; null when there is nothing to commit. */
+  /** Commits the attributes that this request has used and that have changed. Returns null if there is nothing to commit. */
   #commit(answer: Uint8Array | null, isEnd: boolean): PendingVerdict | null {
     const { held, live, isDraft, touches } = this.#scope;
     if (touches.isAborted) return unwritable;
@@ -360,7 +364,7 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
     return this.#destroying;
   }
 
-  /** The tombstone: this request's own, or one that another has made and that must be safe before this one's answer says so (P13). */
+  /** Commits a tombstone. If another request already has, waits until that one is stored before the response reports the end. */
   #endOf(old: SessionHandle, answer: Uint8Array | null): PendingVerdict {
     if (old.deleted) return this.#engine.safe(old, this.#request);
     return this.#make(old, noChange, { answer, bury: old.id });
@@ -393,7 +397,7 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
     const destroy = bury === held.id;
     const made: CommitInput = { change, carries, destroy, answer, bury: destroy ? null : bury, keyed: this.#keyed };
     const verdict = this.#engine.commit(held, this.#request, made);
-    // Any word at once but `safe` says that the record is as it was: what the live values have beyond it is still unpublished.
+    // A synchronous verdict other than `safe` means that the record is unchanged, and the changes are still uncommitted.
     const isRefused = !(verdict instanceof Promise) && verdict.kind !== 'safe';
     if (!isRefused) {
       this.#isLogged = true;
@@ -406,12 +410,12 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
       abortScope(this.#scope);
       return unwritable;
     }
-    // Whatever room there is later: this answer will have said that there is no session.
+    // The response reports that no session was created, so a later commit must fail even if there is room by then.
     if (isRefused && verdict.kind === 'full') this.#failure = verdict;
     return isRefused && verdict.kind !== 'unknown' && verdict.kind !== 'full' ? this.#onceSafe(held, verdict) : verdict;
   }
 
-  /** A refusal shows what another request has committed, and that must not be undone afterwards any more (P4). */
+  /** A refusal reveals another request's commit, so it waits until that commit is stored. */
   #onceSafe(held: SessionHandle, refusal: Verdict): PendingVerdict {
     return combineVerdicts(this.#engine.safe(held, this.#request), refusal);
   }

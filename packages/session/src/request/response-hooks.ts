@@ -8,16 +8,16 @@ import type { Session } from './types.ts';
 export interface ResponseHooks {
   readonly isHeadSent: () => boolean;
   readonly makeCookie: () => ResponseCookie;
-  /** Puts it where the app finds it; undefined after `destroy`. */
+  /** Sets `req.session`, to undefined after `destroy`. */
   readonly show: (session: Session | undefined) => void;
   readonly sizeLimits?: SizeLimits | undefined;
-  /** What the app says of the session's life by now; null: nothing. */
+  /** The idle timeout that the app currently asks for, or null. */
   readonly wantedLife?: () => WantedIdleTimeout | null;
-  /** Answers the request with an error of its session that the app has not caught. */
+  /** Responds to the request after a session error that the app has not caught. */
   readonly refuse: (error: LimpetError) => void;
 }
 
-/** What the response head has to tell the client about its session id. */
+/** Whether the response head leaves the client's session id alone (`keep`), sets it (`give`) or clears it (`take`). */
 export type SessionIdUpdate =
   | { readonly kind: 'keep' }
   | { readonly kind: 'give'; readonly id: SessionId }

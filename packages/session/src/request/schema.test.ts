@@ -5,7 +5,7 @@ import type { AppHandler, HarnessClient } from '../middleware/http-harness.test-
 import type { StoredSession } from '../middleware/store-request.ts';
 import type { SchemaOptions } from './schema.ts';
 
-// What an app says of its schema holds for the whole process: each test has an app of its own.
+// A schema declaration applies to the whole process, so each test reloads the modules.
 beforeEach(() => {
   vi.resetModules();
   vi.useRealTimers();

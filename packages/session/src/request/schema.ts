@@ -2,26 +2,26 @@ import { type Encoded, LimpetError, type RequestId, type SessionId } from '@limp
 import { decode, encode } from '../codec/codec.ts';
 import type { Engine, SessionHandle } from '../engine/engine.ts';
 
-/** In which form an app keeps what is in its sessions. One for the whole app, however its sessions come to it. */
+/** The version of the app's session format. It applies to the whole app, whichever session API it uses. */
 export interface SchemaOptions {
   /**
-   * A whole number from 1, the default. Raise it when an older version of the app could not use what this one writes: that version is then
-   * not given the sessions that this one has changed.
+   * An integer from 1, the default. Raise it when older versions of the app cannot use the data that this one writes. They are then refused
+   * the sessions that this version has changed.
    */
   readonly schema?: number;
-  /** The other schemas whose sessions this version can use. All lower ones unless said otherwise. */
+  /** The other schemas that this version can read. Default: all lower ones. */
   readonly reads?: readonly number[];
 }
 
 /**
- * The attribute with the highest schema that has changed the session; absent: 1. As an attribute it is in every log, repository
- * and sealed cookie, in the same version as what it speaks of. Apps do not see it.
+ * Holds the highest schema that has changed the session; absent means 1. As an attribute, it is written atomically with the data in every
+ * store. It is hidden from apps.
  */
 export const schemaAttribute = '$schema';
 
 let own: SchemaOptions | null = null;
 
-/** Throws LIMPET_SESSION_OPTION when the app has said something else before. */
+/** Throws LIMPET_SESSION_OPTION if the app has already declared different values. */
 export function declareSchema(options: SchemaOptions): void {
   const { schema, reads } = options;
   if (schema === undefined && reads === undefined) return;
@@ -42,7 +42,7 @@ function canRead(schema: number): boolean {
   return schema === current || (reads?.includes(schema) ?? schema < current);
 }
 
-/** `engine.open` for the app. Rejects with LIMPET_SESSION_SCHEMA as well: this version of the app cannot read the session. */
+/** Like `engine.open`, but also rejects with LIMPET_SESSION_SCHEMA if this version of the app cannot read the session. */
 export function openReadable(
   engine: Engine,
   id: SessionId,
@@ -66,7 +66,7 @@ function ifReadable(
   return Promise.reject(new LimpetError('LIMPET_SESSION_SCHEMA'));
 }
 
-/** The schema of the session once this app has changed it. Never a lower one: what a newer version has written may still be there. */
+/** The schema to store with a change. It never decreases, because data of a newer version may still be in the session. */
 export function schemaAfterChange(held: SessionHandle): Encoded | undefined {
   const { schema = 1 } = own ?? {};
   return schema > schemaOf(held) ? encode(schemaAttribute, schema) : held.attributes.get(schemaAttribute);

@@ -4,13 +4,13 @@ import { AccessTracker } from './access-tracker.ts';
 import type { ResponseHooks } from './response-hooks.ts';
 import type { SharedAttributes } from './shared-attributes.ts';
 
-/** One session as one request sees it. `regenerate` and `destroy` begin another part. */
+/** One session as one request sees it. `regenerate` and `destroy` start a new scope. */
 export interface SessionScope {
   readonly touches: AccessTracker;
-  /** Null while nothing is in it: a session that stays empty is never made. */
+  /** Null until the first write to a new session: empty sessions are not created. */
   held: SessionHandle | null;
   live: SharedAttributes | null;
-  /** The id it will have, drawn when first asked for. */
+  /** The id of a new session, generated on first access. */
   id: SessionId | null;
   /** The id whose placement it keeps. */
   readonly sibling: SessionId | null;
@@ -18,9 +18,9 @@ export interface SessionScope {
   isDraft: boolean;
   /** Destroyed or replaced by this request: nothing can be changed in it. */
   isOver: boolean;
-  /** The part that this one replaces. */
+  /** The scope that this one replaces. */
   former: SessionScope | null;
-  /** Answers the request with an error of its session that the app has not caught. */
+  /** Responds to the request after a session error that the app has not caught. */
   readonly refuse: (error: LimpetError) => void;
 }
 

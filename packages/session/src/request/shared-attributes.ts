@@ -14,15 +14,15 @@ export interface CollectedChanges {
 
 interface AttributeSlot {
   value: unknown;
-  /** False: deleted, and the deletion is in no commit yet. */
+  /** False if deleted and the deletion is not committed yet. */
   isPresent: boolean;
-  /** The committed bytes that `value` was decoded from or last published as; undefined while it never was. */
+  /** The committed bytes that `value` was decoded from or last committed as. Undefined for a new attribute. */
   base: Encoded | undefined;
-  /** What `value` itself encodes to as long as nobody changes it; not always `base`, which is settled. */
+  /** The encoding of the unchanged `value`. It can differ from `base`, which is canonicalized. */
   own: Encoded | undefined;
-  /** The same for what was collected last and may be published in this same step. */
+  /** The encoding that was collected last. It becomes `own` when the commit succeeds. */
   candidate: Encoded | undefined;
-  /** Assigned or deleted since then. */
+  /** Assigned or deleted since the last commit. */
   isDirty: boolean;
 }
 
@@ -32,7 +32,6 @@ function assign(slot: AttributeSlot, value: unknown, isPresent: boolean): void {
   slot.isDirty = true;
 }
 
-/** Of a commit that changes no attribute. */
 export const noChange: CollectedChanges = { change: { set: new Map(), remove: [] }, carries: [] };
 
 export const isEmpty = ({ set, remove }: Change): boolean => set.size === 0 && remove.length === 0;
@@ -40,9 +39,8 @@ export const isEmpty = ({ set, remove }: Change): boolean => set.size === 0 && r
 const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;
 
 /**
- * The decoded values of one session, shared by the requests running on it: each sees the others' changes at once, and
- * none is shown before a commit holds it (P16). Kept in `held.live` only while a request runs, so that an idle session
- * costs its bytes alone.
+ * The decoded values of one session, shared by its running requests. Each sees the others' changes at once, but no response shows a change
+ * before it is committed. Kept in `held.live` only while a request runs, so an idle session costs only its encoded bytes.
  */
 export class SharedAttributes {
   readonly #held: SessionHandle;
@@ -54,7 +52,7 @@ export class SharedAttributes {
     this.#held = held;
   }
 
-  /** The one live record of `held`. */
+  /** Returns the session's single instance, creating it if needed. */
   static of(held: SessionHandle): SharedAttributes {
     if (held.live instanceof SharedAttributes) return held.live;
     const live = new SharedAttributes(held);
@@ -91,8 +89,8 @@ export class SharedAttributes {
   }
 
   /**
-   * `bytesMax`: at most so many bytes does the value take. Throws LIMPET_SESSION_TOO_LARGE when it cannot fit, and the old value
-   * stays; what grows in place, or is too much with others only, is refused by the commit.
+   * `mostBytes` is an upper bound of the value's encoded size. Throws LIMPET_SESSION_TOO_LARGE, and keeps the old value, if the value alone
+   * exceeds the limit. Growth in place and the session's total size are checked at the commit.
    */
   set(touches: AccessTracker, name: string, value: unknown, mostBytes: number): void {
     assertAttributeFits(name, value, mostBytes, touches.sizeLimits);
@@ -121,7 +119,7 @@ export class SharedAttributes {
     assign(slot, undefined, false);
   }
 
-  /** The names there are. Listing touches all of them, and those whose absence is not committed yet. */
+  /** Listing counts as a read of every attribute, including those with an uncommitted deletion. */
   list(touches: AccessTracker): string[] {
     const names = this.#allNames();
     for (const name of names) touches.note(name);
@@ -129,7 +127,7 @@ export class SharedAttributes {
     return names.filter((name) => this.#slots.get(name)?.isPresent ?? true);
   }
 
-  /** Whether nothing is in it; an attribute holding undefined is nothing. */
+  /** Attributes set to undefined do not count. */
   isEmpty(): boolean {
     for (const name of this.#allNames()) {
       const slot = this.#slots.get(name);
@@ -139,8 +137,8 @@ export class SharedAttributes {
   }
 
   /**
-   * What this request's commit has to contain: what it touched and differs, whoever changed it (P16). Throws
-   * LIMPET_SESSION_TOO_LARGE: all of a request's changes are saved, or none.
+   * Collects the attributes that this request has used and that differ from their committed values, whichever request changed them. Throws
+   * LIMPET_SESSION_TOO_LARGE, so either all of the changes are saved or none.
    */
   collect(touches: AccessTracker): CollectedChanges {
     const set = new Map<string, Encoded>();
@@ -155,7 +153,7 @@ export class SharedAttributes {
     return this.#collected(touches, { set, remove });
   }
 
-  /** Every attribute, for a session that goes on under a new id. */
+  /** Collects every attribute, for the first commit under a new id. */
   collectAll(touches: AccessTracker): CollectedChanges {
     const set = new Map<string, Encoded>();
     for (const name of this.list(touches)) {
@@ -173,7 +171,7 @@ export class SharedAttributes {
     return this.#collected(touches, { set, remove: [] });
   }
 
-  /** The engine has made a version out of what was collected: the live values are the committed ones now. */
+  /** Marks the collected values as committed. */
   published({ change, carries }: CollectedChanges): void {
     for (const [name, bytes] of change.set) {
       this.#notePublished(name, carries);
@@ -199,8 +197,8 @@ export class SharedAttributes {
   }
 
   /**
-   * Takes over the values of the session that this one continues under a new id. The objects stay the same, except those
-   * that another request on the former id may still change: its changes are refused, and must not come in by a reference.
+   * Takes over the decoded values after `renew`. Objects that another request on the old id refers to are left out: that request's changes
+   * are refused, and must not reach the new session through the reference.
    */
   adopt(former: SharedAttributes): void {
     const others = former.#running;
@@ -211,8 +209,8 @@ export class SharedAttributes {
   }
 
   /**
-   * Throws LIMPET_NOT_COPYABLE when an object this request can change has become uncopyable in place; it is dropped. Only
-   * looks: the commit that follows encodes, and refuses the little that only the serialiser sees.
+   * Throws LIMPET_NOT_COPYABLE, and drops the change, if an object that this request refers to can no longer be serialized. It does not
+   * encode, so the commit may still refuse the few values that only V8 detects.
    */
   assertCopyable(touches: AccessTracker): void {
     for (const { name, isReferenced } of touches.seen.values()) {
@@ -227,12 +225,12 @@ export class SharedAttributes {
     }
   }
 
-  /** Whether something this request has written, or an object that it can change, differs from what was last committed of it. */
+  /** Whether an attribute that this request has written or refers to differs from its committed value. */
   hasUnpublished(touches: AccessTracker): boolean {
     return touches.some((use) => mayHaveChanged(use) && this.#isUnpublished(use.name));
   }
 
-  /** Puts back to the committed value what only this request has used. Gives the names it had to leave, changed. */
+  /** Rolls back the attributes that no other request has used. Returns the names of those that may still hold a change. */
   restore(touches: AccessTracker): readonly string[] {
     const left = new Set<string>();
     for (const [name, use] of touches.seen) {
@@ -250,8 +248,8 @@ export class SharedAttributes {
   }
 
   /**
-   * The request's changes are refused, and none of its any more. What another running request has used stays as it is: that
-   * one's commit must hold what it was shown, or be refused as well.
+   * Rolls back a refused request's changes and stops tracking them. Attributes that another running request has used stay changed, because
+   * that request must commit the values that it saw, or be refused too.
    */
   withdraw(touches: AccessTracker): void {
     this.restore(touches);
@@ -316,7 +314,9 @@ export class SharedAttributes {
     return fresh;
   }
 
-  /** The committed value has changed from elsewhere (a forwarded commit, P10): an unpublished change here outlives it. */
+  /**
+   * Whether to keep the slot after the committed value was replaced from outside, as by a repository reload. Uncommitted changes are kept.
+   */
   #isOurs(name: string, slot: AttributeSlot, committed: Encoded | undefined): boolean {
     if (committed !== undefined && slot.base !== undefined && isSameEncoding(slot.base, committed)) {
       slot.base = committed;
@@ -342,8 +342,8 @@ export class SharedAttributes {
   }
 
   /**
-   * The settled bytes of the value when they differ from `base`, else null. Throws what cannot be copied; a value that
-   * became so in place is dropped for the committed one, so that one mistake is reported once.
+   * Returns the canonical bytes if they differ from `base`, else null. A value that cannot be serialized throws and is reset to the
+   * committed one, so that it throws only once.
    */
   #changed(name: string, slot: AttributeSlot): Encoded | null {
     try {

@@ -10,15 +10,15 @@ import type { SessionCookie } from '../cookie/session-cookie.ts';
 // biome-ignore lint/suspicious/noEmptyInterface: filled by the app
 export interface SessionData {}
 
-/** As express-session calls back: nothing or null when it went well. */
+/** As in express-session, `error` is undefined or null on success. */
 export type SessionCallback = (error?: Error | null) => void;
 
 /**
- * The methods of `req.session`. Each takes a callback or returns a promise. They wait until what they did is safe, that
- * is, in the session log or the repository. Called after the response head has been sent, those that need a cookie throw LIMPET_HEAD_SENT.
+ * The methods of `req.session`. The asynchronous ones take a callback or return a promise. `save` and `destroy` wait until the change is in
+ * the session log or the repository. Methods that need to send a cookie throw LIMPET_HEAD_SENT after the response head.
  */
 export interface SessionMethods {
-  /** The session's id; drawn when first asked for, so a session that stays empty has one too. */
+  /** Generated on first access, so an empty session has an id too. */
   readonly id: string;
   /** Attributes of the cookie as this response would send it. Changing one sends the cookie again. */
   readonly cookie: SessionCookie;
@@ -34,20 +34,20 @@ export interface SessionMethods {
   /** Commits now instead of at the end of the request. */
   save(): Promise<void>;
   save(callback: SessionCallback): this;
-  /** As `rollback`, in the manner of express-session: fails when the session has ended. */
+  /** Like `rollback`, with the signature of express-session. Fails if the session has ended. */
   reload(): Promise<void>;
   reload(callback: SessionCallback): this;
   /**
-   * Changes all of it or nothing: `change` gets a copy of the attributes, which become the session's when it returns. When it
-   * throws, or gives a promise (LIMPET_UPDATE_ASYNC), everything is as before. Gives what it returns.
+   * An atomic update: `change` gets a copy of the attributes, which is applied when it returns. Nothing changes if it throws or returns a
+   * promise (LIMPET_UPDATE_ASYNC). Returns the result of `change`.
    */
   update<Result>(change: (session: Partial<SessionData>) => Result): Result;
   /**
-   * Takes back what this request has changed since its last commit, where no other running request has used it. Gives the
-   * names of attributes that may still hold such a change. Read objects anew afterwards: those you have are no longer the session's.
+   * Undoes this request's uncommitted changes, except in attributes that another running request has used. Returns the names of attributes
+   * that may still hold a change. Read objects again afterwards: earlier references no longer belong to the session.
    */
   rollback(): readonly string[];
-  /** Extends the idle limit. Every request of the session does so by itself. */
+  /** Resets the idle timeout, as every request of the session does automatically. */
   touch(): this;
 }
 

@@ -4,7 +4,7 @@ import { createMemoryEngine, type MemoryEngine } from '../engine/memory-engine.t
 import { type Peers, type Runtime, runtimeSymbol } from './context.ts';
 import { contract, loadedFrom, version } from './version.ts';
 
-/** Limits of a session when no cluster says otherwise, in milliseconds. */
+/** Session timeouts outside a cluster. */
 const idleMsDefault = 30 * 60_000;
 const absoluteMsDefault = 12 * 60 * 60_000;
 export const cookieNameDefault = 'JSESSIONID';
@@ -12,7 +12,7 @@ export const cookieNameDefault = 'JSESSIONID';
 let checked: Runtime | null = null;
 let alone: MemoryEngine | null = null;
 
-/** The runtime of the worker this process is, or null. Throws LIMPET_TWO_COPIES when it is of another version. */
+/** The worker's runtime, or null outside a worker. Throws LIMPET_TWO_COPIES if its version differs from this copy's. */
 export function currentRuntime(): Runtime | null {
   const runtime = (globalThis as { [runtimeSymbol]?: Runtime })[runtimeSymbol];
   if (runtime === undefined) return null;
@@ -30,7 +30,7 @@ export function currentRuntime(): Runtime | null {
 /** The cookie that the balancer finds sessions by. */
 export const cookieName = (): string => currentRuntime()?.cookieName ?? cookieNameDefault;
 
-/** Where sessions live when the app runs by itself: this process's memory, under keys nobody else has. */
+/** The engine of an app without a cluster: this process's memory, with a random signing key. */
 export function standaloneEngine(): MemoryEngine {
   alone ??= createMemoryEngine({
     macKeys: [sipKey(randomBytes(16))],
@@ -43,10 +43,10 @@ export function standaloneEngine(): MemoryEngine {
 /** The other nodes' apps, null without a cluster. */
 export const peersNow = (): Peers | null => currentRuntime()?.peers ?? null;
 
-/** The sessions that this process answers for. */
+/** The sessions that this process serves. */
 export const heldIds = (): Iterable<SessionId> => currentRuntime()?.ids() ?? alone?.ids() ?? [];
 
-/** A request id for a request that no balancer has numbered. */
+/** For work that has no request id from a balancer. */
 export function randomRequestId(): RequestId {
   const id = parseRequestId(randomBytes(16).toString('hex'));
   if (id === null) throw new Error('broken invariant: 16 random bytes are a request id');

@@ -4,8 +4,8 @@ import { release } from '@limpet/core';
 /** The version of this copy of limpet. */
 export const { version } = release;
 
-/** What a runtime and a middleware must agree on to understand each other (context.ts). */
+/** The version of the interface between runtime and middleware (context.ts). */
 export const contract = 1;
 
-/** Where this copy was loaded from, named when two meet. */
+/** The file that this copy was loaded from, for LIMPET_TWO_COPIES. */
 export const loadedFrom: string = fileURLToPath(import.meta.url);

@@ -15,8 +15,8 @@ export interface SealedContents {
 }
 
 /*
- * 1 byte version, 12 nonce, 30 session id, AES-256-GCM of the rest, 16 tag; as base64url. The cookie's name and the id are
- * authenticated with it, so that what was sealed for one cookie or session opens in the place of no other.
+ * The layout, in base64url: format (1 byte), nonce (12), session id (30), AES-256-GCM ciphertext, tag (16). The cookie's name and the id
+ * are authenticated too, so a value cannot be reused for another cookie or session.
  */
 const format = 2;
 const nonceAt = 1;
@@ -26,8 +26,8 @@ const tagBytes = 16;
 const cipher = 'aes-256-gcm';
 
 /**
- * Seals sessions for one cookie. The first key seals, all of them open: a key is replaced by putting the new one in front, and
- * taken away when no cookie of it can be alive.
+ * Encrypts sessions for one cookie name. The first key encrypts, and all keys decrypt. To rotate, put the new key first, and remove the old
+ * one when its cookies have expired.
  */
 export class Seal {
   readonly #secrets: readonly Uint8Array[];
@@ -50,13 +50,13 @@ export class Seal {
     return Buffer.concat([...head, sealing.update(plain), sealing.final(), sealing.getAuthTag()]).toString('base64url');
   }
 
-  /** Null for everything that none of the keys has sealed for this cookie. */
+  /** Returns null unless one of the keys has sealed `text` for this cookie name. */
   open(text: string): SealedContents | null {
     const bytes = Buffer.from(text, 'base64url');
     if (bytes[0] !== format || bytes.length < bodyAt + tagBytes) return null;
     const id = parseSessionId(bytes.subarray(idAt, bodyAt).toString('base64url'), this.#macKeys);
     if (id === null) return null;
-    // A session keeps its id when it is sealed anew with a newer key.
+    // Every key is tried, because a session keeps its id when it is resealed with a newer key.
     for (const secret of this.#secrets) {
       const opening = createDecipheriv(cipher, keyOf(secret, id), bytes.subarray(nonceAt, idAt));
       opening.setAAD(this.#bound(id)).setAuthTag(bytes.subarray(-tagBytes));
@@ -64,7 +64,7 @@ export class Seal {
         const plain = Buffer.concat([opening.update(bytes.subarray(bodyAt, -tagBytes)), opening.final()]);
         return contentsOf(id, deserialize(plain));
       } catch {
-        // Sealed with another key, or not by us.
+        // Sealed with another key, or forged.
       }
     }
     return null;
@@ -75,7 +75,7 @@ export class Seal {
   }
 }
 
-/** A key for each session: so no key ever meets so many random nonces that two of them could be alike. */
+/** Derives a key per session, so that no key is used often enough for random nonces to collide. */
 const keyOf = (secret: Uint8Array, id: SessionId): Buffer =>
   createHmac('sha256', secret).update(`limpet sealed session ${id}`).digest();
 

@@ -15,7 +15,7 @@ import { RecordHandle } from '../engine/record-handle.ts';
 import { Seal, type SealedContents } from './seal.ts';
 
 export interface SealedEngineOptions {
-  /** The first seals, all open. */
+  /** The first key encrypts, and all keys decrypt. */
   readonly secrets: readonly Uint8Array[];
   readonly cookieName: string;
   readonly mint: (sibling: SessionId | null) => SessionId;
@@ -25,20 +25,20 @@ export interface SealedEngineOptions {
   readonly now?: () => number;
 }
 
-/** Characters of a cookie, its name included. Browsers drop what has more than 4,096 bytes; some count the attributes, too. */
+/** Includes the cookie's name. Browsers drop cookies above 4,096 bytes, and some count the attributes too. */
 const cookieCharactersMax = 3_900;
-/** A client that only reads is given a new cookie when so much of the idle limit has gone since the last one. */
+/** An unchanged session gets a new cookie after this share of its idle timeout. */
 const staleShare = 1 / 20;
 
 const safe: Verdict = { kind: 'safe' };
 const gone: Verdict = { kind: 'gone' };
 const noView = { term: 0, number: 0 } as const;
 
-/** A session while requests run on it: afterwards the client alone has it. */
+/** Exists only while requests run on the session. */
 class SealedSession extends RecordHandle {
-  /** Cookies that hold it in some version. */
+  /** The cookie values that contain a version of this session. */
   readonly texts = new Set<string>();
-  /** True: the answer's cookie is made, so nothing that is changed now would be in it. */
+  /** The running requests. True once a request's cookie is sealed, after which its changes could not be saved. */
   readonly running = new Map<RequestId, boolean>();
   isChanged = false;
   sealedAt = 0;
@@ -50,8 +50,8 @@ function recordOf({ version, ...contents }: SealedContents): WorkingRecord {
 }
 
 /**
- * Sessions that the clients carry, sealed in their cookies: any node serves any request, and nothing is kept here. So a session
- * cannot be ended from outside: a copied cookie is good until its limits, also after its user has signed out.
+ * Keeps sessions only in encrypted cookies, so any node can serve any request. A session cannot be revoked: a copied cookie stays valid
+ * until it expires, even after its user has signed out.
  */
 export class SealedEngine implements Engine {
   readonly sealer: Sealer = {
@@ -62,9 +62,9 @@ export class SealedEngine implements Engine {
   readonly #now: () => number;
   /** Requests that come with the same cookie at the same time share its session. */
   readonly #byText = new Map<string, SealedSession>();
-  /** Those that requests run on. */
+  /** The sessions with running requests. */
   readonly #live = new Set<SealedSession>();
-  /** Read from a cookie in this very step, and about to be opened. */
+  /** The session that `parse` has just decrypted, for the following `open`. */
   #arrived: SealedSession | null = null;
 
   constructor(options: SealedEngineOptions) {
@@ -135,7 +135,7 @@ export class SealedEngine implements Engine {
     return (held as SealedSession).record.log.get(request) ?? null;
   }
 
-  /** Nothing is remembered of requests: what is repeated counts as a request without a session does. */
+  /** No request log is kept, so a retry is treated like one without a session. */
   recall(): RecordedRequest {
     return { entry: null, kept: null };
   }
@@ -165,7 +165,7 @@ export class SealedEngine implements Engine {
     return now >= record.expiresAt || now >= record.touchedAt + this.#idleMs(record);
   }
 
-  /** Whoever runs on it here finds it ended. */
+  /** Ends the session for the requests that run on it in this process. */
   #bury(id: SessionId): void {
     for (const { record } of this.#live) {
       if (record.id !== id) continue;

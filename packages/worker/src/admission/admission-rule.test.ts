@@ -7,7 +7,7 @@ const session = formatSessionId(
   { arm: 0, placement: new Uint8Array(5), random: new Uint8Array(16) },
   sipKey(new Uint8Array(16)),
 );
-/** The ring's own order. */
+/** Ranks the members in ring order. */
 const rank: Rank = (_id, set) => set;
 const view = (change: Partial<View> = {}): View => ({
   term: 1,

@@ -38,7 +38,7 @@ class Scripted extends EventEmitter implements Participant {
 
 type App = (req: IncomingMessage, res: ServerResponse, context: WorkerRequestContext) => void;
 let server: Server | null = null;
-/** Of each answer, as it ended. */
+/** The gate's `missingBytes` at the end of each response. */
 const missing: number[] = [];
 
 afterEach(() => {

@@ -6,7 +6,9 @@ import { LastProcessCookie, settlingMs } from './last-process-cookie.ts';
 
 const id = 'a-session' as SessionId;
 
-/** A client with a jar, and processes that answer it: each answer says whether the session was doubted, and what the head brings. */
+/**
+ * A client with a cookie jar, and processes that serve it. Each result shows whether the session was revalidated, and the Set-Cookie line.
+ */
 const openClient = () => {
   let now = 1_700_000_000_000;
   let cookie: string | undefined;

@@ -16,7 +16,7 @@ interface Seen {
   readonly distinct: readonly string[];
 }
 
-/** What remains of a head with these lines, `before` being what Node's own count is turned into first. */
+/** The head that the app sees for these lines. `prepare` may alter the request first. */
 async function seen(lines: readonly string[], prepare: (req: IncomingMessage) => void = () => {}): Promise<Seen> {
   const result = new Promise<Seen>((resolve) => {
     server.removeAllListeners('request');

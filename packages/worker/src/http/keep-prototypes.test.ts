@@ -10,7 +10,7 @@ afterEach(() => {
   for (const server of servers.splice(0)) server.close().closeAllConnections();
 });
 
-/** Asks the paths one after the other; gives, for each, the prototypes that request and response came with. */
+/** Requests the paths in order. Returns the initial prototypes of each request and response. */
 async function ask(server: Server, handler: RequestListener, paths: string[], nodeMajor = 20) {
   const begun = keepPrototypes(server, nodeMajor);
   const came: [object, object][] = [];

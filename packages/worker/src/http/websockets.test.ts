@@ -60,7 +60,7 @@ test('websockets: the app is sending a lot: every message sent before the close 
   const texts = Array.from({ length: 40 }, (_, i) => String(i).padEnd(100_000, 'x'));
   const { url, webSockets } = await serve((socket) => {
     for (const text of texts) socket.send(text);
-    // Behind the close there is nothing: a frame after it would be a protocol error at the client.
+    // A frame after the close frame would be a protocol error at the client.
     socket.on('close', () => socket.send('late', () => {}));
   });
   const { closed, received, socket } = await open(url);
@@ -87,7 +87,7 @@ test('websockets: several over a time: one after the other', async () => {
 test('websockets: a client that does not answer the close: its connection is cut', async () => {
   const { url, webSockets } = await serve(() => {});
   const { socket } = await open(url);
-  // Neither reads nor answers.
+  // The client neither reads nor replies.
   (socket as unknown as { _socket: Socket })._socket.pause();
   await webSockets.closeAll(0);
   expect(webSockets.size).toBe(0);

@@ -193,7 +193,7 @@ test('listen: a server is closed and opens its port again itself: it serves as b
     if (time > 0) listen(listener, server, 3000);
     await once(server, 'listening');
     expect(await get({ socketPath: appSocket.path })).toMatch(/^first /);
-    // Admission takes its own headers away: a second one behind it would take the request for a stranger's.
+    // Admission removes the internal headers, so a second interceptor would reject the request.
     expect(fronted).toBe(time + 1);
     server.close();
     await once(server, 'close');

@@ -14,7 +14,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(folder, { recursive: true }));
 
-/** One process, which saves all that it has. */
+/** A process that saves all its data to one file. */
 function node() {
   const files = new OverwrittenFiles((path) => found.push(path));
   return {
