@@ -101,7 +101,7 @@ function setCookieLine(
   return hasCookie ? ResponseCookie.take(cookie, cookieName, isSecure(req)) : null;
 }
 
-/** Whether the client used TLS. The balancer sets X-Forwarded-Proto and removes a client's own. */
+/** Whether the client used TLS. X-Forwarded-Proto comes from the balancer, which does not pass on an untrusted client's value. */
 function isSecure(req: IncomingMessage): boolean {
   if ((req.socket as Partial<TLSSocket> | undefined)?.encrypted) return true;
   const forwarded = req.headers['x-forwarded-proto'];
