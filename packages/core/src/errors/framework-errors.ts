@@ -6,19 +6,19 @@ export const frameworkTable = {
     fault: 'app',
     retryable: false,
     status: 500,
-    text: 'the id of this session was not made by Limpet, so no balancer would find the session again: give the session layer all that limpet() returns, not its store alone, as in expressSession({ ...limpet(), secret })',
+    text: 'the id of this session was not made by Limpet, so no balancer would find the session again: pass everything that limpet() returns, not only its store, as in expressSession({ ...limpet(), secret })',
   },
   LIMPET_NO_REQUEST: {
     fault: 'app',
     retryable: false,
     status: 500,
-    text: 'getSession() was called outside of any request, or in one that began before limpet/next was loaded: load it before the server starts, for Next with --node-args "--import=limpet/next", and call it in what runs for a request',
+    text: 'getSession() was called outside of any request, or in one that began before limpet/next was loaded: load it before the server starts, for Next with --node-args "--import=limpet/next", and call it only while handling a request',
   },
   LIMPET_NO_SESSION: {
     fault: 'client',
     retryable: false,
     status: 401,
-    text: 'the client of this connection has no session, or it has ended since: let it get one from a page, and connect again',
+    text: 'the client of this connection has no session, or its session has ended: load a page that creates one, then reconnect',
   },
   LIMPET_HONO_SERVER: {
     fault: 'app',

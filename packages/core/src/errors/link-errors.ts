@@ -6,18 +6,18 @@ export const linkTable = {
     fault: 'client',
     retryable: false,
     status: 410,
-    text: 'this link leads nowhere: its time is over, or a part of it is missing; ask whoever gave it to you for a new one',
+    text: 'this link has expired or is incomplete: ask its sender for a new one',
   },
   LIMPET_LINK_CLOSED: {
     fault: 'cluster',
     retryable: true,
     status: 503,
-    text: 'nobody can be taken where this link leads: not now, or not under this host name; nothing has changed for you',
+    text: 'the target of this link is unavailable now, or not available under this host name; your session has not changed',
   },
   LIMPET_LINK_TOO_EARLY: {
     fault: 'client',
     retryable: true,
     status: 409,
-    text: 'this link takes your session to another place, and you have none yet: open a page that knows you first, then follow the link again',
+    text: 'this link moves your session, but you have none yet: sign in or use the site first, then follow the link again',
   },
 } as const satisfies { readonly [code: string]: ErrorEntry };

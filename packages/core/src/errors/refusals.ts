@@ -19,7 +19,7 @@ export const refusalTable = {
     fault: 'client',
     retryable: false,
     status: 422,
-    text: 'this Idempotency-Key was sent before with another request (method, target or body): take a new key for a new request; nothing was executed',
+    text: 'this Idempotency-Key was sent before with another request (method, target or body): use a new key for a new request; nothing was executed',
   },
   LIMPET_METHOD: { fault: 'client', retryable: false, status: 405, text: 'the method {method} is not served' },
   LIMPET_METHOD_UNKNOWN: { fault: 'client', retryable: false, status: 501, text: 'the method is not known here' },
@@ -28,7 +28,7 @@ export const refusalTable = {
     fault: 'app',
     retryable: false,
     status: 508,
-    text: 'the request has passed this cluster before (its Via says so): what the app sends it on to leads back here; nothing was executed',
+    text: 'request loop: the Via header shows that this cluster has already forwarded the request, so the app sends it back here; nothing was executed',
   },
   LIMPET_NO_POOL: {
     fault: 'client',
@@ -46,7 +46,7 @@ export const refusalTable = {
     fault: 'client',
     retryable: true,
     status: 408,
-    text: 'the request did not arrive whole in time',
+    text: 'the request did not arrive completely in time',
   },
   LIMPET_EXPECTATION: { fault: 'client', retryable: false, status: 417, text: 'only Expect: 100-continue is served' },
   LIMPET_HEADERS_TOO_LARGE: {
@@ -77,7 +77,7 @@ export const refusalTable = {
     fault: 'operator',
     retryable: true,
     status: 503,
-    text: 'another version of this site has kept the data of this visit, and the one at work here cannot read it: nothing was executed and nothing is lost; try again a little later',
+    text: 'your session was saved by another version of this site, and this version cannot read it: nothing was executed and nothing is lost; try again later',
   },
   LIMPET_ADDRESS_BUSY: {
     fault: 'client',

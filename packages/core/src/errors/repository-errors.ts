@@ -6,7 +6,7 @@ export const repositoryTable = {
     fault: 'cluster',
     retryable: false,
     status: 409,
-    text: 'somebody else has changed the same data of this visit at the same time: nothing of your last step was saved; look, and repeat it',
+    text: 'another request changed the same data of your session at the same time: your last step was not saved; check, then repeat it',
   },
   LIMPET_STORE_FULL: {
     fault: 'operator',
@@ -36,7 +36,7 @@ export const repositoryTable = {
     fault: 'app',
     retryable: false,
     status: 500,
-    text: 'sealed, the session would take {characters} characters of a cookie and may take {max}: nothing of the change is saved; keep such data elsewhere and its key in the session, or choose another --store',
+    text: 'the sealed session would take {characters} characters of a cookie and may take {max}: nothing of the change is saved; keep such data elsewhere and its key in the session, or choose another --store',
   },
   LIMPET_STORE_CANNOT: {
     fault: 'app',
@@ -48,7 +48,7 @@ export const repositoryTable = {
     fault: 'operator',
     retryable: false,
     status: null,
-    text: 'the store {file} brings no client: its default export has to be a client of ioredis, iovalkey or node-redis (one server), or a function that gives one',
+    text: 'the store {file} exports no client: its default export has to be a client of ioredis, iovalkey or node-redis (one server), or a function that returns one',
   },
   LIMPET_OTHER_STORE: {
     fault: 'operator',

@@ -24,7 +24,7 @@ export const runDirectoryTable = {
     fault: 'operator',
     retryable: false,
     status: null,
-    text: 'this user may not read the run directory {dir}, so whether a cluster runs there cannot be told: ask as the user who started it, with {sudo}',
+    text: 'this user may not read the run directory {dir}, so Limpet cannot tell whether a cluster runs there: run the command as the user who started it, with {sudo}',
   },
   LIMPET_ORPHANS: {
     fault: 'operator',
@@ -36,7 +36,7 @@ export const runDirectoryTable = {
     fault: 'operator',
     retryable: false,
     status: null,
-    text: 'of the processes running in {dir} and this start one has an app and the other has none: end those with `limpet stop` first, or choose another directory with --run-dir',
+    text: 'the cluster running in {dir} and this command differ: one has an app and the other has none; end the cluster with `limpet stop` first, or choose another directory with --run-dir',
   },
   LIMPET_OTHER_KEYS: {
     fault: 'operator',
@@ -54,6 +54,6 @@ export const runDirectoryTable = {
     fault: 'operator',
     retryable: false,
     status: null,
-    text: 'limpet {own} was installed under a running cluster of limpet {running}, which cannot start it: what runs serves on; `limpet stop`, then `limpet start`, keeps all sessions',
+    text: 'limpet {own} was installed under a running cluster of limpet {running}, which cannot start it: the running processes keep serving; `limpet stop`, then `limpet start`, keeps all sessions',
   },
 } as const satisfies { readonly [code: string]: ErrorEntry };

@@ -13,7 +13,7 @@ export function formatHelp(commands: readonly Command[], version: string): strin
     '',
     ...lines,
     '',
-    '  limpet <command> --help   says more, with examples',
+    '  limpet <command> --help   shows its options and examples',
     '  limpet --version',
     '',
     'Most used: limpet start app.js, and in another terminal: limpet status, limpet kill n2, limpet stop.',
@@ -46,7 +46,7 @@ export function formatCommandHelp(command: Command): string {
     'Examples',
     ...command.examples.flatMap(([line, means]) => [`  ${line}`, `      ${means}`]),
     '',
-    'Exit codes: 0 well, 1 failed, 2 wrong usage.',
+    'Exit codes: 0 success, 1 failure, 2 wrong usage.',
     '',
   ].join('\n');
 }

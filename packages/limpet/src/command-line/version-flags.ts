@@ -11,13 +11,14 @@ export const versionFlags: readonly CommandFlag[] = [
     flag: '--name',
     kind: 'value',
     placeholder: '<name>',
-    means: 'What the version is called, in LIMPET_APP_VERSION, too. Default: v2, v3, …',
+    means: 'Name of the version, which the app finds in LIMPET_APP_VERSION. Default: v2, v3, …',
   },
   {
     flag: '--errors',
     kind: 'value',
     placeholder: '<percent>',
-    means: 'Take it back when more of its last requests fail, within ten seconds and of at least twenty.',
+    means:
+      'Rolls the version back if more than this share of its requests fail within ten seconds, out of at least twenty.',
   },
 ];
 

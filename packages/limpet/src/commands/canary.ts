@@ -90,7 +90,7 @@ export const canary: Command = {
   usage: 'canary <start|share|recall|link|list> …',
   summary: 'shows a new version of the app to some of the users',
   about:
-    'start runs a second version beside the first, and a share of the new users sees it, each of them for good. share changes that for new users only; 0 leaves those who see it where they are. recall sends all of them back at once, with their sessions, and ends its nodes. link prints an address that takes whoever opens it, with his session, to a version or to one node; --to home takes him back. The header of --version-header and the cookie of --version-cookie go before the share. Versions of a pool are called shop/v2; link and recall take them, too, and their shares are in the configuration.',
+    "start runs a second version beside the first and assigns a share of the new users to it. share changes that percentage; users already on the version stay there, even with 0. recall moves all of them and their sessions back at once and stops the version's nodes. link prints a URL that moves the user who opens it, with the session, to a version or a node; --to home undoes that. --version-header and --version-cookie take precedence over the share. link and recall also accept versions of a pool, such as shop/v2, whose shares are set in the configuration.",
   words: [1, 3],
   wordName: 'start, share, recall, link or list',
   options: clientOptions,
@@ -99,7 +99,7 @@ export const canary: Command = {
       flag: '--share',
       kind: 'value',
       placeholder: '<percent>',
-      means: `start: how many of the new users see it. Default: ${sharePercent}.`,
+      means: `start: percentage of new users who get the version. Default: ${sharePercent}.`,
     },
     { flag: '--nodes', kind: 'value', placeholder: '<n>', means: 'start: how many nodes run it. Default: 1.' },
     ...versionFlags,
@@ -109,13 +109,13 @@ export const canary: Command = {
       placeholder: '<place>',
       means: 'link: a node, a version, an upstream (shop/n1), or home.',
     },
-    { flag: '--ttl', kind: 'value', placeholder: '<time>', means: 'link: how long it leads there. Default: 1h.' },
+    { flag: '--ttl', kind: 'value', placeholder: '<time>', means: 'link: how long the link is valid. Default: 1h.' },
     jsonFlag,
   ],
   examples: [
-    ['limpet canary start new.js --share 5', 'one node more, one new user in twenty'],
-    ['limpet canary link --to v2', 'for the tester: an address that moves his own session'],
-    ['limpet canary recall v2', 'everybody back, nobody signed out'],
+    ['limpet canary start new.js --share 5', 'adds a node for one new user in twenty'],
+    ['limpet canary link --to v2', "prints a URL that moves a tester's session to v2"],
+    ['limpet canary recall v2', 'moves the users of v2 back and keeps them signed in'],
   ],
   async run(call) {
     const [name = '', ...words] = call.words;

@@ -15,7 +15,7 @@ export const check: Command = {
   usage: 'check [file] [options]',
   summary: 'validates the settings and prints them resolved',
   about:
-    'Reads flags, environment, configuration file, certificates, keys and secrets as start would, reports every problem, and prints each setting with its origin. Starts nothing. With a file, the app file is looked at too.',
+    'Reads flags, environment, configuration file, certificates, keys and secrets as start would, reports every problem, and prints each setting with its origin. Starts nothing. If you name an app file, it is checked too.',
   words: [0, 1],
   wordName: 'a file',
   options: optionNames,

@@ -24,20 +24,25 @@ const passedOn: readonly OptionName[] = [
 ];
 
 const numbers = {
-  '--seconds': { byDefault: 180, least: 5, most: 100_000, means: 'For all rows together, about; 180.' },
-  '--kills': { byDefault: 3, least: 1, most: 1_000, means: 'Nodes killed under each row, one after the other; 3.' },
-  '--sessions': { byDefault: 200, least: 1, most: 100_000, means: 'Sessions at a time; 200.' },
+  '--seconds': {
+    byDefault: 180,
+    least: 5,
+    most: 100_000,
+    means: 'Approximate duration of all rows together. Default: 180.',
+  },
+  '--kills': { byDefault: 3, least: 1, most: 1_000, means: 'Nodes killed for each row, one at a time. Default: 3.' },
+  '--sessions': { byDefault: 200, least: 1, most: 100_000, means: 'Concurrent sessions. Default: 200.' },
   '--connections': {
     byDefault: 32,
     least: 1,
     most: 4_096,
-    means: 'Connections that send one request after the other; 32.',
+    means: 'Connections, each sending one request at a time. Default: 32.',
   },
   '--data': {
     byDefault: 100,
     least: 0,
     most: 10_000,
-    means: 'Milliseconds that the data layer takes when a page has to ask it; 100.',
+    means: 'Milliseconds that a query to the simulated data layer takes. Default: 100.',
   },
 } as const;
 
@@ -56,7 +61,7 @@ export const compare: Command = {
       flag: '--path',
       kind: 'values',
       placeholder: '<path>',
-      means: 'A path of the app to GET besides, in the same session; may be repeated.',
+      means: 'Additional path of the app to GET in the same session; may be repeated.',
     },
     {
       flag: '--only',
@@ -74,8 +79,8 @@ export const compare: Command = {
   ],
   examples: [
     ['limpet compare', 'every store with a tiny app'],
-    ['limpet compare app.js --path / --path /cart', 'with your own, and two of its pages'],
-    ['limpet compare --only buddy,memory --seconds 30', 'two of them, quickly'],
+    ['limpet compare app.js --path / --path /cart', 'with your own app and two of its pages'],
+    ['limpet compare --only buddy,memory --seconds 30', 'a short run of two stores'],
   ],
   async run(call) {
     const problems = [...call.problems];

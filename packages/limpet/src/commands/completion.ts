@@ -8,13 +8,13 @@ export const completionOf = (commands: () => readonly Command[]): Command => ({
   usage: 'completion bash',
   summary: 'prints what bash needs to complete commands, options and nodes',
   about:
-    'Prints a function for bash that completes the names of commands, their options, the values of those that have a few, and the nodes of the cluster in this folder. It starts no process of limpet, so it answers at once. zsh takes it after `autoload bashcompinit && bashcompinit`.',
+    'Prints a bash function that completes commands, options, their values, and the nodes of the cluster in this folder. The function starts no limpet process, so it responds at once. In zsh, run `autoload bashcompinit && bashcompinit` first.',
   words: [1, 1],
   wordName: 'a shell',
   options: [],
   flags: [],
   examples: [
-    ['eval "$(limpet completion bash)"', 'in this shell; in ~/.bashrc for all'],
+    ['eval "$(limpet completion bash)"', 'for this shell; add it to ~/.bashrc to keep it'],
     ['limpet completion bash > /etc/bash_completion.d/limpet', 'for everybody on the machine'],
   ],
   async run({ words: [shell], problems, screen }) {

@@ -10,7 +10,7 @@ export const curl: Command = {
   usage: 'curl <node> <path> [options]',
   summary: 'sends a request to one node, whatever the balancer would choose',
   about:
-    "Asks one node's app and prints the answer, as curl would. The request goes over the node's own socket, which only the cluster's user can reach, and through the same gate as all others. A session that lives at another node is refused.",
+    "Sends a request to the app on one node and prints the response. It uses the node's own socket, which only the cluster's user can reach. Session changes are saved as for any request. A session that belongs to another node is refused.",
   words: [2, 2],
   wordName: 'a node and a path',
   options: clientOptions,
@@ -18,12 +18,12 @@ export const curl: Command = {
     { flag: '-X', kind: 'value', placeholder: '<method>', means: 'The method: GET, or POST where there is data.' },
     { flag: '-H', kind: 'values', placeholder: '"<name>: <value>"', means: 'A header; may be repeated.' },
     { flag: '-b', kind: 'value', placeholder: '<cookies>', means: 'Cookies: name=value; name=value.' },
-    { flag: '-d', kind: 'value', placeholder: '<data>', means: 'The body, sent as a form unless a header says else.' },
-    { flag: '-i', kind: 'switch', placeholder: '', means: 'Prints the head of the answer, too.' },
+    { flag: '-d', kind: 'value', placeholder: '<data>', means: 'The body, sent as a form unless -H sets a type.' },
+    { flag: '-i', kind: 'switch', placeholder: '', means: 'Also prints the status line and headers.' },
   ],
   examples: [
-    ['limpet curl n2 /debug', 'what n2 says of itself'],
-    ['limpet curl n1 /cache -X DELETE -i', "empties n1's cache; with the head of the answer"],
+    ['limpet curl n2 /debug', 'requests /debug from n2'],
+    ['limpet curl n1 /cache -X DELETE -i', "empties n1's cache and shows the response headers"],
   ],
   async run(call) {
     const problems = [...call.problems];

@@ -11,9 +11,9 @@ const errorsMaxDefault = 5;
 export const deploy: Command = {
   name: 'deploy',
   usage: 'deploy <file> [--over <time>] [--nodes <n>] [--errors <percent>] [--json]',
-  summary: 'puts a new version of the app in the place of the present one, under load',
+  summary: 'replaces the running version of the app with a new one, under load',
   about:
-    'Starts the new version beside the present one, moves the users to it with their sessions, a twentieth at a time, and ends the old nodes when all have moved. When the new version does not start, ends by itself again and again, or fails too many requests, the users who have moved go back with their sessions, and everything is as it was. A full stop forgets it: give the new file to the next limpet start.',
+    'Starts the new version beside the current one, moves the users and their sessions to it in steps of 5 %, then stops the old nodes. If the new version does not start, keeps crashing or fails too many requests, Limpet moves the users and their sessions back. A deploy does not outlast a full stop: give the new file to the next limpet start.',
   words: [1, 1],
   wordName: 'the file of the new version',
   options: clientOptions,
@@ -35,7 +35,7 @@ export const deploy: Command = {
   ],
   examples: [
     ['limpet deploy dist/http1/server.js', 'half a minute, with progress'],
-    ['limpet deploy new.js --over 10m --errors 1', 'slowly, and back when one request in a hundred fails'],
+    ['limpet deploy new.js --over 10m --errors 1', 'moves users slowly, and rolls back above 1 % of failed requests'],
   ],
   async run(call) {
     const fresh = readVersion(call, call.words[0], errorsMaxDefault);

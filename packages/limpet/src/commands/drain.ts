@@ -10,9 +10,9 @@ const within = duration(0, 7 * 24 * 3_600_000);
 export const drain: Command = {
   name: 'drain',
   usage: 'drain <node> [--within <time>] [--json]',
-  summary: 'takes a node out without anybody noticing',
+  summary: 'takes a node out of service without failing a request',
   about:
-    'A node of an app takes no new sessions, its sessions go to the others, then it finishes its requests, closes its WebSockets (code 1001) over --drain-time and ends. No request fails and no session is lost. A program behind a pool cannot hand over what it has: it keeps its users and gets no others, until they have gone or --within is over; then whoever is left is sent elsewhere. Both stay out until `limpet undrain`, also when the cluster gets a new supervisor. The last one that serves is not drained.',
+    'A node hands its sessions to the others, finishes its requests, closes its WebSockets (code 1001) over --drain-time and exits. No request fails and no session is lost. An upstream cannot hand over sessions: it gets no new users and keeps its current ones until they leave or --within expires; the rest then go to other upstreams. Both stay out of service until `limpet undrain`, even under a new supervisor. The last one that serves cannot be drained.',
   words: [1, 1],
   wordName: 'a node',
   options: clientOptions,
@@ -21,17 +21,13 @@ export const drain: Command = {
       flag: '--within',
       kind: 'value',
       placeholder: '<time>',
-      means:
-        'How long the users of a program behind a pool may stay. Default: 30m, as long as most sessions last unused.',
+      means: 'How long users may stay on a draining upstream. Default: 30m, the usual session timeout.',
     },
     jsonFlag,
   ],
   examples: [
     ['limpet drain n2', 'with progress and the time left'],
-    [
-      'limpet drain shop/n2 --within 2h',
-      'a Tomcat in the pool shop: whoever is still there after two hours has to move',
-    ],
+    ['limpet drain shop/n2 --within 2h', 'drains an upstream of the pool shop; remaining users move after two hours'],
     ['limpet drain n2 --json', 'one JSON object when it is done'],
   ],
   async run(call) {

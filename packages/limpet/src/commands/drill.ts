@@ -37,37 +37,37 @@ const heapMiB = 64;
 
 /** Numbers of the drill: default, least, most. */
 const numbers = {
-  '--seed': { byDefault: null, least: 0, most: 2 ** 31, means: 'Chooses the faults; the same seed, the same faults.' },
+  '--seed': { byDefault: null, least: 0, most: 2 ** 31, means: 'Random seed. The same seed gives the same faults.' },
   '--kills': {
     byDefault: 30,
     least: 1,
     most: 1_000_000,
-    means: 'Ends after so many killed processes; 30. Fewer in the given time: exit code 1.',
+    means: 'Processes to kill. The exit code is 1 if time runs out first. Default: 30.',
   },
   '--requests': {
     byDefault: 0,
     least: 0,
     most: 1_000_000_000,
-    means: 'Goes on until so many requests were made, too; 0. Fewer in the given time: exit code 1.',
+    means: 'Minimum number of requests. The exit code is 1 if time runs out first. Default: 0.',
   },
-  '--seconds': { byDefault: 600, least: 1, most: 1_000_000, means: 'Ends after this time; 600.' },
+  '--seconds': { byDefault: 600, least: 1, most: 1_000_000, means: 'Time limit of the drill. Default: 600.' },
   '--sessions': {
     byDefault: 200,
     least: 1,
     most: 100_000,
-    means: 'Sessions at a time; 200. With those ended and still remembered the cluster has four times as many at most.',
+    means: 'Concurrent sessions. With tombstones the cluster holds up to four times as many. Default: 200.',
   },
   '--connections': {
     byDefault: 50,
     least: 1,
     most: 4_096,
-    means: 'Connections that send one request after the other; 50.',
+    means: 'Connections, each sending one request at a time. Default: 50.',
   },
   '--rate': {
     byDefault: 700,
     least: 1,
     most: 100_000,
-    means: 'Requests per second at most, over all connections; 700.',
+    means: 'Maximum requests per second, over all connections. Default: 700.',
   },
 } as const;
 
@@ -80,7 +80,7 @@ export const drill: Command = {
   usage: "drill [file] [options] [-- the app's arguments]",
   summary: 'loads a cluster, kills its processes, and checks that nothing is lost',
   about:
-    'Starts a cluster of its own with the app (or a tiny one), drives it with sessions that count and append, kills, stops and blocks its processes one after the other, and checks every answer: no acknowledged write may be lost, no effect doubled, no GET fail. Each session of the drill is checked for linearizability. Ends with a report; exit code 0 only when nothing was lost, doubled or failed.',
+    'Starts a separate cluster with your app (or a tiny one), puts it under load, and kills, stops and blocks its processes one at a time. It checks that no acknowledged write is lost, no write is applied twice, no GET fails, and each session is linearizable. It prints a report and exits with 0 only if all checks pass.',
   words: [0, 1],
   wordName: 'a file',
   options: passedOn,
@@ -90,28 +90,28 @@ export const drill: Command = {
       flag: '--only',
       kind: 'value',
       placeholder: '<kinds>',
-      means: `Faults to make, with commas between them: ${kindsText}.`,
+      means: `Faults to inject, separated by commas: ${kindsText}.`,
     },
     {
       flag: '--double',
       kind: 'switch',
       placeholder: '',
-      means: 'Only pairs: two workers killed at once.',
+      means: 'Always kills two workers at once.',
     },
     {
       flag: '--path',
       kind: 'values',
       placeholder: '<path>',
-      means: 'A path of the app to GET besides, which must not fail; may be repeated.',
+      means: 'Additional path of the app to GET, which must not fail; may be repeated.',
     },
     { flag: '--report', kind: 'value', placeholder: '<file>', means: 'Writes the report to this file as Markdown.' },
     { flag: '--json', kind: 'switch', placeholder: '', means: 'JSON instead of text.' },
   ],
   examples: [
     ['limpet drill', '30 kills against a tiny app'],
-    ['limpet drill app.js --path / --path /cart', 'against your own, with two of its pages'],
+    ['limpet drill app.js --path / --path /cart', 'against your own app and two of its pages'],
     ['limpet drill --double --kills 40', 'two nodes at once'],
-    ['limpet drill --kills 1000 --requests 1000000 --seconds 2400 --report drill.md', 'a long run, kept'],
+    ['limpet drill --kills 1000 --requests 1000000 --seconds 2400 --report drill.md', 'a long run with a report'],
   ],
   async run(call) {
     const problems = [...call.problems];

@@ -14,9 +14,9 @@ import { formatKill } from '../output/format-death.ts';
 export const kill: Command = {
   name: 'kill',
   usage: 'kill <node> [--signal KILL]',
-  summary: 'kills the worker of a node and says what came of it',
+  summary: 'kills the worker of a node and reports the failover',
   about:
-    "Sends a signal to the worker of a node, waits, and prints what happened: when the death was detected and the buddies were promoted, when a request for one of its users was served again (the cluster's own probe), how many sessions went to which node, and when the takeover was complete. The node is started again by itself.",
+    'Sends a signal to the worker of a node and reports the failover: when the death was detected, the buddies were promoted, a probe request was served again and the takeover was complete, and how many sessions went to each node. The supervisor restarts the node.',
   words: [1, 1],
   wordName: 'a node',
   options: clientOptions,

@@ -17,7 +17,7 @@ export const logs: Command = {
   wordName: 'a node',
   options: clientOptions,
   flags: [
-    { flag: '-f', kind: 'switch', placeholder: '', means: 'Goes on with what is written from now on, until Ctrl-C.' },
+    { flag: '-f', kind: 'switch', placeholder: '', means: 'Follows new output until Ctrl-C.' },
     { flag: '--lines', kind: 'value', placeholder: '<n>', means: `Lines of each file; ${linesUsual} unless given.` },
   ],
   examples: [

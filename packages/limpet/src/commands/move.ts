@@ -8,14 +8,14 @@ export const move: Command = {
   usage: 'move <cookie or id> --to <node|version|home> [--json]',
   summary: "puts one user's sessions on a node or a version of the app",
   about:
-    'His sessions go there first, then his requests, and what he does later stays there, also after he signs in or out. It holds through deaths of nodes and of the supervisor; while the node is down he is served by another one of its version. --to home forgets it. Whoever has an id has the session: with - it is read from standard input, where no list of processes shows it.',
+    "Moves the user's sessions, then their requests. The assignment survives sign-in, sign-out and restarts of nodes and supervisor. While the node is down, another node with the same version serves the user. --to home removes the assignment. A session id gives access to the session: pass - to read it from standard input and keep it out of the process list.",
   words: [1, 1],
   wordName: 'a cookie or an id',
   options: clientOptions,
   flags: [{ flag: '--to', kind: 'value', placeholder: '<place>', means: 'A node, a version, or home.' }, jsonFlag],
   examples: [
-    ["limpet move 'JSESSIONID=EGq0…' --to n3", 'where a debugger is attached'],
-    ['limpet move - --to home < cookie.txt', 'back to where arithmetic puts him'],
+    ["limpet move 'JSESSIONID=EGq0…' --to n3", 'moves a user to the node that you are debugging'],
+    ['limpet move - --to home < cookie.txt', 'returns the user to the node that hashing selects'],
   ],
   async run(call) {
     const to = readDestination(call);

@@ -4,9 +4,9 @@ import { readNode } from '../command-line/long-running-command.ts';
 export const pause: Command = {
   name: 'pause',
   usage: 'pause <node> [--json]',
-  summary: "stops a node's process where it stands (SIGSTOP)",
+  summary: "suspends a node's process (SIGSTOP)",
   about:
-    'For trying out what a node that stands still does to the others. It keeps its place until the cluster has confirmed that it hangs; then it is killed and started anew. Until then, `limpet resume` lets it go on.',
+    'Simulates a hung node. The node stays a member until the supervisor detects the hang, kills it and restarts it. Before that, `limpet resume` continues it.',
   words: [1, 1],
   wordName: 'a node',
   options: clientOptions,

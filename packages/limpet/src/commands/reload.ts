@@ -5,16 +5,16 @@ import { formatReload } from '../output/format-adoption.ts';
 export const reload: Command = {
   name: 'reload',
   usage: 'reload [options]',
-  summary: 'has the running cluster read its configuration again',
+  summary: 'reloads the configuration of the running cluster',
   about:
-    'The cluster reads its configuration file and environment files again, and takes what has changed without closing a connection: at once, or by starting the nodes anew one after the other. What cannot change while it runs is named and stays. A configuration that cannot be used changes nothing. The same as SIGHUP for a cluster without a terminal. Changed code is taken by `limpet restart --rolling`.',
+    'The cluster rereads its configuration and environment files and applies the changes without closing a connection, at once or by a rolling restart. Settings that cannot change while it runs are reported and keep their values. An invalid configuration changes nothing. SIGHUP does the same for a cluster without a terminal. For changed code, use `limpet restart --rolling`.',
   words: [0, 0],
   wordName: '',
   options: clientOptions,
   flags: [jsonFlag],
   examples: [
     ['limpet reload', 'after a change of limpet.config.json'],
-    ['limpet reload --run-dir /var/lib/shop/limpet --json', 'another cluster, for a program'],
+    ['limpet reload --run-dir /var/lib/shop/limpet --json', 'another cluster, as JSON'],
   ],
   async run(call) {
     const runDir = await findRunDir(call);

@@ -5,9 +5,9 @@ import { describeMove, readNode, runToCompletion } from '../command-line/long-ru
 export const restart: Command = {
   name: 'restart',
   usage: 'restart <node> | restart --rolling',
-  summary: 'starts a node anew, or all of them one after the other, without losing a request',
+  summary: 'restarts one node, or all in turn, without losing a request',
   about:
-    'Drains the node, lets it end, starts it anew and lets it join. With --rolling all nodes, each only when the one before has its sessions back: a new version of the app gets in without a failed request. The order goes on when the supervisor is replaced meanwhile.',
+    'Drains the node and starts it again. --rolling restarts all nodes, each after the previous one has its sessions back, so changed code is loaded without a failed request. The restart continues if the supervisor is replaced.',
   words: [0, 1],
   wordName: 'a node',
   options: clientOptions,

@@ -4,7 +4,7 @@ import { readNode } from '../command-line/long-running-command.ts';
 export const resume: Command = {
   name: 'resume',
   usage: 'resume <node> [--json]',
-  summary: 'lets a paused node go on (SIGCONT)',
+  summary: 'continues a paused node (SIGCONT)',
   about: 'The counterpart of `limpet pause`.',
   words: [1, 1],
   wordName: 'a node',

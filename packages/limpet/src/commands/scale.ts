@@ -7,13 +7,13 @@ export const scale: Command = {
   usage: 'scale <n> [--json]',
   summary: 'changes the number of nodes while the cluster serves',
   about:
-    'More: n5, n6, … are started and get their share of the sessions. Fewer: the nodes with the highest numbers are drained and end, one after the other. Returns when that is done and the sessions have moved.',
+    'Added nodes get their share of the sessions. When scaling down, the nodes with the highest numbers are drained one at a time. The command returns when the sessions have moved.',
   words: [1, 1],
   wordName: 'a number of nodes',
   options: clientOptions,
   flags: [jsonFlag],
   examples: [
-    ['limpet scale 6', 'two more than four'],
+    ['limpet scale 6', 'adds n5 and n6 to a cluster of four'],
     ['limpet scale 3', 'n6, n5 and n4 hand their sessions over and end'],
   ],
   async run(call) {

@@ -8,9 +8,9 @@ import { ago } from '../terminal/format-ago.ts';
 export const session: Command = {
   name: 'session',
   usage: 'session [cookie, id or short hash] [options]',
-  summary: 'prints a fresh cookie of this cluster, or what a session is',
+  summary: 'prints a new session cookie, or describes a session',
   about:
-    'Without a word it has the running cluster make a session id whose home is one of its nodes, drawn at random, and prints it as a cookie. No session is stored: one begins with the first write under it. With a word it says where that session is, how old and how large: names of attributes, never values. The short hash is what logs show. Whoever has an id has the session: with - it is read from standard input, where no list of processes shows it.',
+    "Without an argument, prints a cookie with a new session id for a random node; the first write creates the session. With an argument, prints the session's node, age, size and attribute names, but no values. Logs identify sessions by the short hash. A session id gives access to the session: pass - to read it from standard input and keep it out of the process list.",
   words: [0, 1],
   wordName: 'a cookie, an id or a short hash',
   options: clientOptions,

@@ -5,25 +5,25 @@ import { formatHeaviest, formatSessionLog, formatSessions } from '../output/form
 export const sessions: Command = {
   name: 'sessions',
   usage: 'sessions [--top] [options]',
-  summary: 'shows how many sessions each node holds, and the heaviest',
+  summary: 'shows how many sessions each node holds, and the largest',
   about:
-    'Shows for each node how many sessions it holds and how much of its memory they take, and the size of the session log. With --top the ten heaviest sessions of the cluster, with the bytes of each attribute as the nodes name them in their output.',
+    'Shows how many sessions each node holds, how much memory they use, and the size of the session log. With --top, shows the ten largest sessions of the cluster and the size of each attribute.',
   words: [0, 0],
   wordName: '',
   options: clientOptions,
   flags: [
-    { flag: '--top', kind: 'switch', placeholder: '', means: 'The heaviest sessions instead, attribute by attribute.' },
+    { flag: '--top', kind: 'switch', placeholder: '', means: 'Shows the largest sessions and their attributes.' },
     {
       flag: '--ids',
       kind: 'switch',
       placeholder: '',
-      means: 'With --top: whole ids instead of short hashes. Whoever has an id has the session.',
+      means: 'With --top, shows full ids instead of short hashes. An id gives access to its session.',
     },
     jsonFlag,
   ],
   examples: [
     ['limpet sessions', 'how much of the memory sessions take'],
-    ['limpet sessions --top', 'which sessions are heavy, and by what'],
+    ['limpet sessions --top', 'the largest sessions and their attributes'],
   ],
   async run(call) {
     const runDir = await findRunDir(call);

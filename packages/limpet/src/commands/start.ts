@@ -23,7 +23,7 @@ export const start: Command = {
   usage: "start [<file>] [options] [-- the app's arguments]",
   summary: 'runs an app in several processes behind one port',
   about:
-    'Runs the app in several worker processes behind a balancer that pins every user to the worker holding the session; each change of a session is in a log that outlives the worker before the response leaves. Stays in the foreground: Ctrl-C finishes what runs and exits 0; again, a second later, it ends everything at once. The file may be ESM, CommonJS or TypeScript, or a folder with a package.json; the app listens on process.env.PORT. Without a file, and with --upstream or pools of the configuration file, it stands in front of programs that run already.',
+    'Runs the app in several worker processes behind a balancer that sends each user to the worker holding their session. Before a worker responds, it writes session changes to a log that outlives it. The command stays in the foreground: Ctrl-C finishes running requests and exits 0; another Ctrl-C, a second or more later, stops everything at once. The file may be ESM, CommonJS or TypeScript, or a folder with a package.json; the app listens on process.env.PORT. Without a file, Limpet balances the running servers given by --upstream or pools.',
   words: [0, 1],
   wordName: 'a file',
   options: optionNames,
@@ -31,7 +31,7 @@ export const start: Command = {
   examples: [
     ['limpet start app.mjs', 'four nodes on http://127.0.0.1:8080'],
     ['limpet start app.ts --nodes auto --port 3000', 'one node for each core, another port'],
-    ['limpet start . --env-file .env -- --verbose', 'main of the package.json here, variables, an argument'],
+    ['limpet start . --env-file .env -- --verbose', 'this package, with an environment file and an app argument'],
     [
       'limpet start --upstream n1=http://127.0.0.1:8081 --upstream n2=http://127.0.0.1:8082',
       'in front of two programs',

@@ -9,14 +9,14 @@ export const status: Command = {
   usage: 'status [options]',
   summary: 'shows nodes, sessions, balancers and addresses',
   about:
-    'Shows the view, the addresses, and for each node its process, how many times it was started, its health, its mode and how many sessions it holds as primary and as buddy. Of a cluster whose supervisor is gone it shows what still runs, and exits 1.',
+    "Shows the view, the addresses, and each node's process, number of starts, health, mode, and sessions as primary and as buddy. If the supervisor is gone, it lists the remaining processes and exits 1.",
   words: [0, 0],
   wordName: '',
   options: clientOptions,
   flags: [jsonFlag],
   examples: [
     ['limpet status', 'the cluster started in this folder'],
-    ['limpet status --run-dir /var/run/shop --json', 'another cluster, for a program'],
+    ['limpet status --run-dir /var/run/shop --json', 'another cluster, as JSON'],
   ],
   async run(call) {
     const runDir = await findRunDir(call);

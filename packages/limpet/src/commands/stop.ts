@@ -16,7 +16,7 @@ export const stop: Command = {
   usage: 'stop [options]',
   summary: 'stops the cluster from another terminal',
   about:
-    'Has the cluster finish the requests that run, save its sessions and end; returns when no process of it is left, with exit code 1 when sessions could not be saved. Without a supervisor (it was killed) the processes it has left are ended, and the sessions in its log are saved.',
+    'The cluster finishes its running requests, saves its sessions and exits. The command returns when all processes have ended, with exit code 1 if sessions could not be saved. If the supervisor is gone, the command stops the remaining processes and saves the sessions from the log.',
   words: [0, 0],
   wordName: '',
   options: clientOptions,

@@ -16,9 +16,9 @@ const happeningsMax = 200;
 export const top: Command = {
   name: 'top',
   usage: 'top [options]',
-  summary: 'shows the nodes live, and kills, pauses, drains or restarts one by a key',
+  summary: 'shows the nodes live, with keys to kill, pause, drain or restart them',
   about:
-    'Nodes with their sessions and requests, and what happens to them, as it happens. The arrows choose a node; a key says what becomes of it, after a question. q ends the view and nothing else.',
+    'Shows nodes, sessions, requests and events live. Select a node with the arrow keys; each action asks for confirmation. q quits and leaves the cluster running.',
   words: [0, 0],
   wordName: '',
   options: clientOptions,

@@ -5,9 +5,9 @@ import { describeMove, runToCompletion } from '../command-line/long-running-comm
 export const undrain: Command = {
   name: 'undrain',
   usage: 'undrain <node> [--json]',
-  summary: 'takes a drained node in again, or calls its drain off',
+  summary: 'returns a drained node to service, or cancels its drain',
   about:
-    'A node that was drained is started and gets its share of the sessions; a drain that is still under way is called off. A program behind a pool gets new users again. Returns when the node is in the ring and has its sessions.',
+    'Starts a drained node, or cancels a drain in progress. The command returns when the node is in the ring and has its share of the sessions. A drained upstream gets new users again.',
   words: [1, 1],
   wordName: 'a node',
   options: clientOptions,

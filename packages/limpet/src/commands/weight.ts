@@ -7,14 +7,14 @@ export const weight: Command = {
   usage: 'weight <node> <number> [--json]',
   summary: 'gives a node more or fewer users than the others',
   about:
-    'A node with weight 2 has twice as many users as one with 1, which is the weight of all from the beginning. Only the sessions that have to move do so, with all that is in them. It holds until it is changed, also for a new supervisor.',
+    'A node with weight 2 gets twice as many users as one with the default weight 1. Limpet moves only as many sessions as needed, with their data. The weight survives a restart of the supervisor.',
   words: [2, 2],
   wordName: 'a node and its weight',
   options: clientOptions,
   flags: [jsonFlag],
   examples: [
     ['limpet weight n1 0.5', 'half as many users as the others'],
-    ['limpet weight n1 1', 'as before'],
+    ['limpet weight n1 1', 'restores the default'],
   ],
   async run(call) {
     const node = readNode(call);

@@ -11,7 +11,7 @@ export const why: Command = {
   usage: 'why <cookie or id>',
   summary: 'says which node has a session, and why that one',
   about:
-    'Checks the signature of a session id and ranks the nodes for it, as every balancer does: the first of the ring answers for the session, the next is its buddy. Whoever has an id has the session: with - it is read from standard input, where no list of processes shows it.',
+    'Verifies the signature of a session id and ranks the nodes for it, as the balancers do: the first in the ring is the primary, the next is its buddy. A session id gives access to the session: pass - to read it from standard input and keep it out of the process list.',
   words: [1, 1],
   wordName: 'a cookie or an id',
   options: clientOptions,

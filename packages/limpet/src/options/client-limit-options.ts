@@ -33,118 +33,121 @@ export const clientLimitOptions: { readonly [K in keyof ClientLimitSettings]: Op
   headBytes: {
     reader: size(kib, headBytesCeiling),
     byDefault: '64k',
-    means: 'Head of a request, all its lines. Larger: 431.',
-    effect: 'Larger: more cookies fit, more memory for each connection.',
+    means: 'Maximum size of the request line and headers. A larger request gets 431.',
+    effect: 'A higher limit allows more cookies and more memory for each connection.',
   },
   headerLines: {
     // Node 20 cuts longer lists than 1,023 lines silently.
     reader: whole(8, 1_000),
     byDefault: '100',
-    means: 'Header lines of a request. More: 431.',
-    effect: 'More: more work before a request is refused.',
+    means: 'Maximum number of header lines. A request with more gets 431.',
+    effect: 'With a higher limit, the balancer parses more before it refuses a request.',
   },
   cookieBytes: {
     reader: size(256, headBytesCeiling),
     byDefault: '48k',
-    means: 'Cookies of a request together. Larger: 431.',
-    effect: 'Larger: clients that were given too many cookies are served for longer.',
+    means: 'Maximum size of all cookies of a request. A request with more gets 431.',
+    effect: 'Raise it if clients with many cookies are refused.',
   },
   targetBytes: {
     reader: size(64, headBytesCeiling),
     byDefault: '8k',
-    means: 'Target of a request: path and query. Longer: 414.',
-    effect: 'It counts for the head, too.',
+    means: 'Maximum size of path and query. A request with a longer target gets 414.',
+    effect: 'The target also counts towards --head-bytes.',
   },
   bodyBytes: {
     reader: sizeOrAny(1, 1024 * kib * kib * kib),
     byDefault: '0',
-    means: 'Body of a request. Larger: 413. 0: any size; bodies are streamed, and held back while the node is slow.',
-    effect: 'Smaller: the app need not bound uploads itself.',
+    means:
+      'Maximum size of a request body. A larger one gets 413. 0 allows any size; bodies are streamed with backpressure.',
+    effect: 'With a limit here, the app need not limit uploads itself.',
   },
   chunkExtensionBytes: {
     reader: sizeOrAny(1, 1024 * kib * kib),
     byDefault: '1k',
-    means: 'Extensions of a body in chunks, over all its chunks. More: 413. 0: any number, up to 16 KiB in each chunk.',
-    effect: 'Hardly any client sends them, and they are dropped here.',
+    means:
+      'Maximum size of all chunk extensions of a body. A request with more gets 413. 0 allows 16 KiB in each chunk.',
+    effect: 'Few clients send them, and the balancer drops them.',
   },
   firstByte: {
     reader: duration(100, hour),
     byDefault: '10s',
-    means: 'Time in which a new connection sends its first byte, else it is closed.',
-    effect: 'Longer: browsers can use connections they opened in advance for longer.',
+    means: 'A new connection is closed if it sends nothing for this long.',
+    effect: 'A longer time keeps the connections that browsers open in advance.',
   },
   headTime: {
     reader: duration(100, hour),
     byDefault: '10s',
     means:
-      'Time in which the head of a request comes whole, counted from its first byte, or from the beginning of a new connection. Else: 408.',
-    effect: 'Longer: slower lines are served, and attackers can hold connections with less.',
+      'Time limit for receiving a request head, from its first byte or from the start of a new connection. A slower request gets 408.',
+    effect: 'A longer time allows slower networks, and makes it cheaper for attackers to hold connections.',
   },
   requestTime: {
     reader: durationOrNever(second, 8760 * hour),
     byDefault: '0',
-    means: 'Time in which a request comes whole, its body included. Else: 408. 0: no such limit; --body-rate is one.',
-    effect: 'Longer: larger uploads over slower lines.',
+    means: 'Time limit for receiving a request with its body. A slower one gets 408. With 0, only --body-rate applies.',
+    effect: 'A longer time allows larger uploads over slower networks.',
   },
   bodyRate: {
     reader: sizeOrAny(1, 1024 * kib * kib),
     byDefault: '512',
     means:
-      'Bytes per second in which a body comes at the least, while the node takes it. Else: 408. 0: as slowly as it likes.',
-    effect: 'Higher: slow lines are cut off, and attackers need more to hold requests.',
+      'Minimum bytes per second of a request body while the node is reading it. A slower request gets 408. 0 allows any rate.',
+    effect: 'A higher rate cuts off slow networks, and makes it costlier for attackers to hold requests open.',
   },
   bodyGrace: {
     reader: duration(100, hour),
     byDefault: '5m',
     means:
-      "Time that a body may pause, or come more slowly than that. 5m is what Node's own server allows. 5s at the most while requests wait for a connection to a node.",
-    effect: 'Longer: more patience with uploads that pause.',
+      'How long a body may pause or stay below --body-rate. It is at most 5s while requests wait for a connection to a node.',
+    effect: "Raise it for uploads that pause. Node's own server allows 5m.",
   },
   writeStall: {
     reader: duration(100, 24 * hour),
     byDefault: '30s',
-    means: 'A client that takes nothing of what waits for it for this long is cut off.',
-    effect: 'Longer: more patience with lines that break for a while, more memory held for clients that do not read.',
+    means: 'A client that reads none of its pending response data for this long is disconnected.',
+    effect: 'A longer time tolerates network outages, and holds more memory for clients that do not read.',
   },
   addressConnections: {
     reader: whole(1, 1_000_000),
     byDefault: '256',
-    means: 'Connections of one address, or of one IPv6 network of 64 bits, to each balancer. More: 429, closed.',
-    effect: 'More: one client can take more of the port.',
+    means:
+      'Maximum connections from one address or IPv6 /64 network to each balancer. Further ones get 429 and are closed.',
+    effect: 'A higher limit lets one client use more of --connections.',
   },
   sharedAddresses: {
     reader: networks,
     byDefault: 'loopback',
     means:
-      'Addresses behind which there are many clients: an office, a proxy; their connections are only counted for --connections. Those of --trust-proxy always are such; may be repeated.',
-    effect: 'More: more machines can take all of --connections.',
+      'Addresses that many clients share, such as an office or a proxy; may be repeated. Like those of --trust-proxy, they are exempt from --address-connections.',
+    effect: 'Each of these addresses can use all of --connections.',
   },
   connections: {
     reader: whole(1, 1_000_000),
     byDefault: '10000',
     means:
-      'Connections of all clients to each balancer. More: 503, closed. Never more than half of the files that a process may open (ulimit -n).',
-    effect: 'More: more memory.',
+      'Maximum client connections to each balancer. Further ones get 503 and are closed. Limpet lowers it to fit the limit of open files (ulimit -n).',
+    effect: 'More connections use more memory.',
   },
   sessionRequests: {
     reader: whole(1, 100_000),
     byDefault: '32',
     means:
-      'Requests of one session at a time at each balancer. More wait, up to --deadline: then 429. Requests that run for more than two seconds (event streams, long polls) do not count, up to eight times this number.',
-    effect: 'More: one session, also a stolen one, can take more of its node.',
+      'Maximum concurrent requests of one session at each balancer. Further ones wait up to --deadline, then get 429. Requests that run for more than two seconds (event streams, long polls) do not count, up to eight times this number.',
+    effect: 'A higher limit lets one session, even a stolen one, put more load on its node.',
   },
   answerTime: {
     reader: durationOrNever(second, 8760 * hour),
     byDefault: '1h',
     means:
-      'Time in which the app or an upstream begins its answer, once it has the request. Else: 504. 0: no such limit.',
-    effect: 'Longer: slower reports and exports are answered; a request that hangs is held for longer.',
+      'Time that the app or an upstream has to begin its response once it has the request. After it the client gets 504. 0 means no limit.',
+    effect: 'A longer time allows slow reports and exports, and keeps hung requests open longer.',
   },
   answerHeadBytes: {
     reader: size(kib, headBytesCeiling),
     byDefault: '256k',
-    means: 'Header lines of an answer together. Larger: 502.',
-    effect: 'Larger: more cookies can be set at once; many browsers and proxies refuse more than 256k.',
+    means: 'Maximum size of all response headers. If they are larger, the client gets 502.',
+    effect: 'A higher limit lets a response set more cookies, but many browsers and proxies refuse more than 256k.',
   },
 };
 

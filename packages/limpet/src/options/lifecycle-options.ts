@@ -22,52 +22,53 @@ export const lifecycleOptions: { readonly [K in keyof LifecycleSettings]: Option
     reader: toggle,
     byDefault: 'false',
     means:
-      'Restarts the nodes one after the other when a file of the app changes: code, JSON and .env files of its package, but for node_modules, the run directory and what a dot hides. You stay signed in. A file that does not parse leaves what runs as it is.',
-    effect: 'Set: for work on the app. It needs two nodes.',
+      "Restarts the nodes one at a time when a code, JSON or .env file of the app's package changes, except in node_modules, the run directory and hidden paths. Sessions are kept. If a changed file has a syntax error, nothing is restarted.",
+    effect: 'Use it in development. It needs at least two nodes.',
   },
   watchIgnore: {
     reader: paths,
     byDefault: '',
-    means: 'File or folder whose changes do not count for --watch; may be repeated.',
-    effect: 'Name what the app itself writes, or each of its writes restarts the nodes.',
+    means: 'File or folder that --watch ignores; may be repeated.',
+    effect: 'List the files that the app writes, or each write restarts the nodes.',
   },
   maxMemory: {
     reader: sizeOrAny(32 * mib, 1024 * 1024 * mib),
     byDefault: '0',
     means:
-      'A node whose process uses more memory is drained and started anew, one at a time, and no request or session is lost.',
-    effect: 'Lower: leaks are cut shorter. A node that is above it again soon is left alone, and that is said.',
+      'Nodes that use more memory than this are drained and restarted one at a time. No request or session is lost.',
+    effect: 'If a node exceeds the limit again soon after its restart, Limpet logs that and leaves it running.',
   },
   waitReady: {
     reader: toggle,
     byDefault: 'false',
     means: "A node counts as ready when it listens and has called process.send('ready'), as with pm2's wait_ready.",
-    effect: 'Set: an app can warm up first. Unset: it is ready when it listens, and process.send is not there.',
+    effect:
+      'This lets an app warm up first. By default a node is ready when it listens, and process.send is undefined.',
   },
   startTogether: {
     reader: toggle,
     byDefault: 'false',
     means:
-      'All nodes run the code of the app at once. Unset, one node starts first and the others when it is ready, so that database migrations and first-run files are made once.',
-    effect: 'Set: an app that takes long to start is complete sooner; its start-up code runs several times at once.',
+      'Starts all nodes at once. By default the others wait until the first node is ready, so that database migrations and other first-run code run once.',
+    effect: 'A slow app is ready on all nodes sooner, but its start-up code runs several times at once.',
   },
   killTimeout: {
     reader: duration(100, 60 * second),
     byDefault: '2s',
     means:
-      'What the app may take for its own end: from SIGTERM, which it gets after its last request, until it is killed.',
-    effect: 'Longer: more time to close databases and queues; a stop of the cluster may take longer by as much.',
+      'Time that the app has to exit before it is killed. It counts from SIGTERM, which the app gets after its last request.',
+    effect: 'A longer time lets the app close databases and queues, and may delay a stop of the cluster.',
   },
   inspect: {
     reader: toggle,
     byDefault: 'false',
     means: 'Opens the debugger of each node on 127.0.0.1: n1 on --inspect-port, n2 on the next one, and so on.',
-    effect: 'Set: whoever can reach these ports can run code in the app.',
+    effect: 'Anyone who can reach these ports can run code in the app.',
   },
   inspectPort: {
     reader: whole(1024, 65_279),
     byDefault: '9229',
     means: "Port of n1's debugger, with --inspect.",
-    effect: 'A second cluster with debuggers needs others.',
+    effect: 'A second cluster with debuggers needs different ports.',
   },
 };

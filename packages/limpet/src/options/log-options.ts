@@ -14,26 +14,27 @@ export const logOptions: { readonly [K in keyof LogSettings]: Option<LogSettings
   log: {
     reader: choice('pretty', 'json'),
     byDefault: null,
-    means: 'Lines for people, or JSON.',
-    effect: 'Unset: pretty on a terminal, json elsewhere.',
+    means: 'Log format: readable lines or JSON.',
+    effect: 'The default is pretty on a terminal and json elsewhere.',
   },
   logLevel: {
     reader: choice('debug', 'info', 'warn', 'error'),
     byDefault: 'info',
-    means: 'What Limpet says of itself: this and what is worse. The lines of the app always come.',
-    effect: 'debug: a line for each attempt after the first one. warn: silence while all is well.',
+    means: "Lowest level of Limpet's own messages that is logged. The app's output is always logged.",
+    effect: 'debug adds a line for each retry. warn logs only problems.',
   },
   accessLog: {
     reader: choice('off', 'json', 'combined'),
     byDefault: 'off',
     means:
-      'A line for each request, in logs/access.log of the run directory: JSON, or as nginx and Apache write it. Without cookies and query strings.',
-    effect: 'On: more processor time in the balancers, and a file that grows; see --access-log-sample.',
+      'Logs each request to logs/access.log in the run directory, as JSON or in the format of nginx and Apache, without cookies and query strings.',
+    effect: 'It costs disk space and processor time in the balancers; see --access-log-sample.',
   },
   accessLogSample: {
     reader: share,
     byDefault: '1',
-    means: 'Share of the requests that get a line. Those that fail, with 500 and above or without an answer, all do.',
-    effect: '0.01: one in a hundred, which is enough for rates and latencies of a busy site.',
+    means:
+      'Share of the requests that are logged. Requests with status 500 or above, or without a response, are always logged.',
+    effect: '0.01 logs one in a hundred, which is enough for rates and latencies of a busy site.',
   },
 };

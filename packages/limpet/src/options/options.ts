@@ -93,13 +93,14 @@ export const options: { readonly [K in OptionName]: Option<Settings[K]> } = {
     byDefault: '4',
     means: 'Worker processes that run the app.',
     effect:
-      'More: a death moves less to each survivor, more memory is used. 1: after a death, requests wait for the next process.',
+      'More nodes use more memory, and a crash affects fewer users. With 1, requests wait for the restart after a crash.',
   },
   balancers: {
     reader: whole(1, 32),
     byDefault: '1',
     means: 'Balancer processes that share the port.',
-    effect: 'More: more requests per second on a machine with free cores, fewer connections lost with one of them.',
+    effect:
+      'More balancers serve more requests per second if cores are free, and a crash of one closes fewer connections.',
   },
   port: {
     reader: port,
@@ -111,13 +112,13 @@ export const options: { readonly [K in OptionName]: Option<Settings[K]> } = {
     reader: host,
     byDefault: '127.0.0.1',
     means: 'Address that the port is opened on.',
-    effect: '0.0.0.0 or :: lets other machines in.',
+    effect: 'With 0.0.0.0 or ::, other machines can connect.',
   },
   adminPort: {
     reader: port,
     byDefault: '9090',
     means: 'Port of the status page and the admin API; 0 takes a free one.',
-    effect: 'Nothing else depends on it.',
+    effect: 'A second cluster on the machine needs a different one.',
   },
   adminHost: {
     reader: host,
@@ -128,30 +129,31 @@ export const options: { readonly [K in OptionName]: Option<Settings[K]> } = {
   adminPlain: {
     reader: toggle,
     byDefault: 'false',
-    means: 'The admin port may be opened on an address that is not loopback, although it speaks plain HTTP.',
-    effect: 'Set: whoever can listen on the way reads the token, and can kill nodes with it.',
+    means: 'Allows an --admin-host other than loopback, although the admin port uses plain HTTP.',
+    effect: 'Anyone who can read the network traffic gets the admin token and can kill nodes with it.',
   },
   store: {
     reader: store,
     byDefault: 'buddy',
     means:
-      'Where sessions live: buddy (in a log that outlives the workers), memory (lost with its node), sealed (in the cookie of their user, up to 3,900 characters), or a repository that outlives the machine, such as redis://10.0.0.7:6379.',
+      "Where sessions are stored: buddy (in a log that outlives the workers), memory (lost with their node), sealed (in the user's cookie, up to 3,900 characters), or an external store such as redis://10.0.0.7:6379.",
     effect:
-      'memory loses the sessions of a node that dies; a repository is asked with each change. Give a URL with a password in LIMPET_STORE: arguments are for everybody on the machine to read.',
+      'An external store outlives the machine and costs a round trip for each change. Put a URL with a password in LIMPET_STORE, because all users of the machine can read arguments.',
   },
   storeTrouble: {
     reader: choice('fail', 'serve-from-memory'),
     byDefault: 'fail',
     means:
-      'While the repository of --store does not answer, requests with a session are refused (503), or served from the memory of their node.',
+      "Whether requests with a session fail (503) or are served from their node's memory while the external store is unavailable.",
     effect:
-      'serve-from-memory: people go on, and what they change is written when the repository is back; it is lost with a node that dies before.',
+      'With serve-from-memory, changes are written when the store is back, and are lost if their node dies first.',
   },
   copies: {
     reader: whole(1, 3),
     byDefault: '2',
-    means: 'The primary of each session and the buddies named for it; with store buddy.',
-    effect: '1: sessions end when their node dies. 2 and 3 both survive any number of deaths, at the same cost.',
+    means: 'Nodes assigned to each session with store buddy: its primary and its buddies.',
+    effect:
+      'With 1, sessions end when their node dies. With 2 or 3 they survive any number of crashes, at the same cost.',
   },
   cookie: {
     reader: text('<name>', "a cookie name (letters, digits and -_.!#$%&'*+^`|~)", token),
@@ -163,47 +165,49 @@ export const options: { readonly [K in OptionName]: Option<Settings[K]> } = {
     reader: toggle,
     byDefault: 'false',
     means:
-      'The name of the session cookie gets the prefix __Host-: browsers then take it from this host over TLS only, for all paths.',
-    effect: 'Set: no neighbouring host or plain connection can plant a session. Every client starts without a session.',
+      'Adds the prefix __Host- to the session cookie, so browsers accept it only from this host, over TLS, for all paths.',
+    effect: 'Sibling hosts and plain HTTP connections then cannot plant a session. Switching it signs all users out.',
   },
   sessionHeader: {
     reader: text('<name>', "a header name (letters, digits and -_.!#$%&'*+^`|~)", token),
     byDefault: null,
-    means: 'Request header that may carry the session id, for clients without a cookie jar; it goes before the cookie.',
-    effect: 'Unset: cookies only.',
+    means:
+      'Request header that may carry the session id, for clients without cookies. It takes precedence over the cookie.',
+    effect: 'By default only the cookie is read.',
   },
   versionHeader: {
     reader: text('<name>', "a header name (letters, digits and -_.!#$%&'*+^`|~)", token),
     byDefault: null,
     means: 'Request header whose value names the version of the app that a new user sees, while there are several.',
-    effect: 'It goes before the cookie and the shares. Set: whoever sends it chooses; who has a session stays.',
+    effect:
+      'It takes precedence over --version-cookie and the shares. Any client can send it; users with a session keep their version.',
   },
   versionCookie: {
     reader: text('<name>', "a cookie name (letters, digits and -_.!#$%&'*+^`|~)", token),
     byDefault: null,
     means: 'Cookie whose value names the version of the app that a new user sees, while there are several.',
-    effect: 'It goes before the shares.',
+    effect: 'It takes precedence over the shares.',
   },
   rebalance: {
     reader: choice('on', 'off'),
     byDefault: 'off',
-    means: 'The busiest users of a node that has more to do than others are moved to those, with their sessions.',
-    effect: 'on: some users are not where arithmetic puts them; limpet canary list counts them.',
+    means: 'Moves the busiest users of an overloaded node to other nodes, with their sessions.',
+    effect: 'Moved users are no longer on the node that hashing selects; limpet canary list counts them.',
   },
   secretFile: {
     reader: path('<file>'),
     byDefault: null,
     means: 'File of session keys, mode 0600, one per line: the first signs, all verify.',
-    effect: 'Unset: keys are made at first start and kept in the run directory.',
+    effect: 'By default Limpet generates keys at the first start and keeps them in the run directory.',
   },
   ...sessionLogOptions,
   tlsCert: {
     reader: paths,
     byDefault: '',
     means:
-      'Certificate for TLS on the port, PEM, with its chain behind it; may be repeated, and each client gets the one for the name it asks for.',
+      'TLS certificate followed by its chain, PEM; may be repeated, and each client gets the one for the host name it requests.',
     effect:
-      'Set: the port speaks https and session cookies are Secure. Files that are replaced are taken up by themselves.',
+      'The port then serves HTTPS and session cookies are Secure. Limpet reloads the files when they are replaced.',
   },
   tlsKey: {
     reader: paths,
@@ -214,75 +218,75 @@ export const options: { readonly [K in OptionName]: Option<Settings[K]> } = {
   http2: {
     reader: toggle,
     byDefault: 'false',
-    means: 'The port speaks HTTP/2, too, with clients that can; with --tls-cert.',
-    effect:
-      'Set: a browser sends all its requests over one connection. WebSockets take connections of HTTP/1.1, as ever.',
+    means: 'Offers HTTP/2 to clients that support it; needs --tls-cert.',
+    effect: 'A browser then sends all its requests over one connection. WebSockets still use HTTP/1.1.',
   },
   redirectPort: {
     reader: port,
     byDefault: null,
     means:
-      'Port on which plain HTTP is answered by a redirect (308) to the same host and path over TLS; with --tls-cert. 0 takes a free one.',
-    effect: '80 is where browsers look for an address typed without https; ports below 1024 need privileges.',
+      'Port that redirects plain HTTP (308) to the same host and path over TLS; needs --tls-cert. 0 takes a free one.',
+    effect: 'Browsers use port 80 for an address typed without https. Ports below 1024 need privileges.',
   },
   lane: {
     reader: choice('auto', 'fast', 'careful'),
     byDefault: 'auto',
     means:
-      "Who reads requests: fast, Limpet's own reader where they are plain; careful, Node's parser and undici for all; auto, fast.",
-    effect:
-      'careful costs several times the processor time; it is for the day on which a fault of the fast lane is known.',
+      "HTTP parser of the balancers. fast and auto use Limpet's own for ordinary requests; careful uses Node's parser and undici for all.",
+    effect: 'careful costs several times the processor time. Use it to work around a bug in the fast lane.',
   },
   trustProxy: {
     reader: networks,
     byDefault: '',
-    means: 'Addresses of the proxies in front, whose X-Forwarded-* headers are believed; may be repeated.',
-    effect: 'More: more machines can choose the client address and the signed-in user that the app sees.',
+    means: 'Addresses of proxies whose X-Forwarded-* headers are trusted; may be repeated.',
+    effect: 'Each of these machines can choose the client address and the signed-in user that the app sees.',
   },
   proxyProtocol: {
     reader: choice('on', 'off'),
     byDefault: 'off',
     means: 'Connections from --trust-proxy begin with a header of the PROXY protocol, version 1 or 2.',
-    effect: 'on: those proxies must send it, or their connections are closed; everybody else is served without.',
+    effect: 'A connection from those proxies is closed if it lacks the header. Other clients are served without it.',
   },
   healthPath: {
     reader: text('<path>', 'a path such as /healthz, without a query', /^\/[0-9A-Za-z._~!$&'()*+;=:@%/-]{0,255}$/),
     byDefault: null,
-    means: 'Path on the port that answers 200 while requests are served, else 503; for balancers in front.',
-    effect: 'The app never sees it. Unset: there is none.',
+    means:
+      'Health check path for load balancers in front of Limpet. It returns 200 while requests are served, else 503.',
+    effect: 'The app never sees requests for this path.',
   },
   keepAlive: {
     reader: duration(second, hour),
     byDefault: '75s',
     means: 'How long a connection of a client may be idle before it is closed.',
-    effect: 'Longer: more idle connections. It must exceed the idle time of any balancer in front (often 60s).',
+    effect:
+      'A longer time keeps more connections open. It must exceed the idle timeout of any balancer in front (often 60s).',
   },
   ...clientLimitOptions,
   deadline: {
     reader: duration(100, 600 * second),
     byDefault: '10s',
-    means: 'Waiting that Limpet itself may add to a request while a node is replaced.',
-    effect: 'Longer: fewer requests fail during trouble, those that do take longer. Keep it above 5s.',
+    means: 'Longest time that Limpet makes a request wait while a node is replaced.',
+    effect: 'With a longer time, fewer requests fail in an outage, but they fail later. Keep it above 5s.',
   },
   idle: {
     reader: duration(second, 8760 * hour),
     byDefault: '30m',
     means: 'A session ends after this long without a request.',
     effect:
-      'Longer: more memory, fewer people signed out. Unset: as long as --absolute, where that is shorter than 30m.',
+      'A longer time signs fewer users out and uses more memory. The default is lowered to --absolute if that is below 30m.',
   },
   absolute: {
     reader: duration(second, 8760 * hour),
     byDefault: '12h',
-    means: 'A session ends this long after it began, whatever happens.',
-    effect: 'Longer: a stolen cookie is of use for longer. Unset: as long as --idle, where that is longer than 12h.',
+    means: 'A session ends this long after it began, even if it is in use.',
+    effect: 'It limits how long a stolen cookie works. The default is raised to --idle if that is above 12h.',
   },
   keyLife: {
     reader: duration(second, 8760 * hour),
     byDefault: '24h',
     means:
-      'How long the answer of a request with an Idempotency-Key is kept in its session, and never longer than the session.',
-    effect: 'Longer: a repetition is answered and not run again for longer, more memory.',
+      'How long a session stores the response to a request with an Idempotency-Key; at most until the session ends.',
+    effect: 'Within this time a retry gets the stored response and does not run again. A longer time uses more memory.',
   },
   ...sessionLimitOptions,
   replayable: {
@@ -290,32 +294,33 @@ export const options: { readonly [K in OptionName]: Option<Settings[K]> } = {
     byDefault: '',
     means:
       'Routes whose requests may be run again when their node dies, like GET: "POST /cart/*" (* is one segment of the path, /** at the end is any rest); may be repeated.',
-    effect: 'More: fewer answers 502 unknown; whatever such a handler does outside its session may happen twice.',
+    effect:
+      'Clients get fewer 502 responses with an unknown outcome, but effects outside the session may happen twice.',
   },
   readyTimeout: {
     reader: duration(100, 3600 * second),
     byDefault: '60s',
     means: 'Time the app may take from its start to listening.',
-    effect: 'Longer: a start that hangs is noticed later.',
+    effect: 'With a longer time, a start that hangs is detected later.',
   },
   drainTime: {
     reader: duration(0, 3600 * second),
     byDefault: '30s',
-    means: 'Time in which a node that is drained ends: its requests finish, its WebSockets are closed evenly over it.',
-    effect: 'Longer: fewer clients connect anew at once, longer requests are not cut; a rolling restart takes longer.',
+    means: 'Time that a draining node has to finish its requests. Its WebSockets are closed evenly over this time.',
+    effect: 'A longer time spreads out reconnects and lets slow requests finish, but slows a rolling restart.',
   },
   ...lifecycleOptions,
   hangKill: {
     reader: durationOrNever(2 * second, 3600 * second),
     byDefault: '30s',
-    means: 'A node whose event loop has been blocked for so long is killed, and its sessions go on at their buddies.',
-    effect: 'Longer: users of a hung node wait longer. Never while a debugger is open. 0: never.',
+    means: 'A node whose event loop is blocked for this long is killed, and the buddies take over its sessions.',
+    effect: 'Users of a hung node wait this long. No node is killed with 0, or while a debugger is open.',
   },
   orphanTimeout: {
     reader: durationOrNever(second, 8760 * hour),
     byDefault: '10m',
-    means: 'Time after which workers and balancers whose supervisor is gone end themselves; 0: never.',
-    effect: 'Longer: more time to start the supervisor again before users notice.',
+    means: 'Workers and balancers exit after this long without a supervisor; with 0 they never do.',
+    effect: 'If you restart the supervisor within this time, users notice nothing.',
   },
   nodeArgs: {
     reader: words,
@@ -335,21 +340,21 @@ export const options: { readonly [K in OptionName]: Option<Settings[K]> } = {
     reader: pools,
     byDefault: '{}',
     means:
-      'Several groups of such programs, by name: each with its hosts, paths, upstreams and what else differs from the others. An app beside them gets what no pool takes.',
-    effect: 'It is for the configuration file; elsewhere it is written as JSON.',
+      'Named groups of upstreams, each with its own hosts, paths and settings. Requests that match no pool go to the app, if there is one.',
+    effect: 'Set it in the configuration file, or as JSON in the flag or variable.',
   },
   preset: {
     reader: presets,
     byDefault: '',
     means:
-      'Settings that fit together, for what is not given otherwise: for development or production, or for the sessions of other programs; may be repeated.',
-    effect: 'limpet check shows what comes of them.',
+      'Set of defaults for development, for production, or for the sessions of a kind of upstream; may be repeated.',
+    effect: 'limpet check shows the resulting settings.',
   },
   config: {
     reader: path('<file>'),
     byDefault: null,
     means: 'Configuration file, .yaml, .json or .mjs.',
-    effect: 'Unset: limpet.config.yaml, .json or .mjs in the working directory, if there is one.',
+    effect: 'By default Limpet reads limpet.config.yaml, .json or .mjs in the working directory, if there is one.',
   },
   runDir: {
     reader: path('<folder>'),

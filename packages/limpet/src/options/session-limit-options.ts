@@ -17,29 +17,29 @@ export const sessionLimitOptions: { readonly [K in keyof SessionLimitSettings]: 
   sessionWarnBytes: {
     reader: size(1, 8 * mib),
     byDefault: '64k',
-    means: 'A session heavier than this is named once in the output of its node, with its heaviest attribute.',
-    effect: 'Lower: you hear earlier of what grows. Every change of an attribute is logged whole.',
+    means: 'A node warns once about each session above this size, and names its largest attribute.',
+    effect: 'Large attributes are costly, because each change writes the whole attribute to the session log.',
   },
   sessionBytes: {
     reader: size(1024, 8 * mib),
     byDefault: '1m',
     means:
-      'Attributes of a session together, as they are encoded. A change that makes it heavier is refused with an error, and the old values stay.',
-    effect: 'Larger: a larger session log, and more to read when a session moves.',
+      "Maximum encoded size of a session's attributes. A change that exceeds it fails with an error, and the old values stay.",
+    effect: 'Larger sessions need a larger session log and take longer to move.',
   },
   nodeSessions: {
     reader: whole(1, 100_000_000),
     byDefault: '1000000',
     means:
-      'Sessions that a node answers for. With so many, visitors without a session get 503 when one would begin; everybody else is served.',
+      'Maximum sessions of a node. At the limit, requests that would create a session get 503; all others are served.',
     effect:
-      'More: a larger session log, and a larger index in every node. What it takes over when another node dies may exceed it.',
+      'More sessions need a larger session log and a larger index in every node. A takeover after a crash may exceed the limit.',
   },
   nodeSessionBytes: {
     reader: size(1024, 1024 * 1024 * mib),
     byDefault: '1g',
-    means: 'The same for the attributes of all these sessions together.',
-    effect: 'More: more memory. Sessions that are there may go on growing, each up to --session-bytes.',
+    means: "Like --node-sessions, for the total size of the attributes of a node's sessions.",
+    effect: 'A higher limit allows more memory use. Existing sessions can still grow, each up to --session-bytes.',
   },
 };
 

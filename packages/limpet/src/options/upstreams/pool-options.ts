@@ -26,53 +26,53 @@ export const poolOptions: { readonly [K in keyof PoolSettings]: Option<PoolSetti
     reader: upstreams,
     byDefault: '',
     means:
-      'A program that Limpet did not start, and its name; may be repeated. Users are spread over them, each stays with one. They stand in the place of an app.',
+      'Name and URL of a server that Limpet did not start, used instead of an app; may be repeated. Each user stays with one upstream.',
     effect: '"n2=http://10.0.0.5:8080;weight=2" gets twice as many new users as others.',
   },
   stickiness: {
     reader: stickiness,
     byDefault: 'insert',
     means:
-      'How a request finds the upstream that has its session, in order of preference: route (its name stands in the cookie, as with Tomcat), learn (the id is remembered), insert (a cookie of our own), hash, ip; or none. It also holds for the nodes of an app, for users without a session of Limpet.',
+      'Session affinity methods, in order of preference: route (the cookie names the upstream, as with Tomcat), learn (Limpet remembers the session id), insert (Limpet adds a cookie), hash, ip; or none. They also apply to the nodes of an app, for users without a Limpet session.',
     effect:
-      'none: each request goes to the less busy of two. Unset, for the nodes of an app: by the session id that the app gives out, else by a cookie of Limpet.',
+      'With none, each request goes to the less busy of two. For an app, the default follows the session id that the app sets, or else a cookie that Limpet adds.',
   },
   versions: {
     reader: versions,
     byDefault: null,
     means:
-      'Which users see which version, where some upstreams have a `version`: shares of the new ones, and a header and a cookie that name one.',
-    effect: 'Whoever has seen one stays there. Unset: new users see the upstreams without one.',
+      'Assigns new users to upstreams that have a `version`: by share, or by a header or cookie that names the version.',
+    effect: 'Users keep their version. By default new users go to the upstreams without a version.',
   },
   failback: {
     reader: toggle,
     byDefault: 'false',
-    means: 'An upstream that serves again gets back the users whom others took over from it.',
-    effect: 'Unset: they stay where they are, with what they have done there.',
+    means: 'Sends users back to their original upstream when it recovers.',
+    effect: 'By default they stay at the new upstream and keep the session they have there.',
   },
   healthCheck: {
     reader: healthCheck,
     byDefault: 'off',
-    means: 'Path that every upstream is asked for again and again, to find out whether it serves.',
-    effect: 'off: an upstream is judged by its answers to users alone.',
+    means: 'Path that Limpet requests from every upstream at intervals to check its health.',
+    effect: 'With off, Limpet judges an upstream only by its responses to users.',
   },
   slowStart: {
     reader: duration(0, hour),
     byDefault: '10s',
-    means: 'Time over which an upstream that is up again gets its share of new users little by little.',
-    effect: 'Longer: more time to fill caches. 0: all of it at once.',
+    means: 'Time over which a recovered upstream ramps up to its full share of new users.',
+    effect: 'A longer time lets its caches fill. With 0 it gets its full share at once.',
   },
   upstreamCa: {
     reader: path('<file>'),
     byDefault: null,
-    means: 'File of certificates, PEM, by which https upstreams are verified, beside the usual ones.',
-    effect: 'Unset: the usual ones, and what NODE_EXTRA_CA_CERTS names.',
+    means: 'File of additional CA certificates, PEM, for verifying https upstreams.',
+    effect: "By default Limpet trusts Node's CA certificates and those in NODE_EXTRA_CA_CERTS.",
   },
   upstreamVerify: {
     reader: choice('on', 'off'),
     byDefault: 'on',
     means: 'Certificates of https upstreams are verified.',
-    effect: 'off: whoever stands on the way can read and change everything.',
+    effect: 'With off, anyone on the network path can read and change the traffic.',
   },
 };
 

@@ -41,21 +41,21 @@ export const ownFields: Fields<OwnFields> = {
     ),
     byDefault: '',
     means: 'Hosts whose requests go to this pool; `*.example.org` is everything below example.org.',
-    effect: 'None: any host that no other pool names.',
+    effect: 'By default the pool takes any host that no other pool names.',
   },
   paths: {
     reader: list('<path>', 'paths such as /shop, without a query', (one) =>
       /^\/[!"$->@-~]{0,1023}$/.test(one) ? one : undefined,
     ),
     byDefault: '',
-    means: 'Paths that go to this pool, with all below them; the longest that fits decides between pools.',
-    effect: 'None: any path.',
+    means: 'Path prefixes whose requests go to this pool. The pool with the longest match wins.',
+    effect: 'By default the pool takes any path.',
   },
   preset: {
     reader: choice(...poolPresetNames),
     byDefault: null,
-    means: 'What kind of program it is: its cookie and how sessions are found.',
-    effect: 'Whatever is written beside it goes before.',
+    means: 'Kind of upstream, which sets the session cookie and the affinity method.',
+    effect: 'Explicit settings of the pool take precedence.',
   },
 };
 

@@ -27,42 +27,39 @@ const kind = <T extends object>(
 /** `detect` is what an app's nodes do where nothing is said. */
 export const stickinessKinds: Readonly<Record<Exclude<Stickiness['kind'], 'detect'>, StickinessKind>> = {
   route: kind<{ cookie: string; parameter: string; separator: string }>(
-    "The upstream's name stands behind the session id, as Tomcat (jvmRoute) and Jetty (workerName) write it: `JSESSIONID=….n1`. Upstreams are named like that.",
+    "The session id ends with the upstream's name, as Tomcat (jvmRoute) and Jetty (workerName) write it: `JSESSIONID=….n1`. Give the upstreams the same names.",
     {
-      cookie: cookieOf(
-        'JSESSIONID',
-        'Name of the session cookie.',
-        'Another name than the one of the program: nothing is found.',
-      ),
+      cookie: cookieOf('JSESSIONID', 'Name of the session cookie.', 'It must be the name that the upstream uses.'),
       parameter: {
         reader: text('<name>', 'a name of letters, digits and _-, or "" for none', /^[0-9A-Za-z_-]{0,64}$/),
         byDefault: 'jsessionid',
-        means: 'Parameter of the path that has the id for clients without cookies: `/cart;jsessionid=….n1`.',
-        effect: '"": only the cookie counts.',
+        means: 'Path parameter that carries the id for clients without cookies: `/cart;jsessionid=….n1`.',
+        effect: 'With "", only the cookie is read.',
       },
       separator: {
         reader: text('<text>', 'one character of .!-_~:', /^[.!\-_~:]$/),
         byDefault: '.',
-        means: 'What stands between the id and the name.',
-        effect: 'WebLogic for instance has "!".',
+        means: 'Character between the id and the name.',
+        effect: 'WebLogic uses "!".',
       },
     },
     ({ cookie, parameter, separator }) => ({ kind: 'route', cookie, parameter: parameter || null, separator }),
   ),
   learn: kind<{ cookie: string | null; header: string | null; idle: number }>(
-    'The session id that an answer gives, in a cookie or a header, is remembered with the upstream it came from. Nothing is changed at the program.',
+    'Limpet remembers which upstream set each session id, in a cookie or a header. The upstream needs no change.',
     {
-      cookie: cookieOf(null, 'Name of the cookie with the id.', 'Unset: cookies do not count.'),
+      cookie: cookieOf(null, 'Name of the cookie with the id.', 'By default no cookie is read.'),
       header: cookieOf(
         null,
-        'Name of the header with the id, in answers and requests.',
-        'Unset: headers do not count.',
+        'Name of the header with the id, in responses and requests.',
+        'By default no header is read.',
       ),
       idle: {
         reader: duration(1000, year),
         byDefault: '1h',
         means: 'An id is forgotten after this long without a request.',
-        effect: 'Longer than sessions live: nobody is sent astray. Much longer: more memory.',
+        effect:
+          "Set it above the upstream's session timeout, or users lose their sessions. A longer time uses more memory.",
       },
     },
     ({ cookie, header, idle }) => ({ kind: 'learn', cookie, header: header?.toLowerCase() ?? null, idleMs: idle }),
@@ -72,30 +69,30 @@ export const stickinessKinds: Readonly<Record<Exclude<Stickiness['kind'], 'detec
         : null,
   ),
   insert: kind<{ cookie: string; life: number; sliding: boolean; sameSite: 'strict' | 'lax' | 'none' }>(
-    'Limpet adds a signed cookie of its own that tells the upstream, and nothing to anybody else.',
+    'Limpet adds a signed, opaque cookie that identifies the upstream.',
     {
       cookie: cookieOf(
         'limpet-upstream',
-        'Name of that cookie; over TLS it gets the prefix __Host-. A pool of `pools` puts its own name behind it.',
-        'A new name: everybody is new.',
+        'Name of that cookie. It gets the prefix __Host- over TLS, and a pool of `pools` appends its own name.',
+        'After a change of name, all users count as new.',
       ),
       life: {
         reader: durationOrNever(1000, year, 'as long as they run'),
         byDefault: '0',
-        means: 'How long browsers keep it; 0: until they are closed.',
-        effect: 'Longer: people come back to the same upstream after days.',
+        means: 'How long browsers keep the cookie; with 0, until they are closed.',
+        effect: 'Users return to the same upstream within this time.',
       },
       sliding: {
         reader: toggle,
         byDefault: 'false',
-        means: 'Its life counts from the last answer, not from the first.',
-        effect: 'true: more answers carry the cookie.',
+        means: "Counts the cookie's lifetime from the last response instead of the first.",
+        effect: 'More responses then carry the cookie.',
       },
       sameSite: {
         reader: choice('strict', 'lax', 'none'),
         byDefault: 'lax',
-        means: 'When browsers send it with requests that other sites began.',
-        effect: "none: in other sites' frames, too; over TLS only.",
+        means: 'SameSite attribute of the cookie.',
+        effect: 'With none, browsers also send it from frames of other sites; this needs TLS.',
       },
     },
     ({ cookie, life, sliding, sameSite }) => ({
@@ -107,20 +104,20 @@ export const stickinessKinds: Readonly<Record<Exclude<Stickiness['kind'], 'detec
     }),
   ),
   hash: kind<{ of: 'cookie' | 'header' | 'query' | 'path'; name: string }>(
-    'The same value goes to the same upstream, by arithmetic: nothing is remembered, and nothing is added to answers.',
+    'A hash of a value in the request selects the upstream. Limpet stores nothing and adds nothing to responses.',
     {
       of: {
         reader: choice('cookie', 'header', 'query', 'path'),
         byDefault: null,
         isRequired: true,
-        means: 'Where the value is.',
-        effect: 'path: for caches, which then keep each page once.',
+        means: 'Part of the request that is hashed.',
+        effect: 'Use path for caches, so that each page is cached once.',
       },
       name: {
         reader: text('<name>', 'a name of at most 128 characters', /^[!-~]{0,128}$/),
         byDefault: '',
         means: 'Name of the cookie, header or query parameter.',
-        effect: 'A request without it goes to any upstream, or by the next way.',
+        effect: 'A request without it is routed by the next method, or to any upstream.',
       },
     },
     ({ of, name }) => ({ kind: 'hash', of, name: of === 'header' ? name.toLowerCase() : name }),
@@ -133,20 +130,21 @@ export const stickinessKinds: Readonly<Record<Exclude<Stickiness['kind'], 'detec
       idle: {
         reader: durationOrNever(1000, year),
         byDefault: '3h',
-        means: 'An address is forgotten after this long without a request; 0: never, it is arithmetic then.',
-        effect: 'Longer: people come back to the same upstream after longer breaks.',
+        means:
+          'An address is forgotten after this long without a request. With 0, addresses are hashed instead of stored.',
+        effect: 'Users return to the same upstream within this time.',
       },
       bits4: {
         reader: whole(8, 32),
         byDefault: '32',
-        means: 'So many bits of an IPv4 address count.',
-        effect: '24: neighbours go to the same upstream, as with ip_hash of nginx.',
+        means: 'Prefix length by which IPv4 addresses are grouped.',
+        effect: 'With 24, a whole network goes to one upstream, as with ip_hash of nginx.',
       },
       bits6: {
         reader: whole(16, 128),
         byDefault: '64',
-        means: 'So many bits of an IPv6 address count.',
-        effect: '64: a home whose devices change their addresses stays where it is.',
+        means: 'Prefix length by which IPv6 addresses are grouped.',
+        effect: 'With 64, a device keeps its upstream when its address changes within its network.',
       },
     },
     ({ idle, bits4, bits6 }) => ({ kind: 'ip', idleMs: idle === 0 ? null : idle, bits4, bits6 }),

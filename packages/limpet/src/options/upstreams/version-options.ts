@@ -76,21 +76,20 @@ export const versionsShape = shape<VersionFields, VersionRules>({
     shares: {
       reader: shares,
       byDefault: '',
-      means:
-        'So many of a hundred new users see this version, and stay there; the others see the upstreams without one.',
-      effect: '0: no new ones, and whoever is there stays.',
+      means: 'Percentage of new users for each version. The others go to the upstreams without a version.',
+      effect: 'Users keep their version, even when its share becomes 0.',
     },
     header: {
       reader: text('<name>', "a header name (letters, digits and -_.!#$%&'*+^`|~)", token),
       byDefault: null,
       means: 'Request header whose value names the version that a new user sees.',
-      effect: 'It goes before the cookie and the shares.',
+      effect: 'It takes precedence over the cookie and the shares.',
     },
     cookie: {
       reader: text('<name>', "a cookie name (letters, digits and -_.!#$%&'*+^`|~)", token),
       byDefault: null,
       means: 'Cookie whose value names the version that a new user sees.',
-      effect: 'It goes before the shares.',
+      effect: 'It takes precedence over the shares.',
     },
   },
   plan: ({ header, ...same }) => ({ ...same, header: header?.toLowerCase() ?? null }),
