@@ -10,7 +10,7 @@ export default defineConfig({
     license: { fileName: 'licences.md' },
     modulePreload: false,
     reportCompressedSize: false,
-    // They say that a slow machine is slow.
+    // These warnings only reflect the speed of the machine.
     rolldownOptions: { checks: { pluginTimings: false } },
   },
 });

@@ -19,7 +19,7 @@ import { UpstreamTable } from './panels/upstream-table.tsx';
 import { prefersReducedMotion } from './style/hooks.ts';
 import { type Theme, useTheme } from './style/theme.ts';
 
-/** What was asked for further down is seen there, and why it was refused above it. */
+/** The effect of an action, or its refusal, appears at the top of the page. */
 const showMap = (): void => window.scrollTo({ top: 0, behavior: prefersReducedMotion() ? 'instant' : 'smooth' });
 
 export function Page({ live }: { live: LiveState }) {
@@ -56,7 +56,7 @@ function Cluster({ live, snapshot, theme }: { live: LiveState; snapshot: Snapsho
   const operate = (action: NodeAction, node: string): void => {
     setRefusal(null);
     const known = token();
-    // It harms nobody, and a paused node has three seconds to live.
+    // Resume needs no confirmation: it is harmless, and a paused node is killed after three seconds.
     if (action === 'resume' && known !== null) {
       void apiPost(`/api/nodes/${node}/resume`, {}, known).then((answer) => sent(answer.ok ? null : answer.why));
     } else setAsked({ action, node });
@@ -94,7 +94,7 @@ function Cluster({ live, snapshot, theme }: { live: LiveState; snapshot: Snapsho
         <SessionsPanel followed={followed} followSession={followSession} />
       </div>
       {asked !== null && (
-        // A dialog of its own each time: the browser tells of the end of one when the next may be asked for already.
+        // Each action gets its own dialog, because the close event of one may arrive after the next has opened.
         <ActionDialog
           key={asked}
           asked={asked}

@@ -1,6 +1,6 @@
 import type { DeathReport, NodeStatus, Pair, Snapshot } from '@limpet/supervisor';
 
-/** A calm node with sessions. */
+/** A healthy node with sessions. */
 export const nodeOf = (id: string, changes: Partial<NodeStatus> = {}): NodeStatus => ({
   ...{ id, pid: 1, incarnation: 1, health: 'alive', mode: 'ready', leaving: false, paused: false, version: 'v1' },
   ...{ sessions: { primary: 30, buddy: 30 }, unprotected: 0, inFlight: 0, bytes: 0, memoryBytes: 0, sessionShare: 0 },
@@ -8,7 +8,6 @@ export const nodeOf = (id: string, changes: Partial<NodeStatus> = {}): NodeStatu
   ...changes,
 });
 
-/** What the admin port tells of these nodes. */
 export function snapshotOf(nodes: readonly NodeStatus[], changes: Partial<Snapshot> = {}): Snapshot {
   const url = 'http://127.0.0.1:8080';
   return {

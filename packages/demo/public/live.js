@@ -1,4 +1,4 @@
-// Keeps an open page honest: asks every second and a half who would answer now, and says so when it changed.
+// Polls which node serves the session, and updates the banner when that changes.
 const everyMs = 1500;
 const banner = document.getElementById('banner');
 const { live } = document.body.dataset;
@@ -15,7 +15,7 @@ function show(fact, text, strong, more = '') {
 
 const sizeOf = (bytes) => (bytes < 1024 ? `, ${bytes} B` : `, ${(bytes / 1024).toFixed(1)} KB`);
 
-// A screen reader speaks each change of the banner: the seconds alone are brought up to date now and then only.
+// A screen reader announces every change of the banner, so the elapsed seconds are updated only rarely.
 const wordsOf = (text) => text.replace(/\d+ (s|min) ago/, '');
 const secondsEveryMs = 15_000;
 let saidAt = 0;

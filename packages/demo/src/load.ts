@@ -27,7 +27,7 @@ async function main(): Promise<number> {
   return isIntact(result.tally) ? 0 : 1;
 }
 
-/** Ctrl-C ends the load early, with its table; a second one ends at once. Under npm each arrives twice within a millisecond. */
+/** Ctrl-C ends the load and prints the report; a second one exits at once. Under npm each signal arrives twice within a millisecond. */
 function stopOnInterrupt(stop: () => void): void {
   let firstAt: number | null = null;
   process.on('SIGINT', () => {

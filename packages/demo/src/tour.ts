@@ -4,7 +4,7 @@ import { TourCluster } from './tour/cluster.ts';
 import { Customer } from './tour/customer.ts';
 import { TourOutput, time } from './tour/output.ts';
 
-/** `npm run tour`: a cluster, a customer, and what happens when nodes end, told while it happens. */
+/** `npm run tour`: starts a cluster and shows what a customer sees when nodes die. */
 async function main(stage: TourOutput, bank: TourCluster): Promise<void> {
   const from = performance.now();
   stage.line('Limpet keeps sessions in the memory of the processes that run your app, each in two of them.');
@@ -27,7 +27,7 @@ async function main(stage: TourOutput, bank: TourCluster): Promise<void> {
 
 const stage = new TourOutput();
 const bank = new TourCluster();
-// Under npm each Ctrl-C arrives twice: the second finds the end under way.
+// Under npm each Ctrl-C arrives twice, so close() is called again while it runs.
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
   process.on(signal, () => void bank.close().finally(() => process.exit(130)));
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// Plain old syntax up to the check, so that an old node says what it needs instead of failing to parse.
+// This file uses old syntax so that an old Node prints the version message instead of a syntax error.
 const [major, minor] = process.versions.node.split('.').map(Number);
 if (major < 20 || (major === 20 && minor < 19)) {
   console.error(`limpet: needs node 20.19 or later, this is ${process.versions.node}`);
@@ -13,5 +13,5 @@ const { main } = await import('../bundle/cli.js').catch((error) => {
   process.exit(1);
 });
 process.exitCode = await main(process.argv.slice(2));
-// Whatever may still hold the process open, a socket or a timer, it has nothing left to do.
+// The command is done, so exit even if a socket or timer keeps the event loop alive.
 setTimeout(() => process.exit(), 500).unref();

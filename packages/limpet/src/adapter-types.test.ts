@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 
-/** Said once, for every framework that takes Limpet's own sessions. */
+/** One declaration serves every framework that uses Limpet's own sessions. */
 const declared = `
 import type {} from 'limpet';
 
@@ -17,7 +17,7 @@ declare module 'limpet' {
 }
 `;
 
-/** Each as its users write it, with a mistake that must be found. */
+/** Typical user code for each adapter, with a type error that the compiler must find. */
 const apps: Readonly<Record<string, string>> = {
   'express-session': `
 import express from 'express';
@@ -132,7 +132,7 @@ beforeAll(async () => {
 afterAll(() => rm(folder, { recursive: true }));
 
 test.each([
-  // Apart: limpet/fastify and @fastify/session both say what request.session is.
+  // Compiled separately, because limpet/fastify and @fastify/session both declare request.session.
   [['express-session', 'fastify-session']],
   [['declared', 'fastify', 'hono', 'koa', 'next']],
 ])('types: apps that declare their attributes compile: %j', async (names) => {

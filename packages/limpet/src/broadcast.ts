@@ -11,7 +11,7 @@ import { decode, encode, peersNow } from '@limpet/session';
 
 /** Largest message, in bytes. A larger one would hold up those behind it. */
 const bytesMax = 1024 * 1024;
-/** How often failing listeners are reported at most, in milliseconds. */
+/** Minimum interval between reports of failing listeners. */
 const reportEveryMs = 10_000;
 
 const topic = 'broadcast';
@@ -31,7 +31,7 @@ class Broadcast {
   #reportedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor() {
-    // Also where the app only publishes: this opens the links.
+    // This opens the links to other nodes, so it is needed even if the app only publishes.
     this.#peers?.receive(topic, (envelope) => this.#deliver(envelope as BroadcastMessage));
   }
 
@@ -39,7 +39,7 @@ class Broadcast {
     const bytes = encodeMessage(channel, message);
     const envelope: BroadcastMessage = { channel, bytes };
     this.#peers?.send(topic, envelope);
-    // Not a microtask: listeners that publish again would keep the process from everything else.
+    // With a microtask, listeners that publish again would starve the event loop.
     if (this.#channels.has(channel)) setImmediate(() => this.#deliver(envelope));
   }
 
@@ -61,7 +61,7 @@ class Broadcast {
       if (subscriptions.has(subscription)) void this.#run(channel, subscription, message);
   }
 
-  /** A message that a listener fails for reaches all nodes: none of them may end by it. */
+  /** Catches listener errors, because one bad message would otherwise crash all nodes. */
   async #run(channel: string, subscription: Subscription, message: unknown): Promise<void> {
     try {
       await subscription.run(message);
@@ -93,7 +93,7 @@ function encodeCopyable(channel: string, message: unknown): Encoded {
   }
 }
 
-/** One for the process: a bundler may have put this module into it twice. */
+/** The instance is global because a bundler may include this module twice. */
 const shared = globalThis as { [key: symbol]: Broadcast | undefined };
 const key = Symbol.for('limpet.broadcast');
 shared[key] ??= new Broadcast();
@@ -117,7 +117,7 @@ export function publish(channel: string, message: unknown): void {
  */
 export function subscribe<Message = unknown>(channel: string, listener: (message: Message) => unknown): () => void {
   if (typeof listener !== 'function') throw new TypeError('subscribe: the listener must be a function');
-  // Else it would run as part of the request that publishes, but only on that request's node.
+  // Unbound, the listener would run in the context of the publishing request, but only on that request's node.
   const run = AsyncResource.bind(listener as (message: unknown) => unknown);
   return broadcast.subscribe(assertChannel(channel), run);
 }

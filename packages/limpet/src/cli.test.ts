@@ -42,7 +42,7 @@ test('command line: every command: --help has examples, and exit 0', () => {
     expect(stdout).toContain(`limpet ${command.usage}`);
     expect(examples.length, name).toBeGreaterThan(0);
     expect(stdout, name).toContain(`Examples\n  ${examples[0]?.[0]}`);
-    // A drill and a comparison have clusters of their own and completion needs none, everyone else finds one.
+    // drill and compare start their own clusters, and completion needs none.
     expect(stdout.includes('--run-dir')).toBe(!['drill', 'compare', 'completion'].includes(name));
   }
 });

@@ -61,7 +61,7 @@ export const commands: readonly Command[] = [
   completionOf(() => commands),
 ];
 
-/** Errors that are the caller's: exit code 2. */
+/** These errors exit with code 2. */
 const usageCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'LIMPET_USAGE',
   'LIMPET_OPTIONS',
@@ -104,7 +104,7 @@ async function runCommand(argv: readonly string[], screen: Screen): Promise<Exit
   return await call.command.run({ ...call, environment: process.env, folder: process.cwd(), screen });
 }
 
-/** What `argv` asks for, and all that is wrong with it but the values of options. Throws LIMPET_USAGE for an unknown command. */
+/** Parses `argv` and collects its problems, but does not validate option values. Throws LIMPET_USAGE for an unknown command. */
 export function readCommandLine([name = 'help', ...others]: readonly string[]): Pick<
   Invocation,
   'words' | 'flags' | 'rest' | 'problems'

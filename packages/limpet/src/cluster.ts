@@ -26,21 +26,21 @@ type Written<T> = T extends boolean | string
         ? T | string
         : string | object;
 
-/** The keys of a configuration file (docs/configuration.md), but for those that say what a command reads and prints. */
+/** The keys of a configuration file (docs/configuration.md), except those that apply only to the command line. */
 export type ConfigurationValues = {
   readonly [K in Exclude<keyof Settings, 'config' | 'log'>]?: Written<Settings[K]> | null | undefined;
 };
 
 export interface StartOptions extends ConfigurationValues {
-  /** The file that the nodes run, or a folder with a package.json. None: `upstream` or `pools` say what is served. */
+  /** The file that the nodes run, or a folder with a package.json. Omit it to serve only `upstream` or `pools`. */
   readonly app?: string;
   /** The app's arguments. */
   readonly args?: readonly string[];
-  /** Variables for the app; they go before those of this process and of `envFile`. */
+  /** Environment variables for the app. They override those of this process and of `envFile`. */
   readonly env?: Readonly<Record<string, string>>;
   /** An abort before the cluster serves ends what was started; `startCluster` then rejects with the signal's reason. */
   readonly signal?: AbortSignal;
-  /** Told what happens, in the order it happens, from the first process on. */
+  /** Receives all events in order, from the start of the first process. */
   readonly onEvent?: (event: ClusterEvent) => void;
 }
 
@@ -48,12 +48,12 @@ export interface StartOptions extends ConfigurationValues {
 export type RunningCluster = Pick<Cluster, 'url' | 'adminUrl' | 'status' | 'kill' | 'stop' | 'stopped'>;
 
 /**
- * Starts a cluster and resolves when it serves. Only these options count, no file and no variable `LIMPET_…`; relative
- * paths start at the working directory. It prints nothing, listens to no signal and ends no process but its own: call `stop()`
- * before yours ends, or the nodes serve on for `orphanTimeout`.
+ * Starts a cluster and resolves when it serves. It reads no configuration file and no `LIMPET_…` variable; relative paths start at the
+ * working directory. It prints nothing, handles no signals and never exits your process. Call `stop()` before you exit, or the nodes keep
+ * serving for `orphanTimeout`.
  *
- * Rejects with a LimpetError, leaving nothing behind: LIMPET_OPTIONS with all that is wrong, LIMPET_APP_FILE,
- * LIMPET_PORT_IN_USE, LIMPET_RUN_DIRECTORY_IN_USE, LIMPET_ALL_NODES_FAILED and others of docs/errors.md.
+ * On failure it cleans up and rejects with a LimpetError: LIMPET_OPTIONS with all problems, LIMPET_APP_FILE, LIMPET_PORT_IN_USE,
+ * LIMPET_RUN_DIRECTORY_IN_USE, LIMPET_ALL_NODES_FAILED or another from docs/errors.md.
  */
 export async function startCluster(options: StartOptions): Promise<RunningCluster> {
   assertPlatform(process.platform);

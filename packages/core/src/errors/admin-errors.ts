@@ -1,6 +1,6 @@
 import type { ErrorEntry } from './error-entry.ts';
 
-/** The part of the error table with what the admin port refuses. */
+/** Errors of the admin port. */
 export const adminTable = {
   LIMPET_ADMIN_HOST: {
     fault: 'client',

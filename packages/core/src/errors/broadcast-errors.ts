@@ -1,6 +1,6 @@
 import type { ErrorEntry } from './error-entry.ts';
 
-/** The part of the error table with what `publish` of `limpet/broadcast` refuses. */
+/** Errors thrown by `publish` of `limpet/broadcast`. */
 export const broadcastTable = {
   LIMPET_MESSAGE_NOT_COPYABLE: {
     fault: 'app',

@@ -1,9 +1,8 @@
-/** What is known of an error. */
 export interface ErrorEntry {
-  /** `operator`: command line, configuration, machine. `app`: the program that Limpet runs. `client`: the far end of an HTTP connection. `cluster`: a state of the cluster. */
+  /** The cause: `operator` (command line, configuration, machine), `app`, `client` (the HTTP peer) or the state of the `cluster`. */
   readonly fault: 'operator' | 'app' | 'client' | 'cluster';
   readonly retryable: boolean;
-  /** HTTP status where it is the answer to a request, else null. */
+  /** Null for errors that are never sent as an HTTP response. */
   readonly status: number | null;
   /** What happened, to what, with which value, and what to do. */
   readonly text: string;

@@ -11,8 +11,8 @@ import { sessionWriteTable } from './session-write-errors.ts';
 export type { ErrorEntry } from './error-entry.ts';
 
 /**
- * Every error Limpet reports, in one table: a stable code, whose fault it is, whether trying again can help.
- * `{name}` in the text is filled by `limpetError`. docs/errors.md lists them all; a test keeps it equal.
+ * Every error that Limpet reports, by its stable code. `LimpetError` fills the `{name}` placeholders. docs/errors.md is generated from this
+ * table.
  */
 export const errorTable = {
   LIMPET_HEAD_SENT: {
@@ -365,7 +365,7 @@ export type ErrorCode = keyof typeof errorTable;
 export class LimpetError extends Error {
   readonly code: ErrorCode;
   readonly detail: Readonly<Record<string, string | number>>;
-  /** What Express and its kin answer when the app leaves the error to them. Koa sets it, and would end the process if it could not. */
+  /** Frameworks respond with this status to an uncaught error. It is writable because Koa assigns it and would crash otherwise. */
   status: number;
 
   constructor(code: ErrorCode, detail: Readonly<Record<string, string | number>> = {}, cause?: unknown) {

@@ -1,6 +1,6 @@
 import type { ErrorEntry } from './error-entry.ts';
 
-/** The part of the error table with what can be wrong between sessions and the framework of an app. */
+/** Errors of the framework adapters. */
 export const frameworkTable = {
   LIMPET_FOREIGN_ID: {
     fault: 'app',

@@ -1,6 +1,6 @@
 import type { ErrorEntry } from './error-entry.ts';
 
-/** The part of the error table with what can be wrong with a link that takes somebody elsewhere. */
+/** Errors of pin links, which move a user to a node or version. */
 export const linkTable = {
   LIMPET_LINK_ENDED: {
     fault: 'client',

@@ -1,6 +1,6 @@
 import type { ErrorEntry } from './error-entry.ts';
 
-/** The part of the error table with which requests are refused for what they are, or for how many there are of them. */
+/** Errors for requests that are invalid or exceed a limit. */
 export const refusalTable = {
   LIMPET_BAD_REQUEST: { fault: 'client', retryable: false, status: 400, text: 'bad request: {what}' },
   LIMPET_KEY_MALFORMED: {

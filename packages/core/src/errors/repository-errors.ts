@@ -1,6 +1,6 @@
 import type { ErrorEntry } from './error-entry.ts';
 
-/** The part of the error table that is about sessions in a central repository. */
+/** Errors of the stores that keep sessions outside the cluster. */
 export const repositoryTable = {
   LIMPET_OVERTAKEN: {
     fault: 'cluster',

@@ -1,6 +1,6 @@
 import type { ErrorEntry } from './error-entry.ts';
 
-/** The part of the error table with what can be wrong with a run directory, or with what a start finds running there. */
+/** Errors about the run directory and the processes that a start finds there. */
 export const runDirectoryTable = {
   LIMPET_RUN_DIRECTORY_IN_USE: {
     fault: 'operator',

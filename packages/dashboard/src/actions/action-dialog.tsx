@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks';
 import { ConfirmDialog } from './confirm-dialog.tsx';
 import { type NodeAction, previewAction, previewScale } from './preview.ts';
 
-/** What somebody has pressed a button for and not yet confirmed. */
+/** An action that the user has not confirmed yet. */
 export type PendingAction = { readonly action: NodeAction; readonly node: string } | { readonly action: 'scale' };
 
 interface ActionDialogProps {

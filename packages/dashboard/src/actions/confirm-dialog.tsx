@@ -4,7 +4,7 @@ import { type ApiResult, apiGet, apiPost } from '../live/api.ts';
 import { forgetToken, keepToken, token } from '../live/token.ts';
 import type { ActionPreview } from './preview.ts';
 
-/** After so long without a refusal the wish is taken: the answer to a kill comes when all is over, and the page shows it happen. */
+/** An action counts as accepted after this long without a refusal, because a kill responds only after the whole failover. */
 const refusalMs = 120;
 
 interface ActionRequest {
@@ -17,15 +17,14 @@ interface DialogProps {
   readonly button: string;
   readonly isGrave: boolean;
   readonly request: ActionRequest;
-  /** Where the token is, for who has none. */
+  /** Shown to users without a token, so that they can find it. */
   readonly runDir: string;
-  /** The wish was sent; again with the reason, when it is refused after the dialog has gone. */
+  /** Called when the action is sent, and again with the reason if it is refused after the dialog has closed. */
   readonly sent: (refusal?: string) => void;
   readonly close: () => void;
   readonly children?: ComponentChildren;
 }
 
-/** Says what will happen, and does it when told so. */
 export function ConfirmDialog({ consequences, button, isGrave, request, runDir, sent, close, children }: DialogProps) {
   const dialog = useRef<HTMLDialogElement>(null);
   const [refusal, setRefusal] = useState<string | null>(null);
@@ -43,7 +42,7 @@ export function ConfirmDialog({ consequences, button, isGrave, request, runDir, 
     setIsSending(false);
     if (early !== null && !early.ok) return refuse(early);
     sent();
-    // Closed, not only taken away: then the focus goes back to the button that opened it.
+    // Unlike unmounting, close() returns the focus to the button that opened the dialog.
     dialog.current?.close();
     const late = await answer;
     if (late.ok) return;
@@ -84,7 +83,7 @@ export function ConfirmDialog({ consequences, button, isGrave, request, runDir, 
   );
 }
 
-/** Keeps the token when it is the right one; else the refusal. */
+/** Stores a valid token and returns null; otherwise returns the refusal. */
 async function signIn(typed: string): Promise<(ApiResult<unknown> & { readonly ok: false }) | null> {
   const answer = await apiGet('/api/status', typed.trim());
   if (!answer.ok) return answer;

@@ -3,7 +3,6 @@ import type { NodeAction } from './preview.ts';
 
 export type ActionHandler = (action: NodeAction, node: string) => void;
 
-/** What can be done to this node now. */
 export function NodeButtons({ node, operate }: { node: NodeStatus; operate: ActionHandler }) {
   const runs = node.health !== 'dead';
   const actions: readonly NodeAction[] =

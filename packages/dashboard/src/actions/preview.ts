@@ -1,18 +1,16 @@
 import type { Headroom, NodeStatus, Snapshot, Status } from '@limpet/supervisor';
 import { countOf, formatShare, listOf } from '../style/format.ts';
 
-/** What can be done to one node. */
 export type NodeAction = 'kill' | 'pause' | 'resume' | 'drain' | 'undrain' | 'restart';
 
-/** What a person reads before saying yes. */
+/** The text of a confirmation dialog. */
 export interface ActionPreview {
   readonly title: string;
   readonly says: readonly string[];
-  /** What may go wrong, where something may. */
   readonly warning: string | null;
 }
 
-/** Above this a survivor has too little left for a busy minute. */
+/** Above this CPU share, a surviving node has no headroom for a load peak. */
 export const fullShare = 0.85;
 
 /** Whether sessions end when their node dies. */
@@ -75,13 +73,12 @@ function warningOf(action: NodeAction, node: NodeStatus, { status, headroom }: S
     : null;
 }
 
-/** The survivor that would have most to do. */
+/** The surviving node with the highest predicted CPU load. */
 export function fullestOf(headroom: Headroom | undefined): { readonly node: string; readonly cpu: number } | null {
   const loads = Object.entries(headroom?.survivors ?? {}).sort(([, a], [, b]) => b.cpu - a.cpu);
   return loads[0] === undefined ? null : { node: loads[0][0], cpu: loads[0][1].cpu };
 }
 
-/** What another number of nodes means. */
 export function previewScale(wanted: number, { status }: Snapshot): ActionPreview {
   const present = status.nodes.length;
   const title = 'How many nodes?';

@@ -3,23 +3,23 @@ import type uPlot from 'uplot';
 import { formatMs } from '../style/format.ts';
 import { colourOf } from '../style/theme.ts';
 
-/** The charts show so many seconds: a failover is over in one or two. */
+/** The span is short so that a failover of one or two seconds is visible. */
 export const spanSeconds = 180;
-/** Of a cluster that has just begun. */
+/** The span for a cluster that has just started. */
 const spanSecondsMin = 30;
 const family = '"Geist Variable", system-ui, sans-serif';
 
-/** For what is written on the canvas itself, which counts in device pixels. */
+/** The canvas measures text in device pixels. */
 export const boldFont = (ratio: number): string => `600 ${12 * ratio}px ${family}`;
 
-/** Nothing where the edge would cut it off. */
+/** Returns an empty label where the edge of the chart would clip it. */
 function timeOf(at: number, { scales }: uPlot, step: number): string {
   const { min = 0, max = 0 } = scales['x'] ?? {};
   const isCut = Math.min(at - min, max - at) < (max - min) / 24;
   return isCut ? '' : new Date(at * 1000).toTimeString().slice(0, step < 60 ? 8 : 5);
 }
 
-/** What both charts share: the same span of time, quiet lines, and a mark where a node died. */
+/** Options that both charts share: time span, grid, and a mark for each node death. */
 export function frame(
   deaths: () => readonly Happening[],
   unit: 'ms' | 'count',

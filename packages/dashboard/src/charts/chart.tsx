@@ -5,11 +5,11 @@ import { useWidth } from '../style/hooks.ts';
 
 interface ChartProps {
   readonly data: uPlot.AlignedData;
-  /** Made anew when `look` changes: series and colours are fixed for a chart's life. */
+  /** The chart is recreated when `look` changes, because its series and colours are fixed at creation. */
   readonly options: () => Omit<uPlot.Options, 'width' | 'height'>;
   readonly look: string;
   readonly height: number;
-  /** For who cannot see it. */
+  /** Text for screen readers. */
   readonly label: string;
 }
 

@@ -16,7 +16,7 @@ const height = 150;
 
 /** Requests and latency over the last minutes, with the deaths in them. */
 export function Charts({ points: all, happenings, theme }: ChartsProps) {
-  // One more than is seen: lines begin left of the edge.
+  // The extra point makes the lines begin outside the left edge.
   const points = useMemo(() => all.slice(-spanSeconds - 1), [all]);
   const deaths = useRef<readonly Happening[]>([]);
   deaths.current = useMemo(() => deathsIn(happenings), [happenings]);
@@ -111,7 +111,7 @@ function stackLook(
   return { series: [{}, ...series], hooks: { draw: [...(hooks?.draw ?? []), nameBands] } };
 }
 
-/** Names at the right end, where the bands are high enough for them. */
+/** Labels each band at its right end if the band is tall enough. */
 function nameBands(plot: uPlot): void {
   const { ctx, bbox, data, series } = plot;
   const ratio = devicePixelRatio;

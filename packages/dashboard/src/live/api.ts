@@ -1,20 +1,15 @@
 import type { Refusal } from '@limpet/supervisor';
 
-/** What the admin port said: its answer, or why there is none. */
 export type ApiResult<T> =
   | { readonly ok: true; readonly body: T }
   | { readonly ok: false; readonly needsToken: boolean; readonly why: string };
 
-/** A kill is answered when all its figures are known. */
+/** The timeout is long because a kill responds only after the whole failover. */
 const answerMs = 30_000;
 
-/**
- * Asks for what everybody may see. With a `token` it is refused unless that is the right one; without, no answer holds a
- * whole session id, which this page has no use for.
- */
+/** Reads a public route. Pass `token` only to verify it: without one, responses contain no full session ids. */
 export const apiGet = <T>(path: string, token?: string): Promise<ApiResult<T>> => request(path, {}, token);
 
-/** Asks the cluster to do something. */
 export const apiPost = (path: string, body: object, token: string): Promise<ApiResult<unknown>> =>
   request(path, { method: 'POST', body: JSON.stringify(body), headers: { 'content-type': 'application/json' } }, token);
 

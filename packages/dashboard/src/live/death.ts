@@ -1,9 +1,6 @@
 import type { DeathReport, Snapshot } from '@limpet/supervisor';
 
-/**
- * What is known of the cluster once it has told of a death. The next snapshot says the same and more, but on a busy machine
- * half a second later, and this is the half second that people watch.
- */
+/** Applies a death report at once. The next snapshot can come half a second later, which is too late to show the failover. */
 export function withDeath(snapshot: Snapshot, report: DeathReport): Snapshot {
   const { status, pairs } = snapshot;
   const isKnown = status.lastDeaths.some(({ node, at }) => node === report.node && at === report.at);

@@ -5,10 +5,10 @@ import { apiGet } from './api.ts';
 
 /** One session, and where it has been since it is followed. */
 export interface TrackedSession {
-  /** As it is shown: never the id, which would open the session. */
+  /** The display name. It is never the id, which gives access to the session. */
   readonly name: string;
   readonly now: FollowedSession | null;
-  /** Why it is not found, once that is more than a moment in a failover. */
+  /** Why the session is not found. Brief misses during a failover are not reported. */
   readonly problem: string | null;
   readonly misses: number;
   readonly moves: readonly { readonly at: number; readonly text: string }[];
@@ -18,7 +18,7 @@ const lookMs = 1_000;
 const movesMax = 30;
 const missesMax = 5;
 
-/** Asks where `name` is each second, and at once when `view` steps. */
+/** Polls the location of the session `name` every second, and at once when `view` changes. */
 export function useFollowed(name: string | null, view: string): TrackedSession | null {
   const [followed, setFollowed] = useState<TrackedSession | null>(null);
   const wanted = useRef(name);
@@ -29,7 +29,7 @@ export function useFollowed(name: string | null, view: string): TrackedSession |
     const look = async (): Promise<void> => {
       const turn = ++asked.current;
       const answer = await apiGet<FollowedSession>(`/api/sessions/${encodeURIComponent(name)}`);
-      // An answer that was asked for before the view stepped still counts, unless a later one was quicker.
+      // A response from before the view change is still used, unless a newer one has arrived.
       if (wanted.current !== name || turn < shown.current) return;
       shown.current = turn;
       setFollowed((before) => {

@@ -1,9 +1,6 @@
 import type { LiveState } from './stream.ts';
 
-/**
- * Whether `next` is worth drawing now. Snapshots come twice a second; while nothing happens the figures are drawn once a
- * second, with the charts, which is calmer to look at and halves what an open page costs.
- */
+/** Snapshots arrive twice a second. A calm cluster is drawn only once a second, with the charts, which halves the page's CPU use. */
 export function needsRedraw(shown: LiveState | null, next: LiveState): boolean {
   if (shown === null || shown.link !== next.link || shown.happenings !== next.happenings) return true;
   return shown.points !== next.points || !isCalm(shown) || !isCalm(next);

@@ -2,7 +2,6 @@ import type { Happening, History, HistoryPoint, Snapshot, Timeline } from '@limp
 import { apiGet } from './api.ts';
 import { withDeath } from './death.ts';
 
-/** What the page knows of the cluster, and since when. */
 export interface LiveState {
   readonly link: 'connecting' | 'live' | 'lost';
   readonly snapshot: Snapshot | null;
@@ -12,14 +11,14 @@ export interface LiveState {
   readonly points: readonly HistoryPoint[];
 }
 
-/** Snapshots come twice a second: after so long without any the connection is dead, whatever the browser thinks of it. */
+/** Snapshots arrive twice a second, so this much silence means a dead connection, even if the browser reports it as open. */
 const silentMs = 4_000;
 const retryMs = 1_000;
 const happeningsMax = 500;
 const pointsMax = 600;
 const pointMs = 1_000;
 
-/** Follows the cluster for as long as the page is open, and connects again whenever that ends. */
+/** Subscribes to the cluster's event stream, and reconnects whenever it ends. */
 export function follow(changed: (live: LiveState) => void): void {
   let live: LiveState = { link: 'connecting', snapshot: null, happenings: [], points: [] };
   let source: EventSource | null = null;
@@ -45,7 +44,7 @@ export function follow(changed: (live: LiveState) => void): void {
       const snapshot = live.snapshot && report ? withDeath(live.snapshot, report) : live.snapshot;
       set({ snapshot, happenings: [...known, happening].slice(-happeningsMax) });
     });
-    // What happened while nobody listened. Also after a new supervisor, whose numbers begin anew.
+    // Reload the history: events may have been missed, and a new supervisor restarts their numbering.
     own.addEventListener('open', async () => {
       const [past, history] = await Promise.all([apiGet<Timeline>('/api/timeline'), apiGet<History>('/api/history')]);
       if (source !== own) return;
@@ -55,7 +54,7 @@ export function follow(changed: (live: LiveState) => void): void {
     own.addEventListener('error', again);
   };
 
-  /** Not left to the browser, which gives up after an answer such as 503, and waits three seconds otherwise. */
+  /** The browser's own reconnect gives up after a response such as 503, and otherwise waits three seconds. */
   const again = (): void => {
     clearTimeout(silence);
     source?.close();

@@ -1,6 +1,6 @@
 /**
- * The token that lets this page change things. `limpet start` prints an address with it in the fragment, which no server
- * sees; it is kept for this tab only, and leaves the address bar at once so that nobody copies it along.
+ * `limpet start` prints a URL with the admin token in the fragment, which browsers do not send. The page stores the token for this tab
+ * only, and removes it from the address bar so that it is not shared with the URL.
  */
 const place = 'limpet-token';
 

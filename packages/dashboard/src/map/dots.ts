@@ -1,4 +1,4 @@
-/** How sessions are shown as dots: the same for all discs of the map, so that they can be compared. */
+/** All discs of the map use one scale, so that they can be compared. */
 export interface DotScale {
   /** Sessions that one dot stands for. */
   readonly perDot: number;
@@ -6,17 +6,14 @@ export interface DotScale {
   readonly room: number;
 }
 
-/** More are a grey area, and cost the browser time. */
+/** More dots would blur into a grey area and slow the browser. */
 const roomMax = 130;
 const rooms = [12, 20, 32, 50, 80, 104, roomMax];
 /** Room for what a survivor takes over, so that a death does not change the scale. */
 const spare = 1.35;
 const goldenAngle = Math.PI * (3 - Math.sqrt(5));
 
-/**
- * The scale at which a disc with `fullest` sessions is neither empty nor too full. `present` is kept for as long as it is
- * good enough: dots that change their size with every session would say nothing.
- */
+/** Picks a scale that suits a disc with `fullest` sessions. It keeps `present` while that fits, so that dots rarely change size. */
 export function scaleOf(fullest: number, present: DotScale | null): DotScale {
   if (present !== null) {
     const filled = fullest / present.perDot / present.room;
@@ -31,17 +28,13 @@ export function scaleOf(fullest: number, present: DotScale | null): DotScale {
   }
 }
 
-/** Dots for these sessions; one at least, where there is any. */
 export const dotsFor = (sessions: number, { perDot }: DotScale): number =>
   sessions > 0 ? Math.max(1, Math.round(sessions / perDot)) : 0;
 
-/** Between neighbours in a disc of this radius. */
+/** Distance between neighbouring dots in a disc of this radius. */
 export const spacingIn = (radius: number, { room }: DotScale): number => (radius * 0.93 - 3) / Math.sqrt(room);
 
-/**
- * The dots `from` to `to` of a disc, packed like the seeds of a sunflower, from the middle outwards. One path whose line
- * ends are round: a dot is a line without length, and a hundred of them cost what one shape does.
- */
+/** Draws the dots `from` to `to` in a spiral from the centre. Each is a tiny line with round caps, so all dots cost only one SVG path. */
 export function dotPath(from: number, to: number, spacing: number): string {
   let path = '';
   for (let index = from; index < to; index += 1) {

@@ -1,7 +1,7 @@
 import type { FollowedSession } from '@limpet/supervisor';
 import type { Geometry } from './geometry.ts';
 
-/** Flags at the nodes that hold the followed session; they walk when it moves. */
+/** Marks the primary and the buddies of the followed session. */
 export function FollowedMarks({ followed, geometry }: { followed: FollowedSession; geometry: Geometry }) {
   const holders = [followed.primary, ...followed.buddies].filter((node) => node !== null);
   return (

@@ -3,15 +3,15 @@ export interface Point {
   readonly y: number;
 }
 
-/** Where everything on the map is, in pixels, so that its text keeps its size on a phone. */
+/** The layout is in pixels so that text keeps its size on a phone. */
 export interface Geometry {
   readonly width: number;
   readonly height: number;
   readonly centre: Point;
-  /** Of a node's disc. */
+  /** Radius of a node's disc. */
   readonly radius: number;
   readonly places: ReadonlyMap<string, Point>;
-  /** The line that all nodes stand on, as a path; it begins at the top, where the requests come in. */
+  /** SVG path of the ring of nodes. It begins at the top, below the balancers. */
   readonly road: string;
   readonly roadTop: number;
 }
@@ -38,7 +38,9 @@ export function layOut(nodes: readonly string[], width: number): Geometry {
   };
 }
 
-/** A point of the ring, `turn` from 0 to 1 clockwise from the top. Half way from an ellipse to a rectangle: nodes would crowd at its narrow ends. */
+/**
+ * A point of the ring; `turn` runs clockwise from 0 at the top to 1. It is a superellipse, because nodes crowd at the ends of an ellipse.
+ */
 function onRoad(turn: number, centre: Point, reach: Point): Point {
   const angle = turn * 2 * Math.PI;
   const [sin, cos] = [Math.sin(angle), Math.cos(angle)];

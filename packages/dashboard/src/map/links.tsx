@@ -4,10 +4,10 @@ import type { SessionMove } from './node-state.ts';
 
 /** In pixels. */
 const widest = 10;
-/** Chords' figures keep so far from the middle, where the number of the view is. */
+/** Chord labels keep this distance from the view number in the centre. */
 const middle = 74;
 
-/** Who backs whom: a chord per pair of nodes, as wide as the sessions between them. */
+/** Draws a chord between each primary and buddy. Its width shows how many sessions they share. */
 export function CopyLinks({ pairs, geometry }: { pairs: readonly Pair[]; geometry: Geometry }) {
   const both = new Map<string, number>();
   for (const { primary, buddy, sessions } of pairs) {
@@ -21,7 +21,7 @@ export function CopyLinks({ pairs, geometry }: { pairs: readonly Pair[]; geometr
         const [a = '', b = ''] = ends.split(' ');
         const [from, to] = [geometry.places.get(a), geometry.places.get(b)];
         if (from === undefined || to === undefined) return null;
-        // In steps of half a pixel: a session more or less repaints nothing.
+        // Rounding to half pixels avoids a repaint for every new session.
         const width = Math.max(1, Math.round((widest * 2 * sessions) / most) / 2);
         return <path key={ends} d={chord(from, to, geometry.centre).path} stroke-width={width} />;
       })}
@@ -45,7 +45,7 @@ export function ChosenLinks({ node, pairs, geometry }: { node: string; pairs: re
   );
 }
 
-/** Where the sessions of a dead node went on. */
+/** Shows which nodes took over the sessions of a dead node. */
 export function MoveLinks({ moves, geometry }: { moves: readonly SessionMove[]; geometry: Geometry }) {
   return (
     <g>

@@ -17,7 +17,6 @@ interface MapProps {
   readonly followed: FollowedSession | null;
 }
 
-/** Balancers, nodes and sessions at one look. */
 export function ClusterMap({ snapshot, chosen, choose, followed }: MapProps) {
   const { status, pairs } = snapshot;
   const [box, width] = useWidth<HTMLDivElement>(720);
@@ -92,7 +91,6 @@ export function ClusterMap({ snapshot, chosen, choose, followed }: MapProps) {
   );
 }
 
-/** Requests come in here and go to every node. */
 function Balancers({ snapshot }: { snapshot: Snapshot }) {
   return (
     <ul class="balancers" aria-label="Balancers">
@@ -106,7 +104,7 @@ function Balancers({ snapshot }: { snapshot: Snapshot }) {
   );
 }
 
-/** Steps with each death, join and drain: a new key is a new element, which the style lets come in. */
+/** The `key` creates a new element for each view, which restarts the CSS animation. */
 function ViewNumber({ view, left, top }: { view: Snapshot['status']['view']; left: number; top: number }) {
   const number = view === null ? '–' : `${view.term}.${view.number}`;
   return (

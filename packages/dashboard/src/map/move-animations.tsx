@@ -7,10 +7,10 @@ const flightMs = 720;
 const spreadMs = 260;
 const dotsMax = 22;
 
-/** Sessions on their way: from a node that died to their buddies, and home again when it is back. Nothing moves otherwise. */
+/** Animates sessions that move from a dead node to their buddies, and back after its restart. */
 export function MoveAnimations({ moves, geometry }: { moves: readonly SessionMove[]; geometry: Geometry }) {
   const group = useRef<SVGGElement>(null);
-  /** Whether each move was over when it was last looked at. */
+  /** Whether each move was over at the previous render. */
   const seen = useRef<ReadonlyMap<string, boolean> | null>(null);
   const news = moves.map(({ home, host, isOver }) => `${home} ${host} ${isOver}`).join();
   useEffect(() => {

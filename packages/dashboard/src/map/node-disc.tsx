@@ -7,12 +7,12 @@ export interface DiscProps {
   readonly radius: number;
   readonly scale: DotScale;
   readonly own: number;
-  /** Sessions that it serves for nodes that are away. */
+  /** Sessions taken over from nodes that are down. */
   readonly guests: number;
   readonly copies: number;
 }
 
-/** A node as a seed head: the sessions it serves in the middle, those it is buddy of around them. */
+/** Draws the node's primary sessions in the centre, and those it is the buddy of around them. */
 export function NodeDisc(props: DiscProps) {
   const { state, radius, scale, own, guests, copies } = props;
   return useMemo(() => <Disc {...props} />, [state, radius, scale, own, guests, copies]);
@@ -40,13 +40,13 @@ function Disc({ state, radius, scale, own, guests, copies }: DiscProps) {
   );
 }
 
-/** What colour alone must not say. */
+/** A shape for each state, so that colour is not the only sign. */
 function Sign({ state, size: s }: { state: NodeState; size: number }) {
   const path = signs[state];
   return path === undefined ? null : <path class="sign" d={path(s)} />;
 }
 
-/** A circle that begins again. */
+/** A circular arrow. */
 const turning = (s: number): string =>
   `M${-s} 0A${s} ${s} 0 1 1 0 ${s}M${s * 0.4} ${s * 0.55}L0 ${s}L${s * 0.4} ${s * 1.45}`;
 

@@ -1,6 +1,6 @@
 import type { NodeStatus, Snapshot, Status } from '@limpet/supervisor';
 
-/** How a node looks on the map and in the table. A shape and a word tell it, colour only helps. */
+/** Each state has a shape and a word, so that it does not depend on colour. */
 export type NodeState =
   | 'serving'
   | 'joining'
@@ -16,7 +16,7 @@ export function stateOf(node: NodeStatus, { ring, lastDeaths }: Status): NodeSta
   if (node.mode === 'drain') return node.health === 'dead' || !ring.includes(node.id) ? 'drained' : 'leaving';
   if (node.health === 'dead') return 'dead';
   if (node.paused) return 'paused';
-  // A new process is there within milliseconds of a death: people should see that one has died all the same.
+  // The new process starts within milliseconds, so a separate state keeps the death visible.
   if (node.health === 'starting') return isAway(node.id, lastDeaths) ? 'reviving' : 'starting';
   if (node.health === 'suspect') return 'suspect';
   if (node.leaving) return 'leaving';
@@ -35,23 +35,23 @@ export const labelOf: Readonly<Record<NodeState, string>> = {
   dead: 'dead',
 };
 
-/** Whether its newest death is not made good yet. */
+/** Whether the node has not rejoined since its last death. */
 const isAway = (id: string, deaths: Status['lastDeaths']): boolean =>
   deaths.findLast(({ node }) => node === id)?.backAfterMs === null;
 
-/** So many sessions of `home` went on at `host`. */
+/** Sessions of the node `home` that `host` took over. */
 export interface SessionMove {
   readonly home: string;
   readonly host: string;
   readonly sessions: number;
-  /** They are at home again. */
+  /** The sessions are back on `home`. */
   readonly isOver: boolean;
 }
 
-/** Moves that are over are shown for so long: a node is often back before anybody has looked. */
+/** Finished moves stay visible this long, because a node is often back before the user looks. */
 const traceMs = 5_000;
 
-/** What deaths have moved, now and a moment ago. Read from the reports, so that a page that is opened in between shows it as well. */
+/** Current and recent takeovers. They come from the death reports, so a page opened during a failover shows them too. */
 export function movesIn({ at: now, status }: Pick<Snapshot, 'at' | 'status'>): readonly SessionMove[] {
   return status.nodes.flatMap(({ id: home }) => {
     const death = status.lastDeaths.findLast(({ node }) => node === home);
@@ -64,6 +64,6 @@ export function movesIn({ at: now, status }: Pick<Snapshot, 'at' | 'status'>): r
   });
 }
 
-/** Sessions that a node serves for those who are away. */
+/** Number of sessions that `host` serves for nodes that are down. */
 export const takenOverAt = (host: string, moves: readonly SessionMove[]): number =>
   moves.reduce((sum, move) => (move.host === host && !move.isOver ? sum + move.sessions : sum), 0);

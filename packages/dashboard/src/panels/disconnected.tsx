@@ -2,7 +2,7 @@ import type { Status } from '@limpet/supervisor';
 import { useEffect, useState } from 'preact/hooks';
 import { countOf, formatTime } from '../style/format.ts';
 
-/** Nothing is known yet. */
+/** Shown until the first snapshot arrives. */
 export function NoCluster() {
   return (
     <section class="card nothing" role="status">
@@ -12,7 +12,7 @@ export function NoCluster() {
   );
 }
 
-/** The page shows the past. */
+/** Warns that the connection is lost and the page is stale. */
 export function LostLink({ at }: { at: number }) {
   const [now, setNow] = useState(Date.now());
   useEffect(() => {

@@ -1,7 +1,7 @@
 import type { DeathReport, Status } from '@limpet/supervisor';
 import { countOf, formatMs, formatTime } from '../style/format.ts';
 
-/** The newest failover, told while it happens. */
+/** Shows the progress of the latest failover. */
 export function FailoverPanel({ status, kill }: { status: Status; kill: (node: string) => void }) {
   const death = status.lastDeaths.at(-1);
   return (

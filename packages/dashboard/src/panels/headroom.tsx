@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks';
 import { fullestOf, fullShare } from '../actions/preview.ts';
 import { countOf, formatBytes, formatShare } from '../style/format.ts';
 
-/** What the others would carry if one node died now; the worst case unless another is chosen. */
+/** Predicts the load of the other nodes if one died now. It shows the worst case unless the user selects a node. */
 export function HeadroomPanel({ headroom }: { headroom: readonly Headroom[] }) {
   const [chosen, setChosen] = useState<string | null>(null);
   const worst = headroom.reduce<Headroom | undefined>(

@@ -12,7 +12,6 @@ interface MapPanelProps {
   readonly operate: ActionHandler;
 }
 
-/** The map, and below it either what its signs mean or the chosen node. */
 export function MapPanel({ snapshot, followed, leave, operate }: MapPanelProps) {
   const [chosen, choose] = useState<string | null>(null);
   const node = snapshot.status.nodes.find(({ id }) => id === chosen);

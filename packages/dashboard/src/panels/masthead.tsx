@@ -11,7 +11,6 @@ interface MastheadProps {
   readonly turnTheme: () => void;
 }
 
-/** Whose cluster this is, and whether all is well. */
 export function Masthead({ snapshot, link, theme, turnTheme }: MastheadProps) {
   return (
     <header class="masthead">
@@ -42,7 +41,7 @@ export function Masthead({ snapshot, link, theme, turnTheme }: MastheadProps) {
   );
 }
 
-/** The one thing to know before killing anything. */
+/** Shows whether sessions would survive a kill. */
 function Safety({ status }: { status: Status }) {
   const { sessionLog, moving, nodes } = status;
   if (nodes.length === 0) return <Upstreams status={status} />;
@@ -55,7 +54,7 @@ function Safety({ status }: { status: Status }) {
   return <Sign isSafe text={text} />;
 }
 
-/** There are no nodes: sessions are with the programs behind the pools. */
+/** Replaces the session status in a cluster that has only upstreams. */
 function Upstreams({ status }: { status: Status }) {
   const upstreams = status.pools.flatMap((pool) => pool.upstreams);
   const down = upstreams.filter(({ health }) => health === 'down').length;

@@ -9,7 +9,6 @@ interface TableProps {
   readonly scale: () => void;
 }
 
-/** Each node's figures, and what can be done to it. */
 export function NodeTable({ snapshot, operate, scale }: TableProps) {
   return (
     <section class="card nodes" aria-labelledby="nodes">

@@ -11,7 +11,7 @@ interface SessionsProps {
   readonly followSession: (name: string | null) => void;
 }
 
-/** The heaviest sessions, and one that is followed through everything that happens to its nodes. */
+/** Lists the largest sessions, or follows the selected one from node to node. */
 export function SessionsPanel({ followed, followSession }: SessionsProps) {
   return (
     <section class="card sessions" aria-labelledby="sessions">

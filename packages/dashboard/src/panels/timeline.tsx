@@ -4,7 +4,6 @@ import { formatTime } from '../style/format.ts';
 
 const shownMax = 60;
 
-/** What has happened, the newest first. */
 export function Timeline({ happenings }: { happenings: readonly Happening[] }) {
   return useMemo(() => <Told happenings={happenings} />, [happenings]);
 }
@@ -29,7 +28,7 @@ function Told({ happenings }: { happenings: readonly Happening[] }) {
   );
 }
 
-/** A death is told of twice, the second time with what came of it. */
+/** A death is reported twice, the second time with its outcome. */
 const isOutcome = (report: DeathReport | undefined): boolean => report !== undefined && report.sessions !== null;
 
 /** A shape per kind, so that colour is not the only sign. */
@@ -41,7 +40,7 @@ function Mark({ path }: { path: string }) {
   );
 }
 
-/** What a death has led to, when all is well again. */
+/** A check mark, for a completed failover. */
 const done = 'M-5 0L-2 4L5 -4';
 const cross = 'M-4 -4L4 4M4 -4L-4 4';
 const dot = 'M-3 0A3 3 0 1 0 3 0A3 3 0 1 0 -3 0';

@@ -3,7 +3,6 @@ import { formatCount } from '../style/format.ts';
 
 const columns = ['Upstream', 'Users', 'Running', 'Requests', 'Failed', 'Weight'];
 
-/** Programs that Limpet did not start, pool by pool. */
 export function UpstreamTable({ pool }: { pool: PoolStatus }) {
   const id = `pool-${pool.name}`;
   return (
@@ -58,7 +57,7 @@ function Row({ upstream }: { upstream: UpstreamStatus }) {
   );
 }
 
-/** What is wanted of it, unless it is down: then nobody gets there anyway. */
+/** `down` takes precedence over the mode, because such an upstream gets no requests in any mode. */
 function wordOf({ health, mode }: UpstreamStatus): string {
   if (health === 'down') return 'down';
   return { serve: 'up', drain: 'draining', off: 'drained' }[mode];

@@ -9,7 +9,7 @@ export const formatTime = (at: number): string => clock.format(at);
 export const countOf = (count: number, noun: string): string =>
   `${formatCount(count)} ${noun}${Math.round(count) === 1 ? '' : 's'}`;
 
-/** `7.9 ms`, `62 ms`, `1.4 s`: two digits that mean something. */
+/** `7.9 ms`, `62 ms`, `1.4 s`. */
 export function formatMs(ms: number): string {
   if (ms >= 1_000) return `${(ms / 1_000).toFixed(ms < 10_000 ? 1 : 0)} s`;
   return `${ms < 10 ? ms.toFixed(1).replace(/\.0$/, '') : Math.round(ms)} ms`;
@@ -21,7 +21,7 @@ export function formatBytes(bytes: number): string {
   return `${size.toFixed(size < 10 ? 1 : 0)} ${unit}`;
 }
 
-/** Of one core. */
+/** A share of 1 is one processor core. */
 export const formatShare = (share: number): string => `${Math.round(share * 100)} %`;
 
 /** `n1`, `n1 and n2`, `n1, n2 and n3`. */

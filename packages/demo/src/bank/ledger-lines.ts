@@ -1,6 +1,5 @@
 import { createHash } from 'node:crypto';
 
-/** One line of the ledger. */
 export interface LedgerEntry {
   /** `2026-03-14`. */
   readonly day: string;
@@ -62,11 +61,10 @@ export function generateLedger(seed: number): readonly LedgerEntry[] {
   return entries;
 }
 
-/** The file's text: one entry a line. */
 export const formatLedger = (entries: readonly LedgerEntry[]): string =>
   entries.map((entry) => `${entry.day};${entry.payee};${entry.category};${entry.cents}\n`).join('');
 
-/** The entries of a file; lines that are not one are left out. */
+/** Skips malformed lines. */
 export function parseLedger(text: string): readonly LedgerEntry[] {
   return text.split('\n').flatMap((line) => {
     const [day, payee, category, cents] = line.split(';');

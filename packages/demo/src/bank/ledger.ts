@@ -5,21 +5,18 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { formatLedger, generateLedger, parseLedger, seedOf } from './ledger-lines.ts';
 import { type Summary, summarise } from './summary.ts';
 
-/** Stands in for a slow database; said on the pages. */
+/** Simulates a slow database. The pages mention this delay. */
 export const ledgerDelayMs = 250;
-/** Bounds the files: any name may sign in, and each ledger is about 120 KB. Names share ledgers beyond that. */
+/** Limits disk use, because any name can sign in and each ledger is about 120 KB. Further accounts share ledgers. */
 const ledgersMax = 100;
 
-/** The backend: slow to ask, the same on every node. */
+/** The slow backend. It returns the same data on every node. */
 export interface Ledger {
   /** Reads the account's ledger file and adds it up; takes at least `ledgerDelayMs`. */
   summary(account: string): Promise<Summary>;
 }
 
-/**
- * A folder of this user's own. The name in the shared temporary directory can be guessed, so somebody else may have put
- * a folder or a link there first: then a fresh private one is used.
- */
+/** The folder's name is predictable, so another user may have created it, or a link, first. A random folder is used in that case. */
 async function privateFolder(): Promise<string> {
   const { uid } = userInfo();
   const folder = join(tmpdir(), `limpet-demo-${uid}`);
@@ -39,7 +36,7 @@ export function openLedger(folder: string | null = null): Ledger {
     const found = await readFile(file, 'utf8').catch(() => null);
     if (found !== null) return found;
     const text = formatLedger(generateLedger(seed));
-    // Written aside and renamed: another node that reads at the same moment sees a whole file or none.
+    // The rename is atomic, so another node never reads a partial file.
     const draft = `${file}.${process.pid}.${process.hrtime.bigint()}`;
     await writeFile(draft, text, { mode: 0o600 });
     await rename(draft, file);

@@ -6,7 +6,7 @@ interface CategorySum {
   readonly cents: number;
 }
 
-/** What the Overview costs a slow query to find, and what the session keeps of it. */
+/** The result of the slow query, which the session caches. */
 export interface Summary {
   readonly entries: number;
   readonly balanceCents: number;
@@ -19,7 +19,6 @@ export interface Summary {
 /** Bounds what a session keeps of the ledger: 40 entries are about 3 KB. */
 const recentMax = 40;
 
-/** Adds the ledger up. */
 export function summarise(entries: readonly LedgerEntry[]): Summary {
   const sums = new Map<string, CategorySum>();
   for (const { category, cents } of entries) {

@@ -1,7 +1,7 @@
 /** One transfer made in this session. */
 export interface Transfer {
   readonly id: string;
-  /** The Idempotency-Key it came with: the same key is never carried out twice. */
+  /** The request's Idempotency-Key, which prevents a second execution. */
   readonly key: string;
   readonly payee: string;
   readonly cents: number;
@@ -30,7 +30,7 @@ export type TransferDecision =
   | { readonly kind: 'repeated'; readonly transfer: Transfer }
   | { readonly kind: 'refused'; readonly status: 409 | 422; readonly why: string };
 
-/** What becomes of a transfer; `id` names it if it is made. Synchronous, so that no other request comes in between. */
+/** This is synchronous so that no other request can interleave. `made` has the id and time for a successful transfer. */
 export function decideTransfer(
   purse: TransferHistory,
   openingCents: number,

@@ -1,13 +1,12 @@
 import type { CounterEffect, RequestResult } from './history.ts';
 
-/** A response as both clients of the load command see it. Header names in lower case. */
+/** The common form of responses from autocannon and fetch. */
 export interface LoadResponse {
   readonly status: number;
   readonly body: string;
   readonly outcome: string | null;
 }
 
-/** What an answer to a request for the counter says about the session. */
 export function classifyResponse(effect: CounterEffect, response: LoadResponse): RequestResult {
   if (response.status >= 200 && response.status < 300) return readCounter(effect, response.body);
   if (response.outcome === 'not-executed') return { kind: 'refused' };

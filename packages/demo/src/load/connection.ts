@@ -4,7 +4,7 @@ import type { CounterEffect } from './history.ts';
 import type { Latency } from './latency.ts';
 import type { LoadUser } from './user.ts';
 
-/** The part of autocannon's client that outlives a reconnection although it belongs to the old connection. */
+/** State of the old connection that autocannon fails to reset when it reconnects. */
 interface ClientInternals {
   readonly parser?: { reinitialize?(type: string): void };
   readonly pipelinedRequests?: { clear?(): void };
@@ -16,18 +16,16 @@ const paths: Readonly<Record<CounterEffect, Pick<Request, 'method' | 'path'>>> =
 };
 
 /**
- * Makes one connection of autocannon serve its own sessions, one after the other, one request at a time.
- *
- * autocannon has no cookie jar and no order over several sessions, but it asks `setupRequest` for each request after the
- * answer to the one before was given to `onResponse` (as `pipelining` is 1). So a single request that is set up
- * anew each time is a closed loop per connection, and, as no session belongs to two connections, per session.
+ * Makes one autocannon connection serve its own sessions in turn. With `pipelining` 1, autocannon calls `setupRequest` only after
+ * `onResponse` of the previous request. No session belongs to two connections, so each has at most one request in flight. The users keep
+ * their own cookies, because autocannon has no cookie jar.
  */
 export function driveConnection(client: Client, visitors: readonly LoadUser[], latency: Latency) {
   let turn = -1;
   let underWay: { readonly visitor: LoadUser; readonly since: number } | null = null;
   let refused = false;
 
-  /** The connection ended, or autocannon gave up waiting, before an answer came. */
+  /** Called when the connection closes or times out before the response. */
   function giveUp(): void {
     if (!underWay) return;
     underWay.visitor.unanswered(!refused);
@@ -67,14 +65,13 @@ export function driveConnection(client: Client, visitors: readonly LoadUser[], l
     visitor.answered({ status, body, outcome: values('limpet-outcome')[0] ?? null }, values('set-cookie'));
   }
 
-  // An event that autocannon's types do not list. Nothing listened, so nothing can have run.
+  // autocannon's types omit this event. After ECONNREFUSED the request cannot have run.
   (client as EventEmitter).on('connError', (error: NodeJS.ErrnoException) => {
     refused = error.code === 'ECONNREFUSED';
   });
   client.setRequests([{ setupRequest, onResponse }]);
 
   return {
-    /** The run is over. */
     finish(): void {
       underWay?.visitor.abandoned();
       underWay = null;

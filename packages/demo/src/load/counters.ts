@@ -1,9 +1,8 @@
 import type { Finding } from './history.ts';
 
-/** What a run has counted. */
 export interface LoadCounters {
   requests: number;
-  /** Without any answer. */
+  /** Requests that got no response. */
   errors: number;
   non2xx: number;
   /** Additions that may have run or not. */
@@ -13,9 +12,9 @@ export interface LoadCounters {
   lost: number;
   lostSessions: number;
   doubled: number;
-  /** Sessions whose last look found what was acknowledged, or its loss. */
+  /** Sessions whose final read succeeded, whether or not it found a loss. */
   checked: number;
-  /** Sessions that were asked, but never answered, or not at the last look: nothing is known of them. */
+  /** Sessions that never got a response, or none to the final read. */
   unchecked: number;
 }
 
@@ -32,7 +31,6 @@ export const newCounters = (): LoadCounters => ({
   unchecked: 0,
 });
 
-/** Adds a session's findings. */
 export function countFindings(counters: LoadCounters, findings: readonly Finding[]): void {
   for (const finding of findings) {
     if (finding.kind === 'moved') counters.moved += 1;
@@ -44,10 +42,7 @@ export function countFindings(counters: LoadCounters, findings: readonly Finding
   }
 }
 
-/**
- * Whether every session that was asked holds what was acknowledged, once and no more. A run that could check nothing has
- * not shown that nothing is lost.
- */
+/** Whether every session holds each acknowledged addition exactly once. A run that checked no session does not pass. */
 export const isIntact = (counters: LoadCounters): boolean =>
   counters.lost === 0 &&
   counters.lostSessions === 0 &&

@@ -1,7 +1,6 @@
 /**
- * What one session with a counter was told, and whether that can be true. Pure: fed by the load command, by the loads of the
- * tests, and by recorded histories. One request of a session is under way at a time. The failure drill knows every order in
- * which its requests can have happened; this knows a least and a most, whatever a session goes through and however long.
+ * Checks the responses for one session's counter, with one request in flight at a time. Unlike the drill, which searches all orders of
+ * requests, it tracks only a lower and an upper bound, so it works for histories of any length.
  */
 
 export type CounterEffect = 'add' | 'read';
@@ -15,29 +14,28 @@ export type RequestResult =
       readonly counter: number;
       readonly node: string | null;
     }
-  /** It may have run or not. */
+  /** The request may have run. */
   | { readonly kind: 'uncertain'; readonly effect: CounterEffect }
-  /** It ran, its answer is lost. */
+  /** The request ran, but its response was lost. */
   | { readonly kind: 'ran'; readonly effect: CounterEffect }
-  /** Certain that nothing ran. */
+  /** The request did not run. */
   | { readonly kind: 'refused' };
 
 export type Finding =
   | { readonly kind: 'moved'; readonly from: string; readonly to: string }
-  /** Acknowledged additions that are not there any more; `session`: the whole session is another one. */
+  /** Acknowledged additions are missing. With `session`, the whole session was lost. */
   | { readonly kind: 'lost'; readonly adds: number; readonly session: boolean }
-  /** Additions that nobody asked for. */
+  /** The counter has more additions than were requested. */
   | { readonly kind: 'doubled'; readonly adds: number };
 
 export interface CounterHistory {
-  /** Of the session that answered last; null before the first answer. */
+  /** Identifies the session of the last response; null before the first. */
   readonly marker: string | null;
   /** The counter is at least this: seen or acknowledged. */
   readonly least: number;
   /**
-   * The counter is at most this: every addition that was acknowledged or may have run. It never shrinks, as an addition
-   * without an answer may still arrive after later ones: no false alarm, at the price that a doubled addition can hide
-   * behind one that never ran.
+   * Upper bound: all additions that were acknowledged or may have run. It never shrinks, because an unanswered addition may still arrive
+   * late. That avoids false alarms, but a doubled addition can hide behind one that never ran.
    */
   readonly most: number;
   readonly node: string | null;
@@ -50,7 +48,6 @@ export interface HistoryStep {
 
 export const emptyHistory: CounterHistory = { marker: null, least: 0, most: 0, node: null };
 
-/** The history after `result`, and what is wrong or worth counting in it. */
 export function stepHistory(history: CounterHistory, result: RequestResult): HistoryStep {
   switch (result.kind) {
     case 'refused':

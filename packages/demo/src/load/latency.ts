@@ -2,7 +2,7 @@ const bucketsPerDoubling = 32;
 const bucketMax = 1024;
 const leastMs = 0.01;
 
-/** Times in buckets about 2 % wide, from 10 µs to hours, in fixed memory. autocannon's own count whole milliseconds. */
+/** Fixed-size histogram from 10 µs to hours, with buckets about 2 % wide. autocannon's own resolves only whole milliseconds. */
 export class Latency {
   readonly #buckets = new Float64Array(bucketMax);
   #count = 0;
@@ -14,7 +14,7 @@ export class Latency {
     this.#count += 1;
   }
 
-  /** The time, in ms, that the share `part` (0…1) of all stayed under; 0 when there were none. */
+  /** Returns milliseconds for `part` from 0 to 1, or 0 without samples. */
   quantile(part: number): number {
     let left = Math.ceil(part * this.#count);
     if (left === 0) return 0;

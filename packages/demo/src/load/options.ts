@@ -5,9 +5,9 @@ export interface LoadOptions {
   readonly connections: number;
   /** Seconds. */
   readonly duration: number;
-  /** At most so many requests. */
+  /** Maximum number of requests. */
   readonly requests: number;
-  /** Null: the cluster of the run directory. */
+  /** Null selects the cluster of the run directory. */
   readonly url: string | null;
   readonly runDir: string;
   readonly json: boolean;
@@ -45,7 +45,7 @@ export type ReadOptions =
   | { readonly kind: 'help' }
   | { readonly kind: 'wrong'; readonly problems: readonly string[] };
 
-/** The options in `args`, or everything that is wrong with them at once. */
+/** Returns the options, or all their problems at once. */
 export function readOptions(args: readonly string[]): ReadOptions {
   let values: Record<string, string | boolean | undefined>;
   try {

@@ -3,7 +3,6 @@ import type { LoadResult } from './run.ts';
 
 const whole = (value: number): string => Math.round(value).toLocaleString('en');
 
-/** The result as a table for people. */
 export function formatReport(result: LoadResult): string {
   const { tally, latencyMs } = result;
   const rows: readonly (readonly [name: string, value: string, note?: string])[] = [
@@ -35,6 +34,5 @@ function formatVerdict(counters: Readonly<LoadCounters>): string {
   return isWrong ? 'NOT every session holds what was acknowledged' : 'NOT every session could be checked';
 }
 
-/** The result as one JSON object. */
 export const formatJson = ({ tally, ...result }: LoadResult): string =>
   JSON.stringify({ ok: isIntact(tally), ...result, ...tally });

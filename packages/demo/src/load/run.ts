@@ -5,11 +5,11 @@ import { Latency } from './latency.ts';
 import type { LoadOptions } from './options.ts';
 import { LoadUser } from './user.ts';
 
-/** autocannon's wait for one answer; above the 10 s that Limpet itself may add. */
+/** This must exceed the 10 s that Limpet itself may add to a request. */
 const responseWaitSeconds = 15;
-/** With nobody listening autocannon reconnects at once: this ends such a run. */
+/** Ends a run against a closed port, where autocannon would reconnect in a tight loop. */
 const errorsMax = 2_000;
-/** How long the last look at all sessions may take. */
+/** Time limit for the final read of all sessions. */
 const checkMs = 30_000;
 
 export interface LoadResult {
@@ -23,8 +23,8 @@ export interface LoadResult {
 }
 
 /**
- * Loads the counter of the app at `url` over many sessions, then looks once at each. Ends by itself: after `duration`
- * seconds or `requests` requests, plus at most half a minute for the last look. `onStop` is given a function that ends it early.
+ * Loads the app's counter over many sessions for `duration` seconds or `requests` requests, then verifies each session within `checkMs`.
+ * `onStop` receives a function that ends the load early.
  */
 export async function runLoad(
   options: LoadOptions,
@@ -75,7 +75,7 @@ export async function runLoad(
   };
 }
 
-/** One look at each session after the run: what was acknowledged to its last request must still be there. */
+/** Reads each session once after the run, to verify that its last acknowledged write is still there. */
 async function lookAtAll(
   visitors: readonly LoadUser[],
   width: number,
@@ -111,7 +111,7 @@ async function look(visitor: LoadUser, url: string, until: AbortSignal): Promise
       };
       if (visitor.answered(answer, response.headers.getSetCookie())) return true;
     } catch {
-      // A look changes nothing: it is simply tried again.
+      // A read is safe to retry.
     }
     await new Promise((resolve) => setTimeout(resolve, pauseMs));
   }

@@ -3,7 +3,7 @@ import { classifyResponse } from './classify.ts';
 import { countFindings, type LoadCounters } from './counters.ts';
 import { type CounterEffect, type CounterHistory, emptyHistory, stepHistory } from './history.ts';
 
-/** Every so many requests of a session one only looks. */
+/** Every nth request of a session is a read. */
 const readEvery = 5;
 
 /** One session of the load: its cookie, its history, and the request it has under way. */
@@ -23,12 +23,11 @@ export class LoadUser {
     return this.#cookies.size === 0 ? null : [...this.#cookies].map(([name, value]) => `${name}=${value}`).join('; ');
   }
 
-  /** Whether it had a turn at all. */
   get wasAsked(): boolean {
     return this.#asked > 0;
   }
 
-  /** Whether an answer has named its session; until then there is no counter to look at. */
+  /** Whether a response has identified the session. Until then there is no counter to verify. */
   get isKnown(): boolean {
     return this.#history.marker !== null;
   }
@@ -41,12 +40,12 @@ export class LoadUser {
     return this.#effect;
   }
 
-  /** Begins the last look, which is no part of the load. */
+  /** Begins the final read, which is not counted as load. */
   askLast(): void {
     this.#effect = 'read';
   }
 
-  /** Takes the answer, and returns whether it was one about the counter. */
+  /** Records the response, and returns whether it contained the counter. */
   answered(response: LoadResponse, setCookies: readonly string[]): boolean {
     this.#keep(setCookies);
     if (response.status < 200 || response.status > 299) this.#counters.non2xx += 1;
@@ -58,7 +57,7 @@ export class LoadUser {
     return result.kind === 'answered';
   }
 
-  /** No answer came. `sent`: whether the request may have reached anybody. */
+  /** `sent` says whether the request may have reached the server. */
   unanswered(sent: boolean): void {
     this.#counters.errors += 1;
     if (!sent) return;
@@ -66,7 +65,7 @@ export class LoadUser {
     this.#mayHaveRun();
   }
 
-  /** The load ended before the answer came: it may have run, but nobody waited, so it counts nowhere. */
+  /** The load ended before the response. The request may have run, but counts neither as a request nor as an error. */
   abandoned(): void {
     this.#counters.requests -= 1;
     this.#mayHaveRun();

@@ -12,7 +12,7 @@ export interface Tour {
 }
 
 const crowd = { sessions: 100, connections: 5 };
-/** Before something happens, so that there is a load for it to happen to. */
+/** The load runs this long before the action starts. */
 const warmUpMs = 1_000;
 const loadSecondsMax = 60;
 const transfers = 20;
@@ -20,7 +20,7 @@ const transfers = 20;
 const whole = (value: number): string => value.toLocaleString('en');
 const money = (cents: number): string => (cents / 100).toLocaleString('en', { minimumFractionDigits: 2 });
 
-/** Signs in and looks twice: the price of a cold node. Gives the balance that all later chapters compare with. */
+/** Reads the balance twice to show the cost of a cold cache. Returns the balance that later chapters compare with. */
 export async function meet({ stage, customer }: Tour): Promise<BankResponse> {
   await stage.chapter('A customer signs in');
   await customer.signIn();
@@ -33,7 +33,7 @@ export async function meet({ stage, customer }: Tour): Promise<BankResponse> {
   return warm;
 }
 
-/** Has `action` happen while a hundred others, and the customer, use the bank. */
+/** Runs `action` while the customer and a hundred other users use the bank. */
 async function underLoad<T>({ bank, customer }: Tour, action: () => Promise<T>) {
   let stop = (): void => {};
   const options = { ...crowd, duration: loadSecondsMax, requests: 5_000_000, url: null, runDir: '', json: false };

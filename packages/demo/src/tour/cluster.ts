@@ -10,7 +10,7 @@ const app = fileURLToPath(new URL('../app.js', import.meta.url));
 const readyMs = 60_000;
 const commandMs = 90_000;
 
-/** What `limpet kill --json` says of a death, as far as the tour tells it. */
+/** The fields of `limpet kill --json` that the tour prints. */
 export interface KillReport {
   readonly sessions: number | null;
   readonly took: Readonly<Record<string, number>>;
@@ -24,18 +24,18 @@ interface TourStatus {
   readonly nodes: readonly { readonly id: string; readonly pid: number | null }[];
 }
 
-/** The demo app on four nodes, started and led by the commands that everybody has. */
+/** Runs the demo app on four nodes, using only the public commands. */
 export class TourCluster {
   readonly #folder = mkdtempSync(join(tmpdir(), 'limpet-tour-'));
   readonly #output: string[] = [];
   #supervisor: ChildProcess | null = null;
   url = '';
 
-  /** Resolves when it serves; rejects with what it said when it does not. */
+  /** Resolves when the cluster serves; otherwise rejects with its output. */
   async open(): Promise<void> {
     const args = ['start', app, '--nodes', '4', '--port', '0', '--admin-port', '0', '--log', 'json'];
     const child = spawn(process.execPath, [bin, ...args, '--run-dir', this.#folder], {
-      // Ctrl-C is the tour's: it ends the cluster then.
+      // Ctrl-C must reach only the tour, which then stops the cluster.
       detached: true,
       stdio: ['ignore', 'pipe', 'inherit'],
     });
@@ -55,7 +55,7 @@ export class TourCluster {
     });
   }
 
-  /** `limpet <words> --json` on this cluster. Rejects with what it said when it fails. */
+  /** Runs `limpet <words> --json` on this cluster. Rejects with the output if it fails. */
   command<T>(...words: readonly string[]): Promise<T> {
     return new Promise((resolve, reject) => {
       const args = [bin, ...words, '--json', '--run-dir', this.#folder];
@@ -66,7 +66,6 @@ export class TourCluster {
     });
   }
 
-  /** The process that runs the node now. */
   async pidOf(node: string): Promise<number> {
     const { nodes } = await this.command<TourStatus>('status');
     const pid = nodes.find(({ id }) => id === node)?.pid;

@@ -1,4 +1,4 @@
-/** What every answer of the bank says to somebody signed in. */
+/** Fields of every response to a signed-in user. */
 export interface BankResponse {
   readonly node: string;
   readonly buddy: string | null;
@@ -16,11 +16,11 @@ export interface PollResults {
   readonly way: readonly string[];
 }
 
-/** A click every so often: quicker than people, so that no short gap goes unseen. */
+/** The interval is short so that brief outages are noticed. */
 const clickMs = 25;
 const triesMax = 50;
 
-/** One browser: a cookie, and nothing of the cluster known but its address. */
+/** Acts as a browser, which knows only its cookie and the cluster's URL. */
 export class Customer {
   readonly #url: string;
   #cookie = '';
@@ -40,7 +40,7 @@ export class Customer {
     return (await response.json()) as BankResponse;
   }
 
-  /** Repeated under its key until the bank has said what came of it; gives how often it was sent. */
+  /** Retries with the same Idempotency-Key until the transfer succeeds. Returns the number of attempts. */
   async transfer(cents: number, key: string): Promise<number> {
     for (let tries = 1; tries <= triesMax; tries += 1) {
       const request = { payee: 'Corner Bakery', amount: (cents / 100).toFixed(2) };
@@ -52,7 +52,7 @@ export class Customer {
     throw new Error(`the transfer was not answered ${triesMax} times`);
   }
 
-  /** Looks at the balance again and again until `work` is over. */
+  /** Polls the balance until `work` settles. */
   async lookWhile(work: Promise<unknown>): Promise<PollResults> {
     let isOver = false;
     const end = (): void => {

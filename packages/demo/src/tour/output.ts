@@ -1,11 +1,11 @@
 import { styleText } from 'node:util';
 
-/** Between chapters people at a terminal get a moment to read; a file does not. */
+/** Reading pause between chapters, on a terminal only. */
 const pauseMs = 1_200;
 const nameWidth = 30;
 const valueWidth = 10;
 
-/** Where the tour is told: plain lines that a pipe takes as well, and a claim counts only when it holds. */
+/** Prints the tour as plain lines that also suit a pipe, and counts failed claims. */
 export class TourOutput {
   readonly #isTerminal = process.stdout.isTTY === true;
   readonly #isColoured = this.#isTerminal && !process.env.NO_COLOR && process.env.TERM !== 'dumb';
@@ -27,12 +27,11 @@ export class TourOutput {
     this.line(`   ${text}`);
   }
 
-  /** One measured value. */
   figure(name: string, value: string, note = ''): void {
     this.line(`     ${name.padEnd(nameWidth)}${value.padStart(valueWidth)}   ${note}`.trimEnd());
   }
 
-  /** Something that must be so; `found` says what is there instead. */
+  /** Prints a checked claim. `found` describes the actual state if the claim fails. */
   claim(holds: boolean, text: string, found = ''): void {
     if (holds) {
       this.line(`   ${this.#paint('green', '✓')} ${text}`);

@@ -6,7 +6,7 @@ import { readTransfer } from './input.ts';
 import { summaryOf } from './response-meta.ts';
 import { sessionOf } from './state.ts';
 
-/** Carries out the transfer in the body for the page and for the JSON alike. */
+/** Shared by the HTML form and the JSON API. */
 export async function transfer(
   req: Request,
   account: string,

@@ -8,7 +8,7 @@ import { type DataSource, noteMove, responseMetaOf, summaryOf } from './response
 import { nodeName } from './session-location.ts';
 import { defaultPreferences, endSession, sessionOf, startSession } from './state.ts';
 
-/** The same as the pages, as JSON. Every answer of somebody signed in has the facts of `responseMetaOf` beside its data. */
+/** The JSON equivalent of the pages. Responses to signed-in users include `responseMetaOf`. */
 export function apiRoutes(ledger: Ledger): Router {
   const routes = Router();
   routes.use(noteMove);
@@ -17,7 +17,7 @@ export function apiRoutes(ledger: Ledger): Router {
     res.json({ account: sessionOf(req).account, ...responseMetaOf(req, res, source), ...data });
   };
 
-  /** The account of this session; answers 401 and gives null when there is none. */
+  /** Responds with 401 and returns null if the user is not signed in. */
   function accountOf(req: Request, res: Response): string | null {
     const { account = null } = sessionOf(req);
     if (account === null) res.status(401).json({ error: 'not signed in', node: nodeName });

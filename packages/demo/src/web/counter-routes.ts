@@ -3,15 +3,14 @@ import { Router } from 'express';
 import { nodeName } from './session-location.ts';
 import { sessionOf } from './state.ts';
 
-/** What every answer of the counter says. */
 interface CounterResponse {
-  /** Drawn when the session was first counted up: another marker is another session. Null when it never was. */
+  /** Random value set at the first increment, null before it. A different marker means a different session. */
   readonly marker: string | null;
   readonly counter: number;
   readonly node: string | null;
 }
 
-/** A number in the session that `npm run load` counts up and checks. Looking at it makes no session. */
+/** A session counter that `npm run load` increments and verifies. Reading it creates no session. */
 export function counterRoutes(): Router {
   const routes = Router();
   routes.get('/counter', (req, res) => {

@@ -23,7 +23,7 @@ const statusOf = (error: unknown): number => {
   return typeof status === 'number' && status >= 400 && status < 600 ? status : 500;
 };
 
-/** Says that something failed, without saying what: the reason is in the log, not in somebody's browser. */
+/** Logs the cause of an error and keeps it out of the response. */
 const failed: ErrorRequestHandler = (error, req, res, next) => {
   if (res.headersSent) return next(error);
   const status = statusOf(error);
@@ -33,7 +33,6 @@ const failed: ErrorRequestHandler = (error, req, res, next) => {
   else res.send(openPage('Failed', html`<h1>That did not work</h1><p><a href="/">To the start</a></p>`));
 };
 
-/** The demo app. A request walks down this list. */
 export function createApp(ledger: Ledger = openLedger()): Express {
   const app = express();
   app.disable('x-powered-by');

@@ -21,7 +21,7 @@ const entities: Readonly<Record<string, string>> = {
   "'": '&#39;',
 };
 
-/** `text` with the five characters that mean something in HTML replaced; safe in text and in quoted attributes. */
+/** The result is safe in text and in quoted attributes. */
 const escapeHtml = (text: string): string => text.replace(/[&<>"']/g, (char) => entities[char] ?? char);
 
 function render(value: HtmlValue): string {

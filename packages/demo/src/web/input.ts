@@ -35,7 +35,7 @@ export function readTransfer(
   return { kind: 'request', request: { key, payee, cents } };
 }
 
-/** The preferences in the body; what is missing or unknown there stays as in `present`. */
+/** Missing or invalid fields keep their value from `present`. */
 export function readPreferences(req: Request, present: Preferences = defaultPreferences): Preferences {
   const [theme, amounts, rows] = [field(req, 'theme'), field(req, 'amounts'), field(req, 'rows')];
   return {

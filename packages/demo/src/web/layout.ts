@@ -26,10 +26,9 @@ ${body}
 </html>`}
 `;
 
-/** Only the first version does not say which it is. */
 const versionChip = appVersion === 'v1' ? null : html`<span class="chip">app <b>${appVersion}</b></span>`;
 
-/** A page of somebody who is not signed in; needs no session and makes none. */
+/** A page for anonymous users. It neither needs nor creates a session. */
 export const openPage = (title: string, content: Html): string =>
   frame(
     title,
@@ -42,7 +41,7 @@ export const openPage = (title: string, content: Html): string =>
 
 const formatBytes = (bytes: number): string => (bytes < 1024 ? `${bytes} B` : `${(bytes / 1024).toFixed(1)} KB`);
 
-/** Where this answer comes from; `live.js` keeps the first three up to date while the page stays open. */
+/** Shows where the response came from. `live.js` keeps the first three chips up to date. */
 const chips = (facts: ResponseMeta): Html => html`<p class="chips" id="chips">
 <span class="chip" data-fact="node">answered by <b>${facts.node ?? 'this process'}</b></span>
 <span class="chip" data-fact="copy"${facts.buddy === null ? html` hidden` : null}>copy on <b>${facts.buddy}</b></span>
@@ -52,7 +51,7 @@ const chips = (facts: ResponseMeta): Html => html`<p class="chips" id="chips">
 <span class="chip ${facts.warm ? 'warm' : 'cold'}">${facts.told}</span>${versionChip}
 </p>`;
 
-/** A page of somebody who is signed in. */
+/** A page for signed-in users. */
 export const page = (
   title: string,
   path: string,

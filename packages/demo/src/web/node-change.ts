@@ -1,4 +1,4 @@
-/** The node that answered last, kept in the session. Written when it changes only: looking at a page writes nothing. */
+/** The node that served the session last. It is written only on a change, so that page views do not write the session. */
 export interface LastNode {
   readonly node: string;
   /** Milliseconds since the epoch. */
@@ -14,10 +14,10 @@ export interface NodeChange {
   readonly diedAt: number | null;
 }
 
-/** How long a page goes on telling of a move. */
+/** How long pages show a move. */
 export const moveShownMs = 60_000;
 
-/** The move between the last answer and this one, or null. `diedAt`: when the node that answered last died, if it did. */
+/** The move since the last response, or null. `diedAt` is the time of the previous node's death, if any. */
 export function decideMove(
   seen: LastNode,
   earlier: NodeChange | null,
@@ -27,7 +27,7 @@ export function decideMove(
 ): NodeChange | null {
   const died = diedAt !== null && diedAt > seen.at ? diedAt : null;
   if (seen.node === node) return died === null ? null : { from: node, to: node, at: now, diedAt: died };
-  // The session went home to the restarted node: the death is still the news, not the way back.
+  // When the session returns to the restarted node, keep reporting the death rather than the return.
   const backHome = earlier !== null && earlier.diedAt !== null && earlier.from === node && !isOver(earlier, now);
   if (died === null && backHome) return { from: node, to: node, at: now, diedAt: earlier.diedAt };
   return { from: seen.node, to: node, at: now, diedAt: died };

@@ -14,12 +14,11 @@ import { defaultPreferences, endSession, type Preferences, sessionOf, startSessi
 
 type Render = (summary: Summary, purse: TransferHistory, preferences: Preferences) => Html;
 
-/** The pages for people. */
 export function pageRoutes(ledger: Ledger): Router {
   const routes = Router();
   routes.use(noteMove);
 
-  /** Shows a page that needs the sums, or sends whoever is not signed in to the start. */
+  /** Renders a page that needs the summary. Anonymous users are redirected to the start page. */
   async function show(req: Request, res: Response, title: string, path: string, render: Render): Promise<void> {
     const session = sessionOf(req);
     const { account } = session;

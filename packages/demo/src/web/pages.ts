@@ -6,14 +6,12 @@ import type { Transfer, TransferHistory } from '../bank/transfer.ts';
 import { type Html, html } from './html.ts';
 import type { Preferences } from './state.ts';
 
-/** Names of accounts are at most this long. */
 export const accountMax = 40;
 export const payeeMax = 60;
 
 const note = html`<p class="note">The ledger is a file of ${ledgerLines.toLocaleString('en')} made-up lines behind a delay of
 ${ledgerDelayMs} ms. It plays the slow database: after the first look the sums live in the session.</p>`;
 
-/** Where somebody signs in. */
 export const signInPage = (problem: string | null): Html => html`<h1>Limpet demo</h1>
 <p>A small bank. Any name will do; there is no password.</p>
 ${problem === null ? null : html`<p class="problem" role="alert">${problem}</p>`}
@@ -30,7 +28,6 @@ const amount = (cents: number, preferences: Preferences): Html =>
 const balanceNow = (summary: Summary, purse: TransferHistory, preferences: Preferences): Html =>
   html`<p class="big" id="balance">${formatCents(summary.balanceCents - purse.sentCents, preferences.amounts)}</p>`;
 
-/** The sums over the whole ledger. */
 export const overviewPage = (summary: Summary, purse: TransferHistory, preferences: Preferences): Html => html`
 ${balanceNow(summary, purse, preferences)}
 <p>${summary.entries.toLocaleString('en')} transactions in ${summary.categories.length} categories.</p>
@@ -43,7 +40,6 @@ ${balanceNow(summary, purse, preferences)}
 </table></div>
 ${note}`;
 
-/** The balance alone. */
 export const balancePage = (summary: Summary, purse: TransferHistory, preferences: Preferences): Html => html`
 ${balanceNow(summary, purse, preferences)}
 <div class="card"><dl>
@@ -74,7 +70,7 @@ export function transactionsPage(summary: Summary, purse: TransferHistory, prefe
 }
 
 export interface TransferForm {
-  /** Sent with the form: sending it twice moves the money once. */
+  /** Idempotency key of the form, so that submitting it twice moves the money once. */
   readonly key: string;
   readonly problem: string | null;
   readonly done: Transfer | null;
@@ -107,7 +103,6 @@ session and end with it.</p>`;
 const choice = (name: string, value: string, chosen: string, label: string): Html => html`<label class="choice"><input
 type="radio" name="${name}" value="${value}"${value === chosen ? html` checked` : null}> ${label}</label>`;
 
-/** What the account prefers. */
 export const preferencesPage = (
   preferences: Preferences,
 ): Html => html`<form method="post" action="/preferences" class="card">

@@ -7,7 +7,7 @@ import { type DemoAttributes, sessionOf } from './state.ts';
 
 export type DataSource = 'session' | 'ledger';
 
-/** What every page and every JSON answer says about itself. */
+/** Diagnostics included in every page and JSON response. */
 export interface ResponseMeta extends ShownLocation {
   /** Measured from the first middleware to here. */
   readonly ms: number;
@@ -27,7 +27,6 @@ export function startClock(_req: Request, res: Response, next: NextFunction): vo
 
 const formatMs = (ms: number): string => (ms < 1 ? ms.toFixed(1) : String(Math.round(ms)));
 
-/** The facts of an answer whose data came from `source`. */
 export function responseMetaOf(req: Request, res: Response, source: DataSource): ResponseMeta {
   const startedAt: unknown = res.locals.startedAt;
   const ms = typeof startedAt === 'number' ? performance.now() - startedAt : 0;
@@ -44,7 +43,7 @@ export function responseMetaOf(req: Request, res: Response, source: DataSource):
   };
 }
 
-/** Notes in the session that another node answers now than last time, and what is known of why. */
+/** Records in the session when the serving node has changed, and whether the previous one died. */
 export function noteMove(req: Request, _res: Response, next: NextFunction): void {
   const session = sessionOf(req);
   if (nodeName !== null && session.account !== undefined) {
@@ -57,7 +56,7 @@ export function noteMove(req: Request, _res: Response, next: NextFunction): void
   next();
 }
 
-/** The sums: from the session when they are there, else from the ledger, and then in the session. */
+/** Caches the ledger's summary in the session. */
 export async function summaryOf(
   session: DemoAttributes,
   account: string,

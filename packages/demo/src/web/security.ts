@@ -11,7 +11,7 @@ const contentPolicy = [
   "frame-ancestors 'none'",
 ].join('; ');
 
-/** Headers of every answer: nothing from elsewhere runs or loads, nobody frames it, nothing private is cached. */
+/** Forbids resources from other origins, framing and caching. */
 export function setHeaders(_req: Request, res: Response, next: NextFunction): void {
   res.set({
     'Content-Security-Policy': contentPolicy,
@@ -25,9 +25,8 @@ export function setHeaders(_req: Request, res: Response, next: NextFunction): vo
 const safeMethods: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS']);
 
 /**
- * Refuses a change asked for by a page of another origin (CSRF). The cookie's SameSite=Lax keeps it away already; this
- * holds where a sibling domain counts as the same site. Programs send neither header and are let through: they have no
- * cookie that was not given to them.
+ * CSRF protection for sibling domains, which SameSite=Lax treats as the same site. Clients other than browsers send neither header and are
+ * allowed, because they do not attach a user's cookie automatically.
  */
 export function refuseOtherOrigins(req: Request, res: Response, next: NextFunction): void {
   const origin = req.get('origin');

@@ -6,11 +6,11 @@ export interface ShownLocation {
   /** The node that takes over, null when there is none. */
   readonly buddy: string | null;
   readonly version: number | null;
-  /** Of the encoded attributes. */
+  /** Size of the encoded attributes. */
   readonly bytes: number | null;
 }
 
-/** What the demo asks of the runtime that Limpet puts into a worker; each part may be missing (`node app.js` alone). */
+/** The part of Limpet's worker runtime that the demo uses. It is absent under plain `node app.js`. */
 interface RuntimeApi {
   readonly placement?: (req: Request) => ShownLocation | null;
   readonly diedAgoMs?: (node: string) => number | null;

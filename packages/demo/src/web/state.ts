@@ -20,7 +20,7 @@ export interface DemoAttributes {
   preferences?: Preferences;
   seen?: LastNode;
   moved?: NodeChange;
-  /** Of `npm run load`: who this session is, and how often it was counted up. */
+  /** `marker` and `counter` are used by `npm run load`. */
   marker?: string;
   counter?: number;
 }
@@ -41,7 +41,7 @@ const whenDone = (start: (done: ControlCallback) => unknown): Promise<void> =>
     start((error) => (error ? reject(error) : resolve()));
   });
 
-/** A new id and an empty session: an id known before signing in must not be the one signed in (session fixation). */
+/** Starts an empty session with a new id, to prevent session fixation. */
 export async function startSession(req: Request): Promise<DemoAttributes> {
   await whenDone((done) => controlsOf(req).regenerate(done));
   return sessionOf(req);

@@ -9,7 +9,7 @@ const mib = 1024 ** 2;
 
 type AutoRestartSettings = Pick<Settings, 'watch' | 'watchIgnore' | 'maxMemory' | 'runDir'>;
 
-/** Watches over a cluster that serves, as the settings ask for it, until it stops. `say`: for people. */
+/** Implements --watch and --max-memory until the cluster stops. `say` receives messages for the operator. */
 export class AutoRestart {
   readonly #cluster: Cluster;
   readonly #appFile: string;
@@ -25,7 +25,7 @@ export class AutoRestart {
     void cluster.stopped.then(() => this.#close());
   }
 
-  /** Begins anew where that is something else than before: what is known of earlier restarts is forgotten then. */
+  /** Applies the settings. If they have changed, the history of restarts is reset. */
   follow({ watch, watchIgnore, maxMemory, runDir }: AutoRestartSettings): void {
     const wanted = JSON.stringify([watch, watchIgnore, maxMemory]);
     if (wanted === this.#followed) return;

@@ -1,26 +1,26 @@
 import { type FSWatcher, readdirSync, statSync, watch } from 'node:fs';
 import { basename, join, sep } from 'node:path';
 
-/** An editor writes a file in several steps, a compiler many files one after the other. */
+/** Debounce time: editors write a file in several steps, and compilers write many files. */
 const quietMs = 200;
-/** The kernel bounds how many folders a user may watch; an app that has more is better watched in part. */
+/** The kernel limits watches per user, so a larger app is watched only in part. */
 const foldersMax = 2_000;
 
 const codePattern = /\.(?:[cm]?[jt]s|[jt]sx|json|node|wasm)$/;
 const settingsPattern = /^(?:\.env(?:\..+)?|limpet\.config\..+)$/;
 
-/** Whether the file is of those that a start of the cluster reads, not the app. */
+/** Whether Limpet reads this file at start, rather than the app. */
 export const isSettings = (path: string): boolean => settingsPattern.test(basename(path));
 
 export interface FileWatchOptions {
   readonly folder: string;
-  /** Files and folders that do not count, absolute. */
+  /** Absolute paths of files and folders. */
   readonly ignored: readonly string[];
-  /** Called when nothing has changed for a moment, with all that had. */
+  /** Called with all changed paths after `quietMs` without a change. */
   changed(paths: ReadonlySet<string>): void;
 }
 
-/** Watches a folder and those in it, but for node_modules and what a dot hides: one watch of the kernel for each folder. */
+/** Watches a folder tree, except node_modules and hidden folders, with one kernel watch per folder. */
 export class FileWatch {
   readonly #options: FileWatchOptions;
   readonly #watchers = new Map<string, FSWatcher>();
@@ -36,7 +36,7 @@ export class FileWatch {
     return this.#watchers.size;
   }
 
-  /** Gives the files in it. */
+  /** Returns the files in the folder. */
   #follow(folder: string): readonly string[] {
     if (this.#watchers.has(folder) || this.#watchers.size >= foldersMax) return [];
     try {
@@ -51,7 +51,7 @@ export class FileWatch {
         return this.#mayEnter(path) ? this.#follow(path) : [];
       });
     } catch {
-      // Gone again, or not readable: nothing that the app can load.
+      // The folder was removed or is unreadable, so the app cannot load from it either.
       return [];
     }
   }
@@ -76,7 +76,7 @@ export class FileWatch {
     const isFolder = statSync(path, { throwIfNoEntry: false })?.isDirectory() ?? this.#watchers.has(path);
     if (!isFolder) this.#note(path);
     else if (this.#mayEnter(path)) {
-      // A folder of this name may be another one than before.
+      // The folder may have been replaced by another of the same name.
       this.#forget(path);
       for (const file of this.#follow(path)) this.#note(file);
     }

@@ -1,18 +1,18 @@
 import type { NodeStatus, Status } from '@limpet/supervisor';
 
-/** So many looks in a row: what a collection gives back a second later is no leak. */
+/** Consecutive samples above the limit. Memory that garbage collection frees a second later is not a leak. */
 const looksMin = 3;
-/** A node that needs as much again so soon needs it always: starting it anew again and again would help nobody. */
+/** A node that exceeds the limit again within this time needs that much memory, so further restarts would not help. */
 export const cooldownMs = 600_000;
 
 type NodeMemory = Pick<NodeStatus, 'id' | 'incarnation' | 'health' | 'mode' | 'leaving' | 'memoryBytes'>;
 
 export type MemoryStep =
   | { readonly kind: 'restart'; readonly node: string; readonly bytes: number }
-  /** Above the limit, and left alone: it was started anew for that `sinceMs` ago. Said once of each process. */
+  /** The node is above the limit but was already restarted for that `sinceMs` ago. Reported once per process. */
   | { readonly kind: 'spare'; readonly node: string; readonly bytes: number; readonly sinceMs: number };
 
-/** Decides which node has grown too large. One at a time, never in a loop. */
+/** Selects nodes to restart for their memory use, one at a time and without restart loops. */
 export class MemoryLimit {
   readonly #maxBytes: number;
   readonly #looks = new Map<string, number>();
@@ -23,7 +23,7 @@ export class MemoryLimit {
     this.#maxBytes = maxBytes;
   }
 
-  /** One look. `isQuiet`: nobody joins, leaves or is started anew, and the view is settled. */
+  /** Takes one sample. `isQuiet` means that the view is settled and no node is joining, leaving or restarting. */
   step(nodes: readonly NodeMemory[], isQuiet: boolean, nowMs: number): MemoryStep | null {
     for (const node of nodes) {
       const isOver = node.health === 'alive' && node.mode === 'ready' && node.memoryBytes > this.#maxBytes;

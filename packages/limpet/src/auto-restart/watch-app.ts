@@ -5,10 +5,9 @@ import { count } from '../output/format-banner.ts';
 import { FileWatch, isSettings } from './file-watch.ts';
 import { findSyntaxError } from './syntax.ts';
 
-/** So many files are named and checked; a build changes hundreds, and its compiler has checked them. */
+/** Maximum files listed and checked. A build changes hundreds, but its compiler has already checked them. */
 const checkedMax = 50;
 
-/** The folder of the package that the app file belongs to: what changes in it is the app. */
 function packageFolderOf(file: string): string {
   const own = dirname(file);
   for (let folder = own; folder !== dirname(folder); folder = dirname(folder)) {
@@ -29,7 +28,7 @@ export class AppWatch {
   readonly #options: AppWatchOptions;
   readonly #folder: string;
   readonly #files: FileWatch;
-  /** Files that did not parse when they were last looked at. */
+  /** Files that failed their last syntax check. */
   #broken: ReadonlySet<string> = new Set();
   #last: Promise<void> = Promise.resolve();
 

@@ -3,7 +3,7 @@ import { loadSettings } from '../options/resolve-options.ts';
 import type { FlagKind } from '../parsing/arguments.ts';
 import type { Screen } from '../terminal/screen.ts';
 
-/** A flag that is no option of the cluster: it says what this one call does. */
+/** A flag of one command, as opposed to an option of the cluster. */
 export interface CommandFlag {
   readonly flag: string;
   readonly kind: FlagKind;
@@ -12,7 +12,6 @@ export interface CommandFlag {
   readonly means: string;
 }
 
-/** What a command was called with. */
 export interface Invocation {
   readonly words: readonly string[];
   readonly flags: ReadonlyMap<string, readonly string[]>;
@@ -31,7 +30,7 @@ export interface Command {
   readonly usage: string;
   readonly summary: string;
   readonly about: string;
-  /** Words after the name: `[least, most]`, and what a missing one is called. */
+  /** Minimum and maximum number of positional arguments. `wordName` names a missing one in the error. */
   readonly words: readonly [number, number];
   readonly wordName: string;
   readonly options: readonly OptionName[];
@@ -50,7 +49,7 @@ export const jsonFlag: CommandFlag = {
 /** A command that takes longer than this says what it waits for. */
 const timeoutMs = 1_000;
 
-/** Gives what comes of `work`; people at a terminal are told what it waits for when that takes longer than a second. */
+/** Awaits `work`. On a terminal it prints `what` if that takes longer than a second. */
 export async function waitFor<T>({ screen }: Invocation, what: string, work: Promise<T>): Promise<T> {
   const timer = setTimeout(() => {
     if (screen.isTerminal) screen.err('', screen.paint('dim', `waiting for ${what} …`));
@@ -62,10 +61,9 @@ export async function waitFor<T>({ screen }: Invocation, what: string, work: Pro
   }
 }
 
-/** Where the options of commands that only talk to a running cluster come from. */
+/** Options of the commands that only talk to a running cluster. */
 export const clientOptions: readonly OptionName[] = ['runDir', 'config'];
 
-/** The run directory, the one thing a command needs to find its cluster. */
 export async function findRunDir(call: Invocation): Promise<Settings['runDir']> {
   return (await loadSettings(call, clientOptions)).settings.runDir;
 }

@@ -1,7 +1,7 @@
 import { LimpetError, type PinTarget, parseNodeId } from '@limpet/core';
 import type { Invocation } from './command.ts';
 
-/** Where `--to` leads: `n5` is a node, `shop/b` an upstream or a version of a pool, `home` where one would be without it, all else a version. */
+/** Parses `--to`: `n5` is a node, `shop/b` an upstream or version of a pool, `home` the default placement, anything else a version. */
 export function readDestination(call: Invocation): PinTarget {
   const written = call.flags.get('--to')?.[0];
   if (written === undefined) {

@@ -2,11 +2,11 @@ import { LimpetError, parseNodeId } from '@limpet/core';
 import type { Status, UpstreamStatus } from '@limpet/supervisor';
 import { findRunDir, type Invocation } from './command.ts';
 
-/** The node, or the program behind a pool, that the command's first word names: `n1`, `shop`, `shop/n1`. */
+/** The node or upstream that the first argument names: `n1`, `shop`, `shop/n1`. */
 export async function readTarget(call: Invocation): Promise<string> {
   const [word = ''] = call.words;
   if (parseNodeId(word) !== null) return word;
-  // Only the cluster knows how the programs behind its pools are called.
+  // Only the running cluster knows the names of its upstreams.
   const { askCluster } = await import('@limpet/supervisor');
   const status = (await askCluster(await findRunDir(call), 'status', null)) as Status;
   if (findUpstream(status, word) !== null) return word;
@@ -15,7 +15,7 @@ export async function readTarget(call: Invocation): Promise<string> {
   throw new LimpetError('LIMPET_USAGE', { problem: `"${word}" is no node: nodes are called n1, n2, …${others}` });
 }
 
-/** The upstream of this name; null: it is a node's. A node goes before an upstream, as in the supervisor. */
+/** Returns null for an unknown name or a node's name: nodes take precedence, as in the supervisor. */
 export function findUpstream({ nodes, pools }: Pick<Status, 'nodes' | 'pools'>, target: string): UpstreamStatus | null {
   if (nodes.some(({ id }) => id === target)) return null;
   for (const { name: pool, upstreams } of pools) {

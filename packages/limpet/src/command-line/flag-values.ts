@@ -7,7 +7,7 @@ import type { CommandFlag, Invocation } from './command.ts';
 
 /** A flag of one command that is a whole number. */
 export interface NumberFlag {
-  /** Null: the least, unless the command draws one. */
+  /** Null means `least`, unless the command picks a random value. */
   readonly byDefault: number | null;
   readonly least: number;
   readonly most: number;
@@ -28,7 +28,7 @@ export function readNumber(call: Invocation, flag: string, numberFlag: NumberFla
   return value;
 }
 
-/** What the flag says, read as an option of the cluster would be; `byDefault` without it. Throws LIMPET_USAGE. */
+/** Parses the flag like a cluster option, or returns `byDefault` if it is absent. Throws LIMPET_USAGE. */
 export function readFlag<T>(call: Invocation, flag: string, reader: OptionReader<T>, byDefault: T): T {
   const written = call.flags.get(flag)?.[0];
   const value = written === undefined ? byDefault : reader.read(written, call.folder);
@@ -36,7 +36,6 @@ export function readFlag<T>(call: Invocation, flag: string, reader: OptionReader
   throw new LimpetError('LIMPET_USAGE', { problem: `${flag} is ${written}: ${reader.allowed}` });
 }
 
-/** Paths of the app that a command is to ask for. */
 export function readPaths(call: Invocation, problems: string[]): readonly string[] {
   const paths = call.flags.get('--path') ?? [];
   for (const path of paths) if (!path.startsWith('/')) problems.push(`--path is ${path}: a path begins with /`);
@@ -50,7 +49,7 @@ export const passOn = (call: Invocation, names: readonly OptionName[]): readonly
     return given === undefined ? [] : [flagOf(name), given.join(',')];
   });
 
-/** The file of `--report`, null without one. Said before the minutes that the report takes: where it could not be written. */
+/** The file of `--report`, or null. A missing folder is reported now, rather than after a run of several minutes. */
 export function readReportFile(call: Invocation, problems: string[]): string | null {
   const written = call.flags.get('--report')?.[0];
   if (written === undefined) return null;

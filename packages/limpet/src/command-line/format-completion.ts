@@ -1,7 +1,7 @@
 import { flagOf, optionNames, options } from '../options/options.ts';
 import type { Command } from './command.ts';
 
-/** The function for bash, line by line, made of the tables that the commands themselves read. */
+/** Generates the bash function from the command and option tables. */
 export function formatCompletion(commands: readonly Command[]): readonly string[] {
   const names = commands.map(({ name }) => name);
   const nodeCommands = commands.filter(({ wordName }) => wordName.startsWith('a node')).map(({ name }) => name);
@@ -20,14 +20,14 @@ export function formatCompletion(commands: readonly Command[]): readonly string[
     '    [ -n "$words" ] || case "${COMP_WORDS[1]}:$word" in',
     ...commands.map((command) => `      ${command.name}:-*) words='${flagsOf(command)}' ;;`),
     `      ${nodeCommands.map((name) => `${name}:*`).join('|')})`,
-    // The files that the nodes of this folder write to: no process has to be asked.
+    // Node names come from the log files, so completion need not query the cluster.
     '        words=$(cd .limpet/logs 2>/dev/null && printf "%s\\n" n*.log | sed -n "s/\\.log$//p") ;;',
     `      help:*) words='${names.join(' ')}' ;;`,
     '    esac',
     '  fi',
     '  COMPREPLY=($(compgen -W "$words" -- "$word"))',
     '}',
-    // Files where nothing else fits.
+    // `-o default` falls back to file names.
     'complete -o default -F _limpet limpet',
   ];
 }

@@ -5,7 +5,6 @@ const widthMax = 100;
 const indent = 28;
 const nameWidth = 10;
 
-/** Help of the whole command line. */
 export function formatHelp(commands: readonly Command[], version: string): string {
   const lines = commands.map((one) => `  limpet ${one.name.padEnd(nameWidth)} ${one.summary}`);
   return [
@@ -21,7 +20,6 @@ export function formatHelp(commands: readonly Command[], version: string): strin
   ].join('\n');
 }
 
-/** Help of one command: what it does, its options out of the one table, examples. */
 export function formatCommandHelp(command: Command): string {
   const own = command.flags.map((one) => entry(`${one.flag} ${one.placeholder}`.trim(), [one.means]));
   const fromTable = command.options.map((name) => formatOption(name));

@@ -1,4 +1,4 @@
-/** Aborted by Ctrl-C, or by a request to end: for commands that first clean up what they have started. */
+/** Aborts on SIGINT or SIGTERM, for commands that must clean up before they exit. */
 export function interruption(): AbortSignal {
   const interrupted = new AbortController();
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => interrupted.abort());

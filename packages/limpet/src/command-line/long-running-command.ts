@@ -3,27 +3,26 @@ import type { Query, Status } from '@limpet/supervisor';
 import { ms } from '../output/format-death.ts';
 import { findRunDir, type Invocation } from './command.ts';
 
-/** How often the cluster is asked how far it is. */
+/** Interval for polling the cluster's status. */
 const lookMs = 200;
-/** How often progress is printed when no one watches it live. */
+/** Minimum interval between progress lines. */
 const tellMs = 1_000;
 
-/** One wish of an operator, followed until it has come true. */
+/** An operator's request, which the command follows until it is complete. */
 export interface LongRunningCommand {
-  /** Absent: the cluster has taken it already. */
+  /** Absent if the caller has already sent the request. */
   readonly question?: Query;
   readonly body?: unknown;
-  /** Whether it has come true. */
   isDone(status: Status): boolean;
-  /** What is left, for people; null: nothing new to say. */
+  /** Returns the progress line. */
   describe(status: Status): string;
-  /** Says that it cannot come true any more, null while it can. */
+  /** Returns why the operation can no longer complete, or null. */
   failure?(status: Status): string | null;
-  /** The last line. */
+  /** The line printed on success. */
   readonly done: string | ((status: Status) => string);
 }
 
-/** Has the cluster take the wish, prints how far it is, and returns when it has come true. */
+/** Sends the request and prints progress until the operation is complete. */
 export async function runToCompletion(call: Invocation, operation: LongRunningCommand): Promise<0 | 1> {
   const runDir = await findRunDir(call);
   const { askCluster } = await import('@limpet/supervisor');
@@ -74,7 +73,7 @@ export function describeMove({ moving }: Status): string {
   return `${node}: ${left} of ${total} sessions ${what}${pace}`;
 }
 
-/** How a node on its way out is doing. */
+/** The progress line for a draining node. */
 export function describeLeaving(status: Status, node: string): string {
   const found = status.nodes.find(({ id }) => id === node);
   if (found === undefined || status.moving !== null || !found.leaving) return describeMove(status);

@@ -8,17 +8,17 @@ import { hasTerminal, SignalRules } from './signals.ts';
 const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
 export interface ClusterCalls {
-  /** The app's file, for the error that no node runs it. */
+  /** The app's file, named in the error if no node starts. */
   readonly app: string;
   /** An abort before the cluster is ready ends what has been started and rejects. */
   start(onEvent: (event: ClusterEvent) => void, signal: AbortSignal): Promise<Cluster>;
-  /** Called once it serves: whoever watches over something besides. */
+  /** Called once the cluster serves, to start watchers such as auto-restart. */
   attend(cluster: Cluster, say: (message: string) => void): void;
-  /** A changed configuration was taken in. */
+  /** Called after a changed configuration is applied. */
   reloaded(): void;
 }
 
-/** Starts a cluster and stays with it until it has ended; signals are turned into what they ask for. */
+/** Starts a cluster and handles signals until it has stopped. */
 export async function runCluster(calls: ClusterCalls, log: ClusterLog): Promise<ExitCode> {
   const run = new ClusterRunner(calls, log);
   const rules = new SignalRules(hasTerminal());
@@ -30,7 +30,7 @@ export async function runCluster(calls: ClusterCalls, log: ClusterLog): Promise<
       else if (action.kind === 'reload') void run.reload();
     });
   }
-  // As nginx is told after a rotation. Without a listener Node opens its debugger.
+  // SIGUSR1 reopens logs after a rotation, as in nginx. Without a listener Node would open its debugger.
   process.on('SIGUSR1', () => run.reopenLogs());
   try {
     return await run.live();
@@ -62,7 +62,7 @@ class ClusterRunner {
     });
   }
 
-  /** Resolves with the exit code when the cluster has ended, whoever asked for it; rejects when it cannot start. */
+  /** Resolves with the exit code when the cluster has stopped for any reason. Rejects if it cannot start. */
   async live(): Promise<ExitCode> {
     const starting = this.#calls
       .start((event) => this.#see(event), this.#starting.signal)
@@ -85,7 +85,7 @@ class ClusterRunner {
     else void this.#cluster.stop();
   }
 
-  /** What comes of it is an event; that the configuration cannot be used harms nobody. */
+  /** The result arrives as an event. An invalid configuration is only logged. */
   async reload(): Promise<void> {
     try {
       await this.#cluster?.reload();

@@ -1,8 +1,7 @@
 import { closeSync, openSync } from 'node:fs';
 
-/** What a signal asks for. */
 export type SignalAction =
-  /** Finish what runs, then exit 0. */
+  /** Finish running requests, then exit 0. */
   | { readonly kind: 'drain'; readonly signal: string }
   /** End everything at once, exit 130. */
   | { readonly kind: 'end' }
@@ -13,7 +12,7 @@ export type SignalAction =
 /** npm and the terminal each deliver a Ctrl-C to a script under `exec`, within a millisecond of each other. */
 const secondInterruptMs = 1000;
 
-/** Turns signals into wishes. `nowMs`: any monotonic clock. */
+/** Maps signals to actions. `nowMs` may come from any monotonic clock. */
 export class SignalRules {
   readonly #hasTerminal: boolean;
   #drainingSince: number | null = null;
@@ -34,8 +33,8 @@ export class SignalRules {
 }
 
 /**
- * Whether a hang-up means that somebody closed a terminal: there is a controlling one, and it is used. Under `nohup`
- * none of the three streams is a terminal; node undoes the ignored SIGHUP that nohup sets, so it is honoured here.
+ * Whether SIGHUP means a closed terminal: the process has a controlling terminal and uses it. Node resets the ignored SIGHUP that `nohup`
+ * sets, so nohup is detected by none of the three streams being a terminal.
  */
 export function hasTerminal(): boolean {
   if (!process.stdin.isTTY && !process.stdout.isTTY && !process.stderr.isTTY) return false;

@@ -36,6 +36,6 @@ export function readVersion(call: Invocation, written: string | undefined, error
 export const readPercent = (call: Invocation, flag: string, byDefault: number): number =>
   readFlag(call, flag, percent, byDefault);
 
-/** Why the version was taken back; null: it was not. */
+/** Why the version was rolled back, or null. */
 export const recallOf = ({ lastRecall }: Status, name: string): string | null =>
   lastRecall?.version === name ? `${name} was taken back: ${lastRecall.why}` : null;

@@ -76,7 +76,7 @@ async function list(call: Invocation): Promise<ExitCode> {
   return 0;
 }
 
-/** What stands behind `limpet canary`, with how many words it takes. */
+/** The subcommands, each with its number of arguments. */
 const actions = {
   start: { run: start, words: 1, usage: 'start <file>' },
   share: { run: share, words: 2, usage: 'share <version> <percent>' },

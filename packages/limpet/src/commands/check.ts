@@ -50,7 +50,7 @@ export const check: Command = {
   },
 };
 
-/** Pool by pool what it says itself, and what counts for it because it says nothing else. */
+/** Each pool's own settings, followed by those it inherits. */
 const poolParts = ({ pools }: Settings, parts: readonly NestedValue[]): readonly NestedValue[] =>
   pools.flatMap((pool) => [
     ...parts.filter(({ path }) => path[0] === 'pools' && path[1] === pool.name),

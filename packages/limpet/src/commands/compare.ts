@@ -129,7 +129,7 @@ async function runAndTell(
     writeFileSync(join(dirname(file), picture), drawReport(report));
   }
   call.screen.page(isJson ? JSON.stringify(report) : formatReport(report));
-  // What was asked for and could not be measured is no success; what this machine does not have is said.
+  // A row that could not be measured fails the command, unless it was skipped for a missing requirement.
   const isWhole = rows.every(({ steady }, at) => steady !== null || setups[at]?.missing !== null);
   return isWhole && rows.some(({ steady }) => steady !== null) && !interrupted.aborted ? 0 : 1;
 }

@@ -2,7 +2,7 @@ import { LimpetError } from '@limpet/core';
 import type { Command } from '../command-line/command.ts';
 import { formatCompletion } from '../command-line/format-completion.ts';
 
-/** The command that prints what a shell needs to complete all others. `commands`: called when it runs, for they include it. */
+/** `commands` is a function because the list includes this command. */
 export const completionOf = (commands: () => readonly Command[]): Command => ({
   name: 'completion',
   usage: 'completion bash',

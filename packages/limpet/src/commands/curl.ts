@@ -45,7 +45,7 @@ export const curl: Command = {
       for (const [name, value] of answer.headers) call.screen.out(`${name}: ${value}`);
       call.screen.out('');
     }
-    // Into a file or a program goes every byte as it is.
+    // Files and pipes get the bytes unchanged.
     const shown = call.screen.isTerminal ? forTerminal(answer.message) : answer.message;
     await pipeline(shown, process.stdout, { end: false });
     return 0;
@@ -62,7 +62,7 @@ function readHeaders(call: Invocation, problems: string[]): [string, string][] {
     const [, name = '', value = ''] =
       /^([!#$%&'*+\-.^_`|~0-9A-Za-z]+):[ \t]*([\t\x20-\x7e\x80-\xff]*)$/.exec(line) ?? [];
     if (name === '') problems.push(`-H is "${line}": a name, a colon and a value`);
-    // Balancers and workers talk in these: nobody else may.
+    // These headers are reserved for balancers and workers.
     else if (name.toLowerCase().startsWith(internalPrefix))
       problems.push(`-H names ${name}: those headers are the cluster's own`);
     else return [[name, value]];

@@ -5,7 +5,7 @@ import { describeMove, runToCompletion } from '../command-line/long-running-comm
 import { readVersion, recallOf, versionFlags } from '../command-line/version-flags.ts';
 import { duration, whole } from '../parsing/option-readers.ts';
 
-/** A program that fails one request in twenty is not what anybody wanted to deploy. */
+/** Percentage of failed requests above which a deploy is rolled back. */
 const errorsMaxDefault = 5;
 
 export const deploy: Command = {

@@ -30,12 +30,11 @@ const passedOn: readonly OptionName[] = [
   'config',
 ];
 
-/** V8's limit of the heap: how a fault of memory ends in a second, and not when the machine's memory is full. */
+/** With a heap limit, the memory fault crashes its worker in a second instead of filling the machine's memory. */
 const heapFlag = '--max-old-space-size';
 /** In MiB, for the workers of the drill's own app. */
 const heapMiB = 64;
 
-/** Numbers of the drill: default, least, most. */
 const numbers = {
   '--seed': { byDefault: null, least: 0, most: 2 ** 31, means: 'Random seed. The same seed gives the same faults.' },
   '--kills': {
@@ -159,7 +158,7 @@ export const drill: Command = {
   },
 };
 
-/** How the heap of the workers is limited: by what was given, by us, or, as nobody but its author knows what an app needs, not at all. */
+/** The drill adds a heap limit only for its own app, because it cannot know how much memory another app needs. */
 function planHeap(
   faults: readonly FaultKind[],
   nodeArgs: readonly string[],
@@ -171,8 +170,8 @@ function planHeap(
 }
 
 /**
- * How long sessions live: what ended is remembered for about their idle limit, and copied after every death, so the drill's cluster has a
- * short one unless somebody has set another. Throws LIMPET_OPTIONS when the drill would not ask its sessions often enough.
+ * Tombstones last about as long as the idle timeout and are copied after every death, so the drill defaults to a short timeout. Throws
+ * LIMPET_OPTIONS if sessions would expire between the drill's requests.
  */
 function planTimeouts({ idle, absolute, deadline }: Settings, origin: OptionOrigin, leastMs: number): SessionTimeouts {
   const idleMs = origin === 'default' ? Math.min(leastMs, absolute) : idle;

@@ -44,7 +44,7 @@ export const kill: Command = {
   },
 };
 
-/** `KILL`, `SIGKILL`, `kill`: SIGKILL. */
+/** Accepts `KILL`, `SIGKILL` and `kill` alike. */
 function readSignal(call: Invocation, problems: string[]): string {
   const written = call.flags.get('--signal')?.[0] ?? 'KILL';
   const name = `SIG${written.toUpperCase().replace(/^SIG/, '')}`;

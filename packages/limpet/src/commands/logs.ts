@@ -2,7 +2,7 @@ import { didYouMean, LimpetError } from '@limpet/core';
 import { type Command, clientOptions, findRunDir, type Invocation } from '../command-line/command.ts';
 import { formatOutput } from '../output/cluster-log.ts';
 
-/** How often the files are looked at. */
+/** Polling interval for `-f`. */
 const lookMs = 100;
 const linesUsual = 20;
 const linesMax = 10_000;
@@ -56,7 +56,7 @@ function readLines({ flags, problems }: Invocation): number {
   return Number(text);
 }
 
-/** Without a name all but the access log, which would drown the rest. */
+/** The access log is left out by default, because its volume would hide the other output. */
 function choose(wanted: string | undefined, present: readonly string[], runDir: string): readonly string[] {
   if (present.length === 0) throw new LimpetError('LIMPET_NO_CLUSTER', { dir: runDir });
   if (wanted === undefined) return present.filter((name) => name !== 'access');

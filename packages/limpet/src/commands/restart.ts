@@ -26,7 +26,7 @@ export const restart: Command = {
     return runToCompletion(call, {
       question: 'restart',
       body: node === null ? null : { node },
-      // One that was down is not among those to be restarted: it is just started.
+      // A node that was down is started directly and never appears in `restarts`.
       isDone: ({ restarts, settled, next, ring }) =>
         settled && next === null && !isLeft(restarts) && (node === null || ring.includes(node)),
       describe: (status) => `${status.restarts.length} to go · ${describeMove(status)}`,

@@ -27,7 +27,7 @@ export const scale: Command = {
       body: { nodes },
       isDone: (status) =>
         status.settled &&
-        // Others may run beside the main version, and those of a former one still end.
+        // Nodes of other versions may run too, and those of a removed version may still be stopping.
         status.versions[0]?.nodes.length === nodes &&
         status.nodes.length === status.versions.reduce((sum, one) => sum + one.nodes.length, 0) &&
         status.nodes.every(({ id, mode, givenUp }) => mode === 'drain' || givenUp || status.ring.includes(id)),

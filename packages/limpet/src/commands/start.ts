@@ -116,7 +116,7 @@ async function openFor(
 ): Promise<ClusterLog> {
   if (kind === 'json') return (await import('../output/json-log.ts')).openJsonLog(writer, facts);
   const { signedUrl } = await import('@limpet/supervisor');
-  // Never into a file: whoever can read that could operate the cluster.
+  // The link contains the admin token, so it must never be written to a file.
   const adminLink = (url: string): string => (call.screen.isTerminal ? signedUrl(settings.runDir, url) : url);
   return openPrettyLog(writer, call.screen, facts, () => performance.now(), adminLink);
 }

@@ -8,9 +8,9 @@ import { formatTop } from '../top/frame.ts';
 import { followEvents } from '../top/live-events.ts';
 import { Terminal } from '../top/terminal.ts';
 
-/** Between two tries to find the cluster again. */
+/** Delay between attempts to reconnect. */
 const againMs = 500;
-/** As many as a tall terminal shows. */
+/** Enough events to fill a tall terminal. */
 const happeningsMax = 200;
 
 export const top: Command = {
@@ -69,7 +69,7 @@ class Top {
     this.#chosen = first.nodes[0]?.id ?? '';
   }
 
-  /** Resolves when somebody has had enough. */
+  /** Resolves when the user quits. */
   async run(): Promise<void> {
     const { signal } = this.#over;
     this.#terminal.open({ key: (key) => this.#press(key), resized: () => this.#draw() });
@@ -85,7 +85,7 @@ class Top {
     this.#terminal.close();
   }
 
-  /** The cluster is gone or has another supervisor, with an admin port of its own. */
+  /** Looks up the admin URL again, because a new supervisor may use another port. */
   async #seek(error: unknown): Promise<void> {
     this.#notice = wordsOf(error);
     try {
@@ -120,7 +120,7 @@ class Top {
     const asked = this.#asked;
     this.#asked = null;
     this.#notice = null;
-    // Ctrl-C is a key here, as the terminal gives every one as it is.
+    // In raw mode Ctrl-C arrives as a key, not as a signal.
     if (key === 'q' || key === '\x03') {
       this.#over.abort();
       return;

@@ -5,8 +5,7 @@ import type { SessionMiddleware } from '@limpet/session';
 import { DrillEndpoint } from '@limpet/worker/drill-endpoint';
 import { type BaselineNodePlan, planVariable } from './baseline-plan.ts';
 
-// A node as many apps have it today: a process behind nginx with express-session. It answers what the comparison asks by the same code as
-// a node of Limpet; only the sessions are others.
+// The baseline node: a process with express-session behind nginx. It runs the same handler as a Limpet node; only the sessions differ.
 
 interface Libraries {
   readonly 'express-session': (options: object) => SessionMiddleware;
@@ -22,10 +21,10 @@ async function openStore(url: string): Promise<object> {
   return new (load('connect-redis').RedisStore)({ client });
 }
 
-// The door's name is a secret that all nodes have: each must know the others' cookies.
+// The endpoint's name serves as the shared secret, so that each node accepts the others' cookies.
 const withSession = load('express-session')({
   ...{ secret: endpoint, resave: false, saveUninitialized: false, name: 'JSESSIONID' },
-  // As Tomcat does it: nginx reads from the id which node has the session.
+  // The id names its node, as in Tomcat, so that nginx can route by it.
   genid: () => `${name}-${randomBytes(16).toString('hex')}`,
   ...(redis !== null && { store: await openStore(redis) }),
 });
@@ -39,6 +38,6 @@ const operations = new DrillEndpoint(front, endpoint, name, withSession);
 const server = createServer({ keepAliveTimeout: 0 }, (req, res) =>
   operations.request(req, res, () => res.end('limpet compare\n')),
 );
-// The comparison is gone, however it ended.
+// Exit with the parent process, even if that was killed.
 process.once('disconnect', () => process.exit());
 server.listen(socket, () => process.send?.('listens'));

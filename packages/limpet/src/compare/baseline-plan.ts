@@ -1,11 +1,10 @@
-/** What the comparison tells each node behind nginx. */
 export interface BaselineNodePlan {
   readonly socket: string;
   readonly endpoint: string;
   readonly name: string;
-  /** URL of the Redis; null: the MemoryStore. */
+  /** Redis URL, or null for the MemoryStore. */
   readonly redis: string | null;
-  /** The libraries are those of the project in whose folder this file would be. */
+  /** Libraries are resolved relative to this file path, which need not exist. */
   readonly libraries: string;
 }
 

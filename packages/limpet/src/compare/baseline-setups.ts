@@ -15,11 +15,11 @@ export interface BaselinePlan {
   readonly nodes: number;
   /** Where express-session, connect-redis and redis are looked for. */
   readonly folder: string;
-  /** Somebody's own app, which brings the sessions of Limpet with it; null: none. */
+  /** The user's app, or null. It uses Limpet's sessions, so the baselines cannot run it. */
   readonly app: string | null;
 }
 
-/** What many apps run today, for those who wonder whether to leave it. */
+/** The common alternatives to Limpet: nginx with express-session. */
 export function baselineSetups(plan: BaselinePlan): readonly BenchmarkSetup[] {
   const own =
     plan.app === null ? null : `${plan.app} has the sessions of Limpet; compare without a file shows this row`;
@@ -48,7 +48,7 @@ export function baselineSetups(plan: BaselinePlan): readonly BenchmarkSetup[] {
   ];
 }
 
-/** What a file of that folder would find. */
+/** Module resolution needs a file path in the folder. */
 const librariesOf = (folder: string): string => join(folder, 'app.js');
 
 function missingLibrary(folder: string, names: readonly string[]): string | null {
@@ -123,7 +123,7 @@ async function startUsual(
   };
 }
 
-/** Each session goes to the node that its id names; to another one while that does not listen, and when there is none yet. */
+/** nginx routes a session to the node that its id names. It picks another if that node is down or the request has no session. */
 function upstreamsOf(names: readonly string[]): string {
   const server = (name: string): string => `server unix:${name}.sock`;
   const kept = `keepalive ${keptOpen}; keepalive_requests 1000000000;`;

@@ -9,7 +9,7 @@ interface Bar {
   readonly name: string;
   /** One part for each kind, in their order. */
   readonly parts: readonly number[];
-  /** Behind the bar. */
+  /** Label after the bar. */
   readonly text: string;
 }
 

@@ -3,11 +3,11 @@ import { DrillCounters } from '../drill/counters.ts';
 /** What the users of one phase have seen. */
 export class PhaseCounters {
   readonly counters = new DrillCounters();
-  /** Acknowledged writes that went with their whole session. */
+  /** Acknowledged writes that were lost with their whole session. */
   writesGone = 0;
   readonly #beganAt = performance.now();
 
-  /** Requests that did not get the app's answer the first time: refused, cut, told to come back, or of unknown end. */
+  /** Requests whose first attempt did not get the app's response. */
   get failed(): number {
     const { failedIdempotent, cameBack, cutByBalancer, refused, unknown, executed } = this.counters;
     return failedIdempotent + cameBack + cutByBalancer + refused + unknown + executed;
@@ -18,7 +18,7 @@ export class PhaseCounters {
     return this.counters.lostWrites + this.writesGone;
   }
 
-  /** Answers that are wrong in another way: doubled, somebody else's, back from the dead. */
+  /** Other anomalies, such as doubled writes, another user's data or resurrected sessions. */
   get wrong(): number {
     const { doubledEffects, otherAnomalies, undecided } = this.counters;
     return doubledEffects + otherAnomalies + undecided;

@@ -3,7 +3,7 @@ import { availableParallelism, cpus, loadavg, release } from 'node:os';
 export interface Machine {
   readonly text: string;
   readonly processors: number;
-  /** Processes that wanted to run in the minute before, on an average. */
+  /** One-minute load average before the run. */
   readonly loadBefore: number;
 }
 

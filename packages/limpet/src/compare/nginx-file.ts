@@ -1,4 +1,3 @@
-/** What differs between one nginx of a comparison and another. */
 export interface NginxPlan {
   readonly port: number;
   /** `map` and `upstream` blocks. */
@@ -8,10 +7,10 @@ export interface NginxPlan {
   readonly tls?: { readonly cert: string; readonly key: string } | null;
 }
 
-/** Ways to the nodes that nginx holds open, so that a thousand clients find one each. */
+/** Keep-alive connections from nginx to the nodes, enough for a thousand clients. */
 export const keptOpen = 1_024;
 
-/** One process, no access log, connections kept alive on both sides, everything it writes in its own folder. */
+/** Configures one worker process, no access log and keep-alive on both sides. nginx writes only to its own folder. */
 export const nginxFile = ({ port, upstreams, target, tls = null }: NginxPlan): string => `
 ${process.getuid?.() === 0 ? 'user root; ' : ''}daemon off; worker_processes 1; pid pid; error_log error.log;
 events { worker_connections 8192; }
@@ -29,5 +28,5 @@ http {
   }
 }`;
 
-/** Started in the folder that holds the file. */
+/** nginx must be started in the folder of the file. */
 export const nginxArguments = (file: string): readonly string[] => ['-p', '.', '-e', 'error.log', '-c', file];

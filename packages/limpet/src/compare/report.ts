@@ -4,7 +4,7 @@ import type { Machine } from './machine.ts';
 import type { ComparePlan, CompareRow } from './run.ts';
 
 export interface CompareReport {
-  /** As it would be given again. */
+  /** The command line that repeats the run. */
   readonly command: string;
   readonly machine: Machine;
   readonly plan: ComparePlan;
@@ -16,7 +16,7 @@ const percent = (share: number): string => `${(100 * share).toFixed(share > 0.99
 const ms = (value: number): string => value.toFixed(value < 10 ? 1 : 0);
 const sum = (values: Readonly<Record<string, number>>): number => Object.values(values).reduce((a, b) => a + b, 0);
 
-/** Where the system does not tell what processes take. */
+/** Shown on systems that do not report the usage of processes. */
 const unknown = ['?', '?', '?', '?'];
 
 interface Table {
@@ -46,13 +46,13 @@ const killsTable = ({ rows }: CompareReport): Table => ({
   }),
 });
 
-/** Requests that every process has to have served before its code is compiled: with fewer, what is written in JavaScript looks too dear. */
+/** Requests per process until the JIT has compiled its code. With fewer, JavaScript looks slower than it is. */
 export const warmRequests = 7_500;
 
 const coldRows = ({ rows, plan }: CompareReport): readonly CompareRow[] =>
   rows.filter(({ steady }) => steady !== null && steady.requestsBefore < warmRequests * plan.nodes);
 
-/** What a reader must know before believing a figure. */
+/** Conditions that make the figures unreliable. */
 function warnings(report: CompareReport): readonly string[] {
   const { machine, rows } = report;
   const cold = coldRows(report);
@@ -76,7 +76,6 @@ function warnings(report: CompareReport): readonly string[] {
   ];
 }
 
-/** For a terminal. */
 export function formatReport(report: CompareReport): string {
   const print = (title: string, { head, rows }: Table): readonly string[] =>
     rows.length === 0 ? [] : [title, ...formatTable(head, rows), ''];
@@ -87,7 +86,7 @@ export function formatReport(report: CompareReport): string {
   ].join('\n');
 }
 
-/** For a file; `picture` is the name of the chart beside it. */
+/** `picture` is the file name of the chart. */
 export function formatMarkdown(report: CompareReport, picture: string): string {
   const { command, machine, plan, rows } = report;
   const print = (table: Table): string => formatMarkdownTable(table.head, table.rows);
@@ -133,7 +132,7 @@ const lost = { name: 'lost', light: '#b5432f', dark: '#e0705c' };
 
 export function drawReport(report: CompareReport): string {
   const { rows, plan } = report;
-  // A picture is seen without its page.
+  // The chart repeats the warning, because it may be shown without the report.
   const when = coldRows(report).length > 0 ? ', before all code was compiled' : '';
   const costs = rows.flatMap(({ name, steady }) => {
     const cpu = steady?.cpuUs;

@@ -4,23 +4,22 @@ import { readUsage, type UsageByRole } from './usage.ts';
 import { UserPool, type UserPoolPlan } from './user-pool.ts';
 
 export interface ComparePlan extends UserPoolPlan {
-  /** For all rows together, about. */
+  /** Approximate duration of all rows together. */
   readonly seconds: number;
   /** Nodes killed under each row, one after the other. */
   readonly kills: number;
-  /** Of each row. */
   readonly nodes: number;
 }
 
 interface SteadyResult {
-  /** Answers before the measurement began. */
+  /** Responses during the warm-up. */
   readonly requestsBefore: number;
   readonly requests: number;
   readonly perSecond: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
   readonly failed: number;
-  /** Of the looks at pages that need data, those that had it in the session. */
+  /** Share of the page views that found their data in the session. */
   readonly warmShare: number;
   /** Microseconds of processor time per request; null: not known on this system. */
   readonly cpuUs: Readonly<Record<ProcessRole, number>> | null;
@@ -34,26 +33,26 @@ interface KillResult {
   readonly longestMs: number;
   readonly lostSessions: number;
   readonly lostWrites: number;
-  /** Answers that are wrong in another way. */
+  /** Anomalies other than losses. */
   readonly wrong: number;
   readonly warmShare: number;
 }
 
 export interface CompareRow extends Pick<BenchmarkSetup, 'name' | 'means' | 'hasSessions'> {
-  /** Why it was not measured; null: it was. */
+  /** Why the row was not measured, or null. */
   readonly leftOut: string | null;
   readonly steady: SteadyResult | null;
   readonly killed: KillResult | null;
 }
 
-/** Of the time of a row, from its start: the measurement begins, and the kills. Of what is left then, kills take this share. */
+/** Measurement runs from `warm` to `steady`, as fractions of a row's time. The kills take the fraction `kills` of the rest. */
 const shares = { warm: 0.45, steady: 0.7, kills: 0.7 } as const;
-/** On a slow machine a row takes longer than its share: it is still measured for so long, in milliseconds, … */
+/** Minimum measuring time, even if a slow machine has used up the row's time. */
 const steadyMsLeast = 2_000;
-/** … and no row begins when all of them have taken so much of their time. */
+/** No row starts after this multiple of the total time. */
 const overtime = 1.25;
 
-/** Measures one after the other. What cannot start or fails is left out and says why. An aborted `signal` ends it before the next phase. */
+/** Measures the setups in turn. One that fails is left out with its reason. Aborting `signal` stops before the next phase. */
 export async function compareAll(
   setups: readonly BenchmarkSetup[],
   plan: ComparePlan,
@@ -72,7 +71,7 @@ export async function compareAll(
     else if (performance.now() - beganAt > overtime * plan.seconds * 1_000)
       rows.push({ ...about, leftOut: `no time was left: more than --seconds ${plan.seconds}` });
     else {
-      // On a slow machine starts and ends take more than their share: the later rows then have less time each.
+      // If starts and stops overrun on a slow machine, the later rows get less time.
       const rowMs = Math.min(fairMs, (beganAt + plan.seconds * 1_000 - performance.now()) / left);
       left -= 1;
       try {
@@ -162,7 +161,7 @@ async function measureKills(
   for (; made < kills && !signal.aborted; made += 1) {
     const from = performance.now();
     await standing.killNode(made);
-    // The next one comes when everything is whole again, and not at once.
+    // Spread the kills evenly over the phase.
     await sleep(Math.max(0, ms / kills - (performance.now() - from)), signal);
   }
   await userPool.end();

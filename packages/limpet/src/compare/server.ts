@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { LimpetError } from '@limpet/core';
 
-/** A program that serves beside the nodes: a store or a proxy, in a folder of its own that goes with it. */
+/** A store or proxy process. Its temporary folder is removed when it stops. */
 export interface AuxiliaryServer {
   readonly port: number;
   readonly pid: number;
@@ -14,11 +14,11 @@ export interface AuxiliaryServer {
   stop(): Promise<void>;
 }
 
-/** Until it listens, in milliseconds. */
+/** Time limit for the server to start listening. */
 const listensMs = 10_000;
 const lookMs = 20;
 
-/** How to get the program, when it is not installed; null when it is. */
+/** Returns a message if the program is not installed, else null. */
 export const missingProgram = (program: string, versionFlag = '--version'): string | null =>
   spawnSync(program, [versionFlag], { stdio: 'ignore' }).error === undefined
     ? null
@@ -31,7 +31,7 @@ export async function startServer(
 ): Promise<AuxiliaryServer> {
   const folder = mkdtempSync(join(tmpdir(), 'limpet-compare-'));
   const port = await freePort();
-  // Ctrl-C is the comparison's, which then ends it.
+  // Ctrl-C must reach only the comparison, which then stops the server.
   const child = spawn(program, argumentsOf(port, folder), { cwd: folder, stdio: 'ignore', detached: true });
   const stop = async (): Promise<void> => {
     await stopProcess(child, 'SIGTERM');
@@ -73,7 +73,7 @@ async function listens(port: number): Promise<boolean> {
   return isThere;
 }
 
-/** The Unix socket of a Redis that `startRedis` has started, which its neighbours may use, too. */
+/** The Unix socket of a Redis from `startRedis`. */
 export const redisSocket = ({ folder }: AuxiliaryServer): string => join(folder, 'redis.sock');
 
 /** A Redis that keeps nothing on disk. */

@@ -1,4 +1,4 @@
-/** What a process of a contestant does. The client that makes the load is nobody's. */
+/** Usage is reported by these roles. The load generator is not counted. */
 export const roles = ['balancer', 'nodes', 'store', 'supervisor'] as const;
 export type ProcessRole = (typeof roles)[number];
 
@@ -10,12 +10,11 @@ export interface RunningProcess {
 /** A way to run the app with its sessions, started and ready. */
 export interface RunningSetup {
   readonly url: string;
-  /** The path under which its nodes answer what the comparison asks. */
+  /** Path of the test endpoint on the nodes. */
   readonly endpoint: string;
   processes(): Promise<readonly RunningProcess[]>;
-  /** Ends the node with this number, counted round, by SIGKILL. Resolves once it is back. */
+  /** Sends SIGKILL to the node with this number, modulo the number of nodes. Resolves once it is back. */
   killNode(number: number): Promise<void>;
-  /** Ends every process of it. */
   stop(): Promise<void>;
 }
 
@@ -35,11 +34,10 @@ export type RowName = (typeof rowNames)[number];
 /** One row of the comparison. */
 export interface BenchmarkSetup {
   readonly name: RowName;
-  /** What it is, in a sentence. */
+  /** Description for the report. */
   readonly means: string;
-  /** False: nothing is kept between two clicks. */
   readonly hasSessions: boolean;
-  /** What it lacks here and how to get it; null: nothing. */
+  /** The requirement that is missing and how to get it, or null. */
   readonly missing: string | null;
   start(): Promise<RunningSetup>;
 }

@@ -47,7 +47,7 @@ async function startWithStore(plan: AppPlan, store: string, server: AuxiliarySer
   };
 }
 
-/** Every store of Limpet, and none. */
+/** One setup for each store, and one without sessions. */
 export const storeSetups = async (plan: AppPlan): Promise<readonly BenchmarkSetup[]> => [
   {
     name: 'no session',
@@ -99,7 +99,7 @@ export const storeSetups = async (plan: AppPlan): Promise<readonly BenchmarkSetu
   },
 ];
 
-/** As `limpet start --store redis://…` would say it. */
+/** Returns the error that `limpet start --store redis://…` gives without a Redis client, or null. */
 async function missingClient(): Promise<string | null> {
   const { assertStore } = await loadStores();
   try {

@@ -9,10 +9,10 @@ interface RoleUsage {
 
 export type UsageByRole = Readonly<Record<ProcessRole, RoleUsage>>;
 
-/** Of a clock tick in /proc, on every Linux that Node runs on. */
+/** Length of a clock tick in /proc, on every Linux that Node supports. */
 const tickMs = 10;
 
-/** What the processes have taken; null where there is no /proc. */
+/** Returns null on systems without /proc. */
 export function readUsage(processes: readonly RunningProcess[]): UsageByRole | null {
   try {
     const sum = (role: ProcessRole): RoleUsage =>
@@ -30,18 +30,18 @@ const nothing: RoleUsage = { cpuMs: 0, memoryBytes: 0 };
 
 function useOf(pid: number): RoleUsage {
   const stat = readFileSync(`/proc/${pid}/stat`, 'latin1');
-  // The name of the process, in parentheses, may hold anything: fields are counted behind it.
+  // The process name in parentheses may contain any character, so fields are counted after it.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   return { cpuMs: (Number(fields[11]) + Number(fields[12])) * tickMs, memoryBytes: memoryOf(pid) };
 }
 
-/** Pages that several processes have are divided among them: Node's own code is not counted once per node. */
+/** PSS divides shared pages among their processes, so Node's own code is not counted once per node. */
 function memoryOf(pid: number): number {
   const kilobytes = /^Pss:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/smaps_rollup`, 'latin1'))?.[1];
   return Number(kilobytes ?? 0) * 1024;
 }
 
-/** The processes that this one has started; none are seen where there is no /proc, and nothing is measured of any. */
+/** Returns no children on systems without /proc, where usage is not measured either. */
 export function childrenOf(pid: number): readonly number[] {
   try {
     const text = readFileSync(`/proc/${pid}/task/${pid}/children`, 'latin1');
