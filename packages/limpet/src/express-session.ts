@@ -8,10 +8,10 @@ import { LimpetError } from '@limpet/core';
 import { cookieName, type SchemaOptions, SessionStore, type StoredSession } from '@limpet/session';
 import type { Session, SessionData, Store } from 'express-session';
 
-/** What express-session is to be given, all of it together. */
+/** Pass all of these options to express-session. */
 export interface LimpetOptions {
   readonly store: Store;
-  /** Makes ids that say where a session lives. */
+  /** Generates ids by which the balancer finds the session's node. */
   readonly genid: (req: IncomingMessage) => string;
   /** The cookie that the balancer reads. */
   readonly name: string;
@@ -19,7 +19,7 @@ export interface LimpetOptions {
   readonly saveUninitialized: false;
 }
 
-/** The store, and what says where its sessions live. `options`: as for `session()`. Options after it replace what it says, except `genid` and `name`. */
+/** Returns the options for express-session. You may override them, except `genid` and `name`. `options` are as for `session()`. */
 export function limpet(options?: SchemaOptions): LimpetOptions {
   const store = new LimpetStore(options);
   return {
@@ -31,7 +31,7 @@ export function limpet(options?: SchemaOptions): LimpetOptions {
   };
 }
 
-/** A request as express-session has it; in `load` there is nothing else to it. */
+/** The request fields that express-session uses. In `load` the object has no others. */
 interface ExpressSessionRequest {
   sessionID: string;
   session?: Session & SessionData;
@@ -39,12 +39,12 @@ interface ExpressSessionRequest {
 
 type Generate = (req: ExpressSessionRequest) => void;
 
-/** The store with the methods that express-session's own base class would bring, so that its package is not needed here. */
+/** Reimplements the methods of express-session's Store class, so that Limpet need not depend on that package. */
 class LimpetStore extends SessionStore {
   #generate: Generate = () => {
     throw new Error('the store has been given to no express-session yet');
   };
-  /** The request whose stored session is being put together: it has its id. */
+  /** The request whose stored session is being restored. It keeps its id. */
   #restored: object | null = null;
 
   idFor(req: IncomingMessage): string {
@@ -76,10 +76,10 @@ class LimpetStore extends SessionStore {
     }
     const session = req.session as Session & SessionData;
     const { originalMaxAge = null, ...place } = cookie;
-    // Last: setting the expiry computes it anew.
+    // `originalMaxAge` comes last, because setting the expiry recomputes it.
     Object.assign(session.cookie, place, { originalMaxAge });
     for (const [name, value] of Object.entries(attributes)) {
-      // As its own constructor does: no method is hidden by an attribute of its name.
+      // As in express-session's constructor, an attribute must not hide a method.
       if (!(name in session)) Reflect.set(session, name, value);
     }
     return session;

@@ -3,27 +3,27 @@
  *
  *     app.register(fastifySession, { ...limpet(), secret });
  *
- * Apart from `limpet/fastify`: both packages say what `request.session` is, and an app has one of them.
+ * This is separate from `limpet/fastify`, because that and @fastify/session both declare `request.session`.
  */
 import type { IncomingMessage } from 'node:http';
 import { cookieName, type SchemaOptions, SessionStore, type StoreCallback, type StoredSession } from '@limpet/session';
 
-/** What @fastify/session is to be given, all of it together. */
+/** Pass all of these options to @fastify/session. */
 export interface LimpetOptions {
   readonly store: {
-    // `never`: whatever the app has declared its session to be.
+    // `never` fits any session type that the app declares.
     get(sid: string, callback: (error: unknown, session?: never) => void): void;
     set(sid: string, session: object, callback: (error?: unknown) => void): void;
     destroy(sid: string, callback: (error?: unknown) => void): void;
   };
-  /** Makes ids that say where a session lives. */
+  /** Generates ids by which the balancer finds the session's node. */
   readonly idGenerator: (request?: { readonly raw: object }) => string;
   /** The cookie that the balancer reads. */
   readonly cookieName: string;
   readonly saveUninitialized: false;
 }
 
-/** The store, and what says where its sessions live. `options`: as for `session()`. */
+/** Returns the options for @fastify/session. `options` are as for `session()`. */
 export function limpet(options?: SchemaOptions): LimpetOptions {
   const store = new SessionStore(options);
   return {

@@ -32,7 +32,7 @@ export const limpetSession: FastifyPluginCallback<SessionOptions> = (app, option
   done();
 };
 
-// What fastify-plugin would say: the hook holds for the whole app, not for this plugin alone.
+// Like fastify-plugin, these symbols make the hook apply to the whole app.
 Object.assign(limpetSession, {
   [Symbol.for('skip-override')]: true,
   [Symbol.for('fastify.display-name')]: 'limpet',

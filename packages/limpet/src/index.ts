@@ -1,4 +1,4 @@
-/** The published face: what an app imports from `limpet`. Loads without top-level await, so `require('limpet')` works. */
+/** The public API of `limpet`. It has no top-level await, so that `require('limpet')` works. */
 
 import type { Session } from '@limpet/session';
 
@@ -6,7 +6,7 @@ declare module 'http' {
   interface IncomingMessage {
     /** The session of this request, by the middleware `session()`; undefined once it is destroyed. */
     session: Session;
-    /** Its id; one that stays empty has an id too, but no cookie. */
+    /** The session's id. An empty session has an id too, but no cookie. */
     sessionID: string;
   }
 }

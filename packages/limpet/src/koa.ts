@@ -29,7 +29,7 @@ export function limpetSession(options?: SessionOptions): Middleware {
     try {
       await next();
     } catch (error) {
-      // Koa answers no error once part of an answer is out, nor ends that answer.
+      // Once the headers are sent, Koa neither reports an error to the client nor ends the response.
       if (ctx.headerSent) refuseUncaught(error);
       throw error;
     }

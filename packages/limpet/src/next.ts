@@ -1,5 +1,5 @@
 /**
- * The session wherever code runs for a request, without a request in hand: Next.js, and any other app on node:http.
+ * Gets the current session without a request object, in Next.js or any other app on node:http.
  *
  *     const session = await getSession();
  */
@@ -23,9 +23,9 @@ let enter: SessionMiddleware | null = null;
 const entered = new WeakMap<IncomingMessage, Promise<void>>();
 
 /**
- * The session of the request that the calling code runs for, loaded when it is first asked for. Undefined once it is
- * destroyed. Throws LIMPET_NO_REQUEST outside of a request, and in one that began before this module was loaded. A page
- * that has begun to stream can change its session, but not begin one: no cookie can follow.
+ * Returns the session of the current request, loading it on first use; undefined once it is destroyed. Throws LIMPET_NO_REQUEST outside a
+ * request, or in one that began before this module was loaded. A page that is already streaming can change its session but cannot create
+ * one, because the cookie can no longer be set.
  */
 export async function getSession(): Promise<Session> {
   const { request, response = null } = currentExchange() ?? {};

@@ -2,7 +2,7 @@ import { fileURLToPath } from 'node:url';
 
 const own = (path: string): string => fileURLToPath(new URL(`../${path}`, import.meta.url));
 
-/** Where the files of this package are: in a clone and as users have it installed. */
+/** These paths hold both in a clone and in an installed package. */
 export const packageFiles = {
   manifest: own('../../package.json'),
   dashboard: own('../dashboard/dist/'),

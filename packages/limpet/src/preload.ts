@@ -1,6 +1,6 @@
 /**
- * Makes a worker of the process it is imported into (`--import`), when the supervisor started that process.
- * Here so that a command installed elsewhere can start workers with the app's own copy of the whole.
+ * Loaded with `--import`, this turns a process that the supervisor started into a worker. It is in this package so that a command installed
+ * elsewhere can start workers from the app's own installation.
  */
 await import('@limpet/worker/preload');
 

@@ -8,9 +8,8 @@ import type { ClusterAdapter } from 'socket.io-adapter';
 import { adapterOver, type NamespaceLike } from './messaging/socket-adapter.ts';
 
 /**
- * What `io.emit`, rooms, `fetchSockets`, `serverSideEmit` and the like do reaches the sockets of every node. At most once: a
- * node that dies, begins or reads too slowly misses what is sent meanwhile. Alone, without a cluster, it is socket.io's own
- * adapter in memory.
+ * Makes `io.emit`, rooms, `fetchSockets` and `serverSideEmit` reach the sockets of every node. Delivery is at most once: a node that dies,
+ * is starting or reads too slowly misses messages. Without a cluster it acts as socket.io's in-memory adapter.
  */
 export function limpetAdapter(): new (namespace: NamespaceLike) => ClusterAdapter {
   return adapterOver(peersNow());

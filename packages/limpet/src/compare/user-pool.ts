@@ -14,14 +14,14 @@ export interface UserPoolPlan {
   readonly paths: readonly string[];
 }
 
-/** Someone whose click has failed waits so long before the next, in milliseconds. */
+/** Pause after a failed request. */
 const afterFailureMs = 50;
 /** A sign-in, and two pages. */
 const roundsFirst = 3;
-/** Where most clicks fail this never comes: the measurement then shows it. */
+/** Limits the warm-up, which might never finish if most requests fail. The measurement then shows the failures. */
 const settledMs = 20_000;
 const lookMs = 20;
-/** Sessions end by themselves long after the comparison. */
+/** The timeouts are long so that no session expires during the comparison. */
 const lives = { idleMs: 1_800_000, absoluteMs: 43_200_000, deadlineMs: 10_000 };
 
 /** A closed loop of users over a few connections, counted by phases. */
@@ -54,7 +54,7 @@ export class UserPool {
     this.#rounds = this.#lanes.map(() => 0);
   }
 
-  /** Of the phase that is on. */
+  /** Counters of the current phase. */
   get count(): PhaseCounters {
     return this.#field.count;
   }
@@ -69,20 +69,20 @@ export class UserPool {
     });
   }
 
-  /** Resolves once everyone has clicked a few times: signed in, and seen a page whose data is in the session from then on. */
+  /** Resolves once every user has signed in and cached a page's data in the session. */
   async settled(): Promise<void> {
     const endsAt = performance.now() + settledMs;
     while (this.#rounds.some((rounds) => rounds < roundsFirst) && performance.now() < endsAt)
       await new Promise((resolve) => setTimeout(resolve, lookMs));
   }
 
-  /** From now on another count; what was under way counts where it began. */
+  /** Starts new counters. Requests in flight count in the phase in which they began. */
   nextPhase(): PhaseCounters {
     this.#field.count = new PhaseCounters();
     return this.#field.count;
   }
 
-  /** No new clicks; then one last look at every session, which belongs to the phase. Once, however often it is called. */
+  /** Stops the load and reads every session once more, within the current phase. Further calls return the same promise. */
   end(): Promise<void> {
     this.#ending ??= this.#lookAtAll();
     return this.#ending;

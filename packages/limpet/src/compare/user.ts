@@ -3,26 +3,25 @@ import { fetchPage } from '../drill/reader.ts';
 import { type DrillContext, DrillSession } from '../drill/session.ts';
 import type { PhaseCounters } from './counters.ts';
 
-/** What all users share: the ground of a drill, with the counts of the phase. */
 export interface UserContext extends DrillContext {
   readonly count: PhaseCounters;
-  /** Milliseconds to the data that a page needs and the session does not have. */
+  /** Simulated time to load a page's data if the session does not have it. */
   readonly dataMs: number;
-  /** Pages of the app that are asked for besides. */
+  /** Additional pages of the app to request. */
   readonly paths: readonly string[];
 }
 
-/** Somebody who clicks, one request after the other. Each resolves to whether it was answered. */
+/** Sends one request at a time. Each method resolves to whether its request was answered. */
 export interface SimulatedUser {
   click(): Promise<boolean>;
-  /** The last one: it changes nothing. */
+  /** The final, read-only request. */
   look(): Promise<boolean>;
 }
 
-/** Of so many clicks one writes to the session. */
+/** Every nth request writes to the session. */
 const writeEvery = 5;
 
-/** The page of the app that is next, or none of it but one that needs data. */
+/** The next page of the app, or undefined for the built-in page that needs data. */
 const pathOf = ({ paths }: UserContext, clicks: number): string | undefined => paths[clicks % (paths.length + 1)];
 
 /** Signs in, looks at pages and writes; when the session is gone, signs in again. */
@@ -32,10 +31,10 @@ export class SessionUser implements SimulatedUser {
   #visit: DrillSession | null = null;
   #visits = 0;
   #clicks: number;
-  /** Writes that the session has shown. */
+  /** Number of writes seen in the session. */
   #writes = 0;
 
-  /** `number`: no two have the same, so that not all of them do the same at a time. */
+  /** `number` is unique per user and staggers their actions. */
   constructor(field: UserContext, number: number) {
     this.#field = field;
     this.#name = `u${number}`;
@@ -77,7 +76,7 @@ export class SessionUser implements SimulatedUser {
   }
 }
 
-/** Nothing is known of this one: every click asks the data layer. */
+/** A user without a session, so every request queries the data layer. */
 export class AnonymousUser implements SimulatedUser {
   readonly #field: UserContext;
   #clicks: number;
@@ -91,7 +90,7 @@ export class AnonymousUser implements SimulatedUser {
     this.#clicks += 1;
     const { endpoint, dataMs, counters } = this.#field;
     const path = pathOf(this.#field, this.#clicks);
-    // A jar of its own: what it is given is thrown away.
+    // A new jar for each request discards all cookies.
     const ms = await fetchPage(this.#field, path ?? `/${endpoint}/data?data=${dataMs}`, new CookieJar());
     if (ms === null) return false;
     counters.latency.add(ms);

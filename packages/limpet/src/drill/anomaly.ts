@@ -1,31 +1,31 @@
 import { formatState, listMax, type ModelState, type Operation } from './model.ts';
 
-/** What an impossible answer means to the person whose session it is. */
+/** The effect of an impossible response on the session's user. */
 export type AnomalyKind =
-  /** Acknowledged additions or values are gone, or were not there yet for someone who had seen them. */
+  /** Writes are missing that had been acknowledged or seen. */
   | 'lost'
-  /** Effects that nobody asked for. */
+  /** The session has more writes than were requested. */
   | 'doubled'
   /** The whole session is gone. */
   | 'lost-session'
-  /** It is back after it was ended. */
+  /** A destroyed session has reappeared. */
   | 'resurrected'
-  /** Somebody else's session, or values of one. */
+  /** The response shows another user's session or values. */
   | 'foreign'
   | 'reordered'
-  /** Every part of it was possible, not all of them together. */
+  /** Each part of the state is possible, but not their combination. */
   | 'torn'
-  /** Too many orders were possible to look at all of them: nothing is known. */
+  /** The checker gave up because there were too many possible orders. */
   | 'undecided';
 
 export interface Anomaly {
   readonly kind: AnomalyKind;
-  /** How many effects, at least. */
+  /** Minimum number of affected writes. */
   readonly count: number;
   readonly text: string;
 }
 
-/** Names what is wrong with an answer. `expected`: every answer that would have been possible. */
+/** `expected` lists every state that the response could validly have shown. */
 export function classifyAnomaly(operation: Operation, expected: readonly ModelState[], shown: ModelState): Anomaly {
   const possible = [...new Set(expected.map(formatState))].slice(0, 4).join(' or ');
   const text = `${operation.kind} showed ${formatState(shown)}, possible was ${possible}`;

@@ -1,4 +1,4 @@
 import { createServer } from 'node:http';
 
-/** What a drill runs when it is given no app: the least that a cluster can serve. */
+/** The minimal app that a drill runs by default. */
 createServer((_, res) => res.end('limpet drill\n')).listen(Number(process.env.PORT ?? 3000));

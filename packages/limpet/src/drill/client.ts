@@ -7,15 +7,15 @@ export type Reply =
       readonly status: number;
       /** The value of `Limpet-Outcome`, null when the app answered. */
       readonly outcome: string | null;
-      /** Seconds after which a 503 invites to come back, null when it does not. */
+      /** Retry-After of a 503 in seconds, or null. */
       readonly retryAfter: number | null;
       readonly text: string;
       /** `name=value` of each cookie that was set. */
       readonly cookies: readonly string[];
     }
-  /** Nobody listened: nothing was sent. */
+  /** The connection was refused, so nothing was sent. */
   | { readonly kind: 'refused' }
-  /** The connection ended before the answer was complete. */
+  /** The connection closed before the response was complete. */
   | { readonly kind: 'cut' }
   | { readonly kind: 'late' };
 
@@ -26,15 +26,15 @@ export interface DrillRequest {
   readonly key?: string;
 }
 
-/** Above the 10 s that Limpet itself may add to a request by default. */
+/** This must exceed the 10 s that Limpet itself may add to a request by default. */
 export const answerMs = 30_000;
 
-/** A client with connections that stay open, as a browser's do. */
+/** An HTTP client with keep-alive connections. */
 export class DrillClient {
   readonly #agent: Agent;
   readonly #host: string;
   readonly #port: number;
-  /** When each request was sent that has no answer yet, oldest first. */
+  /** Start times of the requests in flight, oldest first. */
   readonly #open = new Set<{ readonly at: number }>();
 
   constructor(url: string, connections: number) {
@@ -53,7 +53,7 @@ export class DrillClient {
     return reply;
   }
 
-  /** Whether a request that was sent before then still waits for its answer. */
+  /** Whether a request sent before that time is still in flight. */
   isOwed(before: number): boolean {
     const [oldest] = this.#open;
     return oldest !== undefined && oldest.at < before;

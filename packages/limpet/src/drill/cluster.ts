@@ -18,15 +18,15 @@ export interface ClusterPlan {
 const readyMs = 60_000;
 /** After a fault every node must be back, and the view settled, within this. */
 const settledMs = 60_000;
-/** Between two looks at the status. */
+/** Interval for polling the status. */
 const lookMs = 30;
 const statusMs = 5_000;
-/** A rolling restart of many nodes takes its time. */
+/** Long enough for a rolling restart of many nodes. */
 const commandMs = 180_000;
-/** Of the supervisor's output, shown when it does not start. */
+/** How much of the supervisor's output is shown if it fails to start. */
 const tailBytes = 2_000;
 
-/** A cluster of the drill's own: `limpet start` as its users run it, in a process that can be killed like any other. */
+/** Runs `limpet start` as a child process, so that the drill can kill the supervisor too. */
 export class DrillCluster {
   readonly #plan: ClusterPlan;
   readonly #folder = mkdtempSync(join(tmpdir(), 'limpet-drill-'));
@@ -49,14 +49,14 @@ export class DrillCluster {
     return this.#status?.url ?? '';
   }
 
-  /** Starts the supervisor: with the whole cluster the first time, later one that takes over what is there. */
+  /** The first call starts the cluster. Later calls start a supervisor that adopts the running processes. */
   async start(): Promise<Status> {
     const { app, flags, appArguments, endpoint } = this.#plan;
     const log = openSync(join(this.#folder, 'supervisor.log'), 'a', 0o600);
     const places = ['--port', '0', '--admin-port', '0', '--run-dir', this.runDir, '--log', 'json'];
     const tail = appArguments.length > 0 ? ['--', ...appArguments] : [];
     const child = spawn(process.execPath, [packageFiles.command, 'start', app, ...flags, ...places, ...tail], {
-      // A group of its own: Ctrl-C is the drill's, which then ends the cluster.
+      // A separate process group keeps Ctrl-C for the drill, which then stops the cluster.
       detached: true,
       env: { ...process.env, [endpointVariable]: endpoint },
       stdio: ['ignore', log, log],
@@ -82,7 +82,7 @@ export class DrillCluster {
     return (await response.json()) as Status;
   }
 
-  /** Waits until nothing of `gone` is left, everyone is back, and the view is settled. Rejects with LIMPET_DRILL. */
+  /** Waits until the pids in `gone` are replaced, all processes are back and the view is settled. Rejects with LIMPET_DRILL. */
   async settled(gone: readonly number[]): Promise<Status> {
     const endsAt = performance.now() + settledMs;
     let last: unknown = null;
@@ -102,7 +102,7 @@ export class DrillCluster {
     });
   }
 
-  /** Runs a command of the command line on this cluster, to its end. Rejects with LIMPET_DRILL when it fails. */
+  /** Runs a limpet command on this cluster and waits for it. Rejects with LIMPET_DRILL if it fails. */
   async command(words: readonly string[]): Promise<void> {
     const { code, text } = await run([...words, '--run-dir', this.runDir]);
     if (code !== 0)
@@ -118,7 +118,7 @@ export class DrillCluster {
     await ended;
   }
 
-  /** Ends every process, the ordinary way or, when that fails, at once, and removes the run directory. */
+  /** Stops the cluster, by force if a normal stop fails, and removes the run directory. */
   async stop(): Promise<void> {
     try {
       await askCluster(this.runDir, 'stop', null);
@@ -129,7 +129,7 @@ export class DrillCluster {
     rmSync(this.#folder, { recursive: true, force: true, maxRetries: 5 });
   }
 
-  /** What the supervisor has said last about the health of the node. */
+  /** The supervisor's last log message about the node's health. */
   lastWordOn(node: string): string {
     const lines = this.#log().split('\n').reverse();
     const line = lines.find((text) => text.includes('"event":"health"') && text.includes(`"node":"${node}"`));
@@ -145,7 +145,6 @@ export class DrillCluster {
   }
 }
 
-/** Whether this command line has the command. */
 export const hasCommand = async (name: string): Promise<boolean> => (await run(['help', name])).code === 0;
 
 function run(args: readonly string[]): Promise<{ readonly code: number; readonly text: string }> {

@@ -1,7 +1,7 @@
-/** Cookies kept by one user of the app; of more, the first set go. */
+/** Above this number the oldest cookies are dropped. */
 const cookiesMax = 20;
 
-/** What a user of the app has been given, so that every page is asked for by someone known and makes no further session. */
+/** Keeps a user's cookies, so that page requests do not create a new session each time. */
 export class CookieJar {
   readonly #pairs = new Map<string, string>();
 

@@ -4,63 +4,60 @@ import type { FaultKind } from './fault-kinds.ts';
 import type { HistoryEntry, OperationResult } from './history.ts';
 import { Samples } from './samples.ts';
 
-/** Notes and proofs kept; the counts go on. */
+/** Only this many notes and examples are stored. The counters have no limit. */
 const notesMax = 20;
 const evidenceMax = 20;
 
-/** One impossible answer, and the requests of its session before it. */
+/** An impossible response, and the preceding requests of its session. */
 export interface Evidence {
   readonly anomaly: Anomaly;
   readonly user: string;
   readonly entries: readonly HistoryEntry[];
 }
 
-/** What the clients of a drill have seen. */
 export class DrillCounters {
   requests = 0;
-  /** GETs that did not get their answer, whatever a browser would have tried. */
+  /** GETs that failed despite the retries that a browser would make. */
   failedIdempotent = 0;
-  /** GETs that met two deaths at once and were answered 502 `unknown`, as P21 says: no third node is risked. */
+  /** GETs that were hit by two deaths and got 502 `unknown`, because the balancer does not risk a third node (docs/design/retries.md). */
   metTwoDeaths = 0;
-  /** Answers to GETs that said 503 with `Retry-After`; the reader came back, as a client does. */
+  /** GETs that were retried after a 503 with `Retry-After`. */
   cameBack = 0;
-  /** Writes that were acknowledged. */
   acknowledged = 0;
-  /** Writes under an Idempotency-Key, sent again until their answer came. */
+  /** Writes with an Idempotency-Key, which are retried until they get a response. */
   keyed = 0;
   /** Writes answered `not-executed`: nothing was lost, the client had to send them again. */
   refused = 0;
-  /** Writes of which nobody can say whether they ran. */
+  /** Writes that may or may not have run. */
   unknown = 0;
-  /** Writes that ran and whose answer was lost. */
+  /** Writes that ran but whose response was lost. */
   executed = 0;
-  /** Exchanges that ended with the balancer that carried them. */
+  /** Requests that were cut off when their balancer died. */
   cutByBalancer = 0;
   lostWrites = 0;
   doubledEffects = 0;
   lostSessions = 0;
-  /** Answers that no order of events explains, beyond the three above. */
+  /** Impossible responses other than the three kinds above. */
   otherAnomalies = 0;
-  /** Answers that were not checked, as too many orders were possible. */
+  /** Responses left unchecked because there were too many possible orders. */
   undecided = 0;
-  /** Answers checked against the history of their session. */
+  /** Responses checked against the history of their session. */
   checked = 0;
-  /** Reads that found the data of their page in the session, and those that had to wait for it. Not asked for by a drill. */
+  /** Reads that found their data in the session (warm) or had to load it (cold). Only `limpet compare` uses them. */
   warm = 0;
   cold = 0;
   readonly latency = new Samples();
-  /** Writes that were not acknowledged, by how they ended and the fault made last. */
+  /** Unacknowledged writes, by the preceding fault and their outcome. */
   readonly unacknowledged = new Map<FaultKind | 'none', Record<'unknown' | 'ran' | 'refused', number>>();
   #fault: FaultKind | 'none' = 'none';
   readonly notes: string[] = [];
   readonly evidence: Evidence[] = [];
 
-  /** From now on this is the fault made last. */
+  /** Attributes the following writes to this fault. */
   begin(fault: FaultKind): void {
     this.#fault = fault;
   }
 
-  /** A write has ended. */
   wrote({ kind }: OperationResult): void {
     if (kind === 'answered') {
       this.acknowledged += 1;
@@ -104,7 +101,7 @@ export class DrillCounters {
     }
   }
 
-  /** Nothing was lost, doubled or failed, and something was looked at. */
+  /** True if nothing was lost, doubled or failed, and at least one response was checked. */
   get isWhole(): boolean {
     const { failedIdempotent, lostWrites, doubledEffects, lostSessions, otherAnomalies, undecided } = this;
     return (

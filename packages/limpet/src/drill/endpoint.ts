@@ -1,14 +1,14 @@
 import { randomBytes } from 'node:crypto';
 
-/** How a drill tells the cluster it starts where its operations are to stand. */
+/** Passes the path of the drill's endpoint to the cluster. */
 export const endpointVariable = 'LIMPET_DRILL_DOOR';
 
 const pattern = /^limpet-drill-[0-9a-f]{32}$/;
 
-/** A first path segment that nobody can guess: whoever knows it can end workers. */
+/** The path must be unguessable, because requests to it can crash workers. */
 export const randomEndpoint = (): string => `limpet-drill-${randomBytes(16).toString('hex')}`;
 
-/** Reads the variable and removes it, so that neither the app nor what it starts finds it. Null: this is no drill. */
+/** Reads and deletes the variable, so that the app and its children cannot see it. Returns null outside a drill. */
 export function takeEndpoint(environment: NodeJS.ProcessEnv): string | null {
   const text = environment[endpointVariable];
   delete environment[endpointVariable];

@@ -1,4 +1,4 @@
-/** Every way to hurt a cluster that the drill knows, and how often it is chosen against the others. */
+/** Relative frequency of each kind of fault. */
 export const faultWeights = {
   kill: 60,
   crash: 8,
@@ -19,7 +19,7 @@ export const faultWeights = {
 export type FaultKind = keyof typeof faultWeights;
 export const faultKinds = Object.keys(faultWeights) as readonly FaultKind[];
 
-/** What each does, for people. */
+/** Descriptions for the help text. */
 export const faultMeanings: Readonly<Record<FaultKind, string>> = {
   kill: 'SIGKILL for a worker',
   crash: 'a request that ends its worker: exit, throw, abort',
@@ -37,7 +37,7 @@ export const faultMeanings: Readonly<Record<FaultKind, string>> = {
   double: 'SIGKILL for two workers at once',
 };
 
-/** The command that a fault is made with, where it is made with one. */
+/** Faults that are injected with a limpet command. */
 export const faultCommands: Readonly<Partial<Record<FaultKind, string>>> = {
   rolling: 'restart',
   scale: 'scale',

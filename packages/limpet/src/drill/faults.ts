@@ -10,7 +10,6 @@ import type { Outage, Outages } from './outages.ts';
 import type { Random } from './random.ts';
 import { type DrillContext, DrillSession } from './session.ts';
 
-/** Where a fault is made. */
 export interface FaultContext {
   readonly cluster: DrillCluster;
   readonly load: DrillLoad;
@@ -22,16 +21,16 @@ export interface FaultContext {
   readonly lives: NodeUptimes;
 }
 
-/** One fault and what came of it. Times are milliseconds. */
+/** One fault and its outcome. Times are milliseconds. */
 export interface FaultRecord {
   readonly kind: FaultKind;
-  /** The incarnations it was meant for. */
+  /** The targeted incarnations. */
   readonly victims: readonly string[];
   /** Worker processes that died of it. */
   readonly deaths: number;
   /** Processes killed, workers and others. */
   readonly kills: number;
-  /** From the fault until one of its users was served again; null where the fault takes nothing away. */
+  /** Time until an affected user was served again; null if the fault causes no outage. */
   readonly firstSuccessMs: number | null;
   readonly settledMs: number;
   /** Sessions in the cluster after it, as the cluster counts them. */
@@ -44,28 +43,28 @@ export interface FaultRecord {
 export const countedMax = (faults: readonly FaultRecord[]): number =>
   faults.reduce((most, { sessions }) => Math.max(most, sessions), 0);
 
-/** A death as the cluster tells it, with what only the drill knows. */
+/** The cluster's death report, with the detection time that only the drill can measure. */
 interface TimedReport {
   readonly report: DeathReport;
-  /** From the signal to the proof, by the machine's clock; null when the signal was not the drill's. */
+  /** Wall-clock time from the signal to the confirmed death; null if the drill sent no signal. */
   readonly detectedMs: number | null;
 }
 
-/** Users of a node who ask at once after a fault. */
+/** Number of affected users who send a request right after a fault. */
 const nudged = 8;
 const pauseMs = { least: 50, most: 900 } as const;
 const blockMs = { least: 100, most: 1_500 } as const;
 /** How long the cluster goes without a supervisor before the next is started. */
 const alone = { least: 0, most: 1_000 } as const;
-/** Longer than any hung process is let live. */
+/** Longer than the supervisor lets any hung process live. */
 const hangMs = 20_000;
 const lookMs = 20;
-/** Of the nodes drawn, this share is not one of those hit last. */
+/** Probability that a draw avoids the nodes that were hit last. */
 const restedShare = 0.8;
-/** Nobody was served for so long: the figure stays unknown. */
+/** If no user is served within this time, the figure stays null. */
 const firstSuccessMsMax = 5_000;
 
-/** Makes the fault, waits until the cluster is settled again, and tells what came of it. */
+/** Injects the fault and returns its outcome once the cluster has settled. */
 export async function injectFault(kind: FaultKind, faultContext: FaultContext): Promise<FaultRecord> {
   const before = await faultContext.cluster.status();
   faultContext.context.counters.begin(kind);
@@ -77,33 +76,33 @@ export async function injectFault(kind: FaultKind, faultContext: FaultContext): 
   const now = performance.now();
   const settledMs = done.signalAt === null ? now - began : Date.now() - done.signalAt;
   faultContext.lives.seen(after.nodes, now - settledMs, now);
-  // Nothing that a fault excuses is excused while this waits.
+  // End the outage first, so that failures during the wait are not excused.
   faultContext.outages.end();
   await waitForResponses(faultContext, now);
   const reports = after.lastDeaths
     .filter(({ at }) => at >= wallBegan - 1)
     .map((report) => ({ report, detectedMs: done.signalAt === null ? null : report.at - done.signalAt }));
-  // A node can die twice of one fault: P21 gives a request that ended its worker among others one more.
+  // One fault can kill a node twice: a crashing request that ran alongside others is retried once.
   const deaths = after.nodes.reduce((sum, { id, incarnation }) => {
     const isAnother = incarnation !== nodeOf(before, id)?.incarnation;
     return sum + Math.max(isAnother ? 1 : 0, reports.filter(({ report }) => report.node === id).length);
   }, 0);
-  // A node that an operation has replaced was not killed.
+  // A node that a command replaced does not count as killed.
   const kills = faultCommands[kind] === undefined ? deaths + done.otherKills : 0;
   const firstSuccessMs = done.outage?.firstSuccessMs ?? null;
   const sessions = after.nodes.reduce((sum, node) => sum + node.sessions.primary, 0);
   return { kind, victims: done.victims, deaths, kills, firstSuccessMs, settledMs, sessions, reports };
 }
 
-/** The first success may come later than the settled view: someone has to ask. */
+/** The first success needs a request, so it may come after the view has settled. */
 async function waitForSuccess(outage: Outage): Promise<void> {
   const endsAt = performance.now() + firstSuccessMsMax;
   while (outage.firstSuccessMs === null && performance.now() < endsAt) await sleep(lookMs);
 }
 
 /**
- * Whoever was on a node when a request ended it takes his turn when the cluster is whole. In the next such fault he would be among the
- * suspects for a second time, and be refused although he has done nothing (P21).
+ * Requests that ran alongside a crashing one are retried when the cluster has recovered. If the next crash hit them too, they would be
+ * suspects twice and be refused, although they are harmless (docs/design/retries.md).
  */
 async function waitForResponses({ context }: FaultContext, before: number): Promise<void> {
   const endsAt = performance.now() + answerMs;
@@ -117,7 +116,7 @@ interface InjectedFault {
   readonly outage: Outage | null;
   /** Milliseconds since the epoch at which the drill sent SIGKILL to the victims; null: it did not. */
   readonly signalAt: number | null;
-  /** Processes killed that are no workers. */
+  /** Killed processes other than workers. */
   readonly otherKills: number;
 }
 
@@ -189,10 +188,7 @@ const nodeOf = (status: Status, id: string): NodeStatus | undefined => status.no
 
 type RunningNode = NodeStatus & { readonly pid: number };
 
-/**
- * Draws nodes that run. Mostly not those hit last: a node that has died young several times is started again with a delay of up to 5 s, and the drill
- * would wait for little else.
- */
+/** Picks running nodes, mostly avoiding those hit last: their restart backoff of up to 5 s would dominate the drill's time. */
 function drawNodes({ random, recent }: FaultContext, { nodes }: Status, count: number): readonly RunningNode[] {
   const running = nodes.filter((node): node is RunningNode => node.pid !== null);
   const rested = running.filter(({ id }) => !recent.includes(id));
@@ -216,7 +212,7 @@ async function kill(faultContext: FaultContext, status: Status, count: number): 
   return { victims: addresses, gone: victims.map(({ pid }) => pid), outage, signalAt, otherKills: 0 };
 }
 
-/** Somebody who is signed in only so that it is known which node the fault hits. */
+/** Creates a session only to learn which node the fault will hit. */
 async function signIn({ context }: FaultContext): Promise<DrillSession> {
   while (!context.registry.hasRoom(performance.now())) await sleep(lookMs);
   const visit = new DrillSession(context, `x${randomBytes(6).toString('hex')}`, 1);
@@ -224,7 +220,7 @@ async function signIn({ context }: FaultContext): Promise<DrillSession> {
   return visit;
 }
 
-/** The path is another one each time: a route that ended a node is refused for a while. */
+/** The path is unique, because a route that crashed a node is refused for a while. */
 function askForFault({ context }: FaultContext, visit: DrillSession, name: string) {
   const path = `/${context.endpoint}/${name.replace('?', `/${randomBytes(6).toString('hex')}?`)}`;
   return context.client.ask({ method: 'GET', path, cookie: visit.cookie });
@@ -239,7 +235,7 @@ async function crash(faultContext: FaultContext, status: Status, ways: readonly 
   faultContext.load.nudge(victims, nudged);
   const reply = await response;
   if (!visit.isOver) faultContext.load.retireSuspect(visit);
-  // Every way to say that it was not done, or that nobody knows, is right; that it worked is not.
+  // Any failure outcome is correct here, but a success is not.
   if (reply.kind !== 'answer' || reply.outcome === null)
     faultContext.context.counters.note(`${way} ${JSON.stringify(reply)}`);
   const wasRun = reply.kind !== 'answer' || reply.outcome !== 'not-executed';
@@ -266,7 +262,7 @@ async function pause(faultContext: FaultContext, status: Status): Promise<Inject
   const addresses = victims.map(addressOf);
   for (const { pid } of victims) process.kill(pid, 'SIGSTOP');
   await sleep(faultContext.random.whole(pauseMs.least, pauseMs.most));
-  // A pause that the cluster may not end: whoever is gone was taken for dead.
+  // The cluster must tolerate this pause, so a missing process was wrongly declared hung.
   for (const { pid } of victims) process.kill(pid, 'SIGCONT');
   return { victims: addresses, gone: [], outage: null, signalAt: null, otherKills: 0 };
 }
@@ -298,7 +294,7 @@ function continueIfThere(pid: number): void {
   try {
     process.kill(pid, 'SIGCONT');
   } catch {
-    // Killed, as it should be.
+    // The cluster has killed the process, as expected.
   }
 }
 
@@ -311,7 +307,7 @@ async function killBalancer(faultContext: FaultContext, { balancers }: Status): 
   return { victims: [victim.id], gone: [pid], outage, signalAt: null, otherKills: 1 };
 }
 
-/** Traffic goes on without a supervisor; a worker that dies meanwhile is missed by its users until the next one is there. */
+/** Traffic continues without a supervisor, but users of a worker that dies meanwhile wait for the next supervisor. */
 async function killSupervisor(faultContext: FaultContext, status: Status): Promise<InjectedFault> {
   await faultContext.cluster.killSupervisor();
   const victims = faultContext.random.isBelow(0.5) ? drawNodes(faultContext, status, 1) : [];
@@ -324,7 +320,7 @@ async function killSupervisor(faultContext: FaultContext, status: Status): Promi
   return { victims: addresses, gone: victims.map(({ pid }) => pid), outage, signalAt: null, otherKills: 1 };
 }
 
-/** He has to be where he was put, with all that he had: the second is checked like every answer. Rejects with LIMPET_DRILL. */
+/** Checks that a moved user is served by the target node with an intact session. Rejects with LIMPET_DRILL. */
 async function move(faultContext: FaultContext, status: Status): Promise<InjectedFault> {
   const visit = await signIn(faultContext);
   const [target] = drawNodes(faultContext, status, 1);
@@ -341,7 +337,7 @@ async function move(faultContext: FaultContext, status: Status): Promise<Injecte
   return { victims: [], gone: [], outage: null, signalAt: null, otherKills: 0 };
 }
 
-/** What an operator does by a command, one after the other. Rejects with LIMPET_DRILL when one fails. */
+/** Runs operator commands in order. Rejects with LIMPET_DRILL if one fails. */
 async function operate(
   { cluster }: FaultContext,
   commands: readonly (readonly string[])[],

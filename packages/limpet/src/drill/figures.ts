@@ -10,19 +10,19 @@ interface FaultFigures {
   readonly kills: number;
   readonly firstSuccess: Percentiles | null;
   readonly settled: Percentiles | null;
-  /** Writes that were not acknowledged from this fault to the next: of unknown end, run without an answer, refused. */
+  /** Unacknowledged writes between this fault and the next, by outcome. */
   readonly unacknowledged: Readonly<Record<'unknown' | 'ran' | 'refused', number>>;
 }
 
-/** Where the time of a worker's death goes, as the cluster and the machine's clock tell it. */
+/** Durations of the phases of a failover. */
 interface DeathFigures {
-  /** From the signal to the proof. */
+  /** From the signal to the confirmed death. */
   readonly detected: Percentiles | null;
-  /** From the proof until the next view was on disk and sent. */
+  /** From the confirmed death until the next view was on disk and sent. */
   readonly published: Percentiles | null;
-  /** Of that, writing the view to disk with its two fsyncs. */
+  /** The part of `published` spent writing the view to disk, with two fsyncs. */
   readonly disk: Percentiles | null;
-  /** From the proof until the cluster's own probe was served. */
+  /** From the confirmed death until the cluster's own probe was served. */
   readonly probe: Percentiles | null;
   /** Until the view was settled: every session was in the log of its primary. */
   readonly copies: Percentiles | null;
@@ -38,7 +38,7 @@ interface SessionFigures {
   readonly aliveMost: number;
   readonly heldMost: number;
   readonly heldMax: number;
-  /** As the cluster counted them after each fault, those of the app among them. */
+  /** The highest count that the cluster reported after a fault, including the app's own sessions. */
   readonly countedMost: number;
 }
 
@@ -55,7 +55,7 @@ export interface DrillReport {
   readonly load: { readonly sessions: number; readonly connections: number; readonly rate: number };
   readonly seconds: number;
   readonly kills: number;
-  /** As many were asked for, null: as many as the time allowed. */
+  /** Null if only time limits the drill. */
   readonly killsWanted: number | null;
   readonly requestsWanted: number;
   readonly requests: number;
@@ -80,11 +80,11 @@ export interface DrillReport {
   readonly firstSuccessMs: Percentiles | null;
   readonly faults: readonly FaultFigures[];
   readonly deaths: DeathFigures;
-  /** How the workers ended that died, and how often. */
+  /** Number of worker deaths by exit status. */
   readonly endings: Readonly<Record<string, number>>;
-  /** The most memory that the drill itself has had, in bytes: its checker must not grow with the requests. */
+  /** Peak memory of the drill process, which must not grow with the number of requests. */
   readonly memoryBytes: number;
-  /** With 95 % confidence no more often than this per kill, where none was seen in so many. */
+  /** Upper bound of the failure rate per kill at 95 % confidence, if no failure was seen. */
   readonly ruleOfThree: number | null;
   readonly trouble: string | null;
   readonly notes: readonly string[];
@@ -97,7 +97,6 @@ const timesOf = (values: readonly (number | null)[]): Percentiles | null => {
   return samples.summary();
 };
 
-/** The figures of a drill. */
 export function describeDrill(result: DrillResult): DrillReport {
   const { plan, counters, registry, faults, seconds, kills, nodes, balancers, copies } = result;
   const { made, ended, left, aliveMost, heldMost, heldMax } = registry;

@@ -12,7 +12,7 @@ const stored = (kind: 'good' | 'bad'): readonly (readonly [string, SessionHistor
     JSON.parse(readFileSync(new URL(`${kind}/${name}`, folder), 'utf8')),
   ]);
 
-/** What each stored bad history is bad by, as the report names it. */
+/** The anomaly expected for each bad history. */
 const names: Readonly<Record<string, AnomalyKind>> = {
   'answer-of-another-request': 'lost',
   'doubled-after-unknown': 'doubled',
@@ -61,7 +61,7 @@ interface Plan {
   readonly operation: Operation;
   readonly from: number;
   readonly takes: number;
-  /** Where between invocation and end the effect is. */
+  /** When the operation takes effect, between its invocation and its end. */
   readonly at: number;
   readonly fate: 'answered' | 'ran' | 'unknown, ran' | 'unknown, ran late' | 'unknown' | 'refused';
 }
@@ -107,7 +107,7 @@ function play(planned: readonly Plan[]): SessionHistory {
   return { initial, entries };
 }
 
-/** The definition itself: is there any order, of all that ran and any of the unknown, that respects time and explains every answer? */
+/** Brute-force reference: searches all orders that respect time, with any subset of the unknown operations, for one that fits. */
 function isLinearizable({ initial: begin, entries }: SessionHistory): boolean {
   const explain = (state: ModelState, left: readonly HistoryEntry[]): boolean => {
     if (left.every(({ ending }) => ending.kind === 'unknown' || ending.kind === 'refused')) return true;

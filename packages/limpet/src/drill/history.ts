@@ -5,18 +5,18 @@ import type { ModelState, Operation } from './model.ts';
 /** How one request of a session ended. */
 export type OperationResult =
   | { readonly kind: 'answered'; readonly shown: ModelState }
-  /** It ran, its answer is lost. */
+  /** The request ran, but its response was lost. */
   | { readonly kind: 'ran' }
-  /** It may have run or not, or may still run. */
+  /** The request may have run, or may still run. */
   | { readonly kind: 'unknown' }
-  /** Certain that it did not run. */
+  /** The request did not run. */
   | { readonly kind: 'refused' };
 
 /** One request of a session as its client saw it. Times are milliseconds on one clock. */
 export interface HistoryEntry {
   readonly operation: Operation;
   readonly invokedAt: number;
-  /** When its end was known. */
+  /** When the client learned the outcome. */
   readonly endedAt: number;
   readonly ending: OperationResult;
 }
@@ -27,12 +27,12 @@ export interface SessionHistory {
   readonly entries: readonly HistoryEntry[];
 }
 
-/** Everything that cannot be in the history of one session, in the order of the answers that showed it. */
+/** Returns the anomalies of a session's history, in the order of the responses. */
 export function checkHistory({ initial, entries }: SessionHistory): readonly Anomaly[] {
   const linearizer = new Linearizer(initial);
   const numbers = new Map<HistoryEntry, number>();
   const anomalies: Anomaly[] = [];
-  // At equal times the invocation goes first: overlapping allows more, so a doubt never becomes an alarm.
+  // At equal times invocations sort first. Overlap allows more orders, so a tie never causes a false alarm.
   const moments = entries
     .flatMap((entry) => [
       { at: entry.invokedAt, order: 0, entry },
@@ -51,7 +51,6 @@ export function checkHistory({ initial, entries }: SessionHistory): readonly Ano
   return anomalies;
 }
 
-/** Tells the linearizer how the operation ended. */
 export function endOperation(linearizer: Linearizer, id: number, ending: OperationResult): Anomaly | null {
   switch (ending.kind) {
     case 'answered':

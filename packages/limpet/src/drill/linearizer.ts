@@ -2,13 +2,13 @@ import { assert } from '@limpet/core';
 import { type Anomaly, classifyAnomaly } from './anomaly.ts';
 import { applyOperation, formatState, isRead, type ModelState, type Operation } from './model.ts';
 
-/** Orders of events looked at for one answer. Above it the search is given up, and said so. */
+/** Maximum orders searched for one response. Above it the result is `undecided`. */
 const configurationsMax = 4_096;
 
-/** One way in which everything so far can have happened. */
+/** One possible linearization of the history so far. */
 interface Configuration {
   readonly state: ModelState;
-  /** Operations under way, or of unknown end, that have taken effect: what each must show if it ever answers. */
+  /** Pending or unknown operations that have taken effect, each with the state that its response must show. */
   readonly done: ReadonlyMap<number, string>;
 }
 
@@ -32,29 +32,29 @@ export class Linearizer {
     this.#configurations = [{ state: initial, done: new Map() }];
   }
 
-  /** Operations of unknown end whose effect nothing has shown yet. Each doubles the work of what follows. */
+  /** Unknown operations whose effect has not been seen yet. Each doubles the search. */
   get undecided(): number {
     return this.#unknown.size;
   }
 
-  /** The client sends a request. The number names it until its end. */
+  /** Records that a request was sent, and returns its id. */
   invoke(operation: Operation): number {
     const id = this.#next++;
     this.#open.set(id, operation);
     return id;
   }
 
-  /** It was answered, and showed `shown`. Null: that can be; else what is wrong. The history goes on from what was shown. */
+  /** Returns null if the response is possible, else the anomaly. Checking continues from `shown` either way. */
   returned(id: number, shown: ModelState): Anomaly | null {
     return this.#settle(id, formatState(shown), shown);
   }
 
-  /** It ran, but its answer was lost on the way. */
+  /** The operation ran, but its response was lost. */
   ran(id: number): Anomaly | null {
     return this.#settle(id, null, null);
   }
 
-  /** Certain that it never ran. */
+  /** The operation did not run. */
   refused(id: number): Anomaly | null {
     const operation = this.#take(id);
     this.#open.delete(id);
@@ -71,7 +71,7 @@ export class Linearizer {
     };
   }
 
-  /** No answer came, or one that leaves it open whether it ran. */
+  /** The outcome of the operation is unknown. */
   lost(id: number): void {
     const operation = this.#take(id);
     if (isRead(operation)) {
@@ -92,7 +92,7 @@ export class Linearizer {
       this.#forgetSettled();
       return null;
     }
-    // From here on the history is that of what was shown, so that one fault is reported once.
+    // Continue from the observed state, so that one fault is reported once.
     const after = operation.kind === 'logout' || wanted === null ? null : shown;
     this.#configurations = [{ state: after, done: new Map() }];
     if (search.kind === 'given up') {
@@ -101,7 +101,7 @@ export class Linearizer {
     return classifyAnomaly(operation, search.expected, shown);
   }
 
-  /** All ways in which `id` has taken effect and shows what is wanted; the others on the way there are what was expected. */
+  /** Finds all configurations in which `id` shows `wanted`. The other states it could show are collected as `expected`. */
   #search(id: number, operation: Operation, wanted: string | null): Search {
     const found = new Map<string, Configuration>();
     const seen = new Set<string>();
@@ -131,7 +131,7 @@ export class Linearizer {
     return found.size > 0 ? { kind: 'found', configurations: [...found.values()] } : { kind: 'impossible', expected };
   }
 
-  /** An unknown operation that every possible past contains is part of the state now. */
+  /** Drops unknown operations that have taken effect in every configuration. */
   #forgetSettled(): void {
     for (const id of this.#unknown) {
       if (!this.#configurations.every(({ done }) => done.has(id))) continue;
@@ -169,7 +169,7 @@ function remove(done: ReadonlyMap<number, string>, id: number): ReadonlyMap<numb
   return left;
 }
 
-/** The same, with the operation's moment no longer told apart from the state. */
+/** Removes `id` from `done`, and merges configurations that become equal. */
 function without(configurations: readonly Configuration[], id: number): readonly Configuration[] {
   const left = new Map<string, Configuration>();
   for (const { state, done } of configurations) keep(left, { state, done: done.has(id) ? remove(done, id) : done });

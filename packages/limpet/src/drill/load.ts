@@ -8,26 +8,26 @@ import { type DrillContext, DrillSession, type OperationOptions } from './sessio
 export interface DrillLoadOptions {
   readonly sessions: number;
   readonly connections: number;
-  /** Requests per second over all connections; each waits for its answer before the next. */
+  /** Requests per second over all connections. Each connection waits for a response before its next request. */
   readonly rate: number;
-  /** Paths of the app that are asked for besides. */
+  /** Additional paths of the app to request. */
   readonly paths: readonly string[];
 }
 
-/** After so many requests a user may sign out, and another one signs in. Drawn, so that somebody does at every time. */
+/** Requests until a user signs out and another signs in. The number is random, so that sign-outs happen throughout the run. */
 const requestsPerVisit = { least: 20, most: 780 } as const;
-/** A session with so many writes of unknown end is signed out: each doubles the work of checking it. */
+/** A session with more unknown writes is signed out, because each doubles the work of checking it. */
 const undecidedMax = 3;
-/** Shares of the turns. */
+/** Probabilities per turn. */
 const pairShare = 0.1;
 const slowShare = 0.05;
 const keyedShare = 0.1;
 const pathShare = 0.1;
-/** Looks at a session that has ended: it must never be seen again. */
+/** Reads of destroyed sessions, which must never reappear. */
 const lookBackShare = 0.01;
 /** The longest that a handler of the drill takes, in milliseconds. */
 const slowMs = 60;
-/** A session whose requests have ended workers is refused for `suspicionMs`, and may be signed out so much later. */
+/** A session that crashed workers is refused for `suspicionMs`. Its sign-out waits this much longer. */
 const suspicionMarginMs = 5_000;
 
 /** A closed loop of clients, each connection with sessions of its own. */
@@ -37,9 +37,9 @@ export class DrillLoad {
   readonly #random: Random;
   /** One for each connection: the sessions that it serves in turn. */
   readonly #lanes: readonly (DrillSession | null)[][];
-  /** Those that ended last, as many as there are at a time; the oldest first. */
+  /** The most recently ended sessions, oldest first; at most as many as there are live ones. */
   readonly #departed: DrillSession[] = [];
-  /** To be signed out later, the first due first. */
+  /** Sessions to sign out later, ordered by due time. */
   readonly #waiting: { readonly visit: DrillSession; readonly dueAt: number }[] = [];
   #loops: readonly Promise<void>[] = [];
   #ended = false;
@@ -70,18 +70,18 @@ export class DrillLoad {
     while (this.#lanes.some((lane) => lane.includes(null))) await new Promise((resolve) => setTimeout(resolve, 20));
   }
 
-  /** The users of these incarnations ask at once, a few of them: how soon they are served must not hang on their pace. */
+  /** Makes a few users of these incarnations send a request now, so that the measured recovery does not depend on their pace. */
   nudge(addresses: readonly string[], most: number): void {
     const theirs = this.#visits.filter((visit) => visit.by !== null && addresses.includes(visit.by));
     for (const visit of theirs.slice(0, most)) void visit.do({ kind: 'read' });
   }
 
-  /** Signs out whoever has ended workers, when the cluster does not refuse that session any more. */
+  /** Signs out a session that crashed workers, once the cluster accepts it again. */
   retireSuspect(visit: DrillSession): void {
     this.#waiting.push({ visit, dueAt: performance.now() + suspicionMs + suspicionMarginMs });
   }
 
-  /** No new requests; then one last look at every session, and at those that have ended. */
+  /** Stops the load, then reads every live and recently ended session once more. */
   async end(): Promise<void> {
     this.#ended = true;
     await Promise.all(this.#loops);
@@ -104,7 +104,7 @@ export class DrillLoad {
     for (let turn = 0; !this.#ended; turn = (turn + 1) % lane.length) {
       const waitMs = dueAt - performance.now();
       if (waitMs > 0) await new Promise((resolve) => setTimeout(resolve, waitMs));
-      // Who was held up does not catch up: that would be a burst nobody asked for.
+      // A delayed connection does not catch up, because that would cause a burst.
       dueAt = Math.max(dueAt + everyMs, performance.now());
       if (paths.length > 0 && this.#random.isBelow(pathShare))
         await fetchPage(this.#context, this.#random.pick(paths) ?? '/', jar);
@@ -137,7 +137,6 @@ export class DrillLoad {
     else await this.#request(visit);
   }
 
-  /** It must end, or may. */
   #isToEnd(visit: DrillSession): boolean {
     if (visit.isSpoilt || visit.isOld || visit.undecided > undecidedMax) return true;
     return visit.isLong && this.#context.registry.isRoomy(performance.now());

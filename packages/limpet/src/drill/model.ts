@@ -1,35 +1,32 @@
 import { unreachable } from '@limpet/core';
 
-/** Values in a session's list: with one more the oldest goes, so that a session stays small however long it lives. */
+/** The list drops its oldest value above this length, so that sessions stay small. */
 export const listMax = 16;
 
-/** What one session of the drill holds. */
 interface ModelContent {
-  /** Who signed in: no two sessions of a drill have the same. */
+  /** Unique for each session of a drill. */
   readonly user: string;
   readonly counter: number;
   readonly list: readonly string[];
 }
 
-/** A session; null: there is none, not yet or not any more. */
+/** Null before sign-in and after sign-out. */
 export type ModelState = ModelContent | null;
 
-/** One request of a session, as its client means it. */
 export type Operation =
   /** Begins the session, empty. */
   | { readonly kind: 'login'; readonly user: string }
   /** Adds one to the counter. */
   | { readonly kind: 'add' }
-  /** Appends a value that no other request appends, and lets go what is too much. */
+  /** Appends a unique value, and trims the list to `listMax`. */
   | { readonly kind: 'append'; readonly value: string }
   | { readonly kind: 'read' }
   /** Ends the session for ever. */
   | { readonly kind: 'logout' };
 
-/** What an operation does to a session, and what its answer shows of it. */
 export interface OperationEffect {
   readonly after: ModelState;
-  /** The session behind the operation; for `logout` the one it ended. */
+  /** The session after the operation; for `logout`, the session before it. */
   readonly shown: ModelState;
 }
 
@@ -57,5 +54,4 @@ const show = (state: ModelState): OperationEffect => ({ after: state, shown: sta
 export const formatState = (state: ModelState): string =>
   state === null ? 'none' : `${state.user} ${state.counter} [${state.list.join(' ')}]`;
 
-/** Whether the operation leaves everything as it is. */
 export const isRead = (operation: Operation): boolean => operation.kind === 'read';

@@ -9,7 +9,7 @@ test('a node that has died young once may do so again only after five seconds', 
   expect(lives.restMs(['n1'], 1_100)).toBe(0);
   lives.seen(n1(2), 1_100, 2_000);
   expect(lives.restMs(['n1'], 2_500)).toBe(4_500);
-  // Another fault, which has not hit it.
+  // A fault that did not hit this node.
   lives.seen(n1(2), 3_000, 3_500);
   expect(lives.restMs(['n1', 'n2'], 4_000)).toBe(3_000);
   expect(lives.restMs(['n2'], 4_000)).toBe(0);

@@ -3,13 +3,13 @@ import { stableUptimeMs } from '@limpet/supervisor';
 interface NodeUptime {
   readonly incarnation: number;
   readonly since: number;
-  /** Lives of this node in a row, before this one, that were short. */
+  /** Consecutive short uptimes before the current one. */
   readonly shortBefore: number;
 }
 
 /**
- * How long each node has lived. One that dies young again and again is started later each time, up to 5 s later, and the drill would wait
- * for little else. Times are milliseconds on the clock of `performance.now()`.
+ * Tracks uptimes so that the drill can avoid the restart backoff (up to 5 s) of nodes that keep dying early. Times are milliseconds of
+ * `performance.now()`.
  */
 export class NodeUptimes {
   readonly #lives = new Map<string, NodeUptime>();
@@ -24,7 +24,7 @@ export class NodeUptimes {
     }
   }
 
-  /** So long until none of these nodes would die young for the second time in a row: the first time costs nothing. */
+  /** Time to wait so that none of these nodes dies early twice in a row. The first early death has no backoff. */
   restMs(ids: readonly string[], now: number): number {
     const rests = ids.map((id) => {
       const life = this.#lives.get(id);

@@ -1,10 +1,10 @@
-/** From a fault to the first success of someone it concerned. */
+/** Lasts from a fault until an affected user is served. */
 export interface Outage {
-  /** Milliseconds; null while nobody was served. */
+  /** Null until an affected user is served. */
   readonly firstSuccessMs: number | null;
 }
 
-/** What is broken at the moment, and how soon its users are served again. One fault at a time. */
+/** Tracks the current fault, and how soon its users are served again. */
 export class Outages {
   #open: {
     readonly addresses: ReadonlySet<string> | null;
@@ -14,17 +14,17 @@ export class Outages {
   #isBalancerDown = false;
   #isDouble = false;
 
-  /** A balancer was killed: until the cluster is settled again connections may end under a request. */
+  /** After a balancer is killed, connections may be cut until the cluster has settled. */
   get isBalancerDown(): boolean {
     return this.#isBalancerDown;
   }
 
-  /** Two nodes died at once: one request can meet both deaths, and is answered 502 then (P21). */
+  /** When two nodes die at once, a request can be hit by both deaths and get 502. */
   get isDouble(): boolean {
     return this.#isDouble;
   }
 
-  /** `addresses`: the incarnations that the fault hits, null: everyone's way to the app. */
+  /** `addresses` are the affected incarnations. Null means that all users are affected. */
   begin(addresses: readonly string[] | null, startedAt: number): Outage {
     const open = { addresses: addresses && new Set(addresses), startedAt, firstSuccessMs: null };
     this.#open = open;
@@ -32,7 +32,7 @@ export class Outages {
     return open;
   }
 
-  /** Everyone's connections may end under a request until `end`. */
+  /** Any connection may be cut until `end` is called. */
   beginAtBalancer(startedAt: number): Outage {
     this.#isBalancerDown = true;
     return this.begin(null, startedAt);
@@ -45,8 +45,8 @@ export class Outages {
   }
 
   /**
-   * A request of a session whose last answer was by `before` has been served. What a dead process had answered before may
-   * still arrive, so only an answer by another one, or to a request sent after the fault, tells that it is over.
+   * Records a success for a session last served by `before`. A response of the dead process may still arrive, so the outage ends only with
+   * a response from another process, or to a request sent after the fault.
    */
   served(before: string | null, by: string, invokedAt: number, at: number): void {
     const open = this.#open;

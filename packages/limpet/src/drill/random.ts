@@ -1,4 +1,4 @@
-/** Numbers that the same seed gives again (mulberry32). */
+/** Seeded random numbers (mulberry32). */
 export class Random {
   #state: number;
 
@@ -6,7 +6,7 @@ export class Random {
     this.#state = seed >>> 0;
   }
 
-  /** From 0 up to 1, without 1. */
+  /** A number in [0, 1). */
   next(): number {
     this.#state = (this.#state + 0x6d2b79f5) >>> 0;
     let mixed = Math.imul(this.#state ^ (this.#state >>> 15), 1 | this.#state);
@@ -28,7 +28,7 @@ export class Random {
     return values[Math.floor(this.next() * values.length)] ?? null;
   }
 
-  /** One of the values, each as often as its weight says. */
+  /** Picks a value with a probability proportional to its weight. */
   weighed<T>(values: readonly (readonly [T, number])[]): T | null {
     let left = this.next() * values.reduce((sum, [, weight]) => sum + weight, 0);
     for (const [value, weight] of values) {

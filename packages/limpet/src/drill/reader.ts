@@ -9,12 +9,12 @@ export interface ReaderContext {
   readonly outages: Outages;
 }
 
-/** A reader tries this often when its connection ends, as a browser does, or when it is told to come back. */
+/** Attempts of a read whose connection is cut or that gets Retry-After. */
 const readTries = 4;
-/** Between two tries after a connection that has ended, in milliseconds. */
+/** Delay before a retry after a cut connection. */
 const againMs = 10;
 
-/** Asks for something that changes nothing: again when the connection has ended with its balancer, and when told to come back. */
+/** Sends a read, and retries it after Retry-After or when its balancer has died. */
 export async function sendRead({ client, counters, outages }: ReaderContext, asked: DrillRequest): Promise<Reply> {
   const endsAt = performance.now() + answerMs;
   for (let round = 1; ; round += 1) {
@@ -32,10 +32,7 @@ export async function sendRead({ client, counters, outages }: ReaderContext, ask
   }
 }
 
-/**
- * Asks for a page of the app, with the cookies that somebody was given before. Milliseconds until its answer; null: the app has not answered, which
- * is counted.
- */
+/** Requests a page of the app and returns the latency in milliseconds. A failure is counted and returns null. */
 export async function fetchPage(context: ReaderContext, path: string, jar: CookieJar): Promise<number | null> {
   context.counters.requests += 1;
   const from = performance.now();
@@ -46,7 +43,6 @@ export async function fetchPage(context: ReaderContext, path: string, jar: Cooki
   return null;
 }
 
-/** A reader has not got what it asked for. */
 export function countFailure({ counters, outages }: ReaderContext, what: string, reply: Reply): void {
   if (outages.isDouble && reply.kind === 'answer' && reply.status === 502 && reply.outcome === 'unknown') {
     counters.metTwoDeaths += 1;

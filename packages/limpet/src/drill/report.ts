@@ -103,7 +103,6 @@ const faultHead = [
 ];
 const deathHead = ['of every worker that died, ms', 'p50', 'p99', 'max'];
 
-/** For people, on a terminal. */
 export function formatReport(report: DrillReport): string {
   const block = (rows: readonly TableRow[]): readonly string[] => {
     const widths = (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => (row[column] ?? '').length)));
@@ -130,7 +129,6 @@ export function formatReport(report: DrillReport): string {
   ].join('\n');
 }
 
-/** For `docs/`. */
 export function formatMarkdown(report: DrillReport): string {
   const notes = report.notes.length > 0 ? `\nNotes:\n\n${report.notes.map((note) => `- ${note}`).join('\n')}\n` : '';
   return `# Failure drill
@@ -151,7 +149,7 @@ ${endingLine(report)}. ${memoryLine(report)}.
 ${notes}`;
 }
 
-/** One line after a fault. */
+/** The progress line after a fault. */
 export const formatProgress = (
   { counters, kills, seconds }: Pick<DrillResult, 'counters' | 'kills' | 'seconds'>,
   last: FaultRecord,

@@ -17,20 +17,20 @@ export interface DrillPlan {
   /** Flags for `limpet start`. */
   readonly flags: readonly string[];
   readonly seed: number;
-  /** Ends after so many killed processes; null: by time only. */
+  /** Number of processes to kill, or null to run for `seconds`. */
   readonly kills: number | null;
-  /** Does not end before so many requests. */
+  /** Minimum number of requests. */
   readonly requests: number;
-  /** Ends after so many seconds. */
+  /** Time limit of the drill. */
   readonly seconds: number;
   readonly sessions: number;
   readonly connections: number;
   readonly rate: number;
   readonly paths: readonly string[];
-  /** As the flags tell the cluster. */
+  /** These must match the cluster's flags. */
   readonly lives: SessionTimeouts;
   readonly faults: readonly FaultKind[];
-  /** Which fault is not made and why, for the report; null: all that were asked for. */
+  /** A note for the report about a skipped kind of fault, or null. */
   readonly unmade: string | null;
 }
 
@@ -44,23 +44,23 @@ export interface DrillResult {
   readonly nodes: number;
   readonly balancers: number;
   readonly copies: number;
-  /** Why it ended before its time, null when it did not. */
+  /** Why the drill ended early, or null. */
   readonly trouble: string | null;
 }
 
 export interface DrillObserver {
-  /** After every fault. */
+  /** Called after every fault. */
   progress(result: Pick<DrillResult, 'counters' | 'kills' | 'seconds'>, last: FaultRecord): void;
 }
 
 /** Load between the start and the first fault, and after the last one, in milliseconds. */
 const calmMs = 1_000;
-/** From a settled cluster to the next fault. */
+/** Pause between a settled cluster and the next fault. */
 const betweenMs = { least: 20, most: 150 } as const;
 
 /**
- * Starts a cluster, loads it, hurts it, and checks every answer meanwhile. An aborted `signal` ends it early, with its result. Whatever
- * happens, no process of the cluster is left.
+ * Starts a cluster, injects faults under load and checks every response. Aborting `signal` returns the result early. The cluster is always
+ * stopped.
  */
 export async function runDrill(plan: DrillPlan, watcher: DrillObserver, signal: AbortSignal): Promise<DrillResult> {
   const random = new Random(plan.seed);
@@ -74,7 +74,7 @@ export async function runDrill(plan: DrillPlan, watcher: DrillObserver, signal: 
     const client = new DrillClient(cluster.url, plan.connections + 2);
     const registry = new SessionRegistry(plan.sessions, plan.lives);
     const context = { client, endpoint, counters, outages, registry };
-    // Its own dice: how many the load throws depends on the clock, and the faults are to be the same for a seed.
+    // The load has its own generator: its draws depend on timing, and a seed must always give the same faults.
     const load = new DrillLoad(context, plan, new Random(plan.seed + 1));
     const faults: FaultRecord[] = [];
     const beganAt = performance.now();
@@ -135,7 +135,7 @@ async function findMissing(faults: readonly FaultKind[]): Promise<readonly Fault
   return missing;
 }
 
-/** Whether it has shown what it was to show: nothing lost, doubled or failed, and as many kills and requests as were asked for. */
+/** A drill passes if nothing was lost, doubled or failed, and it reached the requested kills and requests. */
 export const isPassed = ({ counters, trouble, kills, plan }: DrillResult): boolean =>
   counters.isWhole && trouble === null && kills >= (plan.kills ?? 0) && counters.requests >= plan.requests;
 

@@ -1,4 +1,4 @@
-/** Times kept one by one up to this many; of more, a fair sample. */
+/** Above this number a uniform sample is kept. */
 const keptMax = 65_536;
 
 /** Measured times in milliseconds, in bounded memory. */

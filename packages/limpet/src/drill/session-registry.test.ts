@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { idleMsFor, SessionRegistry } from './session-registry.ts';
 
 const lives = { idleMs: 120_000, absoluteMs: 3_600_000, deadlineMs: 10_000 };
-/** An idle limit of two minutes, twice its grace, and the margin of the copies. */
+/** An idle timeout of two minutes, twice its grace, and `endedMarginMs`. */
 const rememberedMs = 120_000 + 2 * 5_000 + 60_000;
 
 describe('roster: sessions of a drill', () => {

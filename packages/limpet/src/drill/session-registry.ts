@@ -2,43 +2,41 @@ import { endedMarginMs, type Lifetimes, tombstoneKeptMs } from '@limpet/core';
 
 /** How long sessions live in the cluster under the drill, in milliseconds. */
 export interface SessionTimeouts extends Lifetimes {
-  /** Longest life of a session, whatever is asked of it. */
   readonly absoluteMs: number;
 }
 
-/** For each session of `--sessions` the cluster has so many to keep at most, those ended among them that it must remember. */
+/** Maximum sessions and tombstones in the cluster, as a multiple of `--sessions`. */
 const heldPerSession = 4;
-/** Of that, sessions that could stay are ended up to this share: the rest is for those that must be. */
+/** Optional sign-outs stop at this share of the maximum, which leaves room for the required ones. */
 const roomyShare = 0.75;
-/** A session that was not asked for this share of its time may have ended by itself before its next request has come there. */
+/** After this share of its timeout, a session may expire before its next request arrives. */
 const surelyThereShare = 0.8;
-/** No session of a drill ends for want of requests while one of its connection waits for an answer, or the machine stands still. */
+/** Long enough that no session expires while its connection waits for a response or the machine stalls. */
 const idleMsLeast = 120_000;
-/** Times that a session is asked, on an average, within its idle limit. */
+/** Average number of requests of a session within its idle timeout. */
 const asksPerLife = 40;
 
-/** How long a session must be able to do without a request, so that each is asked often enough. */
+/** The shortest idle timeout at which the drill's rate keeps all sessions alive. */
 export const idleMsFor = (plan: { readonly sessions: number; readonly rate: number }): number =>
   Math.max(idleMsLeast, Math.ceil((plan.sessions / plan.rate) * asksPerLife) * 1_000);
 
 /**
- * Which sessions of a drill are in the cluster, as far as its clients can know. The cluster also keeps a tombstone of each
- * session that has ended, until its idle limit is over. So their number is bounded, however long the drill goes on.
- * Times are milliseconds on the clock of `performance.now()`.
+ * Counts the drill's sessions and their tombstones, which last for the idle timeout, so that a drill of any length can keep their number
+ * bounded. Times are milliseconds of `performance.now()`.
  */
 export class SessionRegistry {
   readonly lives: SessionTimeouts;
-  /** The cluster has so many sessions of the drill to keep at most. */
+  /** Maximum number of sessions and tombstones. */
   readonly heldMax: number;
   made = 0;
   /** Signed out, and seen to be gone. */
   ended = 0;
-  /** Nobody can sign them out, or knows whether they are: the cookie was in an answer that is lost, or no answer came. */
+  /** Abandoned sessions: the response with their cookie was lost, or their sign-out was never confirmed. */
   left = 0;
   aliveMost = 0;
   heldMost = 0;
   #signedIn = 0;
-  /** When those left are over, and those ended need not be remembered any more; the earliest first. */
+  /** Expiry times of abandoned sessions and of tombstones, earliest first. */
   readonly #leftUntil: number[] = [];
   readonly #rememberedUntil: number[] = [];
 
@@ -47,29 +45,29 @@ export class SessionRegistry {
     this.heldMax = heldPerSession * sessions;
   }
 
-  /** Signed in, about to be, or left and perhaps still there. */
+  /** Sessions that are signed in, signing in, or abandoned but not yet expired. */
   alive(now: number): number {
     drop(this.#leftUntil, now);
     return this.#signedIn + this.#leftUntil.length;
   }
 
-  /** The living, and the ended that the cluster remembers. */
+  /** Live sessions plus tombstones. */
   held(now: number): number {
     drop(this.#rememberedUntil, now);
     return this.alive(now) + this.#rememberedUntil.length;
   }
 
-  /** One more may be made. */
+  /** Whether another session may be created. */
   hasRoom(now: number): boolean {
     return this.held(now) < this.heldMax;
   }
 
-  /** A session may be ended, and another made for it, though it could go on. */
+  /** Whether there is room to replace a session that could continue. */
   isRoomy(now: number): boolean {
     return this.held(now) < this.heldMax * roomyShare;
   }
 
-  /** Somebody is about to sign in: from now on the session may be there. */
+  /** Called before a sign-in, because the session may exist from then on. */
   began(now: number): void {
     this.made += 1;
     this.#signedIn += 1;
@@ -77,33 +75,33 @@ export class SessionRegistry {
     this.heldMost = Math.max(this.heldMost, this.held(now));
   }
 
-  /** Certain that it never was. */
+  /** Undoes `began` for a sign-in that did not run. */
   neverWas(): void {
     this.made -= 1;
     this.#signedIn -= 1;
   }
 
-  /** It has been signed out, and a read has shown that it is gone. */
+  /** Called when a read has confirmed the sign-out. */
   hasEnded(now: number): void {
     this.ended += 1;
     this.#signedIn -= 1;
     this.#rememberedUntil.push(now + tombstoneKeptMs(this.lives) + endedMarginMs);
   }
 
-  /** Nobody will use it any more: what is there of it ends by itself, and is then remembered like any other. */
+  /** Called for an abandoned session, which expires and then leaves a tombstone. */
   isLeft(now: number): void {
     this.left += 1;
     this.#signedIn -= 1;
     this.#leftUntil.push(now + this.lives.idleMs + tombstoneKeptMs(this.lives) + endedMarginMs);
   }
 
-  /** A session that was last asked at `usedAt` has not ended by itself. */
+  /** Whether a session last used at `usedAt` cannot have expired. */
   isSurelyThere(usedAt: number, begunAt: number, now: number): boolean {
     const { idleMs, absoluteMs } = this.lives;
     return now - usedAt < idleMs * surelyThereShare && now - begunAt < absoluteMs * surelyThereShare;
   }
 
-  /** It is to be ended, so that its longest life does not end it. */
+  /** Whether to sign the session out before it reaches its absolute timeout. */
   isOld(begunAt: number, now: number): boolean {
     return now - begunAt > (this.lives.absoluteMs * surelyThereShare) / 2;
   }

@@ -16,7 +16,7 @@ afterEach(() => {
   server.close();
 });
 
-/** A visitor of something that answers reads with 503 so many times before it serves one. */
+/** A session on a server that responds to `refusals` reads with 503 before it serves one. */
 async function visitor(
   refusals: number,
   retryAfter: string | null,
@@ -80,10 +80,7 @@ test('a GET refused without a time, or with one beyond its own: it has failed at
 
 type Served = readonly [status: number, outcome: string | null, isThere: boolean];
 
-/**
- * A visitor of something that answers each sign-out by the next of `logouts` (the last one again and again) and, behind it, a read
- * with the session or without.
- */
+/** A session on a server that handles sign-outs as `logouts` says, repeating the last entry. */
 async function leaver(...logouts: readonly Served[]) {
   let isThere = true;
   let next = 0;

@@ -6,32 +6,31 @@ import { listMax, type ModelState, type Operation } from './model.ts';
 import { countFailure, fetchPage, formatReply, type ReaderContext, sendRead } from './reader.ts';
 import type { SessionRegistry } from './session-registry.ts';
 
-/** What all sessions of a drill share. */
 export interface DrillContext extends ReaderContext {
-  /** The path under which the operations stand. */
+  /** Path of the drill's endpoint. */
   readonly endpoint: string;
   readonly registry: SessionRegistry;
 }
 
-/** Requests of a session kept to show how an impossible answer came about. */
+/** Recent requests kept as evidence for an anomaly. */
 const entriesKept = 60;
 /** A write with an Idempotency-Key may be repeated. */
 const keyedTries = 8;
-/** Someone signs out so often before the end of the session is left to its idle limit. */
+/** Sign-out attempts before the session is left to expire. */
 const logoutTries = 5;
-/** Between two tries. */
+/** Delay between attempts. */
 const againMs = 100;
 
 export interface OperationOptions {
   /** Milliseconds that the handler takes. */
   readonly ms?: number;
-  /** Sent under this Idempotency-Key, again and again until its answer is known. */
+  /** With an Idempotency-Key, the request is retried until its outcome is known. */
   readonly key?: string;
-  /** The page needs data that is in the session, or so many milliseconds away. */
+  /** Simulated time to load the page's data if the session does not have it. */
   readonly dataMs?: number;
 }
 
-/** One session from its login to its logout: every request of it, sent, recorded and checked. */
+/** Sends, records and checks all requests of one session, from sign-in to sign-out. */
 export class DrillSession {
   readonly user: string;
   readonly #context: DrillContext;
@@ -43,12 +42,12 @@ export class DrillSession {
   #by: string | null = null;
   #requests = 0;
   #begunAt = 0;
-  /** When it was last asked for something that was answered. */
+  /** Time of the last answered request. */
   #usedAt = 0;
   #isSpoilt = false;
   #isOver = false;
 
-  /** `length`: requests after which it may end. */
+  /** The session may be signed out after `length` requests. */
   constructor(context: DrillContext, user: string, length: number) {
     this.#context = context;
     this.user = user;
@@ -67,27 +66,27 @@ export class DrillSession {
     return this.#jar.header;
   }
 
-  /** It is not to be used any more: signed out, never signed in, or given up. */
+  /** True after a sign-out, a failed sign-in or `giveUp`. */
   get isOver(): boolean {
     return this.#isOver;
   }
 
-  /** An answer was impossible: it is to be signed out. */
+  /** True after an anomaly. The session must then be signed out. */
   get isSpoilt(): boolean {
     return this.#isSpoilt;
   }
 
-  /** So long in use that it is to be signed out before its longest life ends it. */
+  /** Whether to sign the session out before it reaches its absolute timeout. */
   get isOld(): boolean {
     return this.#context.registry.isOld(this.#begunAt, performance.now());
   }
 
-  /** It was used so lately that it must be there. */
+  /** Whether the session cannot have expired. */
   get isSurelyThere(): boolean {
     return this.#context.registry.isSurelyThere(this.#usedAt, this.#begunAt, performance.now());
   }
 
-  /** Writes of unknown end that no answer has settled. */
+  /** Number of writes whose outcome is still unknown. */
   get undecided(): number {
     return this.#linearizer.undecided;
   }
@@ -104,10 +103,7 @@ export class DrillSession {
     else registry.isLeft(performance.now());
   }
 
-  /**
-   * Takes a last look at all of it, signs out, and looks with the old cookie whether that was the end; again, when either is
-   * not known. Tells whether the session was seen to be gone.
-   */
+  /** Reads the session, signs out, and verifies that with the old cookie, retrying if needed. Returns whether the session is gone. */
   async logout(): Promise<boolean> {
     const { registry } = this.#context;
     this.#isOver = true;
@@ -130,7 +126,7 @@ export class DrillSession {
     return ending.kind === 'answered' && ending.shown === null;
   }
 
-  /** It was not asked for so long that it may have ended by itself: whatever it showed now, nothing would be known by it. */
+  /** Abandons a session that may have expired, because a loss could no longer be told from expiry. */
   giveUp(): void {
     const { registry, counters } = this.#context;
     this.#isOver = true;
@@ -139,7 +135,7 @@ export class DrillSession {
     registry.isLeft(performance.now());
   }
 
-  /** Asks for a page of the app in this session, which tells nothing of it. Resolves to whether the app has answered. */
+  /** Requests a page of the app without checking the session. Resolves to whether the app responded. */
   async page(path: string): Promise<boolean> {
     const ms = await fetchPage(this.#context, path, this.#jar);
     if (ms !== null) this.#context.counters.latency.add(ms);
@@ -165,7 +161,7 @@ export class DrillSession {
       counters.latency.add(endedAt - invokedAt - (manner.ms ?? 0));
     }
     if (response.isWarm !== null) counters[response.isWarm ? 'warm' : 'cold'] += 1;
-    // Who signs out keeps the old cookie, to see that it was the end.
+    // Keep the old cookie after a sign-out, to verify that the session is gone.
     if (reply.kind === 'answer' && !this.#isOver) this.#jar.take(reply.cookies);
     this.#count(operation, reply, response.ending);
     this.#check(id, { operation, invokedAt, endedAt, ending: response.ending });
@@ -222,7 +218,7 @@ export class DrillSession {
   }
 }
 
-/** The answer of an Idempotency-Key's write is not known yet: asked again, it comes. */
+/** Whether a write with an Idempotency-Key must be retried to learn its outcome. */
 const isUnsettled = (reply: Reply): boolean => reply.kind !== 'answer' || reply.outcome !== null;
 
 function pathOf(operation: Operation): string {
@@ -236,7 +232,6 @@ function pathOf(operation: Operation): string {
   }
 }
 
-/** What the door answers. */
 interface EndpointResponse {
   readonly shown: ModelState;
   readonly by: string;
@@ -245,13 +240,12 @@ interface EndpointResponse {
 
 interface ReadReply {
   readonly ending: OperationResult;
-  /** The incarnation that says it. */
+  /** The incarnation that responded. */
   readonly by: string | null;
   /** Whether the page had its data in the session; null: it needs none. */
   readonly isWarm: boolean | null;
 }
 
-/** What the reply says of the request. */
 function readReply(reply: Reply): ReadReply {
   switch (reply.kind) {
     case 'refused':

@@ -1,10 +1,10 @@
 /**
- * What another node is to get of a value: `toJSON` is called, as for a browser, and functions are left out. What V8's own format knows
- * stays as it is, for `fetchSockets` and its like: dates, maps, sets, errors, patterns and binary data.
+ * Prepares a value for another node: calls `toJSON` and drops functions, as for a browser. Dates, maps, sets, errors, regular expressions
+ * and binary data stay unchanged for `fetchSockets` and similar calls, because V8 can serialize them.
  */
 export const asSent = (value: unknown): unknown => copy(value, new Map());
 
-/** `known`: what has been copied, for values that contain each other. */
+/** `known` maps objects to their copies, to handle cycles. */
 function copy(value: unknown, known: Map<object, unknown>): unknown {
   if (typeof value === 'function' || typeof value === 'symbol') return undefined;
   if (typeof value !== 'object' || value === null || isKept(value)) return value;

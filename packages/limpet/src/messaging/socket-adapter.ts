@@ -29,7 +29,6 @@ interface Packet {
   readonly data: readonly unknown[];
 }
 
-/** What the adapters of all namespaces share. */
 interface AdapterContext {
   readonly peers: Peers | null;
   /** Null unless the server has `connectionStateRecovery`. */
@@ -50,7 +49,7 @@ export function adapterOver(peers: Peers | null): new (namespace: NamespaceLike)
     const envelope = received as AdapterMessage;
     if (envelope.kind === 'response') return adapters.get(envelope.response.nsp)?.take(envelope, '');
     const { message, stamp } = envelope;
-    // Also without the namespace: a client that reconnects here creates it.
+    // Record the event even without the namespace, because a client that reconnects here creates it.
     const event = stamp && eventOf(message);
     const offset = event && shared.recovery?.record(stamp, event);
     const adapter = adapters.get(message.nsp);
@@ -117,7 +116,7 @@ class PeerAdapter extends ClusterAdapter {
     else this.onResponse(envelope.response);
   }
 
-  /** The nodes that a response can be expected from, and this one. */
+  /** Counts this node and the connected ones, from which socket.io expects responses. */
   override serverCount(): Promise<number> {
     return Promise.resolve(1 + (this.#peers?.connected ?? 0));
   }

@@ -43,7 +43,7 @@ interface Stream {
 }
 
 const eventBytesMax = 32 * 1024 ** 2;
-/** What an event takes in memory besides its data, roughly. */
+/** Approximate memory overhead per event. */
 const entryBytes = 512;
 const socketsMax = 50_000;
 /** Events are kept this much longer than sockets: socket.io notices a dead connection after up to 45 s. */
@@ -54,7 +54,7 @@ const newId = (): string => randomBytes(4).toString('hex');
 const formatOffset = (at: number, positions: Positions): string =>
   [at.toString(36), ...Array.from(positions, ([stream, number]) => `${stream}.${number.toString(36)}`)].join('-');
 
-/** The client sends it, so its size is bounded here. */
+/** The offset comes from the client, so the pattern limits its size. */
 function parseOffset(text: string): { readonly at: number; readonly seen: Positions } | null {
   if (!/^[0-9a-z]{1,10}(?:-[0-9a-f]{8}\.[0-9a-z]{1,10}){1,512}$/.test(text)) return null;
   const [at = '', ...parts] = text.split('-');
@@ -98,7 +98,7 @@ export class SocketRecovery {
     return stamp;
   }
 
-  /** Gives the offset to deliver the event with. */
+  /** Returns the offset to deliver with the event. */
   record(stamp: Stamp, { namespace, rooms, except, isLocal, data }: EmittedEvent): string {
     const entry = { stamp, namespace, rooms, except, isLocal, data: serialize(data) };
     const known = this.#streams.get(stamp.stream);
@@ -111,7 +111,7 @@ export class SocketRecovery {
     return formatOffset(stamp.at, this.#positions());
   }
 
-  /** What the nodes have to keep of a socket that has just lost its connection to this one. */
+  /** The state that all nodes store for a socket that has just disconnected from this one. */
   describe(namespace: string, socket: Disconnected['socket']): Disconnected {
     const node = { id: this.#id, startedAt: this.#startedAt, positions: this.#positions() };
     return { namespace, socket, at: this.#now(), node };

@@ -2,7 +2,7 @@ import { type ClientLimits, headBytesCeiling } from '@limpet/core';
 import type { Option } from '../parsing/option.ts';
 import { duration, durationOrNever, networks, size, sizeOrAny, whole } from '../parsing/option-readers.ts';
 
-/** What clients may send, how slowly, and how much of a balancer they may take. Sizes are bytes, times milliseconds. */
+/** Sizes are bytes, times milliseconds. */
 export interface ClientLimitSettings {
   readonly headBytes: number;
   readonly headerLines: number;
@@ -28,7 +28,7 @@ const kib = 1024;
 const second = 1000;
 const hour = 3_600_000;
 
-/** The part of the options table that is about clients. Defaults are those of core/http/client-limits.ts; a test keeps them equal. */
+/** A test keeps these defaults equal to those in core/http/client-limits.ts. */
 export const clientLimitOptions: { readonly [K in keyof ClientLimitSettings]: Option<ClientLimitSettings[K]> } = {
   headBytes: {
     reader: size(kib, headBytesCeiling),
@@ -37,7 +37,7 @@ export const clientLimitOptions: { readonly [K in keyof ClientLimitSettings]: Op
     effect: 'A higher limit allows more cookies and more memory for each connection.',
   },
   headerLines: {
-    // Node 20 cuts longer lists than 1,023 lines silently.
+    // Node 20 silently drops header lines after the first 1,023.
     reader: whole(8, 1_000),
     byDefault: '100',
     means: 'Maximum number of header lines. A request with more gets 431.',
@@ -151,7 +151,6 @@ export const clientLimitOptions: { readonly [K in keyof ClientLimitSettings]: Op
   },
 };
 
-/** The limits as the balancers know them. */
 export const planClientLimits = (settings: ClientLimitSettings): ClientLimits => ({
   headBytes: settings.headBytes,
   headerLines: settings.headerLines,

@@ -11,7 +11,7 @@ export interface ConfigFile {
   /** Relative paths in it are relative to this folder. */
   readonly folder: string;
   readonly values: Readonly<Record<string, unknown>>;
-  /** Where the last of these keys stands that is there, each inside the one before; null: that is not known. */
+  /** Returns the line of the deepest key of a key path that exists in the file, or null. */
   readonly lineOf?: LineOf;
 }
 
@@ -30,7 +30,7 @@ const usualNames = [
   'limpet.config.mjs',
 ];
 
-/** Reads the file named by the operator, else the usual one of `folder`; null when there is none. */
+/** Reads the named file, or else the default file in `folder`. Returns null if there is none. */
 export async function readConfigFile(named: string | null, folder: string): Promise<ConfigFile | null> {
   const found = named === null ? findUsual(folder) : [named];
   const [path, second] = found;
@@ -43,13 +43,13 @@ export async function readConfigFile(named: string | null, folder: string): Prom
   return { path, folder: dirname(path), values: { ...values }, ...lines };
 }
 
-/** The files with a usual name, in capitals or not: a cluster would start with defaults if one were ignored. */
+/** Matches the default names in any letter case, because an ignored file would silently start the cluster with defaults. */
 function findUsual(folder: string): readonly string[] {
   let names: readonly string[] = usualNames;
   try {
     names = readdirSync(folder);
   } catch {
-    // This user may enter the folder and not list it: only the usual spelling is found.
+    // If the folder cannot be listed, only the lower-case names are tried.
   }
   return usualNames
     .flatMap((usual) => names.filter((name) => name.toLowerCase() === usual))
@@ -68,7 +68,7 @@ async function load(path: string): Promise<ParsedConfig> {
     }
     if (kind === '.mjs') {
       const url = pathToFileURL(path);
-      // A module is loaded once, and a reload wants the new one.
+      // The query bypasses the module cache, so that a reload sees the changed file.
       url.searchParams.set('changed', String(statSync(path).mtimeMs));
       return { values: (await import(url.href)).default };
     }
@@ -79,15 +79,15 @@ async function load(path: string): Promise<ParsedConfig> {
 }
 
 async function parseYaml(text: string): Promise<ParsedConfig> {
-  // Loaded only for those who have such a file.
+  // The parser is loaded only when there is a YAML file.
   const { isAlias, isMap, isScalar, isSeq, LineCounter, parseDocument } = await import('yaml');
   const lines = new LineCounter();
-  // Tags such as !!binary would make what no other file can hold.
+  // Tags such as !!binary would produce values that a JSON file cannot express.
   const document = parseDocument(withPlainBlanks(text), { merge: true, resolveKnownTags: false, lineCounter: lines });
   const problems = [...document.errors, ...document.warnings];
-  // Behind the first line stands the place once more, drawn.
+  // The lines after the first only repeat the position as a source excerpt.
   if (problems.length > 0) throw new Error(problems.map(({ message }) => message.split(/:?\n/, 1)[0]).join('; '));
-  // Looked up only when a line is wanted: aliases in aliases would make a huge table.
+  // Positions are resolved lazily, because nested aliases would expand to a huge table.
   const placesIn = (node: unknown): readonly KeyPosition[] => {
     if (isAlias(node)) return placesIn(node.resolve(document));
     if (!isMap(node)) return [];
@@ -104,15 +104,15 @@ async function parseYaml(text: string): Promise<ParsedConfig> {
     }));
     return [...own, ...merged];
   };
-  // An empty file, or one with comments only, asks for nothing.
+  // A file that is empty or has only comments sets no options.
   return { values: document.toJS() ?? {}, lineOf: (keys) => findLine(placesIn(document.contents), keys) };
 }
 
-/** No-break spaces around a key, as web pages have them, would make it a part of a text. */
+/** Text copied from web pages may have no-break spaces around a key, which YAML would read as part of a string. */
 const withPlainBlanks = (text: string): string =>
   text.replace(/^[ \u00a0-]*(?:[\w.$-]+:[ \u00a0]+)?/gm, (start) => start.replaceAll('\u00a0', ' '));
 
-/** Whether a key is the `<<` that takes over the keys of another object. */
+/** Whether this is YAML's merge key `<<`. */
 const isMergeKey = (key: unknown): boolean => key === '<<' || typeof key === 'symbol';
 
 const refuse = (file: string, why: string, cause?: unknown): LimpetError =>

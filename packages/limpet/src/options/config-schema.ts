@@ -2,7 +2,7 @@ import { describe } from '../parsing/fields.ts';
 import type { Schema } from '../parsing/reader.ts';
 import { configKeys, options } from './options.ts';
 
-/** What editors read to complete and check a configuration file. */
+/** Editors use this schema to complete and validate a configuration file. */
 export const configSchema: Schema = {
   $schema: 'http://json-schema.org/draft-07/schema#',
   title: 'Limpet: limpet.config.yaml, limpet.config.json',

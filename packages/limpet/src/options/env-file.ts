@@ -3,9 +3,8 @@ import { parseVariables } from '../parsing/env-text.ts';
 import { readText } from '../parsing/text-file.ts';
 
 /**
- * The variables of the files; a later file wins. Throws LIMPET_ENV_FILE.
- * Node 20 looks for `--env-file` behind the script's name too: it then loads the file into this process itself, by the
- * same rules, or ends with exit code 9 when there is none. Later versions leave it to us.
+ * Later files override earlier ones. Throws LIMPET_ENV_FILE. Unlike later versions, Node 20 also handles an `--env-file` after the script
+ * name: it loads the file into this process by the same rules, or exits with code 9 if it is missing.
  */
 export async function readEnvFiles(files: readonly string[]): Promise<Readonly<Record<string, string>>> {
   const variables: Record<string, string> = {};

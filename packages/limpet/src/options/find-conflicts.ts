@@ -3,7 +3,7 @@ import { formatDuration } from '../parsing/quantities.ts';
 import type { Settings } from './options.ts';
 import { findPoolProblems } from './upstreams/plan-pools.ts';
 
-/** What is wrong with settings that are right one by one, all of it. */
+/** Finds all conflicts between settings that are valid individually. */
 export const findConflicts = (settings: Settings): readonly string[] => [
   ...findSessionConflicts(settings),
   ...findTlsConflicts(settings),

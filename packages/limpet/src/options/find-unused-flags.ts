@@ -2,12 +2,12 @@ import { flagOf, type Settings } from './options.ts';
 import type { ResolvedOptions } from './resolve-options.ts';
 import { type PoolSettings, poolOptionNames } from './upstreams/pool-options.ts';
 
-/** What the nodes of an app follow, too. */
+/** These pool options also apply to the nodes of an app. */
 const ofNodes: ReadonlySet<keyof PoolSettings> = new Set(['stickiness', 'failback']);
 
 /**
- * Flags about upstreams that nothing would follow: there are none, or every pool says something else itself. In a configuration file they
- * may be for another start.
+ * Finds upstream flags that have no effect, because there is no upstream or every pool overrides them. Keys of a configuration file are not
+ * reported, because the file may serve other starts too.
  */
 export function findUnusedFlags(
   settings: Settings,

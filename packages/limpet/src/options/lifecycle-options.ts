@@ -1,7 +1,7 @@
 import type { Option } from '../parsing/option.ts';
 import { duration, paths, sizeOrAny, toggle, whole } from '../parsing/option-readers.ts';
 
-/** How the processes of the app begin, are looked after and end. Sizes are bytes, times milliseconds. */
+/** Sizes are bytes, times milliseconds. */
 export interface LifecycleSettings {
   readonly watch: boolean;
   readonly watchIgnore: readonly string[];
@@ -16,7 +16,6 @@ export interface LifecycleSettings {
 const second = 1000;
 const mib = 1024 ** 2;
 
-/** The part of the options table that people coming from pm2 look for first. */
 export const lifecycleOptions: { readonly [K in keyof LifecycleSettings]: Option<LifecycleSettings[K]> } = {
   watch: {
     reader: toggle,

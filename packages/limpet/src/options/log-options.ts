@@ -2,7 +2,6 @@ import type { AccessLogSettings, LogLevel } from '@limpet/core';
 import type { Option } from '../parsing/option.ts';
 import { choice, share } from '../parsing/option-readers.ts';
 
-/** What is said, and how. */
 export interface LogSettings {
   readonly log: 'pretty' | 'json' | null;
   readonly logLevel: LogLevel;

@@ -3,11 +3,11 @@ import { list, textOf } from '../parsing/option-readers.ts';
 import type { OptionReader } from '../parsing/reader.ts';
 import { poolPresets } from './upstreams/presets.ts';
 
-/** Options that fit together, by name, written as on a command line. A test holds that each is one, and is allowed. */
+/** Values are written as on a command line. A test checks that all names and values are valid. */
 const table = {
-  /** A change is seen at once, what happens is told in detail, and a breakpoint is no hang. */
+  /** `hangKill` is off so that a node at a breakpoint is not killed. */
   development: { nodes: '2', watch: 'true', logLevel: 'debug', hangKill: '0' },
-  /** The death of a balancer takes half of the connections, and programs read what is said. */
+  /** With two balancers, a crash of one closes only half of the connections. */
   production: { balancers: '2', log: 'json', accessLog: 'json' },
   ...poolPresets,
 } as const;

@@ -21,25 +21,25 @@ export type OptionOrigin = 'flag' | 'environment' | 'file' | `preset ${PresetNam
 export interface ResolvedOptions {
   readonly settings: Settings;
   readonly origins: { readonly [K in OptionName]: OptionOrigin };
-  /** Every single value, those inside of others too, with where it comes from. */
+  /** All values, including nested ones, with their origins. */
   readonly parts: readonly NestedValue[];
   readonly problems: readonly string[];
-  /** Where the option was given, as people find it again; null: nowhere. */
+  /** The flag, variable or file position that set the option, or null. */
   placeOf(name: OptionName): string | null;
 }
 
-/** Set by the cluster in its workers: an app that runs `limpet` itself must not have them taken for options. */
+/** The cluster sets these in its workers. They must not be read as options when an app runs `limpet` itself. */
 const environmentOfWorkers = new Set(['LIMPET_NODE', 'LIMPET_RUN', 'LIMPET_APP_VERSION']);
 
 interface RawOption {
   readonly value: unknown;
   readonly origin: OptionOrigin;
-  /** `--port`, `LIMPET_PORT`, `"port" in /a/limpet.config.json`: how people find the place again. `path`: of keys inside the value. */
+  /** Names the source in errors: `--port`, `LIMPET_PORT`, `"port" in /a/limpet.config.json`. `path` selects a nested key. */
   place(path: readonly string[]): string;
   readonly folder: string;
 }
 
-/** Flag before environment before file before preset before default. `wanted`: the options that matter to the command; the others keep their defaults. */
+/** Precedence: flag, environment, file, preset, default. Options that are not `wanted` keep their defaults. */
 export function resolveOptions(given: OptionSources, wanted: readonly OptionName[] = optionNames): ResolvedOptions {
   const { file, problems: wrongKeys } = nameKeys(given.file, wanted);
   const sources = { ...given, file };
@@ -59,9 +59,9 @@ export function resolveOptions(given: OptionSources, wanted: readonly OptionName
     settings[name] = value === undefined && byDefault !== null ? reader.read(byDefault, folder) : (value ?? null);
     origins[name] = origin;
   }
-  // Built from the table key by key, whose type says that every key has its type.
+  // The cast is safe, because the table has a reader of the right type for every key.
   const whole = fitLives(settings as unknown as Settings, origins);
-  // Defaults that stand in for mistakes would contradict what was meant.
+  // Invalid values were replaced by defaults, which could cause false conflicts.
   if (problems.length === 0) problems.push(...findConflicts(whole));
   return {
     settings: whole,
@@ -72,7 +72,7 @@ export function resolveOptions(given: OptionSources, wanted: readonly OptionName
   };
 }
 
-/** Only `idle: 2d` asks for sessions that live for so long, and only `absolute: 10m` for none that is idle for longer. */
+/** If only one of `idle` and `absolute` is set, adjusts the other's default so that the two do not conflict. */
 function fitLives(settings: Settings, origins: Readonly<Record<string, OptionOrigin>>): Settings {
   const { idle, absolute } = settings;
   if (idle <= absolute) return settings;
@@ -87,7 +87,7 @@ const asFitted =
     return life === undefined ? part : { ...part, text: formatDuration(life) };
   };
 
-/** Reads the configuration file the sources name and resolves; all problems become one LIMPET_OPTIONS. */
+/** Reads the configuration file and resolves the options. Throws one LIMPET_OPTIONS with all problems. */
 export async function loadSettings(
   given: Omit<OptionSources, 'file'> & { readonly problems: readonly string[] },
   wanted: readonly OptionName[] = optionNames,
@@ -99,7 +99,7 @@ export async function loadSettings(
     file = await readConfigFile(named, given.folder);
   } catch (error) {
     if (!(error instanceof LimpetError)) throw error;
-    // With --run-dir a cluster can be looked at and stopped, whatever has become of its file.
+    // With --run-dir, a cluster can be inspected and stopped even if its configuration file is broken.
     const isNeeded = wanted.some((name) => name !== 'config' && find(name, { ...given, file }) === null);
     if (isNeeded) problems.push(error.message);
   }
@@ -109,7 +109,7 @@ export async function loadSettings(
   return { ...resolved, file };
 }
 
-/** Throws LIMPET_OPTIONS when there is any. */
+/** Throws LIMPET_OPTIONS if there are problems. */
 export function refuseProblems(problems: readonly string[]): void {
   if (problems.length === 0) return;
   const lines = problems.map((problem) => `  - ${problem}`).join('\n');
@@ -133,7 +133,7 @@ function find(name: OptionName, sources: OptionSources): RawOption | null {
   }
   const variable = environmentOf(name);
   const text = sources.environment[variable];
-  // Empty means unset: `LIMPET_PORT= npm start` is how a shell takes a variable away.
+  // An empty variable counts as unset, as in `LIMPET_PORT= npm start`.
   if (text !== undefined && text !== '') {
     const place = (path: readonly string[]) => `${[variable, ...path].join(' ')} (environment)`;
     return { value: text, origin: 'environment', place, folder: sources.folder };
@@ -145,27 +145,27 @@ function find(name: OptionName, sources: OptionSources): RawOption | null {
   return { value, origin: 'file', place, folder: file.folder };
 }
 
-/** What the presets are is an option itself, which no preset can give. A wrong one is reported with the others. */
+/** A preset cannot set `preset`. An invalid name is reported later, with the other problems. */
 const choosePresets = (sources: OptionSources): readonly PresetName[] => {
   const written = find('preset', sources);
   return (written && options.preset.reader.read(written.value, written.folder)) ?? [];
 };
 
-/** The last preset that says something counts, like the last flag. */
+/** The last preset that sets the option wins. */
 function findPreset(name: OptionName, chosen: readonly PresetName[], folder: string): RawOption | null {
   const preset = chosen.findLast((one) => Object.hasOwn(presetValues[one], name));
   if (preset === undefined) return null;
   return { value: presetValues[preset][name], origin: `preset ${preset}`, place: () => `preset ${preset}`, folder };
 }
 
-/** Whether a misspelt name can have been meant for this command: the others must not keep it from its work. */
+/** A misspelt option is reported only if this command uses it, so that it does not block other commands. */
 const concerns = (near: string | null, wanted: readonly OptionName[]): boolean =>
   wanted.length === optionNames.length || wanted.some((name) => name === near);
 
-/** Keys that say nothing to Limpet: for editors, and for parts that other keys of a YAML file take over. */
+/** Limpet ignores `$schema`, which is for editors, and `x-` keys, which hold YAML anchors. */
 const isNoOption = (key: string): boolean => key === '$schema' || key.startsWith('x-');
 
-/** The file with the names of options as its keys, whichever way they are written there. */
+/** Normalizes the file's keys to option names. */
 function nameKeys(file: ConfigFile | null, wanted: readonly OptionName[]) {
   if (file === null) return { file, problems: [] };
   const written = Object.entries(file.values).filter(([key]) => !isNoOption(key));
@@ -187,7 +187,7 @@ function placeInFile({ path, lineOf }: ConfigFile, keys: readonly string[]): str
   return `"${keys.join('.')}" in ${path}${line === null ? '' : `:${line}`}`;
 }
 
-/** Only what is one letter away from an option: the app and other tools may have LIMPET_ variables of their own. */
+/** Reports only names one letter away from an option, because the app and other tools may have their own LIMPET_ variables. */
 function misspeltVariables(
   environment: OptionSources['environment'],
   wanted: readonly OptionName[],

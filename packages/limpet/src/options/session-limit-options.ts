@@ -2,7 +2,6 @@ import type { SessionLimits } from '@limpet/core';
 import type { Option } from '../parsing/option.ts';
 import { size, whole } from '../parsing/option-readers.ts';
 
-/** What sessions may take. Sizes are bytes. */
 export interface SessionLimitSettings {
   readonly sessionWarnBytes: number;
   readonly sessionBytes: number;
@@ -12,7 +11,7 @@ export interface SessionLimitSettings {
 
 const mib = 1024 ** 2;
 
-/** The part of the options table that bounds sessions. Defaults are those of core/protocol/session-limits.ts; a test keeps them equal. */
+/** A test keeps these defaults equal to those in core/protocol/session-limits.ts. */
 export const sessionLimitOptions: { readonly [K in keyof SessionLimitSettings]: Option<SessionLimitSettings[K]> } = {
   sessionWarnBytes: {
     reader: size(1, 8 * mib),
@@ -43,7 +42,6 @@ export const sessionLimitOptions: { readonly [K in keyof SessionLimitSettings]: 
   },
 };
 
-/** The limits as the workers know them. */
 export const planSessionLimits = (settings: SessionLimitSettings): SessionLimits => ({
   warnBytes: settings.sessionWarnBytes,
   bytesMax: settings.sessionBytes,

@@ -7,7 +7,6 @@ export interface SessionLogSettings {
   readonly sessionSync: number;
 }
 
-/** The part of the options table that says where sessions are kept. */
 export const sessionLogOptions: { readonly [K in keyof SessionLogSettings]: Option<SessionLogSettings[K]> } = {
   keepSessions: {
     reader: choice('on', 'off'),

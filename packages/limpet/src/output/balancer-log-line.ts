@@ -1,6 +1,5 @@
 import type { LogLevel } from '@limpet/core';
 
-/** A line in which a balancer speaks of itself. */
 export interface BalancerLogLine {
   readonly level: LogLevel;
   readonly text: string;
@@ -9,7 +8,7 @@ export interface BalancerLogLine {
 
 const levels: ReadonlySet<unknown> = new Set<LogLevel>(['debug', 'info', 'warn', 'error']);
 
-/** Null: it is something else, such as Node's last words, or a line of the app. */
+/** Returns null for other output, such as a crash message from Node or a line of the app. */
 export function parseBalancerLogLine({
   node,
   line,
@@ -32,7 +31,7 @@ export function formatBalancerLogLine({ text, fields }: BalancerLogLine): string
   return details.length === 0 ? text : `${text} (${details.join(', ')})`;
 }
 
-/** Of an error its message; the whole of it is in the output file. */
+/** Shows only the message of an error. The output file has the rest. */
 function wordsOf(value: unknown): string {
   if (typeof value !== 'object' || value === null) return String(value);
   return 'message' in value ? String(value.message) : JSON.stringify(value);

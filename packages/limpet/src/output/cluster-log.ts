@@ -9,20 +9,20 @@ import { formatDeath, formatReason, ms } from './format-death.ts';
 import { formatPersistence } from './format-persistence.ts';
 import { StartProgress } from './start-progress.ts';
 
-/** Says what happens in a cluster, to people or to programs. Cookies and session ids are in no event, so in no line. */
+/** Logs cluster events as text or JSON. Events never contain cookies or session ids. */
 export interface ClusterLog {
   event(event: ClusterEvent): void;
   note(message: string): void;
-  /** Why it ends. */
+  /** Logs the error that ends the cluster. */
   fail(error: LimpetError): void;
-  /** Everything said has left when it resolves. */
+  /** Resolves when pending lines are written. */
   flush(): Promise<void>;
 }
 
-/** What the banner says besides what is known once the cluster is ready. */
+/** The facts for the banner that are known before the cluster is ready. */
 export type StartFacts = Omit<BannerFacts, 'nodes' | 'wanted' | 'url' | 'redirectUrl' | 'adminUrl'>;
 
-/** The banner. A start that takes over what runs may have been told of other nodes. */
+/** Node counts come from the event, because an adopted cluster may differ from the options of this start. */
 export const readyLines = (
   facts: StartFacts,
   { nodes, wanted, url, redirectUrl, adminUrl }: ClusterEvent & { readonly kind: 'ready' },
@@ -30,7 +30,7 @@ export const readyLines = (
 
 const nodeStyles = ['cyan', 'magenta', 'yellow', 'green', 'blue'] as const;
 
-/** Lines for people. `adminLink`: the address of the dashboard as they should open it. */
+/** `adminLink` turns the admin URL into the dashboard link to print. */
 export function openPrettyLog(
   writer: LineWriter,
   screen: Screen,
@@ -54,7 +54,7 @@ export function openPrettyLog(
   };
 }
 
-/** A line that a process has written, with its name in front, ready to be printed. */
+/** Prefixes a line of output with the name of its process. */
 export function formatOutput(node: string, line: string, screen: Pick<Screen, 'paint'>): string {
   const own = parseBalancerLogLine({ node, line });
   return `${nameOf(node, screen)} ${printable(own === null ? line : formatBalancerLogLine(own))}`;

@@ -14,7 +14,6 @@ const levels: { readonly [kind in ClusterEvent['kind']]?: LogLevel } = {
   warning: 'warn',
 };
 
-/** How bad it is. */
 export function levelOf(event: ClusterEvent): LogLevel {
   if (event.kind === 'adopted' && event.differences.length > 0) return 'warn';
   if (event.kind === 'sessions-saved' && event.unsaved > 0) return 'warn';
@@ -24,7 +23,7 @@ export function levelOf(event: ClusterEvent): LogLevel {
 
 const order: readonly LogLevel[] = ['debug', 'info', 'warn', 'error'];
 
-/** The log without what is less than this, or than a reload says later. What the app prints is for the app to choose. */
+/** Drops events below `level`, which a reload can change. The app's output is never filtered. */
 export function filterByLevel(log: ClusterLog, level: LogLevel): ClusterLog {
   let least = order.indexOf(level);
   const isSaid = (what: LogLevel): boolean => order.indexOf(what) >= least;

@@ -26,11 +26,10 @@ const reloads: { readonly [takes in ShownDifference['takes']]: string } = {
   stop: 'cannot change while the cluster runs: as before until limpet stop, limpet start',
 };
 
-/** What this start asked for and the running cluster does not have: one line each, and what to do. */
+/** One line, with advice, for each option of this start that differs from the running cluster. */
 export const formatDifferences = (differences: readonly ShownDifference[]): readonly string[] =>
   differences.map((difference) => `${formatChange(difference)}; ${remedies[difference.takes]}`);
 
-/** What came of reading the configuration again. */
 export function formatReload(differences: readonly ShownDifference[]): readonly string[] {
   if (differences.length === 0) return ['configuration read again: nothing has changed'];
   const lines = differences.map((difference) => `  ${formatChange(difference)}; ${reloads[difference.takes]}`);
@@ -42,7 +41,7 @@ function formatChange({ option, running, given }: ShownDifference): string {
   return `${name}: was ${spell(option, running)}, now ${spell(option, given)}`;
 }
 
-/** Times and sizes are told as they are written. */
+/** Formats times and sizes in option syntax. */
 function spell(option: string, value: string): string {
   if (!(option in options) || !/^[1-9]\d*$/.test(value)) return value;
   const { placeholder } = options[option as keyof typeof options].reader;

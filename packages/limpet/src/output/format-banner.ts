@@ -1,18 +1,16 @@
-/** What the first lines of a start say. */
 export interface BannerFacts {
   readonly version: string;
-  /** Those that serve. */
+  /** Number of nodes that serve. */
   readonly nodes: number;
-  /** How many there are to be, when some are still to join. */
+  /** The target number, while nodes are still joining. */
   readonly wanted?: number;
-  /** Programs that run already. */
   readonly upstreams: number;
   readonly balancers: number;
-  /** A repository without its secrets. */
+  /** The store's name or URL, without credentials. */
   readonly store: string;
   readonly copies: number;
   readonly url: string;
-  /** Where plain HTTP is sent there; null: nowhere. */
+  /** URL of the port that redirects to HTTPS, or null. */
   readonly redirectUrl: string | null;
   readonly adminUrl: string;
   readonly tries: readonly string[];
@@ -35,7 +33,7 @@ export function formatBanner(facts: BannerFacts): readonly string[] {
   ];
 }
 
-/** A link that signs in is long: it gets a line of its own, to be clicked whole. */
+/** A link with the token is long, so it gets its own line and stays clickable. */
 const formatAddresses = (url: string, adminUrl: string): readonly string[] =>
   adminUrl.includes('#') ? [`  app    ${url}`, `  admin  ${adminUrl}`] : [`  app    ${url}     admin  ${adminUrl}`];
 
@@ -59,14 +57,14 @@ export const count = (n: number, one: string): string => `${n} ${one}${n === 1 ?
 
 interface HintContext {
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /** Scripts of the package.json whose npm script this process is, else none. */
+  /** Script names of the package.json, if npm started this process. */
   readonly scripts: readonly string[];
-  /** As it must be given to other commands, null when they find it without. */
+  /** The --run-dir that other commands need, or null for the default. */
   readonly runDir: string | null;
   readonly nodes: number;
 }
 
-/** Commands to try next, in the words that work where the start was typed: `npm run kill -- n2` or `npx limpet kill n2`. */
+/** Suggests next commands in the style in which the cluster was started: `npm run kill -- n2` or `npx limpet kill n2`. */
 export function suggestCommands({ environment, scripts, runDir, nodes }: HintContext): readonly string[] {
   const victim = nodes > 1 ? 'n2' : 'n1';
   const isScript = environment.npm_lifecycle_event === 'start';

@@ -1,7 +1,7 @@
 import type { DeathReport } from '@limpet/supervisor';
 import { count } from './format-banner.ts';
 
-/** The one line that a death gets unasked. */
+/** The log line for a node's death. */
 export function formatDeath(death: DeathReport): string {
   return [
     `${death.node} died (${death.how})`,
@@ -23,7 +23,7 @@ export function formatKill(death: DeathReport): readonly string[] {
     time('buddies promoted after', promotedMs(death), 'not measured'),
     time('first success after', death.servedAfterMs, 'none seen'),
     line('sessions', formatTaken(death)),
-    // A complete report without it: this store has no buddies.
+    // A complete report has no takeover time if the store has no buddies.
     ...(death.complete && death.copiesAfterMs === null
       ? []
       : [time('takeover complete after', death.copiesAfterMs, 'not yet')]),
@@ -31,7 +31,7 @@ export function formatKill(death: DeathReport): readonly string[] {
   ];
 }
 
-/** From the signal to the view that promotes: both halves are known only when the signal was the supervisor's. */
+/** Time from the signal to the view that promotes the buddies. It is known only if the supervisor sent the signal. */
 const promotedMs = (death: DeathReport): number | null =>
   death.detectedMs === null ? null : death.detectedMs + death.publishedMs;
 
@@ -52,10 +52,10 @@ export function ms(value: number): string {
   return `${value < 10 && !Number.isInteger(value) ? value.toFixed(1) : Math.round(value)} ms`;
 }
 
-/** An error as node prints it: the first line of what the app wrote when it failed. */
+/** Matches the first line of an uncaught error as Node prints it. */
 const ownErrorPattern = /^(?:Uncaught )?[\w.]*(?:Error|Exception)(?: \[\w+\])?(?::|$)/;
 
-/** Why a node did not start. The app's own error has been shown among its output: it is not said again at every start. */
+/** Why a node did not start. The app's own error is not repeated, because its output already shows it. */
 export function formatReason(reason: string): string {
   if (reason.includes('process.send is not a function')) return 'it calls process.send: start with --wait-ready';
   return ownErrorPattern.test(reason) ? 'its own error is shown above' : reason;

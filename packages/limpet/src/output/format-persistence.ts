@@ -8,7 +8,7 @@ type EventOf<Kind extends ClusterEvent['kind']> = ClusterEvent & { readonly kind
 const sessions = (n: number): string =>
   count(n, 'session').replace(/\d+/, (digits) => Number(digits).toLocaleString('en'));
 
-/** What became of the sessions over a full stop; null for any other event. */
+/** Formats the events of saving and loading sessions. Returns null for any other event. */
 export function formatPersistence(event: ClusterEvent): string | null {
   if (event.kind === 'sessions-loaded') return formatLoaded(event);
   if (event.kind === 'sessions-set-aside') return formatSetAside(event);

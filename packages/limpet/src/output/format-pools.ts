@@ -6,7 +6,7 @@ import { formatFigures } from './format-versions.ts';
 
 const head = ['upstream', 'health', 'mode', 'weight', 'users', 'in flight', 'requests', 'failed', 'address'];
 
-/** Lines of `limpet status` about programs that Limpet did not start. */
+/** Lines of `limpet status` about external upstreams. */
 export const formatPools = (pools: readonly PoolStatus[]): readonly string[] =>
   pools.flatMap((pool) => [
     '',
@@ -19,7 +19,7 @@ export const formatPools = (pools: readonly PoolStatus[]): readonly string[] =>
 
 const versionHead = ['version', 'new users', 'upstreams', 'users', 'requests', 'failed', 'median', 'p99'];
 
-/** Nothing where all upstreams run the same. */
+/** Returns no lines for a pool without versions. */
 export function formatPoolVersions({ name: pool, versions }: PoolStatus): readonly string[] {
   if (versions.length === 0) return [];
   const rest = 100 - versions.reduce((sum, { share }) => sum + (share ?? 0), 0);
@@ -58,7 +58,7 @@ function formatDrain({ name, mode, users, drain }: UpstreamStatus): readonly str
 
 /** `n1: 120 of 300 users left, about 12 min, 25 min at most`. */
 export const describeDrain = (name: string, users: number, drain: NonNullable<UpstreamStatus['drain']>): string => {
-  // Who has a cookie from before is not known until he comes, or has been away for as long as a session lasts.
+  // Users with an older cookie are unknown until they send a request, which they may do until their session expires.
   if (users === 0) return `${name}: no user seen lately, earlier ones may come back for ${formatLeft(drain.leftMs)}`;
   const of = drain.from > users ? `${users} of ${count(drain.from, 'user')}` : count(users, 'user');
   const eta = drain.etaMs < drain.leftMs ? `about ${formatLeft(drain.etaMs)}, ` : '';

@@ -129,7 +129,7 @@ function formatReason({ id, health, mode, reason, givenUp }: ShownNode): readonl
   ];
 }
 
-/** From this part of a node's memory on, sessions are what to look at. */
+/** The status points out sessions that use at least this share of a node's memory. */
 const heavyShare = 0.5;
 
 function formatWeight({ id, sessionShare }: ShownNode): readonly string[] {
@@ -143,7 +143,7 @@ function formatLoss({ lost, lostIsExact }: ShownStatus): readonly string[] {
   return [`lost ${lostIsExact ? '' : 'about '}${count(lost, 'session')} with their nodes since the supervisor began`];
 }
 
-/** What went wrong at the repository of sessions. */
+/** Errors of the external session store. */
 function formatTrouble({ repository, store }: ShownStatus): readonly string[] {
   if (repository === null) return [];
   const { refused, restored, lost, lastError } = repository;
@@ -156,7 +156,7 @@ function formatTrouble({ repository, store }: ShownStatus): readonly string[] {
   return parts.length === 0 ? [] : [`${store}, since the supervisor began: ${parts.join(', ')}`];
 }
 
-/** A node without room for what another's death would bring it. */
+/** Warns if a node could not carry the load after another's death. */
 function formatTight({ tight }: ShownStatus): readonly string[] {
   if (tight === null) return [];
   const { dies, survivor, cpu } = tight;
@@ -165,7 +165,7 @@ function formatTight({ tight }: ShownStatus): readonly string[] {
   ];
 }
 
-/** What the number of nodes means for a death. */
+/** Explains the effect of a node's death with this store and number of nodes. */
 function formatAdvice({ nodes, store, copies }: ShownStatus): readonly string[] {
   if (nodes.length === 0) return [];
   if (store === 'sealed') return ['sessions are in the cookies of their users: any node serves them'];

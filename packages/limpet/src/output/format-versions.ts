@@ -10,7 +10,7 @@ export const formatFigures = ({ requests, errors, latencyMs }: VersionFigures): 
   ...(latencyMs === null ? ['-', '-'] : [`${latencyMs.p50} ms`, `${latencyMs.p99} ms`]),
 ];
 
-/** Lines about the versions of the app, and about users who were put somewhere. */
+/** Lines about the app's versions and placement overrides. */
 export function formatVersions({
   versions,
   rollout,

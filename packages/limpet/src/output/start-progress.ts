@@ -1,16 +1,16 @@
 import type { ClusterEvent } from '@limpet/supervisor';
 import { count, countNodes } from './format-banner.ts';
 
-/** What takes longer than this is accounted for. */
+/** A start that takes longer prints its progress. */
 const tellMs = 1_000;
 
-/** Says once a second how far a start is, unless nothing has changed, and who joins after it. A quick one has no such line. */
+/** Prints changes in the progress of a slow start once a second, and the nodes that join afterwards. */
 export class StartProgress {
   readonly #say: (line: string) => void;
   #timer: NodeJS.Timeout | null = null;
   readonly #listening = new Set<string>();
   #told = '';
-  /** Nodes that serve, until all have joined that the cluster was started with. */
+  /** The serving nodes, tracked until all initial nodes have joined. */
   #joined: Set<string> | null = null;
   #wanted = 0;
 

@@ -1,21 +1,21 @@
 import { didYouMean, suggest } from '@limpet/core';
 
 /**
- * `switch`: stands alone. `toggle`: stands alone for true, or has `=false`, as a file may have set it. `value`: takes one, the last one counts. `values`: may be repeated. `verbatim`: a value that may look like
- * one of our own flags, as `--inspect` does, which Node has, too.
+ * `switch` takes no value. `toggle` also accepts `=false`, to override a file. `value` takes one, and the last wins. `values` may be
+ * repeated. `verbatim` takes a value even if it looks like a Limpet flag, as Node's `--inspect` does.
  */
 export type FlagKind = 'switch' | 'toggle' | 'value' | 'values' | 'verbatim';
 
 export interface Arguments {
   readonly words: readonly string[];
-  /** By flag (`--port`): what was given, in order. A switch has an empty text. */
+  /** The values of each flag, in order. A switch has an empty string. */
   readonly flags: ReadonlyMap<string, readonly string[]>;
-  /** What stands after `--`: the app's own arguments. */
+  /** The app's own arguments, after `--`. */
   readonly rest: readonly string[];
   readonly problems: readonly string[];
 }
 
-/** Splits a command line into words, flags and the rest after `--`; every problem is collected, none ends the reading. */
+/** Splits a command line into positional arguments, flags and the rest after `--`. It collects all problems instead of throwing. */
 export function parseArguments(argv: readonly string[], known: ReadonlyMap<string, FlagKind>): Arguments {
   const end = argv.indexOf('--');
   const own = end < 0 ? argv : argv.slice(0, end);
@@ -35,7 +35,7 @@ export function parseArguments(argv: readonly string[], known: ReadonlyMap<strin
     let value = equals < 0 ? null : argument.slice(equals + 1);
     if (kind === undefined) {
       problems.push(`unknown option ${flag}${didYouMean(flag, known.keys())}`);
-      // Its value, if it has one, is not a word of ours: it would be reported a second time.
+      // Skip the unknown flag's value, or it would be reported again as an extra argument.
       const next = own[i + 1];
       if (equals < 0 && next !== undefined && !next.startsWith('-') && nearIsValued(flag, known)) i++;
       continue;

@@ -1,12 +1,12 @@
 import { parseEnv } from 'node:util';
 
-/** A name and what stands behind it: a quoted value may go on over several lines. */
+/** Matches a name and its value. A quoted value may span lines. */
 const assignment =
   /^[ \t]*(?:export[ \t]+)?(?:([\w.-]+):[ \t]|([^\s=#][^=\n]*?)[ \t]*=)[ \t]*((?:"[^"]*"|'[^']*'|`[^`]*`)?[^\n]*)$/gm;
 
 /**
- * The variables of a file such as `.env`. Node reads each value, as for its own `--env-file`. The lines are told apart here: Node 20 loses
- * the variable after a line of blanks, and after one without `=`.
+ * Parses a `.env` file. Node parses each assignment separately, because Node 20 drops the variable after a line that has only spaces or no
+ * `=`.
  */
 export function parseVariables(text: string): Readonly<Record<string, string>> {
   const variables: Record<string, string> = {};

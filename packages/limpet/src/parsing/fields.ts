@@ -4,15 +4,14 @@ import type { Option } from './option.ts';
 import { formatDuration, formatSize } from './quantities.ts';
 import type { NestedResult, NestedValue, OptionReader, Problem, Schema } from './reader.ts';
 
-/** One key of an object inside a value: described like an option. */
+/** A key of a nested object, described like an option. */
 export interface Field<T> extends Option<T> {
-  /** There is no default that would do. */
   readonly isRequired?: boolean;
 }
 
 export type Fields<T> = { readonly [K in keyof T]: Field<T[K]> };
 
-/** What counts where nothing was written, and what it is called: `preset tomcat`. */
+/** Values for unset fields, with the name of their origin, such as `preset tomcat`. */
 export interface Fallback {
   readonly origin: string;
   readonly values: Readonly<Record<string, unknown>>;
@@ -54,7 +53,7 @@ export function readFields<T extends object>(
     if (value === undefined) problems.push(...under(name, findProblems(reader, given, folder)));
     else parts.push(...under(name, partsOf(reader, given, folder, value, origin)));
   }
-  // Built from the table key by key, whose type says that every key has its type.
+  // The cast is safe, because the table has a reader of the right type for every key.
   return { value: problems.length > 0 ? undefined : (values as T), problems, parts };
 }
 
@@ -66,7 +65,7 @@ function choose(name: string, own: unknown, fallbacks: readonly Fallback[], byDe
     : { given: fallback.values[name], origin: fallback.origin };
 }
 
-/** The single values of one that has been read; `origin` is that of the whole. */
+/** Flattens a parsed value into its nested values. `origin` is that of the whole value. */
 export function partsOf(
   reader: OptionReader<unknown>,
   written: unknown,
@@ -102,10 +101,9 @@ export function findProblems(reader: OptionReader<unknown>, written: unknown, fo
   return [{ path: [], says: ` is ${show(written)}: ${reader.allowed}` }];
 }
 
-/** More of a wrong value helps nobody. */
+/** Maximum characters of an invalid value in an error message. */
 const shownMax = 200;
 
-/** What was written, for people: a long one is cut. */
 export function show(value: unknown): string {
   const text = value === '' || typeof value === 'object' ? JSON.stringify(value) : String(value);
   return text.length > shownMax ? `${text.slice(0, shownMax)}…` : text;
@@ -116,13 +114,13 @@ export const isRecord = (value: unknown): value is Readonly<Record<string, unkno
 
 interface ShapeTable<T extends object, P> {
   readonly fields: Fields<T>;
-  /** Key of what stands first in the line; null: there is no line. */
+  /** The field set by the first part of the one-line form, or null if there is no such form. */
   readonly main: (keyof T & string) | null;
   /** What is allowed, with an example. */
   readonly allowed: string;
-  /** What is wrong with values that are right one by one; null: nothing. */
+  /** Returns a conflict between individually valid fields, or null. */
   judge?(values: T): string | null;
-  /** What the values mean for those who use them. */
+  /** Converts the fields to the form used at run time. */
   plan(values: T): P;
 }
 
@@ -165,7 +163,6 @@ export function expandLine(line: unknown, main: string): Readonly<Record<string,
   return found;
 }
 
-/** The schema of an object with these fields. */
 export function schemaOf(fields: Readonly<Record<string, Field<unknown>>>): Schema {
   const entries = Object.entries(fields);
   return {
@@ -176,7 +173,7 @@ export function schemaOf(fields: Readonly<Record<string, Field<unknown>>>): Sche
   };
 }
 
-/** The schema of one key, with what people need to know of it. */
+/** The schema of one key, with its help text. */
 export const describe = ({ reader, byDefault, means, effect }: Option<unknown>): Schema => ({
   description: [means, effect, byDefault ? `Default: ${byDefault}` : 'Default: not set'].join('\n'),
   ...reader.schema,

@@ -2,7 +2,7 @@ import type { KeyPosition } from './key-names.ts';
 
 export interface ParsedJson {
   readonly value: unknown;
-  /** Where the keys of the outermost object stand. */
+  /** Positions of the top-level keys. */
   readonly keys: readonly KeyPosition[];
 }
 
@@ -39,7 +39,7 @@ class JsonReader {
     return { value, keys: [] };
   }
 
-  /** Passes over this token; an empty one is the end. */
+  /** Consumes the token. An empty string stands for the end of input. */
   expect(wanted: string): void {
     const next = this.#peek();
     if (next !== wanted)
@@ -89,7 +89,7 @@ class JsonReader {
     }
   }
 
-  /** What comes next, behind blanks and comments; empty at the end. */
+  /** The next token after whitespace and comments; empty at the end. */
   #peek(): string {
     blanksAndComments.lastIndex = this.#at;
     this.#at += blanksAndComments.exec(this.#text)?.[0].length ?? 0;
@@ -97,7 +97,7 @@ class JsonReader {
     return token.exec(this.#text)?.[0] ?? '';
   }
 
-  /** The number of the line that is read. It counts on from the last time: a file may have thousands of keys. */
+  /** Returns the current line number. It counts incrementally, because a file may have thousands of keys. */
   #countLines(): number {
     for (; this.#counted < this.#at; this.#counted++) if (this.#text[this.#counted] === '\n') this.#line++;
     return this.#line;

@@ -8,7 +8,7 @@ export interface KeyPosition {
 /** The same for `adminPort`, `admin-port`, `admin_port`, `ADMIN_PORT` and, as a variable has it, `LIMPET_ADMIN_PORT`. */
 const fold = (key: string): string => key.replace(/^LIMPET_|[-_]/g, '').toLowerCase();
 
-/** The one of `names` that a key means, however its words are joined; undefined: none. */
+/** Finds the name that a key means, in any of the spellings that `fold` accepts. */
 export const nameOf = <T extends string>(key: string, names: readonly T[]): T | undefined =>
   names.find((name) => name === key) ?? names.find((name) => fold(name) === fold(key));
 
@@ -16,11 +16,11 @@ export interface NamedValues<T extends string> {
   readonly values: ReadonlyMap<T, unknown>;
   /** Keys that mean none of the names. */
   readonly unknown: readonly string[];
-  /** Keys that mean a name which an earlier one has given already. */
+  /** Keys that repeat an earlier key in another spelling. */
   readonly repeated: readonly { readonly key: string; readonly first: string; readonly name: T }[];
 }
 
-/** The values of an object by the names that its keys mean. */
+/** Normalizes the keys of an object to `names`. */
 export function nameValues<T extends string>(
   written: Readonly<Record<string, unknown>>,
   names: readonly T[],
@@ -42,7 +42,7 @@ export function nameValues<T extends string>(
   return { values, unknown, repeated };
 }
 
-/** The line of the last of these keys that is there, each inside the one before; null: the first one is not. */
+/** The line of the deepest existing key of the path `keys`, or null if the first is missing. */
 export function findLine(places: readonly KeyPosition[], keys: readonly string[]): number | null {
   let inside = places;
   let line: number | null = null;

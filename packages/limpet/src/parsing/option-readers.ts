@@ -15,7 +15,7 @@ import type { OptionReader, Schema } from './reader.ts';
 
 const single = { unit: null, repeatable: false } as const;
 
-/** A single value as text; nothing for an object, which in a file may even have a `toString` of its own. */
+/** Objects give an empty string, because one from a file may override `toString`. */
 export const textOf = (written: unknown): string =>
   typeof written === 'object' && written !== null ? '' : String(written);
 
@@ -75,7 +75,7 @@ export const duration = (minMs: number, maxMs: number): OptionReader<number> => 
   },
 });
 
-/** A duration, or 0 (or `off`) for never, or for what `zero` says. */
+/** Also accepts 0 or `off`. `zero` is their meaning in the help text. */
 export function durationOrNever(minMs: number, maxMs: number, zero = 'never'): OptionReader<number> {
   const some = duration(minMs, maxMs);
   const never = duration(0, 0);
@@ -115,17 +115,16 @@ export function sizeOrAny(minBytes: number, maxBytes: number): OptionReader<numb
 const wordsForOn = ['true', 'yes', 'on', '1'];
 const wordsForOff = ['false', 'no', 'off', '0'];
 
-/** What a switch says, in any of the words for it; undefined: something else. */
+/** Returns undefined for anything but a spelling of on or off. */
 export function readSwitch(written: unknown): boolean | undefined {
   const word = textOf(written).trim().toLowerCase();
   if (wordsForOn.includes(word)) return true;
   return wordsForOff.includes(word) ? false : undefined;
 }
 
-/** What editors propose for a switch. */
+/** The values that editors suggest for a switch. */
 const switchValues: readonly unknown[] = [true, false, 'yes', 'no', 'on', 'off'];
 
-/** Off unless it is asked for. */
 export const toggle: OptionReader<boolean> = {
   ...single,
   placeholder: '',
@@ -135,7 +134,7 @@ export const toggle: OptionReader<boolean> = {
   read: (written) => (written === '' ? true : readSwitch(written)),
 };
 
-/** One of these words. Where `on` and `off` are among them, every other word for a switch means them. */
+/** If the choices include `on` or `off`, the other spellings of a switch are accepted for them. */
 export function choice<T extends string>(...of: readonly T[]): OptionReader<T> {
   const meaning = (written: unknown): string => {
     const isOn = readSwitch(written);
@@ -151,7 +150,7 @@ export function choice<T extends string>(...of: readonly T[]): OptionReader<T> {
   };
 }
 
-/** The problems do not repeat what was written: there may be a password in it. */
+/** Error messages omit the value, because it may contain a password. */
 export const store: OptionReader<Store> = {
   ...single,
   placeholder: '<buddy|memory|sealed|redis://|memcached://>',
@@ -194,7 +193,7 @@ function partsOf(written: unknown): readonly unknown[] | undefined {
 /** One text, or several in an array. */
 const texts: Schema = { type: ['string', 'array'], items: { type: 'string' } };
 
-/** Several values: a JSON array, or text with commas. `readOne` refuses by undefined. */
+/** Reads a JSON array or comma-separated text. `readOne` returns undefined for an invalid item. */
 export function list<T>(
   placeholder: string,
   allowed: string,

@@ -15,10 +15,10 @@ const oneOfEach = times.map(({ spelling }) => `(?:(${number}) ?(?:${spelling}) ?
 export const durationPattern = String.raw`^(?:${number}|(?=\d)${oneOfEach})$`;
 const duration = new RegExp(durationPattern, 'i');
 
-/** Milliseconds of `500ms`, `90min`, `1m30s` or `2 days`; a bare number counts milliseconds. Undefined: it is no time. */
+/** Parses `500ms`, `90min`, `1m30s` or `2 days` to milliseconds, the unit of a bare number. Returns undefined if invalid. */
 export function parseDuration(written: string): number | undefined {
   const text = written.trim().replace(/\s+/g, ' ');
-  // A capital M alone is a month elsewhere, as for systemd.
+  // A capital M is refused, because it means months in systemd and elsewhere.
   const found = /\d ?M(?![A-Za-z])/.test(text) ? null : duration.exec(text);
   if (found === null) return undefined;
   const counts = found.slice(1);
@@ -28,11 +28,11 @@ export function parseDuration(written: string): number | undefined {
 
 const sizes: Readonly<Record<string, number>> = { k: 1024, m: 1024 ** 2, g: 1024 ** 3, t: 1024 ** 4 };
 
-/** Editors know no capitals apart from small letters, so the pattern names both. */
+/** JSON Schema patterns have no flag to ignore case, so this lists both cases. */
 export const sizePattern = String.raw`^(?:\d{1,15} ?(?:[bB](?:ytes?)?)?|\d{1,15}(?:\.\d{1,3})? ?[kmgtKMGT](?:[iI]?[bB])?)$`;
 const size = new RegExp(sizePattern);
 
-/** Bytes of `512`, `16k`, `10MB` or `1.5 GiB`: whatever follows the letter, it counts in steps of 1024. Undefined: it is no size. */
+/** Parses `512`, `16k`, `10MB` or `1.5 GiB` to bytes, always in powers of 1024. Returns undefined if invalid. */
 export function parseSize(written: string): number | undefined {
   const text = written.trim().replace(/\s+/g, ' ');
   if (!size.test(text)) return undefined;

@@ -1,26 +1,26 @@
-/** A part of a JSON Schema, draft 07: what editors know best. */
+/** A JSON Schema fragment in draft 07, which editors support best. */
 export type Schema = Readonly<Record<string, unknown>>;
 
-/** Turns what was written (text from flags and environment, any JSON value from a file) into a value, or undefined when it is not allowed. */
+/** Parses text from a flag or variable, or a JSON value from a file. `read` returns undefined for an invalid value. */
 export interface OptionReader<T> {
   /** Stands for the value in help: `<n>`. */
   readonly placeholder: string;
   readonly unit: string | null;
   /** What is allowed, for help and problems: "a whole number from 1 to 3". */
   readonly allowed: string;
-  /** How it is written in a configuration file. The reader takes all that fits, and judges ranges that a schema cannot say. */
+  /** The value's form in a configuration file. The reader also checks ranges that a schema cannot express. */
   readonly schema: Schema;
   /** May be given several times; the values are then read together, joined by commas. */
   readonly repeatable: boolean;
-  /** As a flag it stands alone and means true; what is read then is an empty text. */
+  /** The flag alone means true, and `read` then gets an empty string. */
   readonly isSwitch?: boolean;
-  /** As a flag it takes what follows, whatever that looks like. */
+  /** The flag takes the next argument as its value, even if that looks like a flag. */
   readonly isVerbatim?: boolean;
-  /** `folder`: what relative paths are relative to. */
+  /** Relative paths are resolved against `folder`. */
   read(written: unknown, folder: string): T | undefined;
-  /** What is wrong with each part of a value that was not allowed, where that says more than `allowed`. */
+  /** Explains an invalid value more precisely than `allowed`. */
   explain?(written: unknown): readonly string[];
-  /** The single values of one that has a structure, and what is wrong with each. */
+  /** Returns the nested values of a structured value, and their problems. */
   inspect?(written: unknown, folder: string): NestedResult;
 }
 
@@ -31,17 +31,17 @@ export interface NestedResult {
 
 /** What is wrong with a value, or with something inside it. */
 export interface Problem {
-  /** Keys that lead there from the value; none: the value itself. */
+  /** Key path within the value; empty for the value itself. */
   readonly path: readonly string[];
-  /** Stands behind the place: ` is 5: a whole number from 1 to 3`. */
+  /** Appended to the option's location: ` is 5: a whole number from 1 to 3`. */
   readonly says: string;
 }
 
 /** A single value inside another one. */
 export interface NestedValue {
   readonly path: readonly string[];
-  /** As people write it. */
+  /** The value in option syntax. */
   readonly text: string;
-  /** `default`, `preset tomcat`; null: it was written there. */
+  /** `default` or `preset tomcat`, or null if it was set explicitly. */
   readonly origin: string | null;
 }

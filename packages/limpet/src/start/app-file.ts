@@ -5,14 +5,14 @@ import { pathToFileURL } from 'node:url';
 import { LimpetError, suggest } from '@limpet/core';
 
 export interface AppFile {
-  /** Absolute: what node is given. */
+  /** The absolute path passed to node. */
   readonly file: string;
-  /** Arguments for node that make it able to run the file: the loader of the project's own tsx, or nothing. */
+  /** Arguments that load the project's tsx, if the file needs it. */
   readonly nodeArgs: readonly string[];
 }
 
 const typescriptEndings = new Set(['.ts', '.mts', '.cts', '.tsx']);
-/** Node never strips types from these: they are not only TypeScript. */
+/** Node's type stripping does not support JSX. */
 const neverNative = new Set(['.tsx']);
 const indexNames = ['index.js', 'index.mjs', 'index.cjs', 'index.ts', 'index.mts'];
 const endings = ['.js', '.mjs', '.cjs', '.ts', '.mts', '.cts'];
@@ -72,7 +72,7 @@ function mainOf(folder: string): string | null {
   }
 }
 
-/** What is like the missing file in the same folder, else what could be meant there. */
+/** Suggests a similar file name from the same folder. */
 function nearby(path: string): string {
   const folder = dirname(path);
   if (!existsSync(folder)) return ` (nor the folder ${folder})`;

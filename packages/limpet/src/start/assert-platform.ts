@@ -1,6 +1,6 @@
 import { LimpetError } from '@limpet/core';
 
-/** Throws LIMPET_WINDOWS there: processes are stopped by signals and share a port through inherited sockets. */
+/** Limpet needs signals and inherited sockets, so this throws LIMPET_WINDOWS on Windows. */
 export function assertPlatform(platform: NodeJS.Platform): void {
   if (platform === 'win32') throw new LimpetError('LIMPET_WINDOWS');
 }

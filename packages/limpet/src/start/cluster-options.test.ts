@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { resolveOptions } from '../options/resolve-options.ts';
 import { planCluster } from './cluster-options.ts';
 
-/** How users are held at the nodes of an app that is started with these flags. */
+/** The session affinity of an app started with these flags. */
 function nodeStickiness(flags: Readonly<Record<string, string>>) {
   const given = new Map(Object.entries(flags).map(([flag, value]) => [flag, [value]]));
   const { settings, origins } = resolveOptions({ flags: given, environment: {}, file: null, folder: '/a' });

@@ -6,14 +6,14 @@ import { planPools } from '../options/upstreams/plan-pools.ts';
 
 /** What the cluster needs to know besides the settings. */
 export interface ResolvedStart {
-  /** Null: none is run, there are only pools. */
+  /** Null if the cluster has only pools. */
   readonly app: ResolvedApp | null;
   readonly balancerEntry: URL;
   /** Folder of the page on the admin port. */
   readonly dashboard: URL;
-  /** Where a drill's operations stand before the app; null: nowhere. */
+  /** Path of the drill's endpoint, or null outside a drill. */
   readonly drillEndpoint: string | null;
-  /** The operator has said how users are held. Else an app's nodes hold them by what its answers show. */
+  /** If the operator has not set it, affinity to an app's nodes is detected from the app's responses. */
   readonly isStickinessGiven: boolean;
 }
 
@@ -30,7 +30,7 @@ interface ResolvedApp {
 export const tlsPairs = ({ tlsCert, tlsKey }: Pick<Settings, 'tlsCert' | 'tlsKey'>): ClusterOptions['tls'] =>
   tlsCert.map((cert, at) => ({ cert, key: tlsKey[at] ?? '' }));
 
-/** The supervisor's options out of ours. */
+/** Converts the settings to the supervisor's options. */
 export function planCluster(settings: Settings, resolved: ResolvedStart): ClusterOptions {
   const { app, balancerEntry, dashboard, drillEndpoint, isStickinessGiven } = resolved;
   return {

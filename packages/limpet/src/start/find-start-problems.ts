@@ -8,7 +8,7 @@ import { tlsPairs } from './cluster-options.ts';
 /** Options that name files. */
 const fileOptions = ['secretFile', 'tlsCert', 'tlsKey', 'upstreamCa', 'envFile'] as const;
 
-/** Why a start would refuse the files and packages that the settings name: all reasons, each with the place of its option. Starts nothing. */
+/** Checks the files and packages that the settings name, without starting anything. Each problem says where its option was set. */
 export async function findStartProblems({ settings, placeOf }: ResolvedOptions): Promise<readonly string[]> {
   const { findFileErrors } = await import('@limpet/supervisor');
   const { runDir, secretFile, envFile, store } = settings;

@@ -8,25 +8,24 @@ import { packageFiles } from '../package-files.ts';
 export interface Installation {
   readonly folder: string;
   readonly version: string;
-  /** Copies with the same number understand each other's worker and supervisor; null: none stated. */
+  /** Workers and supervisors with the same number are compatible. Null if the package states none. */
   readonly contract: number | null;
-  /** The file that makes a worker of a process. */
+  /** The worker's preload file. */
   readonly preload: string | null;
 }
 
 export interface ChosenInstallation {
-  /** The file of the app's own copy that makes a worker of a process; null: the command's own. */
+  /** The preload file of the app's installation, or null to use the command's own. */
   readonly preload: string | null;
   /** One line for the operator when the versions differ. */
   readonly note: string | null;
 }
 
-/** The copy this command belongs to. */
 export const ownInstallation = (): Installation => readCopy(packageFiles.manifest);
 
 /**
- * The copy whose code runs inside the workers: the one the app itself would import, so that its `session()` and the
- * worker's runtime are the same code. Throws LIMPET_OTHER_COPY when that one does not understand this command.
+ * Workers use the installation that the app imports, so that `session()` and the worker runtime are the same code. Throws LIMPET_OTHER_COPY
+ * if it is incompatible with this command.
  */
 export function chooseInstallation(appFile: string, own: Installation): ChosenInstallation {
   const found = findCopy(appFile);
@@ -47,13 +46,13 @@ export function chooseInstallation(appFile: string, own: Installation): ChosenIn
 }
 
 function findCopy(appFile: string): Installation | null {
-  // Node resolves imports from the real file: a linked app file finds what lies next to its target.
+  // Node resolves imports from the target of a symbolic link.
   const require = createRequire(realpathSync(appFile));
   try {
     return readCopy(require.resolve('limpet/package.json'));
   } catch (error) {
     if (error instanceof Error && 'code' in error && error.code === 'MODULE_NOT_FOUND') return null;
-    // A package named limpet that does not let its package.json be read is not one of ours.
+    // A package named limpet that does not export its package.json is an unrelated package.
     if (error instanceof Error && 'code' in error && error.code === 'ERR_PACKAGE_PATH_NOT_EXPORTED') return null;
     throw error;
   }

@@ -7,12 +7,10 @@ import type { AppFile } from './app-file.ts';
 import { planCluster } from './cluster-options.ts';
 import { chooseInstallation, ownInstallation } from './installation.ts';
 
-/** What a start asks for, by command line, environment, files, or a program. */
 export interface StartRequest {
   readonly settings: Settings;
-  /** Where each setting comes from. */
   readonly origins: ResolvedOptions['origins'];
-  /** Null: none, there are only pools. */
+  /** Null if the cluster has only pools. */
   readonly app: AppFile | null;
   /** Variables for the app, besides those of this process. */
   readonly env: Readonly<Record<string, string>>;
@@ -33,8 +31,8 @@ export interface StartPlanner {
 }
 
 /**
- * Finds whose code the workers run, and gives what makes the supervisor's options of a start and of each later reload. Rejects
- * with a LimpetError when the store's client is missing or the app has a copy that does not fit.
+ * Chooses the workers' installation, and returns the planner for the start and each reload. Rejects with a LimpetError if the store's
+ * client is missing or the app's installation is incompatible.
  */
 export async function openPlanner({ settings, app }: StartRequest, start: StartContext): Promise<StartPlanner> {
   const { store } = settings;
@@ -43,7 +41,7 @@ export async function openPlanner({ settings, app }: StartRequest, start: StartC
     (await loadStores()).assertStore(store);
   }
   const copy = app === null ? { preload: null, note: null } : chooseInstallation(app.file, ownInstallation());
-  // Loaded only here: wrong usage and help are answered without them.
+  // These are imported late, so that help and usage errors do not load them.
   const { balancerEntry } = await import('@limpet/balancer');
   const { preloadEntry } = await import('@limpet/worker');
   const preload = copy.preload === null ? preloadEntry : pathToFileURL(copy.preload);

@@ -9,7 +9,7 @@ export function formatTable(head: readonly string[], rows: readonly (readonly st
   );
 }
 
-/** The same for a page: names on the left, figures on the right. */
+/** The first column is left-aligned, the others right-aligned. */
 export const formatMarkdownTable = (head: readonly string[], rows: readonly (readonly string[])[]): string =>
   [head, head.map((_, column) => (column === 0 ? '---' : '---:')), ...rows]
     .map((row) => `| ${row.join(' | ')} |`)

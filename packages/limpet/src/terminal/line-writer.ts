@@ -1,17 +1,16 @@
 import { write } from 'node:fs';
 
-/** Text that waits for a reader; beyond it lines are dropped, and the next one says how many. */
+/** Above this backlog lines are dropped, and a later line reports how many. */
 const waitingBytesMax = 8 * 1024 * 1024;
 const pieceBytesMax = 64 * 1024;
-/** Between two tries when a pipe that does not block is full. */
+/** Retry delay when a non-blocking pipe is full. */
 const retryMs = 20;
-/** At the end a reader that stands still is waited for no longer. */
+/** Longest wait for a stalled reader at exit. */
 const flushMs = 1000;
 
 /**
- * Writes lines to a descriptor without ever blocking this process: a terminal stopped by Ctrl-S, or a pipe that nobody
- * reads, blocks `process.stdout`, and with it the supervisor's eye on its workers. One write is under way at a time,
- * so lines keep their order.
+ * Writes lines without blocking. `process.stdout` blocks on a terminal stopped by Ctrl-S or on an unread pipe, which would keep the
+ * supervisor from monitoring its workers. Only one write runs at a time, so lines keep their order.
  */
 export class LineWriter {
   readonly #fd: number;
@@ -26,7 +25,7 @@ export class LineWriter {
     this.#fd = fd;
   }
 
-  /** Takes text that ends with a line break. The shape that pino expects of its destination. */
+  /** `text` must end with a line break. This method makes the class a pino destination. */
   write(text: string): void {
     if (this.#isGone) return;
     const bytes = Buffer.from(text);
@@ -77,8 +76,8 @@ export class LineWriter {
         setTimeout(() => this.#write(piece), retryMs);
         return;
       }
-      // Whoever read it is gone (EPIPE), or the terminal was closed (EIO): the cluster goes on without. After any other
-      // error, such as a full disk, only this piece is lost.
+      // If the reader is gone (EPIPE) or the terminal closed (EIO), the cluster continues without output. After any other error, such as a
+      // full disk, only this chunk is lost.
       if (error?.code === 'EPIPE' || error?.code === 'EIO') this.#giveUp();
       else if (error === null && written < piece.length) return this.#write(piece.subarray(written));
       this.#isWriting = false;

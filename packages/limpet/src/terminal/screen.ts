@@ -3,12 +3,9 @@ import { type LimpetError, printable } from '@limpet/core';
 
 type Style = Parameters<typeof styleText>[0];
 
-/**
- * Where text goes, and whether people or programs read it. Much of it is from users, apps and programs: control characters are
- * escaped, so that a line stays one line and commands nothing.
- */
+/** Escapes control characters, so that text from users, apps and upstreams cannot inject lines or terminal commands. */
 export interface Screen {
-  /** One line to standard output. `front` stands before it, as `paint` has made it. */
+  /** Writes a line to standard output. The prefix `front` is not escaped, so it can carry colours from `paint`. */
   out(line: string, front?: string): void;
   /** One line to standard error. */
   err(line: string, front?: string): void;

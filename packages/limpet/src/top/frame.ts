@@ -12,12 +12,11 @@ type FrameLine = readonly Span[];
 
 export interface TopState {
   readonly status: Status;
-  /** What each node does and takes. */
+  /** Load and resource usage of each node. */
   readonly figures: Snapshot['nodes'];
   readonly happenings: readonly Happening[];
-  /** The chosen node. */
   readonly chosen: string;
-  /** A question, what came of a key, or why there is nothing new; null: the keys are shown. */
+  /** A confirmation prompt, result or connection error. With null, the key help is shown. */
   readonly notice: string | null;
 }
 
@@ -29,7 +28,7 @@ const healthStyles: { readonly [health in NodeStatus['health']]: SpanStyle } = {
 };
 const mib = 1024 ** 2;
 const barMax = 24;
-/** A shorter bar says nothing. */
+/** A shorter bar would be unreadable. */
 const barMin = 6;
 const keys = '↑↓ choose   k kill   p pause/resume   d drain/undrain   r restart   q quit';
 
@@ -38,7 +37,7 @@ export function formatTop(state: TopState, columns: number, rows: number, paint:
   const { status, happenings, notice } = state;
   const room = Math.max(0, rows - 2);
   const nodes = status.nodes.length === 0 ? [] : formatNodes(state, columns);
-  // Each begins with a blank line, which the head has already brought where there are no nodes.
+  // Each pool starts with a blank line. Without nodes, the header already ends with one.
   const pools = formatPools(status.pools).map((line): FrameLine => [[line]]);
   const top = [...formatHead(status), ...nodes, ...(nodes.length === 0 ? pools.slice(1) : pools)].slice(0, room);
   const events = happenings.slice(-Math.max(1, room - top.length - 1)).map(formatHappening);
@@ -94,7 +93,7 @@ function formatNodes({ status, figures, chosen }: TopState, columns: number): re
   ];
 }
 
-/** Nothing is known of a node in its first second. */
+/** A node has no figures in its first second. */
 function formatFigures(figures: Snapshot['nodes'][string] | undefined): string {
   if (figures === undefined) return '';
   const { requestsPerSecond, latencyMs, cpu, memoryBytes } = figures;

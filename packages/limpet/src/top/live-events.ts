@@ -6,13 +6,10 @@ export interface LiveEvents {
   happening(happening: Happening): void;
 }
 
-/** An admin port that says nothing for so long is gone: it tells all it knows twice a second. */
+/** The admin port sends snapshots twice a second, so this much silence means that it is gone. */
 const silenceMs = 5_000;
 
-/**
- * Follows the events of an admin port, which the dashboard reads, too; `after`: the last happening that is known already.
- * Resolves when `signal` ends it, rejects when the port is gone.
- */
+/** Follows the admin port's events after the id `after`. Resolves when `signal` is aborted, and rejects if the connection is lost. */
 export function followEvents(adminUrl: string, after: number, on: LiveEvents, signal: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
     const fail = (error: Error): void => (signal.aborted ? resolve() : reject(error));

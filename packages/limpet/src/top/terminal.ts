@@ -1,33 +1,32 @@
 import { writeSync } from 'node:fs';
 
-/** Alternate screen, so that what was there comes back; no cursor. */
+/** Hides the cursor and switches to the alternate screen, which preserves the terminal's contents. */
 const enter = '\x1b[?1049h\x1b[?25l';
 const leave = '\x1b[?25h\x1b[?1049l';
 const home = '\x1b[H';
 const clearRight = '\x1b[K';
 const clearBelow = '\x1b[J';
 
-/** A sequence such as that of an arrow, or one character. */
+/** Matches an escape sequence, such as an arrow key, or one character. */
 const keyPattern = new RegExp(`${'\x1b'}\\[[0-9;]*[A-Za-z~]|.`, 'gsu');
 
 const signals = { SIGHUP: 1, SIGINT: 2, SIGTERM: 15 } as const;
 
-/** The whole terminal, until the process ends in whatever way: then it is as it was. */
+/** Takes over the terminal, and restores it when the process exits. */
 export class Terminal {
   #isOpen = false;
 
-  /** `key`: what one key press sent. `resized`: there is room for more, or for less. */
   open(on: { key(key: string): void; resized(): void }): void {
     this.#isOpen = true;
     process.stdout.write(enter);
     process.stdin.setRawMode(true).setEncoding('utf8');
     process.stdin.on('data', (text: string) => {
-      // Held keys may come several at a time.
+      // A held key can deliver several presses in one chunk.
       for (const [key] of text.matchAll(keyPattern)) on.key(key);
     });
     process.stdout.on('resize', on.resized);
     process.once('exit', () => this.close());
-    // Before node prints the error: on the other screen nobody would see it.
+    // Leave the alternate screen before Node prints the error, or the error would vanish with it.
     process.once('uncaughtExceptionMonitor', () => this.close());
     for (const [name, number] of Object.entries(signals)) process.once(name, () => process.exit(128 + number));
   }
@@ -40,7 +39,7 @@ export class Terminal {
     return process.stdout.rows;
   }
 
-  /** Lines that fit; written over the old ones, so that nothing flickers. */
+  /** Overwrites the previous frame without clearing it, to avoid flicker. The lines must fit the terminal. */
   draw(lines: readonly string[]): void {
     if (this.#isOpen) process.stdout.write(home + lines.map((line) => line + clearRight).join('\r\n') + clearBelow);
   }
@@ -50,7 +49,7 @@ export class Terminal {
     this.#isOpen = false;
     try {
       process.stdin.setRawMode(false).pause();
-      // At once: after `exit` nothing is written any more.
+      // The write is synchronous, because asynchronous writes do not finish after `exit`.
       writeSync(1, leave);
     } catch {
       // The terminal is gone: nothing to restore.

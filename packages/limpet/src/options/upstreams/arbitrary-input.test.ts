@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { findProblems } from '../../parsing/fields.ts';
 import { options } from '../options.ts';
 
-/** Pieces that the lines are made of, in any order, so that more than the first check is reached. */
+/** Lines built from these fragments get past the first validation. */
 const pieces = [
   'n1',
   '=',

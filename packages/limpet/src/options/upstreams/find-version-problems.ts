@@ -1,6 +1,6 @@
 import { mainVersion, noVersionRules, type PoolPlan, type Stickiness } from '@limpet/core';
 
-/** What keeps versions of a pool from being what they promise: every user stays in his, and every name means one thing. */
+/** Finds settings under which users would not keep their version, or a name would be ambiguous. */
 export function findVersionProblems({
   name: pool,
   upstreams,
@@ -36,5 +36,5 @@ export function findVersionProblems({
   return problems.map((problem) => `pool ${pool}: ${problem}`);
 }
 
-/** It finds upstreams by arithmetic, with whatever shares there are at the moment. */
+/** These methods hash with the current shares, so they cannot remember a user's version. */
 const isForgetful = (way: Stickiness): boolean => way.kind === 'hash' || (way.kind === 'ip' && way.idleMs === null);

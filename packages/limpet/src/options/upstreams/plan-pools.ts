@@ -5,7 +5,7 @@ import type { PoolConfig } from './pools-reader.ts';
 
 type PoolsInput = PoolSettings & { readonly pools: readonly PoolConfig[] };
 
-/** All pools of foreign programs, in the order in which they were written; none: Limpet runs an app. */
+/** All pools of external upstreams, in the order of the configuration. */
 export function planPools(settings: PoolsInput): readonly PoolPlan[] {
   const pools = settings.pools.map((pool) => plan(pool, settings));
   if (settings.upstream.length === 0) return pools;
@@ -31,7 +31,7 @@ function plan(pool: PoolConfig, all: PoolSettings): PoolPlan {
   };
 }
 
-/** Pools with one name, those that nothing would reach, as another has the same host and path already, and versions that would not hold. */
+/** Finds duplicate pool names, pools shadowed by another with the same host and path, and version problems. */
 export function findPoolProblems(settings: PoolsInput): readonly string[] {
   const problems: string[] = [];
   if (settings.upstream.length > 0 && settings.pools.some(({ name }) => name === defaultPool))
@@ -47,7 +47,7 @@ export function findPoolProblems(settings: PoolsInput): readonly string[] {
   return [...problems, ...planPools(settings).flatMap(findVersionProblems)];
 }
 
-/** An app gets what no pool takes, and there must be something left for it. */
+/** The app gets the requests that match no pool, so no pool may match everything. */
 export function findAppProblems(settings: PoolsInput): readonly string[] {
   const greedy = planPools(settings).find(
     ({ hosts, paths }) => hosts.length === 0 && placesOf([], paths).includes(all),
@@ -57,7 +57,7 @@ export function findAppProblems(settings: PoolsInput): readonly string[] {
   return [`pool ${greedy.name} takes every request, so nothing would reach the app: ${wanted}`];
 }
 
-/** The place that has all others in it. */
+/** The route that matches every request. */
 const all = 'any host with /';
 
 const placesOf = (hosts: readonly string[], paths: readonly string[]): readonly string[] =>

@@ -6,7 +6,7 @@ import { stickiness } from './stickiness-options.ts';
 import { upstreams } from './upstream-options.ts';
 import { versions } from './version-options.ts';
 
-/** How programs that Limpet did not start are used. Times are milliseconds, paths absolute. */
+/** Settings for external upstreams. Times are milliseconds, paths absolute. */
 export interface PoolSettings {
   readonly upstream: readonly UpstreamPlan[];
   readonly stickiness: readonly Stickiness[];
@@ -20,7 +20,7 @@ export interface PoolSettings {
 
 const hour = 3_600_000;
 
-/** The part of the options table that each pool may have for itself, too. */
+/** Each pool can override these options. */
 export const poolOptions: { readonly [K in keyof PoolSettings]: Option<PoolSettings[K]> } = {
   upstream: {
     reader: upstreams,

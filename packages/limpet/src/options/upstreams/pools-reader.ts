@@ -15,7 +15,7 @@ import type { NestedResult, NestedValue, OptionReader, Problem } from '../../par
 import { type PoolSettings, poolOptions } from './pool-options.ts';
 import { type PoolPreset, poolPresetNames, poolPresets } from './presets.ts';
 
-/** A pool as it was written; null: as for all pools. */
+/** A pool as configured. Null means that it inherits the global setting. */
 export type PoolConfig = { readonly [K in keyof PoolSettings]: PoolSettings[K] | null } & {
   readonly name: string;
   readonly hosts: readonly string[];
@@ -59,7 +59,7 @@ export const ownFields: Fields<OwnFields> = {
   },
 };
 
-/** What a pool does not say is as for all pools: no default of the table may hide that. */
+/** The defaults are removed, because they would hide the inherited global settings. */
 const inherited = Object.fromEntries(
   Object.entries<Field<unknown>>(poolOptions).map(([name, option]) => [name, { ...option, byDefault: null }]),
 ) as unknown as Fields<PoolSettings>;

@@ -1,7 +1,6 @@
 /**
- * What fits the sessions of a kind of program: which cookie has their id, and how its upstream is found. Written like options. Each
- * id is remembered for longer than such a session lives without a request, as the program comes. Where the id names nobody, a cookie of
- * ours does, too: what was learned is gone when Limpet itself is stopped.
+ * Session affinity for common servers, in option syntax. Each id is remembered for longer than the server's default session timeout. If ids
+ * cannot name their upstream, `insert` is added, because learned ids are lost when Limpet stops.
  */
 export const poolPresets = {
   /** With a jvmRoute in server.xml the id names its Tomcat; without one it is learned. */

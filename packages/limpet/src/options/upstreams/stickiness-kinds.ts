@@ -11,7 +11,7 @@ const cookieOf = (byDefault: string | null, means: string, effect: string): Fiel
   effect,
 });
 
-/** One way for a request to find the upstream with its session. */
+/** A method of session affinity. */
 export interface StickinessKind {
   readonly means: string;
   readonly shape: Shape<Stickiness>;
@@ -24,7 +24,7 @@ const kind = <T extends object>(
   judge: (values: T) => string | null = () => null,
 ): StickinessKind => ({ means, shape: shape({ fields, main: null, allowed: 'an object', judge, plan }) });
 
-/** `detect` is what an app's nodes do where nothing is said. */
+/** `detect` is omitted: it is the default for an app's nodes and cannot be configured. */
 export const stickinessKinds: Readonly<Record<Exclude<Stickiness['kind'], 'detect'>, StickinessKind>> = {
   route: kind<{ cookie: string; parameter: string; separator: string }>(
     "The session id ends with the upstream's name, as Tomcat (jvmRoute) and Jetty (workerName) write it: `JSESSIONID=….n1`. Give the upstreams the same names.",

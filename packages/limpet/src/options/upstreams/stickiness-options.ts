@@ -5,7 +5,7 @@ import { textOf } from '../../parsing/option-readers.ts';
 import type { NestedResult, NestedValue, OptionReader, Problem, Schema } from '../../parsing/reader.ts';
 import { type StickinessKind, stickinessKinds } from './stickiness-kinds.ts';
 
-/** A request is held against each of them in turn. */
+/** The number is limited because each request tries the methods in turn. */
 const waysMax = 8;
 const kinds: Readonly<Record<string, StickinessKind>> = stickinessKinds;
 const names = Object.keys(kinds);
@@ -15,7 +15,7 @@ interface ParsedStickiness extends NestedResult {
   readonly plans: readonly Stickiness[];
 }
 
-/** Ways in order of preference, each an object with its `kind`, or its line. */
+/** Reads the methods in order of preference. Each is an object with a `kind`, or a one-line string. */
 function readWays(written: unknown, folder: string): ParsedStickiness {
   const ways: readonly unknown[] = typeof written === 'string' ? written.split(',') : [written].flat();
   const plans: Stickiness[] = [];
@@ -40,7 +40,7 @@ function readWays(written: unknown, folder: string): ParsedStickiness {
   return { plans, problems, parts };
 }
 
-/** What is allowed, or what keeps a known way from being read. */
+/** Explains why a method is invalid, or else lists the allowed ones. */
 function explain(way: unknown): string {
   if (isRecord(way)) return `it needs a "kind", as in { kind: learn, cookie: PHPSESSID }; one of ${names.join(', ')}`;
   const [first = '', ...settings] = textOf(way).split(';');

@@ -12,7 +12,7 @@ interface UpstreamFields {
   readonly version: string | null;
 }
 
-/** More than that behind one pool want a name that resolves to all of them. */
+/** A larger pool should use a host name that resolves to all its addresses. */
 const upstreamsMax = 1_000;
 
 const namePattern = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
@@ -25,12 +25,12 @@ const address: OptionReader<string> = {
   allowed: 'http:// or https:// with a host, a port if it is not the usual one, and no path',
   schema: { type: 'string', pattern: String.raw`^[hH][tT][tT][pP][sS]?://[^\s/?#@\\]+/?$` },
   read: (written) => (typeof written === 'string' ? readAddress(written) : undefined),
-  // Not repeated: what stands before the @ is a secret.
+  // The message omits the URL, because it contains credentials.
   explain: (written) =>
     textOf(written).includes('@') ? ['it has a user name or password, which is not used here'] : [],
 };
 
-/** The URL with its port spelled out, undefined where it says more than whom to connect to. */
+/** Returns the URL with an explicit port, or undefined if it has more than scheme, host and port. */
 function readAddress(written: string): string | undefined {
   if (!/^https?:\/\/[^\s/?#@\\]+\/?$/i.test(written) || !URL.canParse(written)) return undefined;
   const { protocol, hostname, port } = new URL(written);
@@ -78,7 +78,7 @@ interface ParsedUpstreams extends NestedResult {
   readonly plans: readonly UpstreamPlan[];
 }
 
-/** Upstreams by name, each an object, or its line. */
+/** Each upstream is an object or a one-line string. */
 function readUpstreams(written: unknown, folder: string): ParsedUpstreams {
   const named = isRecord(written) ? Object.entries(written) : readLines(written);
   const plans: UpstreamPlan[] = [];
@@ -88,7 +88,7 @@ function readUpstreams(written: unknown, folder: string): ParsedUpstreams {
   for (const [name, value] of named) {
     if (!namePattern.test(name)) {
       const line = name === '' ? show(value) : `${name}=${show(value)}`;
-      // A password in it is not repeated.
+      // Credentials are removed from the message.
       problems.push({ path: [], says: `: ${line.replace(/\/\/.*@/, '//…@')} is not ${example}` });
       continue;
     }
@@ -104,7 +104,7 @@ function readUpstreams(written: unknown, folder: string): ParsedUpstreams {
   return { plans, problems, parts };
 }
 
-/** `n1=http://127.0.0.1:8081`: the name and what it stands for. */
+/** Splits `n1=http://127.0.0.1:8081` into name and value. */
 function readLines(written: unknown): readonly (readonly [string, unknown])[] {
   const lines: readonly unknown[] = typeof written === 'string' ? written.split(',') : [written].flat();
   return lines
@@ -115,7 +115,6 @@ function readLines(written: unknown): readonly (readonly [string, unknown])[] {
     });
 }
 
-/** Programs that Limpet did not start, by name. */
 export const upstreams: OptionReader<readonly UpstreamPlan[]> = {
   placeholder: '<name=url>',
   unit: null,
