@@ -18,7 +18,7 @@ interface Configuration {
  * of unknown end may have taken effect at any moment since its invocation, may do so later, or never.
  *
  * Just-in-time linearization (Lowe, "Testing for linearizability", 2017) with memoised configurations as in Wing and Gong's
- * search: an operation is given its moment only when an answer needs it. Between two quiescent points nothing is kept but the possible states,
+ * search: an operation is given its moment only when an answer needs it. Between two quiescent points only the possible states are kept,
  * so memory does not grow with the history.
  */
 export class Linearizer {
