@@ -11,15 +11,15 @@ import { sessionWriteTable } from './session-write-errors.ts';
 export type { ErrorEntry } from './error-entry.ts';
 
 /**
- * Every error Limpet reports, in one table: a stable code, whose fault it is, whether trying again can help.
- * `{name}` in the text is filled by `limpetError`. docs/errors.md lists them all; a test keeps it equal.
+ * Every error that Limpet reports, by its stable code. `LimpetError` fills the `{name}` placeholders. docs/errors.md is generated from this
+ * table.
  */
 export const errorTable = {
   LIMPET_HEAD_SENT: {
     fault: 'app',
     retryable: false,
     status: 500,
-    text: 'the session cannot be {action} after the response head has been sent: no cookie can follow; do it before the first write',
+    text: 'the session cannot be {action} after the response head has been sent, because the cookie can no longer be set: do it before the first write',
   },
   LIMPET_SESSION_GONE: {
     fault: 'app',
@@ -68,13 +68,13 @@ export const errorTable = {
     fault: 'cluster',
     retryable: true,
     status: null,
-    text: 'a message between processes cannot be read ({what}): the link is closed and opened anew',
+    text: 'a message between processes cannot be read ({what}): the processes reconnect',
   },
   LIMPET_LINK_OVERFLOW: {
     fault: 'cluster',
     retryable: true,
     status: null,
-    text: '{bytes} bytes wait for a process that does not read them, more than {bytesMax}: the link is closed and opened anew',
+    text: '{bytes} bytes wait for a process that does not read them, more than {bytesMax}: the processes reconnect',
   },
   LIMPET_WINDOWS: {
     fault: 'operator',
@@ -130,37 +130,37 @@ export const errorTable = {
     fault: 'cluster',
     retryable: true,
     status: 503,
-    text: 'the node that ran the request has ended, and no other could answer it in time: it asks for no change and may be repeated',
+    text: 'the node that ran the request has ended, and no other node responded in time: the request is safe to repeat',
   },
   LIMPET_NOT_EXECUTED: {
     fault: 'cluster',
     retryable: true,
     status: 503,
-    text: 'the request could not be placed in time; nothing was executed',
+    text: 'no node accepted the request in time; nothing was executed',
   },
   LIMPET_UNKNOWN: {
     fault: 'cluster',
     retryable: false,
     status: 502,
-    text: 'the node died while it worked on this request: it cannot be told whether your last step was carried out; look before you repeat it',
+    text: 'the node died while it worked on this request: your last step may have been carried out; look before you repeat it',
   },
   LIMPET_NO_ANSWER: {
     fault: 'app',
     retryable: false,
     status: 504,
-    text: 'no answer in time: it cannot be told whether your last step was carried out; look before you repeat it',
+    text: 'this site did not respond in time: your last step may have been carried out; look before you repeat it',
   },
   LIMPET_EXECUTED: {
     fault: 'cluster',
     retryable: false,
     status: 502,
-    text: 'the request was carried out, but its answer is lost; look before you repeat it',
+    text: 'the request was carried out, but its response was lost; look before you repeat it',
   },
   LIMPET_UNKNOWN_ANSWER: {
     fault: 'app',
     retryable: false,
     status: 502,
-    text: 'this site has answered in a form that cannot be passed on: your last step may have been carried out; look before you repeat it',
+    text: 'this site sent an invalid response: your last step may have been carried out; look before you repeat it',
   },
   LIMPET_GONE: {
     fault: 'client',
@@ -172,13 +172,13 @@ export const errorTable = {
     fault: 'app',
     retryable: false,
     status: 500,
-    text: 'this visit holds more data than the site can keep: what was changed last was not saved',
+    text: 'your session has more data than the site can store: your last change was not saved',
   },
   LIMPET_NODE_FULL: {
     fault: 'cluster',
     retryable: true,
     status: 503,
-    text: 'there is no room for another session at the moment: nobody was signed in and nothing was kept for this visit; try again a little later',
+    text: 'the server has no room for another session at the moment: you were not signed in and nothing was saved; try again later',
   },
   LIMPET_REFUSED: {
     fault: 'app',
@@ -252,7 +252,7 @@ export const errorTable = {
     fault: 'operator',
     retryable: false,
     status: null,
-    text: 'the drill or comparison cannot go on: {why}',
+    text: 'the drill or comparison cannot continue: {why}',
   },
   LIMPET_UNKNOWN_NODE: {
     fault: 'operator',
@@ -264,19 +264,19 @@ export const errorTable = {
     fault: 'operator',
     retryable: true,
     status: 409,
-    text: 'node {node} stays: without it nobody would serve; let another node join first (`limpet scale`, `limpet undrain`)',
+    text: 'node {node} stays: it is the last one that serves; let another node join first (`limpet scale`, `limpet undrain`)',
   },
   LIMPET_LAST_UPSTREAM: {
     fault: 'operator',
     retryable: true,
     status: 409,
-    text: 'upstream {upstream} stays: no other one of pool {pool} serves; bring one in first (`limpet undrain`, or the configuration and `limpet reload`)',
+    text: 'upstream {upstream} stays: no other one of pool {pool} serves; add one first (`limpet undrain`, or the configuration and `limpet reload`)',
   },
   LIMPET_NODE_DRAINED: {
     fault: 'operator',
     retryable: false,
     status: 409,
-    text: 'node {node} is drained and has nothing to be restarted: `limpet undrain {node}` starts it',
+    text: 'node {node} is drained and has no process to restart: `limpet undrain {node}` starts it',
   },
   LIMPET_NODE_DOWN: {
     fault: 'operator',
@@ -301,13 +301,13 @@ export const errorTable = {
     fault: 'app',
     retryable: false,
     status: 500,
-    text: 'the function given to req.session.update() works asynchronously: nothing it did was taken over; wait first, then change the session in one step',
+    text: 'the function given to req.session.update() is asynchronous, so its changes were discarded: await first, then change the session in one step',
   },
   LIMPET_ROUTE_LOCKED: {
     fault: 'client',
     retryable: true,
     status: 503,
-    text: 'another request of this session is in this route and has not answered within {ms} ms, or too many wait for it: this one was not begun',
+    text: 'another request of this session has locked this route for {ms} ms, or too many requests wait for it: this one was not started',
   },
   LIMPET_RESERVED_NAME: {
     fault: 'app',
@@ -319,7 +319,7 @@ export const errorTable = {
     fault: 'cluster',
     retryable: false,
     status: 502,
-    text: 'the session moved to another node while this request ran: whether its change is saved cannot be known; look before you repeat',
+    text: 'the session moved to another node while this request ran: its change may have been saved; look before you repeat it',
   },
   LIMPET_MOVED: {
     fault: 'cluster',
@@ -365,7 +365,7 @@ export type ErrorCode = keyof typeof errorTable;
 export class LimpetError extends Error {
   readonly code: ErrorCode;
   readonly detail: Readonly<Record<string, string | number>>;
-  /** What Express and its kin answer when the app leaves the error to them. Koa sets it, and would end the process if it could not. */
+  /** Frameworks respond with this status to an uncaught error. It is writable because Koa assigns it and would crash otherwise. */
   status: number;
 
   constructor(code: ErrorCode, detail: Readonly<Record<string, string | number>> = {}, cause?: unknown) {

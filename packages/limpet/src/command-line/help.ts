@@ -5,7 +5,6 @@ const widthMax = 100;
 const indent = 28;
 const nameWidth = 10;
 
-/** Help of the whole command line. */
 export function formatHelp(commands: readonly Command[], version: string): string {
   const lines = commands.map((one) => `  limpet ${one.name.padEnd(nameWidth)} ${one.summary}`);
   return [
@@ -13,7 +12,7 @@ export function formatHelp(commands: readonly Command[], version: string): strin
     '',
     ...lines,
     '',
-    '  limpet <command> --help   says more, with examples',
+    '  limpet <command> --help   shows its options and examples',
     '  limpet --version',
     '',
     'Most used: limpet start app.js, and in another terminal: limpet status, limpet kill n2, limpet stop.',
@@ -21,7 +20,6 @@ export function formatHelp(commands: readonly Command[], version: string): strin
   ].join('\n');
 }
 
-/** Help of one command: what it does, its options out of the one table, examples. */
 export function formatCommandHelp(command: Command): string {
   const own = command.flags.map((one) => entry(`${one.flag} ${one.placeholder}`.trim(), [one.means]));
   const fromTable = command.options.map((name) => formatOption(name));
@@ -46,7 +44,7 @@ export function formatCommandHelp(command: Command): string {
     'Examples',
     ...command.examples.flatMap(([line, means]) => [`  ${line}`, `      ${means}`]),
     '',
-    'Exit codes: 0 well, 1 failed, 2 wrong usage.',
+    'Exit codes: 0 success, 1 failure, 2 wrong usage.',
     '',
   ].join('\n');
 }

@@ -7,13 +7,13 @@ export const scale: Command = {
   usage: 'scale <n> [--json]',
   summary: 'changes the number of nodes while the cluster serves',
   about:
-    'More: n5, n6, … are started and get their share of the sessions. Fewer: the nodes with the highest numbers are drained and end, one after the other. Returns when that is done and the sessions have moved.',
+    'Added nodes get their share of the sessions. When scaling down, the nodes with the highest numbers are drained one at a time. The command returns when the sessions have moved.',
   words: [1, 1],
   wordName: 'a number of nodes',
   options: clientOptions,
   flags: [jsonFlag],
   examples: [
-    ['limpet scale 6', 'two more than four'],
+    ['limpet scale 6', 'adds n5 and n6 to a cluster of four'],
     ['limpet scale 3', 'n6, n5 and n4 hand their sessions over and end'],
   ],
   async run(call) {
@@ -27,7 +27,7 @@ export const scale: Command = {
       body: { nodes },
       isDone: (status) =>
         status.settled &&
-        // Others may run beside the main version, and those of a former one still end.
+        // Nodes of other versions may run too, and those of a removed version may still be stopping.
         status.versions[0]?.nodes.length === nodes &&
         status.nodes.length === status.versions.reduce((sum, one) => sum + one.nodes.length, 0) &&
         status.nodes.every(({ id, mode, givenUp }) => mode === 'drain' || givenUp || status.ring.includes(id)),
