@@ -1,4 +1,4 @@
-// What runs is packages/limpet/bundle: the built modules of all workspaces, joined into a few files (docs/decisions/0123), and the
+// What runs is packages/limpet/bundle: the built modules of all workspaces, joined into a few files (docs/design/performance.md), and the
 // type declarations for those who import them. Only files that have changed are written, each in one piece: a cluster may be
 // starting from them. `--without-maps`: no file names its source map, as for the package, which has none.
 import {

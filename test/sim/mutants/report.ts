@@ -21,7 +21,7 @@ export function formatReport(tried: readonly MutantResult[]): string {
   return [
     '# The mutants of the simulator',
     '',
-    'Written by `npm run sim -- --mutants --jobs 2 --report docs/reports/mutants.md`; what it means: [decision 0022](../decisions/0022-a-mutant-is-a-change-of-text.md).',
+    'Written by `npm run sim -- --mutants --jobs 2 --report docs/reports/mutants.md`; what it means: [docs/design/testing.md](../design/testing.md).',
     '',
     `${tried.length} mutants of ${covered.length} rules. Each breaks a rule of [the protocol](../protocol.md), and is caught by an [invariant](simulation.md#invariants) at a seed that passes without it.`,
     '',
