@@ -21,7 +21,7 @@ export function readersFolder(): { readonly folder: string; readonly path: strin
   const bin = join(folder, 'bin');
   mkdirSync(bin);
   mkdirSync(join(folder, 'dist'));
-  for (const name of ['app.mjs', 'app.js', 'new.mjs', 'new.js', 'dist/http1/server.js'])
+  for (const name of ['app.mjs', 'app.js', 'new.mjs', 'new.js', 'dist/server.js'])
     writeFileSync(join(folder, name), `import ${JSON.stringify(counterApp)};\n`);
   const about = { name: 'shop', version: '1.0.0' };
   writeFileSync(join(folder, 'package.json'), JSON.stringify({ ...about, type: 'module', scripts: { build: 'true' } }));
