@@ -2,12 +2,12 @@ import { setFlagsFromString } from 'node:v8';
 import { type BalancerIdentity, parseIdentity } from './identity.ts';
 import { PortHolder } from './port-holder.ts';
 
-/** The entry of a balancer process, or of the port's holder: `LIMPET_RUN` says who it is, descriptor 3 is the listening socket. */
+/** The entry of a balancer process, or of the port's holder: `LIMPET_RUN` holds its identity, descriptor 3 is the listening socket. */
 
-// What is made for a request lives as long as the request. V8 comes to believe otherwise in the first busy seconds, makes such
-// objects among the old ones from then on, and what they refer to cannot be collected cheaply any more: a quarter of the time.
+// A request's objects are short-lived. In the first busy seconds V8 would conclude otherwise and allocate them in the old generation from
+// then on, which makes garbage collection take a quarter of the time.
 setFlagsFromString('--no-allocation-site-pretenuring');
-// Buffers are freed here, not by a helper thread: on busy processors it comes late, and they pile up (decision 0127).
+// Frees buffers on the main thread: on busy processors the helper thread runs late, and they pile up.
 setFlagsFromString('--no-concurrent-array-buffer-sweeping');
 
 const run = parseIdentity(process.env.LIMPET_RUN);
@@ -23,7 +23,7 @@ process.on('SIGINT', () => {});
 process.on('SIGHUP', () => {});
 process.on('SIGTERM', await begin(run));
 
-/** Gives what ends it in good order. A holder has little to do and loads little. */
+/** Returns the function for a graceful stop. The balancer is imported on demand, so that a port holder stays small. */
 async function begin(me: BalancerIdentity): Promise<() => void> {
   const onEnd = (code: number): never => process.exit(code);
   if (me.role === 'balancer') return (await import('./process.ts')).startBalancer(me, onEnd);

@@ -56,10 +56,10 @@ export interface BalancerOptions {
   readonly version: string;
   /** Where clients connect: in production the descriptor bound by the supervisor. */
   readonly listen: ListenOptions & { readonly fd?: number };
-  /** Where those connect that are to be told where TLS is, if anybody is. */
+  /** The listener that redirects plain HTTP to HTTPS, if that is configured. */
   readonly redirect: ListenOptions & { readonly fd?: number };
   readonly log: Logger & { level?: string };
-  /** Other bounds than those of limits.ts. */
+  /** Overrides the defaults in limits.ts. */
   readonly bounds?: {
     readonly tunnels?: number;
     readonly proxyWaiting?: number;
@@ -73,7 +73,7 @@ export interface BalancerOptions {
 
 /** How long an idle client may take to use its connection once more while stopping, before it is closed. */
 const idleGraceMs = 500;
-/** A broken connection to a member is told to the supervisor at most this often. */
+/** A broken connection to a member is reported to the supervisor at most this often. */
 const resetEveryMs = 5;
 
 /** A balancer: follows the supervisor's views over the control link and serves clients, with or without a supervisor. */
@@ -82,7 +82,7 @@ export class Balancer {
   readonly #cluster: ClusterState;
   readonly #upstreams: NodeConnectionTable;
   readonly #context: BalancerContext;
-  /** Null before it is known what is spoken to clients. */
+  /** Null until the supervisor has sent the settings. */
   #front: HttpListener | null = null;
   readonly #link: Link<FromSupervisor, ToSupervisor>;
   readonly #stopReports: readonly (() => void)[];
@@ -108,7 +108,7 @@ export class Balancer {
     );
     this.#cluster = new ClusterState((view) => {
       this.#upstreams.keepOnly(view);
-      // Whoever leaves in this view is told to end only when no balancer sends it anything any more.
+      // Reports the new view at once: a leaving worker is stopped only when no balancer routes to it any more.
       setImmediate(() => this.#tellStats());
     });
     this.#context = {
@@ -141,7 +141,7 @@ export class Balancer {
       every(trafficMs, () => this.#tellTraffic()),
       every(sessionCheckMs, () => this.#context.sessions.look()),
     ];
-    // An orphan keeps serving with the last view for a while; for ever it would hold the port against its successor.
+    // Without a supervisor the balancer serves the last view for a limited time, so that it does not block the port for ever.
     this.#orphanTimer = new OrphanTimer(() => this.stop(orphanGraceMs));
     this.#prover = new Prover(peerNameOf({ role: 'balancer', ...options }), () => this.#proofKey);
     this.#link = dial<FromSupervisor, ToSupervisor>(socketPath(options.sockets, 'control'), {
@@ -151,7 +151,7 @@ export class Balancer {
     });
   }
 
-  /** What clients may take of the file descriptors is not there for connections to nodes. */
+  /** Upstream connections get the file descriptors that client connections cannot use up. */
   #planBudget({ bounds, log }: BalancerOptions): ConnectionBudget {
     const filesMax = readOpenFilesMax();
     const { connections } = clientLimitsDefault;
@@ -173,22 +173,22 @@ export class Balancer {
     return this.#front?.address ?? null;
   }
 
-  /** The address where plain HTTP is told to go to TLS; null: there is none. */
+  /** The address that redirects plain HTTP to HTTPS, or null. */
   get redirectAddress(): string | AddressInfo | null {
     return this.#front?.redirectAddress ?? null;
   }
 
-  /** How many connections the fast lane has had, and how many of them it has given on; null before it listens. */
+  /** How many connections the fast lane has had, and how many of them it has handed over; null before it listens. */
   get lanes(): { readonly connections: number; readonly handedOver: number } | null {
     return this.#front?.lanes ?? null;
   }
 
-  /** Writes what waits for the access log. It goes on in the file that has its name then. */
+  /** Flushes and closes the access log. The next line reopens it by name, which log rotation needs. */
   leaveLogs(): void {
     this.#context.accessLog.close();
   }
 
-  /** Stops accepting, lets what runs finish within `graceMs`, and ends. */
+  /** Stops accepting, lets running requests finish within `graceMs`, and ends. */
   stop(graceMs: number): void {
     if (this.#isStopping) return;
     this.#isStopping = true;
@@ -204,7 +204,7 @@ export class Balancer {
         passedMs >= Math.min(idleGraceMs, graceMs / 2);
       if (!isIdle && passedMs < graceMs) return;
       clearInterval(timer);
-      // Answers handed to the kernel are on their way; what is left are tunnels and clients that read too slowly.
+      // The kernel delivers the responses that it has accepted. Only tunnels and slow readers are cut off.
       setTimeout(() => this.#end(0), 20);
     }, 20);
   }
@@ -213,7 +213,7 @@ export class Balancer {
   async close(): Promise<void> {
     this.#users.follow(null);
     for (const stop of this.#stopReports) stop();
-    // The last second counts, too.
+    // Reports the traffic since the last periodic report.
     this.#tellTraffic();
     this.#context.accessLog.close();
     this.#orphanTimer.end();
@@ -260,7 +260,7 @@ export class Balancer {
         this.#options.log.level = message.logLevel ?? 'warn';
         this.#context.accessLog.follow(message.accessLog ?? null, this.#cluster.settings?.trust ?? (() => false));
         if (message.ticketKey !== undefined) this.#front?.sealWith(Buffer.from(message.ticketKey));
-        // A supervisor that came back does not know it.
+        // A restarted supervisor does not know that this balancer is ready.
         if (this.#isReady) this.#tell({ kind: 'ready', notes: [] });
         return;
       case 'spawn':
@@ -289,7 +289,7 @@ export class Balancer {
       case 'stop':
         this.stop(message.graceMs);
         return;
-      // To commands and to workers.
+      // These messages are meant for commands and workers.
       case 'answer':
       case 'renew-sockets':
       case 'run':
@@ -307,7 +307,7 @@ export class Balancer {
     const common = { rankKey: sipKey(rankKey), macKeys: macKeys.map(sipKey), balancers };
     this.#context.pools.follow(pools, common, nodeStickiness);
     this.#context.pools.tellAllPins();
-    // Views tell of nodes, and there will be none.
+    // The first view normally starts the listener, but a cluster without nodes has no views.
     if (hasNodes === false) this.#start();
   }
 
@@ -338,7 +338,7 @@ export class Balancer {
     });
   }
 
-  /** Without the listening descriptor, or what to speak on it, there is nothing to serve. */
+  /** A balancer cannot serve without its listening socket or its certificates. */
   #fail(error: NodeJS.ErrnoException): void {
     this.#options.log.error({ err: error }, 'cannot listen');
     this.#tell({ kind: 'failed', code: error.code ?? 'ERROR', message: error.message });
@@ -357,7 +357,7 @@ export class Balancer {
     this.#tell({ kind: 'reset', node: upstream.member.id, incarnation: upstream.member.incarnation });
   }
 
-  /** Tells the first request after a quiet time at once; the rest goes with the clock. */
+  /** Reports the first request after an idle period at once. The periodic report covers the others. */
   #tellBusy(): void {
     if (this.#toldInFlight > 0 || this.#isBusyDue) return;
     this.#isBusyDue = true;

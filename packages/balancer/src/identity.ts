@@ -8,7 +8,7 @@ export interface BalancerIdentity {
   readonly sockets: string;
 }
 
-/** Reads `LIMPET_RUN`; null when it is absent or not one of theirs. Throws LIMPET_UPGRADED. */
+/** Reads `LIMPET_RUN`; null when it is absent or for another role. Throws LIMPET_UPGRADED. */
 export function parseIdentity(text: string | undefined): BalancerIdentity | null {
   const value = parseJson(text ?? '');
   if (typeof value !== 'object' || value === null) return null;

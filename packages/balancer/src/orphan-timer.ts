@@ -1,6 +1,6 @@
 import { welcomeMs } from './limits/limits.ts';
 
-/** Counts the time without a supervisor. A process that never had one ends soon: whoever started it is gone. */
+/** Counts the time without a supervisor. A process that never had one ends soon: the supervisor that started it is gone. */
 export class OrphanTimer {
   readonly #onEnd: () => void;
   /** What the last supervisor allowed; 0: for ever. */
@@ -18,7 +18,7 @@ export class OrphanTimer {
     this.end();
   }
 
-  /** The link to it is gone. */
+  /** The link to the supervisor has closed. */
   lost(): void {
     if (this.#timer !== null || this.#allowedMs === 0) return;
     this.#timer = setTimeout(this.#onEnd, this.#allowedMs);

@@ -5,8 +5,8 @@ import { OrphanTimer } from './orphan-timer.ts';
 import { spawnSibling } from './spawn.ts';
 
 /**
- * Keeps the listening socket open and starts the next balancer on it, for a supervisor that adopted a cluster and could
- * not inherit the socket. It never accepts: with it, the death of the only balancer refuses nobody (P18).
+ * Keeps the listening socket open and starts the next balancer on it, for a supervisor that adopted a cluster and could not inherit the
+ * socket. It never accepts connections. If the only balancer dies, clients wait in the backlog instead of being refused.
  */
 export class PortHolder {
   readonly #link: Link<FromSupervisor, ToSupervisor>;

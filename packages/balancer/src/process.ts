@@ -5,10 +5,10 @@ import { orphanGraceMs } from './limits/limits.ts';
 import { createLog } from './log/log.ts';
 import { listenFd, redirectFd } from './spawn.ts';
 
-/** A client's or worker's connection that ended badly where nobody listened harms nobody else. */
+/** An uncaught error with one of these codes affects only one connection, so the process continues. */
 const harmless = new Set(['ECONNRESET', 'EPIPE', 'ECONNABORTED', 'ERR_STREAM_DESTROYED', 'ERR_STREAM_WRITE_AFTER_END']);
 
-/** Makes a balancer of this process; gives what ends it in good order. */
+/** Runs a balancer in this process, and returns the function for a graceful stop. */
 export function startBalancer(
   { name, incarnation, sockets }: BalancerIdentity,
   onEnd: (code: number) => void,
@@ -29,7 +29,7 @@ export function startBalancer(
     onEnd,
   });
   process.on('exit', () => balancer.leaveLogs());
-  // As nginx is told after a rotation. Node would open its debugger.
+  // SIGUSR1 reopens the log, as in nginx. Without a handler, Node would start its debugger.
   process.on('SIGUSR1', () => balancer.leaveLogs());
   return () => balancer.stop(orphanGraceMs);
 }

@@ -2,15 +2,14 @@ import { spawn } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import type { FromSupervisor, ToSupervisor } from '@limpet/core';
 
-/** The descriptor that every process of the port inherits: the listening socket. */
+/** The listening socket, which balancers and the port holder inherit. */
 export const listenFd = 3;
-/** The next one, where there is a redirect from plain HTTP: its listening socket. */
+/** The listening socket for the redirect from plain HTTP, if configured. */
 export const redirectFd = 4;
 
 /**
- * Starts a process beside this one with the listening sockets as they are here, for a supervisor that was not there
- * when the port was bound. In a session of its own and without a pipe: it lives on when this process ends, and is reaped here
- * when it ends first. `hasRedirect`: there are two.
+ * Starts a process that inherits this one's listening sockets, for a supervisor that did not bind the port. The child is detached and has
+ * no pipes, so it outlives this process; if it ends first, it is reaped here.
  */
 export function spawnSibling(
   { sequence, program }: FromSupervisor & { readonly kind: 'spawn' },

@@ -9,9 +9,8 @@ import type { BalancerContext } from '../proxy/context.ts';
 type SocketHandler = (socket: Socket) => void;
 
 /**
- * Puts the PROXY header in front of all that a server does with a new connection, a TLS handshake included. Only those
- * who are trusted are asked for one, and nobody is served who owes it: there is no guessing by what comes first.
- * `waiting`: the places of those that owe it still.
+ * Reads the PROXY header before the server sees a new connection, also before a TLS handshake. Trusted proxies must send one and other
+ * peers cannot: it is never auto-detected. `waiting` limits the connections whose header is pending.
  */
 export function acceptProxyProtocol(
   server: Server,
@@ -28,7 +27,7 @@ export function acceptProxyProtocol(
   server.on('connection', (socket: Socket) => {
     const { settings } = cluster;
     const address = plainAddress(socket.remoteAddress);
-    // One that has been read from comes again because its upgrade is not spoken.
+    // A socket that has been read from is being emitted again after an ignored upgrade.
     const owes = settings?.proxyProtocol === true && settings.trust(address) && socket.bytesRead === 0;
     if (!owes) return admit(socket);
     const leave = waiting.take();
@@ -51,7 +50,7 @@ export function acceptProxyProtocol(
   });
 }
 
-/** `why` null: not a byte has come, as when a proxy looks whether the port is open. */
+/** `why` is null if no byte arrived, as in a proxy's TCP health check. */
 type ProxyHeaderResult =
   | (ProxyHeader & { readonly kind: 'header' })
   | { readonly kind: 'fault'; readonly why: string | null };
@@ -66,7 +65,7 @@ function readHeader(socket: Socket, done: (read: ProxyHeaderResult) => void): vo
     clearTimeout(timer);
     // Not 'data': that would leave the socket in a state in which the next reader is not woken for what is put back.
     socket.off('readable', onReadable).off('end', onEnd).off('close', onEnd);
-    // An error after this is the next reader's. Of a connection that is given up it must not be uncaught.
+    // The next reader handles later errors. A rejected connection keeps this listener, so that its errors are not uncaught.
     if (read.kind === 'header') socket.off('error', onEnd);
     done(read);
   };
@@ -92,8 +91,8 @@ function readHeader(socket: Socket, done: (read: ProxyHeaderResult) => void): vo
 }
 
 /**
- * Carries addresses over a handshake: a TLS socket does not tell which connection it runs on, but both have the same
- * two ends, and no two open connections have.
+ * Carries the client's address across the TLS handshake. A TLS socket does not expose its TCP socket, but the two have the same local and
+ * remote address and port, which are unique.
  */
 class TlsAddressMap {
   readonly #addresses = new Map<string, string>();
@@ -115,7 +114,7 @@ class TlsAddressMap {
 const endsOf = ({ remoteAddress, remotePort, localAddress, localPort }: Socket): string =>
   `${remoteAddress} ${remotePort} ${localAddress} ${localPort}`;
 
-/** Tells of connections without a valid header: a proxy that is set up wrongly makes one after the other. */
+/** Logs invalid PROXY headers with a rate limit: a misconfigured proxy causes one for every connection. */
 class ProxyErrorLog {
   readonly #log: BalancerContext['log'];
   #toldAt = Number.NEGATIVE_INFINITY;

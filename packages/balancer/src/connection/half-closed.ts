@@ -2,9 +2,8 @@ import type { Socket } from 'node:net';
 import { lingerMs } from '../limits/limits.ts';
 
 /**
- * A client has ended its half while it is being answered. Some send all they have to say and listen on (`nc`); most have
- * gone, and the network says the same of both. So it is served as long as there is something for it at least every 2 s:
- * an event stream that is silent, or a page that takes longer, runs for nobody.
+ * Handles a client that half-closes during its response. Some still listen (`nc`), most have left, and TCP does not show which. So the
+ * connection stays open only while data is written to it at least every 2 s.
  */
 export function serveHalfClosed(socket: Socket): void {
   const { bytesWritten } = socket;

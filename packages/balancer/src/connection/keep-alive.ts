@@ -2,17 +2,14 @@ import type { Server as HttpServer } from 'node:http';
 import type { Server, Socket } from 'node:net';
 import { idleSlackMs } from '../limits/limits.ts';
 
-/**
- * How long idle connections are kept. In the answers clients are told a little less (`Keep-Alive: timeout`); newer Nodes
- * add a second of their own.
- */
+/** The real timeout is a little longer than the one announced in `Keep-Alive: timeout`. Newer versions of Node add another second. */
 export function setKeepAliveTimeout(server: Pick<HttpServer, 'keepAliveTimeout'>, keepAliveMs: number): void {
   server.keepAliveTimeout = keepAliveMs + idleSlackMs;
 }
 
 /**
- * Closes idle connections only when nothing has come. A timer can be due while a request waits in the socket: the loop
- * was busy, or both fell into one turn. The second of two turns comes right after a look at all sockets.
+ * Closes a timed-out connection only if no bytes have arrived: the timer can fire while a request waits unread in the socket. Two
+ * `setImmediate` calls ensure that the event loop has polled the sockets.
  */
 export function closeOnlyIdle(server: Server): void {
   server.on('timeout', (socket: Socket) => {

@@ -2,9 +2,8 @@ import type { Duplex } from 'node:stream';
 import { lingerMs } from '../limits/limits.ts';
 
 /**
- * Ends a connection behind its last answer, so that the client sees that answer: a connection that is closed with bytes
- * unread is reset (RFC 9112 §9.6). What the client still sends is thrown away, for so long; then the connection goes, also
- * if the client has not closed its half.
+ * Closing a socket with unread bytes resets it, and the client may lose the last response (RFC 9112 §9.6). So this half-closes, discards
+ * further input for `lingerMs` at most, and then destroys the socket.
  */
 export function lingeringClose(socket: Duplex, last?: Buffer): void {
   socket.on('error', () => {});

@@ -9,13 +9,13 @@ const tables = ['/proc/self/net/tcp', '/proc/self/net/tcp6'] as const;
 const queued = /^ *\d+: \S+ \S+ \S\S (?!00000000)([0-9A-F]{8}):\S+ \S+ \S+ +\d+ +\d+ (\d+)/gm;
 
 /**
- * What the kernel still holds of what was written to each connection. It takes megabytes of an answer at once and asks for
- * more only when a third of its room is free again: until then nothing else shows that a client reads on.
+ * The size of each connection's send queue in the kernel. The kernel accepts megabytes at once, and more only when a third of its buffer is
+ * free. Until then, only the queue's size shows that a client is still reading.
  */
 export class SendQueues {
   #bytes: ReadonlyMap<string, number> = new Map();
   #isReading = false;
-  /** It cannot be asked here: not Linux, or the tables are hidden. */
+  /** The tables cannot be read: this is not Linux, or they are hidden. */
   isBlind = false;
   /** When the latest reading began. */
   atMs = Number.NEGATIVE_INFINITY;
@@ -35,7 +35,7 @@ export class SendQueues {
     }
   }
 
-  /** At `atMs`. Null: it is not known which of the kernel's connections this is. */
+  /** The queued bytes at `atMs`, or null if the socket's inode is unknown. */
   bytesOf(socket: Socket): number | null {
     const inode = inodeOf(socket);
     return inode === null ? null : (this.#bytes.get(inode) ?? 0);
@@ -44,7 +44,7 @@ export class SendQueues {
 
 const bytesByInode = ([, bytes = '', inode = '']: RegExpMatchArray) => [inode, Number.parseInt(bytes, 16)] as const;
 
-/** Without IPv6 there is no table of it. */
+/** The tcp6 table is missing on a system without IPv6. */
 async function readTable(path: (typeof tables)[number]): Promise<string> {
   try {
     return await readFile(path, 'latin1');
@@ -57,7 +57,7 @@ async function readTable(path: (typeof tables)[number]): Promise<string> {
 interface SocketHandle {
   readonly fd?: number;
   readonly writeQueueSize?: number;
-  /** What TLS is spoken on. */
+  /** The TCP handle under a TLS handle. */
   readonly _parent?: SocketHandle;
 }
 
@@ -85,12 +85,12 @@ function inodeOf(socket: Socket): string | null {
   }
 }
 
-/** Whether a client reads on although the kernel takes no more for it. */
+/** Detects whether a client is still reading while the kernel accepts no more data for it. */
 export class ReadProgress {
   readonly #socket: Socket;
   readonly #queues: SendQueues;
   #seen: { readonly bytes: number; readonly atMs: number } | null = null;
-  /** When the kernel was first asked since anything was taken: what left it before is not known. */
+  /** Time of the first sample since the last progress. Progress before that sample cannot be seen. */
   #firstAtMs = Number.NEGATIVE_INFINITY;
   #tookAtMs = Number.NEGATIVE_INFINITY;
 
@@ -100,11 +100,11 @@ export class ReadProgress {
   }
 
   /**
-   * Whether it has taken nothing for `limitMs`. `sinceMs`: when the kernel last took something. Said only when the kernel
-   * has been asked again after all that time; so a look or two later.
+   * Whether the client has read nothing for `limitMs`. `sinceMs`: when the kernel last accepted data. A fresh sample must confirm it, so
+   * the result comes one or two checks late.
    */
   isStalled(sinceMs: number, limitMs: number, nowMs: number): boolean {
-    // Most clients have read on by then.
+    // Most clients resume within this time, which saves reading the tables.
     if (nowMs - Math.max(sinceMs, this.#tookAtMs) < limitMs / 4) return false;
     this.#see(sinceMs);
     void this.#queues.read(nowMs);
@@ -119,7 +119,7 @@ export class ReadProgress {
     const { atMs } = this.#queues;
     if (this.#seen !== null && this.#seen.atMs >= atMs) return;
     const bytes = this.#queues.bytesOf(this.#socket) ?? 0;
-    // With room in the kernel, what leaves it is something else than what waits: another stream's of HTTP/2.
+    // If the kernel's buffer is not full, a shrinking queue shows the progress of another HTTP/2 stream.
     if (isWriting(this.#socket) && this.#seen !== null && bytes < this.#seen.bytes) this.#tookAtMs = atMs;
     if (this.#firstAtMs < Math.max(sinceMs, this.#tookAtMs)) this.#firstAtMs = atMs;
     this.#seen = { bytes, atMs };

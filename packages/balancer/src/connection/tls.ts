@@ -4,21 +4,20 @@ import { Certificates, stampOf, tlsVersionMin } from '@limpet/transport';
 import { certificateCheckMs, handshakeMs, tlsSessionMs } from '../limits/limits.ts';
 import type { Logger } from '../log/log.ts';
 
-/** Where a session may be resumed: at every balancer, whatever its arguments. */
+/** A constant, so that every balancer can resume a TLS session. Node's default depends on the process's arguments. */
 const sessionIdContext = 'limpet';
 
-/** What TLS at the front needs to know. */
 export interface TlsSettings {
   readonly tls: readonly CertificateFiles[];
   readonly http2: boolean;
-  /** 48 bytes that all balancers share; null: this one's own. */
+  /** 48 bytes that all balancers share; null: this balancer uses its own key. */
   readonly ticketKey: Buffer | null;
 }
 
-/** TLS at the front: who asks for a name gets its certificate, and files that were replaced are taken up without a restart. */
+/** TLS termination: selects certificates by SNI, and reloads changed files without a restart. */
 export class Tls {
   readonly #files: readonly CertificateFiles[];
-  /** HTTP/2 is spoken with clients that can. */
+  /** HTTP/2 is offered by ALPN. */
   readonly hasHttp2: boolean;
   readonly #log: Logger;
   #certificates: Certificates;
@@ -46,14 +45,14 @@ export class Tls {
     };
   }
 
-  /** Session tickets are sealed with this from now on, and those of another key mean a full handshake. */
+  /** Sets the key for session tickets. Clients with a ticket of another key need a full handshake. */
   sealWith(ticketKey: Buffer): void {
     if (this.#ticketKey?.equals(ticketKey)) return;
     this.#ticketKey = ticketKey;
     this.#server?.setTicketKeys(ticketKey);
   }
 
-  /** What connections begin with whose clients name no host that has a certificate of its own. */
+  /** The default context, used when SNI matches no certificate. */
   get #context(): TlsOptions {
     return {
       ...this.#certificates.first,
@@ -64,7 +63,7 @@ export class Tls {
     };
   }
 
-  /** Looks at the files now and then. Connections that are open keep what they began with. */
+  /** Polls the certificate files. Open connections are not affected by a change. */
   follow(server: Server): void {
     this.#server = server;
     this.#timer = setInterval(() => this.#look(server), certificateCheckMs).unref();

@@ -19,17 +19,16 @@ import { RequestContext } from '../state/request-context.ts';
 import { type PlainHead, RequestReader } from './request-reader.ts';
 import { ResponseWriter } from './response-writer.ts';
 
-/** A request may come in so many pieces. Whoever needs more is slow, or plays: the careful lane has the clocks for that. */
+/** Maximum reads for one request. A request that needs more goes to the careful lane, which has the timeouts for slow clients. */
 const piecesMax = 8;
-/** What has come of a request that is not whole is held here up to this size. The careful lane has a common bound for all of it. */
+/** Maximum bytes buffered for an incomplete request. Larger ones go to the careful lane, which limits the total over all requests. */
 const partialBytesMax = 16 * 1024;
 
-/** What a connection asks of its lane. */
 export interface FastLaneHooks {
   readonly context: BalancerContext;
   /** New requests are served here. */
   readonly isOpen: boolean;
-  /** A request has come. */
+  /** Called for each request. */
   request(): void;
   /** The careful lane takes over, from a request's first byte on. */
   handOver(connection: ClientConnection, socket: Socket): void;
@@ -38,7 +37,7 @@ export interface FastLaneHooks {
 
 /** A client in the fast lane: reads plain requests, one after the other, and gives the rest to the careful lane. */
 export class ClientConnection implements RequestListener {
-  /** Its place among the connections of the lane. */
+  /** Index in the lane's set of connections. */
   at = 0;
   readonly #lane: FastLaneHooks;
   readonly #socket: Socket;
@@ -47,7 +46,7 @@ export class ClientConnection implements RequestListener {
   /** Received, and not served yet. */
   #pieces: Buffer[] = [];
   #bytes = 0;
-  /** Pieces that the request being read has come in. */
+  /** Number of reads for the current request. */
   #count = 0;
   /** How many bytes there must be before it is worth reading again. */
   #wanted = 1;
@@ -57,9 +56,9 @@ export class ClientConnection implements RequestListener {
   #plain: PlainHead | null = null;
   #beganMs = 0;
   #isReading = false;
-  /** Runs while a body is awaited whose head is here. */
+  /** Runs while the head is complete and the body is not. */
   #bodyTimer: NodeJS.Timeout | null = null;
-  /** When it came to rest, or began to wait for the rest of a request, on the monotonic clock. */
+  /** When the connection became idle, or began to wait for the rest of a request, on the monotonic clock. */
   sinceMs = performance.now();
 
   constructor(lane: FastLaneHooks, socket: Socket) {
@@ -78,7 +77,7 @@ export class ClientConnection implements RequestListener {
     return this.#socket;
   }
 
-  /** A request is being answered, or its answer is still to be taken by its client. */
+  /** A request is running, or its response is still being sent. */
   get isBusy(): boolean {
     return this.#response !== null || this.#socket.writableLength > 0;
   }
@@ -113,7 +112,7 @@ export class ClientConnection implements RequestListener {
     this.#pieces.push(piece);
     this.#bytes += piece.length;
     if (this.#response === null) this.#readPending();
-    // A client that sends ahead waits where that costs nothing here.
+    // Backpressure: further pipelined requests stay in the kernel.
     else if (this.#bytes > readAheadBytes) this.#socket.pause();
   }
 
@@ -143,7 +142,7 @@ export class ClientConnection implements RequestListener {
     response.onGone?.();
   };
 
-  /** 'close' follows, and tells. */
+  /** The 'close' event follows and cleans up. */
   readonly #onError = (): void => {};
 
   readonly #onDrain = (): void => {
@@ -189,7 +188,7 @@ export class ClientConnection implements RequestListener {
       const bodyAt = plain.text.length;
       const end = bodyAt + plain.bodyBytes;
       if (end > bytes.length) {
-        // A body that takes its time is forwarded as it arrives, by the careful lane.
+        // A slow body is forwarded as it arrives, by the careful lane.
         this.#bodyTimer ??= setTimeout(() => this.handOver(), liveBodyMs);
         this.#awaitMore(bytes, end);
         return;
@@ -222,7 +221,7 @@ export class ClientConnection implements RequestListener {
     this.#wanted = 1;
     context.responses.add(1);
     this.#lane.request();
-    // What a cache holds are slices of the head, which keep all of it in memory.
+    // A cache holds slices of the head, which keep all of it in memory.
     const cache = plain.text.length <= cachedHeadBytesMax ? this.#cache : new ConnectionCache();
     const waitBudget = new WaitBudget(context.cluster, settings.deadlineMs);
     routeRequest(context, new RequestContext(settings, plain.head, body, response, waitBudget, cache), this);
@@ -249,13 +248,13 @@ export class ClientConnection implements RequestListener {
     if (!isLast) this.#next(nowMs);
   }
 
-  /** The kernel has all of a response. A client may take its time for a large one, and is only now given a moment to close. */
+  /** Called when the kernel has the whole response. The lingering close starts only now, because a large download may take long. */
   #taken(isLast: boolean, isSilent: boolean): void {
     this.#lane.context.responses.add(-1);
     if (isLast) this.#leave(isSilent);
   }
 
-  /** The answer is over. What the client has sent meanwhile is read once it has taken most of it. */
+  /** Continues with pipelined requests, once the client has read most of the last response. */
   #next(nowMs: number): void {
     const socket = this.#socket;
     if (socket.destroyed || socket.writableNeedDrain) return;

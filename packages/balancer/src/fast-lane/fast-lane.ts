@@ -7,21 +7,20 @@ import { idleSlackMs } from '../limits/limits.ts';
 import type { BalancerContext } from '../proxy/context.ts';
 import { ClientConnection, type FastLaneHooks } from './client-connection.ts';
 
-/** What has not come whole within this goes to the careful lane, which has the clocks for slow clients. */
+/** A request that is incomplete after this time goes to the careful lane, which has the timeouts for slow clients. */
 const timeoutMs = 500;
 
 /**
- * Stands in front of the careful lane's server, on the same port: plain requests are read and answered here, and a connection
- * with anything else is given to that server, at a request's first byte and for good.
+ * Intercepts the connections of the careful lane's server and serves plain requests itself. At any other request it hands the connection
+ * over permanently, starting at that request's first byte.
  */
 export class FastLane implements FastLaneHooks {
   readonly context: BalancerContext;
   readonly request: () => void;
   readonly #server: HttpServer;
   readonly #connections = new SwapRemoveSet<ClientConnection>();
-  /** Connections that have come, and those that were given to the careful lane. */
   readonly counts = { connections: 0, handedOver: 0 };
-  /** The careful lane's own way to take a connection. */
+  /** Passes a connection to the careful lane's listeners. */
   readonly #speak: (socket: Socket) => void;
 
   constructor(server: HttpServer, context: BalancerContext, request: () => void) {
@@ -51,7 +50,7 @@ export class FastLane implements FastLaneHooks {
     this.#connections.leave(connection);
   }
 
-  /** Gives those on who are slow, and closes those who have been idle for `keepAliveMs`. */
+  /** Hands slow connections over, and closes those that have been idle for `keepAliveMs`. */
   look(keepAliveMs: number, nowMs: number): void {
     for (const connection of [...this.#connections]) {
       if (connection.isBusy) continue;
@@ -62,12 +61,11 @@ export class FastLane implements FastLaneHooks {
     }
   }
 
-  /** Gives on what has begun to come: the port is closing, and the careful lane knows how to end a connection with an answer. */
+  /** The port is closing: incomplete requests go to the careful lane, which responds and then closes their connections. */
   refuseNew(): void {
     for (const connection of [...this.#connections]) if (connection.isMidway) connection.handOver();
   }
 
-  /** Closes the connections on which nothing is going on. */
   closeIdle(): void {
     for (const connection of [...this.#connections]) {
       if (!connection.isBusy && !connection.isMidway) connection.socket.destroy();
@@ -79,7 +77,7 @@ export class FastLane implements FastLaneHooks {
   }
 
   #accept(socket: Socket): void {
-    // It has been in the careful lane, and comes again because its upgrade is not spoken.
+    // A connection of the careful lane is emitted again after an ignored upgrade.
     if (lastPipelined(socket) !== null || this.context.cluster.settings?.lane === 'careful') this.#speak(socket);
     else {
       this.counts.connections += 1;
@@ -88,7 +86,7 @@ export class FastLane implements FastLaneHooks {
   }
 }
 
-/** Unless a request waits in the socket: the second of two turns comes right after a look at all of them. */
+/** Closes the connection unless a request waits unread. Two `setImmediate` calls ensure that the event loop has polled the socket. */
 function closeUnused({ socket }: ClientConnection): void {
   const { bytesRead } = socket;
   setImmediate(() => {

@@ -5,7 +5,7 @@ import { formatVia, type HeadOptions, isLoop } from '../http/request-head.ts';
 import { isHost } from '../http/target.ts';
 import { replayBytesMax } from '../limits/limits.ts';
 
-/** What the header lines of a request say, whatever its method and target. */
+/** The parsed header lines of a request, independent of its method and target. */
 export interface RequestFields {
   readonly added: AddedLines;
   /** As they are forwarded. */

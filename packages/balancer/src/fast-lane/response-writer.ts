@@ -9,16 +9,16 @@ import type { ResponseHead } from '../http/response-head.ts';
 const joinedBytesMax = 64 * 1024;
 
 /**
- * The answer to one request, written as node:http would write it: the same lines in the same order, for a client that
- * speaks HTTP/1.1 and has sent its whole request.
+ * The response to one request, written as node:http would write it: the same lines in the same order, for a client that speaks HTTP/1.1 and
+ * has sent its whole request.
  */
 export class ResponseWriter implements Downstream {
   isGone = false;
   onGone: (() => void) | null = null;
   onDrain: (() => void) | null = null;
-  /** The connection ends with this answer. */
+  /** The connection ends with this response. */
   isLast: boolean;
-  /** All of it has been given to the connection. */
+  /** The whole response has been written to the socket. */
   isWritten = false;
   status = 0;
   sinceMs = 0;
@@ -26,7 +26,7 @@ export class ResponseWriter implements Downstream {
   readonly #socket: Socket;
   readonly #isHead: boolean;
   readonly #keptMs: number;
-  /** A head that waits for what comes behind it. */
+  /** The head, buffered so that it is written together with the body. */
   #waiting = '';
   #isChunked = false;
 
@@ -113,7 +113,7 @@ export class ResponseWriter implements Downstream {
     this.#waiting = '';
   }
 
-  /** Writes what waits and the chunk, in one piece where that is cheaper. */
+  /** Writes the buffered head and the chunk, in one piece where that is cheaper. */
   #join(chunk: Buffer): boolean {
     const head = this.#waiting;
     this.#waiting = '';

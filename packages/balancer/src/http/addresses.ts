@@ -2,13 +2,10 @@ import { BlockList, isIP, isIPv4, isIPv6, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { networksOf } from '@limpet/core';
 
-/** Addresses of proxies that are believed. */
+/** Whether an address belongs to a trusted proxy. */
 export type TrustedProxies = (address: string) => boolean;
 
-/**
- * The trust in these addresses, networks and names of networks. What is none of them is passed over: the options check
- * names it.
- */
+/** `entries` are addresses, networks and names of networks. Invalid ones are skipped here; option validation reports them. */
 export function createTrustedProxies(entries: readonly string[]): TrustedProxies {
   if (entries.length === 0) return () => false;
   const networks = entries.flatMap(networksOf).flatMap(parseNetwork);
@@ -62,7 +59,7 @@ function bitsOf(address: string): number {
   return bits | part;
 }
 
-/** An address as people write it: IPv4 without the IPv6 mapping a dual-stack listener shows, IPv6 without a zone. */
+/** Normalizes an address: IPv4 without the IPv6 mapping a dual-stack listener shows, IPv6 without a zone. */
 export function plainAddress(address = ''): string {
   if (!address.includes(':')) return address;
   const plain = address.replace(/^::ffff:(?=[0-9]+\.)/i, '');
@@ -89,7 +86,7 @@ interface ProxiedAddress {
 
 const introductions = new WeakMap<Duplex, ProxiedAddress>();
 
-/** From now on the connection is that of a client with this address; null: its peer's own. The `bytes` are not the client's. */
+/** Records the client's address from a PROXY header (null: use the peer's), and the header's size, which `bytesOf` subtracts. */
 export const setClientAddress = (connection: Duplex, address: string | null, bytes: number): void => {
   introductions.set(connection, { address, bytes });
 };

@@ -5,23 +5,23 @@ import { type BodyChunk, bufferOf } from './body-chunk.ts';
 import type { Page } from './page.ts';
 import type { ResponseHead } from './response-head.ts';
 
-/** Where an answer goes: a client, or the balancer's own probe. */
+/** Where a response goes: a client, or the balancer's own probe. */
 export interface Downstream {
-  /** Of the response; 0: none has begun. */
+  /** 0 until the response has begun. */
   readonly status: number;
   /** When the response began, in the time of `performance.now()`. */
   readonly sinceMs: number;
-  /** Of the body so far. */
+  /** Body bytes written so far. */
   readonly bytes: number;
   readonly isGone: boolean;
-  /** The client's connection, which it may sign in; none of the balancer's own. */
+  /** The client's connection, for NTLM and Negotiate authentication. Internal requests have none. */
   readonly connection?: EventEmitter;
-  /** Called once when the client leaves before its answer is complete. */
+  /** Called once when the client leaves before its response is complete. */
   onGone: (() => void) | null;
-  /** Called whenever a refused write may go on. */
+  /** Called when writing may resume after `write` has returned false. */
   onDrain: (() => void) | null;
   interim(status: number, lines: readonly string[]): void;
-  /** `isUntilClose`: the end of the connection is the end of the body, and nothing else may say that it is whole. */
+  /** `isUntilClose`: closing the connection ends the body, so no other framing may be added. */
   head(status: number, statusText: string, lines: readonly string[], isUntilClose?: boolean): void;
   /** The head goes out although no body has come yet: it may take a while (event streams, long polls). */
   flush(): void;
@@ -30,7 +30,7 @@ export interface Downstream {
   end(): void;
   /** `head`, `write` and `end` at once, where that is cheaper. */
   whole?(head: ResponseHead, body: readonly BodyChunk[]): void;
-  /** Ends an answer that has begun so that the client sees that it is incomplete. */
+  /** Ends a response that has begun so that the client sees that it is incomplete. */
   cut(): void;
 }
 
@@ -39,9 +39,9 @@ export class ClientDownstream implements Downstream {
   onGone: (() => void) | null = null;
   onDrain: (() => void) | null = null;
   isGone = false;
-  /** The connection ends with this answer, and nothing that comes after its request is served. */
+  /** The connection ends with this response, and nothing that comes after its request is served. */
   isLast = false;
-  /** How long the connection is kept after this answer, in milliseconds, as its client is told. */
+  /** How long the connection is kept after this response, in milliseconds, as its client is told. */
   keptMs = 0;
   status = 0;
   sinceMs = 0;
@@ -62,12 +62,12 @@ export class ClientDownstream implements Downstream {
       this.isGone = true;
       this.onGone?.();
     });
-    // A write after the client's reset; 'close' follows and tells.
+    // A write after the client's reset fails. The 'close' handler deals with it.
     response.on('error', () => {});
   }
 
   interim(status: number, lines: readonly string[]): void {
-    // HTTP/1.0 knows no interim answers (RFC 9110 §15.2).
+    // HTTP/1.0 knows no interim responses (RFC 9110 §15.2).
     if (this.#request.httpVersion !== '1.1' || this.#response.headersSent) return;
     let head = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\n`;
     for (let at = 0; at + 1 < lines.length; at += 2) head += `${lines[at]}: ${lines[at + 1]}\r\n`;
@@ -78,7 +78,7 @@ export class ClientDownstream implements Downstream {
   head(status: number, statusText: string, lines: readonly string[], isUntilClose = false): void {
     this.status = status;
     this.sinceMs = performance.now();
-    // A connection is not kept for HTTP/1.0: who speaks it may be a proxy that hands it on (RFC 9112 §9.3, C.2.2).
+    // A connection is not kept for HTTP/1.0: the client may be a proxy that forwards `Connection` blindly (RFC 9112 §9.3, C.2.2).
     this.isLast ||= !this.#request.complete || this.#request.httpVersion !== '1.1' || isUntilClose;
     if (isUntilClose) this.#response.useChunkedEncodingByDefault = false;
     const all = [...lines, ...(this.isLast ? ['Connection', 'close'] : this.#keptLines)];
@@ -109,8 +109,8 @@ export class ClientDownstream implements Downstream {
       this.#response.end();
       return;
     }
-    // An early answer: closing now would reset the connection before the client, still sending, has read it
-    // (RFC 9112 §9.6). What it sends is thrown away for a while first.
+    // An early response: closing now would reset the connection before the client, still sending, has read it (RFC 9112 §9.6). What it
+    // sends is thrown away for a while first.
     this.#response.flushHeaders();
     const finish = () => {
       clearTimeout(timer);
@@ -122,16 +122,16 @@ export class ClientDownstream implements Downstream {
     this.#request.once('end', finish);
     this.#request.once('close', finish);
     this.#request.resume();
-    // Whoever has sent the body on may stop reading it only now that the answer is whole.
+    // The upload may pause the request stream after this call, so it is resumed once more.
     setImmediate(() => this.isLingering && this.#request.resume());
   }
 
-  /** The answer is whole and waits for the rest of its request, which is thrown away. */
+  /** The response is whole and waits for the rest of its request, which is thrown away. */
   get isLingering(): boolean {
     return this.#finish !== null;
   }
 
-  /** Ends an answer that is whole and only waits for the rest of its request. False: there is none. */
+  /** Ends a response that is whole and only waits for the rest of its request. False: there is none. */
   finishLingering(): boolean {
     this.#finish?.();
     return this.#response.writableEnded;
@@ -154,7 +154,6 @@ export function sendWhole(downstream: Downstream, head: ResponseHead, body: read
   downstream.end();
 }
 
-/** Sends a whole page. */
 export function sendPage(downstream: Downstream, page: Page, isHead: boolean): void {
   downstream.head(page.status, '', page.lines);
   if (!isHead) downstream.write(page.body);

@@ -19,7 +19,7 @@ const hopByHop = new Set([
 
 export const isHopByHop = (name: string): boolean => hopByHop.has(name);
 
-/** What an app decides by: who asks, from which site, for what, once or twice, and what the body is. */
+/** Headers that apps rely on for authentication, CSRF checks, routing, idempotency and reading the body. */
 const protectedNames = new Set([
   'authorization',
   'cache-control',
@@ -52,23 +52,23 @@ export const isInternal = (name: string): boolean => name.startsWith(internalPre
 export const isForwarded = (name: string): boolean =>
   name.startsWith('x-forwarded-') || name === 'forwarded' || name === 'x-real-ip';
 
-/** Those that the balancer writes itself or leaves out, so that the app finds the client's address in one place only. */
+/** Headers that the balancer writes itself or leaves out, so that the app finds the client's address in one place only. */
 const rewritten = new Set(['x-forwarded-for', 'x-forwarded-proto', 'x-forwarded-host', 'forwarded', 'x-real-ip']);
 
 /** Whether a trusted proxy's line is passed on unchanged, such as the user that it has signed in, or the prefix that it has cut off the path. */
 export const isRelayedFromProxy = (name: string): boolean => isForwarded(name) && !rewritten.has(name);
 
-/** A name with underscores that CGI-like apps read as one of ours (`X_Forwarded_For`): such a line is dropped. */
+/** A name with underscores that CGI-like apps read as a reserved header (`X_Forwarded_For`): such a line is dropped. */
 export function isUnderscoreAlias(name: string): boolean {
   if (!name.includes('_')) return false;
   const plain = name.replaceAll('_', '-');
   return isInternal(plain) || isForwarded(plain) || isProtected(plain) || isHopByHop(plain);
 }
 
-/** A list to begin with. Most heads have most fields once or never, so a list of values is made when there is one. */
+/** A shared empty list, which saves an allocation for each absent header. `withValue` never changes it. */
 export const noValues: string[] = [];
 
-/** The list with the value behind the others. */
+/** Appends the value, and allocates a new list in place of `noValues`. */
 export function withValue(values: string[], value: string): string[] {
   if (values === noValues) return [value];
   values.push(value);
@@ -84,8 +84,8 @@ export function connectionTokens(value: string): readonly string[] {
 const isSpace = (code: number): boolean => code === 0x20 || code === 0x09;
 
 /**
- * Without the white space that HTTP allows around a value. Not by trim(), which takes off \v and \xa0 too, where others read a
- * part of the word; and not by a pattern, which would look at 16 KiB of spaces from each of them anew.
+ * Strips spaces and tabs. trim() would also strip \v and \xa0, which other parsers keep, and a regular expression would take quadratic time
+ * on 16 KiB of spaces.
  */
 export function withoutSpace(value: string): string {
   let from = 0;

@@ -16,7 +16,7 @@ export interface RemotePeer {
   readonly port?: number | undefined;
 }
 
-/** The lines the worker gets, alternating name and value. Without trust they say only what this connection shows. */
+/** The lines the worker gets, alternating name and value. The values of an untrusted peer are ignored. */
 export function forwardedLines(
   { address, isSecure }: RemotePeer,
   host: string,
@@ -30,14 +30,14 @@ export function forwardedLines(
   return ['X-Forwarded-For', chain.join(', '), 'X-Forwarded-Proto', proto, 'X-Forwarded-Host', outer];
 }
 
-/** What the client speaks: with the nearest proxy that is believed, or with us. */
+/** The protocol that a trusted proxy reports, else that of this connection. */
 function protocolOf(isSecure: boolean, { proto }: ForwardedHeaders, isTrusted: boolean): 'http' | 'https' {
   const outer = isTrusted ? lastOf(proto)?.toLowerCase() : undefined;
   if (outer === 'https' || outer === 'http') return outer;
   return isSecure ? 'https' : 'http';
 }
 
-/** Whose request it is, for the internal headers: address, port and protocol. Of a client behind a proxy the port is the proxy's. */
+/** The client's address, port and protocol, for the internal headers. Behind a proxy, the port is the proxy's. */
 export function describeClient(
   { address, isSecure, port = 0 }: RemotePeer,
   claimed: ForwardedHeaders,
@@ -48,7 +48,7 @@ export function describeClient(
   return `${client} ${port} ${protocolOf(isSecure, claimed, isProxy)}`;
 }
 
-/** The address that a request comes from: behind proxies that are believed, the nearest one that is none of them. */
+/** The client's address: the nearest hop that is not a trusted proxy. */
 export function clientOf(peer: string, rawHeaders: readonly string[], isTrusted: TrustedProxies): string {
   if (!isTrusted(peer)) return peer;
   const lines = rawHeaders.filter((_, at) => at % 2 === 1 && rawHeaders[at - 1]?.toLowerCase() === 'x-forwarded-for');
@@ -62,8 +62,8 @@ const elementsOf = (lines: readonly string[]): readonly string[] =>
   lines.flatMap((line) => line.split(',')).map(withoutSpace);
 
 /**
- * The addresses in front of the proxy's own, farthest first. Each proxy adds its peer behind what it got, so only what
- * stands behind the last word that is no address can have been written by proxies alone; the rest a client made up.
+ * The addresses in X-Forwarded-For, farthest first. Proxies append only valid addresses, so everything up to the last invalid element came
+ * from the client and is dropped.
  */
 function chainOf(lines: readonly string[]): readonly string[] {
   const chain: string[] = [];
@@ -77,5 +77,5 @@ function chainOf(lines: readonly string[]): readonly string[] {
   return chain.reverse();
 }
 
-/** The last of a list is the nearest proxy's own word; what stands in front of it may have come from the client. */
+/** The nearest proxy wrote the last element. Earlier ones may come from the client. */
 const lastOf = (lines: readonly string[]): string | undefined => elementsOf(lines).filter(Boolean).at(-1);

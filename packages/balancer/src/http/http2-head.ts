@@ -1,11 +1,11 @@
 import type { RemotePeer } from './forwarded.ts';
 import { httpMethods, type RawHead, type RefusedRequest } from './request-head.ts';
 
-/** Field names and values that are the same in HTTP/1.1: without them a line could become two (RFC 9113 §8.2.1, §10.3). */
+/** Names and values must also be valid in HTTP/1.1, or one line could become two (RFC 9113 §8.2.1, §10.3). */
 const namePattern = /^[!#$%&'*+\-.^_`|~0-9a-z]+$/;
 const valuePattern = /^(?![ \t])[\t\x20-\x7e\x80-\xff]*(?<![ \t])$/;
 const methodPattern = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/;
-/** What a request line of HTTP/1.1 may hold, no more: a worker would refuse it, and that is no answer to this request. */
+/** Only characters that an HTTP/1.1 request line allows: the worker's parser would reject others, without echoing the request id. */
 const targetPattern = /^[\x21-\x7e]+$/;
 
 const pseudoNames = new Set([':method', ':scheme', ':authority', ':path']);
@@ -15,9 +15,8 @@ const connectionNames = new Set(['connection', 'proxy-connection', 'keep-alive',
 const bad = (what: string): RefusedRequest => ({ kind: 'refused', code: 'LIMPET_BAD_REQUEST', what });
 
 /**
- * The head of an HTTP/2 request as HTTP/1.1 would have brought it, out of its header list (name and value alternating), or
- * why it is malformed. The library underneath has looked at most of it: what an attack hangs on is looked at here, too, and
- * what it lets pass, as it is meant for any server (RFC 9113 §8.2, §8.3).
+ * Converts an HTTP/2 header list (alternating name and value) to an HTTP/1.1 head, or refuses it. Repeats the checks of nghttp2 that matter
+ * for security, and adds those that a general library leaves out (RFC 9113 §8.2, §8.3).
  */
 export function readHttp2Head(list: readonly string[], isEnded: boolean, peer: RemotePeer): RawHead | RefusedRequest {
   const pseudo = new Map<string, string>();
@@ -40,7 +39,7 @@ export function readHttp2Head(list: readonly string[], isEnded: boolean, peer: R
       if (host !== null) return bad('several Host fields');
       host = value;
     } else if (name === 'cookie' && cookieAt >= 0) {
-      // Crumbs of one line (RFC 9113 §8.2.3), which counts as one.
+      // Split cookie fields are joined, and count as one line (RFC 9113 §8.2.3).
       rawHeaders[cookieAt] = `${rawHeaders[cookieAt]}; ${value}`;
     } else {
       rawHeaders.push(name, value);
@@ -50,7 +49,7 @@ export function readHttp2Head(list: readonly string[], isEnded: boolean, peer: R
   const method = pseudo.get(':method') ?? '';
   const path = pseudo.get(':path') ?? '';
   if (!methodPattern.test(method)) return bad('the :method');
-  // Plain or extended: there is nothing to make a tunnel to (RFC 9113 §8.5, RFC 8441).
+  // Neither plain nor extended CONNECT is supported (RFC 9113 §8.5, RFC 8441).
   if (method === 'CONNECT') return { kind: 'refused', code: 'LIMPET_METHOD', what: method };
   if (!httpMethods.has(method)) return { kind: 'refused', code: 'LIMPET_METHOD_UNKNOWN', what: '' };
   if (pseudo.get(':scheme')?.toLowerCase() !== 'https') return bad('the :scheme');

@@ -4,7 +4,7 @@ import { replayBytesMax } from '../limits/limits.ts';
 import type { RequestHead } from './request-head.ts';
 import type { RequestBody } from './upload.ts';
 
-/** Bytes of a digest that are used: two keys of one session share them once in 2^64 keys. */
+/** Digests are cut to this length. A collision is expected only after 2^64 keys in one session. */
 const digestBytes = 16;
 
 const shorten = (digest: Buffer): string => digest.subarray(0, digestBytes).toString('base64url');

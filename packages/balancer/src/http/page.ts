@@ -1,6 +1,6 @@
 import { type ErrorCode, LimpetError, type Outcome, outcomeHeader } from '@limpet/core';
 
-/** An answer that Limpet makes itself. It names no worker and no version: whoever sees it may be anyone. */
+/** A response that Limpet generates. Any client may see it, so it names no worker and no version. */
 export interface Page {
   readonly status: number;
   /** Alternating name and value. */
@@ -34,7 +34,7 @@ const titles: { readonly [status: number]: string } = {
 /** The reason phrase of a status that Limpet answers with. */
 const statusTitle = (status: number): string => titles[status] ?? 'Error';
 
-/** What `Allow` says of any target: the app behind may serve more, and says so itself. */
+/** The `Allow` header for every target. The app may support more methods. */
 export const allowedMethods = 'GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS';
 
 export interface PageOptions {
@@ -70,7 +70,6 @@ export function renderPage(code: ErrorCode, options: PageOptions): Page {
   return { status, lines, body };
 }
 
-/** Which entry of the table tells a client this outcome. */
 export function codeOf(outcome: Outcome, isLate: boolean): ErrorCode {
   switch (outcome) {
     case 'not-executed':
@@ -100,7 +99,7 @@ function html(title: string, message: string, outcome: Outcome | undefined): str
   return `<!doctype html><html lang="en"><meta charset="utf-8"><title>${title}</title><h1>${title}</h1><p>${escapeHtml(message)}</p>${back}</html>\n`;
 }
 
-/** A whole answer as bytes, for sockets that have no ServerResponse: those of broken requests and of CONNECT. */
+/** A whole response as bytes, for sockets that have no ServerResponse: those of broken requests and of CONNECT. */
 export function formatPage(page: Page, isHead: boolean): Buffer {
   let head = `HTTP/1.1 ${page.status} ${statusTitle(page.status)}\r\n`;
   for (let at = 0; at + 1 < page.lines.length; at += 2) head += `${page.lines[at]}: ${page.lines[at + 1]}\r\n`;

@@ -3,14 +3,13 @@ import { proxyHeaderBytesMax } from '../limits/limits.ts';
 import { plainAddress } from './addresses.ts';
 
 /**
- * The PROXY protocol, versions 1 and 2 (haproxy's proxy-protocol.txt): what a proxy that copies bytes says of its client
- * before the first of them. A header is read whole or not at all, and what does not fit the text to the letter is none:
- * whoever guesses here lets a client choose its own address.
+ * The PROXY protocol, versions 1 and 2 (HAProxy's proxy-protocol.txt), by which a TCP proxy passes on the client's address. Parsing is
+ * strict, because a lenient parser could let a client choose its own address.
  */
 export type ProxyHeader =
   /** Everything so far fits the beginning of a header. */
   | { readonly kind: 'more' }
-  /** `bytes` of the input are the header. `address`: the client's; null: the proxy speaks for itself, or does not know. */
+  /** `bytes` of the input are the header. `address`: the client's; null: LOCAL or UNKNOWN. */
   | { readonly kind: 'header'; readonly bytes: number; readonly address: string | null }
   | { readonly kind: 'bad'; readonly why: string };
 
@@ -20,7 +19,7 @@ const textBytesMax = 107;
 const binaryBegin = Buffer.from('\r\n\r\n\0\r\nQUIT\n', 'latin1');
 /** The twelve bytes above, version and command, family and transport, and the length of the rest. */
 const binaryHeadBytes = 16;
-/** Version 2 with its commands: the proxy speaks for itself, or for a client. */
+/** The version 2 commands LOCAL (the proxy's own connection) and PROXY (a client's). */
 const local = 0x20;
 const proxy = 0x21;
 const tcp4 = 0x11;
@@ -60,7 +59,7 @@ function parseText(input: Buffer): ProxyHeader {
 const isPlainIPv6 = (text: string): boolean => isIPv6(text) && !text.includes('%');
 const isPort = (text: string): boolean => /^(?:0|[1-9][0-9]{0,4})$/.test(text) && Number(text) <= 65_535;
 
-/** Version and command are judged as soon as they are here. */
+/** Rejects a wrong version or command before the header is complete. */
 function parseShort(input: Buffer): ProxyHeader {
   const why = faultOfBinary(input);
   return why === null ? { kind: 'more' } : bad(why);
@@ -90,7 +89,7 @@ function parseBinary(input: Buffer): ProxyHeader {
   // What LOCAL says of addresses is to be ignored, whatever it is.
   if (!isLocal && length < (addressBytes[transport >> 4] ?? 0)) return bad('too short for its addresses');
   if (input.length < bytes) return { kind: 'more' };
-  // Behind the addresses stand TLVs, which tell nothing that is used here.
+  // The TLVs after the addresses are not used.
   return { kind: 'header', bytes, address: isLocal ? null : readAddress(input, transport) };
 }
 
@@ -104,7 +103,7 @@ function readAddress(input: Buffer, transport: number): string | null {
   return shorten(groups.map((group) => group.toString(16)));
 }
 
-/** IPv6 as everybody writes it (RFC 5952): the first longest run of zeros left out. */
+/** IPv6 in canonical form (RFC 5952): the first longest run of zeros left out. */
 function shorten(groups: readonly string[]): string {
   let [from, length] = [0, 0];
   for (let at = 0; at < groups.length; at++) {

@@ -18,7 +18,7 @@ import { describeClient, forwardedLines } from './forwarded.ts';
 import { HeaderLines } from './header-lines.ts';
 import { isHost, parseTarget } from './target.ts';
 
-/** What a head is built from: the fields of an IncomingMessage that are read, and nothing parsed by anyone else. */
+/** The unparsed parts of a request from which the upstream head is built. */
 export interface RawHead {
   readonly method: string;
   readonly url: string;
@@ -33,7 +33,6 @@ export interface RawHead {
   readonly isSecure: boolean;
 }
 
-/** How the body is framed: none, a length, or chunks. */
 export type Framing =
   | { readonly kind: 'none' }
   | { readonly kind: 'length'; readonly bytes: number }
@@ -48,7 +47,7 @@ export interface RequestHead {
   /** Without Host, framing, hop-by-hop and internal fields. */
   readonly lines: HeaderLines;
   readonly framing: Framing;
-  /** Whose request it is, as nodes are told. */
+  /** The client's address, port and protocol, as sent to workers. */
   readonly client: string;
   readonly cookie: string | undefined;
   readonly sessionHeader: string | undefined;
@@ -57,17 +56,17 @@ export interface RequestHead {
   readonly key: string | null;
   /** The protocols of an Upgrade that Connection confirms, lower case; none without one. */
   readonly upgrade: readonly string[];
-  /** The client wants the connection to end with the answer. Node's parser does not see it in "close\t". */
+  /** The client wants the connection to end with the response. Node's parser does not see it in "close\t". */
   readonly isLast: boolean;
 }
 
-/** A request that goes no further. `options`: one about the server itself, or whose last hop is here; answered here. */
+/** A request that is not forwarded. `options`: `OPTIONS *` or `Max-Forwards: 0`, to which the balancer responds itself. */
 export type RefusedRequest =
   | {
       readonly kind: 'refused';
       readonly code: ErrorCode;
       readonly what: string;
-      /** The limit that it is above. */
+      /** The limit that the request exceeds. */
       readonly limit?: ReportedLimit;
     }
   | { readonly kind: 'options' };
@@ -81,7 +80,7 @@ export interface HeadOptions {
   readonly pseudonym: string;
 }
 
-/** RTSP's are not among them, though Node's parser knows those, too. */
+/** Excludes the RTSP methods, which Node's parser also accepts. */
 export const httpMethods: ReadonlySet<string> = new Set(METHODS);
 
 const refused = (code: ErrorCode, what = ''): RefusedRequest => ({ kind: 'refused', code, what });
@@ -91,7 +90,7 @@ const above = (limit: ReportedLimit, code: ErrorCode = 'LIMPET_HEADERS_TOO_LARGE
 });
 const bad = (what: string): RefusedRequest => refused('LIMPET_BAD_REQUEST', what);
 
-/** The values of the lines that decide something, by name, as they came. */
+/** Raw values of the headers that the balancer interprets. */
 interface SeenHeaders {
   hosts: string[];
   lengths: string[];
@@ -108,8 +107,8 @@ interface SeenHeaders {
 }
 
 /**
- * Builds the upstream head from scratch out of the raw lines: nothing passes through unread, and every field the parser
- * and a worker could understand differently is refused or written anew (RFC 9110 §7.6, RFC 9112 §3, §6, §11.2).
+ * Builds the upstream head from scratch out of the raw lines: nothing passes through unread, and every field the parser and a worker could
+ * understand differently is refused or rewritten (RFC 9110 §7.6, RFC 9112 §3, §6, §11.2).
  */
 export function buildRequestHead(raw: RawHead, options: HeadOptions): RequestHead | RefusedRequest {
   const { headBytes, headerLines, cookieBytes, targetBytes } = options.clientLimits;
@@ -119,7 +118,7 @@ export function buildRequestHead(raw: RawHead, options: HeadOptions): RequestHea
   // llhttp takes HTTP/0.9 and HTTP/2.0 request lines for requests: they have no framing that could be trusted.
   if (raw.body === 'by-fields' && raw.httpVersion !== '1.1' && raw.httpVersion !== '1.0')
     return refused('LIMPET_HTTP_VERSION');
-  // It takes RTSP for HTTP, too, and does not say so; only by the methods that HTTP has not can it be seen.
+  // llhttp also accepts RTSP requests. Only their methods reveal them.
   if (raw.body === 'by-fields' && !httpMethods.has(raw.method)) return bad('a method of another protocol');
   // TRACE shows a page's script the cookies it may not read; CONNECT would make this an open tunnel.
   if (raw.method === 'CONNECT' || raw.method === 'TRACE') return refused('LIMPET_METHOD', raw.method);
@@ -136,7 +135,7 @@ export function buildRequestHead(raw: RawHead, options: HeadOptions): RequestHea
   if (host === null) return bad('exactly one valid Host is needed');
   const framing = decideFraming(raw, seen);
   if (typeof framing === 'string') return bad(framing);
-  // Not 400: the request is sound, and whoever runs the app must hear that it sends to itself (RFC 9110 §7.6.3).
+  // Not 400: the request is valid, and the operator must learn that the app proxies to itself (RFC 9110 §7.6.3).
   if (isLoop(seen.via, options.pseudonym)) return refused('LIMPET_LOOP');
   const forwards = raw.method === 'OPTIONS' ? decideForwards(seen.forwards) : null;
   if (forwards === 'malformed') return bad('the Max-Forwards');
@@ -161,7 +160,7 @@ export function buildRequestHead(raw: RawHead, options: HeadOptions): RequestHea
   };
 }
 
-/** Request line, header lines and the empty one, each with its end; blanks around values do not count, which Node has taken off. */
+/** Size of the head with its line ends, but without the spaces around values, which Node has stripped. */
 function bytesOf({ method, url, rawHeaders }: RawHead): number {
   // `METHOD target HTTP/1.1`, two characters of line end behind it, and the last two of the head.
   let bytes = method.length + url.length + 10 + 4;
@@ -250,7 +249,7 @@ function decideFraming({ httpVersion, body }: RawHead, seen: SeenHeaders): Frami
   if (seen.codings.length > 0) {
     if (httpVersion !== '1.1') return `Transfer-Encoding in HTTP/${httpVersion}`;
     if (seen.lengths.length > 0) return 'both Content-Length and Transfer-Encoding';
-    // Two of them, or another: desync by TE.TE.
+    // A repeated or unknown coding would allow TE.TE request smuggling.
     if (seen.codings.length > 1 || !isChunked(seen.codings[0] ?? '')) return 'the Transfer-Encoding';
     return { kind: 'chunked' };
   }
@@ -270,7 +269,7 @@ export const isLoop = (via: readonly string[], pseudonym: string): boolean =>
 export const formatVia = (via: readonly string[], httpVersion: string, pseudonym: string): string =>
   [...via, `${httpVersion} ${pseudonym}`].join(', ');
 
-/** How many more hops an OPTIONS may make; null: as many as it likes (RFC 9110 §7.6.2). */
+/** How many more hops an OPTIONS may make; null: no limit (RFC 9110 §7.6.2). */
 function decideForwards(values: readonly string[]): number | 'malformed' | null {
   const [value] = values;
   if (value === undefined) return null;

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import type { RequestId } from '@limpet/core';
 
 const idDigits = 32;
-/** One call to the random source costs about as much as cutting a hundred ids. */
+/** One call to the random source costs about as much as slicing a hundred ids. */
 const idsPerDraw = 256;
 
 let digits = '';

@@ -1,6 +1,6 @@
 import { isChunked } from './fields.ts';
 
-/** How the body of an answer ends. */
+/** How the body of a response ends. */
 export type ResponseFraming =
   | { readonly kind: 'none' }
   | { readonly kind: 'length'; readonly bytes: number }
@@ -13,12 +13,12 @@ const none: ResponseFraming = { kind: 'none' };
 const chunked: ResponseFraming = { kind: 'chunked' };
 const untilClose: ResponseFraming = { kind: 'until-close' };
 
-/** HEAD, 1xx, 204 and 304: the answer ends with its head, whatever its fields say. */
+/** HEAD, 1xx, 204 and 304: the response ends with its head, whatever its fields say. */
 export const isBodiless = (method: string, status: number): boolean =>
   method === 'HEAD' || status < 200 || status === 204 || status === 304;
 
 /**
- * RFC 9112 §6.3: chunks go before a length, and lengths that agree are one. `lengths` and `codings`: the values of all
+ * RFC 9112 §6.3: chunked encoding overrides a length, and equal lengths count as one. `lengths` and `codings`: the values of all
  * Content-Length and Transfer-Encoding lines.
  */
 export function frameResponse(

@@ -3,7 +3,7 @@ import { connectionTokens, isHopByHop, isInternal, noValues, withoutSpace, withV
 import { HeaderLines } from './header-lines.ts';
 import { commonLength, frameResponse } from './response-framing.ts';
 
-/** A worker's answer head: what it says to the balancer, and what the client may see. */
+/** An upstream's response head, split into internal fields and those that the client may see. */
 export class ResponseHead {
   readonly status: number;
   readonly statusText: string;
@@ -21,7 +21,7 @@ export class ResponseHead {
   view: ViewNumber | null = null;
   /** False: the app has none of Limpet's sessions. */
   hasSessions = true;
-  /** Why it is no answer: someone else could read it in another way than our parser did. For the log, without its bytes. */
+  /** Why the response is invalid or ambiguous. The text is logged, so it contains no received bytes. */
   fault: string | null = null;
 
   constructor(status: number, statusText: string, fields: HeaderLines, size: number, bytes: number | null) {
@@ -65,7 +65,7 @@ function readDecisive(raw: readonly (string | Buffer)[]): ControlHeaders {
     // Most names have another length than these three, and are not looked at.
     if (part.length !== 10 && part.length !== 14 && part.length !== 17) continue;
     const name = text(part).toLowerCase();
-    // llhttp leaves the blanks behind a value on, which are no part of it (RFC 9112 §5.1): a length would be none.
+    // llhttp keeps trailing spaces, which are not part of the value (RFC 9112 §5.1) and would make a length invalid.
     const value = (): string => withoutSpace(text(raw[at + 1]));
     if (name === 'content-length') lengths = withValue(lengths, value());
     else if (name === 'transfer-encoding') codings = withValue(codings, value());
@@ -77,7 +77,7 @@ function readDecisive(raw: readonly (string | Buffer)[]): ControlHeaders {
 
 const nothing: ReadonlySet<string> = new Set();
 
-/** Reads an answer head out of its raw lines (names and values alternating). */
+/** Reads a response head out of its raw lines (names and values alternating). */
 export function readResponseHead(
   method: string,
   status: number,
@@ -122,7 +122,7 @@ export function readResponseHead(
     size,
     bytes,
   );
-  // Two that differ are none.
+  // Conflicting request ids count as a missing one.
   head.echo = isOneEcho ? echo : undefined;
   head.verdict = verdict;
   head.view = verdict === undefined ? null : view;
@@ -133,8 +133,8 @@ export function readResponseHead(
 }
 
 /**
- * What the one Content-Length line says that the client gets; null: it gets none. Beside chunks a length says nothing, and on a 204
- * it would make a client wait for a body (RFC 9110 §8.6); a HEAD or a 304 tells that of another answer.
+ * The Content-Length to forward, or null. It is meaningless with chunked encoding, and on a 204 it would make a client wait for a body (RFC
+ * 9110 §8.6). For HEAD and 304 it describes the full response.
  */
 function formatLength(status: number, lengths: readonly string[], codings: readonly string[]): string | null {
   if (lengths.length === 0 || codings.length > 0 || status === 204 || status < 200) return null;

@@ -1,15 +1,15 @@
-/** Reads the lines of an answer's head, as strictly as a proxy must that passes them on. */
+/** Strict parsing of response heads, as a proxy needs it. */
 
 export const headEnd = Buffer.from('\r\n\r\n');
 export const statusLine = /^HTTP\/1\.[01] ([1-9][0-9]{2})(?: ([^\r\n]*))?$/;
 const token = /^[!#$%&'*+.^_`|~0-9A-Za-z-]+$/;
-/** What no value may have. What is above ASCII is the app's affair. */
+/** Control characters are forbidden in values. Bytes above ASCII pass unchanged. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is looked for
 const odd = /[\0-\x08\n-\x1f\x7f]/;
-/** A line end of one character: some take it for one, others do not. */
+/** Parsers disagree on whether a bare LF ends a line. */
 const bareLineEnd = /(?:^|[^\r])\n/;
 
-/** Whether this may become a head: nonsense is not waited for. */
+/** Whether the bytes can still become a valid head, so that garbage is rejected without waiting for more. */
 export function isHeadPrefix(bytes: Buffer): boolean {
   const text = bytes.toString('latin1');
   if (bareLineEnd.test(text)) return false;
@@ -20,7 +20,7 @@ export function isHeadPrefix(bytes: Buffer): boolean {
   );
 }
 
-/** The header lines from there on, alternating name and value; null: one is none. */
+/** The header lines from there on, alternating name and value; null: a line is invalid. */
 export function readLines(text: string, from: number): readonly string[] | null {
   const lines: string[] = [];
   for (let at = from; at < text.length; ) {

@@ -18,7 +18,7 @@ export function isHost(host: string): boolean {
   return (ipv6 === undefined || isIPv6(ipv6)) && Number(port) <= 65_535;
 }
 
-/** Whether the target of a CONNECT is one (RFC 9112 §3.2.3): a host and a port from 1 to 65535. */
+/** Whether the target of a CONNECT is valid (RFC 9112 §3.2.3): a host and a port from 1 to 65535. */
 export function isAuthority(target: string): boolean {
   const port = Number(/:([0-9]{1,5})$/.exec(target)?.[1] ?? 0);
   return isHost(target) && port >= 1 && port <= 65_535;

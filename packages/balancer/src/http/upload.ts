@@ -3,12 +3,12 @@ import type { BodyBufferLimit } from '../limits/body-buffer-limit.ts';
 import { replayBytesMax } from '../limits/limits.ts';
 import type { Framing } from './request-head.ts';
 
-/** A request's body with the client. */
+/** A request body as it arrives from the client. */
 export interface BodySource {
   readonly stream: Readable;
   /** At the end of the stream: the client has sent all of it. Node's HTTP/2 streams end in the same way when they are reset. */
   readonly isWhole: boolean;
-  /** How much of it has been read, counted by whoever reads it. */
+  /** Each reader of the stream must update this. */
   bytesRead: number;
   /** Called with the size of each piece, once it has been counted. */
   onPiece?: (bytes: number) => void;
@@ -22,22 +22,18 @@ const count = (source: BodySource, { length }: Buffer): void => {
 /** A request's body as far as it has been read. */
 export type RequestBody =
   | { readonly kind: 'whole'; readonly bytes: Buffer }
-  /** Too long to be sent twice, or still coming: `prefix` is at hand, the rest is with the client. */
+  /** Too long to be sent twice, or still arriving: only `prefix` has been read. */
   | {
       readonly kind: 'long';
       readonly prefix: Buffer;
-      /** What has been read since, as long as all of it together can be sent again. */
+      /** Chunks read after `prefix`, kept while the total is small enough for a retry. */
       later?: Buffer[];
       readonly source: BodySource;
       readonly length: number | null;
-      /** What it may be at the most. */
       readonly bytesMax: number;
     };
 
-/**
- * What came of reading a body: `too-large` for the operator's limit, `broken` when the client's request ended before it,
- * `crowded-out` when those of others needed its room.
- */
+/** `too-large`: the body exceeds the configured limit. `broken`: the client aborted. `crowded-out`: `BodyBufferLimit` evicted it. */
 export type BodyReadResult =
   | RequestBody
   | { readonly kind: 'too-large' }
@@ -47,8 +43,8 @@ export type BodyReadResult =
 export const emptyBody: RequestBody = { kind: 'whole', bytes: Buffer.alloc(0) };
 
 /**
- * Reads a body up to what can be replayed (64 KiB). The stream of a longer one is paused there. That of one that has not arrived whole within
- * `liveMs` is paused then, or after its first bytes. `limit`: bytes that a body may have; 0: any number.
+ * Buffers a body up to 64 KiB, so that it can be retried. The stream is paused at that size, or once `liveMs` has passed and some bytes
+ * have arrived. `limit`: maximum body size in bytes; 0: no limit.
  */
 export function readBody(
   source: BodySource,
@@ -90,7 +86,7 @@ export function readBody(
     const leaveRest = () => {
       stream.pause();
       const length = framing.kind === 'length' ? framing.bytes : null;
-      // All of it is here, and only its end has not been told.
+      // The body is complete, and only the 'end' event is pending.
       if (bytes === length && bytes <= replayBytesMax) stream.resume();
       else finish({ kind: 'long', prefix: Buffer.concat(chunks), source, length, bytesMax });
     };
@@ -102,29 +98,27 @@ export function readBody(
     const onClose = () => finish({ kind: 'broken' });
     const share = room.enter(() => finish({ kind: 'crowded-out' }));
     stream.on('data', onData).on('end', onEnd).on('close', onClose).on('error', onClose);
-    // Reset before anyone listened.
+    // The stream was reset before the listeners were added.
     if (stream.closed) onClose();
   });
 }
 
 /**
- * The body of one attempt at a long request: what is at hand at once, the rest of the client's once `admit` is called,
- * no faster than the worker takes it. Destroying it leaves the request as it is, so that another attempt can be made
- * while all that has been read is kept: 64 KiB.
+ * Streams a long body for one attempt: the buffered part at once, and the rest after `admit`, with backpressure. Destroying it leaves the
+ * client's stream intact, so a retry is possible while at most 64 KiB have been read.
  */
 export class Upload extends Readable {
   readonly #body: Extract<RequestBody, { kind: 'long' }>;
   readonly #source: BodySource;
-  /** At hand, and still to be sent. */
+  /** Buffered chunks that are not sent yet. */
   readonly #pieces: Buffer[];
-  /** What has been read of the client so far. */
   #bytesRead: number;
   #isAdmitted = false;
   #isWanted = false;
   #isFlowing = false;
   /** How much more the client may send. */
   #bytesLeft: number;
-  /** Has sent more than that: the upload broke off. */
+  /** The client exceeded the limit, and the upload was aborted. */
   isTooLarge = false;
   readonly #onProgress: () => void;
   readonly #onUnkept: () => void;
@@ -161,7 +155,7 @@ export class Upload extends Readable {
   override _destroy(error: Error | null, callback: (error?: Error | null) => void): void {
     const { stream } = this.#source;
     stream.off('data', this.#onData).off('end', this.#onEnd).off('close', this.#onClose);
-    // Someone else may want the rest: an answer that came early, or nobody.
+    // Leaves the rest for a retry, or to be discarded after an early response.
     if (this.#isFlowing) stream.pause();
     callback(error);
   }

@@ -5,18 +5,12 @@ import type { PipelinedRequest } from './pipelining.ts';
 import { abortConnection } from './refusal.ts';
 
 /**
- * Bounds the extensions of a body in chunks, over all its chunks: Node's parser bounds those of one, so that a body could be
- * made of little else and have no end (CVE-2024-22019).
- *
- * The parser hands on the content alone, in pieces that never reach from one chunk into the next, or from one packet. How many bytes
- * have come is known of the connection; what is neither content nor the longest sizes and the line ends that its pieces can
- * have had is extensions. So this is exact for chunks that come in one packet each with a size of 16 digits, and misses up to 20
- * bytes for each shorter size and each further packet of a chunk; a size whose content has not come counts until it has. It is known between
- * two turns of the loop, when the parser has read all that has come: not of the turn that the head came in, nor of the
- * one with the end of the body.
- *
- * Newer versions of Node join the chunks of a packet: each byte can then have been one of its own, and a body is refused only for more
- * extensions than the limit and 20 times its content.
+ * Limits the chunk extensions of a whole body. Node limits them only per chunk, so a body could consist of endless extensions
+ * (CVE-2024-22019). Node reports only content, so extensions are estimated: bytes read from the socket, minus content, minus 20 bytes of
+ * framing for each piece (a 16-digit size and two line ends). This misses up to 20 bytes for each shorter size and each further packet of a
+ * chunk; a size line counts until its content arrives. The estimate is taken between turns of the event loop, except for the turns with the
+ * head and the body's end. Newer versions of Node join the chunks of a packet. Each byte may then have been a chunk, so a body is refused
+ * only above the limit plus 20 times its content.
  */
 export function limitChunkExtensions(
   turn: PipelinedRequest,
@@ -35,9 +29,9 @@ export function limitChunkExtensions(
     isDue = true;
     setImmediate(() => {
       isDue = false;
-      // What comes behind the end may be another request, and what is thrown away behind an early answer is not counted.
+      // Bytes after the body may be the next request, and bytes discarded after an early response are not counted.
       if (request.complete || request.destroyed || turn.down.isLingering) return;
-      // Content that has not been counted, or what the parser has still to read.
+      // Unread content would be mistaken for extensions.
       if (request.readableLength > 0 || socket.readableLength > 0) return;
       const { chunkExtensionBytes } = limits();
       if (chunkExtensionBytes > 0 && count.bytesAt(socket.bytesRead) > chunkExtensionBytes)
@@ -46,11 +40,11 @@ export function limitChunkExtensions(
   };
 }
 
-/** Whether this Node joins the chunks of a packet, as v26.15 does. Until that is known nobody is refused for it. */
+/** Whether this Node joins the chunks of a packet, as v26.15 does. True until detected, because that is the lenient assumption. */
 let areJoined = true;
 export const joinsChunks = (): boolean => areJoined;
 
-/** Asks Node's parser by a request that nobody sent: a later version of an older line may do the same. */
+/** Tests the parser with a synthetic request. A version check would miss backports. */
 export function detectChunkJoining(): void {
   const server = createServer((request, response) => {
     request.once('data', ({ length }: Buffer) => {
@@ -63,13 +57,13 @@ export function detectChunkJoining(): void {
   socket.push('POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n1\r\ny\r\n0\r\n\r\n');
 }
 
-/** What a size may be written with: HAProxy and others put zeros in front, to know beforehand how long it is. */
+/** HAProxy and others pad chunk sizes with zeros to a fixed width. */
 const sizeDigits = 16;
-/** Behind a size, and behind the content of its chunk. */
+/** One CRLF after the size, and one after the content. */
 const lineEndsBytes = 4;
 
 class ChunkExtensionCounter {
-  /** What had come of the connection before anything is counted. */
+  /** The socket's `bytesRead` when counting began. */
   #startBytes = 0;
   /** Content that had come by then, and was not read yet. */
   #earlyBytes = 0;
@@ -95,7 +89,7 @@ class ChunkExtensionCounter {
     this.#framing += chunks * (sizeDigits + lineEndsBytes);
   }
 
-  /** Bytes of extensions, when so many have come of the connection. */
+  /** Estimated bytes of extensions, given the socket's `bytesRead`. */
   bytesAt(bytesCome: number): number {
     return bytesCome - this.#startBytes - this.#content - this.#framing;
   }

@@ -5,15 +5,15 @@ import type { BodySource } from '../http/upload.ts';
 import { pipelinedMax } from '../limits/limits.ts';
 
 /**
- * One request of a connection and its answer. Node's parser reads on while an answer is made: pipelined requests,
- * upgrades and garbage come out of order, and even after a `Connection: close` of ours. Here they wait for each other.
+ * Serializes the requests of one connection. Node's parser keeps reading during a response, and emits pipelined requests, upgrades and
+ * parse errors at once, even after the balancer has sent `Connection: close`.
  */
 export class PipelinedRequest {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
   readonly body: BodySource;
   readonly down: ClientDownstream;
-  /** The one it waits for; null once it runs, else a kept connection would keep every request it ever had. */
+  /** The previous request. Cleared at the start, or a keep-alive connection would retain all its requests. */
   #before: PipelinedRequest | null;
   /** How many requests of the connection have not begun. */
   readonly #waiting: { count: number };
@@ -36,9 +36,9 @@ export class PipelinedRequest {
     newest.set(request.socket, this);
   }
 
-  /** Calls back when what the earlier requests do is done (RFC 9112 §9.3.2), unless the connection ends with them. */
+  /** Calls back when the earlier requests are finished (RFC 9112 §9.3.2), unless the connection ends with them. */
   begin(start: () => void): void {
-    // Each has cost its sender thirty bytes, and would cost a hundred times that here while the first one runs.
+    // A waiting request costs the client thirty bytes, and the balancer a hundred times as much.
     this.#waiting.count += 1;
     if (this.#waiting.count > pipelinedMax) this.request.socket.destroy();
     const take = () => {
@@ -52,8 +52,8 @@ export class PipelinedRequest {
   }
 
   /**
-   * The parser has given up on this connection: calls back when everything that came whole before is answered. At once if
-   * it is the body of the running request that cannot be read: nothing else will end that one.
+   * Used when parsing has stopped: calls back after the responses to all complete requests. Calls back at once if the running request's
+   * body is broken, because nothing else would end that request.
    */
   breakOff(refuse: () => void): void {
     if (this.request.complete) this.#afterwards(refuse);
@@ -64,14 +64,14 @@ export class PipelinedRequest {
     }
   }
 
-  /** Makes this the last request of its connection. Calls back when its answer is out. */
+  /** Makes this the last request of its connection. Calls back when its response is out. */
   end(close: () => void): void {
     this.down.isLast = true;
     if (this.response.closed) close();
     else this.response.once('close', close);
   }
 
-  /** The one that is being answered, or was last. */
+  /** The request that is running, or ran last. */
   get running(): PipelinedRequest {
     let turn: PipelinedRequest = this;
     while (!turn.#isStarted && turn.#before !== null) turn = turn.#before;
@@ -80,7 +80,7 @@ export class PipelinedRequest {
 
   #afterwards(next: () => void): void {
     const go = () => {
-      // After a refusal or a `Connection: close` of ours nothing more is served: it would run what nobody may answer.
+      // After a refusal or `Connection: close`, a further request would run although its response cannot be sent.
       if (!this.down.isLast && !this.request.socket.destroyed) next();
     };
     if (this.response.closed) go();
@@ -93,14 +93,14 @@ const newest = new WeakMap<Duplex, PipelinedRequest>();
 /** The newest request of the connection, if it had any. */
 export const lastPipelined = (socket: Duplex): PipelinedRequest | null => newest.get(socket) ?? null;
 
-/** Calls back when every request before an upgrade or CONNECT is answered. Node's server looks at its socket no more. */
+/** Calls back when every request before an upgrade or CONNECT is answered. Node's server has released the socket. */
 export function afterPipelined(socket: Duplex, next: () => void): void {
   const turn = lastPipelined(socket);
   if (turn === null) {
     next();
     return;
   }
-  // Nobody else tells an answer in progress that its client has read on.
+  // Node no longer forwards 'drain' to the running response.
   const onDrain = () => turn.running.response.emit('drain');
   socket.on('drain', onDrain);
   turn.breakOff(() => {

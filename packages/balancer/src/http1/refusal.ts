@@ -12,19 +12,18 @@ export interface RefusalOptions {
   readonly retryAfter?: number;
 }
 
-/** Sends a page of ours on a connection whose requests nobody serves (any more), and closes it. */
+/** Writes an error page directly to the socket, and closes it. */
 export function refuseBytes(socket: Duplex, code: ErrorCode, options: RefusalOptions = {}): void {
   const { what = '', isHead = false, retryAfter } = options;
   const page = renderPage(code, { accept: '', detail: { what, method: what }, ...(retryAfter && { retryAfter }) });
   lingeringClose(socket, formatPage(page, isHead));
 }
 
-/** Connections that were broken off. */
 const broken = new WeakSet<Duplex>();
 
-/** What comes on this connection is not read any further: it ends with a page once everything that came whole before is answered. */
+/** Stops parsing the connection. After the responses to all complete requests, sends an error page and closes it. */
 export function abortConnection(socket: Duplex, code: ErrorCode): void {
-  // Node tells again with every further piece of what it cannot read.
+  // Node repeats the error for every further chunk.
   if (broken.has(socket)) return;
   broken.add(socket);
   ignore(socket);
@@ -35,26 +34,26 @@ export function abortConnection(socket: Duplex, code: ErrorCode): void {
     return;
   }
   turn.breakOff(() => {
-    // Of its own bytes, or of what came after it.
+    // Whether the error is in this request, rather than in the bytes after it.
     const isIts = !turn.request.complete;
     if (!isIts || !turn.response.headersSent) refuse(isIts && turn.request.method === 'HEAD');
-    // After a head that was served, the bytes of a page would be read as part of that answer.
+    // After a head that was served, the bytes of a page would be read as part of that response.
     else if (!turn.down.finishLingering()) socket.destroy();
   });
 }
 
 /**
- * Takes a connection away from Node's parser, and throws away what comes. It would read on, and make a whole request of what was
- * refused for coming too late: one that runs although its client was told that it may send it again.
+ * Detaches Node's parser and discards further input. Otherwise a timed-out request could still complete and run, although its client was
+ * told that it may send it again.
  */
 function ignore(socket: Duplex): void {
   const listeners = socket.listeners('data') as ((chunk: Buffer) => void)[];
-  // A listener of somebody else's is what makes Node's server read its connection natively no more.
+  // Adding a 'data' listener makes Node's server stop reading the socket natively.
   socket.on('data', () => {});
   for (const listener of listeners) socket.off('data', listener);
 }
 
-/** Bytes behind a request with `close` are ignored: the connection ends with its answer. */
+/** Bytes behind a request with `close` are ignored: the connection ends with its response. */
 export function ignoreRest(socket: Duplex): void {
   if (broken.has(socket)) return;
   broken.add(socket);

@@ -28,12 +28,11 @@ import { detectChunkJoining, limitChunkExtensions } from './chunk-extensions.ts'
 import { afterPipelined, lastPipelined, PipelinedRequest } from './pipelining.ts';
 import { abortConnection, ignoreRest, refuseBytes } from './refusal.ts';
 
-/** What clients connect to. */
 export type Http1Server = PlainServer | TlsServer;
 
 /**
- * The careful lane's server for HTTP/1: node:http with every limit set, over TLS if there is any, ready to listen.
- * `redirectsTo`: the port where TLS is, for one that serves nothing and only tells its clients so.
+ * The careful lane's server for HTTP/1: node:http with every limit set, over TLS if there is any, ready to listen. `redirectsTo`: if set,
+ * the server only redirects to this HTTPS port.
  */
 export function createHttp1Server(
   context: BalancerContext,
@@ -51,8 +50,8 @@ export function createHttp1Server(
   };
   detectChunkJoining();
   const ignored = new WeakSet<IncomingMessage>();
-  // Node asks since v22.21 and v24.9, and v26 reads the body of what it takes for an upgrade: what it has read can be given back
-  // to nobody. Its types do not know the option yet.
+  // Node has this option since v22.21 and v24.9, but its types do not. Without it, v26 consumes the body of any request that looks like an
+  // upgrade, and the body is lost.
   Object.assign(options, {
     shouldUpgradeCallback: (request: IncomingMessage) => {
       try {
@@ -65,7 +64,7 @@ export function createHttp1Server(
     },
   });
   const server = tls === null ? createServer(options) : createTlsServer({ ...options, ...tls.options });
-  // What Node's types do not know: the answer to a client that has ended its half is finished.
+  // An untyped option: Node finishes the response to a client that has half-closed.
   Object.assign(server, { httpAllowHalfOpen: true });
   server.on('request', ({ socket }) => {
     if (socket.listeners('end').includes(onEnd)) return;
@@ -76,7 +75,7 @@ export function createHttp1Server(
   closeOnlyIdle(server);
   const accept = (request: IncomingMessage, response: ServerResponse): void => {
     const turn = new PipelinedRequest(request, response);
-    // Node drops what it has read behind an upgrade that it does not take: whatever follows would be read from its middle.
+    // Node drops the bytes that it has read after an ignored upgrade, so a following request would be parsed from its middle.
     turn.down.isLast = ignored.has(request);
     turn.down.keptMs = context.cluster.settings?.keepAliveMs ?? clientIdleMs;
     limitChunkExtensions(turn, () => context.cluster.settings?.clientLimits ?? clientLimitsDefault);
@@ -109,10 +108,10 @@ export function createHttp1Server(
     socket.on('error', ignore);
     afterPipelined(socket, () => {
       try {
-        // Typed as any stream, for servers that are given others to read from.
+        // Node types it as Duplex, but this server gets only sockets.
         const isPlain = redirectsTo !== null || upgrade(context, request, socket as Socket, early) === 'plain';
         if (!isPlain) return;
-        // The server listens again, and a client may ask for upgrades on one connection as often as it likes.
+        // The server adds its own listener again. Repeated upgrades on one connection must not accumulate listeners.
         socket.off('error', ignore);
         serveWithoutUpgrade(server, request, socket, early);
       } catch (error) {
@@ -128,18 +127,18 @@ function onEnd(this: Socket): void {
   if (lastPipelined(this)?.running.response.closed === false) serveHalfClosed(this);
 }
 
-/** Node's own part of the limits. New ones hold for new connections, and times for all. */
+/** Sets the limits that Node enforces. Changed sizes apply to new connections, changed timeouts to all. */
 export function applyLimits(server: Http1Server, limits: ClientLimits): void {
   const { headBytes, headerLines, headTimeMs, requestTimeMs } = limits;
-  // It counts less than we do, and so never refuses what we would not.
+  // Node counts fewer bytes than `buildRequestHead`, so it is never the stricter one.
   Object.assign(server, { maxHeaderSize: headBytes });
-  // It drops what is above, and one above is enough to be seen.
+  // Node silently drops further lines. One extra line lets `buildRequestHead` detect the excess.
   server.maxHeadersCount = headerLines + 1;
   server.headersTimeout = requestTimeMs === 0 ? headTimeMs : Math.min(headTimeMs, requestTimeMs);
   server.requestTimeout = requestTimeMs;
 }
 
-/** What was read was no HTTP, or not in time. Anything else is a connection that broke, or a handshake that failed: nobody is there to be told. */
+/** Parse errors and timeouts get an error page. Other errors mean a broken connection or a failed handshake. */
 const isOfHttp = (code: string | undefined): boolean =>
   code?.startsWith('HPE_') === true || code?.startsWith('ERR_HTTP_') === true;
 
@@ -186,7 +185,6 @@ function start(
   });
 }
 
-/** A request of HTTP/1. */
 function arrivalOf(
   { request, response, body, down }: PipelinedRequest,
   isOpen: boolean,
@@ -198,10 +196,10 @@ function arrivalOf(
       return rawHeadOf(request);
     },
     accept: request.headers.accept ?? '',
-    // HTTP/1.0 knows no interim answers: what it expects is ignored.
+    // HTTP/1.0 has no interim responses, so Expect is ignored.
     expect: request.httpVersion === '1.1' ? request.headers.expect : undefined,
     readHead: (options) => {
-      // Served, HTTP/1.0 may leave it out; there would be no host to go to.
+      // HTTP/1.0 may omit Host, but a redirect needs it.
       if (redirectsTo !== null && request.headers.host === undefined)
         return { kind: 'refused', code: 'LIMPET_BAD_REQUEST', what: 'exactly one valid Host is needed' };
       return buildRequestHead(rawHeadOf(request), options);
@@ -218,8 +216,8 @@ function arrivalOf(
 }
 
 /**
- * Serves a request whose upgrade is not spoken as if it had not asked: Node that does not ask gives it to nobody else. The last
- * of its connection, as with Node that asks.
+ * Serves an unsupported upgrade as an ordinary request, on versions of Node without `shouldUpgradeCallback`. As on the other versions, the
+ * connection closes after the response.
  */
 function serveWithoutUpgrade(server: Http1Server, request: IncomingMessage, socket: Duplex, early: Buffer): void {
   let head = `${request.method} ${request.url} HTTP/${request.httpVersion}\r\n`;
@@ -235,6 +233,6 @@ function serveWithoutUpgrade(server: Http1Server, request: IncomingMessage, sock
     head += `${rawHeaders[at]}: ${rawHeaders[at + 1]}\r\n`;
   }
   socket.unshift(Buffer.concat([Buffer.from(`${head}\r\n`, 'latin1'), early]));
-  // As if it had just been accepted; after its handshake, which it has behind it.
+  // Emits the socket as a new connection, skipping the TLS handshake.
   server.emit(socket instanceof TLSSocket ? 'secureConnection' : 'connection', socket);
 }

@@ -31,7 +31,7 @@ import { Http2StallDetector } from './stall-detector.ts';
 /** Size of a line in a header list beside its name and value (RFC 9113 §6.5.2). */
 const lineOverheadBytes = 32;
 
-/** Twice what a head may be is read: up to there a client hears 431, beyond its stream is reset. */
+/** Node gets twice the head limits: up to there a client gets a 431, above that its stream is reset. */
 const sessionOptions = ({ headBytes, headerLines }: ClientLimits) => ({
   maxSessionInvalidFrames: invalidFramesMax,
   maxSessionRejectedStreams: refusedStreamsMax,
@@ -45,9 +45,8 @@ const sessionOptions = ({ headBytes, headerLines }: ClientLimits) => ({
   },
 });
 
-/** What a connection needs of its front. */
 export interface Http2Owner {
-  /** Serves a request; resolves when nothing more is done for it, whether its client is there or not. */
+  /** Serves a request; resolves when all work for it has ended, even if the client left earlier. */
   serve(arrival: IncomingRequest): Promise<void>;
   /** A client went beyond a limit and its connection was closed. */
   exceeded(what: string): void;
@@ -55,8 +54,8 @@ export interface Http2Owner {
 }
 
 /**
- * One HTTP/2 connection of a client. Frames, header compression and flow control are Node's; here each stream becomes a
- * request like any other, and what a client could overwhelm us with is counted.
+ * One HTTP/2 client connection. Node handles frames, header compression and flow control. This class turns streams into requests and
+ * enforces the flood limits.
  */
 export class Http2Connection {
   readonly #session: ServerHttp2Session;
@@ -65,14 +64,15 @@ export class Http2Connection {
   readonly #peer: RemotePeer;
   readonly #queues: SendQueues;
   readonly #stallDetector: Http2StallDetector;
-  /** Streams that are open. */
   readonly #open = new Set<Http2Request>();
-  /** Requests that something is still done for. One whose stream was reset counts: else resets would buy work without bound (CVE-2023-44487, CVE-2025-8671). */
+  /**
+   * Requests in progress, including those of reset streams: otherwise resets could cause unlimited work (CVE-2023-44487, CVE-2025-8671).
+   */
   #running = 0;
   readonly #resets = new TokenBucket(resetsMax, http2WindowMs, performance.now());
   readonly #controls = new TokenBucket(controlFramesMax, http2WindowMs, performance.now());
   #hasServed = false;
-  /** Its client is told, or about to be, that no further stream is served. */
+  /** GOAWAY has been sent or queued. */
   #isDrained = false;
   #idleSinceMs = performance.now();
   /** Since when the session is over and only its socket is left. */
@@ -86,7 +86,7 @@ export class Http2Connection {
     const session = performServerHandshake(socket, sessionOptions(limits));
     this.#session = session;
     this.#stallDetector = new Http2StallDetector(session, socket, performance.now());
-    // A stream whose body waits for its worker must not keep the others' from coming.
+    // A stream whose body waits for its worker must not block the bodies of other streams.
     session.setLocalWindowSize(streamsMax * streamWindowBytes);
     session.on('error', () => {});
     session.on(
@@ -94,12 +94,12 @@ export class Http2Connection {
       (stream: ServerHttp2Stream, fields: IncomingHttpHeaders, flags: number, list: readonly string[]) =>
         this.#accept({ stream, fields, flags, list }),
     );
-    // Each costs its sender next to nothing (CVE-2019-9512, -9513, -9515).
+    // These frames are cheap to flood a server with (CVE-2019-9512, -9513, -9515).
     for (const event of ['ping', 'remoteSettings', 'priority'] as const) session.on(event, () => this.#countControl());
     session.on('close', () => owner.closed(this));
   }
 
-  /** Tells the client to send no further requests: the ones it has begun are served, any other it may send elsewhere. */
+  /** Sends GOAWAY. Requests that have begun are still served. */
   drain(): void {
     this.#isDrained = true;
     if (!this.#session.destroyed && !this.#session.closed) this.#session.goaway(constants.NGHTTP2_NO_ERROR);
@@ -119,8 +119,8 @@ export class Http2Connection {
   }
 
   /**
-   * Ends what is held without use: the connection, or single requests. `keepAliveMs`: how long it may be without any after its
-   * first. `passedMs`: since the last look.
+   * Enforces the timeouts of the connection and its requests. `keepAliveMs` applies after the first request. `passedMs`: time since the
+   * last check.
    */
   look(limits: ClientLimits, keepAliveMs: number, passedMs: number, nowMs: number): void {
     if (this.#isOver(nowMs) || this.#stallDetector.isReached(nowMs)) {
@@ -132,7 +132,7 @@ export class Http2Connection {
     if (this.#open.size === 0 && nowMs - this.#idleSinceMs >= idleMax) this.close();
   }
 
-  /** Everything is said, and the client has had its time to close: Node would wait for it, and for its reading, for ever. */
+  /** The session ended at least `lingerMs` ago. Node would wait for ever for the client to read and close. */
   #isOver(nowMs: number): boolean {
     const isEnding = this.#session.destroyed || (this.#session.closed && this.#open.size === 0);
     this.#overSinceMs = isEnding ? (this.#overSinceMs ?? nowMs) : null;
@@ -148,9 +148,9 @@ export class Http2Connection {
     this.#hasServed = true;
     this.#open.add(arrival);
     this.#stallDetector.stir(performance.now());
-    // Reset in the packet that it came in.
+    // The stream was opened and reset in one packet.
     if (stream.closed) return;
-    // A stream can still come ahead of the GOAWAY, which names the last one of its own moment: served, its client would send it again.
+    // A stream may arrive before the queued GOAWAY is sent. The client will retry that request, so it must not run here.
     if (this.#isDrained || this.#running >= streamsMax) {
       stream.close(constants.NGHTTP2_REFUSED_STREAM);
       return;
@@ -165,7 +165,7 @@ export class Http2Connection {
     this.#open.delete(arrival);
     this.#idleSinceMs = performance.now();
     this.#stallDetector.stir(this.#idleSinceMs);
-    // By whichever side: a client can also make a server do it (CVE-2025-8671).
+    // Resets by both sides count, because a client can provoke the server's (CVE-2025-8671).
     const isReset = stream.rstCode !== constants.NGHTTP2_NO_ERROR || (stream.aborted && !arrival.down.isEnded);
     if (isReset && !arrival.down.isCut && !this.#resets.take(performance.now())) this.#exceed('resets of streams');
   }

@@ -4,20 +4,20 @@ import { type Downstream, sendPage } from '../http/downstream.ts';
 import type { Page } from '../http/page.ts';
 import type { BodySource } from '../http/upload.ts';
 
-/** What the client takes of an answer is seen in pieces of this size: no frame is larger unless it asks for that. */
+/** Responses are written in pieces of the default frame size, so that the client's progress is visible. */
 const pieceBytes = 16 * 1024;
 
 /** Node sends no status above this one in HTTP/2. */
 const statusMax = 599;
-/** What a client takes a status for that it does not know by its first digit either (RFC 9110 §15). */
+/** Clients treat an invalid status as a server error (RFC 9110 §15). */
 const unknownStatus = 500;
 
-/** A client's stream of an HTTP/2 connection. What goes wrong on it ends it, and no other one. */
+/** A client's stream of an HTTP/2 connection. An error ends only this stream. */
 export class Http2Downstream implements Downstream {
   onGone: (() => void) | null = null;
   onDrain: (() => void) | null = null;
   isGone = false;
-  /** Reset by us because the answer cannot be completed: not the client's doing. */
+  /** The balancer reset the stream because the response cannot be completed. This does not count against the client. */
   isCut = false;
   status = 0;
   sinceMs = 0;
@@ -25,20 +25,20 @@ export class Http2Downstream implements Downstream {
   readonly connection?: EventEmitter;
   readonly #stream: ServerHttp2Stream;
   #isEnded = false;
-  /** When the client last took something of the answer; null while nothing waits. */
+  /** When the client last read part of the response; null while nothing is buffered. */
   #waitsSinceMs: number | null = null;
 
   constructor(stream: ServerHttp2Stream, request: BodySource) {
     this.#stream = stream;
-    // None any more where the stream was reset in the packet that it came in.
+    // A stream that was opened and reset in one packet has no session.
     if (stream.session) this.connection = stream.session;
-    // Node would make one piece of all that waits, and tell only when it is gone whole.
+    // Node would merge all buffered writes, and report progress only when all are sent.
     Object.assign(stream, { _writev: null });
     stream.on('drain', () => this.onDrain?.());
     stream.on('finish', () => {
       this.#waitsSinceMs = null;
-      // An early answer: once it is out, the client is told that the rest of its request is not wanted (RFC 9113 §8.1). Not
-      // before: on a stream that is cut while its answer waits behind a close(), Node spins for ever and the process with it.
+      // An early response: once it is out, the client is told that the rest of its request is not wanted (RFC 9113 §8.1). Not before: on a
+      // stream that is cut while its response waits behind a close(), Node spins for ever and the process with it.
       if (this.#isEnded && !request.isWhole && !stream.destroyed && !stream.closed)
         stream.close(constants.NGHTTP2_NO_ERROR);
     });
@@ -52,22 +52,22 @@ export class Http2Downstream implements Downstream {
     stream.on('close', leave);
   }
 
-  /** Nothing can be said on it any more. Its 'close' comes later than its end, and Node throws in between. */
+  /** The stream accepts no more writes. Node emits 'close' later, and throws on a write in between. */
   get #isOver(): boolean {
     return this.isGone || this.#stream.destroyed || this.#stream.closed;
   }
 
-  /** The answer is complete as far as it is ours to say. */
+  /** `end` has been called; data may still be buffered. */
   get isEnded(): boolean {
     return this.#isEnded;
   }
 
-  /** When the client last took a piece of the answer, in the time of `performance.now()`; null while nothing waits. */
+  /** When the client last took a piece of the response, in the time of `performance.now()`; null while nothing waits. */
   get waitsSinceMs(): number | null {
     return this.#waitsSinceMs;
   }
 
-  /** Ends a request that is not waited for any longer: with this page, unless part of an answer is out. */
+  /** Aborts a timed-out request: with this page, or with a reset if the response has begun. */
   breakOff(page: Page): void {
     if (this.isGone || this.#isEnded) return;
     if (this.#stream.headersSent) this.cut();
@@ -93,7 +93,7 @@ export class Http2Downstream implements Downstream {
   flush(): void {}
 
   write(chunk: Buffer): boolean {
-    // Ended by its head: an answer to HEAD, 204, 205, 304.
+    // Ended by its head: a response to HEAD, 204, 205, 304.
     if (this.#isOver || this.#stream.writableEnded) return true;
     this.bytes += chunk.length;
     let isTaken = true;
@@ -117,25 +117,25 @@ export class Http2Downstream implements Downstream {
 
   cut(): void {
     this.isCut = true;
-    // Not by close(), which ends the stream before it resets it: a client would take what it has for all of it.
+    // Not by close(), which ends the stream before it resets it: a client would take the partial body for complete.
     this.#stream.destroy(new Error('the answer cannot be completed'));
   }
 }
 
-/** Fields that stay several: their values hold commas that a joined one would be split at. */
+/** Fields that must not be joined, because their values contain commas. */
 const severals = new Set(['set-cookie', 'www-authenticate', 'proxy-authenticate']);
 
 /**
- * The fields of an answer, names in lower case (RFC 9113 §8.2.1). Others that come several times are joined (RFC 9110 §5.3):
- * Node refuses to send some of them twice.
+ * The fields of a response, names in lower case (RFC 9113 §8.2.1). Others that come several times are joined (RFC 9110 §5.3): Node refuses
+ * to send some of them twice.
  */
 function fieldsOf(status: number, lines: readonly string[]): OutgoingHttpHeaders {
-  // No name is special here, `constructor` neither.
+  // No prototype, so that a header may be named `constructor`.
   const fields: Record<string, string | string[]> = Object.create(null);
   for (let at = 0; at + 1 < lines.length; at += 2) {
     const name = (lines[at] ?? '').toLowerCase();
     const value = lines[at + 1] ?? '';
-    // A reset of a form has no body here (RFC 9110 §15.3.6), so no length either.
+    // A 205 has no body here (RFC 9110 §15.3.6), so no length either.
     if (status === 205 && name === 'content-length') continue;
     const before = fields[name];
     if (severals.has(name)) fields[name] = [...(before ?? []), value];

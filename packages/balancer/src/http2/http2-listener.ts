@@ -6,7 +6,7 @@ import { handleRequest, type IncomingRequest } from '../proxy/handle-request.ts'
 import type { BalancerSettings } from '../state/cluster-state.ts';
 import { Http2Connection, type Http2Owner } from './http2-connection.ts';
 
-/** The HTTP/2 connections of the front. */
+/** The HTTP/2 connections of the public port. */
 export class Http2Listener implements Http2Owner {
   readonly #context: BalancerContext;
   readonly #queues: SendQueues;
@@ -22,12 +22,12 @@ export class Http2Listener implements Http2Owner {
     this.#onRequest = onRequest;
   }
 
-  /** Speaks HTTP/2 on a connection that has agreed to it. */
+  /** Takes a connection that has negotiated h2. */
   accept(socket: TLSSocket): void {
     const { clientLimits = clientLimitsDefault } = this.#context.cluster.settings ?? {};
     const connection = new Http2Connection(socket, clientLimits, this.#queues, this);
     this.#connections.add(connection);
-    // It was accepted before, and its handshake has ended since.
+    // Its TLS handshake was still running when the drain began.
     if (this.#isDraining) connection.drain();
   }
 
@@ -49,20 +49,20 @@ export class Http2Listener implements Http2Owner {
     this.#connections.delete(connection);
   }
 
-  /** Ends what clients hold without use. */
+  /** Enforces the timeouts for idle and slow clients. */
   look({ clientLimits, keepAliveMs }: Pick<BalancerSettings, 'clientLimits' | 'keepAliveMs'>, nowMs: number): void {
     const passedMs = nowMs - this.#lookedAtMs;
     this.#lookedAtMs = nowMs;
     for (const connection of this.#connections) connection.look(clientLimits, keepAliveMs, passedMs, nowMs);
   }
 
-  /** Takes no further requests, and says so: no client waits for an answer that does not come. */
+  /** Sends GOAWAY on every connection, so that clients send new requests elsewhere. */
   drain(): void {
     this.#isDraining = true;
     for (const connection of this.#connections) connection.drain();
   }
 
-  /** No stream waits for its answer, or for its client to take it. */
+  /** No stream waits for its response, or for its client to take it. */
   get hasAnswered(): boolean {
     return [...this.#connections].every((connection) => connection.hasAnswered);
   }

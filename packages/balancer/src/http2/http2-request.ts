@@ -11,7 +11,6 @@ import type { IncomingRequest } from '../proxy/handle-request.ts';
 import type { LoggedRequest } from '../telemetry/access-log.ts';
 import { Http2Downstream } from './http2-downstream.ts';
 
-/** What a stream of HTTP/2 begins with. */
 export interface StreamStart {
   readonly stream: ServerHttp2Stream;
   readonly fields: IncomingHttpHeaders;
@@ -20,7 +19,6 @@ export interface StreamStart {
   readonly list: readonly string[];
 }
 
-/** A request of HTTP/2. */
 export class Http2Request implements IncomingRequest {
   readonly method: string;
   readonly accept: string;
@@ -34,7 +32,7 @@ export class Http2Request implements IncomingRequest {
   readonly #list: readonly string[];
   readonly #peer: RemotePeer;
   readonly #taking: ReadProgress;
-  /** The head was all of it. */
+  /** The request has no body (END_STREAM on its headers). */
   readonly #isEnded: boolean;
   readonly #sinceMs = performance.now();
   #pace: BodyRate | null = null;
@@ -57,7 +55,7 @@ export class Http2Request implements IncomingRequest {
       },
     };
     this.down = new Http2Downstream(stream, this.body);
-    // Node ends the body of a stream that was reset as if it were whole. And what comes behind its answer is not wanted.
+    // Node also emits 'end' for a reset stream. A body that ends after its response does not count as complete either.
     stream.once('end', () => {
       isWhole = !stream.closed && !this.down.isEnded;
     });
@@ -77,10 +75,10 @@ export class Http2Request implements IncomingRequest {
     this.down.interim(constants.HTTP_STATUS_CONTINUE, []);
   }
 
-  /** The next request has a stream of its own. */
+  /** Not needed: streams are framed independently. */
   beLast(): void {}
 
-  /** Ends it if its client holds what it does not use. `passedMs`: since the last look. */
+  /** Aborts the request if its client sends or reads too slowly. `passedMs`: time since the last check. */
   look(limits: ClientLimits, passedMs: number, nowMs: number): void {
     const { waitsSinceMs } = this.down;
     if (waitsSinceMs !== null && this.#taking.isStalled(waitsSinceMs, limits.writeStallMs, nowMs)) this.down.cut();
@@ -92,7 +90,7 @@ export class Http2Request implements IncomingRequest {
     return requestTimeMs > 0 && !this.body.isWhole && nowMs - this.#sinceMs >= requestTimeMs;
   }
 
-  /** Its body comes too slowly. One that is not flowing is held back by us: for its worker. */
+  /** Whether the body arrives too slowly. A paused stream waits for the worker, which is not the client's fault. */
   #isDripping(limits: ClientLimits, passedMs: number): boolean {
     const { stream, isWhole, bytesRead } = this.body;
     if (isWhole || stream.readableEnded || stream.readableFlowing !== true) return false;

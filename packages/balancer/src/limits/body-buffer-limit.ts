@@ -1,19 +1,17 @@
-/** A body that is being read. */
 interface BufferedBody {
   bytes: number;
   readonly giveUp: () => void;
 }
 
-/** What one body has of the room. */
+/** One body's share of the limit. */
 export interface BufferReservation {
   take(bytes: number): void;
   leave(): void;
 }
 
 /**
- * The memory for bodies that are being read, of all clients together (0088). Each may have 64 KiB on its way for as long as it is not
- * too slow, and a connection of HTTP/2 a hundred of them. When there is no more room, the body that began first is given up:
- * others have come and gone meanwhile.
+ * Limits the total memory of request bodies that are being buffered. Each may take 64 KiB, and one HTTP/2 connection may have a hundred. At
+ * the limit the oldest body is evicted, because it is the slowest.
  */
 export class BodyBufferLimit {
   readonly #bytesMax: number;
@@ -29,7 +27,7 @@ export class BodyBufferLimit {
     return this.#bytes;
   }
 
-  /** `giveUp`: called at most once, when the body has to go. It has left by then. */
+  /** `giveUp` is called at most once, after the body has been evicted. */
   enter(giveUp: () => void): BufferReservation {
     const body: BufferedBody = { bytes: 0, giveUp };
     this.#tenants.add(body);

@@ -1,7 +1,7 @@
 import { planRetries } from '@limpet/core';
 import { quarantineMax, retriesWaitingMax } from './limits.ts';
 
-/** So many at a time; the others wait in order, and there are not too many of them. */
+/** A concurrency limit with a bounded FIFO queue. */
 abstract class ConcurrencyQueue {
   #taken = 0;
   readonly #waiting: (() => void)[] = [];
@@ -9,7 +9,7 @@ abstract class ConcurrencyQueue {
   protected abstract get places(): number;
   protected abstract get waitingMax(): number;
 
-  /** A place, or null when none came free within `ms` or too many wait. Give it back by calling the result. */
+  /** Resolves to a function that releases the permit, or to null if `ms` has passed or the queue is full. */
   acquire(ms: number): Promise<(() => void) | null> {
     if (this.#waiting.length === 0 && this.#taken < this.places) return Promise.resolve(this.#ticket());
     if (ms <= 0 || this.#waiting.length >= this.waitingMax) return Promise.resolve(null);
@@ -42,18 +42,18 @@ abstract class ConcurrencyQueue {
   }
 }
 
-/** One at a time: suspects of a worker's death must not meet, or one crash would take several workers (P21). */
+/** Runs requests that are suspected of crashing a worker one at a time, so that they cannot crash several workers at once. */
 export class CrashQuarantine extends ConcurrencyQueue {
   protected override readonly places = 1;
   protected override readonly waitingMax = quarantineMax;
 }
 
 /**
- * Repetitions, a share of what is under way: when a node dies, all its requests come again at once, and must not bury
- * those who have not failed (P20). They wait rather than fail: none of them has done anything wrong.
+ * Limits retries to a share of the requests in flight. When a node dies, all its requests are retried at once and could overload the other
+ * nodes. Retries above the limit wait instead of failing.
  */
 export class RetryBudget extends ConcurrencyQueue {
-  /** Requests of this balancer that have come and are not answered. */
+  /** Requests in flight at this balancer. */
   underWay = 0;
   protected override readonly waitingMax = retriesWaitingMax;
 
@@ -62,7 +62,7 @@ export class RetryBudget extends ConcurrencyQueue {
   }
 }
 
-/** Gives a place back when its request is done with it, or when it has had it for long enough. */
+/** Releases a permit when the result is called, or after `holdMs` at the latest. */
 export function holdPermit(release: () => void, holdMs: number): () => void {
   const timer = setTimeout(release, holdMs);
   return () => {

@@ -1,4 +1,4 @@
-/** The operator is warned when this share is taken, and may be warned again once less than the second one is. */
+/** A warning is logged at `nearShare` of the budget, and again only after usage has fallen below `calmShare`. */
 const nearShare = 0.9;
 const calmShare = 0.5;
 
@@ -24,7 +24,7 @@ export class ConnectionBudget {
   #isNear = false;
   #isWaking = false;
 
-  /** Without arguments: any number. `whole`: the budget that this one is a part of. `near`: told when nearly all are taken, once until it is calm again. */
+  /** Unlimited by default. `whole`: the parent budget. `near`: called once at `nearShare`, until usage falls below `calmShare`. */
   constructor(
     max: () => number = () => Number.POSITIVE_INFINITY,
     whole: ConnectionBudget | null = null,
@@ -39,7 +39,6 @@ export class ConnectionBudget {
     return Math.min(this.#max(), this.#whole?.max ?? Number.POSITIVE_INFINITY);
   }
 
-  /** Whether so many requests are at least `margin` more than there may be connections. */
   isExceededBy(requests: number, margin: number): boolean {
     return requests >= margin && requests >= this.max + margin;
   }
@@ -49,7 +48,7 @@ export class ConnectionBudget {
     return this.#waiting.size > 0 || this.#whole?.isAwaited === true;
   }
 
-  /** Counts a connection until the result is called. Null: there are as many as there may be. */
+  /** Counts a connection until the result is called. Null: the budget is exhausted. */
   take(): (() => void) | null {
     const max = this.#max();
     if (this.#taken >= max) return null;
@@ -71,7 +70,7 @@ export class ConnectionBudget {
     };
   }
 
-  /** Takes part until the result is called: its idle connections are closed when others wait. */
+  /** Registers a consumer until the result is called: its idle connections are closed when others wait. */
   join(borrower: BudgetConsumer): () => void {
     this.#borrowers.add(borrower);
     const leave = this.#whole?.join(borrower);
@@ -81,9 +80,9 @@ export class ConnectionBudget {
     };
   }
 
-  /** Has the borrower served once a connection has closed; an idle one of another is closed for that. */
+  /** Queues the consumer until a connection closes, and closes an idle one if there is any. */
   wait(borrower: BudgetConsumer): void {
-    // Where this part has as many as it may, no connection that another part closes is of use.
+    // Waiting at the parent helps only if this budget is below its own limit.
     if (this.#whole !== null && this.#taken < this.#max()) {
       this.#whole.wait(borrower);
       return;
@@ -92,7 +91,7 @@ export class ConnectionBudget {
     for (const other of this.#borrowers) if (other.closeIdle()) return;
   }
 
-  /** Takes the wish to be served back. */
+  /** Cancels `wait`. */
   forget(borrower: BudgetConsumer): void {
     this.#waiting.delete(borrower);
     this.#whole?.forget(borrower);

@@ -1,13 +1,13 @@
 import { isIPv6 } from 'node:net';
 import type { ClientLimits } from '@limpet/core';
 
-/** What may be counted against a client: `key` null where its address stands for many. */
+/** `key` is null for a shared address, which has no per-address limit. */
 export type ConnectionAdmission =
   | { readonly kind: 'admitted'; readonly key: string | null }
   | { readonly kind: 'address-busy' }
   | { readonly kind: 'full' };
 
-/** Counts the connections of clients: of all, and of each address. */
+/** Counts client connections, in total and per address. */
 export class ConnectionCounter {
   #total = 0;
   readonly #byKey = new Map<string, number>();
@@ -43,15 +43,15 @@ export class ConnectionCounter {
   }
 }
 
-/** Whom an address is counted as: whoever has one IPv6 address has the 2^64 of its network. */
+/** IPv6 addresses are counted per /64, because a client usually controls that whole network. */
 export function connectionLimitKey(address: string): string {
-  // Node's first look for one takes some 10 ms, which the first client would wait for.
+  // The first call of isIPv6 takes about 10 ms, so IPv4 clients skip it.
   if (!address.includes(':') || !isIPv6(address)) return address;
   const [plain = ''] = address.split('%');
   const [front = '', back] = plain.split('::');
   const head = front === '' ? [] : front.split(':');
   const tail = back === undefined || back === '' ? [] : back.split(':');
-  // A dotted end stands for two groups, and never reaches the first four beside others.
+  // An embedded IPv4 address counts as two groups, and is never part of the /64 prefix.
   const groups = tail.length + (tail.at(-1)?.includes('.') ? 1 : 0);
   const zeros = back === undefined ? 0 : 8 - head.length - groups;
   const all = [...head, ...Array<string>(Math.max(0, zeros)).fill('0'), ...tail];

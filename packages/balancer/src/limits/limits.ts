@@ -1,42 +1,42 @@
-/** Every bound of the balancer by name, but for those that are options: what clients may do stands in core/http/client-limits.ts. */
+/** The balancer's fixed limits. The configurable ones are in core/src/http/client-limits.ts. */
 
 import { headBytesCeiling } from '@limpet/core';
 
-/** What is read of a client before anyone takes it: of a body, and behind an upgrade that is not a tunnel yet. */
+/** Bytes read ahead from a client: of a body, or after an upgrade request whose tunnel is not open yet. */
 export const readAheadBytes = 64 * 1024;
-/** A connection remembers what its last head meant if that was no larger than this. */
+/** Largest request head whose parsed form a connection caches. */
 export const cachedHeadBytesMax = 4 * 1024;
-/** Requests that may wait behind a running one on their connection. More: it is closed. */
+/** Maximum pipelined requests waiting on one connection. Above that, it is closed. */
 export const pipelinedMax = 100;
-/** A header of the PROXY protocol, with what it carries besides addresses. Longer: the connection is closed. */
+/** Maximum size of a PROXY header, with its TLVs. A longer one closes the connection. */
 export const proxyHeaderBytesMax = 4 * 1024;
-/** Header block of an answer, whatever the option allows. */
+/** Hard limit for a response head, whatever --answer-head-bytes says. */
 export const responseHeadBytesMax = headBytesCeiling;
-/** So much of an answer's head is looked at before Node's parser has it. */
+/** Maximum bytes of a response head that `HeadNormalizer` buffers. */
 export const plainHeadBytesMax = 64 * 1024;
-/** A request body up to here is read whole before it is sent, so that it can be sent again (P20). */
+/** A request body up to this size is buffered, so that the request can be retried. */
 export const replayBytesMax = 64 * 1024;
-/** A body that has not come whole within this is sent on as it comes. */
+/** A body that is incomplete after this time is streamed. */
 export const liveBodyMs = 200;
-/** Bodies that are being read, of all clients together. More: the one that began first is given up. */
+/** Total size of all request bodies being buffered. Above that, the oldest is evicted. */
 export const bodyBufferBytesMax = 64 * 1024 * 1024;
-/** An answer of known length up to here is held whole, so that a death in its middle can still be retried (P20). */
+/** A response with a known length up to this size is buffered, so that the request can be retried if the worker dies midway. */
 export const heldBytesMax = 64 * 1024;
-/** Requests that may wait for a connection to one member. More: 503. */
+/** Requests that may wait for a connection to one member. Further ones get a 503. */
 export const queueMax = 1_024;
-/** Upgrades on their way and tunnels (WebSocket), over all members. */
+/** Pending upgrades and open WebSocket tunnels, over all members. */
 export const tunnelsMax = 10_000;
-/** Requests waiting for a newer view, a settled cluster or a death's proof. More: 503. */
+/** Requests waiting for a newer view, a settled cluster or a death's proof. Further ones get a 503. */
 export const waitersMax = 10_000;
-/** Suspects waiting for their turn (P21). */
+/** Requests that may wait in the crash quarantine. */
 export const quarantineMax = 256;
-/** A suspect has the lane for itself this long; an endless answer must not keep the others out. */
+/** A request holds the crash quarantine this long at most, so that an endless response does not block the others. */
 export const quarantineHoldMs = 5_000;
-/** Repetitions waiting until fewer of them are under way: what a node with very many requests can have had. More: 503. */
+/** Retries that may wait for the retry budget: enough for all requests of a very busy node. Further ones get a 503. */
 export const retriesWaitingMax = 20_000;
-/** A repetition counts as one this long at most: an event stream or a long poll is a request like any other then. */
+/** A retry holds its permit this long at most, so that event streams and long polls do not use up the retry budget. */
 export const retryHoldMs = 1_000;
-/** Interim (1xx) answers relayed per request. More are dropped. */
+/** Interim (1xx) responses relayed per request. More are dropped. */
 export const interimMax = 16;
 /** Deaths remembered, by address. */
 export const deathsKept = 256;
@@ -48,9 +48,9 @@ export const refusedMax = 256;
 export const handshakeMs = 10_000;
 /** A TLS session may be resumed for so long, or until its ticket's key is replaced. */
 export const tlsSessionMs = 3_600_000;
-/** How often the files of certificates are looked at. */
+/** How often certificate files are checked for changes. */
 export const certificateCheckMs = 2_000;
-/** Connections whose PROXY header has not come; those that have sent it count with all the others. More: closed. */
+/** Connections whose PROXY header is pending. Further ones are closed. After the header, the normal connection limits apply. */
 export const proxyWaitingMax = 4_096;
 /** A PROXY header must be here within this. */
 export const proxyHeaderMs = 10_000;
@@ -58,101 +58,104 @@ export const proxyHeaderMs = 10_000;
 export const proxyFaultLogMs = 10_000;
 /** A kept-alive connection of a client may be idle this long, unless an option says otherwise. */
 export const clientIdleMs = 75_000;
-/** An idle connection is kept this much longer than its client was told, so that a request sent in time is not met by its end. */
+/** An idle connection stays open this much longer than announced, so that a last-moment request does not race with the close. */
 export const idleSlackMs = 1_000;
-/** From the last byte sent upstream to the answer's head, where no option says otherwise. */
+/** From the last byte sent upstream to the response's head, where no option says otherwise. */
 export const responseTimeoutMs = 300_000;
 /**
- * An answer goes on for so long when its client has left, or so long after its last byte if its length is known: the app may still
- * have to finish what it was asked.
+ * After the client has left, a response is still read for this long, so that the app can finish its work. If the length is known, the time
+ * counts from the latest byte.
  */
 export const unreadMs = 60_000;
-/** A request whose body is at hand waits for a connection to a member this long at most, while others hold all of them. More: 503. */
+/** A request with a buffered body waits this long for a free upstream connection, and then gets a 503. */
 export const connectionWaitMs = 30_000;
-/** A body that came faster than it must has this much of its slowest rate to its credit, and may pause for it. */
+/** A body that arrives faster than the minimum rate earns credit for a pause of at most this length. */
 export const bodyCreditMs = 30_000;
-/** While requests wait for a connection to a member, clients that take nothing are cut off after this: they hold connections. */
+/** The shorter timeout for clients that do not read, used while other requests wait for an upstream connection. */
 export const crowdedStallMs = 3_000;
-/** The same for a body that pauses: longer than its rate allows. */
+/** The shorter grace period for slow request bodies in the same situation. */
 export const crowdedGraceMs = 5_000;
-/** Limits of clients are looked at so often, or ten times within the shortest of them. */
+/** The longest interval between checks of timeouts. */
 export const lookMs = 1_000;
-/** How often to look, for limits that are meant to be met within a tenth. */
+/** A check interval that enforces these timeouts to within a tenth. */
 export const lookEveryMs = (...limits: readonly number[]): number =>
   Math.max(20, Math.min(lookMs, ...limits.map((ms) => ms / 10)));
 /** An idle connection to a member is closed after this; the worker never closes one. */
 export const upstreamIdleMs = 60_000;
 /** Connecting to a Unix socket. */
 export const connectTimeoutMs = 2_000;
-/** Connecting to a program that Limpet did not start, a TLS handshake included. */
+/** Connecting to an external upstream, a TLS handshake included. */
 export const externalConnectMs = 3_000;
 /**
- * An idle connection to such a program is closed after this, unless it has said how long it keeps one: gunicorn closes after 2 s,
- * Node after 5, Tomcat after 20, and a request that meets the closing may not be sent again.
+ * An idle connection to an external upstream is closed after this, unless it has said how long it keeps one: gunicorn closes after 2 s,
+ * Node after 5, Tomcat after 20, and a request that races with the close cannot always be retried.
  */
 export const externalIdleMs = 1_500;
-/** If it has said so (`Keep-Alive: timeout`), the connection is closed this much earlier, and after the second time at the latest. */
+/** If the upstream announces `Keep-Alive: timeout`, the connection is closed this much earlier, at most after `announcedIdleMsMax`. */
 export const announcedIdleMarginMs = 2_000;
 export const announcedIdleMsMax = 600_000;
-/** After so long without a byte the kernel asks whether the host of an external upstream is still there. */
+/** Idle time before TCP keep-alive probes to an external upstream. */
 export const externalKeepAliveMs = 60_000;
 /**
- * Before a program whose connection broke is asked again. One that is killed closes its connections before its port: whoever comes
- * at once gets another connection to nobody.
+ * Delay before a retry at an upstream whose connection broke. A killed process closes its connections before its port, so an immediate
+ * retry would connect and break again.
  */
 export const brokenPauseMs = 20;
-/** Between two attempts when nobody in a pool lets anyone connect. */
+/** Delay between attempts when no upstream of a pool accepts connections. */
 export const unsentPauseMs = 250;
-/** Requests that wait until an upstream of their pool has a place. More: 503. */
+/** Requests that may wait while all upstreams of their pool are full. Further ones get a 503. */
 export const poolWaitingMax = 1_024;
-/** What was seen of upstreams is told each second, and this soon after one of them has let nobody connect. */
+/** Upstream stats are reported every second, and this soon after a failed connect. */
 export const reportPauseMs = 5;
-/** That users are not served where they belong is logged at most this often, for each upstream and reason. */
+/** Affinity misses are logged at most this often, for each upstream and reason. */
 export const affinityMissLogMs = 10_000;
 /** Upgrade request to the head of the worker's answer. */
 export const handshakeTimeoutMs = 10_000;
-/** A tunnel may be idle for ever; after so long without a byte the kernel asks whether the client's host is still there. */
+/** Idle time before TCP keep-alive probes to a tunnel's client. Tunnels have no idle timeout. */
 export const tunnelKeepAliveMs = 60_000;
 /** A tunnel of which one side has ended is closed after this long without a byte. */
 export const tunnelHalfClosedMs = 30_000;
-/** A broken connection to a member that stays in the view this long was no death. */
+/** If a member is still in the view this long after a connection to it broke, it counts as alive. */
 export const deathProofMs = 1_000;
 /** Wait for a newer view after a 421 that names none. */
 export const refreshMs = 250;
-/** Waits for a view without a member that could not be reached: its queue may be full for a moment. */
+/** Successive waits for a view without an unreachable member. Its listen backlog may only be full for a moment. */
 export const momentsMs: readonly number[] = [250, 1_000];
-/** A connection whose last answer is out is read for this long, so that the client sees the answer; then it is destroyed. */
+/** A connection whose last response is out is read for this long, so that the client sees the response; then it is destroyed. */
 export const lingerMs = 2_000;
 /** Connections to a removed member are destroyed this long after it was removed. */
 export const removedMs = 2_000;
 /** A process that no supervisor has welcomed by then was started by one that is gone: it ends itself. */
 export const welcomeMs = 10_000;
-/** What running requests get when a balancer without a supervisor ends itself. */
+/** Grace period for running requests when a balancer stops without a supervisor. */
 export const orphanGraceMs = 10_000;
-/** A request that runs through two looks, this far apart, does not count against the others of its session any more. */
+/** A request that runs through two checks, this far apart, does not count against its session's request limit any more. */
 export const sessionCheckMs = 1_000;
-/** In-flight count to the supervisor. */
+/** How often the in-flight count is reported to the supervisor. */
 export const statsMs = 500;
-/** How often it is told what this process has counted. */
+/** How often the traffic counters are reported to the supervisor. */
 export const trafficMs = 1_000;
 
-/** HTTP/2: requests at once on one connection, and requests of it that something is still done for. More: REFUSED_STREAM. */
+/** HTTP/2: maximum open streams, and requests in progress, per connection. Further ones get REFUSED_STREAM. */
 export const streamsMax = 100;
 /** HTTP/2: header fields that the cookies of a request may come in; they count as one line. */
 export const cookieCrumbsMax = 200;
-/** HTTP/2: of one request's body so much may come before any of it is read. */
+/** HTTP/2: the flow-control window of one stream. */
 export const streamWindowBytes = 64 * 1024;
 /** HTTP/2: what Node may hold in memory for one connection, in megabytes. */
 export const connectionMegabytesMax = 10;
 /** HTTP/2: the time over which the following are counted. */
 export const http2WindowMs = 30_000;
-/** HTTP/2: streams of one connection that are reset, by either side. More: it is closed. A browser resets all its streams when it leaves a page. */
+/**
+ * HTTP/2: streams of one connection that are reset, by either side. Above that, it is closed. A browser resets all its streams when it
+ * leaves a page.
+ */
 export const resetsMax = 500;
-/** HTTP/2: PING, SETTINGS and PRIORITY frames of one connection. More: it is closed. */
+/** HTTP/2: PING, SETTINGS and PRIORITY frames of one connection. Above that, it is closed. */
 export const controlFramesMax = 500;
-/** HTTP/2: frames that are malformed or empty, in the life of one connection. More: it is closed. */
+/** HTTP/2: frames that are malformed or empty, in the life of one connection. Above that, it is closed. */
 export const invalidFramesMax = 100;
-/** HTTP/2: a connection on which no stream begins or ends for so long is asked whether Node still writes on it. */
+/** HTTP/2: a connection on which no stream begins or ends for so long is tested by `Http2StallDetector`. */
 export const stallCheckMs = 2_000;
-/** HTTP/2: streams refused because too many were open, in the life of one connection. More: it is closed. */
+/** HTTP/2: streams refused because too many were open, in the life of one connection. Above that, it is closed. */
 export const refusedStreamsMax = 100;

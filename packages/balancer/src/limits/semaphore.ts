@@ -1,4 +1,3 @@
-/** How many of something are open. */
 export class OpenCounter {
   #count = 0;
 
@@ -11,7 +10,7 @@ export class OpenCounter {
     this.#count += change;
   }
 
-  /** Counts one until the result is called, once however often it is called. */
+  /** Counts one until the result is called. Further calls of the result do nothing. */
   begin(): () => void {
     this.#count += 1;
     let isOpen = true;
@@ -22,7 +21,6 @@ export class OpenCounter {
   }
 }
 
-/** How many of something there may be at a time, and how many there are. */
 export class Semaphore {
   readonly #max: number;
   readonly #taken = new OpenCounter();
@@ -39,7 +37,7 @@ export class Semaphore {
     return this.taken >= this.#max;
   }
 
-  /** Takes a place; null: there is none. Returns what gives it back. */
+  /** Returns a function that releases the permit, or null if none is free. */
   take(): (() => void) | null {
     return this.isFull ? null : this.#taken.begin();
   }

@@ -1,4 +1,4 @@
-/** How often something may happen: `max` times at once, and as many again over each `windowMs`. */
+/** Allows a burst of `max`, and refills at `max` per `windowMs`. */
 export class TokenBucket {
   readonly #max: number;
   readonly #windowMs: number;
@@ -12,7 +12,7 @@ export class TokenBucket {
     this.#atMs = nowMs;
   }
 
-  /** Counts one. False: it is one too many. */
+  /** Returns false if the bucket is empty. */
   take(nowMs: number): boolean {
     this.#left = Math.min(this.#max, this.#left + ((nowMs - this.#atMs) / this.#windowMs) * this.#max);
     this.#atMs = nowMs;

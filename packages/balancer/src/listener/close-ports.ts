@@ -1,13 +1,13 @@
 import { Server } from 'node:net';
 
-/** A turn of the event loop this short leaves hardly anybody the time to come between the look at the queue and the close. */
+/** In an event loop turn this short, a connection is unlikely to arrive between the last poll and the close. */
 const shortTurnMs = 0.1;
-/** Where new connections never cease, some are refused in the end. */
+/** Under constant load the ports close after this time anyway, which resets some connections. */
 const timeoutMs = 250;
 
 /**
- * Closes listening sockets, then calls `done`. Closing the last descriptor resets what the kernel has queued and nobody has accepted, and
- * Node accepts one connection per turn: so it waits for a short turn in which nobody came.
+ * Closes listening sockets, then calls `done`. Closing the last descriptor resets the connections in the backlog, and Node accepts one
+ * connection per turn: so it waits for a short turn without a new connection.
  */
 export function closePorts(servers: readonly Server[], done: () => void): void {
   const latestMs = performance.now() + timeoutMs;
@@ -17,7 +17,7 @@ export function closePorts(servers: readonly Server[], done: () => void): void {
     hasArrival = true;
   };
   for (const server of servers) server.on('connection', arrived);
-  // Compiled before it matters: whoever comes while the close is under way is reset.
+  // Warms up the code, because a connection that arrives during the real close is reset.
   close(new Server());
   const look = (): void => {
     const nowMs = performance.now();
@@ -34,7 +34,7 @@ export function closePorts(servers: readonly Server[], done: () => void): void {
     }
     done();
   };
-  // The first one ends the turn that called: the sockets may have been looked at before.
+  // The first check never closes: the sockets may have been polled before this call.
   setImmediate(look);
 }
 

@@ -22,19 +22,15 @@ import { SlowClients } from './slow-clients.ts';
 
 type ListenTarget = ListenOptions & { readonly fd?: number };
 
-/** What a front tells, and asks. */
 export interface HttpListenerEvents {
   /** Whether requests wait for a connection to a worker. */
   isCrowded(): boolean;
-  /** A request has come. */
+  /** Called for each request. */
   request(): void;
   error(error: NodeJS.ErrnoException): void;
 }
 
-/**
- * The port that clients connect to: HTTP/1.1 and, where it is asked for, HTTP/2 on it. And, where it is asked for, the port
- * that tells clients who speak plain HTTP to come here.
- */
+/** The public port, with HTTP/1.1 and optionally HTTP/2, and the optional port that redirects plain HTTP to it. */
 export class HttpListener {
   readonly #server: Http1Server;
   readonly #redirect: Http1Server | null;
@@ -45,11 +41,11 @@ export class HttpListener {
   readonly #events: HttpListenerEvents;
   readonly #queues = new SendQueues();
   readonly #slow = new SlowClients(this.#queues, () => warnOfLimit(this.#context.log, 'bodyRate'));
-  /** Of both ports: what bounds them bounds this process. */
+  /** Shared by both ports, because the limits apply to the process. */
   readonly #connections = new ConnectionCounter();
   #timer: NodeJS.Timeout | null = null;
 
-  /** `proxyWaiting`: the places of connections whose PROXY header has not come, on both ports. */
+  /** `proxyWaiting` limits the connections whose PROXY header is pending, on both ports. */
   constructor(context: BalancerContext, tls: Tls | null, proxyWaiting: Semaphore, events: HttpListenerEvents) {
     this.#context = context;
     this.#events = events;
@@ -98,7 +94,7 @@ export class HttpListener {
     this.#server.listen(options, server === null ? done : () => server.listen(redirect, done));
   }
 
-  /** New limits hold for new connections, and times for all. */
+  /** Changed sizes apply to new connections, changed timeouts to all. */
   follow({ clientLimits, keepAliveMs }: BalancerSettings): void {
     for (const server of this.#servers) {
       applyLimits(server, clientLimits);
@@ -106,12 +102,12 @@ export class HttpListener {
     }
   }
 
-  /** TLS session tickets are sealed with this from now on. */
+  /** Sets the key for TLS session tickets. */
   sealWith(ticketKey: Buffer): void {
     this.#tls?.sealWith(ticketKey);
   }
 
-  /** Accepts no more connections, soon; clients that have one are told to take another one for their next request. */
+  /** Closes the ports shortly. Connected clients are told to reconnect for their next request. */
   refuseNew(): void {
     closePorts(this.#servers, () => {
       this.#fast.refuseNew();
@@ -119,20 +115,19 @@ export class HttpListener {
     });
   }
 
-  /** How many connections the fast lane has had, and how many of them it has given on. */
+  /** How many connections the fast lane has had, and how many of them it has handed over. */
   get lanes(): { readonly connections: number; readonly handedOver: number } {
     return this.#fast.counts;
   }
 
-  /** Every request that has begun has its answer, and all of that is with the kernel. */
+  /** All responses have been passed to the kernel completely. */
   get hasAnswered(): boolean {
     return this.#context.responses.count === 0 && this.#http2?.hasAnswered !== false;
   }
 
-  /** Closes the connections on which nothing is going on. */
   closeIdle(): void {
-    // For Node a connection is idle once its answer is written, however much of it the client has still to take: none is closed
-    // while there is such a one. Whoever asks meanwhile is served, and told to come no more.
+    // Node considers a connection idle once its response is written, even if much is still buffered. So none is closed until all responses
+    // are flushed. A request that arrives meanwhile is served with `Connection: close`.
     if (this.#context.responses.count === 0) {
       for (const server of this.#servers) server.closeIdleConnections();
       this.#fast.closeIdle();
@@ -152,7 +147,7 @@ export class HttpListener {
     this.#http2?.destroy();
   }
 
-  /** Cuts off clients that hold what they do not use, now and from time to time. */
+  /** Enforces the timeouts for slow and idle clients, and schedules the next check. */
   #look(): void {
     const { settings } = this.#context.cluster;
     const nowMs = performance.now();
@@ -167,7 +162,7 @@ export class HttpListener {
   }
 }
 
-/** A client that reads nothing, or whose body pauses, holds a connection that others wait for. */
+/** Shortens the timeouts, because a slow client holds an upstream connection that other requests wait for. */
 function inCrowds(settings: BalancerSettings): BalancerSettings {
   const { clientLimits } = settings;
   return {
@@ -180,12 +175,12 @@ function inCrowds(settings: BalancerSettings): BalancerSettings {
   };
 }
 
-/** Leads each connection behind its handshake to the version of HTTP that was agreed on, if its client is still known. */
+/** After the TLS handshake, passes each connection to the negotiated HTTP version, unless its client has reset it. */
 function guardHandshakes(server: Http1Server, http2: Http2Listener | null): void {
   const speakHttp1 = server.listeners('secureConnection');
   server.removeAllListeners('secureConnection');
   server.on('secureConnection', (socket: TLSSocket) => {
-    // Asked for the first time here: it is another socket than the one that has come in at the door.
+    // The TLS socket is a new object, so its address has not been read yet.
     if (addressOf(socket) === '') closeUnidentified(socket);
     else if (http2 !== null && socket.alpnProtocol === 'h2') http2.accept(socket);
     else for (const speak of speakHttp1) speak.call(server, socket);

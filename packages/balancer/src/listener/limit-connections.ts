@@ -6,7 +6,7 @@ import { refuseBytes } from '../http1/refusal.ts';
 import type { ConnectionCounter } from '../limits/connection-counter.ts';
 import { refusedMax } from '../limits/limits.ts';
 
-/** What is asked at the door; read for each connection anew. */
+/** Read again for each connection. */
 export interface ConnectionLimitSettings {
   readonly clientLimits: Pick<ClientLimits, 'connections' | 'addressConnections'>;
   /** Whether many clients share this address. */
@@ -14,8 +14,8 @@ export interface ConnectionLimitSettings {
 }
 
 /**
- * Closes the connection of a client that has no address: it had reset it before anybody looked. What it has sent can still be
- * read, and would be a request from nowhere, which apps take for one of their own machine.
+ * Closes a connection that was reset before its address was read. Its request is still readable, and apps may treat a request without an
+ * address as local.
  */
 export function closeUnidentified(socket: Socket): void {
   socket.on('error', () => {});
@@ -23,8 +23,8 @@ export function closeUnidentified(socket: Socket): void {
 }
 
 /**
- * Puts the bounds of connections in front of a server: what is above them costs no parser and no handshake. `connections`
- * is the count of all doors that share these bounds. `enter` is called with each connection that is let in, `noteRefusal` with the limit that another is above.
+ * Applies the connection limits before the server spends a parser or a handshake. Several servers may share `connections`. `enter` is
+ * called for each admitted connection, `noteRefusal` with the limit that a refused one exceeds.
  */
 export function limitConnections(
   server: Server,
@@ -40,7 +40,7 @@ export function limitConnections(
   const refuse = (socket: Socket, kind: 'address-busy' | 'full'): void => {
     socket.on('error', () => {});
     noteRefusal(kind === 'full' ? 'connections' : 'addressConnections');
-    // Nobody can be told before a handshake, and a flood is not worth a page each.
+    // No error page can be sent before a TLS handshake, and during a flood pages cost too much.
     if (server instanceof TlsServer || refused >= refusedMax) {
       socket.destroy();
       return;
@@ -53,7 +53,7 @@ export function limitConnections(
   };
   server.on('connection', (socket: Socket) => {
     const { clientLimits, isShared } = settings() ?? {};
-    // A socket that was in already comes again when an upgrade is not spoken.
+    // An admitted socket is emitted again after an ignored upgrade.
     if (clientLimits !== undefined && isShared !== undefined && !inside.has(socket)) {
       const address = addressOf(socket);
       if (address === '') return closeUnidentified(socket);

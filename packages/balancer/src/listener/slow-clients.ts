@@ -8,25 +8,24 @@ import { lastPipelined } from '../http1/pipelining.ts';
 import { abortConnection } from '../http1/refusal.ts';
 import { BodyRate } from '../limits/body-rate.ts';
 
-/** The limits that a look enforces. */
 export type SlowLimits = Pick<ClientLimits, 'firstByteMs' | 'bodyRate' | 'bodyGraceMs' | 'writeStallMs'>;
 
 interface WatchedClient extends SetEntry {
   readonly socket: Socket;
   readonly sinceMs: number;
   hasSpoken: boolean;
-  /** The body that is awaited, and how it comes. */
+  /** The body that is being received. */
   body: BodySource | null;
   pace: BodyRate | null;
-  /** When the kernel last took something of what waits for the client; null while nothing waits. */
+  /** When the kernel last accepted data for the client; null while nothing is buffered. */
   tookAtMs: number | null;
   taken: number;
   readonly taking: ReadProgress;
 }
 
 /**
- * Cuts off clients that hold what they do not use: silent connections, bodies that drip, answers that nobody reads. One
- * look at all connections now and then, and no timer for any of them. Heads are watched by Node's own parser.
+ * Disconnects clients that send nothing, send a body too slowly or do not read their response. One periodic check replaces a timer per
+ * connection. Node's server enforces the timeout for heads.
  */
 export class SlowClients {
   readonly #watched = new SwapRemoveSet<WatchedClient>();
@@ -41,7 +40,7 @@ export class SlowClients {
     this.#slowBody = slowBody;
   }
 
-  /** A connection that can be read from now on. One whose upgrade is not spoken comes again, as often as its client likes. */
+  /** Idempotent, because a connection is emitted again after each ignored upgrade. */
   watch(socket: Socket, nowMs: number): void {
     if (this.#known.has(socket)) return;
     this.#known.add(socket);
@@ -78,7 +77,7 @@ export class SlowClients {
   }
 }
 
-/** A new connection has sent nothing in time. Without an answer: a browser would take a 408 for that of its next request. */
+/** A new connection has sent nothing in time. It gets no response: a browser would take a 408 for that of its next request. */
 function isSilent(watched: WatchedClient, { firstByteMs }: SlowLimits, nowMs: number): boolean {
   if (watched.hasSpoken) return false;
   watched.hasSpoken = bytesOf(watched.socket) > 0;
@@ -99,7 +98,7 @@ function isStalled(watched: WatchedClient, { writeStallMs }: SlowLimits, nowMs: 
   return watched.taking.isStalled(watched.tookAtMs, writeStallMs, nowMs);
 }
 
-/** Bytes that the kernel has taken. A large write is one for a stream, however much of it the client has read. */
+/** Bytes that the kernel has accepted. Read from the handle, because the stream shows no progress within one large write. */
 function takenOf(socket: Socket): number {
   const handle = (socket as { _handle?: { readonly bytesWritten?: number; readonly writeQueueSize?: number } })._handle;
   if (handle?.bytesWritten === undefined || handle.writeQueueSize === undefined) {
@@ -108,7 +107,7 @@ function takenOf(socket: Socket): number {
   return handle.bytesWritten - handle.writeQueueSize;
 }
 
-/** The body that is awaited comes more slowly than it may, for longer than it has credit. */
+/** Whether the request body has fallen below the minimum rate. */
 function isDripping(watched: WatchedClient, limits: SlowLimits, passedMs: number): boolean {
   const turn = lastPipelined(watched.socket);
   if (turn === null || turn.body.isWhole || turn.down.isLingering) {
@@ -116,9 +115,9 @@ function isDripping(watched: WatchedClient, limits: SlowLimits, passedMs: number
     watched.pace = null;
     return false;
   }
-  // We hold it back: for its turn, or for a worker that does not take it.
+  // The balancer has paused the body, for an earlier request or for a slow worker.
   if (turn.body.stream.readableFlowing !== true) return false;
-  // Of what comes only the content counts: chunks of one byte behind thousands of extensions are as slow as they look.
+  // Only content counts, so chunk extensions cannot make a slow body look fast.
   const { bytesRead } = turn.body;
   if (watched.pace === null || watched.body !== turn.body) {
     watched.body = turn.body;
@@ -128,7 +127,7 @@ function isDripping(watched: WatchedClient, limits: SlowLimits, passedMs: number
   return watched.pace.isTooSlow(bytesRead, limits, passedMs);
 }
 
-/** What the kernel still holds for a client that does not read must go at once, not when it has given up sending it. */
+/** A reset frees the kernel's send buffer at once. After a normal close the kernel would keep trying to send it. */
 function reset(socket: Socket): void {
   if (socket instanceof TLSSocket) socket.destroy();
   else socket.resetAndDestroy();

@@ -2,7 +2,6 @@ import type { ClientLimits } from '@limpet/core';
 import type { Logger } from './log.ts';
 import { warnRateLimited } from './warn-rate-limited.ts';
 
-/** What a request was refused for, in the words of the operator. */
 const reasons = {
   headBytes: 'its head is larger than --head-bytes',
   headerLines: 'it has more header lines than --header-lines',
@@ -21,17 +20,17 @@ export type ReportedLimit = keyof typeof reasons;
 
 const hourMs = 3_600_000;
 
-/** Tells the operator, once an hour, which option has refused a request: its client is told in other words. */
+/** Logs, once an hour, which option has refused a request. The client's error page does not name it. */
 export const warnOfLimit = (log: Pick<Logger, 'warn'>, limit: ReportedLimit): void =>
   warnRateLimited(log, `limit ${limit}`, {}, `refused a request: ${reasons[limit]} allows`, {
     most: 1,
     everyMs: hourMs,
   });
 
-/** What most proxies and browsers take of an answer's head. */
+/** The largest response head that most proxies and browsers accept. */
 const usualHeadBytes = 64 * 1024;
 
-/** Tells the operator, once an hour, that a node sets more cookies and headers than others may take. */
+/** Warns, once an hour, of a response head that proxies and browsers may refuse. */
 export function warnOfLargeHead(log: Pick<Logger, 'warn'>, node: string | null, bytes: number): void {
   if (bytes > usualHeadBytes) {
     const text = 'the head of an answer is larger than 64 KiB: some browsers and proxies refuse it';

@@ -1,7 +1,7 @@
 import { writeLog } from '@limpet/transport';
 import pino from 'pino';
 
-/** The balancer's own log, into its output file. Never a cookie, an id of a session or a request's bytes. */
+/** The balancer's own log. It must never contain a cookie, a session id or bytes of a request. */
 export type Logger = Pick<pino.Logger, 'debug' | 'warn' | 'error'>;
 
 /** Control characters that JSON leaves as they are: DEL, and C1, of which \x9b begins a command of a terminal. */
@@ -10,10 +10,10 @@ const escapeControl = (character: string): string => `\\u${character.charCodeAt(
 
 export const escapeControls = (line: string): string => line.replace(controls, escapeControl);
 
-/** Of an error only what Node itself says: parsers hang the bytes they were reading on theirs, and a cookie may be among them. */
+/** Logs only the standard fields: parsers attach their input to errors, and it may contain a cookie. */
 const describeError = ({ name, code, message, stack }: NodeJS.ErrnoException) => ({ name, code, message, stack });
 
-/** A log on standard output, written at once so that nothing is lost at an exit but what the disk has no room for. No line holds a control character. */
+/** Writes synchronously, so that an exit loses no line unless the disk is full. Control characters are escaped. */
 export const createLog = (fd = 1): Logger & Pick<pino.Logger, 'level'> =>
   pino(
     {

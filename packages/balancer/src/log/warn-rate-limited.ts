@@ -1,7 +1,7 @@
 import { affinityMissLogMs } from '../limits/limits.ts';
 import type { Logger } from './log.ts';
 
-/** How often one kind is told. Three of them are enough to see what they have in common. */
+/** Three warnings of one kind are enough to show what they have in common. */
 const usual = { most: 3, everyMs: affinityMissLogMs };
 
 interface WarningWindow {
@@ -10,7 +10,6 @@ interface WarningWindow {
   untold: number;
 }
 
-/** What each log has been told of. */
 const kindsOf = new WeakMap<object, Map<string, WarningWindow>>();
 
 /**

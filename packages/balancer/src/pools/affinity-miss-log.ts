@@ -8,12 +8,12 @@ interface SuppressedMisses {
 }
 
 /**
- * Writes down that users are not served where they belong, and why: the first of them at once, those that follow for the same
- * reason as a number. When an upstream dies, all its users move at the same time.
+ * Logs affinity misses: the first at once, and later ones with the same reason as a count, because all users of a dead upstream move at the
+ * same time.
  */
 export class AffinityMissLog {
   readonly #log: Pick<Logger, 'warn'>;
-  /** By upstream and reason: not more than there are of them. */
+  /** Keyed by upstream and reason, which bounds its size. */
   readonly #untold = new Map<string, SuppressedMisses>();
 
   constructor(log: Pick<Logger, 'warn'>) {
@@ -30,7 +30,7 @@ export class AffinityMissLog {
     );
   }
 
-  /** The same of a node of the app, whose users lose what it has in its memory. */
+  /** A miss at a node: its users lose the state that the app kept in memory. */
   noteNode({ by, from, why }: AffinityMiss, to: string | null, nowMs: number): void {
     const requests = this.#count(keyOf(nodePool, from, why), nowMs);
     if (requests === null) return;
@@ -40,7 +40,7 @@ export class AffinityMissLog {
     );
   }
 
-  /** None of the upstreams of `version` can take somebody who belongs to it or was to see it. */
+  /** No upstream of `version` can take a user who is assigned to that version. */
   noteStray(pool: string, version: string, to: string, nowMs: number): void {
     const requests = this.#count(`${pool} version ${version}`, nowMs);
     if (requests === null) return;
@@ -50,7 +50,7 @@ export class AffinityMissLog {
     );
   }
 
-  /** Requests to tell of now; null: none yet. */
+  /** Returns the number of requests to log now, or null while logging is suppressed. */
   #count(key: string, nowMs: number): number | null {
     const untold = this.#untold.get(key) ?? { toldAt: Number.NEGATIVE_INFINITY, requests: 0 };
     this.#untold.set(key, untold);
@@ -63,6 +63,6 @@ export class AffinityMissLog {
   }
 }
 
-/** Of an upstream that the pool has lost only cookies know, and there may be any number of names in those. */
+/** Names of removed upstreams come from cookies and are unbounded, so they share one key. */
 const keyOf = (pool: string, from: string, why: AffinityMiss['why']): string =>
   why === 'gone' ? `${pool} gone` : `${pool} ${from} ${why}`;

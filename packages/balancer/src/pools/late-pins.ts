@@ -2,10 +2,10 @@ import type { FreshKey, PinTable } from '@limpet/core';
 
 /** Requests that may wait at a time. When there are more, a client is making ids up, and further ones do not wait. */
 const waitingMax = 1_000;
-/** Ids of which no balancer has told in time. Requests do not wait for them again. */
+/** Maximum remembered ids that no balancer reported in time. Requests do not wait for them again. */
 const unknownMax = 10_000;
 
-/** With several balancers, a client's next request may arrive before the other balancer has told where the last answer has pinned it. */
+/** With several balancers, a client's next request may arrive before the pin that another balancer has just learned. */
 export class LatePins {
   readonly #table: PinTable;
   readonly #waiting = new Set<() => void>();
@@ -36,7 +36,7 @@ export class LatePins {
     });
   }
 
-  /** To be called when other balancers have told of pins. */
+  /** Call when pins from other balancers have arrived. */
   look(): void {
     for (const look of [...this.#waiting]) look();
   }

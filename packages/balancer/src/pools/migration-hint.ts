@@ -1,6 +1,6 @@
 import type { DetectedId } from '@limpet/core';
 
-/** What an app with sessions of its own is to have instead of them: where it comes from, and how it is used. */
+/** The import and the call that replace an app's own session layer with Limpet's. */
 interface MigrationHint {
   readonly names: RegExp;
   readonly lines: readonly [string, string];

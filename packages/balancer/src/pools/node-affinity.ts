@@ -30,7 +30,7 @@ import type { RequestContext } from '../state/request-context.ts';
 import type { AffinityMissLog } from './affinity-miss-log.ts';
 import { migrationHintLines } from './migration-hint.ts';
 
-/** Nodes that are gone and still known by name: their users are told from new ones. */
+/** Removed nodes whose names are remembered, to distinguish their users from new ones. */
 const formerMax = 256;
 
 /** What node affinity needs of its balancer. */
@@ -40,14 +40,14 @@ export interface NodeSource {
 }
 
 /**
- * Holds users at their node whose session is not Limpet's: the app keeps it in its own memory. They are held as at foreign programs
- * (packages/core/src/affinity), with one table of pins for both. A session of Limpet goes before all of that.
+ * Session affinity for apps that keep sessions in their own memory. It uses the same rules and pin table as external upstreams
+ * (packages/core/src/affinity). A Limpet session takes precedence.
  */
 export class NodeAffinity {
   readonly #table: PinTable;
   readonly #log: Pick<Logger, 'warn'>;
   readonly #broken: AffinityMissLog;
-  /** Called when an answer may have made new pins, before it is sent to its client. */
+  /** Called when a response may have made new pins, before it is sent to its client. */
   readonly #told: () => void;
   #policy: NodeStickiness = { stickiness: null, failback: false };
   #common: AffinitySettings | null = null;
@@ -57,13 +57,13 @@ export class NodeAffinity {
   #routes: RoutingTable | null = null;
   /** By version that is asked for. */
   #candidates = new Map<string, readonly UpstreamCandidate[]>();
-  /** An answer has said that the app has none of Limpet's sessions. Null: there was no answer yet. */
+  /** A response has said that the app has none of Limpet's sessions. Null: there was no response yet. */
   #isNeeded: boolean | null = null;
-  /** Versions of the app that have asked for Limpet's sessions. Each of their nodes may do so later than others: a page may load the code. */
+  /** Versions of the app that use Limpet's sessions. Tracked per version, because a node may load the session code lazily. */
   readonly #withSessions = new Set<number>();
-  /** Some answer has given out an id of the app's own. */
+  /** A response has set a session id of the app's own. */
   #hasIds = false;
-  /** The operator has been told what that means. */
+  /** The warning about the app's own sessions has been logged. */
   #isTold = false;
 
   constructor(table: PinTable, log: Pick<Logger, 'warn'>, broken: AffinityMissLog, told: () => void) {
@@ -80,14 +80,14 @@ export class NodeAffinity {
     this.#pins = null;
   }
 
-  /** What other balancers have learned, and told of. */
+  /** Takes pins from other balancers. */
   learn(pins: readonly Pin[]): void {
     if (this.#hasIds || !pins.some(({ pool, isLearned }) => pool === nodePool && isLearned)) return;
     this.#hasIds = true;
     this.#isTold = true;
   }
 
-  /** Whether no option says how users are held. */
+  /** Whether stickiness is not configured. */
   get isDefault(): boolean {
     return this.#policy.stickiness === null;
   }
@@ -110,7 +110,7 @@ export class NodeAffinity {
     return this.#isNeeded !== false || this.#hasIds || head.cookie?.includes('limpet-node=') === true;
   }
 
-  /** What this request is held by; null: nothing but its session, or the load. */
+  /** The pins that apply to this request; null if only its session or the load decides. */
   pinsOf(request: RequestContext, routes: RoutingTable | null): PoolPins | null {
     return routes !== null && this.#concerns(request) ? this.pinsFor(routes) : null;
   }
@@ -130,7 +130,7 @@ export class NodeAffinity {
     return this.#pins;
   }
 
-  /** The nodes as this user may be sent there. */
+  /** The nodes that this user may be routed to. */
   candidatesFor(
     routes: RoutingTable,
     { greeting }: RequestContext,
@@ -144,7 +144,7 @@ export class NodeAffinity {
     return candidates;
   }
 
-  /** Takes note of what an answer says of its app, and gives whether that has Limpet's sessions. */
+  /** Records and returns whether the member's version of the app uses Limpet's sessions. */
   hasSessions({ hasSessions }: ResponseHead, { arm = 0 }: Member): boolean {
     if (hasSessions) this.#withSessions.add(arm);
     const isKnown = this.#withSessions.has(arm);
@@ -158,11 +158,11 @@ export class NodeAffinity {
     if (choice.broken !== null) this.#broken.noteNode(choice.broken, to, performance.now());
   }
 
-  /** Tells the other balancers what is new, and the operator, once, that a session of the app's own has begun. `given`: its id. */
+  /** Shares new pins with the other balancers, and warns once if the app has its own sessions. `given`: the id that it has set. */
   noteAnswered(given: DetectedId | null, node: NodeId, hasSessions: boolean): void {
     if (given !== null) {
       this.#hasIds = true;
-      // Beside Limpet's sessions other ids are mostly no sessions.
+      // In an app that uses Limpet's sessions, other ids are rarely session ids.
       const isSession = !hasSessions || isSessionName(given.name);
       if (isSession && !this.#isTold) {
         const remedy = `Two lines of code keep them: ${migrationHintLines(given)}`;
@@ -204,7 +204,7 @@ export class NodeAffinityRequest {
   /** Null: its session, or the load of the nodes, says where it goes. */
   #resolver: AffinityResolver | null = null;
   readonly #isConcerned: boolean;
-  /** Where the visitor has sent it last. */
+  /** The resolver's latest choice. */
   #member: Member | null = null;
   /** That node alone has what the app keeps in memory for its user. */
   isHeld = false;
@@ -216,7 +216,10 @@ export class NodeAffinityRequest {
     this.#isConcerned = isConcerned;
   }
 
-  /** The member for the next attempt; null: stickiness does not decide it. `signedIn`: where the client has signed in its connection. */
+  /**
+   * The member for the next attempt; null: stickiness does not decide it. `signedIn`: the members at which the client has authenticated its
+   * connection.
+   */
   place(routes: RoutingTable, avoid: NodeId | null, signedIn: readonly Member[]): Member | null {
     this.#member = null;
     const resolver = this.#isConcerned ? this.#visitorIn(routes) : null;
@@ -225,7 +228,7 @@ export class NodeAffinityRequest {
     const own = signedIn.length === 0 ? null : addressesOf(candidates, signedIn);
     let choice = resolver.choose(candidates, none, choiceInputsNow(), own);
     this.isHeld = choice.kind === 'upstream' && !['load', 'group', 'moved'].includes(choice.by);
-    // A held user stays until a view says that the node is gone: a connection may break while its node lives.
+    // A pinned user stays until a view says that the node is gone: a connection may break while its node lives.
     if (avoid !== null && !this.isHeld && choice.kind === 'upstream' && choice.name === avoid) {
       const tried = new Set(candidates.find(({ name }) => name === avoid)?.addresses);
       const other = resolver.choose(candidates, tried, choiceInputsNow());
@@ -237,7 +240,7 @@ export class NodeAffinityRequest {
     return this.#member;
   }
 
-  /** Takes note of an answer from there, and adds what its user is known by from now on. */
+  /** Learns pins from the member's response, and adds affinity cookies to it. */
   read(head: ResponseHead, member: Member): void {
     if (!head.isFinal || head.fault !== null || head.verdict !== undefined) return;
     const hasSessions = this.#affinity.hasSessions(head, member);
@@ -268,7 +271,7 @@ export class NodeAffinityRequest {
     return greeting?.isDrawn === true && this.#member !== null && (this.#member.arm ?? 0) !== greeting.arm;
   }
 
-  /** The body of an answer that is held whole. */
+  /** Learns the connection id from the buffered body of an Engine.IO handshake. */
   readBody(first: BodyChunk | undefined): void {
     if (this.#resolver === null || first === undefined || !opensConnection(this.#request.head.path)) return;
     this.#resolver.opened(bufferOf(first).toString('latin1', 0, openingBytes), Date.now());

@@ -37,7 +37,7 @@ export class PoolUpstream implements UpstreamCandidate {
     this.fullName = formatUpstream(pool, name);
     this.weight = weight;
     this.#site = { protocol: protocol === 'https:' ? 'https:' : 'http:', host: hostname, verification, budget };
-    // Until the supervisor tells of its addresses the name is resolved with each connection.
+    // Until the supervisor sends its addresses the name is resolved with each connection.
     this.#reach([host]);
   }
 
@@ -55,7 +55,7 @@ export class PoolUpstream implements UpstreamCandidate {
     return this.#state?.health ?? 'up';
   }
 
-  /** The same, whatever is known of its health. */
+  /** This upstream as if it were healthy. */
   get asUp(): UpstreamCandidate {
     const { name, weight, mode, warmth, inFlight, isFull, addresses } = this;
     return { name, weight, mode, health: 'up', warmth, inFlight, isFull, addresses };
@@ -75,7 +75,7 @@ export class PoolUpstream implements UpstreamCandidate {
     if (state.addresses.length > 0) this.#reach(state.addresses);
   }
 
-  /** What has changed since the last report; null: nothing. */
+  /** Returns null if nothing has changed since the last report. */
   report(pool: string): UpstreamReport | null {
     const { name, inFlight } = this;
     if (!this.seen.isNews && inFlight === this.#toldInFlight) return null;

@@ -24,28 +24,27 @@ import { LatePins } from './late-pins.ts';
 import { NodeAffinity } from './node-affinity.ts';
 import { ServedPool } from './served-pool.ts';
 
-/** Who hears of what happens at upstreams. */
 export interface PoolsEvents {
   reports(reports: readonly UpstreamReport[]): void;
   pins(pins: readonly Pin[]): void;
 }
 
-/** Programs that Limpet did not start, in pools, with everything that this balancer knows of them. */
+/** All pools of external upstreams, with their state in this balancer. */
 export class Pools {
   readonly #events: PoolsEvents;
   readonly #log: Pick<Logger, 'warn' | 'error'>;
   readonly #budget: ConnectionBudget;
   readonly broken: AffinityMissLog;
-  /** For what no pool serves. */
+  /** Affinity for requests that match no pool. */
   readonly nodes: NodeAffinity;
-  /** One for all pools: it outlives a change of them. */
+  /** Shared by all pools, so that pins survive a reconfiguration. */
   readonly #pins = new PinTable();
   readonly #late = new LatePins(this.#pins);
   #served: readonly ServedPool[] = [];
   #states: readonly UpstreamState[] = [];
   #timer: NodeJS.Timeout | null = null;
 
-  /** `budget`: of the connections of this process. */
+  /** `budget` limits all upstream connections of this process. */
   constructor(log: Pick<Logger, 'warn' | 'error'>, events: PoolsEvents, budget = new ConnectionBudget()) {
     this.#log = log;
     this.#budget = budget;
@@ -54,7 +53,7 @@ export class Pools {
     this.nodes = new NodeAffinity(this.#pins, log, this.broken, () => this.tellPins());
   }
 
-  /** Takes these for the pools there are. */
+  /** Replaces the configuration of the pools. */
   follow(
     plans: readonly PoolPlan[],
     common: AffinitySettings,
@@ -77,19 +76,19 @@ export class Pools {
     for (const pool of this.#served) pool.follow(states);
   }
 
-  /** What other balancers have learned. */
+  /** Takes pins from other balancers. */
   learn(pins: readonly Pin[]): void {
     this.#pins.learn(pins, Date.now());
     this.nodes.learn(pins);
     this.#late.look();
   }
 
-  /** Tells all that is pinned here, to a supervisor that may have just come. */
+  /** Sends all pins, because a restarted supervisor has none. */
   tellAllPins(): void {
     for (const pins of packPins(this.#pins.all(Date.now()))) this.#events.pins(pins);
   }
 
-  /** Tells what is new, at once: its client may come back to another balancer. */
+  /** Sends new pins at once, because the client's next request may reach another balancer. */
   tellPins(): void {
     const news = this.#pins.news();
     if (news.length > 0) for (const pins of packPins(news)) this.#events.pins(pins);
@@ -101,8 +100,8 @@ export class Pools {
   }
 
   /**
-   * Waits for what another balancer may have just learned of whom a request is from. Null: there is nothing to wait for. `pool`: null for
-   * the nodes.
+   * Waits for a pin that another balancer may have just learned for this client. Null: there is nothing to wait for. `pool`: null for the
+   * nodes.
    */
   untilKnown(request: RequestContext, pool: ServedPool | null, table: RoutingTable | null): Promise<unknown> | null {
     const pins = pool?.pins ?? this.nodes.pinsOf(request, table);
@@ -112,8 +111,8 @@ export class Pools {
   }
 
   /**
-   * Takes somebody to `shop/n1`, an upstream or a version: the Set-Cookie lines for that, and where the pool begins. Null when nobody can go
-   * there now, or the pool does not serve this host: his browser would never send the cookie back.
+   * Pins a user to an upstream or version such as `shop/n1`, and returns the Set-Cookie lines and the pool's path. Returns null if the
+   * target is unavailable, or if the pool does not serve this host: the browser would never send it the cookie.
    */
   guide(
     to: string,
@@ -128,7 +127,7 @@ export class Pools {
     return cookies && { cookies, path };
   }
 
-  /** The Set-Cookie lines by which somebody whom links have taken elsewhere is back where he belongs. */
+  /** The Set-Cookie lines that undo a user's pin links. */
   release(visit: AffinityRequest): readonly string[] {
     return this.#served.flatMap(({ pins }) => pins.link.end(visit) ?? []);
   }
@@ -137,7 +136,7 @@ export class Pools {
     return this.#served.some(({ isServing }) => isServing);
   }
 
-  /** Requests under way there, without tunnels. */
+  /** Requests in flight in all pools, without tunnels. */
   get inFlight(): number {
     let inFlight = 0;
     for (const { upstreams } of this.#served)
@@ -145,12 +144,12 @@ export class Pools {
     return inFlight;
   }
 
-  /** Requests may be waiting for a place at some upstream. */
+  /** Requests may be waiting for a full upstream. */
   get isCrowded(): boolean {
     return this.#served.some((pool) => pool.isFull);
   }
 
-  /** Tells soon what has been seen of upstreams, once for all that happens until then. */
+  /** Schedules an early report of the upstream stats. Calls until then share that report. */
   reportSoon(): void {
     this.#timer ??= setTimeout(() => this.report(), reportPauseMs);
   }

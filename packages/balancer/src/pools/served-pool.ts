@@ -19,22 +19,22 @@ import { PoolUpstream } from './pool-upstream.ts';
 /** Upstreams of earlier configurations that are remembered. */
 const formerMax = 1_000;
 
-/** A pool at work in this balancer. It may change while requests are on their way in it. */
+/** A pool's state in this balancer. It may be reconfigured while requests are in flight. */
 export class ServedPool {
   #plan: PoolPlan;
   #pins: PoolPins;
   #verification: TlsVerification;
-  /** Upstreams that it has lost, the last ones: their users still belong to a version. */
+  /** Recently removed upstreams, kept because their users still belong to a version. */
   #former: readonly UpstreamPlan[] = [];
-  /** By what their plans say. */
+  /** Keyed by the JSON of their plans. */
   #known: ReadonlyMap<string, PoolUpstream> = new Map();
   upstreams: readonly PoolUpstream[] = [];
   readonly #log: Pick<Logger, 'error'>;
   readonly #budget: ConnectionBudget;
-  /** Requests that wait until some upstream has a place, in order. */
+  /** Requests that wait until some upstream is below its request limit, in order. */
   readonly #waiting: (() => void)[] = [];
 
-  /** `table`: who is pinned where, in all pools. */
+  /** `table` holds the pins of all pools. */
   constructor(
     plan: PoolPlan,
     common: AffinitySettings,
@@ -66,7 +66,7 @@ export class ServedPool {
     return this.#pins;
   }
 
-  /** Upstreams that are as they were keep their connections. What runs at the others finishes. */
+  /** Unchanged upstreams keep their connections. Running requests at the others finish. */
   change(plan: PoolPlan, common: AffinitySettings, table: PinTable): void {
     if (plan.caFile !== this.#plan.caFile || plan.isVerified !== this.#plan.isVerified) {
       this.#verification = planVerification(plan, this.#log);
@@ -95,17 +95,17 @@ export class ServedPool {
     this.#known = new Map();
   }
 
-  /** As far as the supervisor has found out. */
+  /** According to the supervisor's health checks. */
   get isServing(): boolean {
     return this.upstreams.some(({ health, mode }) => health === 'up' && mode !== 'off');
   }
 
-  /** Nobody is up who would take newcomers. */
+  /** No healthy upstream accepts new clients. */
   get isDown(): boolean {
     return !this.upstreams.some(({ health, mode }) => health === 'up' && mode === 'serve');
   }
 
-  /** Some upstream serves newcomers, and has no place for one now. */
+  /** An upstream that accepts new clients is at its request limit. */
   get isFull(): boolean {
     return this.upstreams.some(({ health, mode, isFull }) => health === 'up' && mode === 'serve' && isFull);
   }
@@ -122,7 +122,7 @@ export class ServedPool {
     for (const look of this.#waiting.splice(0)) look();
   }
 
-  /** Waits until it is worth to look for a place again. False: not within `ms`, or too many wait already. */
+  /** Waits until an upstream may have room. Resolves to false if `ms` has passed or the queue is full. */
   untilLeft(ms: number): Promise<boolean> {
     if (ms <= 0 || this.#waiting.length >= poolWaitingMax) return Promise.resolve(false);
     return new Promise((resolve) => {
@@ -138,7 +138,7 @@ export class ServedPool {
     });
   }
 
-  /** A request has ended here: whoever has waited longest looks, before anybody else can come. */
+  /** Call when a request has ended: wakes the oldest waiting request before a new one can take its permit. */
   left(): void {
     this.#waiting.shift()?.();
   }
@@ -147,7 +147,7 @@ export class ServedPool {
     return this.upstreams.flatMap((upstream) => upstream.report(this.name) ?? []);
   }
 
-  /** Nobody is sent there any more. What runs there finishes. */
+  /** Stops routing to the pool. Running requests finish. */
   close(): void {
     this.#closeBut(new Set());
     this.upstreams = [];
@@ -159,7 +159,7 @@ export class ServedPool {
   }
 }
 
-/** The supervisor has read the file, too, and would not have started with a wrong one: it was changed since. */
+/** The supervisor validated the CA file at its start, so an error here means that the file has changed since. */
 function planVerification(plan: PoolPlan, log: Pick<Logger, 'error'>): TlsVerification {
   try {
     const { rejectUnauthorized, ...trust } = trustOf(plan);

@@ -23,10 +23,10 @@ import type { TlsVerification, UpgradeTarget } from '../upstream/upstream-target
 /** What all connections to an upstream have in common. */
 export interface UpstreamConnectOptions {
   readonly protocol: 'http:' | 'https:';
-  /** As its URL names it: what its certificate must be for, whichever address is behind the name now. */
+  /** The host in the URL. The certificate must match it, whichever address it resolves to. */
   readonly host: string;
   readonly verification: TlsVerification;
-  /** Of the connections of this process. */
+  /** Limits all upstream connections of this process. */
   readonly budget: ConnectionBudget;
 }
 
@@ -50,7 +50,7 @@ export class UpstreamAddress implements RequestDispatcher, CandidateAddress {
   constructor({ protocol, host, verification, budget }: UpstreamConnectOptions, address: string) {
     this.tag = tagOf(address);
     const { hostname, port } = new URL(`${protocol}//${address}`);
-    // Never by the client's Host line, which undici and Node would take: it would choose what the certificate has to be for.
+    // undici and Node default to the Host header, which would let the client choose the name that the certificate must match.
     const servername = isIP(bare(host)) === 0 ? host : '';
     const tls = protocol === 'https:' ? { ...verification, servername } : null;
     const usualPort = tls === null ? 80 : 443;
@@ -97,7 +97,7 @@ export class UpstreamAddress implements RequestDispatcher, CandidateAddress {
     this.#pool.dispatch(this.#named(request), handler);
   }
 
-  /** The same over a connection of its own, which is closed afterwards: where a kept one broke, the others may be as dead. */
+  /** Dispatches over a new, single-use connection: after one keep-alive connection broke, the others may be dead too. */
   readonly anew: RequestDispatcher = {
     dispatch: (request, handler) => {
       const client = new Client(this.#origin, this.#options);
@@ -111,12 +111,12 @@ export class UpstreamAddress implements RequestDispatcher, CandidateAddress {
     return { ...own, dispatch: (request, handler) => own.dispatch(this.#named(request), handler) };
   }
 
-  /** All under one name: undici would open a new TLS connection for each Host that clients send. */
+  /** Fixes the server name: undici would open a new TLS connection for each Host that clients send. */
   #named(request: WireRequest): WireRequest & { readonly servername: string } {
     return { ...request, servername: this.#host };
   }
 
-  /** What runs there finishes. */
+  /** Running requests finish. */
   close(): void {
     this.#fast?.close();
     this.#pool.close().catch(() => {});

@@ -2,7 +2,7 @@ import { type UpstreamReport, usersReportedMax } from '@limpet/core';
 
 type UpstreamCounts = Pick<UpstreamReport, 'served' | 'errors' | 'refused' | 'broken' | 'late'>;
 
-/** What was seen of an upstream since it was last told. */
+/** An upstream's counters since the last report. */
 export class UpstreamStats {
   #counts = noCounts();
   #users = new Set<number>();
@@ -10,7 +10,7 @@ export class UpstreamStats {
   #failedInRow = 0;
   #isNews = false;
 
-  /** It has answered. `user`: whom, if that can be told. */
+  /** `user` identifies the client, if known. */
   answered(status: number, user: number | null): void {
     this.#note(status < 500 ? 'served' : 'errors');
     if (user !== null && this.#users.size < usersReportedMax) this.#users.add(user);
@@ -20,13 +20,13 @@ export class UpstreamStats {
     this.#note(how);
   }
 
-  /** A request that belongs there goes elsewhere. */
+  /** Counts an affinity miss. */
   moved(): void {
     this.#moved += 1;
     this.#isNews = true;
   }
 
-  /** Something has happened. */
+  /** Whether there is anything to report. */
   get isNews(): boolean {
     return this.#isNews;
   }

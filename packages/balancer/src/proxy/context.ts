@@ -31,7 +31,7 @@ export interface BalancerContext<To = NodeConnections> {
   readonly traffic: Traffic;
   readonly accessLog: AccessLog;
   readonly log: Logger;
-  /** Tells the supervisor that a connection to this node broke (P7). */
+  /** Tells the supervisor that a connection to this node broke. */
   readonly reset: (to: To) => void;
   /** Asks the supervisor to move this user's sessions. */
   readonly put: (family: SessionFamily, to: PinTarget) => void;

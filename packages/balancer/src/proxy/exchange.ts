@@ -98,7 +98,7 @@ class Attempt implements ResponseHandler, PendingAttempt {
     if (isLong && body.length !== null) headers.push('Content-Length', String(body.length));
     headers.push(...splitLines(this.#side.lines));
     if (isLong) {
-      // undici's own timeout counts from the head; an upload may take longer than that, so ours counts from its progress.
+      // undici's own timeout counts from the head; an upload may take longer than that, so this one counts from its progress.
       this.#upload = new Upload(
         body,
         () => this.#timer?.refresh(),
@@ -139,7 +139,7 @@ class Attempt implements ResponseHandler, PendingAttempt {
     this.#head = head;
     this.#stopClock();
     if (head.verdict !== undefined) return;
-    // Whole with its head. undici wants the bytes that a Content-Length names, and a 304 may name those of another answer.
+    // These have no body, but undici would wait for the Content-Length that a 304 may contain.
     if (status === 204 || status === 304) return this.#finish({ kind: 'held', head, body: [] });
     this.#isHeld = head.bytes !== null && head.bytes <= heldBytesMax;
     if (this.#down.isGone) this.#boundUnread();
@@ -149,7 +149,7 @@ class Attempt implements ResponseHandler, PendingAttempt {
   data(chunk: BodyChunk): void {
     this.#back = 'part';
     if (this.#isDone) return;
-    // An answer with a known end may take as long as it likes, as long as it goes on.
+    // A response of known length has no time limit while it makes progress.
     if (this.#isUnread && this.#head?.bytes !== null) this.#timer?.refresh();
     if (this.#isHeld) this.#chunks.push(chunk);
     else if (this.#isOut && !this.#down.write(bufferOf(chunk))) this.#controller?.pause();
@@ -174,7 +174,7 @@ class Attempt implements ResponseHandler, PendingAttempt {
     if (this.#upload?.errored && body.kind === 'long' && body.source.stream.destroyed)
       return this.#finish({ kind: 'gone' });
     if (this.#controller === null) return this.#finish({ kind: 'unsent', why: codeOf(error) ?? 'no connection' });
-    // The worker's own word stands in the head alone: what broke off behind it says nothing.
+    // A verdict is complete with its head, so a later error does not matter.
     if (this.#head?.verdict !== undefined) return this.end();
     const code = codeOf(error);
     if (code === 'UND_ERR_HEADERS_TIMEOUT' || error.message === 'no answer in time')
@@ -198,7 +198,7 @@ class Attempt implements ResponseHandler, PendingAttempt {
   #admit() {
     if (this.#upload === null || !this.#isAdmitAwaited) return;
     this.#isAdmitAwaited = false;
-    // A refusal needs no body, and what has not been read can still go elsewhere.
+    // A refusal needs no body, and an unread body can still be sent to another node.
     queueMicrotask(() => {
       if (this.#head?.verdict !== undefined || this.#isDone) return;
       this.#upload?.admit();
@@ -228,14 +228,14 @@ class Attempt implements ResponseHandler, PendingAttempt {
     this.#controller?.abort(new Error('the client left'));
   }
 
-  /** The client has left an answer that has begun. It may never end, or stop in its middle: its connection to the node is closed then. */
+  /** Limits how long a response is read after its client has left, because it may never end. */
   #boundUnread(): void {
     if (this.#isDone || this.#isUnread) return;
     this.#isUnread = true;
     this.#timer = setTimeout(() => this.#abandon(), unreadMs);
   }
 
-  /** What has not begun to arrive from a dead worker never will. */
+  /** Aborts the attempt if no byte of the dead worker's response has arrived. */
   upstreamDied(): void {
     if (this.#isDone || this.#back !== 'nothing') return;
     if (this.#controller === null) this.#finish({ kind: 'unsent' });
@@ -260,7 +260,7 @@ class Attempt implements ResponseHandler, PendingAttempt {
   }
 }
 
-/** What Limpet in the worker has answered instead of the app. An app's own 421 has no verdict: an answer like any other. */
+/** The result if Limpet in the worker responded instead of the app. An app's own 421 has no verdict, and is forwarded. */
 export function workerVerdictOf({ status, verdict, view }: ResponseHead): AttemptResult | null {
   if (verdict === undefined) return null;
   // Nothing has run there.
@@ -270,7 +270,7 @@ export function workerVerdictOf({ status, verdict, view }: ResponseHead): Attemp
   return { kind: 'verdict', outcome: verdict as WorkerVerdict, isLate: status === 504 };
 }
 
-/** The worker's answer is no HTTP. Not so when the connection ended in the middle of a good head. */
+/** Whether the response is invalid HTTP. A valid head that was cut off is not. */
 export function isMalformedResponse(error: unknown): boolean {
   const code = codeOf(error);
   if (code === 'HPE_INVALID_EOF_STATE') return false;

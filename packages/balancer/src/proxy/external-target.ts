@@ -6,10 +6,7 @@ import type { UpstreamAddress } from '../pools/upstream-address.ts';
 import { affinityResponseOf, choiceInputsNow } from '../state/affinity-request.ts';
 import type { UpgradeTarget, UpstreamTarget } from '../upstream/upstream-target.ts';
 
-/**
- * A program that Limpet did not start. It is told nothing but the request, and nothing that it says to a balancer is believed:
- * its `Limpet-*` fields are left out like those of clients, and mean nothing.
- */
+/** An external upstream. It gets no internal headers, and `Limpet-*` headers in its responses are ignored and removed. */
 export class ExternalTarget implements UpstreamTarget {
   readonly #upstream: PoolUpstream;
   readonly #address: UpstreamAddress;

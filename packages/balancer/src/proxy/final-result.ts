@@ -4,7 +4,7 @@ import { codeOf, renderPage } from '../http/page.ts';
 import type { AttemptResult } from '../state/attempt.ts';
 import type { RequestContext } from '../state/request-context.ts';
 
-/** The end of a request: an answer of the app, a page of ours, or nobody left to tell. */
+/** How a request ends: with a buffered response, an error page, an aborted connection, or nothing left to send. */
 export type FinalResult =
   | Extract<AttemptResult, { readonly kind: 'held' }>
   | { readonly kind: 'page'; readonly code: ErrorCode; readonly outcome: Outcome; readonly retryAfter?: number }
@@ -12,27 +12,26 @@ export type FinalResult =
   | { readonly kind: 'cut'; readonly error?: unknown }
   | { readonly kind: 'done' };
 
-/** What a client is told of a request that brought no answer. */
+/** The outcome and status for a request that got no response. */
 export interface FailureResponse {
   readonly outcome: Outcome;
   readonly status: 502 | 503 | 504;
 }
 
-/** The page that tells it. */
 export function failureResult({ outcome, status }: FailureResponse): FinalResult {
-  // It ran, or may have, and may come back all the same: it asks for no change.
+  // The request may have run, but the client can repeat it without harm.
   if (status === 503 && outcome !== 'not-executed')
     return { kind: 'page', code: 'LIMPET_NOT_ANSWERED', outcome, retryAfter: 1 };
   return resultOfOutcome(outcome, status === 504);
 }
 
-/** The page for a request whose answer was refused. */
+/** The page for a request whose response was refused. */
 export const refusedResult = (told: FailureResponse): FinalResult =>
   told.outcome === 'unknown'
     ? { kind: 'page', code: 'LIMPET_UNKNOWN_ANSWER', outcome: 'unknown' }
     : failureResult(told);
 
-/** The page for an outcome. `isLate`: because a time was over. */
+/** The page for an outcome. `isLate`: a timeout was the cause. */
 export function resultOfOutcome(outcome: Outcome, isLate: boolean): FinalResult {
   const code = codeOf(outcome, isLate);
   return outcome === 'not-executed' || outcome === 'running' || outcome === 'full'

@@ -79,7 +79,7 @@ export class Forwarder implements AttemptListener {
     }
   }
 
-  /** Goes on from the result of the present state. */
+  /** Continues with the result of the current state. */
   #advance(step: ForwardStep): void {
     if (this.#state === 'ended') return;
     if (step instanceof Promise) this.#await(step);

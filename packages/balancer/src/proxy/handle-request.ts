@@ -14,12 +14,12 @@ import { followLink, isPinLinkRequest } from './pin-link.ts';
 import { sendRedirect } from './redirect.ts';
 import { untilRouted } from './route-request.ts';
 
-/** A request as its connection brings it, whatever version of HTTP that speaks. */
+/** A client's request, independent of the HTTP version. */
 export interface IncomingRequest {
   readonly method: string;
-  /** Made when it is asked for: most requests get no line in the access log. */
+  /** Built on demand: most requests get no line in the access log. */
   readonly asked: LoggedRequest;
-  /** Its Accept and Expect, for what is said before its head is read. */
+  /** Available without `readHead`, because the error page for an invalid head needs it. */
   readonly accept: string;
   readonly expect: string | undefined;
   readHead(options: HeadOptions): RequestHead | RefusedRequest;
@@ -27,15 +27,15 @@ export interface IncomingRequest {
   readonly down: Downstream;
   /** The port takes further connections: this balancer is not stopping. */
   readonly isOpen: boolean;
-  /** It came in plain HTTP and is only told that TLS is spoken on this port; null: it is served. */
+  /** The HTTPS port to redirect to; null if the request is served. */
   readonly redirectsTo: number | null;
-  /** Asks a client for the body it holds back. */
+  /** Sends 100 Continue. */
   askForBody(): void;
-  /** What comes on the connection after this request is not served, where its end and theirs could be mistaken. */
+  /** Closes an HTTP/1 connection after this response, because the start of the next request may be ambiguous. */
   beLast(): void;
 }
 
-/** Serves a request and notes what has become of it. */
+/** Serves a request of the careful lane, and records it in the metrics and the access log. */
 export async function handleRequest(context: BalancerContext, arrival: IncomingRequest): Promise<void> {
   const beganMs = performance.now();
   const way = await pass(context, arrival);
@@ -45,10 +45,7 @@ export async function handleRequest(context: BalancerContext, arrival: IncomingR
     context.accessLog.write(arrival.asked, 'careful', down, way, performance.now() - beganMs);
 }
 
-/**
- * The life of a request: read the head, find the session, read what can be replayed of the body, relay. Null: no worker was
- * asked.
- */
+/** Validates the head, buffers the body and forwards the request. Returns null if it ended before routing. */
 async function pass(context: BalancerContext, arrival: IncomingRequest): Promise<RequestContext | null> {
   const { down, accept, expect } = arrival;
   const isHead = arrival.method === 'HEAD';
@@ -65,7 +62,7 @@ async function pass(context: BalancerContext, arrival: IncomingRequest): Promise
     return null;
   }
   if (head.kind === 'refused') {
-    // What follows a request that is not understood is not understood either.
+    // After an invalid request, the start of the next one is unknown.
     arrival.beLast();
     if (head.limit !== undefined) warnOfLimit(context.log, head.limit);
     sendPage(down, renderPage(head.code, { accept, detail: { what: head.what, method: head.what } }), isHead);
@@ -75,14 +72,14 @@ async function pass(context: BalancerContext, arrival: IncomingRequest): Promise
   const isHealth = isHealthRequest(head.path, settings.healthPath);
   const isPinLink = isPinLinkRequest(head.path);
   if (isHealth || isPinLink || arrival.redirectsTo !== null) {
-    // Without a body it is over with this, and its connection can be kept.
+    // Consumes the empty body, so that the connection can be kept alive.
     if (head.framing.kind === 'none') await readBody(arrival.body, head.framing, 0, context.bodies);
     if (isHealth) serveHealth(head, arrival.isOpen && isServing(context), down);
     else if (arrival.redirectsTo !== null) sendRedirect(head, arrival.redirectsTo, down);
     else await followLink(context, head, accept, down);
     return null;
   }
-  // Node takes "x, 100-continue" for one, too.
+  // Node would also accept "x, 100-continue".
   if (expect !== undefined && expect.toLowerCase() !== '100-continue') {
     sendPage(down, renderPage('LIMPET_EXPECTATION', { accept }), isHead);
     return null;
@@ -103,7 +100,7 @@ async function pass(context: BalancerContext, arrival: IncomingRequest): Promise
     if (isForNodes && !(await waitBudget.until(() => context.cluster.hasHomes))) return noNode();
     arrival.askForBody();
   }
-  // What an Idempotency-Key came with is known by its body: that is read first.
+  // The digest for an Idempotency-Key covers the body, so a slow body is buffered too.
   const liveMs = head.key === null ? liveBodyMs : undefined;
   const body = await readBody(arrival.body, head.framing, bodyBytes, context.bodies, liveMs);
   if (body.kind === 'broken') return null;
@@ -115,5 +112,5 @@ async function pass(context: BalancerContext, arrival: IncomingRequest): Promise
   );
 }
 
-/** Whether there is anybody whom a request could be given to. */
+/** Whether any node or upstream can take requests. */
 const isServing = ({ cluster, pools }: BalancerContext): boolean => cluster.hasHomes || pools.isServing;

@@ -1,11 +1,11 @@
 import type { Downstream } from '../http/downstream.ts';
 import type { RequestHead } from '../http/request-head.ts';
 
-/** Whether the request asks at the health path, whatever its query. */
+/** Ignores the query string. */
 export const isHealthRequest = (path: string, healthPath: string | null): boolean =>
   healthPath !== null && (path === healthPath || path.startsWith(`${healthPath}?`));
 
-/** Tells a balancer in front whether requests are served here, and nothing else: whoever sees it may be anyone. */
+/** The health check for an outer load balancer. It is public, so it reveals nothing but readiness. */
 export function serveHealth({ method }: RequestHead, isServing: boolean, down: Downstream): void {
   const isAsked = method === 'GET' || method === 'HEAD';
   const text = !isAsked ? 'GET or HEAD\n' : isServing ? 'ok\n' : 'not ready\n';

@@ -39,7 +39,7 @@ export interface NodeEndpoint {
   readonly isFull: boolean;
   /** Requests that this balancer has there. */
   inFlight: number;
-  /** The count at the moment the death became known (P21). */
+  /** The count at the moment the death became known. */
   readonly inFlightAtDeath: number | null;
 }
 
@@ -61,7 +61,7 @@ export type SendToNode<To> = (
 const nowhere: readonly Member[] = [];
 const noAddresses: readonly string[] = [];
 
-/** Chooses among the app's nodes for one request, and decides on retries by P19 to P21. Uses no socket. */
+/** Chooses among the app's nodes for one request, and decides on retries (docs/design/retries.md). Uses no socket. */
 export class NodeRouter<To extends NodeEndpoint> implements Router {
   chosen = '';
   readonly #context: NodeContext<To>;
@@ -74,15 +74,15 @@ export class NodeRouter<To extends NodeEndpoint> implements Router {
   #upstream: To | null = null;
   #view: View | null = null;
   #madeWaits: RetryDelay | null = null;
-  /** Workers that died under this request. */
+  /** Workers that died while they ran this request. */
   #deaths = 0;
-  /** Addresses of those that it may have ended. */
+  /** Addresses of the workers that this request may have crashed. */
   #ended = noAddresses;
-  /** Those that it certainly did not end. */
+  /** Number of deaths that it certainly did not cause. */
   #cleared = 0;
   #avoid: NodeId | null = null;
   #releaseLane: (() => void) | null = null;
-  /** Has been sent through the lane, as every attempt must be from then on. */
+  /** The request has been in the crash quarantine, so all further attempts must be too. */
   #isSerial = false;
 
   constructor(
@@ -114,7 +114,7 @@ export class NodeRouter<To extends NodeEndpoint> implements Router {
   send(listener: AttemptListener): void {
     assert(this.#upstream !== null && this.#view !== null, 'a node is chosen before an attempt');
     const { prior, runs, waitBudget } = this.#request;
-    // Above 1 the worker asks its log before it runs anything, so attempts at which nothing ran do not count.
+    // Above 1 the worker checks the session's request log before it runs anything, so attempts at which nothing ran do not count.
     const attempt = prior === null ? 1 : runs + 1;
     const note = { view: this.#view, attempt, prior, deadlineMs: waitBudget.leftMs };
     this.#send(this.#upstream, note, listener, this.#request, this.#visit);
@@ -159,7 +159,7 @@ export class NodeRouter<To extends NodeEndpoint> implements Router {
     return { kind: 'page', code: 'LIMPET_REFUSED', outcome: 'not-executed', retryAfter: seconds };
   }
 
-  /** What its user has stored is at one node alone. */
+  /** Only one node has this user's state. */
   get #isHeld(): boolean {
     return this.#request.session !== null || this.#visit?.isHeld === true;
   }
@@ -201,7 +201,7 @@ export class NodeRouter<To extends NodeEndpoint> implements Router {
     return route.kind === 'none' ? null : route.member;
   }
 
-  /** Where a client without a session has signed in its connection. */
+  /** The members at which the client has authenticated its connection (NTLM, Negotiate). */
   #findSignedIn({ ring, members }: View): readonly Member[] {
     const places = authenticatedTargets(this.#request.down.connection, this.#request.head.client);
     if (places === null) return nowhere;
@@ -214,7 +214,7 @@ export class NodeRouter<To extends NodeEndpoint> implements Router {
     assert(upstream !== null && view !== null, 'a node stays chosen until its attempt is concluded');
     switch (result.kind) {
       case 'verdict':
-        // Nothing ran there, and our earlier attempts decide what may be said of the whole request.
+        // This attempt did not run, so the earlier ones determine the outcome.
         if (result.outcome === 'not-executed') return giveUp(this.#request, 'LIMPET_NOT_EXECUTED');
         if (result.outcome === 'schema') return giveUp(this.#request, 'LIMPET_SESSION_SCHEMA');
         if (result.outcome === 'reused') return { kind: 'page', code: 'LIMPET_KEY_REUSED', outcome: 'not-executed' };
@@ -225,7 +225,7 @@ export class NodeRouter<To extends NodeEndpoint> implements Router {
         return resultOfOutcome(result.outcome, result.isLate);
       case 'ended':
         this.#request.skipSession();
-        // Nothing has gone wrong there: the next node is no failover.
+        // This node has not failed, so the next attempt does not count as a failover.
         this.#request.node = null;
         return null;
       case 'refused':
@@ -255,7 +255,7 @@ export class NodeRouter<To extends NodeEndpoint> implements Router {
     }
   }
 
-  /** Part of the answer is out. What the death says about the request is noted all the same. */
+  /** Part of the response is sent, so no retry is possible. A crash is still recorded against the request. */
   async #cutAfter(upstream: To): Promise<FinalResult> {
     this.#request.down.cut();
     const end = await this.#proof('part', upstream);
@@ -263,7 +263,7 @@ export class NodeRouter<To extends NodeEndpoint> implements Router {
     return { kind: 'done' };
   }
 
-  /** Waits for the proof of the worker's death: a broken connection alone proves nothing (P7). */
+  /** Waits for the proof of the worker's death: a broken connection alone proves nothing. */
   async #proof(back: 'nothing' | 'head' | 'part', upstream: To): Promise<AttemptEnd> {
     const { cluster } = this.#context;
     const isRemoved = await this.#request.waitBudget.until(() => !cluster.isListed(upstream.member), deathProofMs);
@@ -281,7 +281,7 @@ export class NodeRouter<To extends NodeEndpoint> implements Router {
     return { kind: 'died', back, suspicion };
   }
 
-  /** Does what the table says. `named`: the view that the worker told of. */
+  /** Carries out the decision of `decideRetry`. `named`: the view in the worker's 421. */
   async #follow(end: AttemptEnd, upstream: To, named: ViewNumber | null = null): Promise<FinalResult | null> {
     const { head, session, declared } = this.#request;
     const next = decideRetry({
@@ -315,7 +315,7 @@ export class NodeRouter<To extends NodeEndpoint> implements Router {
     this.#request.isRetry = true;
     if (!(await this.#waits.until(next.wait, upstream.member, named)))
       return giveUp(this.#request, 'LIMPET_NOT_EXECUTED');
-    // Once a suspect, in every further attempt: a 421 must not let it out of the lane.
+    // A suspected request stays in the crash quarantine for all further attempts, also after a 421.
     if ((next.serial || this.#isSerial) && !(await this.#enterLane()))
       return giveUp(this.#request, 'LIMPET_NOT_EXECUTED');
     return null;
@@ -334,7 +334,7 @@ export class NodeRouter<To extends NodeEndpoint> implements Router {
     return true;
   }
 
-  /** A certain culprit learns nothing before the cluster is whole again: a client in a loop must not outrun the copies. */
+  /** Delays the error page until the cluster has recovered, so that a client in a loop cannot crash nodes faster than they restart. */
   async #holdBack(): Promise<void> {
     this.#tellCulprit();
     const { cluster } = this.#context;

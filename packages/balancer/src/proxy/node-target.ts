@@ -21,7 +21,7 @@ export interface AttemptInfo {
   readonly deadlineMs: number;
 }
 
-/** A node, which is told what it needs to know of the request, and names it in its answer. */
+/** A worker as the target of an attempt. It gets internal headers, and must echo the request id. */
 export class NodeTarget implements UpstreamTarget {
   readonly #request: RequestContext;
   readonly #upstream: NodeConnections;
@@ -29,7 +29,7 @@ export class NodeTarget implements UpstreamTarget {
   readonly #visit: NodeAffinityRequest | null;
   readonly admits = true;
 
-  /** `visit`: null for a request that is no user's. */
+  /** `visit`: null for an internal request. */
   constructor(
     request: RequestContext,
     upstream: NodeConnections,
@@ -62,7 +62,7 @@ export class NodeTarget implements UpstreamTarget {
     this.#visit?.read(head, this.#upstream.member);
     const setCookie = this.#visit?.isOfOtherVersion ? null : (this.#request.greeting?.setCookie ?? null);
     if (setCookie === null || !head.isFinal) return head;
-    // A cache would give it to everybody. The client's next request is greeted again.
+    // A shared cache would give the cookie to all users. The client's next request is assigned a version again.
     if (!isForSharedCaches(head.fields.all('cache-control').join())) head.addCookies([setCookie]);
     return head;
   }

@@ -6,13 +6,12 @@ import { affinityRequestOf, choiceInputsNow } from '../state/affinity-request.ts
 import { type ClusterState, WaitBudget } from '../state/cluster-state.ts';
 import type { BalancerContext } from './context.ts';
 
-/** Whether the request asks at a link that takes somebody elsewhere, or at what looks like one. */
+/** Checks only the path's prefix, not the signature. */
 export const isPinLinkRequest = (path: string): boolean => path.startsWith(pinLinkPath);
 
 /**
- * Takes whoever follows a signed link, with his session, to the place it names (P22), and answers when he is there. Without a
- * session he sees the version it names from now on; a node takes sessions only. In a pool he is where the link leads until the one home
- * takes him back.
+ * Moves the user's session to the target of a signed pin link, and responds when the move is done. A user without a session can be pinned
+ * to a version, but not to a node. In a pool, the pin lasts until the user follows a `home` link.
  */
 export async function followLink(
   { cluster, pools, put }: BalancerContext,
@@ -53,7 +52,7 @@ function isThere(to: PinTarget, { view, settings }: ClusterState): boolean {
   return to.kind === 'home' || (to.kind === 'node' && view?.members[to.name] !== undefined);
 }
 
-/** In the view by which requests are routed: his state is there before he is. */
+/** Whether the view by which requests are routed contains the move. */
 function hasArrived(family: SessionFamily, to: PinTarget, { view, settings }: ClusterState): boolean {
   const exception = view?.homing?.exceptions.find((one) => one.family === family);
   if (to.kind === 'home') return exception === undefined;
@@ -61,7 +60,7 @@ function hasArrived(family: SessionFamily, to: PinTarget, { view, settings }: Cl
   return exception?.node === null && exception.arm === settings?.versions.armOf(to.name);
 }
 
-/** To the page that everybody begins with: what he was about to do is his own to repeat. */
+/** Redirects to the start page. No earlier request of the user is repeated. */
 function sendOn(down: Downstream, cookies: readonly string[], path = '/'): void {
   const lines = ['Location', path, 'Content-Length', '0', 'Cache-Control', 'no-store'];
   down.head(303, '', [...lines, ...cookies.flatMap((cookie) => ['Set-Cookie', cookie])]);

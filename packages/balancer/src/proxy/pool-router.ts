@@ -42,7 +42,7 @@ export class PoolRouter implements Router {
   /** Of the present attempt. */
   #place: PoolEndpoint | null = null;
   #sentMs = 0;
-  /** Addresses that it was sent to in vain. */
+  /** Addresses at which an attempt has failed. */
   #tried = noAddresses;
   /** Addresses where its connection broke before anything came back. */
   #doubted = noAddresses;
@@ -126,7 +126,7 @@ export class PoolRouter implements Router {
     return upstream && address ? { upstream, address } : null;
   }
 
-  /** Says that stickiness was broken, or that somebody sees another version than his own, if that is so. */
+  /** Logs an affinity miss, or that the user is sent to another version than the assigned one. */
   #note(choice: UpstreamChoice): void {
     const { broken } = choice;
     const { name: pool, upstreams } = this.#pool;
@@ -146,7 +146,7 @@ export class PoolRouter implements Router {
     switch (result.kind) {
       case 'unsent':
         this.#request.waitBudget.spend(performance.now() - this.#sentMs);
-        // What undici does not write is no upstream's fault: whoever finds such a request must not be able to shut them out.
+        // undici rejected the request. If that counted against the upstream, a client could get healthy upstreams ejected.
         if (result.why === 'UND_ERR_INVALID_ARG') return giveUp(this.#request, 'LIMPET_NOT_EXECUTED');
         if (isLocalExhaustion(result.why)) return giveUp(this.#request, 'LIMPET_OVERLOADED');
         this.#unsent += 1;
@@ -155,7 +155,7 @@ export class PoolRouter implements Router {
         this.#context.pools.reportSoon();
         return this.#follow({ kind: 'unsent' }, result.why);
       case 'broken':
-        // It may have closed a kept connection for being idle: a new one will show.
+        // The upstream may only have closed an idle connection, so a retry there uses a new one.
         if (result.back === 'nothing') this.#doubted = new Set(this.#doubted).add(address);
         else this.#tried = new Set(this.#tried).add(address);
         seen.failed('broken');
@@ -173,7 +173,7 @@ export class PoolRouter implements Router {
     }
   }
 
-  /** Does what the rules say. `why`: for the log. */
+  /** Carries out the decision of `decidePoolRetry`. `why`: for the log. */
   async #follow(end: PoolAttemptEnd, why?: string): Promise<FinalResult | null> {
     const next = decidePoolRetry({
       method: this.#request.head.method,
@@ -193,7 +193,7 @@ export class PoolRouter implements Router {
     this.#request.isRetry = true;
     if (next.pause) {
       this.#tried = noAddresses;
-      // Where all were known to be down nobody waits for more than one look at each.
+      // If all upstreams are known to be down, each is tried only once.
       if (this.#request.waitBudget.leftMs === 0 || this.#pool.isDown) return giveUp(this.#request, 'LIMPET_NO_NODE');
       await this.#request.waitBudget.pause(unsentPauseMs);
     }

@@ -13,7 +13,7 @@ import type { BalancerContext } from './context.ts';
 import { forwardInternalRequest } from './internal-request.ts';
 import { sendToNode } from './route-request.ts';
 
-/** Placements drawn until one was the node's. */
+/** Maximum random placements tried to find one that maps to the node. */
 const drawsMax = 100_000;
 
 /**
@@ -29,7 +29,7 @@ export async function probe(context: BalancerContext, node: NodeId): Promise<boo
   return end.kind === 'held' && end.head.status === 204;
 }
 
-/** An id nobody has, whose home was the node in the last view that had it. */
+/** An unused session id whose primary was the node in the last view that had it. */
 function drawSession(cluster: ClusterState, node: NodeId): SessionId | null {
   const view = cluster.lastRingOf(node);
   const key = cluster.settings?.macKeys[0];

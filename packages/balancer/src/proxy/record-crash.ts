@@ -23,8 +23,8 @@ interface CrashContext {
 }
 
 /**
- * Records that a worker died under this request, and returns how suspect the request is for another attempt. Where requests on the same
- * route are answered, this one is probably not the cause: it is tried again at once, or alone if nothing else ran on that worker.
+ * Records that a worker died while it ran this request, and returns how suspect the request is for another attempt. Where requests on the
+ * same route are answered, this one is probably not the cause: it is tried again at once, or alone if nothing else ran on that worker.
  */
 export function recordCrash(
   { suspects, log }: { readonly suspects: CrashSuspects; readonly log: Pick<Logger, 'warn'> },
@@ -44,7 +44,7 @@ export function recordCrash(
   return suspicion === 'alone' ? 'among' : 'unsure';
 }
 
-/** Whose request it is, for the log. */
+/** Identifies the request in the log without revealing the session id. */
 export const requesterOf = ({
   id,
   session,

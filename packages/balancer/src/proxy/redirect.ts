@@ -1,13 +1,11 @@
 import type { Downstream } from '../http/downstream.ts';
 import type { RequestHead } from '../http/request-head.ts';
 
-/** The port that an https address means when it names none. */
 const httpsPort = 443;
 
 /**
- * Tells a client that spoke plain HTTP the same address over TLS (308: the same method and body again, RFC 9110 §15.4.9). The host is the
- * one that the client itself has asked, its form has been looked at, and nothing else in the request can choose another:
- * a link cannot send anybody elsewhere.
+ * Redirects to the same URL over HTTPS. A 308 keeps the method and body (RFC 9110 §15.4.9). Only the request's validated host is used, so
+ * this is not an open redirect.
  */
 export function sendRedirect({ host, path }: Pick<RequestHead, 'host' | 'path'>, port: number, down: Downstream): void {
   const name = host.replace(/:[0-9]+$/, '');

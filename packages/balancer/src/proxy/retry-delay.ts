@@ -11,19 +11,19 @@ import {
 import { momentsMs, refreshMs } from '../limits/limits.ts';
 import type { ClusterState, WaitBudget } from '../state/cluster-state.ts';
 
-/** What a request waits for between two attempts, when nothing ran at the first: what can change the result of another. */
+/** After an attempt that did not run, waits for a change that could let the next one succeed. */
 export class RetryDelay {
   readonly #cluster: ClusterState;
   readonly #waitBudget: WaitBudget;
   readonly #isHeld: () => boolean;
-  /** 421s. */
+  /** Number of 421 responses. */
   reroutes = 0;
-  /** Connections that could not be made in the view of the last one, and before it. */
+  /** Failed connects in `#unsentView`. `#unsentBefore` counts those in earlier views. */
   unsent = 0;
   #unsentBefore = 0;
   #unsentView: View | null = null;
 
-  /** `isHeld`: only one member has what the request's user has stored. */
+  /** `isHeld`: whether only one member has the user's state. */
   constructor(cluster: ClusterState, waitBudget: WaitBudget, isHeld: () => boolean) {
     this.#cluster = cluster;
     this.#waitBudget = waitBudget;
@@ -40,7 +40,7 @@ export class RetryDelay {
     this.#unsentView = view;
   }
 
-  /** False: nothing has changed, and the time is over. `named`: the view that the worker told of. */
+  /** Returns false if the wait budget ran out without a change. `named`: the view in the worker's 421. */
   async until(wait: RetryWait, member: Member, named: ViewNumber | null): Promise<boolean> {
     if (wait === 'none') return true;
     if (this.#waitBudget.leftMs === 0) return false;
@@ -71,11 +71,11 @@ export class RetryDelay {
     else await this.#waitBudget.until(() => this.#cluster.view !== ours, refreshMs);
   }
 
-  /** After a connection that could not be made: a view without the member, or a moment. */
+  /** After a failed connect, waits briefly for a view without the member. */
   async #dropped(member: Member): Promise<void> {
     const { table } = this.#cluster;
     const others = table === null ? 0 : openTo(table, null).length - 1;
-    // A request that is held nowhere goes to another member at once; once every one was tried, only waiting helps.
+    // A request without affinity goes to another member at once; once every one was tried, only waiting helps.
     if (!this.#isHeld() && this.unsent <= others) return;
     await this.#waitBudget.until(() => !this.#cluster.isListed(member), momentsMs[this.unsent - 1]);
   }

@@ -19,7 +19,7 @@ export function routeRequest(context: BalancerContext, request: RequestContext, 
   else void known.then(() => forward(context, pool, request, listener));
 }
 
-/** The same as a promise. */
+/** `routeRequest` as a promise. */
 export const untilRouted = (context: BalancerContext, request: RequestContext): Promise<RequestContext> =>
   new Promise((requestEnded) => routeRequest(context, request, { requestEnded }));
 

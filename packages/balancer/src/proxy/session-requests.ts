@@ -1,31 +1,29 @@
 import type { SessionId } from '@limpet/core';
 import type { Downstream } from '../http/downstream.ts';
 
-/** So many sessions without requests are remembered at least: to forget each at once, and count it anew, costs more than all the counting. */
+/** Idle sessions are removed in batches above this number, because deleting and recreating each entry costs more than the counting. */
 const idleMax = 1_000;
-/** A session may have so many times its limit of running requests when some of them run long, and so many times the limit may wait. */
+/** Multiplies a session's request limit to bound all its running requests, long ones included, and also its waiting ones. */
 const longFactor = 8;
 
 /** The requests of one session. */
 interface InFlightRequests {
-  /** All that run. */
   running: number;
-  /** Those that began since the last call of `look`, and since the call before it; the place is that call's number modulo 2. */
+  /** Running requests that began in the current and the previous interval of `look`, indexed by the interval's number modulo 2. */
   readonly recent: [number, number];
   /** In order. */
   readonly waiting: Set<() => void>;
 }
 
 /**
- * How many requests each session has here: one id sent by a thousand clients must not take its node from everybody else. What runs for
- * longer than a look or two (event streams, long polls) does not count against the others: tabs that each keep one open must not lock
- * their user out.
+ * Limits the concurrent requests of each session, so that one id sent by a thousand clients cannot monopolize its node. Long requests
+ * (event streams, long polls) stop counting after two checks, so that open tabs do not lock their user out.
  */
 export class SessionRequests {
   readonly #sessions = new Map<SessionId, InFlightRequests>();
   /** How many of the sessions above have no running request. */
   #idle = 0;
-  /** Looks so far. */
+  /** Number of calls of `look`. */
   #looks = 0;
 
   /** Sessions with requests here, and how many. */
@@ -44,7 +42,7 @@ export class SessionRequests {
     return requests.waiting.size > 0 || isFull(requests, max) ? null : this.#begin(requests);
   }
 
-  /** The same, behind those who wait already. Null: its turn has not come within `ms`, its client has left, or too many wait. */
+  /** Like `enter`, but waits in a queue. Null: its turn has not come within `ms`, its client has left, or too many wait. */
   wait(session: SessionId, max: number, ms: number, client: Pick<Downstream, 'onGone'>): Promise<(() => void) | null> {
     const entered = this.enter(session, max);
     const requests = this.#sessions.get(session);

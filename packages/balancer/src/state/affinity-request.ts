@@ -2,7 +2,7 @@ import type { AffinityRequest, AffinityResponse, ChoiceInputs, Memo } from '@lim
 import type { RequestHead } from '../http/request-head.ts';
 import type { ResponseHead } from '../http/response-head.ts';
 
-/** What stickiness reads of a request. Out of the head that was built for the upstream: what nobody vouches for is not in it. */
+/** The request as session affinity reads it. It is based on the upstream head, from which untrusted headers are removed. */
 export function affinityRequestOf({ path, host, cookie, lines, client }: RequestHead, memo?: Memo): AffinityRequest {
   return {
     target: path,
@@ -18,7 +18,7 @@ export const choiceInputsNow = (): ChoiceInputs => ({
   draws: [Math.random(), Math.random(), Math.random()],
 });
 
-/** What stickiness reads of an answer. */
+/** The response as session affinity reads it. */
 export const affinityResponseOf = ({ fields }: ResponseHead): AffinityResponse => ({
   setCookies: fields.all('set-cookie'),
   header: (name) => fields.first(name),

@@ -4,9 +4,9 @@ import type { ResponseHead } from '../http/response-head.ts';
 
 /** How an attempt ended. */
 export type AttemptResult =
-  /** Held whole, nothing out yet. */
+  /** The response is buffered completely, and nothing is sent to the client yet. */
   | { readonly kind: 'held'; readonly head: ResponseHead; readonly body: readonly BodyChunk[] }
-  /** Relayed as it came, to its end. */
+  /** The response was streamed to its end. */
   | { readonly kind: 'relayed' }
   | { readonly kind: 'refused'; readonly view: ViewNumber | null }
   /** The session has ended, and the client has sent another one: nothing was executed. */
@@ -17,11 +17,11 @@ export type AttemptResult =
   | { readonly kind: 'unsent'; readonly why?: string }
   | { readonly kind: 'broken'; readonly back: 'nothing' | 'head' | 'part'; readonly out: boolean }
   | { readonly kind: 'late' }
-  /** `why` is for the log: the words of a parser or our own, nothing that was received. */
+  /** `why` is logged, so it contains no received bytes. */
   | { readonly kind: 'malformed'; readonly why: string }
-  /** The rest of a long body was more than is allowed. `out`: when part of an answer was out already. */
+  /** A streamed body exceeded the limit. `out`: part of the response was already sent. */
   | { readonly kind: 'too-large'; readonly out: boolean }
-  /** The client left, or its body broke off: nobody waits for an answer. */
+  /** The client left or aborted its body. */
   | { readonly kind: 'gone' };
 
 /** The attempts that brought no response of the app. What follows depends on the kind of upstream. */

@@ -39,34 +39,34 @@ export interface BalancerSettings extends SessionNames {
   readonly deadlineMs: number;
   readonly trust: TrustedProxies;
   readonly clientLimits: ClientLimits;
-  /** Of the cluster: together they must not take all file descriptors of a node. */
+  /** Number of balancers: together they must not take all file descriptors of a node. */
   readonly balancers: number;
   /** Whether many clients share this address, so that their connections are not counted together. */
   readonly isShared: TrustedProxies;
-  /** Connections from those who are trusted begin with a header of the PROXY protocol. */
+  /** Connections from trusted proxies begin with a header of the PROXY protocol. */
   readonly proxyProtocol: boolean;
-  /** Where clients are told whether requests are served. */
+  /** The path of the balancer's own health check. */
   readonly healthPath: string | null;
   /** How long a client's kept connection may be idle. */
   readonly keepAliveMs: number;
-  /** What is spoken to clients: TLS with these, plain HTTP without any. */
+  /** Empty for plain HTTP. */
   readonly tls: readonly CertificateFiles[];
-  /** The port that plain HTTP on the second listening socket is told to go to; null: there is no such socket. */
+  /** The HTTPS port to which the second listening socket redirects; null if there is no such socket. */
   readonly redirectsTo: number | null;
-  /** What its session tickets are sealed with; null: with a key of this process. */
+  /** The key for TLS session tickets; null: this process uses its own. */
   readonly ticketKey: Buffer | null;
-  /** HTTP/2, too, where TLS is. */
+  /** Applies only with TLS. */
   readonly http2: boolean;
   /** Which lane reads requests: the fast one what it can, or the careful one all. */
   readonly lane: Lane;
   readonly replayable: readonly ReplayableRoute[];
-  /** What no pool serves is served by nodes. */
+  /** Nodes serve the requests that match no pool. */
   readonly hasNodes: boolean;
   /** Which version of the app users without a session see. */
   readonly versions: VersionPins;
   /**
-   * The cluster's name in Via. Its own, so that a request that comes back is known from one that another cluster sends
-   * here; made of a digest, so that all balancers have the same one and it tells nothing.
+   * The cluster's name in Via, for loop detection. It is a digest, so it is unique to the cluster, equal in all its balancers, and reveals
+   * nothing.
    */
   readonly pseudonym: string;
 }
@@ -79,7 +79,7 @@ interface StateWaiter {
   readonly timer: NodeJS.Timeout;
 }
 
-/** What the supervisor has told, and waiting for what it will tell. Keeps the last view when the supervisor is gone. */
+/** The settings and views from the supervisor; requests can wait for changes. Keeps the last view when the supervisor is gone. */
 export class ClusterState {
   #settings: BalancerSettings | null = null;
   #rankKey: Uint8Array | null = null;
@@ -121,13 +121,13 @@ export class ClusterState {
     return this.#lastRing.get(node) ?? null;
   }
 
-  /** Every session has its copies and every wanted node is in the ring or given up, in the view we have. */
+  /** The current view is settled, and every desired node is in the ring or given up. */
   get isWhole(): boolean {
     const view = this.view;
     return this.#settled?.whole === true && view !== null && compareViews(this.#settled.view, view) === 0;
   }
 
-  /** The last view that we were told is settled. */
+  /** The last view that the supervisor reported as settled. */
   get settled(): ViewNumber | null {
     return this.#settled?.view ?? null;
   }
@@ -240,7 +240,7 @@ export class ClusterState {
   }
 }
 
-/** The waiting Limpet may add to one request, over all its attempts. */
+/** The total time that Limpet may make one request wait, over all its attempts. */
 export class WaitBudget {
   #leftMs: number;
   readonly #cluster: ClusterState;

@@ -51,7 +51,7 @@ export class RequestContext {
   failovers = 0;
   /** Failed attempts that an upstream may have run. */
   runs = 0;
-  /** What they brought back; null: it is certain that nothing has run. */
+  /** How much of a response those attempts returned; null if certainly nothing has run. */
   prior: PriorResponse | null = null;
   /** An earlier attempt may still be running. */
   mayRun = false;

@@ -6,17 +6,16 @@ import { escapeControls, type Logger } from '../log/log.ts';
 import { LineFile } from './line-file.ts';
 import type { ParserKind, ResponseStats, RouteSummary } from './traffic.ts';
 
-/** A request as its line names it. */
 export type LoggedRequest = Pick<RawHead, 'method' | 'url' | 'httpVersion' | 'address' | 'rawHeaders'>;
 
-/** A longer value is cut: a line is for people, and its sender chooses its length. */
+/** Longer values are truncated, because the client controls their length. */
 const charactersMax = 512;
-/** The same trouble with the file is told at most this often. */
+/** Write errors are logged at most this often. */
 const troubleEveryMs = 60_000;
 
 /**
- * One line for each request, or for some of them. It has no cookie, no header but the two below, and of an address only what stands
- * before the `?`: behind it are tokens of log-ins and resets, search words and names.
+ * Logs every request, or a sample. Of the headers, only Referer, User-Agent and X-Request-Id are logged. Query strings are removed, because
+ * they contain tokens, search terms and names.
  */
 export class AccessLog {
   readonly #log: Pick<Logger, 'error'>;
@@ -29,7 +28,7 @@ export class AccessLog {
     this.#log = log;
   }
 
-  /** New settings hold for the next line. `trust`: whose word on the client's address is taken. */
+  /** New settings apply from the next line. `trust`: the proxies whose X-Forwarded-For is used. */
   follow(settings: AccessLogSettings | null, trust: TrustedProxies): void {
     this.#settings = settings;
     this.#trust = trust;
@@ -38,7 +37,7 @@ export class AccessLog {
     this.#file = settings === null ? null : new LineFile(settings.file, (error, lost) => this.#tell(error, lost));
   }
 
-  /** Whether a request that was answered with this status gets a line: all that failed do, of the others a share. */
+  /** Failed requests are always logged; others are sampled. */
   wants(status: number): boolean {
     const settings = this.#settings;
     if (settings === null) return false;
@@ -52,7 +51,7 @@ export class AccessLog {
     this.#file?.write(settings.format === 'json' ? formatJson(line) : formatCombined(line));
   }
 
-  /** Writes what waits, and leaves the file: the next line opens the one that has its name then. */
+  /** Flushes and closes the file. The next line reopens it by name. */
   close(): void {
     this.#file?.close();
   }
@@ -81,20 +80,19 @@ function lineOf(
   return {
     time: new Date().toISOString(),
     ...{ request, address, method: cut(method), path: cut(withoutSecrets(url)), protocol: `HTTP/${httpVersion}` },
-    // The word of nginx for a client that left before there was an answer.
+    // nginx's status for a client that left before the response.
     status: status === 0 ? 499 : status,
     ...{ bytes, durationMs: Math.round(ms * 10) / 10, node, lane, retries },
     referer: referer === null ? null : withoutSecrets(referer),
     agent: valueIn(rawHeaders, 'user-agent'),
-    /** What the client, or a proxy in front, calls the request. */
     clientRequest: valueIn(rawHeaders, 'x-request-id'),
   };
 }
 
 const cut = (text: string): string => text.slice(0, charactersMax);
-/** Without what stands behind the path, parameters in it (`;jsessionid=`), and the name and password that may stand before a host. */
+/** Removes the query, the fragment, path parameters (`;jsessionid=`) and credentials from a URL. */
 function withoutSecrets(address: string): string {
-  // Most have nothing of these.
+  // Fast path for most URLs.
   if (!/[?#;@]/.test(address)) return address;
   return address
     .replace(/[?#].*$/s, '')
@@ -113,7 +111,7 @@ function valueIn(rawHeaders: readonly string[], wanted: string): string | null {
 const formatJson = (line: AccessLogEntry): string => escapeControls(JSON.stringify(line));
 
 const months = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec'];
-/** As nginx and Apache write it, and behind that: request id, node, lane, seconds, retries. */
+/** The combined format of nginx and Apache, followed by request id, node, lane, seconds and retries. */
 function formatCombined(line: AccessLogEntry): string {
   const { time, request, address, method, path, protocol, status, bytes, durationMs, node, lane, retries } = line;
   const day = `${time.slice(8, 10)}/${months[Number(time.slice(5, 7)) - 1]}/${time.slice(0, 4)}`;
@@ -122,7 +120,7 @@ function formatCombined(line: AccessLogEntry): string {
   return `${common} ${client} ${request ?? '-'} ${node ?? '-'} ${lane} ${(durationMs / 1000).toFixed(4)} ${retries}`;
 }
 
-/** What could end a value early, or the line, as nginx writes it. */
+/** Escapes, as nginx does, characters that could end a value or the line. */
 const quote = (text: string): string =>
   text.replace(/[^\x20-\x7e]|["\\]/g, (odd) =>
     [...Buffer.from(odd, 'latin1')].map((byte) => `\\x${byte.toString(16).toUpperCase().padStart(2, '0')}`).join(''),

@@ -1,13 +1,13 @@
 import { closeSync, openSync, writeSync } from 'node:fs';
 
-/** Lines that wait are written together, as soon as there is so much of them. */
+/** Buffered lines are flushed at this size. */
 const batchCharacters = 32 * 1024;
-/** … and after this long at the latest. */
+/** Buffered lines are flushed after this time at the latest. */
 const flushMs = 100;
 
 /**
- * Lines for a file that several processes append to. Each write holds whole lines and goes to the file's end in one piece, so none
- * is torn by a neighbour's. Written at once and not in the background: what was flushed has left this process, however it ends.
+ * Appends to a file that several processes share. Each write contains whole lines, so lines do not interleave. Writes are synchronous, so
+ * flushed lines survive a crash of this process.
  */
 export class LineFile {
   readonly path: string;
@@ -17,13 +17,13 @@ export class LineFile {
   #count = 0;
   #timer: NodeJS.Timeout | null = null;
 
-  /** `trouble`: told what could not be written, and how many lines that were. They are not kept: the disk may be full for days. */
+  /** `trouble` gets a write error and the number of lost lines. They are not kept, because the disk may be full for days. */
   constructor(path: string, trouble: (error: unknown, lost: number) => void) {
     this.path = path;
     this.#trouble = trouble;
   }
 
-  /** `line`: without its end. */
+  /** `line` has no newline. */
   write(line: string): void {
     this.#waiting += `${line}\n`;
     this.#count += 1;
@@ -47,7 +47,7 @@ export class LineFile {
     }
   }
 
-  /** Writes what waits, and leaves the file: the next line opens the one that has its name then. */
+  /** Flushes and closes the file. The next line reopens it by name. */
   close(): void {
     this.flush();
     if (this.#fd !== null) closeSync(this.#fd);

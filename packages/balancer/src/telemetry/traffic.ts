@@ -2,22 +2,21 @@ import { type Distribution, Histogram, latencyBoundsMs, type NodeCounters } from
 import type { Downstream } from '../http/downstream.ts';
 import type { RequestContext } from '../state/request-context.ts';
 
-/** Who has read a request. */
+/** The lane that parsed a request. */
 export type ParserKind = 'fast' | 'careful';
 
 /** What metrics and the access log read of a request, and of its response. */
 export type RouteSummary = Pick<RequestContext, 'id' | 'node' | 'retries' | 'failovers'>;
 export type ResponseStats = Pick<Downstream, 'status' | 'sinceMs' | 'bytes'>;
 
-/** What is under way at a node. */
 export type InFlightLoad = Pick<NodeCounters, 'inFlight' | 'tunnels'>;
 
-/** What nginx calls a request whose client left before there was an answer. */
+/** nginx's status for a client that left before the response. */
 const unanswered = 499;
 /** Apps may answer with any status of three digits. */
 const statusMax = 999;
 
-/** Counts one node's requests. A request adds to numbers that are there, and makes none. */
+/** Counts one node's requests in preallocated arrays, so that counting allocates nothing. */
 class NodeCounter {
   readonly fast = new Float64Array(statusMax + 1);
   readonly careful = new Float64Array(statusMax + 1);
@@ -45,11 +44,11 @@ class NodeCounter {
   }
 }
 
-/** What this balancer has done since it began, in numbers. */
+/** This balancer's request counters since its start. */
 export class Traffic {
   readonly #byNode = new Map<string | null, NodeCounter>();
 
-  /** Once for each request, when its answer is over. `beganMs`: when all of its head was here. `way` null: no node was asked. */
+  /** Once for each request, when its response is over. `beganMs`: when all of its head was here. `way` null: no node was asked. */
   note(reader: ParserKind, { status, sinceMs }: ResponseStats, way: RouteSummary | null, beganMs: number): void {
     const node = way?.node ?? null;
     let counts = this.#byNode.get(node);
@@ -64,7 +63,7 @@ export class Traffic {
     counts.failovers += way.failovers;
   }
 
-  /** `loads`: what each node has now. */
+  /** `loads`: the current requests and tunnels of each node. */
   read(loads: ReadonlyMap<string, InFlightLoad>): readonly NodeCounters[] {
     const nodes = new Set<string | null>([...this.#byNode.keys(), ...loads.keys()]);
     return [...nodes].map((node) => {

@@ -2,23 +2,23 @@ import { familyOf, type SessionFamily, type SessionId, type UserLoad } from '@li
 import { every } from '@limpet/transport';
 
 const lookMs = 50;
-/** What is left of a user's load at the next report: after some 20 s he is forgotten. */
+/** Decay factor per report: an idle user is forgotten after about 20 s. */
 const fading = 0.8;
 const least = 0.01;
 const usersMax = 50_000;
 const toldMax = 100;
 
 /**
- * How many requests each user has under way, on average over the last seconds. Looking at all from time to time costs requests nothing,
- * and a request that takes a hundred times as long is seen a hundred times as often (Little 1961).
+ * How many requests each user has under way, on average over the last seconds. Periodic sampling costs requests nothing, and a request that
+ * takes a hundred times as long is seen a hundred times as often (Little 1961).
  */
 export class UserLoads {
   readonly #seen = new Map<SessionFamily, number>();
-  /** The looks that `#seen` is made of, faded as it is. */
+  /** Number of samples in `#seen`, with the same decay. */
   #looks = 0;
   #stopLooks: (() => void) | null = null;
 
-  /** Looks at `running` from now on; null: no more. */
+  /** Starts sampling `running`; null stops it. */
   follow(running: (() => Iterable<readonly [SessionId, number]>) | null): void {
     this.#stopLooks?.();
     this.#stopLooks = running === null ? null : every(lookMs, () => this.look(running()));

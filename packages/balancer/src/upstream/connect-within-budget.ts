@@ -7,7 +7,7 @@ import { connectionWaitMs } from '../limits/limits.ts';
 
 const noneFree = 'LIMPET_NONE_FREE';
 
-/** Whether a request was not sent because this process had no connection for it: its node or upstream may be well. */
+/** Whether a request was not sent because this process had no connection for it: its node or upstream may be healthy. */
 export const isLocalExhaustion = (why: string | undefined): boolean => why === noneFree || isOutOfFiles(why);
 
 export const poolExhaustedError = (): Error =>
@@ -29,7 +29,7 @@ class KeepAliveConnection implements BudgetConsumer {
     this.#isIdle = false;
   }
 
-  /** The answer is whole. */
+  /** The response is whole. */
   rest(): void {
     this.#isIdle = true;
     // A turn later: undici is still reading, and may have the next request for it.
@@ -57,7 +57,7 @@ subscribe('undici:client:sendHeaders', (message) => {
   const { request, socket } = message as SendHeadersEvent;
   const connection = bySocket.get(socket);
   connection?.use();
-  // Without `reset` it is one client's own, who would be signed out with it.
+  // `reset: false` marks a dedicated connection. Closing it would sign its client out.
   if (connection !== undefined && request.reset !== false) byRequest.set(request, connection);
 });
 

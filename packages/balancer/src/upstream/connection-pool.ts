@@ -21,13 +21,13 @@ export class ConnectionPool implements BudgetConsumer {
   readonly #leaveBudget: () => void;
   /** Idle connections, the one that has been idle longest first. */
   #free: UpstreamConnection[] = [];
-  /** For the rest of the turn: a worker may say more, or close, in the same breath as its answer. */
+  /** Not reused until the end of this turn, because a worker may send extra bytes or close right after its response. */
   readonly #resting: UpstreamConnection[] = [];
   readonly #all = new Set<UpstreamConnection>();
   readonly #waiting: OutgoingRequest[] = [];
   #isClosing = false;
   #timer: NodeJS.Timeout | null = null;
-  /** Looks so far: times are counted in them, so that a request reads no clock. */
+  /** Number of periodic checks. Timeouts are counted in checks, so that a request need not read the clock. */
   #looks = 0;
 
   constructor(endpoint: Endpoint, budget: ConnectionBudget) {
@@ -52,13 +52,13 @@ export class ConnectionPool implements BudgetConsumer {
     const connection = this.#takeFree();
     if (connection !== null) connection.send(sending);
     else {
-      // Not one that rests still: a worker that closes behind its answer would take this request with it.
+      // A connection in `#resting` is not used: if the worker closes it after its response, this request would fail.
       this.#waiting.push(sending);
       this.serve();
     }
   }
 
-  /** Idle connections end now, all others with the last answer. */
+  /** Idle connections end now, all others with the last response. */
   close(): void {
     this.#isClosing = true;
     this.#leaveBudget();
@@ -72,13 +72,13 @@ export class ConnectionPool implements BudgetConsumer {
     this.#budget.forget(this);
   }
 
-  /** Makes connections for those who wait, as far as there may be any. */
+  /** Opens connections for waiting requests, as far as the budget allows. */
   serve(): void {
     while (this.#waiting.length > 0) {
       const leave = this.#budget.take();
       if (leave === null) {
         this.#budget.wait(this);
-        // Without a connection of its own it is the clock of those that wait.
+        // Waiting requests need the timer for their timeout, even if the pool has no connection.
         this.#keepLooking();
         return;
       }
@@ -103,7 +103,7 @@ export class ConnectionPool implements BudgetConsumer {
     for (;;) {
       const connection = isExternal ? this.#free.pop() : this.#free.shift();
       if (connection === undefined) return null;
-      // Looks are too rare for this: a POST that meets the upstream's own timeout cannot be sent again.
+      // The periodic checks are too rare for this: a POST that races with the upstream's own timeout cannot be sent again.
       if (isExternal) closeIfExpired(connection, performance.now());
       if (!connection.isClosed) return connection;
     }
@@ -149,7 +149,7 @@ export class ConnectionPool implements BudgetConsumer {
     if (this.#waiting.length > 0 || this.#budget.isAwaited) this.serve();
   }
 
-  /** Ends what has been idle, or silent, for too long. */
+  /** Enforces the idle, response and queue timeouts. */
   #look(): void {
     this.#looks += 1;
     for (const connection of this.#all) {
@@ -159,7 +159,7 @@ export class ConnectionPool implements BudgetConsumer {
     const nowMs = performance.now();
     for (const connection of this.#free) closeIfExpired(connection, nowMs);
     this.#free = this.#free.filter(({ isClosed }) => !isClosed);
-    // They stand in the order in which they came.
+    // The oldest request is first.
     while (this.#waiting[0] !== undefined && (this.#looks - this.#waiting[0].since) * lookMs > connectionWaitMs)
       this.#waiting.shift()?.handler.failed(poolExhaustedError());
     if (this.#waiting.length === 0) this.#budget.forget(this);
@@ -173,5 +173,5 @@ function closeIfExpired(connection: UpstreamConnection, nowMs: number): void {
 }
 
 const closing = new Error('the connection is not needed any more');
-/** As undici names it. */
+/** Has the same code as undici's error. */
 const late = Object.assign(new Error('no answer in time'), { code: 'UND_ERR_HEADERS_TIMEOUT' });

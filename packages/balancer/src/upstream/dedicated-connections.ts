@@ -5,8 +5,8 @@ import { clientIdleMs, idleSlackMs } from '../limits/limits.ts';
 import type { RequestDispatcher } from './dispatch.ts';
 
 /**
- * NTLM and Negotiate sign in a connection and not a request (RFC 4559 §6): all later requests on it are served as that user's.
- * So a client that signs in this way gets connections of its own to the node or upstream, until it closes its own one.
+ * NTLM and Negotiate authenticate a connection and not a request (RFC 4559 §6): all later requests on it are served as that user's. So a
+ * client that uses them gets dedicated connections to the node or upstream, until it closes its own one.
  */
 
 /** A node, or an address of an upstream. */
@@ -16,11 +16,11 @@ export interface AuthTarget {
 }
 
 export interface DedicatedConnections extends RequestDispatcher {
-  /** What runs there finishes. */
+  /** Running requests finish. */
   close(): void;
 }
 
-/** As long as the client's own may be idle: with the connection its user would be signed out. */
+/** Matches the client's idle timeout, because closing the connection signs its user out. */
 export const dedicatedPoolOptions = { keepAliveTimeout: clientIdleMs + idleSlackMs } as const;
 
 /** A pool of undici that one client has for itself. */
@@ -34,28 +34,28 @@ const scheme = /(?:^|,)[ \t]*(?:ntlm|negotiate)(?=[ \t,]|$)/i;
 const namesScheme = (lines: HeaderLines, name: string): boolean =>
   lines.has(name) && lines.all(name).some((value) => scheme.test(value));
 
-/** Whether an answer with these lines asks its client to sign in its connection. */
+/** Whether the response is an NTLM or Negotiate challenge. */
 export function isConnectionAuthChallenge(status: number, list: readonly string[]): boolean {
   if (status !== 401 && status !== 407) return false;
   const lines = HeaderLines.ofList(list);
   return namesScheme(lines, 'www-authenticate') || namesScheme(lines, 'proxy-authenticate');
 }
 
-/** What the last client to sign in on a connection has for itself. Behind a proxy a connection carries requests of several clients. */
+/** The dedicated connections of the client that authenticated last. A proxy's connection may carry requests of several clients. */
 interface DedicatedState {
-  /** As nodes are told: with the address that the proxy names. */
+  /** `RequestHead.client`, which contains the address that the proxy reports. */
   readonly client: string;
   readonly byPlace: Map<AuthTarget, DedicatedConnections>;
 }
 
-/** By the connection that requests come on. */
+/** Keyed by the client's connection. */
 const owned = new WeakMap<object, DedicatedState>();
 
 function closeOwned(connection: EventEmitter): void {
   for (const connections of owned.get(connection)?.byPlace.values() ?? []) connections.close();
 }
 
-/** The connections that this client has for itself there, opened if the request signs it in; null: it shares those of all. */
+/** The client's dedicated connections to `place`, opened if this request authenticates. Null: the shared pool is used. */
 export function dedicatedConnections(
   connection: EventEmitter | undefined,
   client: string,
@@ -76,7 +76,7 @@ export function dedicatedConnections(
   return opened;
 }
 
-/** The places where the client has signed in a connection, or is about to: its next request belongs there, too. Null: none. */
+/** The targets to which the client has dedicated connections, or null. Its next request should go to one of them. */
 export function authenticatedTargets(
   connection: EventEmitter | undefined,
   client: string,

@@ -3,7 +3,7 @@ import type { BodyChunk } from '../http/body-chunk.ts';
 import { type ResponseHead, readResponseHead } from '../http/response-head.ts';
 import type { Upload } from '../http/upload.ts';
 
-/** Who writes a request and reads its answer: the part of undici's contract that is used. */
+/** The part of undici's Dispatcher that the balancer uses. */
 export interface RequestDispatcher {
   dispatch(request: WireRequest, handler: Dispatcher.DispatchHandler): unknown;
 }
@@ -27,7 +27,7 @@ export type ExchangeController = Pick<Dispatcher.DispatchController, 'abort' | '
 export interface ResponseHandler {
   /** There is a connection, and the request is about to be written. */
   started(control: ExchangeController): void;
-  /** An interim one too. */
+  /** Also called for interim responses. */
   head(head: ResponseHead): void;
   data(piece: BodyChunk): void;
   end(): void;

@@ -19,7 +19,7 @@ import type { RequestDispatcher } from './dispatch.ts';
 import { connectNormalizing } from './normalize-head.ts';
 import type { PendingAttempt } from './upstream-target.ts';
 
-/** The connections to one incarnation of a node. Never shared with the next incarnation of the same name (P7). */
+/** The connections to one incarnation of a node. Never shared with the next incarnation of the same name. */
 export class NodeConnections {
   readonly member: Member;
   readonly address: string;
@@ -27,18 +27,18 @@ export class NodeConnections {
   readonly #lane: () => Lane;
   readonly #budget: ConnectionBudget;
   #pools: DispatcherPair;
-  /** Those before the member began to leave: they finish what runs. */
+  /** The pools from before the member began to leave. They finish their running requests. */
   #former: DispatcherPair | null = null;
   /** Requests and tunnels that this balancer has there. */
   inFlight = 0;
   /** The tunnels among them. Each has a connection of its own, outside the pool. */
   tunnels = 0;
-  /** The count at the moment the death became known: who was alone there (P21). */
+  /** `inFlight` when the death became known. It shows whether a request ran there alone. */
   inFlightAtDeath: number | null = null;
   /** When the supervisor was last told of a broken connection, on the monotonic clock. */
   resetToldAt = Number.NEGATIVE_INFINITY;
 
-  /** Those that wait for a response from it. */
+  /** Attempts that wait for a response from this node. */
   readonly attempts = new SwapRemoveSet<PendingAttempt>();
 
   constructor(member: Member, folder: string, lane: () => Lane, budget: ConnectionBudget) {
@@ -51,21 +51,21 @@ export class NodeConnections {
   }
 
   /**
-   * By which a request with this body goes. Both lanes of clients share them, so that the bound of connections is one; where the
-   * careful one is asked for, answers are read by undici, too.
+   * Chooses by the body, not by the lane that parsed the request, so both lanes share the connections. With `--lane careful`, undici sends
+   * everything.
    */
   connectionsFor(body: RequestBody): RequestDispatcher | ConnectionPool {
     return body.kind === 'long' || this.#lane() === 'careful' ? this.#pools.careful : this.#pools.fast;
   }
 
-  /** Undici's alone: a short and a long body must go over the same connection. */
+  /** Uses only undici: a short and a long body must go over the same connection. */
   openOwn(): DedicatedConnections {
     return dedicatedPool(createPool(this.path, this.#budget, dedicatedPoolOptions));
   }
 
   /**
-   * The member leaves (P11): idle connections are closed here, as always, before the worker ends, so that no request
-   * meets the closing. A straggler, or the member itself when it stays after all, gets a connection anew.
+   * The member is leaving. The balancer closes idle connections before the worker ends, so that no request races with the close. Later
+   * requests get new connections.
    */
   retire(): void {
     if (this.#former !== null) return;
@@ -74,7 +74,7 @@ export class NodeConnections {
     closePools(this.#former);
   }
 
-  /** It is a member like any other again. */
+  /** The member is not leaving after all. */
   restore(): void {
     this.#former = null;
   }
@@ -93,9 +93,8 @@ export class NodeConnections {
   }
 
   /**
-   * It is no longer listed. Its sockets close only when the kernel has freed its memory, a fifth of a second for a
-   * gigabyte; but what it has written is in them already. The second of two turns comes right after a look at all sockets
-   * that began after the proof: what has not begun to arrive by then never will.
+   * Aborts the attempts at a dead worker without waiting for its sockets, which close only when the kernel has freed its memory (0.2 s per
+   * gigabyte). After two `setImmediate` calls the sockets have been polled, so a response that has not begun by then never will.
    */
   removed(): void {
     setImmediate(() => {
@@ -110,13 +109,12 @@ export class NodeConnections {
     return this.#budget.isAwaited;
   }
 
-  /** As many requests wait for a connection as may. */
+  /** The queue for connections is full. */
   get isFull(): boolean {
     return this.#budget.isExceededBy(this.inFlight - this.tunnels, queueMax);
   }
 }
 
-/** The connections that undici reads, and those that are read here. */
 interface DispatcherPair {
   readonly careful: Pool;
   readonly fast: ConnectionPool;
@@ -212,7 +210,7 @@ export class NodeConnectionTable {
     return total;
   }
 
-  /** What this balancer has at each node now. */
+  /** The current requests and tunnels of each node. */
   get loads(): ReadonlyMap<string, InFlightLoad> {
     const loads = new Map<string, InFlightLoad>();
     for (const { member, inFlight, tunnels } of this.#byAddress.values())
@@ -221,8 +219,8 @@ export class NodeConnectionTable {
   }
 
   /**
-   * Gives up the connections to members that are no longer listed. Not at once: what the kernel has accepted from a
-   * killed worker is still in the socket, and a complete answer is relayed whatever happened to its worker (P20).
+   * Gives up the connections to members that are no longer listed. Not at once: what the kernel has accepted from a killed worker is still
+   * in the socket, and a complete response is relayed whatever happened to its worker.
    */
   keepOnly(view: View): void {
     this.#byMember.clear();

@@ -8,13 +8,13 @@ import { plainHeadBytesMax } from '../limits/limits.ts';
 import { isConnectionAuthChallenge } from './dedicated-connections.ts';
 
 /**
- * Node's parser refuses an answer with both a Content-Length and chunks, or with the same Content-Length twice. Its lenient mode would allow
- * that, and much else. So the heads of answers are read here first, and the parser gets them with one framing (RFC 9112 §6.3). All other
- * faults of a head are left to the parser.
+ * Node's parser refuses a response with both a Content-Length and chunks, or with the same Content-Length twice. Its lenient mode would
+ * allow that, and much else. So the heads of responses are read here first, and the parser gets them with one framing (RFC 9112 §6.3). All
+ * other faults of a head are left to the parser.
  */
 class HeadNormalizer {
   readonly #push: Socket['push'];
-  /** Method of the request whose answer is awaited; null: the next bytes are no head. */
+  /** Method of the request whose response is awaited; null: the next bytes are no head. */
   #method: string | null = null;
   /** The connection serves one client only. */
   #isOwn = false;
@@ -62,11 +62,11 @@ class HeadNormalizer {
 const interim = /^HTTP\/1\.[01] 1(?!01)[0-9]{2}(?:[ \r]|$)/;
 const lengthLine = /^content-length:/i;
 
-/** The head of an answer with one framing, if it has several and there is one way to read them; any other as it is. */
+/** The head of a response with one framing, if it has several and there is one way to read them; any other as it is. */
 export function normalizeHead(method: string, head: string): string {
   const [first = '', ...rest] = head.split('\r\n');
   const status = Number(statusLine.exec(first)?.[1]);
-  // Behind a 101 comes no body, and a length there is a reason to open no tunnel.
+  // A 101 has no body. Its Content-Length is left in, because it is a reason to refuse the tunnel.
   const lines = Number.isNaN(status) || status === 101 ? null : readLines(head, first.length + 2);
   if (lines === null) return head;
   const valuesOf = (wanted: string): readonly string[] =>
@@ -81,7 +81,7 @@ export function normalizeHead(method: string, head: string): string {
   return [first, ...others, ...(length === null ? [] : [`Content-Length: ${length}`])].join('\r\n');
 }
 
-/** Has the parser close a connection behind an answer that asks its client to sign it in: it may be half signed in already. */
+/** Adds `Connection: close` to an NTLM or Negotiate challenge: the connection may be half authenticated, and must not be shared. */
 function closeBehindChallenge(head: string): string {
   if (!/^HTTP\/1\.[01] 40[17]/.test(head)) return head;
   const lines = readLines(head, head.indexOf('\r\n') + 2) ?? [];
@@ -95,20 +95,20 @@ interface SentHeadersMessage {
   readonly socket: object;
 }
 
-/** Undici tells of each request right before its first byte, and on which connection it sends it. */
+/** undici publishes each request with its socket just before it writes the first byte. */
 subscribe('undici:client:sendHeaders', (message) => {
   const { request, socket } = message as SentHeadersMessage;
   heads.get(socket)?.begin(request.method, request.reset === false);
 });
 
-/** Reads the heads of answers on this connection before the parser. For undici's requests `begin` is called above. */
+/** Reads the heads of responses on this connection before the parser. For undici's requests `begin` is called above. */
 export function readHeadsFirst(socket: Socket): HeadNormalizer {
   const own = new HeadNormalizer(socket);
   heads.set(socket, own);
   return own;
 }
 
-/** The same for every connection that undici makes. */
+/** Applies `readHeadsFirst` to every connection that undici makes. */
 export const connectNormalizing =
   (connect: buildConnector.connector): buildConnector.connector =>
   (options, done) =>

@@ -7,9 +7,8 @@ import { responseHeadBytesMax } from '../limits/limits.ts';
 import { isConnectionAuthChallenge } from './dedicated-connections.ts';
 import { type ReceivedHead, readPlainResponse } from './plain-response.ts';
 
-/** Who takes an answer as it is read. */
 export interface ResponseSink {
-  /** An interim answer too (status below 200), after which another head comes. */
+  /** Also called for an interim response (status below 200), after which another head follows. */
   head(received: ReceivedHead): void;
   data(piece: BodyChunk): void;
   end(): void;
@@ -21,17 +20,14 @@ const sizeLineMax = 1_024;
 
 type ParserState = 'head' | 'length' | 'until-close' | 'size' | 'chunk' | 'chunk-end' | 'trailers' | 'over';
 
-/**
- * Reads the answers of an upstream off one connection, however they are cut into pieces. Strict about framing, as whoever
- * relays it must be; what the head says beyond that is judged by who takes it.
- */
+/** Incremental parser for the responses on one upstream connection. It is strict about framing; the sink checks the rest. */
 export class ResponseReader {
   readonly #sink: ResponseSink;
   #part: ParserState = 'over';
   #method = '';
   /** Bytes of a head, a line or a trailer that is not whole. */
   #partial: Buffer | null = null;
-  /** Of the body or the chunk that is being read. */
+  /** Bytes left in the current body or chunk. */
   #left = 0;
 
   constructor(sink: ResponseSink) {
@@ -45,7 +41,7 @@ export class ResponseReader {
     this.#partial = null;
   }
 
-  /** The answer is whole, and what comes now belongs to none. */
+  /** The response is complete, and further bytes are an error. */
   get isOver(): boolean {
     return this.#part === 'over';
   }
@@ -65,7 +61,7 @@ export class ResponseReader {
     return null;
   }
 
-  /** The next piece. Returns why it is no answer; null: it is one so far. */
+  /** Parses the next piece. Returns why the response is invalid, or null. */
   read(piece: Buffer): string | null {
     let bytes = this.#partial === null ? piece : Buffer.concat([this.#partial, piece]);
     this.#partial = null;
@@ -82,7 +78,7 @@ export class ResponseReader {
     return null;
   }
 
-  /** The worker has ended the connection. Whether the answer was whole, or is so by that. */
+  /** Call when the upstream has closed the connection. Returns whether the response is complete. */
   close(): boolean {
     if (this.#part !== 'until-close') return this.#part === 'over';
     this.#finish();
@@ -153,7 +149,7 @@ export class ResponseReader {
     return 2;
   }
 
-  /** Read and dropped: who relays an answer in chunks does not know whether its client wants them (RFC 9110 §6.5.1). */
+  /** Trailers are dropped, because the client may not accept them (RFC 9110 §6.5.1). */
   #readTrailers(bytes: Buffer): number | string {
     const isNone = bytes[0] === 0x0d && (bytes.length === 1 || bytes[1] === 0x0a);
     const end = isNone ? 0 : bytes.indexOf(headEnd);
@@ -170,7 +166,7 @@ export class ResponseReader {
   }
 }
 
-/** The general parser for heads. Null: the head is incomplete. A string: why it is no head. */
+/** The general parser for heads. Null: the head is incomplete. A string: why it is invalid. */
 export function readAnyResponse(method: string, bytes: Buffer): ReceivedHead | string | null {
   const end = bytes.indexOf(headEnd);
   if (end === -1) {

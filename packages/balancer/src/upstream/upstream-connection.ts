@@ -21,9 +21,9 @@ export interface OutgoingRequest {
   readonly head: string;
   readonly body: Buffer;
   readonly handler: ResponseHandler;
-  /** The head of its answer is waited for this long; 0: for ever. */
+  /** Timeout for the response head; 0: none. */
   readonly answerMs: number;
-  /** The pool's count of looks when it was queued. */
+  /** The pool's count of checks when it was queued. */
   readonly since: number;
 }
 
@@ -60,23 +60,22 @@ export class UpstreamConnection implements ResponseSink {
   readonly socket: Socket;
   readonly #endpoint: Endpoint;
   readonly #reader = new ResponseReader(this);
-  /** Called when its answer is whole. */
+  /** Called when its response is whole. */
   readonly #idle: (connection: UpstreamConnection) => void;
-  /** What the next read goes into. */
   #buffer = sharedBuffer;
   #handler: ResponseHandler | null = null;
   #control: ExchangeControl | null = null;
   /** Waits for the connection. */
   #sending: OutgoingRequest | null = null;
   #isConnected = false;
-  /** It is closed after this answer. */
+  /** It is closed after this response. */
   #isLast = false;
   #keepAlive = '';
   /** How long it may be idle. */
   idleMs: number;
   /** When it became idle, in the time of `performance.now()`. */
   idleSinceMs = 0;
-  /** The pool's looks since its request was sent, or since the last interim response. */
+  /** The pool's checks since its request was sent, or since the last interim response. */
   looks = 0;
   /** How long it waits for the final head; 0: for ever, or it does not wait for one. */
   answerMs = 0;
@@ -183,7 +182,7 @@ export class UpstreamConnection implements ResponseSink {
   #take(length: number): true {
     const fault = this.#handler === null ? 'bytes without a request' : this.#read(length);
     if (fault !== null) this.fail(Object.assign(new Error(fault), { code: 'LIMPET_NO_ANSWER' }));
-    // Only now: what comes behind an answer in its last piece must not meet the next request.
+    // Released only after the whole read, so that extra bytes after a response are not taken for the next response.
     else if (this.#handler === null && !this.isClosed) {
       // After an early response the upstream may take the rest of the body for a request.
       if (this.#isLast || this.socket.writableLength > 0) this.socket.destroy();

@@ -5,7 +5,7 @@ import type { ConnectionPool } from './connection-pool.ts';
 import type { AuthTarget } from './dedicated-connections.ts';
 import type { RequestDispatcher } from './dispatch.ts';
 
-/** How the certificate of the far side is verified: options of `tls.connect`. */
+/** How the certificate of an upstream is verified: options of `tls.connect`. */
 export interface TlsVerification {
   readonly rejectUnauthorized: boolean;
   /** Made once: to read all authorities again takes longer than the rest of a handshake. */
@@ -28,23 +28,23 @@ export interface UpgradeTarget {
 }
 
 /**
- * Who gets an attempt: a worker, with which more is agreed on than HTTP, or a program that knows nothing of Limpet. What is
- * different between them stands here, so that there is one way to relay an answer.
+ * The destination of an attempt: a worker, which speaks Limpet's internal headers, or an external upstream, which speaks plain HTTP. Their
+ * differences are confined to this interface, so both use the same code to forward a response.
  */
 export interface UpstreamTarget {
   readonly connections: RequestDispatcher | ConnectionPool;
-  /** Where a client that signs in its connection gets others than these. */
+  /** Provides dedicated connections for a client that uses NTLM or Negotiate. */
   readonly place: AuthTarget;
   readonly upgradeTarget: UpgradeTarget;
   /** The last lines of the head, each with its CRLF, after everything a client sent. */
   readonly lines: string;
-  /** The rest of a long body stays with the client until the far side has said, by a 102, that it takes the request. */
+  /** The rest of a long body stays with the client until the worker has said, by a 102, that it takes the request. */
   readonly admits: boolean;
   /** Takes note of a response's head, adjusts it for the client, and returns it. */
   read(head: ResponseHead): ResponseHead;
-  /** Why this is no answer to the request: two readings, or bytes of another exchange on this connection. */
+  /** Why the response must be refused (it is ambiguous, or belongs to another request), or null. */
   explain(head: ResponseHead): string | null;
-  /** The attempts that are told when it has died; null: its death is never proven. */
+  /** The attempts to abort when the target dies; null if its death cannot be proven. */
   readonly attempts: SwapRemoveSet<PendingAttempt> | null;
   /** Counts a tunnel there until the result is called. */
   openTunnel(): () => void;

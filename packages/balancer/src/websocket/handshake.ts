@@ -20,7 +20,7 @@ export interface Handshake {
   readonly request: RequestContext;
   readonly client: UpgradeClient;
   readonly side: UpstreamTarget;
-  /** Told when the tunnel is open. */
+  /** Called when the tunnel is open. */
   readonly opened: () => void;
   readonly log: Pick<Logger, 'error'>;
 }
@@ -28,10 +28,9 @@ export interface Handshake {
 type EventHandler = (...values: unknown[]) => void;
 
 /**
- * Sends an upgrade to one worker, through http-proxy's `ws()`, and opens the tunnel on its 101. All other answers take the
- * way of every answer, and http-proxy does not see them: it knows neither back-pressure nor broken framing. The client's
- * connection is left alone until something is certain, so that another attempt can be made. Resolves when nothing more will
- * happen, for a tunnel when it has closed; never rejects.
+ * Sends an upgrade to one worker, through http-proxy's `ws()`, and opens the tunnel on its 101. All other responses bypass http-proxy,
+ * which handles neither back-pressure nor broken framing. The client's connection is left alone until the result is known, so that another
+ * attempt can be made. Resolves when nothing more will happen, for a tunnel when it has closed; never rejects.
  */
 export function handshake(way: Handshake): Promise<AttemptResult> {
   return new Promise((resolve) => {
@@ -40,11 +39,11 @@ export function handshake(way: Handshake): Promise<AttemptResult> {
     let sent: ClientRequest | null = null;
     proxy.on('proxyReqWs', (outgoing: ClientRequest) => {
       outgoing.path = request.head.path;
-      // Without a bound Node cuts no line off; the size of the head is bounded.
+      // 0 stops Node from dropping header lines. The size of the head is still limited.
       outgoing.maxHeadersCount = 0;
       sent = outgoing;
     });
-    // G6: without an error callback http-proxy throws what a worker's death causes.
+    // Without an error callback, http-proxy throws when a worker dies.
     const ignore = () => {};
     proxy.on('error', ignore);
     const { tls, ...target } = side.upgradeTarget;
@@ -60,7 +59,7 @@ export function handshake(way: Handshake): Promise<AttemptResult> {
   });
 }
 
-/** As http-proxy takes it, which has a name of its own for whether certificates are verified. */
+/** http-proxy's name for `rejectUnauthorized` is `secure`. */
 const securityOf = (tls: UpgradeTarget['tls']): httpProxy.ServerOptions =>
   tls === null ? {} : { ssl: { ...tls }, secure: tls.rejectUnauthorized };
 
@@ -80,7 +79,7 @@ class UpgradeAttempt implements PendingAttempt {
     this.#way = way;
     this.#request = request;
     this.#resolve = resolve;
-    // G3: a worker that accepts and stays silent.
+    // http-proxy has no timeout for a worker that accepts and stays silent.
     this.#timer = setTimeout(() => {
       this.#isLate = true;
       request.destroy();
@@ -102,7 +101,7 @@ class UpgradeAttempt implements PendingAttempt {
     request.on('upgrade', (response: IncomingMessage, socket: Socket, early: Buffer) => {
       this.#switch(response, socket, () => open(response, socket, early));
     });
-    // G2: a client that leaves before the 101.
+    // http-proxy does not notice a client that leaves before the 101.
     client.down.onGone = () => request.destroy();
     side.attempts?.enter(this);
   }
@@ -128,7 +127,7 @@ class UpgradeAttempt implements PendingAttempt {
     if (fault === null) this.#way.client.down.interim(status, lines);
   }
 
-  /** The worker does not upgrade. Its answer is an answer like any other, but for the connection, which ends with it. */
+  /** The worker has declined the upgrade. Its response is forwarded as usual, and the connection then closes. */
   #respond(response: IncomingMessage) {
     const { client, side } = this.#way;
     const { down } = client;
@@ -136,7 +135,7 @@ class UpgradeAttempt implements PendingAttempt {
     const head = side.read(readResponseHead('GET', statusCode, statusMessage, rawHeaders));
     this.#head = head;
     clearTimeout(this.#timer);
-    // A 101 without its two lines is none to Node, and would be relayed as the end of the matter.
+    // Node treats a 101 without Connection and Upgrade as a final response.
     const why = head.status < 200 ? 'a 101 without an upgrade' : side.explain(head);
     if (why !== null) return this.#refuse(why);
     const word = workerVerdictOf(head);
@@ -144,7 +143,7 @@ class UpgradeAttempt implements PendingAttempt {
       response.resume();
       return this.#finish(word);
     }
-    // Read from now on, if only to learn that it has gone: the answer may never be whole.
+    // Reads the socket to notice when the client leaves, because the response may never end.
     client.socket.once('end', () => serveHalfClosed(client.socket)).resume();
     const isHeld = head.bytes !== null && head.bytes <= heldBytesMax;
     const body: Buffer[] = [];
@@ -196,7 +195,7 @@ class UpgradeAttempt implements PendingAttempt {
     }
   }
 
-  /** Why this answer does not open the WebSocket that was asked for (RFC 6455 §4.1): a 101 of something else is no tunnel. */
+  /** Why this response does not open the WebSocket that was asked for (RFC 6455 §4.1): a 101 of something else is no tunnel. */
   #explainNoTunnel({ statusCode, headers }: IncomingMessage): string | null {
     const key = this.#request.getHeader('sec-websocket-key');
     const proof = createHash('sha1').update(`${key}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`).digest('base64');
@@ -204,7 +203,7 @@ class UpgradeAttempt implements PendingAttempt {
     return isIt && headers['sec-websocket-accept'] === proof ? null : 'the upgrade';
   }
 
-  /** Bytes that are no answer to this request: whatever follows on the connection is not to be trusted either. */
+  /** After an invalid response, the rest of the connection cannot be trusted either. */
   #refuse(why: string): void {
     this.#finish({ kind: 'malformed', why });
     this.#request.destroy();
@@ -225,7 +224,7 @@ class UpgradeAttempt implements PendingAttempt {
   }
 }
 
-/** Takes http-proxy's listeners off the upstream request. Gives the one that opens the tunnel, to be called when it may. */
+/** Takes http-proxy's listeners off the upstream request. Returns the one that opens the tunnel. */
 function takeOver(request: ClientRequest): EventHandler {
   const listeners = request.listeners('upgrade') as EventHandler[];
   for (const event of ['upgrade', 'response', 'error']) request.removeAllListeners(event);
@@ -237,7 +236,7 @@ function takeOver(request: ClientRequest): EventHandler {
 /** Lines, names and values alternating, as http-proxy and Node's client take them: several of a name in one list. */
 function headersOf(lines: readonly string[]): Record<string, string | string[]> {
   const spelled = new Map<string, string>();
-  // No name is special here, `__proto__` neither.
+  // No prototype, so that a header may be named `__proto__`.
   const headers: Record<string, string | string[]> = Object.create(null);
   for (let at = 0; at + 1 < lines.length; at += 2) {
     const own = lines[at] ?? '';
@@ -261,7 +260,7 @@ function plainRequest(request: RequestContext, { socket }: IncomingMessage, side
     'Upgrade',
     'upgrade',
     'websocket',
-    // The last ones of the head, as with every other request.
+    // Internal headers come last, as in every other request.
     ...splitLines(side.lines),
   ];
   const headers = headersOf(lines);

@@ -2,11 +2,9 @@ import type { Socket } from 'node:net';
 import { tunnelHalfClosedMs, tunnelKeepAliveMs } from '../limits/limits.ts';
 
 /**
- * Gives two connections, with bytes flowing both ways, one life. The end of one side is passed on, and the other may go on
- * speaking; what closes takes the other with it, behind everything that was received for it. `closed`: once both are.
- *
- * A tunnel may be silent as long as it likes: only its two ends know what silence means there. A client that the network
- * has lost is found by the kernel; and behind the end of one side the other is not waited for in silence.
+ * Ties the lifetimes of a tunnel's two sockets together. A half-close is passed on; a full close closes the other socket after its data is
+ * flushed. `closed` is called when both are closed. Only a half-closed tunnel has an idle timeout, because silence may be normal for the
+ * app. TCP keep-alive detects lost clients.
  */
 export function keepTunnel(client: Socket, worker: Socket, closed: () => void): void {
   client.setKeepAlive(true, tunnelKeepAliveMs);

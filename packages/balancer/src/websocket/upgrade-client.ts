@@ -3,18 +3,18 @@ import type { Socket } from 'node:net';
 import { lingeringClose } from '../connection/lingering-close.ts';
 import { ClientDownstream } from '../http/downstream.ts';
 
-/** A client that asks for a WebSocket: its connection, on which Node's server has given up, and the ways to answer it. */
+/** A client that asks for a WebSocket. Node's server has released its socket, so this class provides the response object. */
 export class UpgradeClient {
   readonly request: IncomingMessage;
   readonly socket: Socket;
-  /** Any answer but a 101: framed like every other one, and the last of its connection. Nobody reads what follows. */
+  /** For any response but a 101. The connection closes after it. */
   readonly down: ClientDownstream;
   readonly #response: ServerResponse;
   #early: Buffer;
   readonly #answered: () => void;
   readonly #onDrain = (): void => void this.#response.emit('drain');
 
-  /** `answered`: called when its answer is with the kernel, or the connection is a tunnel or closed. */
+  /** `answered`: called when its response is with the kernel, or the connection is a tunnel or closed. */
   constructor(request: IncomingMessage, socket: Socket, early: Buffer, answered: () => void) {
     this.request = request;
     this.socket = socket;
@@ -32,7 +32,7 @@ export class UpgradeClient {
     });
   }
 
-  /** The bytes that came in one piece with the head. Once: whoever takes them puts them back into the socket. */
+  /** Returns the bytes that arrived with the head, only once: http-proxy puts them back into the socket. */
   takeEarly(): Buffer {
     const early = this.#early;
     this.#early = Buffer.alloc(0);

@@ -26,7 +26,7 @@ type UpgradeDecision =
   | { readonly kind: 'page'; readonly page: Page }
   | { readonly kind: 'forward'; readonly head: RequestHead; readonly settings: BalancerSettings };
 
-/** Answers an upgrade request: a WebSocket goes to the worker of its session, h2c is not spoken, the rest is refused. */
+/** Answers an upgrade request: a WebSocket goes to the worker of its session, h2c is ignored, the rest is refused. */
 export function upgrade(
   context: BalancerContext,
   request: IncomingMessage,
@@ -35,7 +35,7 @@ export function upgrade(
 ): UpgradeResult {
   const decision = decideUpgrade(context, request);
   if (decision.kind === 'plain') return 'plain';
-  // It has left while it waited for its turn, and will say so to nobody again.
+  // The client left while earlier requests ran, so no 'close' event will follow.
   if (socket.destroyed) return 'taken';
   const client = new UpgradeClient(request, socket, early, context.responses.begin());
   if (decision.kind === 'page') {
@@ -45,7 +45,7 @@ export function upgrade(
   return 'taken';
 }
 
-/** Whether the request is more than an ordinary one. */
+/** False if the Upgrade header is to be ignored. */
 export const isUpgrade = (context: BalancerContext, request: IncomingMessage): boolean =>
   decideUpgrade(context, request).kind !== 'plain';
 
@@ -103,7 +103,7 @@ async function forwardUpgrade(
   let isOpen = false;
   const opened = (): void => {
     isOpen = true;
-    // A tunnel is no request of its session any more: thirty tabs with one each must not keep it from being served.
+    // A tunnel does not count against the session's request limit, or thirty open tabs would lock their user out.
     request.leaveSession?.();
     noteUpgrade(context, client.request, { status: 101, sinceMs: performance.now(), bytes: 0 }, request, beganMs);
   };
@@ -134,7 +134,7 @@ function noteUpgrade(
     accessLog.write(rawHeadOf(request), 'careful', answered, way, performance.now() - beganMs);
 }
 
-/** Why this may not become a tunnel: whatever follows the head of a tunnel is read by nobody here (WebSocket smuggling). */
+/** Why the upgrade is refused, or null. The checks are strict because a tunnel's bytes are not inspected (WebSocket smuggling). */
 function explainRefusal(head: RequestHead): string | null {
   if (head.upgrade.length !== 1 || head.upgrade[0] !== 'websocket') return 'only an upgrade to websocket is served';
   if (head.method !== 'GET') return 'a websocket begins with GET';
