@@ -27,15 +27,15 @@ export interface ApplyTakeoverParts {
 }
 
 /**
- * Puts what an earlier supervisor has left into its places, has everyone brought to the last view of that one, and
- * publishes the first of this one. All in one turn: nothing is told to anyone in between.
+ * Registers the adopted processes, sends them the views that they missed, and publishes this supervisor's first view. This is synchronous,
+ * so no other message comes in between.
  */
 export function applyTakeover(takeover: Takeover, parts: ApplyTakeoverParts): void {
   const { term, view, dead, processes, greeted, asked } = takeover;
   const { reports, control, loop, workers, balancers, port, failoverHandler, differences, emit } = parts;
   control.turnTo(reports);
   loop.begin(term, view);
-  // Of two that bear one name the member stays, else the later one.
+  // Of two processes with the same name, the member is kept, or else the newer one.
   const ordered = [...processes].sort((a, b) => rankOf(b, view) - rankOf(a, view));
   for (const adopted of ordered) place(adopted, view, parts);
   for (const [peer, hello] of greeted) reports.admit(hello, peer);

@@ -12,30 +12,30 @@ import type { ClusterOptions } from './settings/options.ts';
 import type { OptionDifference, RecordedOptions } from './settings/recorded-options.ts';
 import type { PublicPort } from './workers/public-port.ts';
 
-/** What a cluster is made of before it runs. */
+/** The dependencies of a `ClusterRun`, prepared by start.ts. */
 export interface ClusterParts {
-  /** One object that every part reads each time: a reload changes what is in it. */
+  /** A reload mutates this object, so its values must not be cached. */
   readonly options: ClusterOptions;
-  /** Reads the configuration anew; rejects when it cannot be used. Null: there is none. */
+  /** Reads the configuration again; rejects when it cannot be used. Null: there is none. */
   readonly readAgain: (() => Promise<ClusterOptions>) | null;
   readonly run: RunDirectory;
   readonly lock: Lock;
   readonly keys: Keys;
   readonly views: ViewHistory;
-  /** Of this supervisor, on disk. */
+  /** This supervisor's term, already written to disk. */
   readonly term: number;
   readonly environment: ProcessEnvironment;
   readonly control: ControlServer;
   readonly port: PublicPort;
-  /** What an earlier supervisor has left; null: nothing. */
+  /** The running processes of an earlier supervisor; null for a fresh start. */
   readonly adoption: { readonly left: OrphanedCluster; readonly differences: readonly OptionDifference[] } | null;
-  /** What an operator has asked an earlier supervisor for, or what the options say. */
+  /** Taken over from an earlier supervisor, or derived from the options. */
   readonly desiredState: DesiredStateFile;
-  /** What the running processes are, or are going to be, started with. */
+  /** The options with which the processes were, or will be, started. */
   readonly recorded: RecordedOptions;
   /** On the monotonic clock. */
   readonly startedAt: number;
-  /** Has heard every event before `onEvent`. */
+  /** Gets every event before `onEvent` does. */
   readonly timeline: TimelineRecorder;
   readonly onEvent: (event: ClusterEvent) => void;
 }

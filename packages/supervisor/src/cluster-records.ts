@@ -6,7 +6,7 @@ import type { ProcessEnvironment } from './run-directory/process-environment.ts'
 import { type ClusterFile, writeClusterFile } from './run-directory/run-directory.ts';
 import { type RecordedOptions, writeOptions } from './settings/recorded-options.ts';
 
-/** What the run directory says of the cluster that runs: where it is, and what its processes were started with. */
+/** Writes the running cluster's addresses and options to the run directory. */
 export class ClusterRecords {
   readonly #environment: ProcessEnvironment;
 
@@ -14,7 +14,7 @@ export class ClusterRecords {
     this.#environment = environment;
   }
 
-  /** For commands: this supervisor, and where it is met. */
+  /** Writes `cluster.json`, by which commands find this supervisor. */
   writePlace(urls: Pick<ClusterFile, 'url' | 'redirectUrl' | 'adminUrl'>): void {
     const { run, sockets, clockZeroMs } = this.#environment;
     const supervisor = { release, pid: process.pid, startTime: startTimeOf(process.pid), boot: bootId() };
@@ -25,14 +25,14 @@ export class ClusterRecords {
     }
   }
 
-  /** What differs is forgotten when no worker is left that was started with it. */
+  /** Records the new options once all workers that were started with the old ones have ended. */
   writeOptionsAfter(workers: readonly Stoppable[], recorded: RecordedOptions, isServing: () => boolean): void {
     void Promise.all(workers.map(({ running }) => running.ended)).then(() => {
       if (isServing()) this.writeOptions(recorded);
     });
   }
 
-  /** For the next supervisor. That it cannot be written harms nobody yet. */
+  /** Only the next supervisor reads this file, so a failed write is just a warning. */
   writeOptions(recorded: RecordedOptions): void {
     const why = writeOptions(this.#environment.run.options, recorded);
     if (why !== null) this.#environment.warn(why);

@@ -41,7 +41,7 @@ import type { PublicPort } from './workers/public-port.ts';
 import type { NodeSlot } from './workers/slot.ts';
 import { type WorkerExit, Workers } from './workers/workers.ts';
 
-/** One life of a cluster: joins the parts; what each decides stands in the parts. */
+/** One run of a cluster, from start to stop. It only wires the parts together; the decisions are theirs. */
 export class ClusterRun implements Cluster {
   readonly #parts: ClusterParts;
   readonly #environment: ProcessEnvironment;
@@ -159,8 +159,8 @@ export class ClusterRun implements Cluster {
   }
 
   /**
-   * Resolves when requests are served, or it was stopped before. Rejects when they never will be: with nothing left, or
-   * with everything as an earlier supervisor has left it.
+   * Resolves when requests are served, or the cluster was stopped before. A failed start rejects, and either leaves no process or leaves
+   * those of an earlier supervisor untouched.
    */
   async start(signal: AbortSignal | undefined): Promise<void> {
     const { options, keys, adoption } = this.#parts;
@@ -277,7 +277,7 @@ export class ClusterRun implements Cluster {
 
   stop(): Promise<void> {
     this.#stopping ??= this.#end(async () => {
-      // Balancers first: what they have in flight still needs the workers.
+      // Balancers stop first, because their running requests need the workers.
       await stopProcesses(this.#port.processes, 'holder', this.#control, holderGraceMs);
       await stopProcesses(this.#balancers.processes, 'balancer', this.#control, balancerGraceMs);
       await this.#sessions.prepare(this.#workers.slots);
@@ -305,7 +305,7 @@ export class ClusterRun implements Cluster {
     this.#standing.close();
     this.#workers.stopStarting();
     this.#balancers.stopStarting();
-    // The balancers hold it still: they take what is in the queue, then close it.
+    // The balancers still hold the socket. They accept its backlog, and then close it.
     await this.#port.close();
     await endProcesses();
     this.#deaths.close();
@@ -315,7 +315,7 @@ export class ClusterRun implements Cluster {
     this.#guard?.stop();
     const saved = await this.#sessions.save();
     if (saved !== null) this.#emit({ kind: 'sessions-saved', ...saved });
-    // Whoever asked over the control socket is answered before it goes.
+    // Lets `limpet stop` get its result before the control socket closes.
     this.#stopped.resolve(saved);
     await new Promise((resolve) => setImmediate(resolve));
     await Promise.all([this.#control.close(), this.#admin?.close()]);

@@ -20,11 +20,11 @@ export interface ControllersParts
   readonly loop: ViewLoop;
   readonly figures: Pick<ClusterTotals, 'nodeTraffic' | 'process'>;
   readonly emit: (event: ClusterEvent) => void;
-  /** What the balancers are welcomed with has changed. */
+  /** Called when the balancers' settings have changed. */
   readonly told: () => void;
 }
 
-/** All that an operator can wish of a cluster that runs, and that stands until he wishes something else. */
+/** The controllers that keep a running cluster in its desired state. */
 export interface Controllers {
   readonly instances: Instances;
   readonly operations: Operations;

@@ -41,10 +41,10 @@ export interface MessageDispatcherParts {
   readonly environment: Pick<ProcessEnvironment, 'clockZeroMs' | 'logOf' | 'sessionLog' | 'warn' | 'watch'>;
 }
 
-/** Without a request for so long the processes are looked at less often, in milliseconds. */
+/** After this time without a request, processes are polled less often. */
 const calmFromMs = 5_000;
 
-/** Takes what workers, balancers and commands say, to where it belongs. */
+/** Routes control messages from workers, balancers and commands to their handlers. */
 export class MessageDispatcher implements ControlHooks {
   readonly #parts: MessageDispatcherParts;
   readonly #tickets = new TicketKeys(performance.now());
@@ -58,18 +58,18 @@ export class MessageDispatcher implements ControlHooks {
   admit(hello: Hello, peer: ControlPeer): boolean {
     if (hello.role === 'command') return true;
     if (!this.#isOurs(hello)) {
-      // Of this cluster, and of a life that nobody remembers: it must not stay.
+      // A process of this cluster that the supervisor does not track must not keep running.
       if (peer.isProven) peer.send({ kind: 'stop', graceMs: 0 });
       return false;
     }
     if (hello.role === 'balancer') {
-      // Before the welcome, with which it begins to serve.
+      // Sent first, because the balancer may begin to serve at the welcome.
       this.#pins.greet(peer);
       this.#parts.upstreams.tell();
     }
     peer.send(this.#welcome(hello.role));
     if (!this.#parts.loop.catchUp(peer)) {
-      // It has missed more views than are kept; its next incarnation joins anew.
+      // It has missed more views than are kept; a new process joins in its place.
       this.#parts.workers.lifeOf(hello.name, hello.incarnation)?.life.running.kill('SIGKILL');
       return false;
     }
@@ -85,7 +85,7 @@ export class MessageDispatcher implements ControlHooks {
     this.#parts.environment.warn(`the ${who} was refused: it has other keys than this cluster`);
   }
 
-  /** The pid too: a forked child of the app that took over the variables is not the worker. */
+  /** Also checks the pid, because a child process of the app may have inherited the worker's environment. */
   #isOurs({ role, name, incarnation, pid }: Hello): boolean {
     const { workers, balancers, port } = this.#parts;
     if (role === 'holder') return port.isHolder(name, incarnation, pid);
@@ -93,7 +93,7 @@ export class MessageDispatcher implements ControlHooks {
     return workers.lifeOf(name, incarnation)?.life.running.pid === pid;
   }
 
-  /** They take what has changed in it from one request to the next. */
+  /** Sends the settings again. Balancers apply them from the next request. */
   welcomeBalancers(): void {
     for (const balancer of this.#parts.control.of('balancer')) balancer.send(this.#welcome('balancer'));
   }
@@ -168,7 +168,7 @@ export class MessageDispatcher implements ControlHooks {
     }
   }
 
-  /** The end of a link is a reason to look, not a death (P7). */
+  /** A closed link does not prove a death, so it only triggers a check of the process. */
   gone(peer: ControlPeer): void {
     const { role, name, incarnation } = peer;
     this.#parts.queryHandler.workerQuery.gone(peer);
@@ -263,7 +263,7 @@ export class MessageDispatcher implements ControlHooks {
     }
   }
 
-  /** The node or version may have gone while the link was followed: then his sessions stay, and he is told so. */
+  /** The target of the pin link may have been removed meanwhile. The sessions then stay, and the user gets an error page. */
   #put({ family, to }: ControlMessage & { readonly kind: 'put' }): void {
     try {
       this.#parts.versions.put(family, to);
@@ -272,7 +272,7 @@ export class MessageDispatcher implements ControlHooks {
     }
   }
 
-  /** With the clock of the balancers' reports: without balancers nobody needs a key. */
+  /** Driven by the balancers' reports instead of a timer, because only balancers need the key. */
   #renewTickets(): void {
     const { control, options } = this.#parts;
     const key = options.tls.length > 0 ? this.#tickets.renew(performance.now()) : null;

@@ -9,17 +9,17 @@ import type { ClusterTotals } from './status/cluster-metrics.ts';
 import type { NodeSlot } from './workers/slot.ts';
 
 const lookMs = 1_000;
-/** Nodes tell what they use when it suits them, a busy one late: over so many looks that is small. */
+/** CPU use is averaged over this many samples, because nodes report irregularly, and busy ones late. */
 const windowLooks = 5;
-/** A node has to be busy for so many looks on end. */
+/** A node must be busy for this many consecutive samples. */
 const looksMin = 6;
-/** Below this it is busy no more: between the two nothing changes. */
+/** Hysteresis: a node becomes busy at `busyCpu`, and stays so until it falls below this. */
 const calmCpu = 0.65;
-/** After users have moved what is measured has to settle. */
+/** Pause after a move, so that the measurements can settle. */
 const restMs = 15_000;
-/** Nobody is moved again sooner. */
+/** Minimum time between two moves of one user. */
 const againMs = 600_000;
-/** The other half is for people. */
+/** Half of the placement overrides are reserved for the operator. */
 const ownMax = overridesMax / 2;
 
 export interface RebalancerParts {
@@ -38,13 +38,13 @@ interface CpuSample {
   readonly used: number;
 }
 
-/** Moves the busiest users away from a node that has too much to do, where that is asked for (P22). */
+/** Moves the busiest users away from an overloaded node, if --rebalance is on. */
 export class Rebalancer {
   readonly #parts: RebalancerParts;
-  /** By balancer, as each has told last. */
+  /** The latest report of each balancer. */
   readonly #users = new Map<string, readonly UserLoad[]>();
   readonly #readings = new Map<string, readonly CpuSample[]>();
-  /** How many looks in a row a node has been busy. */
+  /** How many samples in a row a node has been busy. */
   readonly #busy = new Map<string, number>();
   readonly #movedAt = new Map<SessionFamily, number>();
   #restsUntil = 0;
@@ -70,7 +70,7 @@ export class Rebalancer {
     const [busiest] = nodes.filter(({ node }) => (this.#busy.get(node) ?? 0) >= looksMin).sort((a, b) => b.cpu - a.cpu);
     if (busiest === undefined || nowMs < this.#restsUntil || !loop.settled || versions.rollout !== null) return;
     if (versions.exceptions.length >= ownMax) return;
-    // One that is leaving has users still, and is no place for others.
+    // A node that is being removed must not get more users.
     const isStaying = ({ node }: NodeLoad) => versions.has({ kind: 'node', name: node });
     const others = nodes.filter((one) => one !== busiest && one.version === busiest.version && isStaying(one));
     const moves = planRebalance(busiest, others, this.#usersOf(busiest, nowMs));
@@ -92,7 +92,7 @@ export class Rebalancer {
       this.#busy.delete(id);
       return [];
     }
-    // A new incarnation counts from nothing.
+    // A restarted process counts from zero.
     const before = (this.#readings.get(id) ?? []).filter((reading) => reading.used <= used).slice(-windowLooks);
     this.#readings.set(id, [...before, { at: nowMs, used }]);
     const [first] = before;

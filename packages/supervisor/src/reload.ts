@@ -23,18 +23,18 @@ export interface ReloadParts
   readonly upstreams: Upstreams;
 }
 
-/** How often a reload looks whether the nodes have been started anew. */
+/** How often a reload checks whether the rolling restart is complete. */
 const lookMs = 250;
 
-/** What parts of this process took from the options when they were made: the next supervisor has the new ones. */
+/** Options that the supervisor reads only at its start. A reload cannot change them. */
 const madeWith = ['adminHost', 'adminPort', 'balancers', 'hangKillMs', 'keepSessions'] as const;
 const fixed: ReadonlySet<string> = new Set(['adminHost', 'adminPort', 'balancers', 'hangKill', 'keepSessions']);
 
-/** Takes a changed configuration into a cluster that runs. No connection is closed for it and no process killed. */
+/** Applies a changed configuration to a running cluster. No connection is closed for it and no process killed. */
 export class Reload {
   readonly #parts: ReloadParts;
   #running: Promise<readonly OptionDifference[]> | null = null;
-  /** What the processes were started with, or told since: a changed app is known by its digest then. */
+  /** The options in effect, with a digest of the app's file by which a change is detected. */
   #recorded: RecordedOptions;
 
   constructor(parts: ReloadParts) {
@@ -43,8 +43,8 @@ export class Reload {
   }
 
   /**
-   * Reads the configuration again and gives what has changed. What only a new process can take begins a rolling restart; what
-   * all must agree on stays (`takes: 'stop'`). Rejects, and nothing has changed, when the configuration cannot be used.
+   * Reads the configuration again and returns the differences. Options that need a new process start a rolling restart. Those that all
+   * processes must share keep their values (`takes: 'stop'`). Rejects, and nothing has changed, when the configuration cannot be used.
    */
   run(isServing = true): Promise<readonly OptionDifference[]> {
     if (!isServing) return Promise.reject(refuse('it starts or ends at the moment'));
@@ -58,12 +58,12 @@ export class Reload {
     const { options, keys, run, readAgain, operations, records, reports, upstreams, onEvent } = this.#parts;
     if (readAgain === null) throw refuse('it has no configuration to read');
     const given = await readAgain();
-    // Nothing has changed yet when it throws.
+    // Validates the CA files before anything is changed.
     for (const pool of given.pools ?? []) trustOf(pool);
     const before = this.#recorded;
     const givenKeys = loadKeys(given.secretFile, run.keys);
     const isSamePlace = givenKeys.keyId === keys.keyId;
-    // Nobody would serve while it is started anew.
+    // Restarting the only node would interrupt the service.
     const isAlone = operations.nodes === 1 && given.nodes === 1;
     const differences = compareRecorded(before, recordOptions(given, givenKeys)).map((difference): OptionDifference => {
       const takes = difference.option === 'secrets' && isSamePlace ? 'restart' : difference.takes;
@@ -71,9 +71,9 @@ export class Reload {
       return { ...difference, takes: isFixed ? 'stop' : takes };
     });
     const kept = Object.fromEntries(madeWith.map((name) => [name, options[name]]));
-    // The same repository may have another password by now; another one is for the next start.
+    // A new password for the same repository applies now. Another repository needs a full stop.
     const store = String(given.store) === String(options.store) ? given.store : options.store;
-    // The one place that changes them: every part reads them here each time.
+    // The only place that mutates the shared options object.
     Object.assign(
       options,
       { ...keepAgreed(given, before), store, secretFile: options.secretFile, nodes: given.nodes },
@@ -91,7 +91,7 @@ export class Reload {
     return differences;
   }
 
-  /** What has to be done to the nodes. The configuration is taken already: that it cannot be done now is no reason to refuse it. */
+  /** Starts the scaling and restarts. The configuration is already applied, so a failure is only a warning. */
   #begin(differences: readonly OptionDifference[], nodes: number): void {
     const { operations, environment } = this.#parts;
     const takes = (how: OptionDifference['takes']) => differences.some((difference) => difference.takes === how);
@@ -103,7 +103,7 @@ export class Reload {
     }
   }
 
-  /** Nobody may sign with a key before everybody verifies with it: the nodes are started anew twice. */
+  /** A new key may sign only when all processes verify with it, so the nodes are restarted twice. */
   #againWhenRestarted(): void {
     const { operations, environment } = this.#parts;
     const timer = setInterval(() => {
@@ -118,7 +118,7 @@ const refuse = (why: string): LimpetError => new LimpetError('LIMPET_BAD_COMMAND
 
 const isSame = (a: Uint8Array, b: Uint8Array | undefined): boolean => b !== undefined && Buffer.compare(a, b) === 0;
 
-/** The running keys as they are, and behind them those that are new: they verify, and do not sign. */
+/** Appends the new keys to the running ones, so that they verify but do not sign yet. */
 const joined = (running: Keys, given: Keys): readonly Uint8Array[] => [
   ...running.macKeys,
   ...given.macKeys.filter((key) => !running.macKeys.some((known) => isSame(known, key))),

@@ -9,7 +9,7 @@ import type { NodeSlot } from './workers/slot.ts';
 
 type PersistenceParts = Pick<ClusterParts, 'options' | 'run' | 'environment' | 'control'>;
 
-/** What a running supervisor does to keep the sessions, whatever the store. */
+/** The supervisor's part in keeping sessions across a stop, for every store. */
 export class SessionPersistence {
   readonly flush = new Flush();
   /** Null where the store has no session log. */

@@ -32,20 +32,14 @@ import { bindPorts } from './workers/bind-port.ts';
 import { PublicPort } from './workers/public-port.ts';
 
 /**
- * Starts a cluster and resolves when it serves requests, or when it was stopped before that. Rejects with a LimpetError, leaving nothing behind, when the
- * run directory or a port is in use, the secret file is refused, or no node can be started.
- *
- * When an earlier supervisor has left processes in the run directory they are adopted (P17): they serve on, and whoever
- * has died meanwhile is replaced. What all of them must agree on stays as it is; the event `adopted` says what differs.
- * Rejects with LIMPET_OTHER_VERSION when they are of a release that this one could misunderstand, LIMPET_OTHER_KEYS when they have other keys, LIMPET_ORPHANS where the system has no /proc; then, and for
- * every error above, they go on as before.
- *
- * `signal`: an abort before it is ready ends what was started and rejects with the signal's reason; later it does
- * nothing.
- *
- * `readAgain`: how `Cluster.reload` gets the options anew.
- *
- * An uncaught exception of this process ends it and leaves workers and balancers serving with the last view.
+ * Starts a cluster and resolves when it serves requests, or when it was stopped before that. Rejects with a LimpetError, leaving nothing
+ * behind, when the run directory or a port is in use, the secret file is refused, or no node can be started. When an earlier supervisor has
+ * left processes in the run directory they are adopted and keep serving, and dead ones are replaced. Options that all processes must share
+ * keep their running values; the event `adopted` lists the differences. Rejects with LIMPET_OTHER_VERSION when they are of a release that
+ * this one could misunderstand, LIMPET_OTHER_KEYS when they have other keys, LIMPET_ORPHANS where the system has no /proc; then, and for
+ * every error above, they go on as before. `signal`: an abort before it is ready ends what was started and rejects with the signal's
+ * reason; later it does nothing. `readAgain`: how `Cluster.reload` rereads the options. An uncaught exception of this process ends it and
+ * leaves workers and balancers serving with the last view.
  */
 export async function startCluster(
   options: ClusterOptions,
@@ -142,11 +136,11 @@ function prepareAdoption(
 ): Prepared {
   const dir = run.path;
   assertCompatible(run, left.release);
-  // Without /proc nobody can tell whether a process that is not a child has died (P7).
+  // Without /proc, the death of a process that is not a child cannot be detected.
   if (startTimeOf(process.pid) === null || left.sockets === null) {
     throw new LimpetError('LIMPET_ORPHANS', { dir, names: namesOf(left.living) });
   }
-  // Fresh keys would be others than those of the processes.
+  // Newly generated keys would not match those of the running processes.
   if (given.secretFile === null && !existsSync(run.keys)) throw new LimpetError('LIMPET_OTHER_KEYS', { dir });
   const loaded = loadKeys(given.secretFile, run.keys);
   const { options: running, keys, differences, recorded } = compareOptions(run.options, dir, given, loaded);
@@ -189,7 +183,7 @@ function prepareAdoption(
   return { options, keys, views, term, environment, control, port, adoption, recorded, desiredState };
 }
 
-/** The balancers read the files themselves; a start with a wrong one ends here, with the reason. Throws LIMPET_TLS. */
+/** The balancers read these files themselves. Checking them here fails the start with a clear reason. Throws LIMPET_TLS. */
 function checkTls({ tls, pools = [] }: ClusterOptions): void {
   if (tls.length > 0) new Certificates(tls);
   for (const pool of pools) trustOf(pool);
@@ -207,7 +201,6 @@ function openViews(run: RunDirectory, warn: WarningHandler): ViewHistory {
   return views;
 }
 
-/** A term of this supervisor's own, on disk. */
 function takeTerm(run: RunDirectory, views: ViewHistory, above: number): number {
   try {
     return views.takeTerm(above, Date.now());

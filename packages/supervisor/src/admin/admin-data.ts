@@ -20,7 +20,7 @@ export interface AdminDataParts {
   readonly loop: Pick<ViewLoop, 'view'>;
 }
 
-/** What the admin port shows, and whom it asks. */
+/** The data behind the admin API. */
 export class AdminData {
   readonly #parts: AdminDataParts;
   readonly #rates: Rates;
@@ -32,7 +32,7 @@ export class AdminData {
     this.#timer = setInterval(() => this.#look(), readEveryMs).unref();
   }
 
-  /** What is always kept, so that who opens the dashboard sees the last minutes: a few sums once a second. */
+  /** Samples every second even without a viewer, so that a newly opened dashboard shows the last minutes. */
   #look(): void {
     const { nodes, balancers } = this.status('open');
     this.#rates.read({ nodes: nodes.map(({ id }) => id), balancers: balancers.map(({ id }) => id) });
@@ -64,7 +64,7 @@ export class AdminData {
     return this.#parts.figures.metricsText();
   }
 
-  /** The same as the commands ask. */
+  /** Runs the same queries as the command line. */
   async ask(question: string, body: unknown): Promise<unknown> {
     return this.#parts.queryHandler.ask(question, body);
   }
@@ -75,7 +75,7 @@ export class AdminData {
     return this.ask('sessions', { count: Number(query.get('top') ?? Number.NaN), ids });
   }
 
-  /** Its whole id is shown to who has shown the token. */
+  /** The full session id is included only for a request with the admin token. */
   async session({ names, isTrusted }: AdminRequest): Promise<unknown> {
     const { id, ...shown } = Object(await this.ask('find', names)) as FollowedSession;
     return isTrusted ? { id, ...shown } : shown;
@@ -96,7 +96,7 @@ export class AdminData {
     };
   }
 
-  /** The death that would leave a survivor without room. */
+  /** The node whose death would overload a survivor, if any. */
   tightest(nodes: readonly NodeStatus[]): Tight | null {
     return findTightest(this.#headroomOf(nodes));
   }

@@ -1,10 +1,10 @@
-/** One request, after it has been let in. */
+/** An admin request that has passed the access checks. */
 export interface AdminRequest {
   readonly query: URLSearchParams;
-  /** What stands in the places of the path. */
+  /** The path parameters. */
   readonly names: Readonly<Record<string, string>>;
   /** Null: there was none. */
   readonly body: unknown;
-  /** It has shown the token. */
+  /** The request has the admin token. */
   readonly isTrusted: boolean;
 }

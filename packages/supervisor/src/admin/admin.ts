@@ -6,16 +6,15 @@ import { AdminData, type AdminDataParts } from './admin-data.ts';
 import { AdminRequestHandler } from './request-handler.ts';
 import { loadToken, Token } from './token.ts';
 
-/** Each takes memory of the process that must not die: more are closed at once. */
+/** Further connections are closed at once, to bound the supervisor's memory. */
 const connectionsMax = 200;
 
-/** Where it is opened, and where the token is. */
 export type AdminOptions = Pick<ProcessEnvironment, 'options' | 'run' | 'warn'>;
 
 /** The admin port: the dashboard, and the API under it. */
 export interface Admin {
   readonly url: string;
-  /** The death that would leave one of these members without room. */
+  /** The node whose death would overload one of these members, if any. */
   tightest(members: readonly NodeStatus[]): Tight | null;
   close(): Promise<void>;
 }
@@ -43,7 +42,6 @@ export async function openAdmin({ options, run, warn }: AdminOptions, parts: Adm
   });
 }
 
-/** A server on a TCP port has an address with that port. */
 function portOf(server: Server, asked: number): number {
   const address = server.address();
   return typeof address === 'object' && address !== null ? address.port : asked;

@@ -5,11 +5,11 @@ import type { TimelineRecorder } from './timeline.ts';
 
 const clientsMax = 50;
 const snapshotEveryMs = 500;
-/** Several things that happen at once, as with a death, make one further snapshot. */
+/** Events within this time, such as those of a death, cause only one extra snapshot. */
 const gatherMs = 30;
-/** A client that lets more than this wait is cut off: it comes back and gets what it missed. */
+/** A client with more buffered bytes is disconnected. It reconnects and gets the events that it missed. */
 const waitingBytesMax = 1_048_576;
-/** The same for one that has not read anything for so long. */
+/** A client that reads nothing for this long is disconnected too. */
 const stalledMsMax = 15_000;
 
 interface StreamClient {
@@ -18,7 +18,7 @@ interface StreamClient {
   stalledSince: number | null;
 }
 
-/** GET /api/events: snapshots and happenings as server-sent events (HTML, 9.2). While nobody watches nothing is computed. */
+/** GET /api/events: snapshots and timeline events as server-sent events (HTML, 9.2). Without clients, nothing is computed. */
 export class EventStream {
   readonly #timeline: TimelineRecorder;
   readonly #look: () => Snapshot;
@@ -32,7 +32,7 @@ export class EventStream {
     this.#look = look;
   }
 
-  /** `after`: the last happening that the client knows; null: it wants new ones only. Throws LIMPET_ADMIN_BUSY. */
+  /** `after`: the last event that the client knows; null: it wants new ones only. Throws LIMPET_ADMIN_BUSY. */
   open(res: ServerResponse, after: number | null): void {
     if (this.#clients.size >= clientsMax) throw new LimpetError('LIMPET_ADMIN_BUSY', { max: clientsMax });
     const client: StreamClient = { res, stalledSince: null };
@@ -71,7 +71,7 @@ export class EventStream {
   #tell(): void {
     this.#soon = null;
     const frame = snapshotFrame(this.#look());
-    // The next snapshot says it all again: who is behind gets none, and is not kept for ever.
+    // A slow client skips snapshots, because each one is complete.
     for (const client of this.#clients) {
       if (client.stalledSince === null) this.#write(client, frame);
       else if (performance.now() - client.stalledSince > stalledMsMax) client.res.destroy();

@@ -1,18 +1,17 @@
 import type { Headroom, Load, Pair } from '../status/api-types.ts';
 import type { Tight } from '../status/status.ts';
 
-/** Of more survivors only those are named that would have most to do. */
+/** Only this many of the busiest survivors are listed. */
 const survivorsMax = 16;
-/** A survivor that would need more of a core than this has no room for what a death brings. */
+/** A survivor that would need more than this share of a core counts as overloaded. */
 const tightCpu = 0.85;
 
-/** What a node carries now. */
 export interface CurrentLoad {
   readonly id: string;
   readonly cpu: number;
-  /** That it is primary of. */
+  /** Sessions whose primary the node is. */
   readonly sessions: number;
-  /** Of those sessions. */
+  /** Size of those sessions. */
   readonly bytes: number;
 }
 
@@ -44,7 +43,7 @@ export function planHeadroom(nodes: readonly CurrentLoad[], pairs: readonly Pair
   });
 }
 
-/** The death that would leave a survivor with most to do, when that is too much. */
+/** The death that would put the highest load on a survivor, if that exceeds `tightCpu`. */
 export function findTightest(headroom: readonly Headroom[]): Tight | null {
   const [worst] = headroom.toSorted((a, b) => b.worst - a.worst);
   const [survivor] = Object.keys(worst?.survivors ?? {});

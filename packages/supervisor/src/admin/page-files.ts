@@ -6,7 +6,7 @@ export interface PageFile {
   readonly headers: Readonly<Record<string, string>>;
 }
 
-/** The page brings all it needs in files of its own; nothing inline runs, and nobody may frame it. */
+/** The dashboard loads only its own files. Inline code and framing are forbidden. */
 const contentPolicy = [
   "default-src 'none'",
   ...['script', 'style', 'img', 'font', 'connect'].map((kind) => `${kind}-src 'self'`),
@@ -23,7 +23,7 @@ const types: Readonly<Record<string, string>> = {
   woff2: 'font/woff2',
 };
 
-/** A name, or one below `assets`: no path that leads out of the folder has this form. */
+/** Allows a file name, optionally in `assets`, and so prevents path traversal. */
 const filePath = /^\/(?:assets\/)?\w[\w-]*(?:\.[\w-]+)*\.(\w+)$/;
 
 /** The file that `path` names in the dashboard's folder; null: there is none. */
@@ -33,7 +33,7 @@ export async function readPageFile(folder: URL, path: string): Promise<PageFile 
   if (type === undefined) return null;
   try {
     const body = await readFile(new URL(`.${name}`, folder));
-    // What stands in `assets` has a hash of its content in its name.
+    // Files in `assets` have a content hash in their names.
     const caching = name.startsWith('/assets/') ? { 'cache-control': 'public, max-age=31536000, immutable' } : {};
     return { body, headers: { 'content-type': type, 'content-security-policy': contentPolicy, ...caching } };
   } catch {

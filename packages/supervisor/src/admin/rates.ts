@@ -2,9 +2,9 @@ import { type NodeTraffic, quantile, round } from '../metrics/node-traffic.ts';
 import type { BalancerFigures, HistoryPoint, NodeFigures } from '../status/api-types.ts';
 import type { ClusterTotals, CurrentUsage } from '../status/cluster-metrics.ts';
 
-/** How often it wants to be told to read. */
+/** How often `Rates.read` must be called. */
 export const readEveryMs = 1_000;
-/** The balancers tell their totals once a second, each when it suits it: over two seconds the jitter of that is small. */
+/** Balancers report once a second, unsynchronized. A two-second window smooths the jitter. */
 const windowReadings = 2;
 const pointsMax = 600;
 
@@ -16,7 +16,6 @@ interface RateSample {
   readonly uses: ReadonlyMap<string, CurrentUsage | null>;
 }
 
-/** The processes that there are now. */
 export interface ProcessNames {
   readonly nodes: readonly string[];
   readonly balancers: readonly string[];
@@ -91,7 +90,7 @@ function useOf(
   if (was === undefined || was === null || is === undefined || is === null) {
     return { cpu: 0, memoryBytes: is?.memoryBytes ?? 0 };
   }
-  // A new incarnation counts from nothing.
+  // A restarted process counts from zero.
   const spent = is.cpuSeconds < was.cpuSeconds ? is.cpuSeconds : is.cpuSeconds - was.cpuSeconds;
   return { cpu: round((1_000 * spent) / (now.at - before.at)), memoryBytes: is.memoryBytes };
 }

@@ -4,13 +4,13 @@ import { LimpetError } from '@limpet/core';
 const bytesMax = 4_096;
 
 /**
- * The JSON of a request; null when it has no body. A form of another site can send text, but not this type without asking
- * first. Rejects with LIMPET_ADMIN_BODY, LIMPET_BODY_TOO_LARGE or LIMPET_BAD_REQUEST.
+ * The JSON of a request; null when it has no body. A form of another site can send text, but not this type without a CORS preflight.
+ * Rejects with LIMPET_ADMIN_BODY, LIMPET_BODY_TOO_LARGE or LIMPET_BAD_REQUEST.
  */
 export async function readBody(req: IncomingMessage): Promise<unknown> {
   const parts: Buffer[] = [];
   let bytes = 0;
-  // Else the connection would be gone before the answer that says why.
+  // Otherwise the connection would be destroyed before the error response is sent.
   for await (const part of req.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
     bytes += part.length;
     if (bytes > bytesMax) throw new LimpetError('LIMPET_BODY_TOO_LARGE');

@@ -9,7 +9,7 @@ import { findRoute } from './routes.ts';
 import type { Token } from './token.ts';
 
 export interface AdminRequestHandlerParts {
-  /** The name that the port may be asked by, besides addresses and loopback names. */
+  /** The Host name that is accepted besides addresses and loopback names. */
   readonly host: string;
   readonly token: Token;
   readonly adminData: AdminData;
@@ -19,7 +19,7 @@ export interface AdminRequestHandlerParts {
 
 const eventsPath = '/api/events';
 
-/** Lets requests in, or not, and has them answered. */
+/** Checks the host, origin and token of admin requests, and routes them. */
 export class AdminRequestHandler {
   readonly #parts: AdminRequestHandlerParts;
   readonly #events: EventStream;
@@ -40,7 +40,7 @@ export class AdminRequestHandler {
     try {
       await this.#answer(req, res);
     } catch (error) {
-      // What is left of the body is not waited for.
+      // Closes the connection instead of reading the rest of the body.
       if (!req.complete) res.shouldKeepAlive = false;
       refuse(res, error);
     }
@@ -69,7 +69,7 @@ export class AdminRequestHandler {
     else send(res, route.code, { 'content-type': route.type }, String(given));
   }
 
-  /** A wrong token is refused also where none is needed: whoever sends one means to be known. */
+  /** A wrong token is refused even where none is needed, so that the client is not silently treated as anonymous. */
   #isTrusted({ headers, socket }: IncomingMessage): boolean {
     if (headers.authorization === undefined) return false;
     if (this.#parts.token.accepts(headers.authorization, socket.remoteAddress ?? 'nobody')) return true;
@@ -93,7 +93,7 @@ function allow({ method = '' }: IncomingMessage, res: ServerResponse, methods: r
   throw new LimpetError('LIMPET_METHOD', { method });
 }
 
-/** Throws LIMPET_BAD_REQUEST for what is no path. */
+/** Throws LIMPET_BAD_REQUEST unless the target is a path. */
 function targetOf(target = '/'): URL {
   // With a host in front: `//evil.example/` is a path here, not another server.
   const url = target.startsWith('/') ? `http://admin${target}` : '';
@@ -101,7 +101,7 @@ function targetOf(target = '/'): URL {
   throw new LimpetError('LIMPET_BAD_REQUEST', { what: 'the target is no path' });
 }
 
-/** A browser that comes back sends the header; a page that has read the timeline says it in the query. */
+/** A reconnecting browser sends Last-Event-ID. A page that has fetched the timeline uses the query parameter. */
 function afterOf(header: string | string[] | undefined, query: string | null): number | null {
   const id = Number(header ?? query ?? Number.NaN);
   return Number.isFinite(id) ? id : null;

@@ -6,11 +6,11 @@ export interface AdminRoute {
   /** `{node}` stands for one segment. */
   readonly path: string;
   readonly needsToken: boolean;
-  /** Of a good answer. */
+  /** The status code on success. */
   readonly code: number;
-  /** Of text that is sent as it is; without it, what `answer` gives is sent as JSON. */
+  /** The content type of a text result. Without it, the result is sent as JSON. */
   readonly type?: string;
-  /** Throws or rejects with a LimpetError, whose status is the answer's. */
+  /** Throws or rejects with a LimpetError, whose status becomes that of the response. */
   answer(adminData: AdminData, call: AdminRequest): unknown;
 }
 
@@ -18,7 +18,7 @@ const see = (path: string, answer: AdminRoute['answer']): AdminRoute => ({
   ...{ method: 'GET', path, needsToken: false, code: 200, answer },
 });
 
-/** The status tells how far a wish is: it has only been taken when this answers. */
+/** Responds with 202 once the desired state is recorded. The cluster's status shows the progress. */
 const setDesired = (path: string, question: string, bodyOf: (call: AdminRequest) => unknown): AdminRoute => ({
   ...{ method: 'POST', path, needsToken: true, code: 202 },
   async answer(adminData, call) {
@@ -29,7 +29,7 @@ const setDesired = (path: string, question: string, bodyOf: (call: AdminRequest)
 
 const nodeActions = ['pause', 'resume', 'undrain', 'restart'] as const;
 
-/** What there is besides the page and the events. docs/openapi.json describes each; a test compares. */
+/** All routes except the dashboard and the event stream. docs/openapi.json describes each; a test compares. */
 export const routes: readonly AdminRoute[] = [
   see('/livez', () => ({ live: true })),
   see('/readyz', (adminData) => adminData.ready()),
@@ -54,7 +54,7 @@ const patterns = routes.map((route) => ({
   pattern: new RegExp(`^${route.path.replace(/\{(\w+)\}/g, '(?<$1>[^/]{1,200})')}$`),
 }));
 
-/** What answers a path: there is one method for each. */
+/** Each path has exactly one method. */
 export function findRoute(path: string): { readonly route: AdminRoute; readonly names: AdminRequest['names'] } | null {
   for (const { route, pattern } of patterns) {
     const match = pattern.exec(path);
@@ -65,7 +65,7 @@ export function findRoute(path: string): { readonly route: AdminRoute; readonly 
   return null;
 }
 
-/** An upstream may be called by its pool, `shop%2Fn1`. What is not encoded rightly is nobody's name, and is refused as that. */
+/** Names may be percent-encoded (`shop%2Fn1`). A malformed one is kept as it is, and then refused as unknown. */
 function decode(text: string): string {
   try {
     return decodeURIComponent(text);

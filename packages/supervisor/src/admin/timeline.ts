@@ -5,11 +5,11 @@ import type { Happening, HappeningKind } from '../status/api-types.ts';
 
 const happeningsMax = 500;
 
-/** What has happened in the cluster, for those who watch it and those who come back to it. */
+/** The cluster's recent events, for live and for reconnecting clients. */
 export class TimelineRecorder {
   readonly #all: Happening[] = [];
   readonly #watchers = new Set<(happening: Happening) => void>();
-  /** Begins with the clock: a page that has seen the ids of an earlier supervisor finds all of this one's to be newer. */
+  /** Starts at the current time, so that ids are higher than those of an earlier supervisor. */
   #id: number;
 
   constructor(nowMs: number) {
@@ -25,7 +25,7 @@ export class TimelineRecorder {
     return this.#all.filter((happening) => happening.id > id);
   }
 
-  /** Returns what ends it. */
+  /** Returns the function that unsubscribes. */
   watch(watcher: (happening: Happening) => void): () => void {
     this.#watchers.add(watcher);
     return () => void this.#watchers.delete(watcher);
@@ -39,7 +39,7 @@ export class TimelineRecorder {
     for (const watcher of this.#watchers) watcher(whole);
   }
 
-  /** It stands after what has led to it, which is told in the same turn. */
+  /** Deferred to a microtask, so that the view appears after the events of the same turn that caused it. */
   view(view: View): void {
     queueMicrotask(() => this.add({ kind: 'view', node: null, text: describeView(view) }));
   }

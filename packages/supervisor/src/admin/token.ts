@@ -5,10 +5,10 @@ import { reasonOf } from '../base/files.ts';
 import { runDirectoryAt } from '../run-directory/run-directory.ts';
 import { readPrivately, writeNewSecret } from '../settings/secret-file.ts';
 
-/** How often wrong tokens are told of at most, in milliseconds. */
+/** Wrong tokens are logged at most this often. */
 const tellEveryMs = 60_000;
 
-/** What an operator shows to change things over the admin port. */
+/** The admin token, which authorizes changes over the admin port. */
 export class Token {
   readonly #digest: Buffer;
   readonly #warn: (message: string) => void;
@@ -20,7 +20,7 @@ export class Token {
     this.#warn = warn;
   }
 
-  /** `header`: the request's Authorization. The digests have one length and say nothing of how much of a guess was right. */
+  /** `header`: the request's Authorization. Digests are compared, so the timing reveals nothing about the token. */
   accepts(header: string, from: string): boolean {
     const given = /^Bearer +([\x21-\x7e]{1,256})$/i.exec(header)?.[1];
     if (given !== undefined && timingSafeEqual(digestOf(given), this.#digest)) return true;
@@ -28,7 +28,7 @@ export class Token {
     return false;
   }
 
-  /** Never says what was given: it may be the token of another cluster, or half of this one's. */
+  /** Never logs the value: it may be the token of another cluster, or half of this one's. */
   #count(from: string): void {
     this.#wrong += 1;
     const now = performance.now();
@@ -43,7 +43,7 @@ export class Token {
 
 const digestOf = (text: string): Buffer => createHash('sha256').update(text).digest();
 
-/** The dashboard's address for the terminal of whoever may operate the cluster: it signs them in. A browser sends no fragment to any server. */
+/** The dashboard's URL with the token, for the operator's terminal. The token is in the fragment, which browsers never send. */
 export function signedUrl(runDir: string, adminUrl: string): string {
   try {
     return `${adminUrl}/#token=${readToken(runDirectoryAt(runDir).adminToken)}`;

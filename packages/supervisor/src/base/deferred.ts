@@ -13,7 +13,7 @@ export function defer<T>(): Deferred<T> {
     resolve = yes;
     reject = no;
   });
-  // Whoever waits for it is told; that nobody does yet is no reason to end the process.
+  // A rejection before the promise is awaited must not end the process.
   promise.catch(() => {});
   return { promise, resolve, reject };
 }

@@ -52,7 +52,6 @@ export function syncFolder(path: string): void {
   }
 }
 
-/** What went wrong, for messages. */
 export const reasonOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
 
 /** The parsed content of a JSON file, null when it is missing or not JSON. */

@@ -1,19 +1,19 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** Says for how long something has not got on. */
+/** Measures the time since the last progress. */
 export class StallTimer {
   readonly #sign: () => number;
   #last: number;
   #sinceMs = performance.now();
 
-  /** `sign`: changes for as long as it gets on. Read at each look. */
+  /** `sign` returns a value that changes whenever there is progress. */
   constructor(sign: () => number) {
     this.#sign = sign;
     this.#last = sign();
   }
 
-  /** In milliseconds, at this look. */
+  /** Samples the value, and returns the milliseconds since it last changed. */
   look(): number {
     const now = this.#sign();
     if (now !== this.#last) this.#sinceMs = performance.now();
@@ -22,7 +22,7 @@ export class StallTimer {
   }
 }
 
-/** What is in a folder. It grows while sessions are saved there, and nobody knows how long that takes. */
+/** Total size of a folder. Its growth shows that a save of sessions, which may take any time, is making progress. */
 export function bytesIn(folder: string): number {
   try {
     return readdirSync(folder, { recursive: true, encoding: 'utf8' }).reduce(
@@ -34,5 +34,5 @@ export function bytesIn(folder: string): number {
   }
 }
 
-/** A draft gets another name when it is whole. */
+/** A draft may have been renamed since the folder was listed. */
 const sizeOf = (path: string): number => statSync(path, { throwIfNoEntry: false })?.size ?? 0;

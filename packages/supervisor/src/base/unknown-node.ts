@@ -1,6 +1,5 @@
 import { LimpetError } from '@limpet/core';
 
-/** What is said of a name that none of these has. */
 export const unknownNode = (node: string, names: readonly string[]): LimpetError =>
   new LimpetError('LIMPET_UNKNOWN_NODE', {
     node,

@@ -21,30 +21,30 @@ import {
   readClusterFile,
 } from '../run-directory/run-directory.ts';
 
-/** How long each answer may take. */
+/** The default timeout of a query. */
 const usualMs = 5_000;
 const answerMs = { kill: 30_000, reload: 30_000 };
-/** A stop may take any time while sessions are being saved, and so long without that. */
+/** Timeout of a stop. It starts again whenever the save of the sessions makes progress. */
 const stopMs = 100_000;
 /** After `stop` was answered the supervisor itself still has to end. */
 const supervisorEndMs = 5_000;
 const lookMs = 20;
 const waitLookMs = 250;
-/** How soon a supervisor has made a deleted run directory anew. */
+/** The time that a supervisor needs to restore a deleted run directory. */
 const renewMs = 1_000;
 
 /**
- * Asks the cluster that runs in `runDir` from another process. Rejects with LIMPET_NO_CLUSTER when none runs there,
- * LIMPET_UNSUPERVISED when only its workers and balancers do, LIMPET_OTHER_VERSION when it could misunderstand the question,
- * LIMPET_OTHER_USER when this user may not know, LIMPET_DEADLINE when it does not answer, or the error the cluster answered with. `stop` resolves when no process of
- * the cluster is left, the supervisor included.
+ * Asks the cluster that runs in `runDir` from another process. Rejects with LIMPET_NO_CLUSTER when none runs there, LIMPET_UNSUPERVISED
+ * when only its workers and balancers do, LIMPET_OTHER_VERSION when it could misunderstand the query, LIMPET_OTHER_USER when this user may
+ * not read the run directory, LIMPET_DEADLINE when it does not answer, or the error the cluster answered with. `stop` resolves when no
+ * process of the cluster is left, the supervisor included.
  */
 export async function askCluster(runDir: string, question: Query, body: unknown): Promise<unknown> {
   const run = findRunDirectory(runDir);
   const cluster = await findCluster(run);
   if (cluster === null || !isSupervised(cluster)) throw unsupervised(run, cluster);
   if (question === 'stop' && findOtherRelease(cluster.release) !== null) {
-    // What every version understands: it ends in good order, and saves its sessions.
+    // Every release handles SIGTERM with a graceful stop that saves the sessions.
     process.kill(cluster.pid, 'SIGTERM');
     await untilGone(cluster.pid, cluster.startTime, stopMs, run.saved);
     if (!isAlive(cluster.pid, cluster.startTime)) return null;
@@ -52,14 +52,14 @@ export async function askCluster(runDir: string, question: Query, body: unknown)
   }
   assertCompatible(run);
   const answer = await askOver(socketPath(cluster.sockets, 'control'), question, body, run).catch((error) => {
-    // It may have died while it was asked.
+    // The supervisor may have died during the query.
     throw isSupervised(cluster) ? error : unsupervised(run, cluster);
   });
   if (question === 'stop') await untilGone(cluster.pid, cluster.startTime, supervisorEndMs, null);
   return answer;
 }
 
-/** The file may have been deleted with the whole directory: a supervisor that lives makes both anew. */
+/** The file may have been deleted with the whole directory: a running supervisor restores both. */
 async function findCluster(run: RunDirectory): Promise<ClusterFile | null> {
   const endsAt = performance.now() + renewMs;
   for (;;) {
@@ -69,7 +69,7 @@ async function findCluster(run: RunDirectory): Promise<ClusterFile | null> {
   }
 }
 
-/** What is left without a supervisor, if anything is. */
+/** The error for a missing supervisor. It names the processes that still run. */
 function unsupervised(run: RunDirectory, cluster: ClusterFile | null): LimpetError {
   const left = findOrphans(run).living;
   if (left.length === 0) return new LimpetError('LIMPET_NO_CLUSTER', { dir: run.path });
@@ -112,7 +112,7 @@ function askOver(path: string, question: Query, body: unknown, { path: dir, save
   });
 }
 
-/** What travels of an error: enough to make it again on the other side. */
+/** Serializes an error, so that `errorOf` can rebuild it in the command's process. */
 export function bodyOf(error: unknown): unknown {
   if (error instanceof LimpetError) return { code: error.code, detail: error.detail };
   return { code: 'LIMPET_BAD_COMMAND', detail: { why: error instanceof Error ? error.message : String(error) } };

@@ -25,16 +25,15 @@ export interface NodeRequest {
 }
 
 export interface NodeResponse {
-  /** Its headers are those of the app: what balancer and worker tell each other is taken out. */
+  /** The app's headers, without the internal ones. */
   readonly headers: readonly (readonly [string, string])[];
   readonly message: IncomingMessage;
 }
 
 /**
- * Sends one request to a node, past the balancer and its choice. It goes to the node's own socket, in a folder that only the
- * cluster's user can enter, with the headers that a balancer writes, and through the same admission and gate as any other:
- * nobody gets a way to the app that they did not have. A session that lives at another node is refused, since an answer
- * from here would not know it. Rejects with the errors of `askCluster`, LIMPET_UNKNOWN_NODE, LIMPET_NODE_DOWN, LIMPET_BAD_COMMAND.
+ * Sends one request to a node, bypassing the balancer. It uses the node's socket, which only the cluster's user can reach, and passes the
+ * usual admission and gate, so it grants no new access. A session whose primary is another node is refused. Rejects with the errors of
+ * `askCluster`, LIMPET_UNKNOWN_NODE, LIMPET_NODE_DOWN, LIMPET_BAD_COMMAND.
  */
 export async function requestNode(runDir: string, asked: NodeRequest): Promise<NodeResponse> {
   const status = (await askCluster(runDir, 'status', null)) as Status;
@@ -59,7 +58,7 @@ export async function requestNode(runDir: string, asked: NodeRequest): Promise<N
     ['X-Forwarded-For', '127.0.0.1'] as const,
     ['X-Forwarded-Proto', protocol.slice(0, -1)] as const,
     ['X-Forwarded-Host', host] as const,
-    // Last, as the worker reads them.
+    // The worker expects the internal headers last.
     [internalHeaders.request, randomBytes(16).toString('hex')] as const,
     [internalHeaders.view, formatViewNumber(status.view)] as const,
     ...(session === null ? [] : [[internalHeaders.session, session] as const]),
@@ -86,7 +85,7 @@ async function findOwnSession(runDir: string, { node, headers }: NodeRequest): P
   if (cookies.length === 0) return null;
   const asking = askCluster(runDir, 'why', { id: cookies.join('; '), whole: true }) as Promise<WhyResult>;
   const answer = await asking.catch((error: unknown) => {
-    // Cookies without a session of this cluster are the app's own business.
+    // Cookies without a session of this cluster are passed on to the app.
     if (error instanceof LimpetError && error.code === 'LIMPET_BAD_COMMAND') return null;
     throw error;
   });

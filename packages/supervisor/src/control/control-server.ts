@@ -2,7 +2,7 @@ import type { ControlRole, FromSupervisor, ToSupervisor, ViewNumber } from '@lim
 import { type Link, type LinkHandlers, type LinkListener, listen, socketPath, Verifier } from '@limpet/transport';
 
 export type Hello = ToSupervisor & { readonly kind: 'hello' };
-/** What comes after the greeting. */
+/** A message after the handshake. */
 export type ControlMessage = Exclude<ToSupervisor, Hello | { readonly kind: 'proof' }>;
 
 /** The process on the other end of a control link. */
@@ -19,20 +19,20 @@ export interface ControlPeer {
 }
 
 export interface ControlHooks {
-  /** Whether the greeting is of a process of this cluster that still lives. Sends the welcome. */
+  /** Whether the hello comes from a living process of this cluster. If so, sends the welcome. */
   admit(hello: Hello, peer: ControlPeer): boolean;
-  /** It has keys, and they are not ours. */
+  /** The peer has other keys than this cluster. */
   refused(hello: Hello): void;
   message(peer: ControlPeer, message: ControlMessage): void;
   gone(peer: ControlPeer): void;
 }
 
-/** A greeting is due within this time; who says nothing is cut off. */
+/** A connection that has not completed the handshake within this time is closed. */
 const helloMs = 5_000;
 
 /**
- * The supervisor's end of all control links. The folder of the socket is private: only this user can come here. A process
- * that has keys already must show that they are the same, and is shown it, before anything else is said (P17).
+ * The supervisor's end of all control links. The folder of the socket is private: only this user can connect. If a process already has
+ * keys, both sides first prove that they have the same ones.
  */
 export class ControlServer {
   readonly #peers = new Set<ControlPeer>();
@@ -51,12 +51,12 @@ export class ControlServer {
     );
   }
 
-  /** Somebody has deleted the socket. */
+  /** Recreates the socket after it was deleted. */
   async renew(): Promise<void> {
     await this.#server?.renew();
   }
 
-  /** From now on these are told. */
+  /** Replaces the hooks. */
   turnTo(hooks: ControlHooks): void {
     this.#hooks = hooks;
   }
@@ -73,7 +73,7 @@ export class ControlServer {
         if (!link.send(message)) link.close();
         else if (atOnce) link.flush();
       };
-      // Among the peers before it is admitted: its greeting may be what a view was waiting for, and it must see that view.
+      // Added before `admit`, because the hello may trigger a view that this peer must receive.
       const candidate: ControlPeer = { role, name, incarnation, seen, isProven, send };
       peer = candidate;
       this.#peers.add(candidate);
@@ -95,7 +95,7 @@ export class ControlServer {
           this.#hooks?.refused(greeting);
           link.close();
         } else if (peer !== null) this.#hooks?.message(peer, message);
-        // Else it has not proven itself yet: what matters it says again.
+        // Messages before the proof are dropped. The peer repeats the important ones after its welcome.
       },
       close: () => {
         clearTimeout(timer);
@@ -114,7 +114,7 @@ export class ControlServer {
     for (const peer of [...this.of('app'), ...this.of('balancer'), ...this.of('holder')]) peer.send(message, true);
   }
 
-  /** Sends to the app's loop of this worker. */
+  /** Sends to this incarnation of the node only. */
   tellApp(node: string, incarnation: number, message: FromSupervisor): void {
     for (const peer of this.of('app', node)) if (peer.incarnation === incarnation) peer.send(message);
   }

@@ -6,11 +6,11 @@ import type { ControlServer } from './control-server.ts';
 export const balancerGraceMs = 6_000;
 /** The holder of the port has nothing to finish. */
 export const holderGraceMs = 500;
-/** Without balancers nobody waits for an answer any more: what still runs gets a moment. */
+/** Short, because no client waits for a response once the balancers have ended. */
 export const workerGraceMs = 500;
-/** A process that ends in its time takes a moment for it. */
+/** Time for a process to exit after its grace period. */
 const marginMs = 200;
-/** From SIGTERM to SIGKILL for a process that has not ended in its time. */
+/** From SIGTERM to SIGKILL for a process that has not ended within its grace period. */
 const termMs = 500;
 /** The kernel may take a moment to free a large heap; one that is stuck in it longer is not waited for. */
 const killMs = 1_000;
@@ -23,8 +23,8 @@ export interface Stoppable {
 }
 
 /**
- * Asks each over its control link to finish and end, then with signals. Resolves when all are proven dead. `spreadMs`:
- * WebSockets are closed evenly over this part of the time. `ownEndMs`: what the process gets beyond it for an end of its own.
+ * Asks each process over its control link to finish and end, then with signals. Resolves when all are proven dead. `spreadMs`: WebSockets
+ * are closed evenly over this part of the time. `ownEndMs`: extra time for the app's own shutdown.
  */
 export async function stopProcesses(
   processes: readonly Stoppable[],
@@ -36,7 +36,7 @@ export async function stopProcesses(
   for (const { name, running } of processes) {
     const peers = control.of(role, name).filter((peer) => peer.incarnation === running.incarnation);
     for (const peer of peers) peer.send({ kind: 'stop', graceMs, spreadMs, ownEndMs, flushes });
-    // Not connected: it has not come that far, or its loop is blocked.
+    // The process has not connected yet, or its event loop is blocked.
     if (peers.length === 0) running.kill('SIGTERM');
   }
   if (await allEnded(processes, graceMs + ownEndMs + marginMs + (flushes ? flushMs : 0))) return;
@@ -45,7 +45,6 @@ export async function stopProcesses(
   await killProcesses(processes);
 }
 
-/** Ends them at once. */
 export async function killProcesses(processes: readonly Stoppable[]): Promise<void> {
   for (const { running } of processes) running.kill('SIGKILL');
   await allEnded(processes, killMs);

@@ -1,7 +1,7 @@
 import type { Death, KillGuard, SilenceCause, ViewNumber } from '@limpet/core';
 import type { OptionDifference } from '../settings/recorded-options.ts';
 
-/** What one death did, figure by figure; null while, or because, it is not known. */
+/** The effects of one worker's death. Unknown values are null. */
 export interface DeathReport {
   readonly node: string;
   readonly incarnation: number;
@@ -9,7 +9,7 @@ export interface DeathReport {
   readonly pid: number | null;
   /** `SIGKILL`, `exit 1`. */
   readonly how: string;
-  /** `killed`: somebody's wish. `self`: its own program. `unknown`: nobody saw it. */
+  /** `killed`: by a signal from outside. `self`: it crashed or exited. `unknown`: its end was not observed. */
   readonly cause: Death['cause'];
   /** First line of the app's own error, where it left one. */
   readonly error: string | null;
@@ -25,13 +25,13 @@ export interface DeathReport {
   readonly lost: number | null;
   /** False when `lost` is an estimate from its last report. */
   readonly lostIsExact: boolean;
-  /** From the signal to the proof, when the signal was ours. */
+  /** From the signal to the proof, if the supervisor sent the signal. */
   readonly detectedMs: number | null;
   /** From the proof until the next view was on disk and sent. */
   readonly publishedMs: number;
   /** The disk's share of that: writing the view file. */
   readonly diskMs: number;
-  /** From the signal when it was ours, else from the proof, until a request for one of its users was served. */
+  /** From the supervisor's signal, else from the proof, until a request for one of its users was served. */
   readonly servedAfterMs: number | null;
   /** From the proof until the new primaries had written all its sessions to their own logs. */
   readonly copiesAfterMs: number | null;
@@ -49,8 +49,8 @@ export type ClusterEvent =
   /** Processes are being started. */
   | { readonly kind: 'starting'; readonly nodes: number; readonly balancers: number; readonly pid: number }
   /**
-   * The processes of an earlier supervisor have been taken over. `nodes`, `balancers`: those that serve on. `differences`:
-   * what this start asked for and the running cluster does not have, or did not have before.
+   * The processes of an earlier supervisor have been taken over. `nodes`, `balancers`: those that serve on. `differences`: options of this
+   * start that differ from those of the running cluster.
    */
   | {
       readonly kind: 'adopted';
@@ -78,14 +78,14 @@ export type ClusterEvent =
       readonly adminUrl: string;
       /** Those that serve. */
       readonly nodes: readonly string[];
-      /** How many there are to be; the others join later. */
+      /** The desired number of nodes; the others join later. */
       readonly wanted: number;
     }
   /** A worker died that was in the cluster. */
   | { readonly kind: 'died'; readonly report: DeathReport }
-  /** What came of that death, once everything is known or 10 s have passed. */
+  /** The final report of a death, once everything is known or 10 s have passed. */
   | { readonly kind: 'death'; readonly report: DeathReport }
-  /** A worker ended before it listened and is started again after `retryMs`. `openReason`: without words of the app, for everybody. */
+  /** A worker ended before it listened and is started again after `retryMs`. `openReason`: public, without the app's error text. */
   | {
       readonly kind: 'start-failed';
       readonly node: string;
@@ -98,7 +98,7 @@ export type ClusterEvent =
   | { readonly kind: 'node-failed'; readonly node: string; readonly reason: string; readonly openReason?: string }
   /** The node is in the ring: at the start, or again. */
   | { readonly kind: 'node-joined'; readonly node: string; readonly incarnation: number; readonly view: ViewNumber }
-  /** A member is silent, is heard again, is killed for it, or would be but for a guard (P8). `message` says it to people. */
+  /** A member became suspect, recovered, is killed for hanging, or is spared by a guard. */
   | {
       readonly kind: 'health';
       readonly change: 'suspect' | 'cleared' | 'kill' | 'spared';
@@ -109,7 +109,7 @@ export type ClusterEvent =
       readonly guard: KillGuard | null;
       readonly message: string;
     }
-  /** What came of an operator's wish. `message` says it to people. */
+  /** Progress of an operation, such as a drain or a restart. */
   | {
       readonly kind: 'operation';
       readonly change:
@@ -123,15 +123,15 @@ export type ClusterEvent =
         | 'resume'
         | 'version'
         | 'rebalance';
-      /** Null: it concerns all of them. */
+      /** Null if the event concerns all nodes. */
       readonly node: string | null;
       readonly message: string;
-      /** The same without words of the app, where it has some. */
+      /** The message without the app's error text, if it has any. */
       readonly openMessage?: string;
     }
-  /** A changed configuration was taken in; `takes` says what has come of each difference. */
+  /** A changed configuration was loaded. `takes` says when each difference takes effect. */
   | { readonly kind: 'reloaded'; readonly differences: readonly OptionDifference[] }
-  /** A program behind a pool is up, down, or gets no newcomers for a while. `message` says it to people. */
+  /** The health of an external upstream has changed. An ejected one gets no new clients for a while. */
   | {
       readonly kind: 'upstream';
       readonly change: 'up' | 'down' | 'ejected' | 'readmitted';

@@ -12,7 +12,7 @@ type DraftReport = { -readonly [Key in keyof DeathReport]: DeathReport[Key] };
 interface OpenReport {
   readonly draft: DraftReport & { took: Record<string, number> };
   readonly proofAt: number;
-  /** What "served again after" counts from: our own signal, else the proof. */
+  /** What "served again after" counts from: the supervisor's signal, else the proof. */
   readonly servedFrom: number;
   /** Survivors that have not yet said what they took over. */
   readonly waiting: Set<string>;
@@ -34,7 +34,7 @@ export interface FreshDeath {
   readonly signalAt: number | null;
   /** Whether other nodes take its sessions over. */
   readonly hasBuddies: boolean;
-  /** The sequence number of the probe that was sent, null when there was nobody to send it. */
+  /** The sequence number of the probe that was sent, null when no balancer or no node was available. */
   readonly probe: number | null;
 }
 
@@ -45,7 +45,7 @@ export interface DeathHooks {
   done(report: DeathReport): void;
 }
 
-/** Collects what each death did. Figures come from the workers and balancers themselves. */
+/** Collects the figures of each death from the workers and balancers. */
 export class DeathReports {
   readonly #open = new Set<OpenReport>();
   readonly #all: OpenReport[] = [];
@@ -135,7 +135,7 @@ export class DeathReports {
     }
   }
 
-  /** Nothing more is heard of this node: it died too, or is not started again. */
+  /** Stops waiting for this node: it died too, or is not started again. */
   silent(node: string, givenUp: boolean): void {
     for (const open of this.#open) {
       open.waiting.delete(node);
@@ -144,7 +144,7 @@ export class DeathReports {
     }
   }
 
-  /** Gives out what is there: the cluster ends. */
+  /** Emits the open reports as they are, because the cluster is stopping. */
   close(): void {
     for (const open of [...this.#open]) this.#finish(open);
   }

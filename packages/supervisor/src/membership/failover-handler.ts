@@ -16,12 +16,12 @@ export interface FailoverHandlerParts {
   readonly losesSessions: boolean;
 }
 
-/** What follows the proof of a worker's death, in the same turn: the view without it, a probe, a report begun. */
+/** When a worker is proven dead: publishes a view without it, sends a probe and opens a report, all in the same turn. */
 export class FailoverHandler {
   readonly #parts: FailoverHandlerParts;
   /** Sessions lost since this supervisor began: an estimate from the last report of each dead worker. */
   readonly total = { sessions: 0, isExact: true };
-  /** Of incarnations that are gone. */
+  /** Missing sessions counted by workers that have died. */
   #unheldBefore = 0;
   #probes = 0;
   #removedIn: { readonly view: View; readonly diskMs: number } | null = null;
@@ -30,17 +30,17 @@ export class FailoverHandler {
     this.#parts = parts;
   }
 
-  /** Told of every view that tells of a death. */
+  /** Call for every view that removes a dead member. */
   published(view: View, diskMs: number): void {
     this.#removedIn = { view, diskMs: round(diskMs) };
   }
 
-  /** Sessions that users asked for, with an id once given out, and that nobody held any more. */
+  /** Requested sessions that had a valid id but no longer existed. */
   unheld(slots: readonly NodeSlot[]): number {
     return slots.reduce((sum, { life }) => sum + (life?.stats.unheld ?? 0), this.#unheldBefore);
   }
 
-  /** The report as far as it is known, null when the dead was no member. */
+  /** The report as far as it is known, null when the worker was not a member. */
   died({ slot, life, death, error, at }: WorkerExit): DeathReport | null {
     const { loop, deaths, hasBuddies } = this.#parts;
     const { node, incarnation, how, cause } = death;
@@ -72,7 +72,7 @@ export class FailoverHandler {
     });
   }
 
-  /** The first view of this supervisor: without those that died while there was none. Gives a report for each. */
+  /** Publishes this supervisor's first view, without the members that died unsupervised. Returns a report for each. */
   takeOver(dead: readonly { readonly death: Death; readonly error: string | null }[]): readonly DeathReport[] {
     const { loop, deaths, hasBuddies } = this.#parts;
     const proofAt = performance.now();
@@ -102,7 +102,7 @@ export class FailoverHandler {
     return { lost: sessions, lostIsExact: false };
   }
 
-  /** A balancer asks, as one of the dead node's users would, until it is served. */
+  /** Has a balancer send a request as a user of the dead node would, to measure the failover time. */
   #sendProbe(node: WorkerExit['death']['node']): number | null {
     const [balancer] = this.#parts.control.of('balancer');
     if (balancer === undefined || (this.#parts.loop.view?.ring.length ?? 0) === 0) return null;

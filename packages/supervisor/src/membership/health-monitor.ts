@@ -22,16 +22,16 @@ const observeMs = 250;
 const debuggerPortDefault = 9229;
 
 export interface HealthMonitorParts {
-  /** A loop that stands for so long is hung; 0: never. */
+  /** An event loop that is blocked this long counts as hung; 0: never. */
   readonly hangKillMs: number;
-  /** Nodes hold sessions that may be nowhere else. */
+  /** The nodes keep the sessions, rather than a repository or a cookie. */
   readonly isHolding: boolean;
   readonly workers: Pick<Workers, 'lifeOf'>;
   readonly control: Pick<ControlServer, 'of'>;
   readonly emit: (event: ClusterEvent) => void;
 }
 
-/** Runs the health machine (P8): what was heard in, signals and words to the balancers out. It holds no rules. */
+/** Feeds heartbeats to `HealthMachine`, which has the rules, and performs its effects: kills, and messages to the balancers. */
 export class HealthMonitor {
   readonly #machine: HealthMachine;
   readonly #parts: HealthMonitorParts;
@@ -48,7 +48,7 @@ export class HealthMonitor {
 
   #tick(): void {
     const now = performance.now();
-    // After a stop of this process the timer comes before what was sent meanwhile is read: the machine must know.
+    // After a pause of this process, the timer fires before waiting heartbeats are read. The machine must allow for that.
     const lagMs = now - this.#tickedAt - beatMs;
     this.#tickedAt = now;
     this.step({ kind: 'tick', lagMs });
@@ -75,7 +75,7 @@ export class HealthMonitor {
     }
   }
 
-  /** Tells a balancer who is suspect. Of the dead it learns from the view: an incarnation never comes back. */
+  /** Sends a balancer the suspect members. It learns of deaths from the view. */
   tell(balancer: Pick<ControlPeer, 'send'>): void {
     const members = this.#machine.suspects(performance.now()).map(({ node: id, incarnation }) => ({ id, incarnation }));
     balancer.send({ kind: 'suspects', members });

@@ -6,7 +6,7 @@ import type { NodeSlot } from '../workers/slot.ts';
 /** How long a signalled worker may take to die before `kill` gives up on it. */
 const killWaitMs = 10_000;
 
-/** Kills by command: signals sent, and who waits for what came of them. */
+/** Implements `limpet kill`: signals a worker and waits for its death report. */
 export class KillRequests {
   readonly #waiting = new Map<string, (report: DeathReport | null) => void>();
 
@@ -48,7 +48,7 @@ export class KillRequests {
     this.#waiting.delete(key);
   }
 
-  /** The cluster ends: whoever still waits learns that the node is gone. */
+  /** The cluster is stopping: pending calls reject with LIMPET_NODE_DOWN. */
   close(): void {
     for (const end of this.#waiting.values()) end(null);
     this.#waiting.clear();

@@ -19,7 +19,7 @@ interface CurrentMove extends Pick<MoveProgress, 'kind' | 'total'> {
   readonly node: NodeId;
   /** The lowest count so far: until a worker has counted its share, that is an estimate. */
   left?: number;
-  /** The first look at which sessions had moved. Workers wait a moment before they begin, so the rate counts from there. */
+  /** The first sample at which sessions had moved. Workers wait a moment before they begin, so the rate counts from there. */
   first?: { readonly atMs: number; readonly left: number };
   readonly view: View;
 }

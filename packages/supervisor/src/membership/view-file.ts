@@ -5,13 +5,13 @@ import { reasonOf } from '../base/files.ts';
 
 const format = 'limpet views 2';
 
-/** A view, and who had died when it was made. */
+/** A view, and the deaths that were published with it. */
 export interface ViewFileEntry {
   readonly view: View;
   readonly deaths: readonly Death[];
 }
 
-/** What the run directory says of the supervisors before this one. Oldest view first. */
+/** The term and the views of earlier supervisors, oldest view first. */
 export interface ViewFile {
   readonly term: number;
   readonly entries: readonly ViewFileEntry[];
@@ -19,12 +19,12 @@ export interface ViewFile {
 
 type Overrides = readonly PlacementOverride[];
 
-/** How a list differs from the one before it: the places in that which are gone, and what stands behind the rest. */
+/** The indexes removed from the previous list, and the entries appended to it. */
 type ListDiff = readonly [readonly number[], Overrides];
 
 /**
- * The text of the file, with a checksum: half a file is none. There may be 10,000 exceptions in every view, and a death
- * waits for this: only the first view has them all, each other one those that differ.
+ * Serializes the file with a checksum, which detects a partial write. Each view may have 10,000 placement overrides, and a failover waits
+ * for this function, so views after the first store only the difference.
  */
 export function formatViews({ term, entries }: ViewFile): string {
   let before: Overrides = [];
@@ -59,7 +59,7 @@ export function readViews(path: string): ViewFile | string | null {
       before = applied(before, value as ListDiff);
       return before;
     };
-    // The checksum says that these bytes are our own.
+    // The checksum matches, so the entries need no validation.
     const lines = body.split('\n').slice(0, -1);
     return { term, entries: lines.map((line) => JSON.parse(line, lengthen) as ViewFileEntry) };
   } catch (error) {
@@ -69,7 +69,7 @@ export function readViews(path: string): ViewFile | string | null {
 
 const checksum = (term: number, body: string): string => createHash('sha256').update(`${term}\n${body}`).digest('hex');
 
-/** Whoever stays is the same object in both lists: a view is made from the one before. */
+/** Compares by identity: a view shares unchanged entries with its predecessor. */
 function differenceOf(before: Overrides, now: Overrides): ListDiff {
   if (before === now) return [[], []];
   const gone: number[] = [];

@@ -4,9 +4,9 @@ import { compareViews, type Death, type View, type ViewNumber } from '@limpet/co
 import { draftOf, syncFolder, writeDraft } from '../base/files.ts';
 import { formatViews, readViews, type ViewFileEntry } from './view-file.ts';
 
-/** Whoever has missed more views than this has to join anew (P5). */
+/** A worker that has missed more views than this is restarted. */
 const historyMax = 1_000;
-/** So many of them are on disk: what a process may have missed in the moment in which a supervisor died. */
+/** Views kept on disk: enough for those that a process may miss when the supervisor dies. */
 export const diskHistoryMax = 32;
 
 export interface MissedViews {
@@ -15,8 +15,8 @@ export interface MissedViews {
 }
 
 /**
- * The views of this cluster: the last of them on disk before anyone sees it, the last 1,000 in memory. The file also holds the
- * highest term that a supervisor has taken. It is replaced whole, and carries a checksum: half a file is none.
+ * The cluster's views. Each is written to disk before it is sent, and the last 1,000 stay in memory. The file also has the highest term so
+ * far. It is replaced atomically, and has a checksum.
  */
 export class ViewHistory {
   readonly #path: string;
@@ -27,7 +27,7 @@ export class ViewHistory {
   /** Why the file could not be used, null when it could or there was none. */
   readonly damage: string | null;
 
-  /** Reads what is there. A damaged file is as good as none to a cluster whose processes have the views. */
+  /** A damaged file is treated as missing, because running processes can supply their views. */
   constructor(path: string) {
     this.#path = path;
     const draft = readViews(draftOf(path));
@@ -53,7 +53,7 @@ export class ViewHistory {
    * file is set aside. Throws when it cannot be written: then nothing has been changed.
    */
   takeTerm(above: number, nowMs: number): number {
-    // What a damaged file said is not known. Counted terms never come near the seconds since 1970.
+    // A damaged file's term is unknown. The Unix time in seconds is higher than any term reached by counting.
     const lowest = this.damage === null ? 0 : Math.floor(nowMs / 1_000);
     const term = Math.max(this.#term, above, lowest) + 1;
     if (this.damage !== null && statSync(this.#path).isFile()) renameSync(this.#path, `${this.#path}.damaged`);
@@ -64,12 +64,12 @@ export class ViewHistory {
     return term;
   }
 
-  /** Nobody has seen the views before any more: what is on disk is of no use, only its term. */
+  /** Drops the views but keeps the term. Call when no running worker needs the old views. */
   forget(): void {
     this.#history = [];
   }
 
-  /** Takes in a view that a process has and the disk has not. */
+  /** Adds a view that a process has reported and that is missing on disk. */
   learn(view: View): void {
     const at = this.#history.findIndex((entry) => compareViews(entry.view, view) >= 0);
     const known = at >= 0 && compareViews(this.#history[at]?.view ?? view, view) === 0;
@@ -124,7 +124,7 @@ export class ViewHistory {
     if (first < 0) return { views: [], deaths: [] };
     if (!this.#follows(first, seen)) return null;
     const missed = this.#history.slice(first);
-    // What the disk had no room for, and a process then told of in part, leaves a hole (P5: none is ever skipped).
+    // The file keeps few views, and `learn` adds single ones, so there may be gaps. A worker must never skip a view.
     if (!isUnbroken(missed)) return null;
     return { views: missed.map(({ view }) => view), deaths: missed.flatMap(({ deaths }) => deaths) };
   }
@@ -134,7 +134,7 @@ export class ViewHistory {
     const next = this.#history[first]?.view;
     if (next === undefined) return false;
     if (next.term === seen.term) return next.number === seen.number + 1;
-    // What is known of the terms before ends at or below `seen`; of this one everything is known.
+    // `next` begins a term. If the history has an entry before it, that is at most `seen`, so no view is missing.
     return first > 0;
   }
 }

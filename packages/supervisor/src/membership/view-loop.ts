@@ -13,17 +13,16 @@ import { reasonOf } from '../base/files.ts';
 import type { ControlPeer, ControlServer } from '../control/control-server.ts';
 import type { ViewHistory } from './view-history.ts';
 
-/** How often the membership machine is told that time passes. */
 const tickMs = 250;
 
 export interface ViewLoopHooks {
-  /** On disk and sent. `before` is the view it replaces. */
+  /** Called when the view is on disk and sent. `before` is the view it replaces. */
   published(view: View, before: View | null, deaths: readonly Death[], diskMs: number): void;
   /** Every member has taken over its sessions in this view. */
   whole(view: ViewNumber): void;
-  /** This member may end: nobody needs anything of it. */
+  /** The member has handed over its sessions and may be stopped. */
   drained(node: NodeId, incarnation: number): void;
-  /** Without it nobody would serve, so it is not drained. */
+  /** The drain is refused, because no other node would serve. */
   refused(node: NodeId): void;
   warn(why: string): void;
   /** The cluster cannot start in this run directory. */
@@ -36,7 +35,7 @@ export interface ViewLoopOptions {
   readonly wanted: readonly NodeId[];
 }
 
-/** Runs the membership machine: events in, views to disk and then to everyone. It holds no rules. */
+/** Feeds events to `Membership`, which has the rules, and writes each new view to disk before it broadcasts it. */
 export class ViewLoop {
   readonly #options: ViewLoopOptions;
   #membership: Membership | null = null;
@@ -56,7 +55,7 @@ export class ViewLoop {
     this.#stopTicks = every(tickMs, () => this.step({ kind: 'tick' }));
   }
 
-  /** The rules begin to run, under a term that is on disk. `adopt`: the newest view of an earlier supervisor. */
+  /** Starts the state machine under a term that is on disk. `adopt`: the newest view of an earlier supervisor. */
   begin(term: number, adopt: View | null): void {
     // Without nodes there is nothing to agree on, and never a view.
     if (this.#options.wanted.length === 0) return;
@@ -129,9 +128,9 @@ export class ViewLoop {
   }
 
   /**
-   * The term of this life is on disk, so the next one's is above every view of this one: a view that cannot be written
-   * (disk full, folder gone) is published all the same. Without it nobody would take over from the dead. Only the very first
-   * view of a cluster must be there: it is what makes the saved sessions of an earlier one old.
+   * A view that cannot be written (disk full, folder gone) is published anyway, or no failover could happen. That is safe, because the term
+   * is on disk and the next supervisor takes a higher one. Only a cluster's first view must be written: it marks the saved sessions of the
+   * previous run as outdated.
    */
   #persist(view: View, before: View | null, deaths: readonly Death[]): number {
     try {
@@ -144,7 +143,7 @@ export class ViewLoop {
     }
   }
 
-  /** Sends what the peer has not seen; false when it is too far behind to catch up and has to join anew. */
+  /** Sends what the peer has not seen; false when it is too far behind to catch up and has to be restarted. */
   catchUp(peer: ControlPeer): boolean {
     // Only the newest matters to a balancer: it holds no state that has to pass through each.
     const missed = this.#views.missedSince(peer.role === 'balancer' ? null : peer.seen);

@@ -1,4 +1,4 @@
-/** Running totals of something that begins from nothing with each incarnation. */
+/** Adds up counters that restart at zero with each incarnation. */
 export class CumulativeTotals<Counted> {
   readonly #add: (one: Counted, other: Counted) => Counted;
   #earlier: Counted;

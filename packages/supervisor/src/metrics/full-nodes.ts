@@ -12,23 +12,19 @@ interface Refusals {
   readonly why: string;
 }
 
-/**
- * Notices nodes that begin no new sessions because they have as many as they may: their visitors get 503. Tells of it once, not for
- * each node and visitor.
- */
+/** Detects nodes that refuse new sessions with a 503 because they are full. Warns once, not for each node and request. */
 export class FullNodes {
   readonly #options: Pick<ClusterOptions, 'sessionLimits' | 'store'>;
   readonly #tell: (message: string) => void;
   readonly #nodes = new Map<string, Refusals>();
   #toldAtMs = Number.NEGATIVE_INFINITY;
 
-  /** `options`: read each time, for a reload changes them. */
+  /** `options` is read on each use, because a reload changes it. */
   constructor(options: Pick<ClusterOptions, 'sessionLimits' | 'store'>, tell: (message: string) => void) {
     this.#options = options;
     this.#tell = tell;
   }
 
-  /** What a worker has said of itself. */
   note(node: string, incarnation: number, { work, primary }: WorkerStats, nowMs: number): void {
     const count = work?.refused ?? 0;
     const before = this.#nodes.get(node);

@@ -3,7 +3,7 @@ import { latencyBoundsMs, type NodeCounters } from '@limpet/core';
 /** Running totals of one node's requests, over all balancers and their earlier incarnations. */
 export interface NodeTraffic {
   readonly requests: number;
-  /** Answers 500 and above. */
+  /** Responses with status 500 and above. */
   readonly errors: number;
   /** How many requests took at most `latencyBoundsMs[i]` and more than the bound before; the last: more than all bounds. */
   readonly buckets: readonly number[];
@@ -14,7 +14,7 @@ export interface NodeTraffic {
   readonly inFlight: number;
 }
 
-/** What is read of nodes, and of upstreams by the names that `formatUpstream` gives. */
+/** Traffic by node name, or by an upstream's name from `formatUpstream`. */
 export interface TrafficFigures {
   /** Zeros for one that has had no request. */
   nodeTraffic(node: string): NodeTraffic;
@@ -28,7 +28,7 @@ export function trafficOf({ codes, latency, retries, failovers, inFlight }: Node
   return { requests: answered(0), errors: answered(500), buckets: latency.counts, retries, failovers, inFlight };
 }
 
-/** Within a bucket the requests are taken to lie evenly; above the last bound nothing is known but that. */
+/** Interpolates linearly within a bucket. For the overflow bucket it returns the last bound. */
 export function quantile(buckets: readonly number[], share: number): number {
   const wanted = share * buckets.reduce((sum, count) => sum + count, 0);
   let below = 0;

@@ -1,7 +1,7 @@
-/** At least as long as Prometheus is silent between two looks, mostly. */
+/** The usual scrape interval of Prometheus. */
 const spanMs = 15_000;
 
-/** The highest of the values of the last 15 to 30 seconds: what is high for a moment between two looks is seen all the same. */
+/** The maximum of the last 15 to 30 seconds, so that a spike between two scrapes is not missed. */
 export class Peak {
   #before = 0;
   #now = 0;

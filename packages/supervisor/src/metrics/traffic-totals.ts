@@ -3,10 +3,10 @@ import { CumulativeTotals } from './cumulative-totals.ts';
 
 type BalancerCounters = readonly NodeCounters[];
 
-/** What the balancers have counted, over all their incarnations. */
+/** The balancers' counters, over all their incarnations. */
 export class TrafficTotals {
   readonly #totals = new Map<string, CumulativeTotals<BalancerCounters>>();
-  /** Of the balancers that run. */
+  /** The latest reports of the running balancers. */
   readonly #present = new Map<string, BalancerCounters>();
 
   take(balancer: string, incarnation: number, nodes: BalancerCounters): void {
@@ -19,7 +19,7 @@ export class TrafficTotals {
     this.#present.set(balancer, nodes);
   }
 
-  /** Nothing is under way there any more. What it has done stays done. */
+  /** Drops the balancer's in-flight counts, and keeps its totals. */
   ended(balancer: string): void {
     this.#present.delete(balancer);
   }
@@ -28,7 +28,7 @@ export class TrafficTotals {
     return this.#totals.get(balancer)?.total ?? [];
   }
 
-  /** Each node once. */
+  /** One entry per node, summed over all balancers. */
   get nodes(): BalancerCounters {
     const present = [...this.#present.values()].flat();
     const underWay = (node: string | null, what: 'inFlight' | 'tunnels'): number =>
@@ -43,7 +43,7 @@ export class TrafficTotals {
   }
 }
 
-/** All but what is under way, which cannot be added over time. */
+/** Adds the counters, but not the in-flight gauges. */
 function addTallies(one: BalancerCounters, other: BalancerCounters): BalancerCounters {
   const sums = new Map<string | null, NodeCounters>();
   for (const tally of [...one, ...other]) {

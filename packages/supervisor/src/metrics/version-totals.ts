@@ -7,12 +7,12 @@ type VersionCounters = Pick<NodeTraffic, 'requests' | 'errors' | 'buckets'>;
 /** Requests of one version since it was started, or since this supervisor was. */
 export interface VersionFigures {
   readonly requests: number;
-  /** Answers 500 and above. */
+  /** Responses with status 500 and above. */
   readonly errors: number;
   readonly latencyMs: { readonly p50: number; readonly p99: number } | null;
 }
 
-/** Over so long, and with at least so many requests, errors say something of a version. */
+/** A version's error rate is judged over this time, and only with at least `requestsMin` requests. */
 const windowMs = 10_000;
 const requestsMin = 20;
 
@@ -47,7 +47,7 @@ export class VersionTotals {
     return versionFiguresOf(this.#totals.get(name) ?? nothing);
   }
 
-  /** Why its answers say that it is not fit for users; null: they do not, or nobody has asked. */
+  /** Why the version's error rate is too high; null if it is not, or if no limit is set. */
   failureOf({ name, errorsMax }: Pick<AppVersion, 'name' | 'errorsMax'>): string | null {
     const marks = this.#marks.get(name) ?? [];
     const [first, last] = [marks[0], marks.at(-1)];

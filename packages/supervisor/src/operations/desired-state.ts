@@ -3,39 +3,39 @@ import { readJson, reasonOf, replaceFile } from '../base/files.ts';
 import { type AppVersion, freeNodes, readVersion } from '../settings/app-version.ts';
 
 /**
- * What the operator wants of the nodes; what is observed of them stands elsewhere. On disk as `wishes.json` of the run
- * directory, so that a supervisor that takes over goes on with it (P17); a full stop leaves it for `initialDesiredState`.
+ * The state that the operator wants, as opposed to the observed one. It is stored as `wishes.json` in the run directory, for a supervisor
+ * that takes over. After a full stop, `initialDesiredState` uses it.
  */
 export interface DesiredState {
-  /** The first is the main one: it has whoever is sent to no other. */
+  /** The first is the main version, which serves all users who are not assigned to another. */
   readonly versions: readonly [AppVersion, ...AppVersion[]];
-  /** The users of one version on their way to another; null: all stay where they are. */
+  /** The rollout in progress, or null. */
   readonly rollout: Rollout | null;
-  /** Of nodes that are to have more or fewer users than others: 2 for twice as many. */
+  /** A node with weight 2 gets twice as many users as one with the default weight. */
   readonly weights: Weights;
   /** In mode drain: outside the ring, and down once drained. */
   readonly drained: readonly NodeId[];
-  /** To be started anew, one after the other: each until its incarnation is another one and in the ring. */
+  /** The queue of a rolling restart. An entry stays until a new incarnation of its node is in the ring. */
   readonly restarts: readonly RestartRequest[];
-  /** The arm that was given last: they are given in turn, so that ids of a version long gone are not taken for a new one's. */
+  /** The last arm assigned. Arms rotate, so that session ids of a removed version are not mistaken for those of a new one. */
   readonly lastArm: number;
 }
 
 export interface RestartRequest {
   readonly node: NodeId;
-  /** The one to be replaced. */
+  /** The incarnation to replace. */
   readonly incarnation: number;
 }
 
-/** Once all have moved the nodes of `from` end, and it is no version any more. Both are names. */
+/** Moves the users of the version named `from` to `to`. Afterwards `from` is removed and its nodes are stopped. */
 export interface Rollout {
   readonly from: string;
   readonly to: string;
-  /** In how many milliseconds they are to move. */
+  /** The planned duration. */
   readonly overMs: number;
-  /** When the first left, in milliseconds since the epoch; null: nobody has yet. */
+  /** When the first users moved, in milliseconds since the epoch; null before that. */
   readonly sinceMs: number | null;
-  /** Which part of them should have left by now, 0 to 1. */
+  /** The share of users that should have moved by now, 0 to 1. */
   readonly part: number;
 }
 
@@ -93,7 +93,7 @@ function rolloutOf(value: unknown, versions: readonly AppVersion[]): Rollout | n
   return { from, to, overMs, sinceMs: typeof sinceMs === 'number' ? sinceMs : null, part };
 }
 
-/** Gives why it could not be written, else null. */
+/** Returns why the file could not be written, or null. */
 function writeDesiredState(path: string, desiredState: DesiredState): string | null {
   try {
     replaceFile(path, `${JSON.stringify(desiredState)}\n`, false);
@@ -103,15 +103,14 @@ function writeDesiredState(path: string, desiredState: DesiredState): string | n
   }
 }
 
-/** Of all versions. */
 export const nodesOf = ({ versions }: Pick<DesiredState, 'versions'>): readonly NodeId[] =>
   versions.flatMap(({ nodes }) => nodes);
 
-/** The version that the node runs. For one that nobody wants any more: the one with this arm, else the main one. */
+/** The version that the node runs. For a node that is being removed: the one with this arm, else the main one. */
 export const versionAt = ({ versions }: Pick<DesiredState, 'versions'>, node: NodeId, arm?: number): AppVersion =>
   versions.find(({ nodes }) => nodes.includes(node)) ?? versions.find((one) => one.arm === arm) ?? versions[0];
 
-/** The wishes of a cluster's life, the same on disk. */
+/** The desired state, written to disk at every change. */
 export class DesiredStateFile {
   readonly #path: string;
   readonly #warn: (why: string) => void;

@@ -7,8 +7,8 @@ import type { DesiredState } from './desired-state.ts';
 const lookMs = 250;
 
 /**
- * The `NODE_APP_INSTANCE` of each node. Exactly one has 0: the first that is to run of the version that users are on their
- * way to, else of the main one. Nodes that are drained or stay down come last.
+ * The `NODE_APP_INSTANCE` of each node. Exactly one has 0: the first node of a rollout's target version, or else of the main version. Nodes
+ * that are drained or stay down come last.
  */
 export function numberInstances(
   { versions, rollout, drained }: Pick<DesiredState, 'versions' | 'rollout' | 'drained'>,
@@ -37,7 +37,7 @@ export class Instances {
     this.close = every(lookMs, () => this.tell());
   }
 
-  /** The app's code runs from now on, and reads its number. */
+  /** Sends the instance number first, because the app may read it as soon as it runs. */
   letRun({ id }: NodeSlot, { incarnation }: WorkerProcess): void {
     this.tell();
     this.#parts.control.tellApp(id, incarnation, { kind: 'run' });

@@ -12,7 +12,7 @@ import type { Workers } from '../workers/workers.ts';
 import { type DesiredState, type DesiredStateFile, nodesOf, type RestartRequest } from './desired-state.ts';
 import type { SingleNodeRestart } from './single-node-restart.ts';
 
-/** A balancer that has not said after so long that it has entered a view is stopped itself, or dead. */
+/** A balancer that has not confirmed a view within this time is assumed to be paused or dead. */
 const enterMs = 2_000;
 const lookMs = 10;
 /** As many nodes as `--nodes` allows. */
@@ -31,8 +31,8 @@ export interface OperationsParts {
 }
 
 /**
- * The operator's wishes: drain, undrain, restart, scale, pause. Tells the membership machine of them, which decides when
- * a member may go (P11), and does to the processes what follows.
+ * The operations drain, undrain, restart, scale and pause. The membership machine decides when a member may leave; this class starts and
+ * stops the processes.
  */
 export class Operations {
   readonly #parts: OperationsParts;
@@ -49,7 +49,7 @@ export class Operations {
     return this.#parts.desiredState.now;
   }
 
-  /** Nodes still to be started anew, the present one first. */
+  /** Nodes still to be restarted, the present one first. */
   get restarts(): readonly NodeId[] {
     return this.#desiredState.restarts.map(({ node }) => node);
   }
@@ -58,7 +58,7 @@ export class Operations {
     return nodesOf(this.#desiredState).length;
   }
 
-  /** Whether one of the nodes is called so. */
+  /** Whether a node has this name. */
   has(name: string): boolean {
     return this.#parts.workers.slots.some(({ id }) => id === name);
   }
@@ -76,7 +76,7 @@ export class Operations {
     return nodesOf(this.#desiredState).includes(node);
   }
 
-  /** After an adoption: the machine is told all wishes, for a view names none. */
+  /** After a takeover, passes the desired state to the membership machine, because views do not contain it. */
   resume(): void {
     const [head] = this.#desiredState.restarts;
     for (const { id, incarnation } of this.#parts.workers.slots) {
@@ -128,7 +128,7 @@ export class Operations {
     if (this.#refused !== null) throw new LimpetError('LIMPET_LAST_NODE', { node: this.#refused });
   }
 
-  /** `count`: of the main version. */
+  /** `count`: the number of nodes of the main version. */
   scale(count: number): void {
     this.checkApp('scale');
     const [main, ...others] = this.#desiredState.versions;
@@ -137,7 +137,7 @@ export class Operations {
     if (!Number.isInteger(count) || count < 1 || count > countMax) {
       throw new LimpetError('LIMPET_BAD_COMMAND', { why: `scale needs a whole number from 1 to ${countMax}` });
     }
-    // A node of another version that still ends has its name until then; one of this version can stay.
+    // A stopping node of another version keeps its name until it has ended. One of this version can be reused.
     const ending = this.#parts.workers.slots.filter(({ version }) => version.name !== main.name).map(({ id }) => id);
     const fresh = freeNodes([...all, ...ending], Math.max(0, count - main.nodes.length));
     this.arrange([{ ...main, nodes: [...main.nodes.slice(0, count), ...fresh] }, ...others]);
@@ -145,8 +145,8 @@ export class Operations {
   }
 
   /**
-   * Other versions, or others who run them: new nodes are started, and those that none of them names hand over and end.
-   * Rejects with LIMPET_LAST_NODE when only drained ones would be left.
+   * Sets the versions and their nodes: starts new nodes, and drains those that are no longer listed. Throws LIMPET_LAST_NODE if only
+   * drained nodes would remain.
    */
   arrange(versions: DesiredState['versions'], rest: Partial<DesiredState> = {}): void {
     const { workers, loop, desiredState } = this.#parts;
@@ -165,7 +165,7 @@ export class Operations {
     for (const slot of [...workers.slots]) if (!isKept(slot.id)) this.#dismiss(slot);
   }
 
-  /** SIGSTOP: it keeps its place until P8 decides. Throws LIMPET_NODE_DOWN. */
+  /** Sends SIGSTOP. The node stays a member unless the health monitor kills it. Throws LIMPET_NODE_DOWN. */
   pause(name: string): void {
     this.#signal(name, true);
   }
@@ -182,7 +182,7 @@ export class Operations {
     this.#say(id, paused ? 'pause' : 'resume', paused ? `${id} is paused (SIGSTOP)` : `${id} goes on (SIGCONT)`);
   }
 
-  /** Throws when there is no app that it could be done to. */
+  /** Throws if the cluster runs no app. */
   checkApp(what: string): void {
     if (this.#parts.times.app !== null) return;
     const why = `there is nothing to ${what}: this cluster runs no app, its upstreams are programs of their own`;
@@ -212,7 +212,7 @@ export class Operations {
     const slot = this.#parts.workers.slots.find(({ id }) => id === node);
     if (slot !== undefined && slot.life !== null && this.#parts.onlyNode.mayRestart()) {
       this.#refused = null;
-      // Not in the step of the machine that is about to be replaced.
+      // Deferred, because the restart replaces the membership machine whose step is still running.
       queueMicrotask(() => void this.#restartOnly(slot));
       return;
     }
@@ -232,7 +232,6 @@ export class Operations {
     }
   }
 
-  /** The cluster ends: wishes are of no more use. */
   close(): void {
     this.#closed = true;
   }
@@ -243,7 +242,7 @@ export class Operations {
     else if (slot.life.readyAt === null) void this.#end(slot, slot.life, 0);
   }
 
-  /** Nobody needs anything of it any more: it finishes what it runs and ends. */
+  /** The node has handed over its sessions: it finishes its requests and ends. */
   drained(node: NodeId, incarnation: number): void {
     const found = this.#parts.workers.lifeOf(node, incarnation);
     if (found === null || found.life.leaving) return;

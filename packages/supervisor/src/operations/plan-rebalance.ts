@@ -7,25 +7,23 @@ export interface NodeLoad {
   readonly cpu: number;
 }
 
-/** Where a busy user is to go. */
 export interface RebalanceMove {
   readonly family: SessionFamily;
   readonly from: NodeId;
   readonly to: NodeId;
 }
 
-/** A node that takes less has no need of help. */
+/** A node that uses less of a core is not rebalanced. */
 export const busyCpu = 0.8;
 /** Nodes that differ by less are even: moving users between them would go on for ever. */
 const gapMin = 0.3;
-/** What his new node must have less than his old one has now, with him. */
+/** After a move, the target's load must be at least this far below the source's load before it. */
 const gainMin = 0.1;
 const usersMax = 20;
 
 /**
- * Says which users of the busiest node go to others of its version. The busiest of them first, until it has no more than the mean.
- * Whoever would make his new node as busy stays: a single user who is too much for a node is too much for each.
- * `users`: of that node, and not yet moved lately.
+ * Chooses users to move from the busiest node to others of its version, heaviest first, until its load is at most the mean. A user who
+ * would only overload the target stays. `users`: those of that node who were not moved recently.
  */
 export function planRebalance(
   busiest: NodeLoad,

@@ -2,34 +2,33 @@ import { type PlacementOverride, type PlacementRules, shiftBuckets } from '@limp
 import type { AppVersion } from '../settings/app-version.ts';
 import type { DesiredState, Rollout } from './desired-state.ts';
 
-/** Users move in so many groups, one after the other: each is a view of its own, and must not be a crowd. */
+/** Users move in this many groups, with one view each, so that few sessions move at a time. */
 const groups = 20;
 
-/** What a rollout depends on besides itself. */
 export interface RolloutFacts {
   /** Milliseconds since the epoch. */
   readonly nowMs: number;
   /** Every node of the version that users move to is in the ring. */
   readonly isManned: boolean;
-  /** Why that version is not fit for them; null: it is, as far as is known. */
+  /** Why the target version is unhealthy, or null. */
   readonly failure: string | null;
-  /** Whoever should have moved by now has. */
+  /** All moves so far are complete. */
   readonly isSettled: boolean;
-  /** No node runs the version any more that they have left. */
+  /** No node runs the old version any more. */
   readonly isLeft: boolean;
 }
 
 export type RolloutStep =
   | { readonly kind: 'wait' }
-  /** That part of the users is to be there, 0 to 1. */
+  /** Moves users until this share, 0 to 1, is on the new version. */
   | { readonly kind: 'go'; readonly part: number }
   /** All have moved: the nodes that they have left may end. */
   | { readonly kind: 'leave' }
   | { readonly kind: 'end' }
-  /** The version is not fit: whoever has moved goes back. */
+  /** The new version is unhealthy: roll back. */
   | { readonly kind: 'back'; readonly why: string };
 
-/** Says what a rollout does next. `hasNodes`: those that are being left are still wanted. */
+/** `hasNodes`: the old version still has nodes in the desired state. */
 export function decideRollout(rollout: Rollout, hasNodes: boolean, facts: RolloutFacts): RolloutStep {
   if (!hasNodes) return { kind: facts.isLeft && facts.isSettled ? 'end' : 'wait' };
   if (facts.failure !== null) return { kind: 'back', why: facts.failure };
@@ -42,7 +41,6 @@ export function decideRollout(rollout: Rollout, hasNodes: boolean, facts: Rollou
   return part > rollout.part ? { kind: 'go', part } : { kind: 'wait' };
 }
 
-/** How sessions live while this is wished (P22, P23). */
 export function placementRulesOf(
   { versions, rollout, weights }: DesiredState,
   exceptions: readonly PlacementOverride[],

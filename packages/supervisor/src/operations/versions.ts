@@ -23,7 +23,7 @@ import type { Operations } from './operations.ts';
 import { decideRollout, nextArm, placementRulesOf } from './rollout.ts';
 
 const lookMs = 250;
-/** Nodes of a new version that end by themselves so often while users move to it have shown enough. */
+/** A rollout is rolled back after this many crashes of the new version's nodes. */
 const deathsMax = 3;
 const weightMax = 100;
 
@@ -44,23 +44,23 @@ export interface VersionsParts {
   readonly totals: Pick<VersionTotals, 'look' | 'failureOf' | 'forget'>;
   readonly options: Pick<ClusterOptions, 'absoluteMs' | 'versionHeader' | 'versionCookie'>;
   readonly emit: (event: ClusterEvent) => void;
-  /** Which new users see which version has changed. */
+  /** Called when the assignment of new users to versions has changed. */
   readonly told: () => void;
 }
 
-/** A version that was taken back, and why. */
+/** A version that was rolled back, and why. */
 interface Recall {
   readonly version: string;
   readonly why: Reason;
 }
 
-/** Versions of the app beside each other, and users who are put somewhere (P22, P23). */
+/** Runs versions of the app side by side, and pins users to nodes or versions (docs/design/placement.md). */
 export class Versions {
   readonly #parts: VersionsParts;
   #exceptions: readonly PlacementOverride[] = [];
   lastRecall: Recall | null = null;
   #timer: NodeJS.Timeout | null = null;
-  /** Nodes that ended by themselves since the rollout began. */
+  /** Crashes of the new version's nodes since the rollout began. */
   #deaths = 0;
 
   constructor(parts: VersionsParts) {
@@ -94,7 +94,7 @@ export class Versions {
     };
   }
 
-  /** Before the first view of this supervisor: what an earlier one has promised users holds. */
+  /** Restores the placement overrides from the adopted view, so that pins survive a change of supervisor. */
   begin(): void {
     const { view } = this.#parts.loop;
     this.#exceptions = (view?.homing ?? defaultPlacementRules).exceptions;
@@ -126,7 +126,7 @@ export class Versions {
     return version;
   }
 
-  /** Nobody loses his version by this: it is said of new users only. */
+  /** Applies to new users only. Existing users keep their version. */
   share(name: string, share: number): void {
     const version = this.#find(name);
     this.#checkShare(share, name);
@@ -139,12 +139,12 @@ export class Versions {
     this.#recall(this.#find(name), ownReason('as was asked'));
   }
 
-  /** From now on this user's sessions live there; with `home` where they would without it. Rejects with LIMPET_BAD_COMMAND. */
+  /** Pins the user's sessions to the target; `home` removes the pin. Throws LIMPET_BAD_COMMAND. */
   put(family: SessionFamily, to: PinTarget): void {
     this.putAll([[family, to]]);
   }
 
-  /** The same for several users, who go together. */
+  /** Pins several users in one view. */
   putAll(users: readonly (readonly [SessionFamily, PinTarget])[]): void {
     for (const [family, to] of users) this.#except(family, to);
     this.#settle();
@@ -154,7 +154,7 @@ export class Versions {
     const others = this.#exceptions.filter((one) => one.family !== family);
     if (to.kind !== 'home') {
       const place = this.#placeOf(to);
-      // Whoever was put somewhere longer ago than a session lives has none any more.
+      // Pins older than the maximum session lifetime are removed.
       const youngest = Date.now() - this.#parts.options.absoluteMs;
       const alive = others.filter(({ since }) => since > youngest);
       if (alive.length >= overridesMax) {
@@ -164,14 +164,14 @@ export class Versions {
     } else this.#exceptions = others;
   }
 
-  /** Whether nodes of ours run the version, or one of them is called so. */
+  /** Whether the target is a node, or a version that has nodes. */
   has({ kind, name }: PinTarget & { readonly name: string }): boolean {
     return this.all.some((one) =>
       kind === 'version' ? one.name === name && one.nodes.length > 0 : one.nodes.includes(name as NodeId),
     );
   }
 
-  /** Throws when there is no such place. */
+  /** Throws if the target does not exist. */
   checkPlace(to: PinTarget): void {
     if (to.kind !== 'home') this.#placeOf(to);
   }
@@ -192,7 +192,7 @@ export class Versions {
     this.#settle();
   }
 
-  /** A node has died by itself. */
+  /** Call when a node has crashed or exited by itself. */
   died(node: NodeId): void {
     const { rollout } = this;
     if (rollout !== null && this.#versionOf(rollout.to).nodes.includes(node)) this.#deaths += 1;
@@ -215,7 +215,7 @@ export class Versions {
     this.#checkShare(share, called);
     if (this.lastRecall?.version === called) this.lastRecall = null;
     const arm = nextArm(this.all, desiredState.now.lastArm, versionsMax);
-    // A node that still ends has its name until then.
+    // A stopping node keeps its name until it has ended.
     const ending = this.#parts.workers.slots.map(({ id }) => id);
     return { name: called, arm, program, nodes: freeNodes([...taken, ...ending], nodes), share, errorsMax };
   }
@@ -231,7 +231,7 @@ export class Versions {
     if (rollout !== null) throw refuse(`users are on their way from ${rollout.from} to ${rollout.to}: one at a time`);
   }
 
-  /** A version beside the main one. */
+  /** Throws for the main version. */
   #find(name: string): AppVersion {
     const version = this.#versionOf(name);
     if (version === this.all[0]) throw refuse(`${name} is the main version: it has whoever is sent to no other`);
@@ -253,7 +253,7 @@ export class Versions {
 
   #recall(version: AppVersion, why: Reason): void {
     const { rollout } = this;
-    // One that was to take over goes back from wherever it is.
+    // The target of the running rollout can be recalled at any stage.
     if (rollout?.to !== version.name) this.#checkNoRollout();
     this.#change({ ...version, share: 0 });
     this.lastRecall = { version: version.name, why };
@@ -268,7 +268,7 @@ export class Versions {
     this.#settle();
   }
 
-  /** What is wished is what the membership machine has been told. */
+  /** Passes changed placement rules to the membership machine. */
   #settle(): void {
     const { loop, desiredState } = this.#parts;
     const homing = placementRulesOf(desiredState.now, this.#exceptions);
@@ -325,7 +325,7 @@ export class Versions {
     }
   }
 
-  /** Users go back to the main version whoever of it is missing, and to a new one only when all of it is there. */
+  /** A rollback needs only one node of the main version. A rollout needs all nodes of the new one. */
   #isManned({ name, nodes }: AppVersion): boolean {
     const ring = this.#parts.loop.view?.ring ?? [];
     const isThere = (node: NodeId): boolean => ring.includes(node);
@@ -333,7 +333,7 @@ export class Versions {
     return name === this.all[0].name ? wanted.some(isThere) : wanted.every(isThere);
   }
 
-  /** Why a version that users move to is not fit for them; null: it is. The main one is what there is. */
+  /** Why the version is unhealthy, or null. The main version never is, because there is none to fall back to. */
   #failureOf(to: AppVersion): Reason | null {
     if (to === this.all[0]) return null;
     const isOf = ({ id }: NodeSlot): boolean => to.nodes.includes(id);
@@ -347,7 +347,7 @@ export class Versions {
     return failure === null ? null : ownReason(failure);
   }
 
-  /** The last users of `from` are about to move: nobody is sent there any more. */
+  /** The last users of `from` are about to move: removes its pins, and makes `to` the main version if `from` was. */
   #takeOver(from: AppVersion, to: AppVersion): void {
     this.#exceptions = this.#exceptions.filter(({ arm }) => arm !== from.arm);
     if (from !== this.all[0]) return;

@@ -6,7 +6,7 @@ import type { ProcessEntry, ProcessTable } from './process-table.ts';
 /** A process of the cluster that this supervisor has not started itself. */
 export interface AdoptedProcess extends RunningChild {
   readonly entry: ProcessEntry;
-  /** Who is told of its death from now on; told at once when it has died already. */
+  /** Replaces the listener. It is called at once if the process is already dead. */
   onDeath(listener: (ending: ExitStatus) => void): void;
 }
 
@@ -26,7 +26,7 @@ export function adoptProcess(entry: ProcessEntry, watch: DeathWatch, table: Proc
     ended = ending;
     killGroup(pid);
     listener?.(ending);
-    // As for a child (launch.ts).
+    // Deferred, so that the disk write does not delay the failover (as in launch.ts).
     setImmediate(() => {
       table.remove(pid);
       resolveEnded();

@@ -1,10 +1,10 @@
 /** Delays between starts, in milliseconds; the last one repeats. */
 const delaysMs = [0, 250, 500, 1_000, 2_000, 4_000, 5_000] as const;
-/** Whoever served at least this long is started again at once. */
+/** A process that served at least this long is restarted without a back-off. */
 export const stableUptimeMs = 5_000;
 /** Starts of a process that has never been ready, before it is given up. */
 export const startsMax = 5;
-/** And the time they may take together. */
+/** The time limit for all those starts together. */
 export const startsWithinMs = 30_000;
 
 /** What is known of a process when it has just died. */
@@ -14,15 +14,15 @@ export interface RestartHistory {
   /** Starts up to now. */
   readonly starts: number;
   readonly sinceFirstStartMs: number;
-  /** Lives in a row that ended within `stableUptimeMs` of being ready, this one included. */
+  /** Consecutive processes that ended within `stableUptimeMs` of being ready, this one included. */
   readonly shortLives: number;
 }
 
 export type RestartDecision = { readonly kind: 'start'; readonly delayMs: number } | { readonly kind: 'giveUp' };
 
 /**
- * Whether and when to start a dead process again. One that has worked before is never given up (what it needs may be
- * away for a while); one that never has is given up soon, because its program is wrong.
+ * Whether and when to start a dead process again. One that has worked before is never given up (a dependency may be down for a while); one
+ * that never has is given up soon, because its program is wrong.
  */
 export function decideRestart(history: RestartHistory): RestartDecision {
   if (history.everReady) return { kind: 'start', delayMs: delayAt(history.shortLives - 1) };

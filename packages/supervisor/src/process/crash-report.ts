@@ -2,7 +2,7 @@ import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseRequestId, type RequestId } from '@limpet/core';
 
-/** What a worker that ended of its own left behind (P21). */
+/** Written by a worker that crashes or exits by itself. It lists the requests that may be the cause. */
 export interface CrashReport {
   readonly running: readonly RequestId[];
   readonly error: string | null;
@@ -11,7 +11,7 @@ export interface CrashReport {
 const runningMax = 10_000;
 const errorCharactersMax = 500;
 
-/** Takes the note of the process at `address` (`n2.3`) out of the sockets folder, null when it left none. */
+/** Reads and deletes the crash report of the process at `address` (`n2.3`); null if there is none. */
 export function takeCrashReport(sockets: string, address: string): CrashReport | null {
   const path = join(sockets, `${address}.death`);
   try {

@@ -1,7 +1,6 @@
 import { constants } from 'node:os';
 import type { Death } from '@limpet/core';
 
-/** How a process ended, as far as anyone can tell. */
 export type ExitStatus =
   | { readonly kind: 'signal'; readonly signal: string }
   | { readonly kind: 'exit'; readonly code: number }
@@ -11,29 +10,27 @@ const signalNames = new Map(Object.entries(constants.signals).map(([name, number
 // SIGIOT is SIGABRT under its older name; people know the newer one.
 signalNames.set(constants.signals.SIGABRT, 'SIGABRT');
 
-/** Signals a process brings upon itself: a crash, not somebody's wish. */
+/** Signals that mean a crash rather than a kill from outside. */
 const crashes = new Set(['SIGABRT', 'SIGSEGV', 'SIGTRAP', 'SIGILL', 'SIGBUS', 'SIGFPE', 'SIGSYS']);
 
-/** The ending behind a wait status (wait(2)). */
+/** Decodes a wait status (wait(2)). */
 export function exitOfWaitStatus(status: number): ExitStatus {
   const signal = status & 0x7f;
   if (signal === 0) return { kind: 'exit', code: (status >> 8) & 0xff };
   return { kind: 'signal', signal: signalNames.get(signal) ?? `signal ${signal}` };
 }
 
-/** The ending behind an exit event of node:child_process. */
+/** Decodes an exit event of node:child_process. */
 export function exitOfEvent(code: number | null, signal: string | null): ExitStatus {
   if (signal !== null) return { kind: 'signal', signal };
   return code === null ? { kind: 'unknown' } : { kind: 'exit', code };
 }
 
-/** Whether the process ended by a signal that it brings upon itself. */
 export const isCrash = (ending: ExitStatus): boolean => ending.kind === 'signal' && crashes.has(ending.signal);
 
 /** The line that V8 writes before it aborts a process whose heap is full. */
 const outOfMemoryPattern = /^FATAL ERROR: .*(?:out of memory|heap limit)/i;
 
-/** Whether a line of a process's output says that it ends for want of memory. */
 export const isOutOfMemory = (line: string): boolean => outOfMemoryPattern.test(line);
 
 /** `SIGKILL`, `exit 1`: for people. */
@@ -43,8 +40,7 @@ export function formatExit(ending: ExitStatus): string {
 }
 
 /**
- * Whether somebody ended the process or it ended of its own (P21). `sentSignal`: the supervisor itself had signalled
- * it, so even an orderly exit is somebody's wish.
+ * Whether the process was killed or ended by itself. After a signal from the supervisor (`sentSignal`), even a clean exit counts as killed.
  */
 export function classifyCause(ending: ExitStatus, sentSignal: boolean): Death['cause'] {
   if (sentSignal) return 'killed';

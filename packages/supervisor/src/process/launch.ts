@@ -23,15 +23,15 @@ export interface RunningChild {
   readonly dead: boolean;
   /** Resolves with the proof of its death. */
   readonly ended: Promise<void>;
-  /** Looks at once whether it is dead. */
+  /** Checks at once whether it is dead. */
   look(): void;
   /** Does nothing once it is dead, so a pid that was used again is never signalled. */
   kill(signal: NodeJS.Signals): void;
 }
 
 /**
- * Starts a Node process that outlives this one: in a session of its own (Ctrl-C and hang-up reach only the
- * supervisor), without a pipe or channel to it. Gives null, after calling nothing, when it could not be started.
+ * Starts a Node process that outlives this one: in a session of its own (Ctrl-C and hang-up reach only the supervisor), without a pipe or
+ * channel to it. If it cannot be started, the result is `failed` and `onDeath` is never called.
  */
 export function launch(
   what: LaunchSpec,
@@ -48,7 +48,7 @@ export function launch(
       stdio: ['ignore', what.logFd, what.logFd, ...what.fds],
     });
   } catch (error) {
-    // Of some reasons Node tells by an event, of others (no memory, a program that is being replaced) at once.
+    // Node reports some spawn errors by an event, and throws others (no memory, an executable that is being replaced).
     return { failed: Promise.resolve((error as Error).message) };
   }
   const { pid } = child;
@@ -63,7 +63,7 @@ export function launch(
   const watched = watch.watch(pid, (ending) => {
     killGroup(pid);
     onDeath(ending);
-    // Links write when this turn is over: the view without it goes out before the disk is asked again.
+    // Deferred, so that the view without this process is sent before the process table is written.
     setImmediate(() => {
       table.remove(pid);
       resolveEnded();
@@ -87,13 +87,13 @@ export function launch(
   };
 }
 
-/** What the process itself had started in its group goes with it, as it would at a terminal. */
+/** Kills the children that the process has left in its process group. */
 export const killGroup = (pid: number): void => sendSignal(-pid, 'SIGKILL');
 
 export function sendSignal(pid: number, signal: NodeJS.Signals): void {
   try {
     process.kill(pid, signal);
   } catch {
-    // Gone meanwhile: what the signal was for has happened.
+    // The process has already ended.
   }
 }

@@ -1,4 +1,4 @@
-/** What one line of /proc/<pid>/stat says about a life (proc(5)). */
+/** The fields of /proc/<pid>/stat that are used (proc(5)). */
 export interface ProcStat {
   readonly state: string;
   readonly flags: number;
@@ -15,8 +15,8 @@ const exitingFlag = 0x4;
 const at = (field: number): number => field - 3;
 
 /**
- * Reads the line of /proc/<pid>/stat, or null when it is none. The command name may hold spaces, parentheses and line
- * ends (a process can rename itself), so the fields are counted from the last closing parenthesis.
+ * Reads the line of /proc/<pid>/stat, or null when it is malformed. The command name may hold spaces, parentheses and line ends (a process
+ * can rename itself), so the fields are counted from the last closing parenthesis.
  */
 export function parseProcStat(text: string): ProcStat | null {
   const end = text.lastIndexOf(')');
@@ -33,7 +33,7 @@ export function parseProcStat(text: string): ProcStat | null {
   return { state, flags, startTime, exitStatus: status === undefined ? null : Number(status) };
 }
 
-/** The main thread is a zombie, gone, or being taken apart (P7). */
+/** The main thread is a zombie, gone, or exiting. */
 export const isDead = (stat: ProcStat): boolean => isGone(stat) || (stat.flags & exitingFlag) !== 0;
 
 /** The main thread has ended for good, so the exit status is final. */

@@ -4,23 +4,22 @@ import { every } from '@limpet/transport';
 import { type ExitStatus, exitOfEvent, exitOfWaitStatus } from './exit-status.ts';
 import { isDead, isGone, type ProcStat, parseProcStat } from './proc-stat.ts';
 
-/** How often every process is looked at. A look costs about 8 µs. */
+/** How often every process is polled. One poll costs about 8 µs. */
 const lookMs = 5;
-/** The same above `manyProcesses`, so that watching stays below one per cent of a core. */
+/** The interval above `manyProcesses`, so that watching stays below one per cent of a core. */
 const lookManyMs = 20;
 const manyProcesses = 16;
 /**
- * The same while no requests come: the first one that meets a dead process is a sign to look at once. Only for children: how
- * others ended is to be seen for moments.
+ * The interval while there are no requests; one that hits a dead process triggers a poll at once. Used only if all processes are children,
+ * because the exit status of others is visible only briefly.
  */
 const lookCalmMs = 100;
-/** How long a dead process may keep its exit status to itself before it is reported without. */
+/** How long to wait for a dead process's exit status before reporting it as unknown. */
 const statusWaitMs = 50;
 const psMsMax = 2_000;
 
-/** One process under watch. */
 export interface ProcessWatch {
-  /** Looks now: some sign (end of a link, a balancer's report) says that it may be dead. */
+  /** Polls now, after a hint such as a closed link or a balancer's report. */
   look(): void;
   /** Its exit event came. Where there is no /proc this is the proof. */
   exited(code: number | null, signal: string | null): void;
@@ -30,9 +29,8 @@ export interface ProcessWatch {
 }
 
 /**
- * Proves deaths (P7): by a descriptor of /proc/<pid>/stat opened at the start and kept. It is bound to that
- * process, so a reused pid cannot deceive it, and it shows a death within milliseconds at any size of the heap, where
- * the exit event waits until the memory has been freed.
+ * Proves deaths by a descriptor of /proc/<pid>/stat opened at the start and kept. It is bound to that process, so a reused pid cannot
+ * deceive it, and it shows a death within milliseconds at any size of the heap, where the exit event waits until the memory has been freed.
  */
 export class DeathWatch {
   readonly #watches = new Set<ProcWatch>();
@@ -40,7 +38,7 @@ export class DeathWatch {
   #everyMs = 0;
   #isCalm = false;
 
-  /** Whether nobody would notice if a death were proven a little later. */
+  /** Set while there is no traffic, when slower detection does no harm. */
   set isCalm(isCalm: boolean) {
     this.#isCalm = isCalm;
     this.#schedule();
@@ -71,7 +69,6 @@ export class DeathWatch {
     return watch;
   }
 
-  /** Looks at nobody any more. */
   close(): void {
     for (const watch of this.#watches) watch.close();
     this.#watches.clear();
@@ -103,7 +100,7 @@ const buffer = Buffer.alloc(4096);
 class ProcWatch implements ProcessWatch {
   readonly #fd: number | null;
   readonly startTime: string | null;
-  /** Its exit event will come here. */
+  /** Only a child process has an exit event. */
   readonly isChild: boolean;
   readonly #onDeath: (ending: ExitStatus) => void;
   #dead = false;
@@ -126,7 +123,7 @@ class ProcWatch implements ProcessWatch {
     if (ending !== null) this.#end(ending);
   }
 
-  /** Null while it lives, or has not yet said how it ends. */
+  /** Null while the process lives, or its exit status is not available yet. */
   #endingOf(stat: ProcStat | null): ExitStatus | null {
     if (stat !== null && !isDead(stat)) return null;
     const status = stat?.exitStatus ?? null;
@@ -147,7 +144,6 @@ class ProcWatch implements ProcessWatch {
     this.#onDeath(ending);
   }
 
-  /** Watches no more. */
   close(): void {
     this.#dead = true;
     if (this.#fd !== null) closeSync(this.#fd);
@@ -200,7 +196,7 @@ export const isSupervised = (file: {
   readonly boot: string | null;
 }): boolean => file.boot === bootId() && isAlive(file.pid, file.startTime);
 
-/** Whether that very process still lives. Without a start time (no /proc) a signal of nothing must do. */
+/** Whether that very process still lives. Without a start time (no /proc) it falls back to signal 0. */
 export function isAlive(pid: number, startTime: string | null): boolean {
   if (startTime !== null) return startTimeOf(pid) === startTime;
   try {

@@ -11,7 +11,6 @@ export interface ProcessEntry {
   readonly startTime: string | null;
 }
 
-/** What the process table of an earlier supervisor says. */
 export interface PreviousProcessTable {
   /** Those that still live. */
   readonly living: readonly ProcessEntry[];
@@ -68,7 +67,7 @@ export class ProcessTable {
   }
 }
 
-/** The table at `path`, without those that live no more. After a reboot nobody does: pids and start times begin anew. */
+/** Reads the table, without dead processes. Entries from before a reboot are dropped, because pids and start times repeat. */
 export function readTable(path: string): PreviousProcessTable {
   const content = readJson(path);
   if (typeof content !== 'object' || content === null) return { living: [], starts: new Map() };

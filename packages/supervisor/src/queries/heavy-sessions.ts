@@ -12,10 +12,10 @@ export interface HeaviestResult {
 }
 
 export interface ShownSession extends Omit<HeavySession, 'id'> {
-  /** What logs show of it. */
+  /** The short hash that logs show instead of the id. */
   readonly hash: string;
   readonly node: string;
-  /** Opens the session to whoever has it; there when it was asked for. */
+  /** Grants access to the session, so it is included only on request. */
   readonly id?: string;
 }
 

@@ -35,10 +35,10 @@ export type Query =
   | 'resume'
   | VersionQuery;
 
-/** Where a session lives by the arithmetic of the present view. */
+/** A session's placement, computed from the current view. */
 export interface SessionResult {
   readonly id: string;
-  /** What logs may show of it. */
+  /** The short hash that logs show instead of the id. */
   readonly hash: string;
   /** Ready to be sent as a request's `Cookie`. */
   readonly cookie: string;
@@ -46,7 +46,7 @@ export interface SessionResult {
   readonly writeSet: readonly NodeId[];
 }
 
-/** Answers `session`: for the id or cookie in `body.id`, or for a fresh id that nobody uses yet. */
+/** Answers `session`: for the id or cookie in `body.id`, or for a new id. */
 export function querySession(keys: Keys, view: View | null, cookieName: string, body: unknown): SessionResult {
   const macKeys = keys.macKeys.map(sipKey);
   const [signing] = macKeys;
@@ -85,14 +85,14 @@ export function readName(question: string, body: unknown): string {
 
 export interface DrainRequest {
   readonly node: string;
-  /** Null: as long as is usual. */
+  /** Null: the default. */
   readonly withinMs: number | null;
 }
 
 /** A drain of an upstream may take a week. */
 const withinMsMax = 7 * 24 * 60 * 60_000;
 
-/** The body of `drain`. Throws LIMPET_BAD_COMMAND when it is none. */
+/** The body of `drain`. Throws LIMPET_BAD_COMMAND when it is invalid. */
 export function readDrain(body: unknown): DrainRequest {
   const { withinMs = null } = Object(body) as { readonly withinMs?: unknown };
   const node = readName('drain', body);
@@ -113,10 +113,10 @@ export function readSessionName(body: unknown, cookieName: string): string {
   });
 }
 
-/** How many nodes there should be. Not a number where the body says nothing: that is refused by whoever takes it. */
+/** The desired number of nodes. NaN if the body has none, which `scale` refuses. */
 export const readNumber = (body: unknown): number => Number((Object(body) as { readonly nodes?: unknown }).nodes);
 
-/** The body of `kill`. Throws LIMPET_BAD_COMMAND when it is none. */
+/** The body of `kill`. Throws LIMPET_BAD_COMMAND when it is invalid. */
 export function readKill(body: unknown): { readonly node: string; readonly signal: NodeJS.Signals } {
   const { node, signal } = (typeof body === 'object' && body !== null ? body : {}) as {
     node?: unknown;

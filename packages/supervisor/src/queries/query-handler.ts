@@ -27,7 +27,7 @@ export interface QueryHandlerParts {
   readonly cluster: Cluster;
 }
 
-/** Answers what people ask of the cluster, and does what they wish: by command or over the admin port. */
+/** Executes queries and actions from the command line and the admin API. */
 export class QueryHandler {
   readonly #parts: QueryHandlerParts;
   readonly workerQuery: WorkerQuery;
@@ -39,7 +39,7 @@ export class QueryHandler {
     this.#finder = new SessionFinder(this.workerQuery);
   }
 
-  /** By the arithmetic of the view, and what the nodes say that they hold. */
+  /** Combines the placement computed from the view with the session that the nodes report. */
   async #explain(body: unknown): Promise<WhyResult> {
     const { cluster, keys, loop, options } = this.#parts;
     const nodes = cluster.status().nodes.flatMap(({ id }) => parseNodeId(id) ?? []);
@@ -49,7 +49,7 @@ export class QueryHandler {
     return { ...why, held: held && { version: held.version, bytes: held.bytes, createdAt: held.createdAt } };
   }
 
-  /** Who has the node of this name. One of ours goes before an upstream, which can be called by its pool: `default/n1`. */
+  /** A node takes precedence over an upstream of the same name, which can be qualified by its pool: `default/n1`. */
   #ownerOf(node: string): 'operations' | 'upstreams' {
     const { operations, upstreams } = this.#parts.cluster;
     return operations.has(node) || upstreams.isNone ? 'operations' : 'upstreams';
@@ -61,7 +61,7 @@ export class QueryHandler {
     else cluster.operations.drain(node);
   }
 
-  /** Throws or rejects with a LimpetError when that cannot be. */
+  /** Throws or rejects with a LimpetError. */
   ask(question: string, body: unknown): unknown {
     const { cluster, keys, loop, options } = this.#parts;
     const ofVersions = versionQueries.find((one) => one === question);

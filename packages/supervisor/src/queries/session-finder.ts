@@ -3,9 +3,9 @@ import { LimpetError, shortHash } from '@limpet/core';
 import type { FollowedSession } from '../status/api-types.ts';
 import type { WorkerQuery, WorkerQueryResult } from './worker-query.ts';
 
-/** Sessions that were found: whoever follows one asks again and again. */
+/** Ids of found sessions are cached, because a client that follows a session polls for it. */
 const knownMax = 100;
-/** One that was there a moment ago is on its way from a node that died, or leaves, to another. */
+/** A session that was found before may be moving between nodes, so the search is repeated for this long. */
 const moveMs = 5_000;
 const againMs = 50;
 
@@ -35,11 +35,11 @@ export class SessionFinder {
       await sleep(againMs);
     }
     if (known !== undefined) this.#known.delete(known[0]);
-    // A whole id is nobody's business: the error may be shown and logged.
+    // A full id is a secret, and the error may be shown and logged.
     throw new LimpetError('LIMPET_NO_SUCH_SESSION', { name: name.length > 8 ? `${name.slice(0, 4)}…` : name });
   }
 
-  /** Who has it is not kept waiting for those that have not. */
+  /** Resolves at the first hit, without waiting for the other workers. */
   async #ask(name: string): Promise<Found | null> {
     const asked = this.#workerQuery.ask((sequence) => ({ kind: 'find', sequence, name }));
     return Promise.any(asked.map(foundIn)).catch(() => null);

@@ -4,19 +4,19 @@ import { readProgram } from '../settings/app-version.ts';
 import type { Keys } from '../settings/keys.ts';
 import type { Upstreams } from '../upstreams/upstreams.ts';
 
-/** What can be asked about versions of the app, and about users who are put somewhere. */
+/** Queries about versions of the app and pinned users. */
 export const versionQueries = ['canary', 'deploy', 'share', 'recall', 'put', 'weigh', 'link'] as const;
 export type VersionQuery = (typeof versionQueries)[number];
 
 const linkMsMax = 30 * 24 * 3_600_000;
 
-/** Whose versions are asked about: those of nodes go before those of pools. */
+/** A version of the app takes precedence over a pool's version of the same name. */
 export interface VersionHolders {
   readonly versions: Versions;
   readonly upstreams: Pick<Upstreams, 'isNone' | 'placeOf' | 'recall'>;
 }
 
-/** Does what the question wishes. Throws a LimpetError when that cannot be. */
+/** Executes the query. Throws a LimpetError if it is refused. */
 export function queryVersions(question: VersionQuery, body: unknown, holders: VersionHolders, keys: Keys): unknown {
   const { versions, upstreams } = holders;
   const fields = Object(body) as Readonly<Record<string, unknown>>;
@@ -42,14 +42,14 @@ export function queryVersions(question: VersionQuery, body: unknown, holders: Ve
   }
 }
 
-/** The path of a link that takes whoever follows it there. */
+/** Creates the path of a signed pin link. */
 function queryLink(to: PinTarget, forMs: number, { macKeys: [signing] }: Keys): { path: string } {
   if (signing === undefined) throw new Error('broken invariant: there is no key');
   if (!(forMs > 0 && forMs <= linkMsMax)) throw refuse('a link leads somewhere for 30 days at most');
   return { path: formatPinLink({ to, untilMs: Date.now() + forMs }, sipKey(signing)) };
 }
 
-/** Throws when there is no such place. */
+/** Throws if the target does not exist. */
 function findPlace(to: PinTarget, holders: VersionHolders): PinTarget {
   if (to.kind === 'home') return to;
   if (!isOurs(to, holders)) return { kind: 'upstream', name: holders.upstreams.placeOf(to.name) };
@@ -57,7 +57,7 @@ function findPlace(to: PinTarget, holders: VersionHolders): PinTarget {
   return to;
 }
 
-/** Also what neither has, where there are no pools. */
+/** Whether `Versions` handles the target. Without pools, it also handles unknown names. */
 const isOurs = (to: PinTarget & { readonly name: string }, { versions, upstreams }: VersionHolders): boolean =>
   upstreams.isNone || versions.has(to);
 

@@ -18,27 +18,27 @@ import {
 import type { AppVersion } from '../settings/app-version.ts';
 import type { Keys } from '../settings/keys.ts';
 
-/** A node's place for one session. */
+/** A node's rank for one session. */
 interface RankedNode {
   readonly node: string;
   /** `primary` answers for the session, `buddy` takes over when that dies, `spare` after the buddies; `absent` cannot: it is not in the ring. */
   readonly role: 'primary' | 'buddy' | 'spare' | 'absent';
 }
 
-/** What has brought a session there beside the hash of its placement. */
+/** A reason for a session's placement other than its hash. */
 type PlacementReason =
-  /** Somebody has put its user on this node or version, at `since` in milliseconds since the epoch. */
+  /** The user was pinned to this node or version, at `since` in milliseconds since the epoch. */
   | { readonly kind: 'put'; readonly place: string; readonly since: number }
-  /** It was begun in this version of the app, which others run beside. */
+  /** The session was created in this version, one of several that run. */
   | { readonly kind: 'version'; readonly name: string }
-  /** The users of one version are on their way to another, and it is among those who have gone. */
+  /** A rollout has already moved the session. */
   | { readonly kind: 'rollout'; readonly from: string; readonly to: string };
 
 /** Where a session is, and why there. */
 export interface WhyResult {
-  /** Whoever has it has the session; only where it was asked for. */
+  /** Grants access to the session, so it is included only on request. */
   readonly id?: string;
-  /** What logs show of it. */
+  /** The short hash that logs show instead of the id. */
   readonly hash: string;
   /** Which secret signed it, counted from 1, and how many there are. */
   readonly secret: number;
@@ -49,7 +49,7 @@ export interface WhyResult {
   readonly primary: string | null;
   /** Always null: a join or drain moves a session at once. */
   readonly movesTo: string | null;
-  /** What there is of it; null: no node holds anything. */
+  /** Null if no node has the session. */
   readonly held: { readonly version: number; readonly bytes: number; readonly createdAt: number } | null;
   /** Null: the hash alone. */
   readonly reason: PlacementReason | null;
@@ -68,7 +68,7 @@ export interface WhyParts {
 export const findId = (text: string, cookieName: string): string =>
   unsigned(readCookie(text, cookieName)[0] ?? text.trim());
 
-/** Answers `why`. Throws LIMPET_BAD_COMMAND for what is no session of this cluster. */
+/** Answers `why`. Throws LIMPET_BAD_COMMAND for an id that is not from this cluster. */
 export function queryWhy(parts: WhyParts, body: unknown): Omit<WhyResult, 'held'> {
   const { keys, view, cookieName, nodes } = parts;
   const { id: text, whole } = Object(body) as { readonly id?: unknown; readonly whole?: unknown };

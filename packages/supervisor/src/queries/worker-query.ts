@@ -4,7 +4,6 @@ import type { ControlPeer, ControlServer } from '../control/control-server.ts';
 /** How long a worker may take to look through its sessions, in milliseconds. */
 const answerMs = 3_000;
 
-/** What a worker says when it is asked about its sessions. */
 export type WorkerReply = ToSupervisor & { readonly kind: 'heaviest' | 'found' };
 
 /** Null: it has ended, or has not answered in time. */
@@ -37,7 +36,7 @@ export class WorkerQuery {
     this.#asked.get(answer.sequence)?.settle(answer);
   }
 
-  /** The dead answer nothing: nobody waits for them. */
+  /** Stops waiting for a worker whose link has closed. */
   gone(peer: ControlPeer): void {
     for (const asked of this.#asked.values()) if (asked.peer === peer) asked.settle(null);
   }

@@ -6,7 +6,7 @@ import type { ProcessEnvironment } from './process-environment.ts';
 const bytesMax = 1024 ** 3;
 const lookMs = 10_000;
 
-/** Keeps the access log from filling the disk where nobody else rotates it. `reopen`: has its writers go on in a new file. */
+/** Rotates the access log by size, in case no external tool does. `reopen` makes the balancers open the new file. */
 export function limitAccessLog(
   environment: Pick<ProcessEnvironment, 'logOf' | 'warn'>,
   reopen: () => void,

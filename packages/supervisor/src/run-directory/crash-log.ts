@@ -1,8 +1,8 @@
 import { appendFileSync } from 'node:fs';
 
 /**
- * Writes what ends this process into `path`, and changes nothing else: Node prints it too and exits with 1, and the
- * workers and balancers go on with the last view. Gives what takes it away again.
+ * Writes an uncaught exception to `path`, and changes nothing else: Node prints it too and exits with 1, and the workers and balancers go
+ * on with the last view. Returns the function that removes the handler.
  */
 export function keepCrashLog(path: string): () => void {
   const write = (error: unknown, origin: string) => {
@@ -10,7 +10,7 @@ export function keepCrashLog(path: string): () => void {
     try {
       appendFileSync(path, `${new Date().toISOString()} ${origin}: ${text}\n`, { mode: 0o600 });
     } catch {
-      // The disk may be what is wrong; the error itself goes to the terminal all the same.
+      // The disk may be the cause. Node still prints the error.
     }
   };
   process.on('uncaughtExceptionMonitor', write);

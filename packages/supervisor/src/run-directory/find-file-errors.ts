@@ -5,7 +5,7 @@ import { loadKeys } from '../settings/keys.ts';
 import type { ClusterOptions } from '../settings/options.ts';
 import { runDirectoryAt } from './run-directory.ts';
 
-/** With what a start would refuse the secrets and certificates that these options name. Makes no file and starts nothing. */
+/** The errors that a start would report for the secret and certificate files. Has no side effects. */
 export function findFileErrors({
   runDir,
   secretFile,

@@ -3,10 +3,10 @@ import { isDead, parseProcStat } from '../process/proc-stat.ts';
 import { type PreviousProcessTable, type ProcessEntry, readTable } from '../process/process-table.ts';
 import { type RunDirectory, readClusterFile, usualSocketsFolders } from './run-directory.ts';
 
-/** The environment variable in which every process of a cluster is told who it is. */
+/** The environment variable that holds the identity of each process of a cluster. */
 export const runVariableName = 'LIMPET_RUN';
 
-/** What an earlier supervisor has left. */
+/** The processes that an earlier supervisor has left running. */
 export interface OrphanedCluster extends PreviousProcessTable {
   /** The folder of their sockets, null when nothing is left. */
   readonly sockets: string | null;
@@ -16,9 +16,8 @@ export interface OrphanedCluster extends PreviousProcessTable {
 }
 
 /**
- * What an earlier supervisor has left running in this run directory: by its process table and, where there is /proc, by
- * what the processes themselves were told at their start. The second finds those whose start the first had no time to note, and
- * all of them when the table is lost.
+ * Finds the processes of an earlier supervisor in its process table, and by their environment in /proc. The scan finds those that were
+ * started just before it died, and all of them if the table is lost.
  */
 export function findOrphans(run: RunDirectory): OrphanedCluster {
   const table = readTable(run.processes);
@@ -69,7 +68,7 @@ interface RunVariable extends Pick<OrphanedCluster, 'sessionLog' | 'release'> {
   readonly entry: Pick<ProcessEntry, 'name' | 'role' | 'incarnation'>;
 }
 
-/** What the process was told at its start, null when it is none of a cluster's or belongs to another user. */
+/** Reads the process's `LIMPET_RUN`; null if it has none or belongs to another user. */
 export function identityOf(pid: number): RunVariable | null {
   const variable = read(`/proc/${pid}/environ`)
     .split('\0')

@@ -1,7 +1,7 @@
 import { fstatSync, readSync } from 'node:fs';
 import { StringDecoder } from 'node:string_decoder';
 
-/** A longer line is cut, and says so: it has to be kept in memory until it ends. */
+/** Longer lines are truncated and marked, because a line is buffered until it ends. */
 export const lineCharactersMax = 2 * 1024 * 1024;
 
 /** Gives the lines of a file that others append to. */
@@ -10,11 +10,11 @@ export class LineReader {
   readonly #onLine: (line: string) => void;
   readonly #buffer = Buffer.allocUnsafe(16 * 1024);
   #decoder = new StringDecoder('utf8');
-  /** Of a line that has not ended yet, up to the bound. */
+  /** The unfinished line, up to `lineCharactersMax`. */
   #pieces: string[] = [];
-  /** Of the whole line so far. */
+  /** Length of the unfinished line before truncation. */
   #characters = 0;
-  /** Of the next byte to be read. */
+  /** Offset of the next byte to read. */
   position: number;
 
   constructor(fd: number, position: number, onLine: (line: string) => void) {
@@ -23,10 +23,10 @@ export class LineReader {
     this.#onLine = onLine;
   }
 
-  /** Gives what has been written since the last time, up to a bound. */
+  /** Emits the lines written since the last call, reading at most `bytesMax`. */
   read(bytesMax: number): void {
     const { size } = fstatSync(this.#fd);
-    // Emptied meanwhile.
+    // The file was truncated.
     if (size < this.position) this.position = 0;
     let left = Math.min(size - this.position, bytesMax);
     while (left > 0) {
@@ -38,7 +38,7 @@ export class LineReader {
     }
   }
 
-  /** Gives an unfinished last line. */
+  /** Emits an unfinished last line. */
   finish(): void {
     this.#add(this.#decoder.end());
     this.#decoder = new StringDecoder('utf8');
@@ -71,7 +71,7 @@ export class LineReader {
   }
 }
 
-/** A line of JSON stays one: programs read it. */
+/** A truncated JSON line must stay valid JSON for log parsers. */
 function markCut(text: string, characters: number): string {
   if (text.startsWith('{')) return JSON.stringify({ cut: true, characters, text });
   return `${text} … (cut: the line has ${characters} characters)`;

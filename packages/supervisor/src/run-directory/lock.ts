@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { isAlive, isSupervised } from '../process/proc.ts';
 import { type RunDirectory, readClusterFile } from './run-directory.ts';
 
-/** How long a killed process may take to let go of what it holds. */
+/** How long a killed supervisor may take to release the lock. */
 const dyingMs = 1_000;
 const againMs = 10;
 
@@ -22,7 +22,7 @@ export async function lockRunDirectory(run: RunDirectory): Promise<Lock | null> 
     if (lock !== null || performance.now() >= latestMs) return lock;
     const holder = readClusterFile(run);
     if (holder !== null && isSupervised(holder)) return null;
-    // The supervisor is dead, and the kernel closes what it had thread by thread. Or another one is just starting.
+    // The kernel is still closing the dead supervisor's descriptors, or another supervisor is just starting.
     await sleep(againMs);
   }
 }

@@ -7,10 +7,7 @@ import { findRunDirectory, runDirectoryAt } from './run-directory.ts';
 const pieceBytes = 1024 * 1024;
 const lineEnd = 0x0a;
 
-/**
- * Whose output there is in a run directory, of a cluster that runs or has run: `n1`, `b1`, `access`, … Throws LIMPET_OTHER_USER when
- * this user may not know.
- */
+/** The names of the logs in a run directory: `n1`, `b1`, `access`, … Throws LIMPET_OTHER_USER if this user may not read it. */
 export function listLogs(runDir: string): readonly string[] {
   const { logs } = findRunDirectory(runDir);
   try {
@@ -28,7 +25,7 @@ export class OutputLogReader {
   #fd: number;
   #reader: LineReader;
 
-  /** Gives the last `lines` of it at once. */
+  /** Emits the last `lines` lines at once. */
   constructor(runDir: string, name: string, lines: number, onLine: (line: string) => void) {
     this.#path = join(runDirectoryAt(runDir).logs, `${name}.log`);
     this.#onLine = onLine;
@@ -37,7 +34,7 @@ export class OutputLogReader {
     this.follow();
   }
 
-  /** Gives what has been written since, also when the file was moved away and begun anew. */
+  /** Emits new lines, also across a rotation. */
   follow(): void {
     this.#reader.read(Number.MAX_SAFE_INTEGER);
     const now = statSync(this.#path, { throwIfNoEntry: false });

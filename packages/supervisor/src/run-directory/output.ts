@@ -2,20 +2,20 @@ import { closeSync, copyFile, existsSync, fstatSync, ftruncateSync, openSync } f
 import { every, writeLog } from '@limpet/transport';
 import { LineReader } from './line-reader.ts';
 
-/** How often the files are looked at. Watching by events is not reliable on every file system. */
+/** How often the files are polled. Watching by events is not reliable on every file system. */
 const pollMs = 100;
 /** Read from one file in one turn; the rest comes in the next. */
 const readBytesMax = 256 * 1024;
-/** A file above this is copied to `<name>.1` and begun anew. */
+/** A file above this is copied to `<name>.1` and truncated. */
 const fileBytesMax = 64 * 1024 * 1024;
 
-/** The output file of one place in the cluster, written by its processes and followed here. */
+/** The output file of one node or balancer. Its processes write it, and the supervisor tails it. */
 export class OutputFile {
   fd: number;
   readonly path: string;
   readonly #onLine: (line: string) => void;
   #lines: LineReader;
-  /** Files that were deleted while processes wrote to them: what comes there is written to the present one, too. */
+  /** Deleted files that processes still write to. Their new lines are copied to the current file. */
   #deleted: readonly { readonly fd: number; readonly lines: LineReader }[] = [];
   readonly #bytesMax: number;
   #turning = false;
@@ -30,7 +30,7 @@ export class OutputFile {
     this.#lines = new LineReader(this.fd, fstatSync(this.fd).size, onLine);
   }
 
-  /** Somebody has deleted the file: the next process writes to another one. */
+  /** Recreates the file if it was deleted. */
   renew(): void {
     if (existsSync(this.path)) return;
     const former = { fd: this.fd, lines: new LineReader(this.fd, this.#lines.position, (line) => this.#append(line)) };
@@ -44,12 +44,12 @@ export class OutputFile {
     writeLog(this.fd, `${line}\n`);
   }
 
-  /** Gives what has been written since the last time, up to a bound. */
+  /** Emits new lines, reading at most `readBytesMax`. */
   follow(): void {
     for (const { fd, lines } of this.#deleted) {
       lines.read(readBytesMax);
       if (lines.position < this.#bytesMax) continue;
-      // It takes room on the disk until its writer ends.
+      // A deleted file uses disk space until its writer ends, so it is truncated.
       lines.read(Number.MAX_SAFE_INTEGER);
       ftruncateSync(fd, 0);
       lines.position = 0;
@@ -58,7 +58,7 @@ export class OutputFile {
     if (this.#lines.position >= this.#bytesMax) this.#turn();
   }
 
-  /** Gives everything written so far, an unfinished last line included: whoever wrote it is dead. */
+  /** Call when the writer has died: emits the rest, including an unfinished last line. */
   finish(): void {
     for (const { fd, lines } of this.#deleted) {
       lines.read(Number.MAX_SAFE_INTEGER);
@@ -75,7 +75,7 @@ export class OutputFile {
     for (const { fd } of [this, ...this.#deleted]) closeSync(fd);
   }
 
-  /** The writers hold the descriptor, so the file itself must be emptied; they append, so they go on at its begin. */
+  /** Rotates by copy and truncate, because the writers keep the file open. They append, so they continue at its start. */
   #turn(): void {
     if (this.#turning) return;
     this.#turning = true;
@@ -88,7 +88,7 @@ export class OutputFile {
         ftruncateSync(this.fd, 0);
         this.#lines.position = 0;
       } catch {
-        // The disk takes no changes any more: the file stays as long as it is.
+        // The disk is not writable, so the file keeps its size.
       }
     });
   }
@@ -105,7 +105,7 @@ export class OutputFollower {
     this.#files.add(file);
   }
 
-  /** Gives what is left of it, and closes it: nobody writes there any more. */
+  /** Emits the remaining lines and closes the file. */
   remove(file: OutputFile): void {
     if (!this.#files.delete(file)) return;
     file.finish();

@@ -6,7 +6,7 @@ import type { ClusterOptions } from '../settings/options.ts';
 import { OutputFile, OutputFollower } from './output.ts';
 import type { RunDirectory } from './run-directory.ts';
 
-/** What every process that is started has to do with: folders, output, the watch over its life, the table on disk. */
+/** The resources for starting and tracking processes: folders, output files, death detection and the process table. */
 export class ProcessEnvironment {
   readonly options: ClusterOptions;
   readonly run: RunDirectory;
@@ -14,13 +14,13 @@ export class ProcessEnvironment {
   readonly sockets: string;
   /** Null where the store has none. */
   readonly sessionLog: CurrentLog | null;
-  /** Of the clock that all processes of the cluster share, also with those that an earlier supervisor has started. */
+  /** Origin of the clock that all processes of the cluster share, also with those that an earlier supervisor has started. */
   readonly clockZeroMs: number;
   readonly watch = new DeathWatch();
   readonly table: ProcessTable;
   readonly follower = new OutputFollower();
 
-  /** Told of what went wrong and did no harm to the cluster. */
+  /** Reports a problem that does not stop the cluster. */
   readonly warn: (why: string) => void;
 
   constructor(
@@ -44,7 +44,7 @@ export class ProcessEnvironment {
     return file;
   }
 
-  /** Neither follows output nor looks at processes any more. */
+  /** Neither follows output nor polls processes any more. */
   close(): void {
     this.follower.close();
     this.watch.close();

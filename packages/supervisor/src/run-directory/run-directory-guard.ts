@@ -6,7 +6,7 @@ import { type Lock, lockRunDirectory } from './lock.ts';
 import type { ProcessEnvironment } from './process-environment.ts';
 import { openRunDirectory } from './run-directory.ts';
 
-/** A command that comes right after the deletion is to find the cluster. */
+/** Short, so that a command right after a deletion still finds the cluster. */
 const lookMs = 100;
 
 interface FileBackup {
@@ -15,8 +15,8 @@ interface FileBackup {
 }
 
 /**
- * Makes the run directory anew when somebody deletes it, or most of it, under a running cluster, as cleaners of /tmp do: the sockets, then
- * keys, token and records from memory. Without them no command finds the cluster and no node comes back.
+ * Restores the run directory if it is deleted while the cluster runs, for example by a cleaner of /tmp: the sockets, then keys, token and
+ * records from memory. Without them no command finds the cluster and no node comes back.
  */
 export class RunDirectoryGuard {
   readonly #environment: ProcessEnvironment;
@@ -26,9 +26,9 @@ export class RunDirectoryGuard {
   readonly #stopLooks: () => void;
   #isBusy = false;
   #isClosed = false;
-  /** Why it could not be made anew the last time: said once, not at every look. */
+  /** The last error, kept so that it is logged only once. */
   #failure: string | null = null;
-  /** Of the folder that is there now: another one has another lock. */
+  /** The lock of a recreated folder. Locks are bound to the inode. */
   #lock: Lock | null = null;
   #folder: number | null;
 
@@ -36,13 +36,13 @@ export class RunDirectoryGuard {
     this.#environment = environment;
     this.#control = control;
     const { keys, adminToken, views, desiredState, drains, options, processes, sessionLog, cluster } = environment.run;
-    // The last one tells commands that the cluster is there.
+    // `cluster` is restored last, because commands take it to mean that the rest exists.
     this.#files = [keys, adminToken, views, desiredState, drains, options, processes, sessionLog, cluster];
     this.#folder = inodeOf(environment.run.path);
     this.#stopLooks = every(lookMs, () => this.#look());
   }
 
-  /** Before the cluster removes what belongs to it. */
+  /** Call before the cluster deletes its own files. */
   stop(): void {
     this.#isClosed = true;
     this.#stopLooks();
@@ -98,7 +98,7 @@ export class RunDirectoryGuard {
       if (this.#copies.get(path)?.changed === changed) return;
       this.#copies.set(path, { changed, text: readFileSync(path, 'utf8') });
     } catch {
-      // Replaced in between, or not to be read now: a later look reads it.
+      // The file was replaced meanwhile or is unreadable. The next check tries again.
     }
   }
 
@@ -126,7 +126,7 @@ export class RunDirectoryGuard {
     this.#tell('was deleted, wholly or in part, and has been made anew');
   }
 
-  /** Another cluster may have been started in the new folder: that one has it. */
+  /** Rejects if another cluster has been started in the new folder. */
   async #takeLock(): Promise<void> {
     const { path } = this.#environment.run;
     const folder = inodeOf(path);

@@ -21,7 +21,7 @@ const socketPathBytesMax = 100;
 /** Room for the longest name in the sockets folder, with its slash: `/n9999.999999.death`. */
 const socketNameBytesMax = 20;
 
-/** Where a cluster keeps what it needs while it runs, and what its commands find it by. */
+/** The paths of a cluster's files. Commands find the cluster through them. */
 export interface RunDirectory {
   readonly path: string;
   readonly logs: string;
@@ -33,19 +33,17 @@ export interface RunDirectory {
   readonly saved: string;
   /** Names the folder of the session log. */
   readonly sessionLog: string;
-  /** What the running processes were started with. */
+  /** The options of the running processes. */
   readonly options: string;
-  /** What the operator wants of the nodes. */
   readonly desiredState: string;
-  /** What the operator wants of foreign upstreams. */
+  /** The drains of external upstreams. */
   readonly drains: string;
-  /** Who has what stands in it may change things over the admin port. */
   readonly adminToken: string;
 }
 
 /**
- * What `cluster.json` tells commands in other processes. Those of every other version read `pid`, `startTime`, `boot`,
- * `sockets` and `release`, too: they stay what they are, whatever the contract.
+ * The content of `cluster.json`. Commands of all releases read `pid`, `startTime`, `boot`, `sockets` and `release`, so these fields must
+ * never change.
  */
 export interface ClusterFile {
   /** As the supervisor's version has written it, for `findOtherRelease`. */
@@ -55,7 +53,7 @@ export interface ClusterFile {
   /** The boot of the machine in which pid and start time mean something. */
   readonly boot: string | null;
   readonly sockets: string;
-  /** Of the clock that all its processes share. */
+  /** Origin of the clock that all its processes share. */
   readonly clockZeroMs: number | null;
   readonly url: string | null;
   readonly redirectUrl: string | null;
@@ -81,7 +79,7 @@ export function runDirectoryAt(path: string): RunDirectory {
   };
 }
 
-/** The run directory for commands. Throws LIMPET_OTHER_USER when this user may not read it: only who started the cluster may. */
+/** The run directory for commands. Throws LIMPET_OTHER_USER when this user may not read it: only the user who started the cluster may. */
 export function findRunDirectory(path: string): RunDirectory {
   const run = runDirectoryAt(path);
   try {
@@ -93,7 +91,7 @@ export function findRunDirectory(path: string): RunDirectory {
   return run;
 }
 
-/** As sudo takes it. Of a folder that cannot even be seen the owner is not known, and root can read it. */
+/** The owner in the syntax of `sudo -u`. Falls back to root if the folder cannot be inspected. */
 function ownerOf(path: string): string {
   try {
     return `#${statSync(path).uid}`;
@@ -109,7 +107,7 @@ export function openRunDirectory(path: string): RunDirectory {
     mkdirSync(run.path, { recursive: true, mode: 0o700 });
     const stat = statSync(run.path);
     if (!isOurs(stat)) throw new Error('it belongs to another user');
-    // Whoever can write here can put a sockets folder of their own in place of ours.
+    // Another user with write access could replace the sockets folder.
     if ((stat.mode & 0o022) !== 0) chmodSync(run.path, 0o700);
     writeIgnoreFile(run.path, [...Object.values(run).map((file: string) => basename(file)), 'sockets', 'lock']);
     mkdirSync(run.logs, { recursive: true, mode: 0o700 });
@@ -137,7 +135,7 @@ export function openSocketsFolder(run: RunDirectory): string {
   });
 }
 
-/** Where a cluster of this run directory usually has its sockets: for finding its processes when that note is lost. */
+/** Where a cluster of this run directory usually has its sockets: for finding its processes when `cluster.json` is lost. */
 export const usualSocketsFolders = (run: RunDirectory): readonly string[] => [
   join(run.path, 'sockets'),
   ...foldersElsewhere(run),
@@ -172,7 +170,7 @@ function emptyFolder(folder: string): string {
 /** What clusters leave in their sockets folder; `copy` is of contract 1. */
 const socketNamePattern = /^(?:control|n\d+\.\d+\.(?:http|copy|peer|death))$/;
 
-/** Removes a cluster's sockets, never anything else: with `--run-dir .` the folder may be somebody's own. */
+/** Removes a cluster's sockets, never anything else: with `--run-dir .` the folder may contain the user's files. */
 function removeSockets(folder: string): void {
   for (const name of readdirSync(folder)) if (socketNamePattern.test(name)) rmSync(join(folder, name), { force: true });
 }
@@ -183,7 +181,7 @@ export function removeSocketsFolder(folder: string): void {
     removeSockets(folder);
     rmdirSync(folder);
   } catch {
-    // Not there any more, or not only ours.
+    // The folder is gone, or contains other files.
   }
 }
 
@@ -213,7 +211,7 @@ export function readClusterFile(run: RunDirectory): ClusterFile | null {
   return { ...supervisor, sockets, clockZeroMs: clockZeroMs ?? null, ...urls };
 }
 
-/** Throws LIMPET_OTHER_VERSION when what runs there is of a release that this one could misunderstand. */
+/** Throws LIMPET_OTHER_VERSION if the running cluster is of an incompatible release. */
 export function assertCompatible(run: RunDirectory, written = readClusterFile(run)?.release): void {
   const running = findOtherRelease(written);
   if (running !== null) throw new LimpetError('LIMPET_OTHER_VERSION', { dir: run.path, running, own: release.version });

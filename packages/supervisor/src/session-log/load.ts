@@ -96,7 +96,7 @@ async function openLog(source: LoadSource, parts: LoadParts): Promise<CurrentLog
   const { options, run, emit, signal } = parts;
   const { left, files } = source;
   const begin = performance.now();
-  // The left logs are deleted before the workers need their room.
+  // The previous run's logs are deleted before the workers need their room.
   const loadBytes = left === null ? sumOf(files, 'bytes') : bytesOfLogs(logsIn(left.path)) / 2;
   const { directory, warning } = decideLogLocation(options, {
     fallback: run.saved,

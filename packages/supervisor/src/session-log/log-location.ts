@@ -10,7 +10,7 @@ const growthFactor = 3;
 
 export interface LogLocation {
   readonly directory: string;
-  /** What the operator should know about it; null: nothing. */
+  /** A warning for the operator, or null. */
   readonly warning: string | null;
 }
 
@@ -19,7 +19,7 @@ export interface LogLocationFacts {
   readonly fallback: string;
   /** In shared memory; null where there is none. */
   readonly freeBytes: number | null;
-  /** Of the sessions that are about to be loaded. */
+  /** Size of the sessions that are about to be loaded. */
   readonly loadBytes: number;
 }
 

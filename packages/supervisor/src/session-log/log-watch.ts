@@ -8,13 +8,13 @@ const quietMs = 10 * 60_000;
 export interface SessionLogStatus {
   readonly folder: string;
   readonly bytes: number;
-  /** Of the records that are still needed. */
+  /** Size of the records that are still needed. */
   readonly liveBytes: number;
   /** Torn or damaged records that were skipped: the highest count of a worker, because each reads every log. */
   readonly damaged: number;
   /** Changes refused since this supervisor began, because the log could not be written. */
   readonly refused: number;
-  /** What is wrong at present, with the place and the remedy. */
+  /** Current problems, with the place and the remedy. */
   readonly problems: readonly string[];
 }
 

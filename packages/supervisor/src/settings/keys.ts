@@ -10,11 +10,11 @@ const secretsMax = 16;
 export interface Keys {
   /** 16 bytes each, one per secret: the first signs session ids, all verify. */
   readonly macKeys: readonly Uint8Array[];
-  /** 16 bytes, from the oldest secret: a new first line logs nobody out and moves nobody. */
+  /** 16 bytes, from the oldest secret, so that adding a new secret neither ends nor moves sessions. */
   readonly rankKey: Uint8Array;
   /** Names the rank key in views without giving it away. */
   readonly keyId: number;
-  /** 16 bytes, from the oldest secret: supervisors and processes of one cluster prove themselves with it (P17). */
+  /** 16 bytes, from the oldest secret: supervisors and processes of one cluster authenticate each other with it. */
   readonly proofKey: Uint8Array;
 }
 

@@ -11,9 +11,9 @@ import type {
   StoreTrouble,
 } from '@limpet/core';
 
-/** Everything a cluster needs to know before it starts, validated by whoever calls. */
+/** The options of a cluster. The caller validates them. */
 export interface ClusterOptions {
-  /** Null: none is run, and there are no nodes; the balancers stand in front of the pools. */
+  /** Null: there are no nodes, and the balancers forward only to pools. */
   readonly app: AppOptions | null;
   readonly balancer: {
     /** The program of a balancer process. */
@@ -27,7 +27,7 @@ export interface ClusterOptions {
   readonly adminHost: string;
   /** 0: any free port; the bound one is reported. */
   readonly adminPort: number;
-  /** Folder of the page on the admin port, built. */
+  /** The folder of the built dashboard. */
   readonly dashboard: URL;
   readonly runDir: string;
   readonly store: Store;
@@ -40,7 +40,7 @@ export interface ClusterOptions {
   /** Request header, lower case, and cookie whose value says which version of the app a new user sees; null: none does. */
   readonly versionHeader: string | null;
   readonly versionCookie: string | null;
-  /** The busiest users of a node that has too much to do are moved to others. */
+  /** The busiest users of an overloaded node are moved to others. */
   readonly rebalance: boolean;
   /** Secrets, one per line, the newest first; null: one is made and kept in the run directory. */
   readonly secretFile: string | null;
@@ -50,23 +50,22 @@ export interface ClusterOptions {
   readonly sessionLog?: string | null;
   /** How often the session log is synced to disk, in milliseconds; 0 or absent: never. */
   readonly sessionSyncMs?: number;
-  /** Addresses whose `X-Forwarded-*` are believed. */
+  /** Addresses whose `X-Forwarded-*` are trusted. */
   readonly trustProxy: readonly string[];
-  /** Connections from these addresses begin with a PROXY header. */
+  /** Connections from the `trustProxy` addresses begin with a PROXY header. */
   readonly proxyProtocol: boolean;
   /** Path on the port that tells whether requests are served; null: none. */
   readonly healthPath: string | null;
-  /** Clients' connections may be idle for so many milliseconds. 75,000 is usual. */
+  /** Idle timeout of client connections, usually 75,000. */
   readonly keepAliveMs: number;
-  /** TLS on the port with these; plain HTTP without any. */
+  /** Empty for plain HTTP. */
   readonly tls: readonly CertificateFiles[];
-  /** What the balancers let clients do. */
   readonly clientLimits: ClientLimits;
   /** Port whose plain HTTP is redirected to TLS; 0: any free one; null: none. */
   readonly redirectPort: number | null;
-  /** HTTP/2 on the port, too, where TLS is. */
+  /** Applies only with TLS. */
   readonly http2: boolean;
-  /** Who reads requests in the balancers. */
+  /** Selects the balancers' request parser. */
   readonly lane: Lane;
   /** Milliseconds that Limpet may add to a request. */
   readonly deadlineMs: number;
@@ -74,11 +73,10 @@ export interface ClusterOptions {
   readonly idleMs: number;
   /** Sessions end after so many milliseconds whatever happens. */
   readonly absoluteMs: number;
-  /** A worker whose loop stands for so many milliseconds is killed; 0: never. 30,000 is usual. */
+  /** A worker whose event loop is blocked this long is killed; 0: never. Usually 30,000. */
   readonly hangKillMs: number;
-  /** Life of an Idempotency-Key's answer in its session, in milliseconds. */
+  /** How long a session keeps the stored response for an Idempotency-Key. */
   readonly keyLifeMs: number;
-  /** What sessions may take. */
   readonly sessionLimits: SessionLimits;
   /** Routes whose requests may be run again after a death, in the spelling of core/routing/replayable.ts. */
   readonly replayable: readonly string[];
@@ -88,17 +86,17 @@ export interface ClusterOptions {
   readonly drainMs: number;
   /** Workers and balancers without a supervisor end themselves after so many milliseconds; 0: never. */
   readonly orphanMs: number;
-  /** Programs that Limpet did not start, and which requests go to them; the rest goes to the nodes. None when absent. */
+  /** Pools of external upstreams. Requests that match none go to the nodes. */
   readonly pools?: readonly PoolPlan[];
   /** How users without a session of Limpet find their node. Absent: the operator has set nothing. */
   readonly nodeStickiness?: NodeStickiness;
-  /** What the balancers say of themselves. */
+  /** The level of the balancers' own log. */
   readonly logLevel: LogLevel;
-  /** How the balancers write down requests; null: they do not. */
+  /** Null: no access log. */
   readonly accessLog: Omit<AccessLogSettings, 'file'> | null;
-  /** Where the workers put a failure drill's operations; null: nowhere, as ever but in a drill. */
+  /** The workers' endpoint for the operations of a failure drill; null outside a drill. */
   readonly drillEndpoint: string | null;
-  /** What whoever starts the cluster does besides, by the names of its options: a change of it is told like any other. */
+  /** Options that the caller implements itself. They are recorded so that their changes are reported too. */
   readonly besides?: Readonly<Record<string, unknown>>;
 }
 
@@ -116,7 +114,7 @@ export interface AppOptions {
   readonly waitReady: boolean;
   /** All nodes run it at once; false or absent: one first, the others when that one is ready. */
   readonly startTogether?: boolean;
-  /** What it may take for its own end after its last request, in milliseconds. 2,000 is usual. */
+  /** Time for the app's own shutdown after its last request, usually 2,000. */
   readonly ownEndMs: number;
   /** Port of the first node's debugger, the next node has the next one; null: none is opened. */
   readonly inspectPort: number | null;

@@ -7,7 +7,7 @@ import type { AppOptions, ClusterOptions } from './options.ts';
 
 /** When an option of a new `limpet start` reaches a cluster that it has adopted. */
 type TakesEffect =
-  /** It has done so. */
+  /** Immediately. */
   | 'now'
   /** At the next start of each node: `limpet restart --rolling`. */
   | 'restart'
@@ -25,7 +25,7 @@ export interface OptionDifference {
   readonly takes: TakesEffect;
 }
 
-/** What is remembered of the running cluster's options, by name. Nothing secret: of secrets and variables a digest. */
+/** The running cluster's options, by name. Secrets and environment variables are stored only as digests. */
 export type RecordedOptions = { readonly [option: string]: unknown };
 
 /** The option behind a client limit. */
@@ -138,7 +138,7 @@ export function recordOptions(options: ClusterOptions, keys: Keys): RecordedOpti
   };
 }
 
-/** Writes down what the processes of the cluster are started with, for the next supervisor. Gives why it could not, else null. */
+/** Records the options for the next supervisor. Returns why that failed, or null. */
 export function writeOptions(path: string, recorded: RecordedOptions): string | null {
   try {
     replaceFile(path, `${JSON.stringify(recorded)}\n`, false);
@@ -149,11 +149,11 @@ export function writeOptions(path: string, recorded: RecordedOptions): string | 
 }
 
 export interface Adoptable {
-  /** As given, but with the running values of what all processes must agree on. */
+  /** As given, but with the running values of the options that all processes must share. */
   readonly options: ClusterOptions;
   readonly keys: Keys;
   readonly differences: readonly OptionDifference[];
-  /** What the processes run with from now on. */
+  /** The options in effect from now on. */
   readonly recorded: RecordedOptions;
 }
 
@@ -186,7 +186,7 @@ export const compareRecorded = (before: RecordedOptions, now: RecordedOptions): 
     return [{ option, ...words(option, was, is), takes: takes[option] ?? 'restart' }];
   });
 
-/** The two values for people. Of what is remembered as a digest only that it has changed can be said. */
+/** Formats both values. For a digest, it can only say that the value has changed. */
 function words(option: string, was: unknown, is: unknown): { readonly running: string; readonly given: string } {
   if (option === 'pools') return wordsOfPools(was as readonly PoolPlan[], is as readonly PoolPlan[]);
   if (option === 'environment' || option === 'stickiness') return { running: 'as it was', given: 'changed' };
@@ -197,7 +197,7 @@ function words(option: string, was: unknown, is: unknown): { readonly running: s
   return { running: wordsOf(was), given: wordsOf(is) };
 }
 
-/** Only the pools that differ, as `shop: n1 n2`. Of what else is behind these names it is said that it has changed. */
+/** Only the pools that differ, as `shop: n1 n2`. Other changes appear as "with other settings". */
 function wordsOfPools(was: readonly PoolPlan[], is: readonly PoolPlan[]): { running: string; given: string } {
   const describe = (pools: readonly PoolPlan[], others: readonly PoolPlan[]): string => {
     const known = new Set(others.map((pool) => JSON.stringify(pool)));
@@ -219,7 +219,7 @@ function wordsOf(value: unknown): string {
   return Array.isArray(value) ? value.join(' ') : String(value);
 }
 
-/** `given` with the running values of what all processes must agree on. */
+/** `given` with the running values of the options that all processes must share. */
 export function keepAgreed(given: ClusterOptions, running: RecordedOptions): ClusterOptions {
   const { host, port, store, copies, cookie, sessionHeader, nodes } = running;
   const { deadline, idle, absolute, keyLife, tls, http2, redirectPort, sessionLog, sessionSync } = running;
@@ -244,7 +244,7 @@ export function keepAgreed(given: ClusterOptions, running: RecordedOptions): Clu
   };
 }
 
-/** Certificate and key in turn, as they are remembered. */
+/** The recorded list alternates certificate and key. */
 function pairsOf(paths: readonly unknown[]): ClusterOptions['tls'] {
   const pairs: CertificateFiles[] = [];
   for (let at = 0; at + 1 < paths.length; at += 2) pairs.push({ cert: String(paths[at]), key: String(paths[at + 1]) });

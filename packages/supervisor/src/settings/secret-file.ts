@@ -10,7 +10,7 @@ export function writeNewSecret(path: string): void {
   closeSync(fd);
 }
 
-/** The text of a file that only this user can read. Looks at the opened file, not at the name: nobody can put another in its place in between. */
+/** The text of a file that only this user can read. Checks the open descriptor, so that the file cannot be swapped after the check. */
 export function readPrivately(path: string, refuse: (why: string) => LimpetError): string {
   let fd: number;
   try {

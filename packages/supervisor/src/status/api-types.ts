@@ -1,12 +1,12 @@
 import type { DeathReport } from '../events/events.ts';
 import type { Status } from './status.ts';
 
-/** What a node does and takes, over the last second or two. */
+/** A node's traffic and resource use, over the last second or two. */
 export interface NodeFigures {
   readonly requestsPerSecond: number;
-  /** Answers of 500 and above. */
+  /** Responses with status 500 and above. */
   readonly errorsPerSecond: number;
-  /** From a request's head to the end of its answer, as the balancers see it; null: there were no requests. */
+  /** From a request's head to the start of its response, as the balancers see it; null: there were no requests. */
   readonly latencyMs: { readonly p50: number; readonly p99: number } | null;
   /** Of one processor core: 1.5 is one and a half. */
   readonly cpu: number;
@@ -31,7 +31,7 @@ export interface Pair {
 export interface Headroom {
   readonly dies: string;
   readonly survivors: Readonly<Record<string, Load>>;
-  /** The processor share of the survivor that would have most to do: 1 is a whole core, which is all that a loop can use. */
+  /** The CPU use of the busiest survivor. 1 is a whole core, the maximum for an event loop. */
   readonly worst: number;
 }
 
@@ -41,7 +41,7 @@ export interface Load {
   readonly bytes: number;
 }
 
-/** `event: snapshot` of GET /api/events: the cluster at one look, with its figures. */
+/** `event: snapshot` of GET /api/events: the cluster's status, with its figures. */
 export interface Snapshot {
   /** Milliseconds since the epoch. */
   readonly at: number;
@@ -79,9 +79,9 @@ export interface Happening {
   readonly kind: HappeningKind;
   /** Null: it concerns no single node. */
   readonly node: string | null;
-  /** For people. */
+  /** Human-readable. */
   readonly text: string;
-  /** Of a death: twice, first when it is proven and again when all its figures are known. */
+  /** A death is reported twice, first when it is proven and again when all its figures are known. */
   readonly report?: DeathReport;
 }
 
@@ -102,9 +102,9 @@ export interface HistoryPoint {
 
 /** GET /api/sessions/{id or short hash}: where one session is now. */
 export interface FollowedSession {
-  /** What logs show of it. */
+  /** The short hash that logs show instead of the id. */
   readonly hash: string;
-  /** Opens the session to whoever has it: only for who shows the token. */
+  /** Grants access to the session, so it is included only with the admin token. */
   readonly id?: string;
   readonly primary: string;
   /** The nodes that take over when the primary dies, in order. */
@@ -119,8 +119,8 @@ export interface FollowedSession {
 }
 
 /**
- * The body of every refusal. `code` is one of docs/errors.md. The actions on nodes answer 202 with the Status when the
- * wish is taken (`kill`: 200 with the DeathReport, when it is complete).
+ * The body of every refusal. `code` is one of docs/errors.md. The actions on nodes answer 202 with the Status when the request is accepted
+ * (`kill`: 200 with the DeathReport, when it is complete).
  */
 export interface Refusal {
   readonly code: string;

@@ -17,15 +17,15 @@ import { TrafficTotals } from '../metrics/traffic-totals.ts';
 import { renderMetrics } from './prometheus.ts';
 import type { Status } from './status.ts';
 
-/** What a process uses: of its present incarnation. */
+/** The resource use of a process's current incarnation. */
 export interface CurrentUsage {
   readonly cpuSeconds: number;
   readonly memoryBytes: number;
-  /** The longest that its loop was late since it last said so, mostly half a second ago. */
+  /** The longest event loop delay in the last reporting interval, usually half a second. */
   readonly loopLagMs: number;
 }
 
-/** What the balancers and workers have counted, added up. Reading it asks no process anything. */
+/** The summed counters of balancers and workers. Reading them sends no message to any process. */
 export interface ClusterTotals extends TrafficFigures {
   /** Requests that the balancer has answered, all its incarnations together. */
   balancerRequests(balancer: string): number;
@@ -48,14 +48,14 @@ const addWork = (one: WorkerCounters, other: WorkerCounters): WorkerCounters => 
 });
 
 /**
- * Keeps what processes tell of themselves. What one has counted stays when it ends, and its next incarnation goes on from
- * there. Nobody is asked for anything: a process that hangs keeps no reader waiting.
+ * Collects the reports of all processes. Counters continue across restarts. Reads use only stored reports, so a hung process cannot block
+ * them.
  */
 export class ClusterMetrics implements ClusterTotals {
   readonly #status: () => Status;
   readonly #traffic = new TrafficTotals();
   readonly #works = new Map<string, CumulativeTotals<WorkerCounters>>();
-  /** Of the workers that run. */
+  /** The latest reports of the running workers. */
   readonly #stats = new Map<string, WorkerStats>();
   readonly #uses = new Map<string, ProcessUsage>();
   readonly #lags = new Map<string, Peak>();
@@ -74,7 +74,7 @@ export class ClusterMetrics implements ClusterTotals {
     if (isWaiting || this.balancerRequests(name) !== before) this.#requestedAtMs = performance.now();
   }
 
-  /** For how long no balancer has told of a request. */
+  /** For how long no balancer has reported a request. */
   get calmMs(): number {
     return performance.now() - this.#requestedAtMs;
   }
@@ -89,7 +89,7 @@ export class ClusterMetrics implements ClusterTotals {
     lives.take(incarnation, work);
   }
 
-  /** Its process has ended: it takes nothing any more, and has nothing under way. */
+  /** Drops the gauges of a process that has ended, and keeps its counters. */
   ended(name: string): void {
     this.#stats.delete(name);
     this.#uses.delete(name);
@@ -113,7 +113,7 @@ export class ClusterMetrics implements ClusterTotals {
     return { cpuSeconds: cpuMs / 1_000, memoryBytes, loopLagMs };
   }
 
-  /** What all nodes have met at the repository of sessions. */
+  /** The session repository's counters, summed over all nodes. */
   get repository(): RepositoryCounters {
     return [...this.#works.values()].reduce(
       (sum, { total }) => addRepositoryCounters(sum, total.repository ?? emptyRepositoryCounters),

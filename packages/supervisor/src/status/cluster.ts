@@ -10,29 +10,29 @@ import type { Status } from './status.ts';
 export interface Cluster {
   readonly url: string;
   readonly adminUrl: string;
-  /** `open`: for everybody, without words of the app in it. */
+  /** `open` leaves out the app's error texts. */
   status(audience?: Audience): Status;
   /**
-   * Finishes what runs, saves the sessions, then ends every process and removes what only a running cluster needs: at most 10 s, and
+   * Finishes running requests, saves the sessions, then ends every process and removes what only a running cluster needs: at most 10 s, and
    * for as long as sessions are being written. A further call gives the same promise.
    */
   stop(): Promise<void>;
   /** Ends every process at once, also while `stop` is under way. */
   abort(): Promise<void>;
   /**
-   * Signals a node's worker (by SIGKILL unless given) and reports what came of its death. Rejects with LIMPET_UNKNOWN_NODE, LIMPET_NODE_DOWN, or
-   * LIMPET_STILL_ALIVE when its app handles the signal and goes on.
+   * Signals a node's worker (by SIGKILL unless given) and resolves with its death report. Rejects with LIMPET_UNKNOWN_NODE,
+   * LIMPET_NODE_DOWN, or LIMPET_STILL_ALIVE when its app handles the signal and goes on.
    */
   kill(node: string, signal?: NodeJS.Signals): Promise<DeathReport>;
-  /** Takes a changed configuration in and gives what differs. Rejects, with everything as it was, when it cannot be used. */
+  /** Applies a changed configuration and returns the differences. Rejects without any change if it is invalid. */
   reload(): Promise<readonly OptionDifference[]>;
-  /** Has the access log go on in a new file, once its present one was moved away. */
+  /** Reopens the access log after a rotation. */
   reopenLogs(): void;
-  /** What an operator may wish: each returns when the wish is taken, `status` shows what comes of it. */
+  /** Each operation returns once it is accepted. `status` shows its progress. */
   readonly operations: Operations;
-  /** Versions of the app, and who sees which. */
+  /** Versions of the app, and the assignment of users to them. */
   readonly versions: Versions;
-  /** The same for programs that Limpet did not start. */
+  /** Operations on external upstreams. */
   readonly upstreams: Pick<Upstreams, 'isNone' | 'drain' | 'undrain' | 'placeOf' | 'recall'>;
   /** Resolves when the cluster has stopped for any reason, with the outcome of saving its sessions; null: there were none. */
   readonly stopped: Promise<SaveOutcome | null>;

@@ -13,7 +13,6 @@ import type { WorkerStats } from '../base/worker-stats.ts';
 import type { UpstreamStatus } from '../upstreams/pool-status.ts';
 import type { Status } from './status.ts';
 
-/** What the metrics are read from: all of it is at hand. */
 export interface MetricSource {
   readonly status: Status;
   readonly stats: ReadonlyMap<string, WorkerStats>;
@@ -39,7 +38,7 @@ const plain = (type: 'counter' | 'gauge', help: string, read: (source: MetricSou
   lines: (name, source) => read(source).map(([labels, value]) => `${name}${formatLabels(labels)} ${value}`),
 });
 
-/** `bounds` and values are in units of which `unit` make one of the metric's. */
+/** `bounds` and values are divided by `unit`, for example by 1,000 for milliseconds to seconds. */
 const spread = (
   help: string,
   bounds: readonly number[],

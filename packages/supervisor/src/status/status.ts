@@ -28,7 +28,7 @@ import type { Upstreams } from '../upstreams/upstreams.ts';
 import type { BalancerSlot } from '../workers/balancers.ts';
 import type { NodeSlot } from '../workers/slot.ts';
 
-/** The cluster at one look: `limpet status --json` and `GET /api/status`. */
+/** The result of `limpet status --json` and `GET /api/status`. */
 export interface Status {
   readonly view: ViewNumber | null;
   readonly url: string;
@@ -43,13 +43,13 @@ export interface Status {
   readonly moving: MoveProgress | null;
   /** The main one first. */
   readonly versions: readonly VersionStatus[];
-  /** Users on their way from one version to another; null: all stay. */
+  /** The rollout in progress, or null. */
   readonly rollout: RolloutStatus | null;
-  /** The last one; null: none was since the supervisor began. */
+  /** The last rollback since this supervisor began, or null. */
   readonly lastRecall: { readonly version: string; readonly why: string } | null;
-  /** Users who were put on a node or a version. */
+  /** Number of users pinned to a node or a version. */
   readonly exceptions: number;
-  /** Nodes that are being started anew by `limpet restart`, in that order. */
+  /** Nodes that `limpet restart` has yet to restart, in order. */
   readonly restarts: readonly string[];
   /** Every member has taken over its sessions. */
   readonly settled: boolean;
@@ -61,21 +61,21 @@ export interface Status {
   readonly lost: number;
   /** False when `lost` is an estimate from the last reports of the dead workers. */
   readonly lostIsExact: boolean;
-  /** Sessions that users came back for and nobody held: lost ones, and others that had ended long before. */
+  /** Requested sessions that did not exist: lost ones, and those that had ended long before. */
   readonly unheld: number;
-  /** What nodes have met at the repository of sessions since this supervisor began; null: there is none. */
+  /** The session repository's counters since this supervisor began; null without a repository. */
   readonly repository: RepositoryCounters | null;
   /** Null: the store has none. */
   readonly sessionLog: SessionLogStatus | null;
   /** `buddy`, `memory` or the URL of a repository, without its secrets. */
   readonly store: string;
   readonly copies: number;
-  /** Who reads requests in the balancers. */
+  /** The balancers' request parser. */
   readonly lane: Lane;
   /** Null: no app is run, there are only the pools. */
   readonly appFile: string | null;
   readonly runDir: string;
-  /** Programs that Limpet did not start. */
+  /** Pools of external upstreams. */
   readonly pools: readonly PoolStatus[];
   /** The newest last. */
   readonly lastDeaths: readonly DeathReport[];
@@ -83,7 +83,7 @@ export interface Status {
 
 export interface VersionStatus extends VersionFigures {
   readonly name: string;
-  /** Percent of the new users; null: whoever is left, as the main version. */
+  /** Percent of the new users; null for the main version, which gets the rest. */
   readonly share: number | null;
   readonly nodes: readonly string[];
   readonly sessions: number;
@@ -116,9 +116,9 @@ export interface NodeStatus {
   readonly incarnation: number;
   /** `starting`: its process is not a member yet, or waits until others have started. */
   readonly health: 'alive' | 'starting' | 'suspect' | 'dead';
-  /** What the operator wants of it. */
+  /** The desired mode. */
   readonly mode: 'ready' | 'drain';
-  /** Out of the ring, and finishing what it runs. */
+  /** Out of the ring, and finishing its requests. */
   readonly leaving: boolean;
   /** Stopped by `limpet pause`. */
   readonly paused: boolean;
@@ -137,15 +137,14 @@ export interface NodeStatus {
   readonly starts: number;
   /** Other ports of the app and where they went. */
   readonly ports: readonly string[];
-  /** Why it is suspect, down, or was started anew; null when nothing of these. */
+  /** Why the node is suspect, down or was restarted; otherwise null. */
   readonly reason: string | null;
   /** It will not be started again. */
   readonly givenUp: boolean;
-  /** Why its visitors get no new sessions; absent: they do. */
+  /** Why the node refuses new sessions, if it does. */
   readonly full?: string;
 }
 
-/** Whom it is asked of. */
 export interface StatusParts {
   readonly options: ClusterOptions;
   readonly run: Pick<RunDirectory, 'path'>;
@@ -168,7 +167,6 @@ export interface StatusParts {
   readonly figures: TrafficFigures & { readonly repository: RepositoryCounters };
 }
 
-/** What the admin port knows of itself and the load. */
 interface AdminShown {
   readonly url: string;
   tightest(nodes: readonly NodeStatus[]): Tight | null;

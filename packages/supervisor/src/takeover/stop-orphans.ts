@@ -43,7 +43,7 @@ export async function stopOrphans(runDir: string, emit: (event: ClusterEvent) =>
   // The workers of another container cannot be seen from here, and may still write to their log.
   const hasLog = isOfThisContainer(readLogFolder(readCurrent(run) ?? run.path));
   if (findOrphans(run).living.length === 0 && !hasLog) return { orphans: [], saved: null };
-  // It may have been deleted under them.
+  // The run directory may have been deleted while the orphans ran.
   openRunDirectory(run.path);
   const lock = await lockRunDirectory(run);
   if (lock === null) {
@@ -73,7 +73,7 @@ export async function stopOrphans(runDir: string, emit: (event: ClusterEvent) =>
   }
 }
 
-/** Removes everything that only a running cluster needs. Keys, views, output and what versions there were stay. */
+/** Removes everything that only a running cluster needs. Keys, views, output and the desired state stay. */
 export function removeRuntimeFiles(run: RunDirectory): void {
   const sockets = readClusterFile(run)?.sockets;
   if (sockets !== undefined) removeSocketsFolder(sockets);
@@ -95,7 +95,7 @@ function signal(entries: readonly ProcessEntry[], name: NodeJS.Signals): void {
     try {
       process.kill(pid, name);
     } catch {
-      // Gone in between.
+      // The process has ended meanwhile.
     }
   }
 }

@@ -6,19 +6,18 @@ import { type AdoptedProcess, adoptProcess } from '../process/adopted-process.ts
 import type { OrphanedCluster } from '../run-directory/find-orphans.ts';
 import type { ProcessEnvironment } from '../run-directory/process-environment.ts';
 
-/** How often the machine is told that time passes. */
 const tickMs = 10;
 
-/** What an earlier supervisor has left, when it is known. */
+/** The state of an earlier supervisor's cluster, after the handshakes. */
 export interface Takeover {
   readonly term: number;
-  /** The newest view that anyone has. */
+  /** The newest view on disk or in any process. */
   readonly view: View | null;
-  /** Members of it that live no more. */
+  /** Members of that view that have died. */
   readonly dead: readonly Member[];
-  /** All that live. */
+  /** All living processes. */
   readonly processes: readonly AdoptedProcess[];
-  /** The links that have been admitted, each with its greeting, and what commands have asked on theirs; both go on filling. */
+  /** The admitted links with their hellos, and the queued queries of commands. Both keep growing until the takeover is applied. */
   readonly greeted: ReadonlyMap<ControlPeer, Hello>;
   readonly asked: readonly { readonly peer: ControlPeer; readonly message: ControlMessage }[];
 }
@@ -32,9 +31,9 @@ export interface TakeoverParts {
 }
 
 /**
- * Meets the processes of an earlier supervisor and finds out what there is to take over (P17). Resolves within some two
- * seconds; the control links stay open, and nothing has been said to anyone yet. Rejects with `refusal` when a
- * process has other keys: then nothing has been changed.
+ * Waits for the processes of an earlier supervisor to connect, and determines the newest view and the dead members. Resolves within some
+ * two seconds; the control links stay open, and no welcome has been sent yet. Rejects with `refusal` when a process has other keys: then
+ * nothing has been changed.
  */
 export async function takeOver(parts: TakeoverParts, refusal: () => Error): Promise<Takeover> {
   const greetings = new TakeoverHandshakes(parts, refusal);
@@ -80,7 +79,7 @@ class TakeoverHandshakes implements ControlHooks {
     const { name, incarnation, seen: view } = hello;
     const adopted = this.#adopted.get(nameOf(hello));
     if (adopted?.pid !== hello.pid) {
-      // Of this cluster, and of a life that nobody remembers.
+      // A process of this cluster that the supervisor does not track must not keep running.
       if (peer.isProven) peer.send({ kind: 'stop', graceMs: 0 });
       return false;
     }
@@ -100,7 +99,7 @@ class TakeoverHandshakes implements ControlHooks {
   }
 
   message(peer: ControlPeer, message: ControlMessage): void {
-    // What processes report they say again when they are welcomed.
+    // Other messages can be dropped, because processes repeat their reports after the welcome.
     if (peer.role === 'command') this.#asked.push({ peer, message });
   }
 

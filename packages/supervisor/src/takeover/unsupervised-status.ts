@@ -11,7 +11,7 @@ export interface UnsupervisedStatus {
   readonly url: string | null;
   readonly supervisor: null;
   readonly balancers: readonly { readonly id: string; readonly pid: number; readonly incarnation: number }[];
-  /** Members of that view, and workers that are none. */
+  /** Members of that view, and workers that are not members. */
   readonly nodes: readonly {
     readonly id: string;
     readonly pid: number | null;

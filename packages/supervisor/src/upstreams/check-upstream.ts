@@ -4,7 +4,7 @@ import { isOutOfFiles, type TlsTrust } from '@limpet/transport';
 import type { Client, Dispatcher } from 'undici';
 import { splitAddress } from './host-addresses.ts';
 
-/** So much of a body is looked through for the text that it must contain. */
+/** Only this much of a body is searched for the expected text. */
 export const bodyBytesMax = 65_536;
 
 export interface CheckedUpstream {
@@ -15,7 +15,7 @@ export interface CheckedUpstream {
   readonly trust: TlsTrust;
 }
 
-/** What a check has failed by. `isLate`: nothing came in time, which may be the fault of this machine. */
+/** `isLate`: the check timed out, which may be this machine's fault. */
 export interface CheckFailure {
   readonly why: string;
   readonly isLate: boolean;
@@ -23,7 +23,7 @@ export interface CheckFailure {
   readonly isUnasked?: true;
 }
 
-/** Asks over a new connection: an old one would not show whether new ones can be made. Null: all is well. */
+/** Uses a new connection, to test that the upstream still accepts them. Resolves to null if it is healthy. */
 export async function checkUpstream(upstream: CheckedUpstream, check: HealthCheck): Promise<CheckFailure | null> {
   const signal = AbortSignal.timeout(check.timeoutMs);
   const client = await open(upstream, check.timeoutMs);
@@ -36,12 +36,12 @@ export async function checkUpstream(upstream: CheckedUpstream, check: HealthChec
   } catch (error) {
     return signal.aborted ? lateAfter(check.timeoutMs) : describeFailure(error);
   } finally {
-    // Also ends what is left of a body.
+    // Also discards the rest of the body.
     client.destroy().catch(() => {});
   }
 }
 
-/** Whether anybody listens there. */
+/** A TCP health check. */
 export function checkConnection(address: string, timeoutMs: number): Promise<CheckFailure | null> {
   return new Promise((resolve) => {
     const socket = connect({ ...splitAddress(address), timeout: timeoutMs });
@@ -56,7 +56,7 @@ export function checkConnection(address: string, timeoutMs: number): Promise<Che
 }
 
 async function open({ url, address, trust }: CheckedUpstream, timeoutMs: number): Promise<Client> {
-  // Loaded where there are pools only.
+  // Imported on demand, because only clusters with pools need it.
   const { Client } = await import('undici');
   const { host } = splitAddress(address);
   const family = isIPv6(host) ? 6 : 4;

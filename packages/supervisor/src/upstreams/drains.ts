@@ -1,13 +1,12 @@
 import { etaOfDrain, modeOfDrain, type RemainingLoad, type UpstreamDrain, type UpstreamMode } from '@limpet/core';
 import { readJson, reasonOf, replaceFile } from '../base/files.ts';
 
-/** How far a drain is. */
 export interface DrainProgress {
   /** Users it had in the beginning. */
   readonly from: number;
-  /** Until the end of its time. */
+  /** Time until the drain's deadline. */
   readonly leftMs: number;
-  /** Until its users have gone, as far as their pace tells; at most `leftMs`. */
+  /** Estimated time until its users have left; at most `leftMs`. */
   readonly etaMs: number;
 }
 
@@ -44,12 +43,12 @@ export class Drains {
     this.#put(upstream, { sinceMs, untilMs: sinceMs + forMs, users });
   }
 
-  /** It serves like the others again. */
+  /** Cancels the drain. */
   end(upstream: UpstreamRef): void {
     this.#put(upstream, null);
   }
 
-  /** Nobody is left there, or nobody may be: that stays so, whoever comes back with an old cookie. */
+  /** Moves the deadline to now, so that the upstream stays off even if a user returns with an old cookie. */
   finish(upstream: UpstreamRef): void {
     const drain = this.find(upstream);
     if (drain !== null) this.#put(upstream, { ...drain, untilMs: Math.min(drain.untilMs, Date.now()) });

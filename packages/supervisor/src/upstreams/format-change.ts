@@ -2,7 +2,6 @@ import { unreachable } from '@limpet/core';
 import type { ClusterEvent } from '../events/events.ts';
 import type { HealthChange } from './pool-watch.ts';
 
-/** What has become of an upstream. */
 export function describeChange(pool: string, change: HealthChange): ClusterEvent {
   const { kind, upstream } = change;
   return { kind: 'upstream', pool, upstream, change: kind, message: messageOf(change) };

@@ -5,7 +5,6 @@ import type { Resolution } from '@limpet/core';
 /** Addresses of one name that are used; the rest is left out. */
 const addressesMax = 256;
 
-/** How names are looked up. */
 export type Resolve = (url: URL) => Promise<Resolution>;
 
 /** The addresses, each with the URL's port, that the host of `url` has now: `10.0.0.7:8080`, `[fd00::7]:8080`. */
@@ -14,7 +13,7 @@ export async function resolveHost(url: URL): Promise<Resolution> {
   const port = url.port || (url.protocol === 'https:' ? '443' : '80');
   if (isIP(host) !== 0) return { addresses: [`${url.hostname}:${port}`] };
   try {
-    // As every program of this machine resolves it: /etc/hosts and search domains included.
+    // Uses the system resolver, so /etc/hosts and search domains apply.
     const found = await lookup(host, { all: true });
     const addresses = found.map(({ address, family }) =>
       family === 6 ? `[${address}]:${port}` : `${address}:${port}`,

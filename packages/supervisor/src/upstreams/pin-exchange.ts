@@ -2,8 +2,8 @@ import { type Pin, PinTable, packPins } from '@limpet/core';
 import type { ControlPeer, ControlServer } from '../control/control-server.ts';
 
 /**
- * Has every balancer know who is pinned where: tells each what the others have learned, and a new one everything. A supervisor that
- * has just come knows nothing, and is told by the balancers that run.
+ * Shares pins between balancers: each gets those that the others learn, and a new one gets all. A restarted supervisor gets its table from
+ * the running balancers.
  */
 export class PinExchange {
   readonly #control: Pick<ControlServer, 'of'>;
@@ -13,12 +13,11 @@ export class PinExchange {
     this.#control = control;
   }
 
-  /** Tells a balancer that has just come. */
+  /** Sends all pins to a balancer that has just connected. */
   greet(balancer: ControlPeer): void {
     tell(balancer, this.#table.all(Date.now()));
   }
 
-  /** A balancer has learned these. */
   take(from: ControlPeer, pins: readonly Pin[]): void {
     const news = this.#table.learn(pins, Date.now());
     for (const balancer of this.#control.of('balancer')) if (balancer !== from) tell(balancer, news);

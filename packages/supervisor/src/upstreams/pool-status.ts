@@ -4,7 +4,7 @@ import type { PoolVersionStatus } from './pool-version-status.ts';
 import type { Upstream } from './upstream.ts';
 import type { Outcomes } from './upstream-totals.ts';
 
-/** Programs that Limpet did not start, behind the same hosts and paths. */
+/** External upstreams behind the same hosts and paths. */
 export interface PoolStatus {
   readonly name: string;
   /** None: any host. */
@@ -19,26 +19,26 @@ export interface PoolStatus {
 export interface UpstreamStatus {
   readonly name: string;
   readonly url: string;
-  /** What it runs: `main` where nothing else is said. */
+  /** `main` by default. */
   readonly version: string;
-  /** Those in use of what its name stands for. */
+  /** The resolved addresses that are in use. */
   readonly addresses: readonly string[];
-  /** As checks have found it. */
+  /** According to the health checks. */
   readonly health: UpstreamState['health'];
-  /** What the operator wants of it: `drain` keeps its users and gets no others, `off` has nobody any more. */
+  /** The desired mode: `drain` keeps its users and gets no new ones, `off` gets no requests. */
   readonly mode: UpstreamMode;
-  /** How much of its weight counts, 0 to 1. 0: it fails too often, and newcomers go elsewhere. */
+  /** How much of its weight counts, 0 to 1. 0: it fails too often, and new clients go elsewhere. */
   readonly warmth: number;
   readonly weight: number;
   readonly inFlight: number;
-  /** Requests that may run there at a time; null: as many as come. */
+  /** Requests that may run there at a time; null: no limit. */
   readonly requestsMax: number | null;
   /** Users seen there within the idle time of a session. */
   readonly users: number;
   readonly requests: Outcomes;
-  /** Requests that belonged there and went elsewhere, since the supervisor began. */
+  /** Affinity misses since the supervisor began. */
   readonly moved: number;
-  /** Why it is down or gets no newcomers; null when it is neither. */
+  /** Why it is down or gets no new clients; null when it is neither. */
   readonly reason: string | null;
   /** Null: no operator has asked for one. */
   readonly drain: DrainProgress | null;

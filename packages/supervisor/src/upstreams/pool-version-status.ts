@@ -2,7 +2,7 @@ import { formatUpstream, mainVersion, noVersionRules, type PoolPlan } from '@lim
 import type { TrafficFigures } from '../metrics/node-traffic.ts';
 import { addVersionCounters, type VersionFigures, versionFiguresOf } from '../metrics/version-totals.ts';
 
-/** What some upstreams of a pool run, with the requests that these have answered since the supervisor began. */
+/** One version in a pool, with its upstreams' requests since the supervisor began. */
 export interface PoolVersionStatus extends VersionFigures {
   readonly name: string;
   /** Percent of the new users; null: it is the main one, which has the rest. */

@@ -12,15 +12,15 @@ import { type TlsTrust, trustOf } from '@limpet/transport';
 import { type CheckFailure, checkConnection, checkUpstream } from './check-upstream.ts';
 import type { Resolve } from './host-addresses.ts';
 
-/** How often the name of an upstream's host is looked up, in milliseconds. Shorter: a new address is found sooner. */
+/** How often an upstream's host name is resolved again. */
 const lookUpMs = 5_000;
-/** Before a check is made that could not be: this process had no file descriptor left. */
+/** Delay before repeating a check for which this process had no file descriptor. */
 const unaskedPauseMs = 1_000;
 
-/** What people should know of; checks are done here. */
+/** The effects that are reported to the operator. */
 export type HealthChange = Exclude<UpstreamHealthEffect, { readonly kind: 'check' }>;
 
-/** Runs the health machine of one pool: names and checks in, changes out. It holds no rules. */
+/** Performs the DNS lookups and health checks for one pool's `UpstreamHealthMachine`, which has the rules. */
 export class PoolWatch {
   readonly machine: UpstreamHealthMachine;
   readonly #trust: TlsTrust;
@@ -28,7 +28,7 @@ export class PoolWatch {
   readonly #changed: (change: HealthChange) => void;
   readonly #timer: NodeJS.Timeout;
   #plan: PoolPlan;
-  /** When this process itself was last late: what came late then may have been in time. */
+  /** When this process's event loop last lagged. A check that timed out meanwhile is repeated. */
   #lateAtMs = Number.NEGATIVE_INFINITY;
   #isClosed = false;
 
@@ -52,7 +52,7 @@ export class PoolWatch {
     clearInterval(this.#timer);
   }
 
-  /** The pool has other upstreams; all else is as it was. */
+  /** Applies a plan that differs only in its upstreams or versions. */
   follow(plan: PoolPlan): void {
     this.#plan = plan;
     this.step({ kind: 'upstreams', upstreams: plan.upstreams });
@@ -96,7 +96,7 @@ export class PoolWatch {
   async #ask(upstream: string, address: string): Promise<CheckFailure | null> {
     const { check, upstreams } = this.#plan;
     const url = upstreams.find(({ name }) => name === upstream)?.url;
-    // It has left the pool meanwhile, and nobody waits for the result.
+    // The upstream was removed meanwhile, so the result is not used.
     if (url === undefined) return null;
     if (check === null) return checkConnection(address, connectSchedule.timeoutMs);
     return checkUpstream({ url, address, trust: this.#trust }, check);

@@ -1,12 +1,12 @@
 import { ActiveUsers, type UpstreamReport } from '@limpet/core';
 
-/** Requests by what came of them, since the supervisor began. */
+/** Requests by outcome, since the supervisor began. */
 export type Outcomes = { readonly [outcome in OutcomeName]: number };
 type OutcomeName = 'served' | 'errors' | 'refused' | 'broken' | 'late';
 
 const none: Outcomes = { served: 0, errors: 0, refused: 0, broken: 0, late: 0 };
 
-/** What all balancers have told of one upstream. */
+/** The summed reports of all balancers about one upstream. */
 export class UpstreamTotals {
   readonly users: ActiveUsers;
   #outcomes = none;
@@ -31,7 +31,7 @@ export class UpstreamTotals {
     this.users.note(report.users, performance.now());
   }
 
-  /** What it had under way has ended with it. */
+  /** Drops the in-flight count of a balancer that has ended. */
   ended(balancer: string): void {
     this.#inFlight.delete(balancer);
   }
@@ -40,7 +40,7 @@ export class UpstreamTotals {
     return this.#outcomes;
   }
 
-  /** Requests that belonged there and went elsewhere. */
+  /** Number of affinity misses. */
   get moved(): number {
     return this.#moved;
   }

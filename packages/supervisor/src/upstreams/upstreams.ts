@@ -21,9 +21,8 @@ import { type HealthChange, PoolWatch } from './pool-watch.ts';
 import type { Upstream } from './upstream.ts';
 import { UpstreamTotals } from './upstream-totals.ts';
 
-/** How often is looked at what is due, in milliseconds. */
 const tickMs = 100;
-/** Balancers wait so long at most, in milliseconds, for the first look at the upstreams; then they are told what there is. */
+/** The longest wait for the first health checks, before the upstreams' states are sent to the balancers anyway. */
 const firstLookMs = 5_000;
 
 export interface UpstreamsParts {
@@ -34,11 +33,11 @@ export interface UpstreamsParts {
   readonly control: Pick<ControlServer, 'of'>;
   readonly emit: (event: ClusterEvent) => void;
   readonly warn: (why: string) => void;
-  /** As this machine does when absent. */
+  /** The system resolver by default. */
   readonly resolve?: Resolve;
 }
 
-/** The foreign programs behind all pools: has them watched, tells balancers, and does what the operator wants of them. */
+/** Manages all external upstreams: runs their health checks and drains, and sends their states to the balancers. */
 export class Upstreams {
   readonly #parts: UpstreamsParts;
   readonly #resolve: Resolve;
@@ -59,7 +58,7 @@ export class Upstreams {
     this.follow();
   }
 
-  /** Takes the pools of the options. Upstreams that they had before keep what is known of them. */
+  /** Applies the pools in the options. Upstreams that existed before keep their state. */
   follow(): void {
     const former = new Map(this.#watches.map((watch) => [frameOf(watch.plan), watch]));
     const known = this.#all;
@@ -107,7 +106,7 @@ export class Upstreams {
     });
   }
 
-  /** Tells all balancers: with one more, or one less, each has another share of the places. */
+  /** Sends the states to all balancers, because each one's share of a request limit depends on their number. */
   tell(): void {
     if (this.isNone || !this.#isKnown) return;
     const balancers = this.#parts.control.of('balancer');
@@ -120,7 +119,6 @@ export class Upstreams {
     }
   }
 
-  /** What a balancer has seen. */
   report({ name: balancer }: Pick<ControlPeer, 'name'>, reports: readonly UpstreamReport[]): void {
     for (const report of reports) {
       const upstream = this.#all.find(({ pool, name }) => pool === report.pool && name === report.name);
@@ -140,8 +138,8 @@ export class Upstreams {
   }
 
   /**
-   * It keeps its users, for `forMs` at most, and gets no others. Throws LIMPET_UNKNOWN_NODE, LIMPET_BAD_COMMAND when several
-   * pools have one of that name, or LIMPET_LAST_UPSTREAM when nobody else would take newcomers.
+   * The upstream keeps its users, for `forMs` at most, and gets no others. Throws LIMPET_UNKNOWN_NODE, LIMPET_BAD_COMMAND when several
+   * pools have one of that name, or LIMPET_LAST_UPSTREAM when no other upstream would take new clients.
    */
   drain(name: string, forMs: number): void {
     const upstream = this.#find(name);
@@ -153,7 +151,7 @@ export class Upstreams {
     this.#operate(upstream, 'drain', `${upstream.name} gets ${what}`);
   }
 
-  /** It serves like the others again. Throws as `drain` does, but never for being the last. */
+  /** Cancels the drain. Throws as `drain` does, but never for being the last. */
   undrain(name: string): void {
     const upstream = this.#find(name);
     if (this.#drains.find(upstream) === null) return;
@@ -162,9 +160,9 @@ export class Upstreams {
   }
 
   /**
-   * Nobody is sent to this version of a pool any more: its users go to the others at once, and stay there. That is a drain of each of its
-   * upstreams without any time, and is taken back like one. Gives back which they are. Throws LIMPET_BAD_COMMAND when no pool has it, or
-   * it is the main one, and LIMPET_LAST_UPSTREAM when nobody else would serve.
+   * Drains all upstreams of a pool's version at once, and returns their names. Their users move to other upstreams and stay there.
+   * `undrain` puts an upstream back. Throws LIMPET_BAD_COMMAND when no pool has it, or it is the main one, and LIMPET_LAST_UPSTREAM when no
+   * other upstream would serve.
    */
   recall(name: string): readonly string[] {
     const place = this.placeOf(name);
@@ -185,8 +183,8 @@ export class Upstreams {
   }
 
   /**
-   * The full name, `shop/v2`, of the upstream or the version of a pool that is called so, alone or behind its pool. Throws LIMPET_BAD_COMMAND when
-   * there is none, or several pools have one.
+   * The full name, `shop/v2`, of the upstream or the version of a pool with this short or full name. Throws LIMPET_BAD_COMMAND when there
+   * is none, or several pools have one.
    */
   placeOf(name: string): string {
     const all = this.#watches.flatMap(({ plan }) =>
@@ -199,7 +197,7 @@ export class Upstreams {
     throw refuse(`several pools have a "${name}": say which, of ${[place, ...others].join(', ')}`);
   }
 
-  /** Somebody else takes newcomers when these are out. */
+  /** Throws unless another upstream can take new clients. */
   #checkOthers({ watch, pool }: Upstream, names: readonly string[]): void {
     const others = watch.machine.states(performance.now()).filter((state) => !names.includes(state.name));
     if (others.some(({ mode, health }) => mode === 'serve' && health === 'up')) return;
@@ -241,7 +239,7 @@ export class Upstreams {
     this.#tellNews();
   }
 
-  /** A drain ends by itself: with its last user, or with its time. */
+  /** A drain ends when its last user has left, or at its deadline. */
   #followDrain(upstream: Upstream): void {
     const { watch, name, ledger } = upstream;
     if (watch.machine.modeOf(name) !== 'drain' || this.#modeOf(upstream) !== 'off') return;
@@ -260,7 +258,7 @@ export class Upstreams {
     this.#parts.emit(describeChange(pool, change));
   }
 
-  /** Before that balancers would be told that everything serves, and send users to what may not even run. */
+  /** Before the first checks, all upstreams would be reported as healthy, even those that do not run. */
   get #isKnown(): boolean {
     const isKnown = this.#watches.every(({ machine }) => machine.isKnown);
     return isKnown || performance.now() - this.#followedAtMs >= firstLookMs;
@@ -277,8 +275,8 @@ export class Upstreams {
 
 const refuse = (why: string): LimpetError => new LimpetError('LIMPET_BAD_COMMAND', { why });
 
-/** What makes a pool another one: all but its upstreams, and who sees which version of them. */
+/** A pool's settings without its upstreams and versions. If they change, the pool gets a new `PoolWatch`. */
 const frameOf = ({ versions: _, ...plan }: PoolPlan): string => JSON.stringify({ ...plan, upstreams: [] });
 
-/** By its name, alone or behind that of its pool: `shop/n1`. */
+/** Matches `n1` or `shop/n1`. */
 const isCalled = ({ pool, name }: Upstream, called: string): boolean => name === called || `${pool}/${name}` === called;

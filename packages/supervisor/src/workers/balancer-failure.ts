@@ -6,7 +6,7 @@ interface Failed {
   readonly complaint: { readonly code: string } | null;
 }
 
-/** Why a cluster cannot start whose balancer has failed. */
+/** The error for a start that fails because of a balancer. */
 export function failureOf(
   { name, complaint }: Failed,
   reason: string,

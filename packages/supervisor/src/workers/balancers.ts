@@ -10,7 +10,7 @@ import type { ProcessEnvironment } from '../run-directory/process-environment.ts
 import { balancerLaunch } from './launch-specs.ts';
 import type { PublicPort } from './public-port.ts';
 
-/** A balancer's place in the supervisor. */
+/** The supervisor's state of one balancer, across its restarts. */
 export interface BalancerSlot {
   readonly name: string;
   readonly output: OutputFile;
@@ -31,7 +31,7 @@ export interface BalancerHooks {
   failed(slot: BalancerSlot, reason: string): void;
 }
 
-/** Starts the balancers, and starts them again when they die: they hold no state, and the port is not theirs. */
+/** Starts the balancers, and starts them again when they die: they hold no state, and the listening socket outlives them. */
 export class Balancers {
   readonly #slots: BalancerSlot[];
   readonly #environment: ProcessEnvironment;
@@ -67,7 +67,6 @@ export class Balancers {
     return this.#slots;
   }
 
-  /** Those that run. */
   get processes(): readonly Stoppable[] {
     return stoppable(this.#slots);
   }
@@ -78,7 +77,7 @@ export class Balancers {
     return ready === this.#slots.length || (isTakenOver && ready > 0);
   }
 
-  /** Starts those that do not run. */
+  /** Starts the balancers that do not run. */
   startAll(): void {
     for (const slot of this.#slots) if (slot.running === null) void this.#start(slot);
   }
@@ -94,20 +93,20 @@ export class Balancers {
     }
     if (known === undefined) this.#slots.push(slot);
     slot.incarnation = adopted.incarnation;
-    // The program has worked here: whichever of them does not start now is tried again, and the others serve.
+    // A balancer has run in this cluster, so failed starts are retried instead of failing the cluster.
     for (const one of this.#slots) one.everReady = true;
     slot.running = adopted;
     adopted.onDeath((ending) => this.#exited(slot, formatExit(ending)));
   }
 
-  /** More than are wanted: told to finish what they have and end, and not started again. */
+  /** Adopted balancers above the configured number. They are stopped and not restarted. */
   get surplus(): readonly Stoppable[] {
     return stoppable(this.#slots.slice(this.#environment.options.balancers));
   }
 
-  /** Has the access log go on in a new file, once its present one was moved away. */
+  /** Reopens the access log after a rotation. */
   reopenLogs(): void {
-    // One that is not ready does not listen for it yet, and has no file open: Node would open its debugger.
+    // A balancer that is not ready has no log open and no handler yet, so SIGUSR1 would start its debugger.
     for (const { running, readyAt } of this.#slots) if (readyAt !== null) running?.kill('SIGUSR1');
   }
 
@@ -168,7 +167,7 @@ export class Balancers {
       sinceFirstStartMs: now - (slot.firstStartAt ?? now),
       shortLives: slot.shortLives,
     });
-    // A port that is taken stays taken: the other starts would only say so again.
+    // Retrying is pointless if the port is in use.
     if (decision.kind === 'giveUp' || (!slot.everReady && slot.complaint?.code === 'EADDRINUSE')) {
       this.#hooks.failed(slot, reason);
       return;

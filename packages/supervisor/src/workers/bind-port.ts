@@ -3,7 +3,7 @@ import net from 'node:net';
 import { getSystemErrorName } from 'node:util';
 import { LimpetError } from '@limpet/core';
 
-/** A port that is bound here and accepted on elsewhere. */
+/** A port that the supervisor binds and the balancers accept on. */
 export interface BoundPort {
   /** Inherited by each balancer as descriptor 3. */
   readonly fd: number;
@@ -21,12 +21,10 @@ interface TcpHandle {
 type CreateServerHandle = (address: string, port: number, addressType: 4 | 6) => TcpHandle | number;
 
 /**
- * Binds a port without ever accepting on it. The descriptor goes to every balancer; the kernel's queue of connections
- * lives as long as one holder of it does, so a balancer that dies refuses nobody (P18).
- *
- * `net._createServerHandle` is not documented; node:cluster stands on it. Rejects with LIMPET_NO_SHARED_PORT where it
- * is missing, LIMPET_PORT_IN_USE, or LIMPET_PORT_REFUSED. A port that another process has bound but does not listen on
- * yet is found only when a balancer listens. `option`: the flag that chooses another port.
+ * Binds a port without ever accepting on it. The descriptor goes to every balancer; the kernel's queue of connections lives as long as one
+ * holder of it does, so no client is refused when a balancer dies. `net._createServerHandle` is not documented; node:cluster relies on it.
+ * Rejects with LIMPET_NO_SHARED_PORT where it is missing, LIMPET_PORT_IN_USE, or LIMPET_PORT_REFUSED. A port that another process has bound
+ * but does not listen on yet is found only when a balancer listens. `option`: the flag that chooses another port.
  */
 export async function bindPort(host: string, port: number, option = '--port'): Promise<BoundPort> {
   const create = (net as unknown as { _createServerHandle?: CreateServerHandle })._createServerHandle;
@@ -35,7 +33,7 @@ export async function bindPort(host: string, port: number, option = '--port'): P
   const handle = create(address, port, family === 6 ? 6 : 4);
   if (typeof handle === 'number') throw portError(getSystemErrorName(handle), host, port, option);
   const bound: { port?: number } = {};
-  // An address in use is remembered by the handle and told here at the earliest.
+  // The handle defers EADDRINUSE, and reports it here at the earliest.
   const failure = handle.getsockname(bound);
   if (failure !== 0 || bound.port === undefined) {
     handle.close();
@@ -53,7 +51,7 @@ export async function bindPort(host: string, port: number, option = '--port'): P
   return { fd: handle.fd, port: bound.port, close };
 }
 
-/** The ports that balancers listen on: for clients, and for those that are told where TLS is; null: there is no such. */
+/** The balancers' ports: the public one, and the optional one that redirects to HTTPS. */
 export interface Ports {
   readonly clients: number;
   readonly redirect: number | null;

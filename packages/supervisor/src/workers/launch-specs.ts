@@ -10,13 +10,13 @@ import type { NodeSlot } from './slot.ts';
 /** Request heads up to this size reach the app: the balancer has its own bound, and adds some lines. */
 const headBytesMax = headBytesCeiling + 65_536;
 
-/** What Node starts in every process for its collector and compiler. */
+/** Node's default number of V8 threads for garbage collection and compilation. */
 const helperThreadsDefault = 4;
 const poolFlag = '--v8-pool-size';
 
 /**
- * At most twice as many of V8's helper threads in all processes together as there are processors: where each of many has
- * four, the loop of each waits for its turn behind them, just when all have much to do. What the user says goes first.
+ * Limits V8's helper threads in all processes together to twice the number of processors. With four in each process, they compete with the
+ * event loops under load. The user's own setting takes precedence.
  */
 function helperThreads({ options: { nodes, balancers } }: ProcessEnvironment): readonly string[] {
   // Node takes underscores for dashes in a flag.
@@ -56,7 +56,7 @@ export function workerLaunch(
       ...app.env,
       LIMPET_NODE: slot.id,
       LIMPET_APP_VERSION: version.name,
-      // For what node runs before the app; the app finds the number that instances.ts gives.
+      // A provisional value for preloaded modules. The app gets the number from instances.ts.
       NODE_APP_INSTANCE: String(version.nodes.indexOf(slot.id)),
       PORT: String(publicPort),
       [runVariableName]: runVariable(environment, { role: 'worker', name: slot.id, incarnation: slot.incarnation }),
@@ -66,7 +66,7 @@ export function workerLaunch(
   };
 }
 
-/** How a balancer is started; `Port` gives it the listening socket as its descriptor 3. */
+/** How a balancer is started; `PublicPort` gives it the listening socket as its descriptor 3. */
 export function balancerLaunch(
   environment: ProcessEnvironment,
   place: { readonly name: string; readonly incarnation: number; readonly logFd: number },
@@ -108,6 +108,6 @@ function inherited(): NodeJS.ProcessEnv {
   return rest;
 }
 
-/** Who the process is and where the sockets and the session log are. No secret ever: the environment of a process is easy to read. */
+/** The process's identity, and where the sockets and the session log are. No secret ever: the environment of a process is easy to read. */
 const runVariable = (environment: ProcessEnvironment, who: object): string =>
   JSON.stringify({ ...who, sockets: environment.sockets, sessionLog: environment.sessionLog?.path, release });

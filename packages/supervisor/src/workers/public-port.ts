@@ -15,16 +15,16 @@ type Spawned = ToSupervisor & { readonly kind: 'spawned' };
 
 /** How long a balancer may take to start another one before the next is asked. Starting a process takes some 10 ms. */
 const spawnMs = 2_000;
-/** Pauses before a holder is started anew: one that dies again and again, or cannot be started, is tried ever more rarely. */
+/** Exponential back-off for restarts of the port holder. */
 const holdAgainMsMin = 100;
 const holdAgainMsMax = 10_000;
 
 export type SpawnResult = RunningChild | { readonly failed: string };
 
 /**
- * The port that clients connect to, and how a process comes to its listening socket. The supervisor that bound it gives it
- * to each balancer itself. One that has adopted a cluster does not have it: a living balancer starts the next one, and a holder
- * keeps the socket open meanwhile, so that the death of the only balancer refuses nobody (P18).
+ * The port that clients connect to, and how a process gets its listening socket. The supervisor that bound it gives it to each balancer
+ * itself. One that has adopted a cluster does not have it: a living balancer starts the next one, and a holder keeps the socket open
+ * meanwhile, so that no client is refused if the only balancer dies.
  */
 export class PublicPort {
   readonly #ports: Ports;
@@ -42,7 +42,7 @@ export class PublicPort {
   readonly #asking = new Map<number, (answer: Spawned) => void>();
   readonly #starting = new Set<Promise<unknown>>();
 
-  /** `listeners` null: others have the sockets of these ports. */
+  /** `listeners` is null after a takeover, when only adopted processes have the sockets. */
   constructor(environment: ProcessEnvironment, control: ControlServer, listeners: BoundPorts | null, ports: Ports) {
     this.#environment = environment;
     this.#control = control;
@@ -60,7 +60,7 @@ export class PublicPort {
     return urlOf(host, this.#ports.clients, tls.length > 0 ? 'https' : 'http');
   }
 
-  /** Where those connect that are told where TLS is; null: nowhere. */
+  /** The URL that redirects plain HTTP to HTTPS, or null. */
   get redirectUrl(): string | null {
     const { redirect } = this.#ports;
     return redirect === null ? null : urlOf(this.#environment.options.host, redirect);
@@ -88,7 +88,7 @@ export class PublicPort {
     return 'failed' in running ? { failed: await running.failed } : running;
   }
 
-  /** Nobody is left who has the socket, so the port is free. Two that are started at once share what is bound. */
+  /** Binds the port again when no process has the socket any more. Concurrent starts share the result. */
   #bind(): Promise<BoundPorts> {
     this.#binding ??= bindPorts(this.#environment.options.host, this.#ports).then(
       (listeners) => {
@@ -104,7 +104,7 @@ export class PublicPort {
     return this.#binding;
   }
 
-  /** Null when nobody who has the socket answers. */
+  /** Null if no process that has the socket responds. */
   async #startElsewhere(what: LaunchSpec, onDeath: (ending: ExitStatus) => void): Promise<SpawnResult | null> {
     for (const peer of [...this.#control.of('holder'), ...this.#control.of('balancer')]) {
       const started = await this.#startThrough(peer, what, onDeath);
@@ -142,7 +142,7 @@ export class PublicPort {
     });
   }
 
-  /** Null when that pid is not, or no more, what was to be started. */
+  /** Null if the pid does not belong to the requested process, or that has ended. */
   #adopt({ name, role, incarnation }: LaunchSpec, pid: number): AdoptedProcess | null {
     const told = identityOf(pid)?.entry;
     if (told?.name !== name || told.incarnation !== incarnation || told.role !== role) return null;
@@ -153,7 +153,7 @@ export class PublicPort {
     );
   }
 
-  /** A balancer or the holder has said what came of a start. One that was not waited for any more is ended. */
+  /** Takes the result of a spawn request. A process that is reported after the timeout is killed. */
   spawned(message: Spawned): void {
     const asking = this.#asking.get(message.sequence);
     if (asking !== undefined) {
@@ -176,7 +176,7 @@ export class PublicPort {
     return name === holderName && this.#holder?.incarnation === incarnation && this.#holder.pid === pid;
   }
 
-  /** Has the socket held by somebody besides the balancers: by this process, or by a holder. */
+  /** Starts a port holder, unless one runs or this process has the socket. */
   async hold(): Promise<void> {
     if (this.#isClosed || this.#isHoldingDue || this.#listeners !== null || this.#holder !== null) return;
     this.#isHoldingDue = true;

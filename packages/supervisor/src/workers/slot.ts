@@ -6,14 +6,14 @@ import type { OutputFile } from '../run-directory/output.ts';
 import type { AppVersion } from '../settings/app-version.ts';
 import type { HeldOutput } from './start-output.ts';
 
-/** A node's place in the supervisor: what is known of it over all its incarnations, and of the present one. */
+/** The supervisor's state of one node, across all its incarnations. */
 export interface NodeSlot {
   readonly id: NodeId;
-  /** What it runs; which nodes besides stands in the wishes. */
+  /** The version that the node runs. Its other properties are in the desired state. */
   readonly version: Pick<AppVersion, 'name' | 'arm'>;
   readonly output: OutputFile;
   incarnation: number;
-  /** By this supervisor. */
+  /** Number of starts by this supervisor. */
   starts: number;
   everReady: boolean;
   firstStartAt: number | null;
@@ -43,20 +43,20 @@ export interface WorkerProcess {
   /** When it was ready, on the monotonic clock; null before. */
   readyAt: number | null;
   notes: readonly string[];
-  /** What it, or the supervisor, said is wrong with it. */
+  /** The failure that the worker or the supervisor has reported. */
   complaint: string | null;
   /** The line with which V8 gives up when the heap is full. */
   outOfMemory: string | null;
-  /** It was told to finish and end, on somebody's wish (P11). */
+  /** The supervisor has asked it to finish and end, as in a drain or restart. */
   leaving: boolean;
-  /** Somebody has stopped it with SIGSTOP, by `limpet pause`. */
+  /** Stopped with SIGSTOP by `limpet pause`. */
   paused: boolean;
   stats: WorkerStats;
   /** The newest view in which it has taken over all its sessions. */
   done: ViewNumber | null;
-  /** Why the supervisor killed it of its own accord, null when it did not (P8). */
+  /** Set if the supervisor killed it for hanging. */
   hung: { readonly clock: SilenceCause; readonly why: string } | null;
-  /** The last signal the supervisor sent it on somebody's wish. */
+  /** The last signal sent by `limpet kill`. */
   signal: { readonly name: NodeJS.Signals; readonly at: number } | null;
 }
 

@@ -4,17 +4,16 @@ export const isForFileOnly = (line: string): boolean =>
 
 /** Lines held back per start. */
 const heldLinesMax = 500;
-/** A longer line is shown at once, and is no reason of a failure: 500 of them would take all memory. */
+/** A longer line is shown at once and not kept, because 500 of them could exhaust the memory. */
 const lineCharactersMax = 8 * 1024;
-/** How long they are held back, from the first one: how long a start takes until it writes is up to the machine. */
+/** How long lines are held back. It counts from the first line, because the time until then depends on the machine. */
 const holdMs = 3_000;
 /** Different failures remembered. */
 const shownMax = 200;
 
 /**
- * Shows the app's own error once when four nodes fail five times with it. What a worker writes before it is ready is
- * held back for a moment; a start that fails with words already shown for another one is not shown again. Numbers do
- * not count when words are compared: they are pids, times and node names.
+ * Deduplicates startup errors, so that four nodes that fail five times show the error once. A worker's output is held back briefly until it
+ * is ready, and dropped if the start fails with text that was already shown. The comparison ignores numbers (pids, times, node names).
  */
 export class StartOutput {
   readonly #shown = new Set<string>();

@@ -18,9 +18,9 @@ import { workerLaunch } from './launch-specs.ts';
 import { type NodeSlot, newSlot, type WorkerProcess } from './slot.ts';
 import { isForFileOnly, StartOutput } from './start-output.ts';
 
-/** The survivors take over before a new process asks for the processors: starting Node costs a third of a second of them. */
+/** Delays a restart so that the survivors take over first: starting Node costs a third of a second of CPU time. */
 const takeOverMs = 60;
-/** So many start at a time beside nodes that serve. */
+/** Maximum concurrent starts while other nodes serve. */
 const startsMax = Math.max(1, Math.floor(availableProcessors() / 2));
 
 /** A worker that is proven dead. */
@@ -29,7 +29,7 @@ export interface WorkerExit {
   readonly life: WorkerProcess;
   readonly death: Death;
   readonly error: string | null;
-  /** Of the proof, on the monotonic clock. */
+  /** Time of the proof, on the monotonic clock. */
   readonly at: number;
 }
 
@@ -41,7 +41,7 @@ export interface WorkerHooks {
   ready(slot: NodeSlot, life: WorkerProcess): void;
   /** Called before anything is started in its place. */
   died(exit: WorkerExit): void;
-  /** It was drained and has ended in order: nobody's loss. */
+  /** The worker was drained and has exited cleanly, which does not count as a death. */
   left(slot: NodeSlot, life: WorkerProcess): void;
   /** Whether a process should run for it. */
   wants(slot: NodeSlot): boolean;
@@ -86,12 +86,11 @@ export class Workers {
     return this.#slots;
   }
 
-  /** Those that run. */
   get processes(): readonly Stoppable[] {
     return this.slots.flatMap(({ id, life }) => (life === null ? [] : [{ name: id, running: life.running }]));
   }
 
-  /** Starts those that do not run. */
+  /** Starts the desired nodes that do not run. */
   startAll(publicPort: number): void {
     this.#publicPort = publicPort;
     for (const slot of this.slots) if (slot.life === null && this.#hooks.wants(slot)) this.#start(slot);
@@ -113,7 +112,7 @@ export class Workers {
     this.#environment.follower.remove(slot.output);
   }
 
-  /** Starts the node unless it runs, as soon as it is its turn: whatever was held against it is forgotten. */
+  /** Queues the node for a start unless it runs, and resets its back-off and failure counts. */
   revive(slot: NodeSlot): void {
     if (slot.life !== null) return;
     this.#forgetRestart(slot);
@@ -125,7 +124,7 @@ export class Workers {
     this.#startNext();
   }
 
-  /** Whoever is served meanwhile keeps half of the processors: many starts at once would be felt by every user. */
+  /** Leaves half of the processors to the serving nodes, because many starts at once would slow all requests. */
   #startNext(): void {
     const lives = this.#slots.flatMap(({ life }) => (life === null ? [] : [life]));
     const starting = lives.filter(({ readyAt }) => readyAt === null).length;
@@ -133,7 +132,7 @@ export class Workers {
     for (const slot of this.#slots.filter(({ hasTurn }) => !hasTurn).slice(0, room)) this.#start(slot);
   }
 
-  /** A node for which nothing runs stays down. */
+  /** Cancels the pending start of a node that has no process. */
   rest(slot: NodeSlot): void {
     this.#forgetRestart(slot);
     slot.hasTurn = true;
@@ -146,14 +145,14 @@ export class Workers {
   }
 
   /**
-   * Takes over a worker that an earlier supervisor has started. A member of the adopted view is ready and has served;
-   * any other one says itself when it is, and has the time of a start for it.
+   * Takes over a worker that an earlier supervisor has started. A member of the adopted view is ready and has served; any other worker must
+   * report ready within the usual timeout.
    */
   adopt(node: NodeId, adopted: AdoptedProcess, member: Member | null): void {
     const isMember = member !== null;
     const slot = this.add(node, member?.arm);
     if (slot.life !== null) {
-      // Two of one name answer for each other: the earlier supervisor had lost sight of this one.
+      // A node must not have two processes. The earlier supervisor had lost track of this one.
       adopted.kill('SIGKILL');
       return;
     }
@@ -171,7 +170,7 @@ export class Workers {
     adopted.onDeath((ending) => this.#exited(slot, incarnation, ending));
   }
 
-  /** A member that died while there was no supervisor: how it ended is known only from the note it may have left. */
+  /** A member that died while there was no supervisor: how it ended is known only from the crash report it may have left. */
   exitOf({ id, incarnation }: Member): { readonly death: Death; readonly error: string | null } {
     const note = takeCrashReport(this.#environment.sockets, formatAddress({ id, incarnation }));
     this.#removeSockets(id, incarnation);
@@ -192,13 +191,13 @@ export class Workers {
     }
   }
 
-  /** From now on the dead stay dead. */
+  /** From now on, no worker is restarted. */
   stopStarting(): void {
     this.#stopping = true;
     for (const slot of this.slots) if (slot.restart !== null) clearTimeout(slot.restart);
   }
 
-  /** The present life of the node, when it is that incarnation. */
+  /** The current process of the node, when it is that incarnation. */
   lifeOf(name: string, incarnation: number): { readonly slot: NodeSlot; readonly life: WorkerProcess } | null {
     const slot = this.slots.find(({ id }) => id === name);
     return slot?.life?.incarnation === incarnation ? { slot, life: slot.life } : null;
@@ -216,7 +215,7 @@ export class Workers {
   }
 
   #checkReady(slot: NodeSlot, life: WorkerProcess): void {
-    // One that was told to end while it started ends: it must not be taken in.
+    // A worker that was told to stop during its start must not join the ring.
     if (life.leaving || life.readyAt !== null || !life.listening) return;
     life.readyAt = performance.now();
     clearTimeout(life.timer);
@@ -233,7 +232,7 @@ export class Workers {
     const { startTogether = false } = this.#environment.options.app ?? {};
     for (const { slot, life } of decideRuns(this.#slots, startTogether)) {
       life.runsApp = true;
-      // Its time to start begins now, and so does that in which it may fail.
+      // The ready timeout, and the time limit for failed starts, count from now.
       life.timer.refresh();
       if (slot.starts === 1) slot.firstStartAt = performance.now();
       this.#hooks.run(slot, life);
@@ -297,7 +296,7 @@ export class Workers {
     }
     const lateMs = performance.now() - dueAt;
     if (lateMs > lagMsMax) {
-      // This process was stopped itself: what the worker said meanwhile is not read yet, and it may have stood still too.
+      // The supervisor itself was paused: the worker's messages may be unread, and the worker may have been paused too.
       setTimeout(() => this.#tooSlow(slot, incarnation, performance.now()), lateMs).unref();
       return;
     }
@@ -312,11 +311,11 @@ export class Workers {
     if (life === null || life.incarnation !== incarnation) return;
     const at = performance.now();
     const note = takeCrashReport(this.#environment.sockets, formatAddress({ id: slot.id, incarnation }));
-    // A loop is hung by a request that runs on it, so that request is a suspect; a process is stopped from outside.
-    // How a process ended that is not our child may be lost; the note is left only by one that ends of its own.
+    // A blocked event loop counts as a crash, because a request may be the cause; a stopped process does not. An adopted process may have
+    // no exit status, but a crash report shows that it ended by itself.
     const isSelf = life.hung?.clock === 'loop' || (ending.kind === 'unknown' && note !== null);
     const cause = isSelf ? 'self' : classifyCause(ending, life.signal !== null || this.#stopping);
-    // What it wrote last may not have been read yet.
+    // The last output, with V8's out-of-memory line, may still be unread.
     if (isCrash(ending)) slot.output.finish();
     const memory = isCrash(ending) ? life.outOfMemory : null;
     const how = memory === null ? formatExit(ending) : `${formatExit(ending)}, out of memory`;
@@ -328,7 +327,7 @@ export class Workers {
       running: note?.running ?? null,
     };
     const thrown = note?.error ?? null;
-    // Of one that is not our child nobody may ever learn how it ended.
+    // The exit status of an adopted process may be unknown.
     const inOrder = ending.kind === 'unknown' ? note === null : ending.kind === 'exit' && ending.code === 0;
     if (life.leaving && inOrder) this.#hooks.left(slot, life);
     else this.#hooks.died({ slot, life, death, error: thrown ?? memory, at });
