@@ -126,7 +126,7 @@ describe('balancer process', () => {
       request.on('data', (part: Buffer) => (bytes += part.length));
       request.on('end', () => response.end(String(bytes)));
     });
-    // What code and buffers take once is not growth.
+    // Warms up, so that one-time allocations do not count as growth.
     await raw(port, get('/warm'));
     const pid = child.pid ?? 0;
     const before = residentMb(pid);

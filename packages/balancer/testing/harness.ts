@@ -22,7 +22,7 @@ import { type Link, listen, Verifier } from '@limpet/transport';
 import { Balancer, type BalancerOptions } from '../src/balancer.ts';
 import type { Logger } from '../src/log/log.ts';
 
-/** The other two sides of a balancer, real on their sockets: a supervisor that says what a test tells it to, and workers. */
+/** A scripted supervisor and workers on real sockets, for testing a balancer. */
 
 export type WorkerHandler = (request: IncomingMessage, response: ServerResponse) => void;
 
@@ -58,7 +58,7 @@ export class TestWorker {
     return new Promise((resolve) => this.server.listen(path, resolve));
   }
 
-  /** Everything of it ends at once, as with kill -9. */
+  /** Closes all its sockets at once, as kill -9 would. */
   die(): void {
     this.server.close();
     for (const socket of this.sockets) socket.destroy();
@@ -88,7 +88,7 @@ export class TestCluster {
   readonly folder = mkdtempSync(join(tmpdir(), 'lb-'));
   readonly workers = new Map<NodeId, TestWorker>();
   readonly told: ToSupervisor[] = [];
-  /** Called for everything the balancer tells, after it was noted. */
+  /** Called for each message from the balancer, after it is recorded. */
   onTold: (message: ToSupervisor) => void = () => {};
   view: View;
   readonly welcome: Welcome;
@@ -218,12 +218,12 @@ export class TestCluster {
     this.tell({ kind: 'settled', view: this.view, whole });
   }
 
-  /** Waits until the balancer has told something of this kind. */
+  /** Waits until the balancer has sent a message of this kind. */
   async until(kind: ToSupervisor['kind'], count = 1): Promise<void> {
     await until(() => this.told.filter((message) => message.kind === kind).length >= count);
   }
 
-  /** A valid session id whose home is this node. */
+  /** A valid session id whose primary is this node. */
   sessionAt(node: NodeId): SessionId {
     const rank = createRank(sipKey(this.welcome.rankKey));
     for (;;) {
@@ -252,7 +252,6 @@ export async function until(isMet: () => boolean): Promise<void> {
   while (!isMet()) await new Promise((resolve) => setImmediate(resolve));
 }
 
-/** A raw answer as it came. */
 export interface RawResponse {
   readonly status: number;
   readonly head: string;

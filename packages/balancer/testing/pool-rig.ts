@@ -4,7 +4,7 @@ import type { PoolPlan } from '@limpet/core';
 import { TestCluster, type TestClusterOptions } from './harness.ts';
 import { TestUpstream } from './test-upstream.ts';
 
-/** Programs and balancers in front of them, all ended together. */
+/** External upstreams and balancers in front of them, all ended together. */
 export class PoolRig {
   readonly #clusters: TestCluster[] = [];
   readonly #programs: TestUpstream[] = [];

@@ -4,7 +4,7 @@ import type { AddressInfo, Socket } from 'node:net';
 import type { PoolPlan, UpstreamPlan } from '@limpet/core';
 import type { ReceivedRequest } from './harness.ts';
 
-/** A program that knows nothing of Limpet, on a port of its own. */
+/** An external upstream on its own port. */
 export class TestUpstream {
   readonly name: string;
   readonly received: (ReceivedRequest & { readonly body: string })[] = [];
@@ -22,7 +22,7 @@ export class TestUpstream {
     this.name = name;
     this.#protocol = tls === null ? 'http' : 'https';
     this.server = tls === null ? createServer() : createTlsServer(tls);
-    // Told to whoever connects: no test is to depend on when an idle connection is closed.
+    // Announced in Keep-Alive, so that no test depends on when an idle connection is closed.
     this.server.keepAliveTimeout = 60_000;
     this.server.on('connection', (socket: Socket) => {
       this.sockets.add(socket);
@@ -47,7 +47,7 @@ export class TestUpstream {
     return this;
   }
 
-  /** Everything of it ends at once, as with kill -9. It can listen again, on the same port. */
+  /** Closes all its sockets at once, as with kill -9. It can listen again, on the same port. */
   async die(): Promise<void> {
     const closed = new Promise((resolve) => this.server.close(resolve));
     for (const socket of this.sockets) socket.resetAndDestroy();
@@ -60,7 +60,7 @@ export class TestUpstream {
   }
 }
 
-/** A pool of these programs for every host and path, by load alone. */
+/** A pool of these upstreams for every host and path, by load alone. */
 export const poolOf = (programs: readonly TestUpstream[], fields: Partial<PoolPlan> = {}): PoolPlan => ({
   name: 'default',
   hosts: [],

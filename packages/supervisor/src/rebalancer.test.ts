@@ -33,7 +33,7 @@ afterEach(() => {
   for (const one of open.splice(0)) one.close();
 });
 
-/** n1 works as much as is said, the others a tenth; each look is a second. */
+/** n1 has the given load, and the others 0.1. Each sample is one second. */
 function make(rebalance = true, leaving = '') {
   const used: Record<string, number> = { n1: 0, n2: 0, n3: 0 };
   const moved: string[] = [];
@@ -77,7 +77,7 @@ test('rebalancer: a node that stays busy gives users away, one that was busy for
   const moved = work(1, 20);
   expect(moved.length).toBeGreaterThan(2);
   expect(moved.every((each) => /^\S{8} n[23]$/.test(each))).toBe(true);
-  // Those who have gone are still told of for a moment: they are not moved again.
+  // Moved users still appear in reports for a moment, and must not be moved again.
   const next = work(1, 15).map((each) => each.slice(0, 8));
   expect(next.length).toBeGreaterThan(0);
   expect(next.filter((family) => moved.some((each) => each.startsWith(family)))).toEqual([]);

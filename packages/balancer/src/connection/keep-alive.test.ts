@@ -62,7 +62,7 @@ describe('idle connections', () => {
   test('idle nearly as long as is told, in a hundredth of the time, 100 clients: 100 answers', async () => {
     const keepAliveMs = clientIdleMs / 100;
     const port = await start(keepAliveMs);
-    /** Answers of a client that was idle for no longer than it was told it may; a busy machine can oversleep, then another one tries. */
+    /** Counts the responses of a client that stays idle within the announced timeout. If the machine oversleeps, a new client tries. */
     const idleAndAsk = async (): Promise<number> => {
       const client = new Client(port);
       await client.ask();
@@ -90,7 +90,7 @@ describe('idle connections', () => {
     const keepAliveMs = 100;
     const client = new Client(await start(keepAliveMs));
     await client.ask();
-    // Handed to the kernel at once; nobody looks at it before the timer is due.
+    // The request reaches the kernel at once, but is not read before the timer is due.
     client.send();
     const dueMs = keepAliveMs + idleSlackMs + 1_000;
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, dueMs + 200);

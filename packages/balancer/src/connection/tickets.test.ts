@@ -21,7 +21,7 @@ afterEach(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-/** A balancer of its own supervisor, which gives it this key. */
+/** Starts a balancer with its own supervisor, which sends it this key. */
 async function start(ticketKey: Uint8Array, tls = [pair('one'), pair('two')]): Promise<TestCluster & { port: number }> {
   const cluster = new TestCluster({ nodes: 1, welcome: { tls, ticketKey } });
   clusters = [...clusters, cluster];
@@ -88,7 +88,7 @@ describe.each<Client>([
     for (const cluster of [one, two]) cluster.tell({ kind: 'ticket-key', key: fresh });
     let after = await visit(one.port, client, before.session);
     while (after.isReused) after = await visit(one.port, client, before.session);
-    // The other one has been told, too, and may hear it a moment later.
+    // The other balancer may get the new key a moment later.
     let again = await visit(two.port, client, after.session);
     while (!again.isReused) again = await visit(two.port, client, after.session);
     expect((await visit(two.port, client, before.session)).isReused).toBe(false);

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { readHttp2Head } from './http2-head.ts';
 
-/** What the library underneath refuses by itself is refused here, too: these lists do not pass through it. */
+/** These header lists bypass nghttp2, so they test that the balancer repeats its checks. */
 
 const peer = { address: '192.0.2.1', isSecure: true };
 const pseudo = [':method', 'GET', ':scheme', 'https', ':authority', 'a', ':path', '/'];

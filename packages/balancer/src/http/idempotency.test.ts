@@ -10,7 +10,7 @@ afterEach(() => cluster.close());
 const post = (path: string, body: string, lines: readonly string[] = []): string =>
   `${get(path, [...lines, `Content-Length: ${Buffer.byteLength(body)}`], 'POST')}${body}`;
 
-/** What the worker was told of the key: name and print. */
+/** The digests of the key and of the request, as the worker received them. */
 async function told(port: number, request: string): Promise<readonly string[]> {
   const before = cluster.worker(n1).received.length;
   expect((await raw(port, request)).status).toBe(200);

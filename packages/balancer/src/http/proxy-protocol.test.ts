@@ -111,7 +111,7 @@ describe('PROXY header', () => {
     test(`${what}: ${JSON.stringify(input.toString('latin1').slice(0, 40))}: ${why}`, () => {
       const bytes = typeof input === 'string' ? Buffer.from(input, 'latin1') : input;
       expect(parseProxyHeader(bytes)).toEqual({ kind: 'bad', why });
-      // Once refused, whatever comes behind it changes nothing.
+      // Further bytes do not change a refusal.
       expect(parseProxyHeader(Buffer.concat([bytes, Buffer.alloc(200, 'x')])).kind).toBe('bad');
     });
   }

@@ -59,7 +59,7 @@ export function createHttp1Server(
         if (!isTaken) ignored.add(request);
         return isTaken;
       } catch {
-        return true; // What is wrong with it fails there again, where it ends this connection and not the process.
+        return true; // The upgrade handler hits the same error, and closes only this connection.
       }
     },
   });

@@ -9,7 +9,7 @@ afterEach(() => {
   for (const close of closing.splice(0).reverse()) close();
 });
 
-/** A stream as it arrives, with its request not whole, and where its answer goes. */
+/** A new stream with an incomplete request, and its Downstream. */
 async function arrive(): Promise<{ readonly stream: ServerHttp2Stream; readonly down: Http2Downstream }> {
   const server = createServer();
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
@@ -40,7 +40,7 @@ const ends: readonly (readonly [string, End])[] = [
   ['the stream is destroyed', (stream) => void stream.destroy()],
 ];
 
-/** What may come, in this order; any of them at any moment once the stream is over. */
+/** The calls of a response, in order. The stream may end before any of them. */
 const steps: readonly (readonly [string, (down: Http2Downstream) => unknown])[] = [
   ['an interim answer', (down) => down.interim(103, ['link', '</a>'])],
   ['the head', (down) => down.head(200, '', ['x-one', '1'])],

@@ -26,7 +26,7 @@ afterEach(() => {
   for (const close of closing.splice(0).reverse()) close();
 });
 
-/** A front that TLS connections are given to as their handshakes end. */
+/** A listener that TLS connections are given to as their handshakes end. */
 async function start(): Promise<{ readonly front: Http2Listener; readonly port: number; readonly served: string[] }> {
   const served: string[] = [];
   const log = { debug: () => {}, warn: () => {}, error: () => {} };
@@ -74,7 +74,7 @@ test('a handshake that ends after the front has begun to drain: its client is to
   const session = connectHttp2('https://127.0.0.1', { createConnection: () => socket });
   session.on('error', () => {});
   const told = new Promise((resolve) => session.once('goaway', (code, lastStream) => resolve([code, lastStream])));
-  // Sent before its client can know: it is none of those that are served, and so may be sent again by rule.
+  // Sent before the client sees the GOAWAY. It is not served, so the client may retry it.
   const stream = session.request({ ':authority': 'a', ':path': '/' });
   const code = new Promise((resolve) => {
     stream.on('error', () => {});

@@ -9,7 +9,10 @@ import { CrashQuarantine, RetryBudget } from './concurrency-queue.ts';
 import { ConnectionBudget } from './connection-budget.ts';
 import { queueMax, waitersMax } from './limits.ts';
 
-/** Every queue met exactly and exceeded by one; the lanes in concurrency-queue.test.ts, pipelined requests in test/http. */
+/**
+ * Tests every queue at its limit and one above. The crash quarantine and retry budget are in concurrency-queue.test.ts, pipelined requests
+ * in test/http.
+ */
 
 const member = { id: nodeIdAt(1), incarnation: 1 };
 const view: View = {
@@ -50,7 +53,7 @@ interface Plan {
   readonly client?: NullDownstream;
 }
 
-/** One request to a member with so many under way, which answers at once. */
+/** Forwards one request to a member that has this many in flight and responds at once. */
 async function forward(
   inFlight: number,
   { fault, method = 'POST', cluster = startCluster([view]), client = new NullDownstream() }: Plan = {},

@@ -8,7 +8,7 @@ const patientMs = 60_000;
 
 type Lane = CrashQuarantine | RetryBudget;
 
-/** Takes so many places, and gives them back. */
+/** Acquires `count` permits, and returns their release functions. */
 async function take(lane: Lane, count: number): Promise<(() => void)[]> {
   const places = await Promise.all(Array.from({ length: count }, () => lane.acquire(patientMs)));
   return places.map((release) => {
@@ -17,7 +17,7 @@ async function take(lane: Lane, count: number): Promise<(() => void)[]> {
   });
 }
 
-/** Waits for a place in the background. */
+/** Waits for permits in the background. */
 function queue(lane: Lane, count: number): { readonly got: (() => void)[]; readonly all: Promise<unknown> } {
   const got: (() => void)[] = [];
   const waits = Array.from({ length: count }, async () => {
@@ -92,7 +92,7 @@ describe('repetitions', () => {
     const running = await take(lane, planRetries(1_000));
     expect(running).toHaveLength(200);
     expect(await lane.acquire(0)).toBeNull();
-    // Less is under way: two must be done before another one may begin. More: each makes place for several.
+    // With fewer requests in flight, two retries must end before the next begins. With more, each release admits several.
     lane.underWay = 995;
     const { got } = queue(lane, 3);
     running[0]?.();

@@ -13,7 +13,7 @@ test('connections: one node has as many as it may, all together as many as there
   const waiting = two.acquire(60_000);
   expect([two.isAwaited, whole.isAwaited]).toEqual([true, true]);
   open[0]?.();
-  // Once, however often it is called.
+  // A second release has no effect.
   open[0]?.();
   expect(await waiting).toBeTypeOf('function');
   expect([two.isAwaited, whole.isAwaited, one.take()]).toEqual([false, false, null]);

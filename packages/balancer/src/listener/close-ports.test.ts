@@ -10,7 +10,7 @@ test('a port closes: whoever the kernel has queued before is served, whoever com
   const { port } = server.address() as AddressInfo;
   const visit = (): Promise<string> => once(connect(port, '127.0.0.1'), 'data').then(String, ({ code }) => code);
   const visits = Array.from({ length: 40 }, visit);
-  // All have asked the kernel, and this turn has accepted nobody.
+  // All clients have called connect, and none is accepted yet.
   await new Promise<void>((resolve) => closePorts([server], resolve));
   const late = visit();
   expect(await Promise.all(visits)).toEqual(visits.map(() => 'served'));

@@ -8,7 +8,7 @@ import { SlowClients } from './slow-clients.ts';
 
 /** Real sockets, and a clock that the test holds: limits are met exactly. */
 
-/** What the kernel takes is all that can be seen: nothing is waited for but the test's own clock. */
+/** Without the kernel's tables, the result depends only on the test's clock. */
 const blind = Object.assign(new SendQueues(), { isBlind: true });
 const limits = { firstByteMs: 1_000, bodyRate: 100, bodyGraceMs: 500, writeStallMs: 2_000 };
 let server: Server;
@@ -84,7 +84,7 @@ test('stalled: as long as anything is taken within the time: open; nothing taken
     client.resume();
     await until(() => taken() > before);
     client.pause();
-    // What is under way may still arrive: until nothing moves any more.
+    // Waits until no more bytes arrive.
     let last = -1;
     while (taken() !== last) {
       last = taken();

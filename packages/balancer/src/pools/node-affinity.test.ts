@@ -8,7 +8,7 @@ afterEach(async () => {
   for (const cluster of clusters.splice(0)) await cluster.close();
 });
 
-/** What an app's answer has beside its node. `path`: of the request. */
+/** The extra response headers of the app for a request's path. */
 type App = (path: string) => Readonly<Record<string, string>>;
 
 /** Nodes that have none of Limpet's sessions, unless the path begins with `/limpet`, and answer with their name. */

@@ -18,7 +18,7 @@ async function serve(plan: Partial<PoolPlan>, options: TestClusterOptions = {}):
   return [await cluster.start(), cluster];
 }
 
-/** Programs that begin a session for whoever shows none, and answer with their name and the session. */
+/** Upstreams that create a session for a request without one, and respond with their name and the session. */
 async function runShops(): Promise<void> {
   let sessions = 0;
   for (const name of ['n1', 'n2', 'n3']) {
@@ -44,7 +44,7 @@ test('pool: a session that a program begins: its user comes back, by another bal
     const cookie = [`Cookie: theme=dark; ${sidOf(first.head)}`];
     expect((await raw(b1, get('/cart', cookie))).body).toBe(first.body);
     await until(() => cluster.told.filter(({ kind }) => kind === 'pins').length > user);
-    // What comes behind it on the same link has come after it.
+    // The link is ordered, so the probe's result proves that earlier messages have arrived.
     other.tell({ kind: 'probe', node: 'n1' as never, sequence: user });
     await other.until('probed', user + 1);
     expect((await raw(b2, get('/cart', cookie))).body).toBe(first.body);
@@ -69,7 +69,7 @@ test('pool: socket.io without cookies, over two balancers: the requests of a con
   for (let connection = 0; connection < 12; connection++) {
     const sid = /"sid":"([^"]+)"/.exec((await raw(b1, get(opening))).body)?.[1] ?? '';
     const home = sid.slice(0, 2);
-    // At once: the news may still be on its way.
+    // Without a pause, so the pin may not have reached the other balancer yet.
     for (const port of [b2, b1, b2]) expect((await raw(port, get(`${opening}&sid=${sid}`))).body).toBe(home);
     homes.add(home);
   }

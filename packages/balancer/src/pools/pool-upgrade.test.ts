@@ -18,7 +18,7 @@ const handshake = [
   ...['Sec-WebSocket-Version: 13', 'Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==', 'Limpet-Session: forged', '', ''],
 ].join('\r\n');
 
-/** Has a program take WebSockets and send every byte back; gives the names of the header lines that it has seen. */
+/** Makes the upstream a WebSocket echo server. Returns the header names that it has received. */
 function echo(program: TestUpstream): string[] {
   const seen: string[] = [];
   program.server.on('upgrade', (request, socket: Socket) => {

@@ -208,7 +208,7 @@ test('pool: as many requests as an upstream may have: the next one waits until o
     ...{ addresses: [`127.0.0.1:${n1.port}`], places: 2 },
   };
   cluster.tell({ kind: 'upstreams', states: [state] });
-  // What comes behind it on the same link has come after it.
+  // The link is ordered, so the probe's result proves that earlier messages have arrived.
   cluster.tell({ kind: 'probe', node: cluster.view.ring[0] ?? ('n1' as never), sequence: 1 });
   await cluster.until('probed');
   const responses = [1, 2, 3].map(() => raw(port, get('/')));
@@ -229,7 +229,7 @@ test('pool: all places are taken, two wait, and the first of them leaves: the ne
   cluster.tell({ kind: 'upstreams', states: [{ ...state, addresses: [`127.0.0.1:${n1.port}`], places: 1 }] });
   cluster.tell({ kind: 'probe', node: 'n1' as never, sequence: 1 });
   await cluster.until('probed');
-  /** What was sent before has been read when others have been answered. */
+  /** Once later requests have their responses, the earlier ones have been read. */
   const settle = async (): Promise<void> => {
     for (let time = 0; time < 3; time += 1) await raw(port, get('*'));
   };

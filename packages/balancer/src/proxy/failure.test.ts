@@ -306,7 +306,7 @@ describe('no worker can be reached', () => {
   afterEach(() => vi.restoreAllMocks());
 
   test('no session, every connection refused: three tries, then it waits for a newer view and is served in it', async () => {
-    // The longest pauses: a worker that is tried again sooner is told of only once.
+    // The longest pauses: a worker that is tried again sooner is reported only once.
     vi.spyOn(Math, 'random').mockReturnValue(0.99);
     const port = await startWith(() => () => {}, 3, 60_000);
     for (const worker of cluster.workers.values()) worker.die();
@@ -345,7 +345,7 @@ describe('query of death', () => {
     await until(() => cluster.view.number === 2);
     await raw(port, get('/other'));
     expect(isAnswered).toBe(false);
-    // Watched: the next of its kind waits too.
+    // The route is now suspect, so its next request waits too.
     const next = raw(port, get('/crash?again'));
     await raw(port, get('/other'));
     expect(cluster.worker(n2).received.every((got) => got.url === '/other')).toBe(true);
@@ -363,7 +363,7 @@ describe('query of death', () => {
     cluster.settle();
     expect((await asked).status).toBe(502);
     for (let served = 0; served < servedMin; served += 1) expect((await raw(port, get('/'))).body).toBe(n2);
-    // Not whole any more: whoever is watched would wait for it.
+    // The new view is not settled, so a suspected request would wait.
     cluster.publish(cluster.view);
     expect((await raw(port, get('/'))).body).toBe(n2);
   });

@@ -3,7 +3,7 @@ import { type ClientLimits, clientLimitsDefault } from '@limpet/core';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { get, raw, TestCluster, until, type WorkerHandler } from '../../testing/harness.ts';
 
-// What takes seconds and minutes here takes a moment.
+// Shortens the timeouts.
 vi.mock('../limits/limits.ts', async (original) => ({
   ...(await original<typeof import('../limits/limits.ts')>()),
   ...{ responseTimeoutMs: 1_000, unreadMs: 200, connectionWaitMs: 50, lookMs: 20 },
@@ -135,7 +135,7 @@ test('an answer that comes before the end of a long upload: the rest of that is 
   const bytes = 30_000_000;
   const port = await start((request, response) => {
     response.writeProcessing();
-    // What it does not take waits in the balancer, and is held back there.
+    // The unread part of the response stays in the balancer.
     request.once('data', () => request.pause());
     setTimeout(() => {
       response.write('early');

@@ -73,7 +73,7 @@ describe('repetitions after a death', () => {
 });
 
 describe('the time ends while a request waits', () => {
-  /** Two requests meet at a worker that dies of one of them; nothing is ever whole again, so both wait in the lane. */
+  /** Two requests run at a worker when it crashes. The cluster never recovers, so both wait in the crash quarantine. */
   async function suspectsOf(method: string): Promise<{ status: number; head: string; body: string }> {
     const port = await startWith(() => () => {}, 2, 300);
     publishOnReset('self');

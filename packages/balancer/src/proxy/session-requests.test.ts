@@ -29,7 +29,7 @@ test('more requests of a session than it may have: they wait, and come in order 
   expect(await sessions.wait(idAt(1), 1, 5, nobody)).toBeNull();
   expect(came).toEqual([]);
   leave?.();
-  // Not past those who wait.
+  // A new request must not overtake waiting ones.
   expect(sessions.enter(idAt(1), 1)).toBeNull();
   await Promise.all(waits);
   expect([came, [...sessions.running]]).toEqual([['second', 'third'], []]);

@@ -6,7 +6,7 @@ const n1 = nodeIdAt(1);
 let cluster: TestCluster | null = null;
 afterEach(() => cluster?.close());
 
-/** The last totals that the balancer has told, once they hold so many requests. */
+/** The last totals that the balancer has reported, once they hold so many requests. */
 async function totals(of: TestCluster, requests: number): Promise<readonly NodeCounters[]> {
   const last = (): readonly NodeCounters[] => of.told.findLast((message) => message.kind === 'traffic')?.nodes ?? [];
   const count = (): number =>

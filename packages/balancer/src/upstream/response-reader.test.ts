@@ -2,13 +2,13 @@ import { describe, expect, test } from 'vitest';
 import { bufferOf } from '../http/body-chunk.ts';
 import { ResponseReader } from './response-reader.ts';
 
-/** What is read of an answer that comes in these pieces: a line for each thing, and the fault, if there is one. */
+/** Parses a response from these pieces. Returns one line for each event, and the error if there is one. */
 function read(pieces: readonly string[], { method = 'GET', isClosed = false } = {}): string {
   const seen: string[] = [];
   const reader = new ResponseReader({
     head: ({ head: { status, statusText: reason, lines } }) => seen.push(`${status} ${reason} ${lines.join('=')}`),
     data: (piece) => {
-      // Pieces of a body are no fact of the answer.
+      // Joins body pieces, because their boundaries have no meaning.
       const last = seen.at(-1);
       if (last?.startsWith('body ')) seen[seen.length - 1] = last + bufferOf(piece).toString('latin1');
       else seen.push(`body ${bufferOf(piece).toString('latin1')}`);

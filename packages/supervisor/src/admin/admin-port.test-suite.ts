@@ -50,12 +50,12 @@ export interface AdminTestRequest {
 /** An admin port without processes behind it: it remembers what it is asked to do. */
 export class AdminPort {
   readonly timeline = new TimelineRecorder(0);
-  /** What the cluster was asked for, with the body. */
+  /** The queries received, with their bodies. */
   readonly desiredState: (readonly [question: string, body: unknown])[] = [];
   readonly warnings: string[] = [];
   readonly run = runDirectoryAt(mkdtempSync(join(tmpdir(), 'limpet-admin-')));
   status = status;
-  /** How often anybody wanted to know who backs whom: part of each snapshot. */
+  /** Counts the reads of the view, which every snapshot needs. */
   looks = 0;
   #admin: Admin | null = null;
 

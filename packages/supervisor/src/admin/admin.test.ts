@@ -131,7 +131,7 @@ describe('admin port: who may not', () => {
     expect(foreign.map((host) => isOwnHost(host, 'box'))).toEqual(foreign.map(() => false));
   });
 
-  // The last: the port needs a moment to see that they are gone.
+  // This test is last, because the port needs a moment to notice that its connections have closed.
   test('more connections than it holds: the rest are closed at once', async () => {
     const { hostname, port: number } = new URL(port.url);
     const sockets = Array.from({ length: 230 }, () => connect(Number(number), hostname).on('error', () => {}));

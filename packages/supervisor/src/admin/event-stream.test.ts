@@ -16,7 +16,7 @@ async function openPort(): Promise<AdminPort> {
   return port;
 }
 
-/** One who watches: `events` are the frames that have come. */
+/** A client of the event stream. `events` are the frames received. */
 async function watch(port: AdminPort, path = '/api/events', headers = {}) {
   const request = get(`${port.url}${path}`, { headers, agent: false });
   requests.push(request.on('error', () => {}));
@@ -32,7 +32,7 @@ async function watch(port: AdminPort, path = '/api/events', headers = {}) {
       if (field('event') !== '') events.push({ event: field('event'), id: field('id'), data: field('data') });
     }
   });
-  // Cut off means an error, too: the answer never ends by itself.
+  // A disconnect also emits an error, because the response never ends by itself.
   const closed = new Promise<void>((resolve) => res.on('error', () => {}).on('close', resolve));
   return { res, request, events, closed };
 }

@@ -26,7 +26,7 @@ const welcomed: ControlHooks['admit'] = (_, peer) => {
   return true;
 };
 
-/** What a process that greets is told, last of all; `key`: what it has been welcomed with before. */
+/** Returns the last message of a handshake. `key`: from the process's earlier welcome. */
 async function greet(
   hooks: Partial<ControlHooks>,
   key: Uint8Array | null = null,

@@ -30,7 +30,7 @@ test('full nodes: ten minutes without a refusal: nothing is said of it; full aga
   nodes.note('n1', 1, stats(1, 20), 0);
   nodes.note('n1', 1, stats(1, 3), 10 * minute);
   expect(nodes.whyOf('n1', 10 * minute)).toBeNull();
-  // Its next process counts from nothing.
+  // Its next process counts from zero.
   nodes.note('n1', 2, stats(1, 20), 11 * minute);
   expect(told).toHaveLength(2);
 });

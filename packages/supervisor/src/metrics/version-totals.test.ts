@@ -3,7 +3,7 @@ import type { NodeSlot } from '../workers/slot.ts';
 import { noTraffic } from './node-traffic.ts';
 import { VersionTotals } from './version-totals.ts';
 
-/** `n1` runs v1, `n2` whatever is said of it. */
+/** `n1` runs v1, and `n2` the version that the test gives. */
 function totalsOf() {
   const counted: Record<string, { requests: number; errors: number }> = {};
   const totals = new VersionTotals({

@@ -8,7 +8,7 @@ const users = (...loads: readonly number[]): readonly UserLoad[] =>
 const told = (moves: ReturnType<typeof planRebalance>) => moves.map(({ family, to }) => `${family} ${to}`);
 
 test('relief: the busiest users go to the idlest nodes, until their node has no more than the mean', () => {
-  // 5 of 10 are half a core: with him n2 has 0.6, and n1 the other half, still a little more than the mean.
+  // 5 of 10 are half a core: with this user n2 has 0.6, and n1 the other half, still a little more than the mean.
   const moves = planRebalance(load(1, 1), [load(2, 0.1), load(3, 0.3)], users(0.5, 2, 2, 0.5, 5));
   expect(told(moves)).toEqual(['user4 n2', 'user0 n3']);
   const even = told(planRebalance(load(1, 1), [load(2, 0), load(3, 0.25)], users(1, 1, 1, 1, 1, 1, 1, 1)));

@@ -19,7 +19,7 @@ test('run directory: it is replaced by something that cannot be opened: told onc
   rmSync(run.path, { recursive: true });
   symlinkSync(run.path, run.path);
   await vi.waitUntil(() => told.length > 0);
-  // Some more looks.
+  // Waits for a few more checks.
   await new Promise((resolve) => setTimeout(resolve, 350));
   expect(told).toEqual([expect.stringMatching(/run cannot be made anew: /)]);
   await guard.close();

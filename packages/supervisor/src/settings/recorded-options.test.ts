@@ -69,7 +69,7 @@ const optionsWith = (more: Partial<ClusterOptions> = {}, app: Partial<ClusterOpt
   },
 });
 
-/** What a start with these options finds, after one with the first ones. */
+/** Compares these options with those of a first start. */
 const compare = (options: ClusterOptions, secrets: readonly string[] = [old]) =>
   compareOptions(path, folder, options, deriveKeys(secrets));
 const record = (options: ClusterOptions, secrets: readonly string[] = [old]) =>

@@ -3,10 +3,10 @@ import { expect, test } from 'vitest';
 import type { ControlPeer } from '../control/control-server.ts';
 import { PinExchange } from './pin-exchange.ts';
 
-/** Time stands still: a use a millisecond later would be news. */
+/** Time is frozen, because a use one millisecond later would count as an update. */
 const nowMs = Date.now();
 
-/** A balancer as far as it has to do with pins. */
+/** A balancer reduced to its pin table. */
 class Balancer implements ControlPeer {
   readonly role = 'balancer';
   readonly incarnation = 1;
@@ -53,7 +53,7 @@ test('pins: another supervisor knows nothing: what the balancers tell it goes on
   const exchange = new PinExchange({ of: () => [b1, b2] });
   exchange.take(b1, b1.table.all(nowMs));
   expect(b2.find('user')).toBe('n1');
-  // The same again is no news.
+  // Known pins are not sent again.
   exchange.take(b2, b2.table.all(nowMs));
   expect([b1.batches, b2.batches]).toEqual([[], [1]]);
 });

@@ -60,7 +60,7 @@ async function planVersions(): Promise<PoolPlan> {
 /** Of balancers that have counted nothing. */
 const figures = new ClusterMetrics(expect.fail);
 
-/** Balancers that keep what they are told, and what is said to people. */
+/** Records the messages to the balancers, and the events. */
 function open(pools: readonly PoolPlan[], balancers = 1, resolve: Resolve = resolveHost) {
   const told: (readonly UpstreamState[])[] = Array.from({ length: balancers }, () => []);
   const send = (index: number) => (message: FromSupervisor) => {
