@@ -22,12 +22,12 @@ export function refuseBytes(socket: Duplex, code: ErrorCode, options: RefusalOpt
 const broken = new WeakSet<Duplex>();
 
 /** Stops parsing the connection. After the responses to all complete requests, sends an error page and closes it. */
-export function abortConnection(socket: Duplex, code: ErrorCode): void {
+export function abortConnection(socket: Duplex, code: ErrorCode, what = 'the request cannot be read'): void {
   // Node repeats the error for every further chunk.
   if (broken.has(socket)) return;
   broken.add(socket);
   ignore(socket);
-  const refuse = (isHead: boolean) => refuseBytes(socket, code, { what: 'the request cannot be read', isHead });
+  const refuse = (isHead: boolean) => refuseBytes(socket, code, { what, isHead });
   const turn = lastPipelined(socket);
   if (turn === null) {
     refuse(false);
