@@ -145,7 +145,7 @@ export class Balancer {
     this.#orphanTimer = new OrphanTimer(() => this.stop(orphanGraceMs));
     this.#prover = new Prover(peerNameOf({ role: 'balancer', ...options }), () => this.#proofKey);
     this.#link = dial<FromSupervisor, ToSupervisor>(socketPath(options.sockets, 'control'), {
-      open: () => this.#greet(),
+      open: () => this.#sendHello(),
       message: (message) => this.#take(message),
       close: () => this.#orphanTimer.lost(),
     });
@@ -226,7 +226,7 @@ export class Balancer {
     void this.close().finally(() => this.#options.onEnd(code));
   }
 
-  #greet(): void {
+  #sendHello(): void {
     const { name, incarnation, version } = this.#options;
     this.#tell({
       kind: 'hello',

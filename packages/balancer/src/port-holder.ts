@@ -22,7 +22,7 @@ export class PortHolder {
     this.#prover = new Prover(peerNameOf(run), () => this.#welcome?.proofKey ?? null);
     this.#orphanTimer = new OrphanTimer(() => this.end());
     this.#link = dial<FromSupervisor, ToSupervisor>(socketPath(run.sockets, 'control'), {
-      open: () => this.#greet(),
+      open: () => this.#sendHello(),
       message: (message) => this.#take(message),
       close: () => this.#orphanTimer.lost(),
     });
@@ -38,7 +38,7 @@ export class PortHolder {
     spawnSibling(message, hasRedirect, (response) => void this.#link.send(response));
   }
 
-  #greet(): void {
+  #sendHello(): void {
     const { role, name, incarnation } = this.#run;
     const nonce = this.#prover.begin();
     const nothing = { seen: null, settled: null };

@@ -268,7 +268,7 @@ export class MessageDispatcher implements ControlHooks {
     try {
       this.#parts.versions.put(family, to);
     } catch (error) {
-      this.#parts.environment.warn(`a link was followed in vain: ${reasonOf(error)}`);
+      this.#parts.environment.warn(`a pin link could not be applied: ${reasonOf(error)}`);
     }
   }
 

@@ -47,7 +47,7 @@ export class Reload {
    * processes must share keep their values (`takes: 'stop'`). Rejects, and nothing has changed, when the configuration cannot be used.
    */
   run(isServing = true): Promise<readonly OptionDifference[]> {
-    if (!isServing) return Promise.reject(refuse('it starts or ends at the moment'));
+    if (!isServing) return Promise.reject(refuse('the cluster is starting or stopping'));
     this.#running ??= this.#take().finally(() => {
       this.#running = null;
     });
@@ -99,7 +99,7 @@ export class Reload {
       if (takes('scale')) operations.scale(nodes);
       if (takes('restart')) operations.restart(null);
     } catch (error) {
-      environment.warn(`of the new configuration: ${reasonOf(error)}`);
+      environment.warn(`a part of the new configuration was not applied: ${reasonOf(error)}`);
     }
   }
 

@@ -83,7 +83,7 @@ export class Tls {
       server.setSecureContext(this.#context);
       this.#log.warn({}, 'new certificates are in use');
     } catch (error) {
-      this.#log.error({ err: error }, 'new certificates are refused; the former ones stay in use');
+      this.#log.error({ err: error }, 'new certificates are refused; the previous ones stay in use');
     }
   }
 }

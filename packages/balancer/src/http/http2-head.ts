@@ -33,7 +33,7 @@ export function readHttp2Head(list: readonly string[], isEnded: boolean, peer: R
       continue;
     }
     if (!namePattern.test(name) || !valuePattern.test(value)) return bad('a header field');
-    if (connectionNames.has(name)) return bad('a field of a connection in HTTP/2');
+    if (connectionNames.has(name)) return bad('a connection-specific field in HTTP/2');
     if (name === 'te' && value.toLowerCase() !== 'trailers') return bad('the TE');
     if (name === 'host') {
       if (host !== null) return bad('several Host fields');

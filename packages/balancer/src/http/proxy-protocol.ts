@@ -71,7 +71,8 @@ function faultOfBinary(input: Buffer): string | null {
   if (command >> 4 !== 2) return 'another version than 2';
   if (command === local) return null;
   if (command !== proxy) return 'neither PROXY nor LOCAL';
-  if (transport !== undefined && (transport >> 4 > 3 || (transport & 0xf) > 1)) return 'no transport of a stream';
+  if (transport !== undefined && (transport >> 4 > 3 || (transport & 0xf) > 1))
+    return 'a transport that is not a stream';
   return null;
 }
 

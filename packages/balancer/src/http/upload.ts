@@ -178,7 +178,7 @@ export class Upload extends Readable {
     this.#bytesLeft -= chunk.length;
     if (this.#bytesLeft < 0) {
       this.isTooLarge = true;
-      this.destroy(new Error('the body is larger than it may be'));
+      this.destroy(new Error('the body is larger than the limit'));
     } else if (!this.push(chunk)) this.#source.stream.pause();
   };
 

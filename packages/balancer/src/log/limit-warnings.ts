@@ -9,7 +9,7 @@ const reasons = {
   targetBytes: 'its target is longer than --target-bytes',
   bodyBytes: 'its body is larger than --body-bytes',
   chunkExtensionBytes: 'its chunks have more extensions than --chunk-extension-bytes',
-  headTimeMs: 'it did not come whole within --head-time or --request-time',
+  headTimeMs: 'it did not arrive completely within --head-time or --request-time',
   bodyRate: 'its body came more slowly than --body-rate for longer than --body-grace',
   sessionRequests: 'its session has more requests at a time than --session-requests',
   addressConnections: 'its address has more connections than --address-connections',
@@ -33,7 +33,7 @@ const usualHeadBytes = 64 * 1024;
 /** Warns, once an hour, of a response head that proxies and browsers may refuse. */
 export function warnOfLargeHead(log: Pick<Logger, 'warn'>, node: string | null, bytes: number): void {
   if (bytes > usualHeadBytes) {
-    const text = 'the head of an answer is larger than 64 KiB: some browsers and proxies refuse it';
+    const text = 'the head of a response is larger than 64 KiB: some browsers and proxies refuse it';
     warnRateLimited(log, `large head ${node}`, { node, bytes }, text, { most: 1, everyMs: hourMs });
   }
 }

@@ -222,7 +222,7 @@ export class NodeAffinityRequest {
    */
   place(routes: RoutingTable, avoid: NodeId | null, signedIn: readonly Member[]): Member | null {
     this.#member = null;
-    const resolver = this.#isConcerned ? this.#visitorIn(routes) : null;
+    const resolver = this.#isConcerned ? this.#resolverIn(routes) : null;
     if (resolver === null) return null;
     const candidates = this.#affinity.candidatesFor(routes, this.#request, this.#source);
     const own = signedIn.length === 0 ? null : addressesOf(candidates, signedIn);
@@ -247,7 +247,7 @@ export class NodeAffinityRequest {
     const routes = this.#source.cluster.table;
     const own = ownCookie(head, this.#source);
     if (routes === null || (this.#resolver === null && !hasOtherCookie(head, own))) return;
-    const resolver = this.#visitorIn(routes);
+    const resolver = this.#resolverIn(routes);
     if (resolver === null) return;
     // Each view has objects of its own for its members.
     if (this.#member?.id !== member.id || this.#member.incarnation !== member.incarnation)
@@ -278,7 +278,7 @@ export class NodeAffinityRequest {
     this.#affinity.tell();
   }
 
-  #visitorIn(routes: RoutingTable): AffinityResolver | null {
+  #resolverIn(routes: RoutingTable): AffinityResolver | null {
     const pins = this.#affinity.pinsFor(routes);
     if (this.#resolver !== null || pins === null) return this.#resolver;
     this.#resolver = new AffinityResolver(pins, this.#request.visit, Date.now());

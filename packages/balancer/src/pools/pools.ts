@@ -117,19 +117,19 @@ export class Pools {
   guide(
     to: string,
     host: string,
-    visit: AffinityRequest,
+    affinityRequest: AffinityRequest,
   ): { readonly cookies: readonly string[]; readonly path: string } | null {
     const [, name, place = ''] = /^([^/]+)\/(.+)$/.exec(to) ?? [];
     const pool = this.#served.find((one) => one.name === name);
     const path = pool?.paths[0] ?? '/';
     if (pool === undefined || this.choose({ host, path }) !== pool) return null;
-    const cookies = followPoolLink(pool.pins, place, pool.upstreams, visit, choiceInputsNow());
+    const cookies = followPoolLink(pool.pins, place, pool.upstreams, affinityRequest, choiceInputsNow());
     return cookies && { cookies, path };
   }
 
   /** The Set-Cookie lines that undo a user's pin links. */
-  release(visit: AffinityRequest): readonly string[] {
-    return this.#served.flatMap(({ pins }) => pins.link.end(visit) ?? []);
+  release(affinityRequest: AffinityRequest): readonly string[] {
+    return this.#served.flatMap(({ pins }) => pins.link.end(affinityRequest) ?? []);
   }
 
   get isServing(): boolean {

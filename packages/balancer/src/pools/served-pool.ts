@@ -165,7 +165,7 @@ function planVerification(plan: PoolPlan, log: Pick<Logger, 'error'>): TlsVerifi
     const { rejectUnauthorized, ...trust } = trustOf(plan);
     return { rejectUnauthorized, secureContext: createSecureContext(trust) };
   } catch (error) {
-    log.error({ pool: plan.name, err: error }, 'upstreams are verified by the usual certificates alone');
+    log.error({ pool: plan.name, err: error }, 'upstreams are verified with the default CA certificates only');
     return { rejectUnauthorized: true, secureContext: createSecureContext() };
   }
 }

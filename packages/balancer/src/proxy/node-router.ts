@@ -55,7 +55,7 @@ export type SendToNode<To> = (
   note: AttemptInfo,
   listener: AttemptListener,
   request: RequestContext,
-  visit: NodeAffinityRequest | null,
+  affinityRequest: NodeAffinityRequest | null,
 ) => void;
 
 const nowhere: readonly Member[] = [];
@@ -68,7 +68,7 @@ export class NodeRouter<To extends NodeEndpoint> implements Router {
   readonly #request: RequestContext;
   readonly #send: SendToNode<To>;
   /** Session affinity for a user without a session of Limpet; null: the request is the balancer's own. */
-  readonly #visit: NodeAffinityRequest | null;
+  readonly #affinityRequest: NodeAffinityRequest | null;
   readonly #route: string;
   /** The node of the present attempt, and the view by which it was chosen. */
   #upstream: To | null = null;
@@ -89,12 +89,12 @@ export class NodeRouter<To extends NodeEndpoint> implements Router {
     context: NodeContext<To>,
     request: RequestContext,
     send: SendToNode<To>,
-    visit: NodeAffinityRequest | null,
+    affinityRequest: NodeAffinityRequest | null,
   ) {
     this.#context = context;
     this.#request = request;
     this.#send = send;
-    this.#visit = visit;
+    this.#affinityRequest = affinityRequest;
     this.#route = CrashSuspects.route(request.head.method, request.head.path);
   }
 
@@ -117,11 +117,11 @@ export class NodeRouter<To extends NodeEndpoint> implements Router {
     // Above 1 the worker checks the session's request log before it runs anything, so attempts at which nothing ran do not count.
     const attempt = prior === null ? 1 : runs + 1;
     const note = { view: this.#view, attempt, prior, deadlineMs: waitBudget.leftMs };
-    this.#send(this.#upstream, note, listener, this.#request, this.#visit);
+    this.#send(this.#upstream, note, listener, this.#request, this.#affinityRequest);
   }
 
   served(body: BodyChunk | undefined): void {
-    this.#visit?.readBody(body);
+    this.#affinityRequest?.readBody(body);
     this.#context.suspects.served(this.#route, this.#request.session);
   }
 
@@ -161,7 +161,7 @@ export class NodeRouter<To extends NodeEndpoint> implements Router {
 
   /** Only one node has this user's state. */
   get #isHeld(): boolean {
-    return this.#request.session !== null || this.#visit?.isHeld === true;
+    return this.#request.session !== null || this.#affinityRequest?.isHeld === true;
   }
 
   get #waits(): RetryDelay {
@@ -192,7 +192,7 @@ export class NodeRouter<To extends NodeEndpoint> implements Router {
 
   #pickWithoutSession(table: RoutingTable): Member | null {
     const signedIn = this.#findSignedIn(table.view);
-    const known = this.#visit?.place(table, this.#avoid, signedIn) ?? signedIn[0] ?? null;
+    const known = this.#affinityRequest?.place(table, this.#avoid, signedIn) ?? signedIn[0] ?? null;
     if (known !== null) return known;
     const draws: [number, number] = [Math.random(), Math.random()];
     const inFlight = (member: Member) => this.#context.upstreams.inFlight(member);

@@ -26,20 +26,20 @@ export class NodeTarget implements UpstreamTarget {
   readonly #request: RequestContext;
   readonly #upstream: NodeConnections;
   readonly #note: AttemptInfo;
-  readonly #visit: NodeAffinityRequest | null;
+  readonly #affinityRequest: NodeAffinityRequest | null;
   readonly admits = true;
 
-  /** `visit`: null for an internal request. */
+  /** `affinityRequest`: null for an internal request. */
   constructor(
     request: RequestContext,
     upstream: NodeConnections,
     note: AttemptInfo,
-    visit: NodeAffinityRequest | null,
+    affinityRequest: NodeAffinityRequest | null,
   ) {
     this.#request = request;
     this.#upstream = upstream;
     this.#note = note;
-    this.#visit = visit;
+    this.#affinityRequest = affinityRequest;
   }
 
   get connections(): UpstreamTarget['connections'] {
@@ -59,8 +59,8 @@ export class NodeTarget implements UpstreamTarget {
   }
 
   read(head: ResponseHead): ResponseHead {
-    this.#visit?.read(head, this.#upstream.member);
-    const setCookie = this.#visit?.isOfOtherVersion ? null : (this.#request.greeting?.setCookie ?? null);
+    this.#affinityRequest?.read(head, this.#upstream.member);
+    const setCookie = this.#affinityRequest?.isOfOtherVersion ? null : (this.#request.greeting?.setCookie ?? null);
     if (setCookie === null || !head.isFinal) return head;
     // A shared cache would give the cookie to all users. The client's next request is assigned a version again.
     if (!isForSharedCaches(head.fields.all('cache-control').join())) head.addCookies([setCookie]);

@@ -26,17 +26,17 @@ export async function followLink(
   const link = settings === null ? null : parsePinLink(path, settings.macKeys, Date.now());
   if (settings === null || link === null) return refuse('LIMPET_LINK_ENDED');
   const { to } = link;
-  const visit = affinityRequestOf(head);
+  const affinityRequest = affinityRequestOf(head);
   if (to.kind === 'upstream') {
-    const way = pools.guide(to.name, head.host, visit);
+    const way = pools.guide(to.name, head.host, affinityRequest);
     return way === null ? refuse('LIMPET_LINK_CLOSED') : sendOn(down, way.cookies, way.path);
   }
   if (!isThere(to, cluster)) return refuse('LIMPET_LINK_ENDED');
-  const released = to.kind === 'home' ? pools.release(visit) : [];
+  const released = to.kind === 'home' ? pools.release(affinityRequest) : [];
   const session = findSession(head.sessionHeader, head.cookie, settings);
   if (session === null) {
     if (to.kind === 'node') return refuse('LIMPET_LINK_TOO_EARLY');
-    const pin = to.kind === 'version' ? settings.versions.pin(visit, to.name, choiceInputsNow()) : null;
+    const pin = to.kind === 'version' ? settings.versions.pin(affinityRequest, to.name, choiceInputsNow()) : null;
     return sendOn(down, [...released, ...(pin === null ? [] : [pin])]);
   }
   const family = familyOf(session);

@@ -185,7 +185,7 @@ export class PoolRouter implements Router {
       prior: this.#request.prior,
     });
     const { id: request, node } = this.#request;
-    this.#context.log.debug({ request, node, end: end.kind, why, next: next.kind }, 'an attempt brought no answer');
+    this.#context.log.debug({ request, node, end: end.kind, why, next: next.kind }, 'an attempt got no response');
     if (next.kind === 'cut') return next;
     if (next.kind === 'respond') return end.kind === 'malformed' ? refusedResult(next) : failureResult(next);
     this.#request.prior = next.prior;

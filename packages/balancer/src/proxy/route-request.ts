@@ -41,5 +41,5 @@ function forward(
   new Forwarder(context, request, router, listener).start();
 }
 
-export const sendToNode: SendToNode<NodeConnections> = (upstream, note, listener, request, visit) =>
-  exchange(request, new NodeTarget(request, upstream, note, visit), listener);
+export const sendToNode: SendToNode<NodeConnections> = (upstream, note, listener, request, affinityRequest) =>
+  exchange(request, new NodeTarget(request, upstream, note, affinityRequest), listener);

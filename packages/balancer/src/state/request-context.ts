@@ -60,7 +60,7 @@ export class RequestContext {
 
   /** `session` and those that the client has sent after it. */
   #sessions: readonly SessionId[];
-  #visit: AffinityRequest | null = null;
+  #affinityRequest: AffinityRequest | null = null;
 
   constructor(
     settings: BalancerSettings,
@@ -86,8 +86,8 @@ export class RequestContext {
 
   /** The request as the rules of session affinity read it. */
   get visit(): AffinityRequest {
-    this.#visit ??= affinityRequestOf(this.head, this.cache.affinity);
-    return this.#visit;
+    this.#affinityRequest ??= affinityRequestOf(this.head, this.cache.affinity);
+    return this.#affinityRequest;
   }
 
   get hasOtherSessions(): boolean {
@@ -98,7 +98,7 @@ export class RequestContext {
   skipSession(): void {
     if (this.session === null || !this.hasOtherSessions) return;
     this.head = withoutCookie(this.head, this.session);
-    this.#visit = null;
+    this.#affinityRequest = null;
     this.#sessions = this.#sessions.slice(1);
     this.session = this.#sessions[0] ?? null;
   }

@@ -66,7 +66,7 @@ export class ResponseReader {
     let bytes = this.#partial === null ? piece : Buffer.concat([this.#partial, piece]);
     this.#partial = null;
     while (bytes.length > 0) {
-      if (this.#part === 'over') return 'bytes behind an answer';
+      if (this.#part === 'over') return 'bytes after the end of a response';
       const taken = this.#take(bytes);
       if (typeof taken === 'string') return taken;
       if (taken === 0) {
@@ -179,10 +179,10 @@ export function readAnyResponse(method: string, bytes: Buffer): ReceivedHead | s
   const line = statusLine.exec(lineEnd === -1 ? text : text.slice(0, lineEnd));
   if (line === null) return 'no status line';
   const lines = lineEnd === -1 ? [] : readLines(text, lineEnd + 2);
-  if (lines === null) return 'a header line that is none';
+  if (lines === null) return 'an invalid header line';
   const status = Number(line[1]);
   // The balancer never asks for these: what follows them may be meant for another request.
-  if (status === 100 || status === 101) return `a ${status} that nobody asked for`;
+  if (status === 100 || status === 101) return `a ${status} that was not requested`;
   const lengths = valuesOf(lines, 'content-length');
   const codings = valuesOf(lines, 'transfer-encoding');
   const framing = frameResponse(method, status, lengths, codings);

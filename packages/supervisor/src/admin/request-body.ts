@@ -22,6 +22,6 @@ export async function readBody(req: IncomingMessage): Promise<unknown> {
   try {
     return JSON.parse(Buffer.concat(parts).toString());
   } catch {
-    throw new LimpetError('LIMPET_BAD_REQUEST', { what: 'the body is no JSON' });
+    throw new LimpetError('LIMPET_BAD_REQUEST', { what: 'the body is not valid JSON' });
   }
 }

@@ -98,7 +98,7 @@ function targetOf(target = '/'): URL {
   // With a host in front: `//evil.example/` is a path here, not another server.
   const url = target.startsWith('/') ? `http://admin${target}` : '';
   if (URL.canParse(url)) return new URL(url);
-  throw new LimpetError('LIMPET_BAD_REQUEST', { what: 'the target is no path' });
+  throw new LimpetError('LIMPET_BAD_REQUEST', { what: 'the target is not a path' });
 }
 
 /** A reconnecting browser sends Last-Event-ID. A page that has fetched the timeline uses the query parameter. */

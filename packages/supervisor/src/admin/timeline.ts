@@ -140,6 +140,6 @@ function describeRecovery({ node, lost, servedAfterMs, copiesAfterMs, backAfterM
     ...after('takeover complete', copiesAfterMs),
     ...after('back', backAfterMs),
   ];
-  const failoverHandler = lost === null || lost === 0 ? [] : [`${sessionsOf(lost)} lost`];
-  return `${node}: ${[...failoverHandler, ...times].join(', ') || 'nothing more is known'}`;
+  const losses = lost === null || lost === 0 ? [] : [`${sessionsOf(lost)} lost`];
+  return `${node}: ${[...losses, ...times].join(', ') || 'nothing more is known'}`;
 }

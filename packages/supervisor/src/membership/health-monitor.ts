@@ -56,15 +56,15 @@ export class HealthMonitor {
   }
 
   async #observe(node: NodeId, incarnation: number): Promise<void> {
-    const life = this.#parts.workers.lifeOf(node, incarnation)?.life;
-    if (life === undefined || performance.now() < (this.#observeAt.get(life) ?? 0)) return;
-    this.#observeAt.set(life, Number.POSITIVE_INFINITY);
-    const { pid } = life.running;
+    const worker = this.#parts.workers.lifeOf(node, incarnation)?.life;
+    if (worker === undefined || performance.now() < (this.#observeAt.get(worker) ?? 0)) return;
+    this.#observeAt.set(worker, Number.POSITIVE_INFINITY);
+    const { pid } = worker.running;
     const stopped = await isStopped(pid);
     // Reading the socket table is slow on a busy machine, and a debugger does not protect a stopped process.
-    const inspected = !stopped && (await isListening(pid, life.debuggerPort ?? debuggerPortDefault));
+    const inspected = !stopped && (await isListening(pid, worker.debuggerPort ?? debuggerPortDefault));
     this.step({ kind: 'observed', node, incarnation, isStopped: stopped, inspected });
-    this.#observeAt.set(life, performance.now() + observeMs);
+    this.#observeAt.set(worker, performance.now() + observeMs);
   }
 
   step(event: HealthEvent): void {
@@ -99,7 +99,7 @@ export class HealthMonitor {
         this.#say(effect, `${node} is suspect, it gets no new sessions: ${silence(effect.clock, effect.silentMs)}`);
         return;
       case 'cleared':
-        this.#say(effect, `${node} is well again`);
+        this.#say(effect, `${node} is healthy again`);
         return;
       case 'spared':
         this.#say(effect, `${node} is not killed, ${guards[effect.guard]}: ${silence(effect.clock, effect.silentMs)}`);
@@ -137,8 +137,8 @@ function silence(clock: SilenceCause, ms: number): string {
 
 const guards: { readonly [guard in KillGuard]: string } = {
   inspector: 'a debugger is open',
-  machine: 'several were silent at once, so the machine is slow',
+  machine: 'several nodes were silent at once, so the machine is slow',
   another: 'another node is being killed',
-  last: 'there is no other',
+  last: 'there is no other node',
   custody: 'its sessions have no buddy and would end with it',
 };

@@ -83,6 +83,6 @@ function differenceOf(before: Overrides, now: Overrides): ListDiff {
 
 function applied(before: Overrides, [gone, added]: ListDiff): Overrides {
   if (gone.length === 0 && added.length === 0) return before;
-  const environment = new Set(gone);
-  return [...before.filter((_, place) => !environment.has(place)), ...added];
+  const removed = new Set(gone);
+  return [...before.filter((_, place) => !removed.has(place)), ...added];
 }

@@ -10,12 +10,12 @@ export class TrafficTotals {
   readonly #present = new Map<string, BalancerCounters>();
 
   take(balancer: string, incarnation: number, nodes: BalancerCounters): void {
-    let lives = this.#totals.get(balancer);
-    if (lives === undefined) {
-      lives = new CumulativeTotals<BalancerCounters>([], addTallies);
-      this.#totals.set(balancer, lives);
+    let totals = this.#totals.get(balancer);
+    if (totals === undefined) {
+      totals = new CumulativeTotals<BalancerCounters>([], addTallies);
+      this.#totals.set(balancer, totals);
     }
-    lives.take(incarnation, nodes);
+    totals.take(incarnation, nodes);
     this.#present.set(balancer, nodes);
   }
 

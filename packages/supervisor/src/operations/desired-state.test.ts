@@ -73,5 +73,5 @@ test('wishes: a disk that takes nothing is said, and the wish holds for this sup
   );
   totals.change({ weights: { n1: 2 } });
   expect(totals.now.weights).toEqual({ n1: 2 });
-  expect(troubles).toEqual(Array(2).fill(expect.stringMatching(/cannot be written down.*ENOENT/)));
+  expect(troubles).toEqual(Array(2).fill(expect.stringMatching(/cannot be saved.*ENOENT/)));
 });

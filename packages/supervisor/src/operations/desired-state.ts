@@ -99,7 +99,7 @@ function writeDesiredState(path: string, desiredState: DesiredState): string | n
     replaceFile(path, `${JSON.stringify(desiredState)}\n`, false);
     return null;
   } catch (error) {
-    return `what was asked of the nodes cannot be written down, a later supervisor will not know of it: ${reasonOf(error)}`;
+    return `the desired state of the nodes cannot be saved, so a later supervisor will not restore it: ${reasonOf(error)}`;
   }
 }
 

@@ -179,13 +179,13 @@ export class Operations {
     if (life === null) throw new LimpetError('LIMPET_NODE_DOWN', { node: id });
     life.running.kill(paused ? 'SIGSTOP' : 'SIGCONT');
     life.paused = paused;
-    this.#say(id, paused ? 'pause' : 'resume', paused ? `${id} is paused (SIGSTOP)` : `${id} goes on (SIGCONT)`);
+    this.#say(id, paused ? 'pause' : 'resume', paused ? `${id} is paused (SIGSTOP)` : `${id} is resumed (SIGCONT)`);
   }
 
   /** Throws if the cluster runs no app. */
   checkApp(what: string): void {
     if (this.#parts.times.app !== null) return;
-    const why = `there is nothing to ${what}: this cluster runs no app, its upstreams are programs of their own`;
+    const why = `there is nothing to ${what}: this cluster runs no app, its upstreams are external`;
     throw new LimpetError('LIMPET_BAD_COMMAND', { why });
   }
 
@@ -218,7 +218,7 @@ export class Operations {
     }
     this.#restarting = null;
     this.#dropRestart(node);
-    this.#parts.warn(`${node} is not restarted: without it nobody would serve`);
+    this.#parts.warn(`${node} is not restarted: no other node would serve requests`);
   }
 
   async #restartOnly(slot: NodeSlot): Promise<void> {
@@ -276,7 +276,7 @@ export class Operations {
       this.#parts.loop.step({ kind: 'undrain', node: slot.id });
     }
     if (!this.#isAsked(slot.id)) this.#parts.workers.remove(slot);
-    if (!this.wants(slot.id)) this.#say(slot.id, 'down', `${slot.id} is down, as was asked`);
+    if (!this.wants(slot.id)) this.#say(slot.id, 'down', `${slot.id} is down, as requested`);
     this.advance();
   }
 

@@ -34,7 +34,7 @@ export class SingleNodeRestart {
   }
 
   /** Resolves when its process has ended and the next one may load the sessions. Rejects when the view file cannot be written. */
-  async end({ id }: NodeSlot, life: WorkerProcess): Promise<void> {
+  async end({ id }: NodeSlot, worker: WorkerProcess): Promise<void> {
     const { options, views, loop, control, environment } = this.#parts;
     const homing = loop.view?.homing;
     // The next process is the first of a new term, as after a full stop: it takes the sessions from the retired logs.
@@ -43,10 +43,10 @@ export class SingleNodeRestart {
     loop.begin(term, null);
     loop.step({ kind: 'want', nodes: [id] });
     if (homing !== undefined) loop.step({ kind: 'home', homing });
-    life.leaving = true;
-    clearTimeout(life.timer);
+    worker.leaving = true;
+    clearTimeout(worker.timer);
     const times = { spreadMs: options.drainMs, ownEndMs: options.app?.ownEndMs ?? 0, flushes: true };
-    await stopProcesses([{ name: id, running: life.running }], 'app', control, options.drainMs, times);
+    await stopProcesses([{ name: id, running: worker.running }], 'app', control, options.drainMs, times);
     // The next process opens the logs after its welcome, which cannot have been sent yet.
     if (environment.sessionLog !== null) retireLogs(environment.sessionLog.path, term);
   }

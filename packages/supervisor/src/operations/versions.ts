@@ -122,7 +122,7 @@ export class Versions {
     const [{ name: from }] = this.all;
     this.#parts.operations.arrange([...this.all, version], { lastArm: version.arm });
     this.#begin({ from, to: version.name, overMs, sinceMs: null, part: 0 });
-    this.#say(`${version.name} starts on ${version.nodes.join(' ')} and is to take the place of ${from}`);
+    this.#say(`${version.name} starts on ${version.nodes.join(' ')} and will replace ${from}`);
     return version;
   }
 
@@ -136,7 +136,7 @@ export class Versions {
 
   /** Sends all users of a version back to the main one; then its nodes end. */
   recall(name: string): void {
-    this.#recall(this.#find(name), ownReason('as was asked'));
+    this.#recall(this.#find(name), ownReason('as requested'));
   }
 
   /** Pins the user's sessions to the target; `home` removes the pin. Throws LIMPET_BAD_COMMAND. */
@@ -158,7 +158,7 @@ export class Versions {
       const youngest = Date.now() - this.#parts.options.absoluteMs;
       const alive = others.filter(({ since }) => since > youngest);
       if (alive.length >= overridesMax) {
-        throw refuse(`${overridesMax} users are put somewhere already: take some back with --to home`);
+        throw refuse(`${overridesMax} users already have a placement override: remove some with --to home`);
       }
       this.#exceptions = [...alive, { family, ...place, since: Date.now() }];
     } else this.#exceptions = others;
@@ -204,7 +204,7 @@ export class Versions {
     const number = Math.max(...this.all.map((one) => Number(/^v(\d{1,6})$/.exec(one.name)?.[1] ?? 0))) + 1;
     const called = name ?? `v${number}`;
     if (!isVersionName(called))
-      throw refuse(`"${called}" is no name of a version: letters, digits, dot, dash, 32 at most`);
+      throw refuse(`"${called}" is not a valid version name: use letters, digits, dot, dash, 32 at most`);
     if (this.all.some((one) => one.name === called)) throw refuse(`there is a version ${called} already`);
     if (this.all.length >= versionsMax) throw refuse(`there are ${versionsMax} versions already: recall one`);
     const nodes = count ?? this.all[0].nodes.length;
@@ -234,7 +234,8 @@ export class Versions {
   /** Throws for the main version. */
   #find(name: string): AppVersion {
     const version = this.#versionOf(name);
-    if (version === this.all[0]) throw refuse(`${name} is the main version: it has whoever is sent to no other`);
+    if (version === this.all[0])
+      throw refuse(`${name} is the main version: it gets all users that no other version gets`);
     return version;
   }
 

@@ -23,15 +23,13 @@ export interface ShownSession extends Omit<HeavySession, 'id'> {
 export async function findHeaviest(workerQuery: WorkerQuery, body: unknown): Promise<HeaviestResult> {
   const { count, ids } = Object(body) as { readonly count?: unknown; readonly ids?: unknown };
   const wanted = Number.isInteger(count) ? Math.min(Math.max(Number(count), 1), countMax) : countDefault;
-  const queryHandler = await Promise.all(
-    workerQuery.ask((sequence) => ({ kind: 'heaviest', sequence, count: wanted })),
-  );
-  const sessions = queryHandler.flatMap(({ node, answer }) =>
+  const results = await Promise.all(workerQuery.ask((sequence) => ({ kind: 'heaviest', sequence, count: wanted })));
+  const sessions = results.flatMap(({ node, answer }) =>
     (answer?.kind === 'heaviest' ? answer.sessions : []).map(
       ({ id, ...session }): ShownSession => ({ hash: shortHash(id), node, ...session, ...(ids === true && { id }) }),
     ),
   );
   sessions.sort((a, b) => b.bytes - a.bytes);
-  const silent = queryHandler.filter(({ answer }) => answer === null).map(({ node }) => node);
+  const silent = results.filter(({ answer }) => answer === null).map(({ node }) => node);
   return { sessions: sessions.slice(0, wanted), silent };
 }

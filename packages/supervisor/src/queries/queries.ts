@@ -109,7 +109,7 @@ export function readSessionName(body: unknown, cookieName: string): string {
   const name = typeof written === 'string' ? findId(written, cookieName) : null;
   if (name !== null && /^(?:[0-9a-f]{8}|[\w-]{40})$/.test(name)) return name;
   throw new LimpetError('LIMPET_BAD_COMMAND', {
-    why: 'a session goes by its id or by its short hash, 8 hexadecimal digits',
+    why: 'a session is identified by its id or by its short hash, 8 hexadecimal digits',
   });
 }
 

@@ -45,7 +45,7 @@ export function queryVersions(question: VersionQuery, body: unknown, holders: Ve
 /** Creates the path of a signed pin link. */
 function queryLink(to: PinTarget, forMs: number, { macKeys: [signing] }: Keys): { path: string } {
   if (signing === undefined) throw new Error('broken invariant: there is no key');
-  if (!(forMs > 0 && forMs <= linkMsMax)) throw refuse('a link leads somewhere for 30 days at most');
+  if (!(forMs > 0 && forMs <= linkMsMax)) throw refuse('a link is valid for 30 days at most');
   return { path: formatPinLink({ to, untilMs: Date.now() + forMs }, sipKey(signing)) };
 }
 

@@ -86,7 +86,7 @@ async function findSource({ options, run, newest, emit }: LoadParts): Promise<Lo
   }
   const files = options.keepSessions ? findSavedFiles(run.saved, newest, emit) : [];
   if (newest === null && files.length > 0 && hasSessionLog(options)) {
-    const message = `there are saved sessions in ${run.saved} and no readable view file: whether they are the last state cannot be told`;
+    const message = `there are saved sessions in ${run.saved} and no readable view file: they may be out of date`;
     emit({ kind: 'warning', message });
   }
   return { left: null, files };

@@ -144,7 +144,7 @@ export function writeOptions(path: string, recorded: RecordedOptions): string | 
     replaceFile(path, `${JSON.stringify(recorded)}\n`, false);
     return null;
   } catch (error) {
-    return `what the cluster was started with cannot be written down, a later start cannot compare it: ${reasonOf(error)}`;
+    return `the cluster's start options cannot be saved, so a later start cannot compare them: ${reasonOf(error)}`;
   }
 }
 

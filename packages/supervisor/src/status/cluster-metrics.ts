@@ -84,9 +84,9 @@ export class ClusterMetrics implements ClusterTotals {
     const { use, work } = stats;
     if (use === undefined || work === undefined) return;
     this.#use(name, use);
-    const lives = this.#works.get(name) ?? new CumulativeTotals(noWork, addWork);
-    this.#works.set(name, lives);
-    lives.take(incarnation, work);
+    const totals = this.#works.get(name) ?? new CumulativeTotals(noWork, addWork);
+    this.#works.set(name, totals);
+    totals.take(incarnation, work);
   }
 
   /** Drops the gauges of a process that has ended, and keeps its counters. */

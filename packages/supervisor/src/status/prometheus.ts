@@ -123,14 +123,14 @@ export const metrics: { readonly [name: string]: Metric } = {
     ),
   ),
   limpet_response_latency_seconds: spread(
-    'Time from the head of a request until its answer begins.',
+    'Time from the head of a request until its response begins.',
     latencyBoundsMs,
     1_000,
     ({ nodes }) => nodes.map((tally) => [nodeOf(tally), tally.latency]),
   ),
   limpet_requests_in_flight: plain(
     'gauge',
-    'Requests that are not over.',
+    'Requests in flight.',
     ofNodes(({ inFlight }) => inFlight),
   ),
   limpet_websockets: plain(
@@ -212,12 +212,12 @@ export const metrics: { readonly [name: string]: Metric } = {
   ),
   limpet_unheld_sessions_total: plain(
     'counter',
-    'Sessions that users came back for and nobody held: lost, or ended long before.',
+    'Sessions that were requested but that no node had: lost, or ended long before.',
     ofCluster(({ unheld }) => unheld),
   ),
   limpet_repository_refused_total: plain(
     'counter',
-    'Requests refused, or left in the dark, because the repository of sessions did not answer.',
+    'Requests refused, or with an unknown outcome, because the session store did not respond.',
     atRepository(({ refused }) => refused),
   ),
   limpet_repository_restored_total: plain(
@@ -245,7 +245,7 @@ export const metrics: { readonly [name: string]: Metric } = {
     'Number of the view within its term.',
     ofCluster(({ view }) => view?.number ?? 0),
   ),
-  limpet_node_up: plain('gauge', '1 while the node is a member and well.', ({ status }) =>
+  limpet_node_up: plain('gauge', '1 while the node is a healthy member.', ({ status }) =>
     status.nodes.map(({ id, health }) => [{ node: id }, Number(health === 'alive')]),
   ),
   limpet_upstream_up: plain(
@@ -255,17 +255,17 @@ export const metrics: { readonly [name: string]: Metric } = {
   ),
   limpet_upstream_share: plain(
     'gauge',
-    'Part of its weight that counts for newcomers: 0 to 1.',
+    'Part of its weight that counts for new clients: 0 to 1.',
     ofUpstreams(({ health, mode, warmth }) => [[{}, health === 'up' && mode === 'serve' ? warmth : 0]]),
   ),
   limpet_upstream_requests_total: plain(
     'counter',
-    'Requests sent to the upstream of a pool, by what came of them.',
+    'Requests sent to the upstream of a pool, by outcome.',
     ofUpstreams(({ requests }) => Object.entries(requests).map(([outcome, count]) => [{ outcome }, count])),
   ),
   limpet_upstream_requests_in_flight: plain(
     'gauge',
-    'Requests that are not over at the upstream of a pool.',
+    'Requests in flight at the upstream of a pool.',
     ofUpstreams(({ inFlight }) => [[{}, inFlight]]),
   ),
   limpet_upstream_moved_total: plain(

@@ -36,9 +36,9 @@ export interface TakeoverParts {
  * nothing has been changed.
  */
 export async function takeOver(parts: TakeoverParts, refusal: () => Error): Promise<Takeover> {
-  const greetings = new TakeoverHandshakes(parts, refusal);
-  await parts.control.open(parts.environment.sockets, greetings);
-  return greetings.done;
+  const handshakes = new TakeoverHandshakes(parts, refusal);
+  await parts.control.open(parts.environment.sockets, handshakes);
+  return handshakes.done;
 }
 
 class TakeoverHandshakes implements ControlHooks {

@@ -77,7 +77,7 @@ export class Drains {
       replaceFile(this.#path, `${JSON.stringify(all)}\n`, false);
     } catch (error) {
       this.#warn(
-        `what was asked of the upstreams cannot be written down, a later supervisor will not know of it: ${reasonOf(error)}`,
+        `the desired state of the upstreams cannot be saved, so a later supervisor will not restore it: ${reasonOf(error)}`,
       );
     }
   }

@@ -144,7 +144,7 @@ describe('upstreams', () => {
     upstreams.report({ name: 'b1' }, [{ ...seen, served: 1, users: [7] }]);
     upstreams.drain('n1', 60_000);
     await until(look, 'n1 up off, n2 up serve');
-    expect(said.at(-1)).toBe('n1 is drained: nobody is left there');
+    expect(said.at(-1)).toBe('n1 is drained: it has no users left');
     await until(open(pools).look, 'n1 up off, n2 up serve');
   });
 
@@ -219,7 +219,7 @@ describe('upstreams', () => {
     const { look, said, upstreams } = open([await planVersions()]);
     await until(look, 'n1 up serve, n2 up serve, n3 up serve');
     for (const [name, why] of [
-      ['main', 'default/main has whoever is sent to no other version'],
+      ['main', 'default/main gets all users that no other version gets'],
       ['n2', 'default/n2 is an upstream'],
       ['v3', 'there is no "v3"; in pools there is default/n1, default/main, default/n2, default/v2, default/n3'],
     ] as const) {

@@ -169,7 +169,7 @@ export class Upstreams {
     const own = this.#all.filter(({ pool, version }) => `${pool}/${version}` === place);
     const [first] = own;
     if (first === undefined) throw refuse(`${place} is an upstream: limpet drain takes it out`);
-    if (first.version === mainVersion) throw refuse(`${place} has whoever is sent to no other version`);
+    if (first.version === mainVersion) throw refuse(`${place} gets all users that no other version gets`);
     const names = own.map((one) => one.name);
     this.#checkOthers(first, names);
     for (const upstream of own) {
@@ -246,7 +246,7 @@ export class Upstreams {
     const users = ledger.users.count(performance.now());
     this.#drains.finish(upstream);
     ledger.users.restart(performance.now());
-    const how = users === 0 ? 'nobody is left there' : `its time is over, and ${users} of its users go elsewhere`;
+    const how = users === 0 ? 'it has no users left' : `its time is over, and ${users} of its users go elsewhere`;
     this.#operate(upstream, 'drained', `${name} is drained: ${how}`);
   }
 
