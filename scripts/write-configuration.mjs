@@ -6,7 +6,7 @@ import { clientLimitOptions } from '../packages/limpet/dist/options/client-limit
 import { configSchema } from '../packages/limpet/dist/options/config-schema.js';
 import { lifecycleOptions } from '../packages/limpet/dist/options/lifecycle-options.js';
 import { logOptions } from '../packages/limpet/dist/options/log-options.js';
-import { environmentOf, flagOf, options } from '../packages/limpet/dist/options/options.js';
+import { environmentOf, flagOf, namesOf, options } from '../packages/limpet/dist/options/options.js';
 import { presetValues } from '../packages/limpet/dist/options/presets.js';
 import { sessionLimitOptions } from '../packages/limpet/dist/options/session-limit-options.js';
 import { healthCheckShape } from '../packages/limpet/dist/options/upstreams/health-check-options.js';
@@ -39,7 +39,10 @@ function table(fields, names) {
   return `| name | default | allowed | what it does |\n|---|---|---|---|\n${rows.join('\n')}`;
 }
 
-const threeNames = (name) => `${code(name)}<br>${code(flagOf(name))}<br>${code(environmentOf(name))}`;
+const threeNames = (name) =>
+  namesOf(name)
+    .map((one) => [one, flagOf(one), environmentOf(one)].map(code).join('<br>'))
+    .join('<br>or<br>');
 const oneName = (name) => code(name);
 
 const presetTable = () => {
@@ -60,9 +63,12 @@ export const configurationPage = () => `# Configuration
 
 This page is written by \`npm run docs:configuration\` from the table that the commands read; a test compares the two.
 
-Every option has one name, in three spellings: \`adminPort\` in the configuration file, \`--admin-port\` on the command line,
+Every option has a name in three spellings: \`adminPort\` in the configuration file, \`--admin-port\` on the command line,
 \`LIMPET_ADMIN_PORT\` in the environment. The command line goes before the environment, that before the file, and the file before
 a [preset](#presets). What is given nowhere has its default.
+
+A few options have two names, such as \`hangTimeout\` and \`hangKill\`. A file may use only one of them; among flags or variables the first in the
+table wins. The output of commands uses the second.
 
 \`limpet check\` prints every setting with where it comes from, and starts nothing. It refuses what a start would refuse, certificates, keys,
 secrets and environment files included. What is wrong is reported all at once:

@@ -7,7 +7,7 @@ import { TourOutput, time } from './tour/output.ts';
 /** `npm run tour`: starts a cluster and shows what a customer sees when nodes die. */
 async function main(stage: TourOutput, bank: TourCluster): Promise<void> {
   const from = performance.now();
-  stage.line('Limpet keeps sessions in the memory of the processes that run your app, each in two of them.');
+  stage.line('Limpet keeps sessions in the memory of the processes that run your app, and logs every change.');
   stage.line('This tour ends those processes. All of it happens now, on this machine; every figure is measured.');
   await stage.chapter('A small bank opens');
   await bank.open();

@@ -26,7 +26,7 @@ import { top } from './commands/top.ts';
 import { undrain } from './commands/undrain.ts';
 import { weight } from './commands/weight.ts';
 import { why } from './commands/why.ts';
-import { flagOf, options } from './options/options.ts';
+import { flagOf, namesOf, options } from './options/options.ts';
 import { type FlagKind, parseArguments } from './parsing/arguments.ts';
 import type { OptionReader } from './parsing/reader.ts';
 import { assertPlatform } from './start/assert-platform.ts';
@@ -134,7 +134,9 @@ function knownFlags(command: Command): ReadonlyMap<string, FlagKind> {
   return new Map<string, FlagKind>([
     ['--help', 'switch'],
     ...command.flags.map(({ flag, kind }) => [flag, kind] as const),
-    ...command.options.map((name) => [flagOf(name), kindOf(options[name].reader)] as const),
+    ...command.options.flatMap((name) =>
+      namesOf(name).map((one) => [flagOf(one), kindOf(options[name].reader)] as const),
+    ),
   ]);
 }
 

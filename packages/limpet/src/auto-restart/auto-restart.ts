@@ -45,7 +45,7 @@ export class AutoRestart {
     const what = `${step.node} uses ${Math.round(step.bytes / mib)} MiB, more than --max-memory ${most}`;
     if (step.kind === 'spare') {
       const since = `${Math.round(step.sinceMs / 1_000)} s`;
-      this.#say(`${what}, ${since} after it was started anew for that: it is left alone, the app needs more`);
+      this.#say(`${what}, ${since} after it was restarted for that: it is left alone, the app needs more`);
       return;
     }
     this.#say(`${what}: it is drained and started anew`);

@@ -63,7 +63,7 @@ export class AppWatch {
       if ([...paths].some(isSettings)) await cluster.reload();
       const [one = ''] = paths;
       const what = paths.size === 1 ? relative(this.#folder, one) : `${paths.size} files`;
-      say(`${what} changed: the nodes are started anew, one after the other`);
+      say(`${what} changed: the nodes are restarted, one after the other`);
       cluster.operations.restart(null);
     } catch (error) {
       say(`the change is not taken: ${error instanceof Error ? error.message : String(error)}`);

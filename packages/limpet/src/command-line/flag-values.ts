@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { LimpetError } from '@limpet/core';
-import { flagOf, type OptionName } from '../options/options.ts';
+import { flagOf, namesOf, type OptionName } from '../options/options.ts';
 import type { OptionReader } from '../parsing/reader.ts';
 import type { CommandFlag, Invocation } from './command.ts';
 
@@ -45,7 +45,9 @@ export function readPaths(call: Invocation, problems: string[]): readonly string
 /** The flags of `limpet start` that were given, for a cluster that the command starts itself. */
 export const passOn = (call: Invocation, names: readonly OptionName[]): readonly string[] =>
   names.flatMap((name) => {
-    const given = call.flags.get(flagOf(name));
+    const given = namesOf(name)
+      .map((one) => call.flags.get(flagOf(one)))
+      .find((values) => values !== undefined);
     return given === undefined ? [] : [flagOf(name), given.join(',')];
   });
 

@@ -1,4 +1,4 @@
-import { flagOf, optionNames, options } from '../options/options.ts';
+import { flagOf, namesOf, optionNames, options } from '../options/options.ts';
 import type { Command } from './command.ts';
 
 /** Generates the bash function from the command and option tables. */
@@ -33,11 +33,13 @@ export function formatCompletion(commands: readonly Command[]): readonly string[
 }
 
 const flagsOf = ({ flags, options: own }: Command): string =>
-  [...flags.map(({ flag }) => flag), ...own.map(flagOf), '--help'].join(' ');
+  [...flags.map(({ flag }) => flag), ...own.flatMap(namesOf).map(flagOf), '--help'].join(' ');
 
 /** Options that take one of a few words: `<buddy|memory>`. */
 const choices = (): readonly (readonly [string, string])[] =>
   optionNames.flatMap((name) => {
     const words = options[name].reader.placeholder.slice(1, -1).split('|');
-    return words.length > 1 && words[0] !== 'n' ? [[flagOf(name), words.join(' ')] as const] : [];
+    return words.length > 1 && words[0] !== 'n'
+      ? namesOf(name).map((one) => [flagOf(one), words.join(' ')] as const)
+      : [];
   });

@@ -50,7 +50,7 @@ export function formatCommandHelp(command: Command): string {
 }
 
 function formatOption(name: OptionName): string {
-  const { reader, byDefault, means, effect } = options[name];
+  const { alias, reader, byDefault, means, effect } = options[name];
   const unset = byDefault === null || byDefault === '';
   const facts = [
     unset ? 'Default: not set' : `Default: ${byDefault}`,
@@ -61,6 +61,7 @@ function formatOption(name: OptionName): string {
     means,
     effect,
     `${facts.join('; ')} [${environmentOf(name)}]`,
+    ...(alias === undefined ? [] : [`Alias: ${flagOf(alias)} [${environmentOf(alias)}]`]),
   ]);
 }
 

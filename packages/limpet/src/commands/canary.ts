@@ -38,7 +38,7 @@ async function share(call: Invocation, [version = '', percent = '']: readonly st
   const value = whole(0, 100).read(percent, call.folder);
   if (value === undefined) throw usage(`"${percent}" is no share: ${whole(0, 100).allowed}`);
   await ask(call, 'share', { version, share: value });
-  call.screen.out(`${version} gets ${value} % of the new users; whoever sees it stays`);
+  call.screen.out(`${version} gets ${value} % of the new users; its current users stay on it`);
   return 0;
 }
 

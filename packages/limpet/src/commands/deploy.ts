@@ -34,7 +34,7 @@ export const deploy: Command = {
     jsonFlag,
   ],
   examples: [
-    ['limpet deploy dist/http1/server.js', 'half a minute, with progress'],
+    ['limpet deploy dist/server.js', 'half a minute, with progress'],
     ['limpet deploy new.js --over 10m --errors 1', 'moves users slowly, and rolls back above 1 % of failed requests'],
   ],
   async run(call) {

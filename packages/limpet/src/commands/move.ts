@@ -24,8 +24,8 @@ export const move: Command = {
     await askCluster(await findRunDir(call), 'put', { session, to });
     return runToCompletion(call, {
       isDone: ({ settled, next }) => settled && next === null,
-      describe: () => 'his sessions go first, then he',
-      done: to.kind === 'home' ? 'he is where he would be without it' : `he is on ${to.name}`,
+      describe: () => 'moving the sessions of the user',
+      done: to.kind === 'home' ? 'the user is back on the default node' : `the user is on ${to.name}`,
     });
   },
 };

@@ -155,7 +155,7 @@ class Top {
           ? { question: 'undrain', words: `take ${id} in again?` }
           : { question: 'drain', words: `drain ${id}? Its ${held} are handed over, then it ends.` };
       case 'r':
-        return { question: 'restart', words: `start ${id} anew? Its ${held} are handed over before.` };
+        return { question: 'restart', words: `restart ${id}? Its ${held} are handed over first.` };
       default:
         return null;
     }

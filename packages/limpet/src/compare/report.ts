@@ -102,7 +102,7 @@ ${measured.map(({ name, means }) => `- **${name}**: ${means}.`).join('\n')}
 
 Each row was started, loaded and ended by itself, one after the other, with ${plan.nodes} nodes. ${plan.sessions} users sign in and click: of five clicks
 one writes to the session, the others look at a page whose data is in the session or else ${plan.dataMs} ms away, in a data layer that is played by a delay.
-${plan.connections} connections send one request after the other, so whoever answers sooner is asked more.
+${plan.connections} connections send one request after the other, so a faster setup gets more requests.
 
 ## Steady load
 

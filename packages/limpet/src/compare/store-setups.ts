@@ -65,7 +65,7 @@ export const storeSetups = async (plan: AppPlan): Promise<readonly BenchmarkSetu
   },
   {
     name: 'buddy',
-    means: 'Limpet, each session in the memory of two nodes, the default',
+    means: 'Limpet, each session in the memory of its node and in the session log, the default',
     hasSessions: true,
     missing: null,
     start: () => startWithStore(plan, 'buddy', null),

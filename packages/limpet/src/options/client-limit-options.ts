@@ -70,12 +70,14 @@ export const clientLimitOptions: { readonly [K in keyof ClientLimitSettings]: Op
     effect: 'Few clients send them, and the balancer drops them.',
   },
   firstByte: {
+    alias: 'connectIdleTimeout',
     reader: duration(100, hour),
     byDefault: '10s',
     means: 'A new connection is closed if it sends nothing for this long.',
     effect: 'A longer time keeps the connections that browsers open in advance.',
   },
   headTime: {
+    alias: 'headerTimeout',
     reader: duration(100, hour),
     byDefault: '10s',
     means:
@@ -103,6 +105,7 @@ export const clientLimitOptions: { readonly [K in keyof ClientLimitSettings]: Op
     effect: "Raise it for uploads that pause. Node's own server allows 5m.",
   },
   writeStall: {
+    alias: 'sendTimeout',
     reader: duration(100, 24 * hour),
     byDefault: '30s',
     means: 'A client that reads none of its pending response data for this long is disconnected.',
@@ -137,6 +140,7 @@ export const clientLimitOptions: { readonly [K in keyof ClientLimitSettings]: Op
     effect: 'A higher limit lets one session, even a stolen one, put more load on its node.',
   },
   answerTime: {
+    alias: 'responseTimeout',
     reader: durationOrNever(second, 8760 * hour),
     byDefault: '1h',
     means:
@@ -144,6 +148,7 @@ export const clientLimitOptions: { readonly [K in keyof ClientLimitSettings]: Op
     effect: 'A longer time allows slow reports and exports, and keeps hung requests open longer.',
   },
   answerHeadBytes: {
+    alias: 'maxResponseHeaderBytes',
     reader: size(kib, headBytesCeiling),
     byDefault: '256k',
     means: 'Maximum size of all response headers. If they are larger, the client gets 502.',

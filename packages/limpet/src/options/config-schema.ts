@@ -1,6 +1,6 @@
 import { describe } from '../parsing/fields.ts';
 import type { Schema } from '../parsing/reader.ts';
-import { configKeys, options } from './options.ts';
+import { configKeys, namesOf, options } from './options.ts';
 
 /** Editors use this schema to complete and validate a configuration file. */
 export const configSchema: Schema = {
@@ -9,7 +9,9 @@ export const configSchema: Schema = {
   type: 'object',
   properties: {
     $schema: { type: 'string' },
-    ...Object.fromEntries(configKeys.map((name) => [name, describe(options[name])])),
+    ...Object.fromEntries(
+      configKeys.flatMap((name) => namesOf(name).map((key) => [key, describe(options[name])] as const)),
+    ),
   },
   patternProperties: { '^x-': true },
   additionalProperties: false,

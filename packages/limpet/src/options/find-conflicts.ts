@@ -27,8 +27,7 @@ function findSessionConflicts({
   }
   if (sessionSync > 0 && keepSessions === 'off')
     problems.push('sessionSync keeps sessions for the next start, and with keepSessions off that loads none');
-  if (watch && nodes === 1)
-    problems.push('watch needs two nodes: with one, nobody would serve while it is started anew');
+  if (watch && nodes === 1) problems.push('watch needs two nodes: a single node cannot serve while it restarts');
   return problems;
 }
 

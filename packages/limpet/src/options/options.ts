@@ -141,6 +141,7 @@ export const options: { readonly [K in OptionName]: Option<Settings[K]> } = {
       'An external store outlives the machine and costs a round trip for each change. Put a URL with a password in LIMPET_STORE, because all users of the machine can read arguments.',
   },
   storeTrouble: {
+    alias: 'storeFailureMode',
     reader: choice('fail', 'serve-from-memory'),
     byDefault: 'fail',
     means:
@@ -282,6 +283,7 @@ export const options: { readonly [K in OptionName]: Option<Settings[K]> } = {
     effect: 'It limits how long a stolen cookie works. The default is raised to --idle if that is above 12h.',
   },
   keyLife: {
+    alias: 'idempotencyTtl',
     reader: duration(second, 8760 * hour),
     byDefault: '24h',
     means:
@@ -311,6 +313,7 @@ export const options: { readonly [K in OptionName]: Option<Settings[K]> } = {
   },
   ...lifecycleOptions,
   hangKill: {
+    alias: 'hangTimeout',
     reader: durationOrNever(2 * second, 3600 * second),
     byDefault: '30s',
     means: 'A node whose event loop is blocked for this long is killed, and the buddies take over its sessions.',
@@ -368,6 +371,12 @@ export const optionNames = Object.keys(options) as readonly OptionName[];
 
 /** Keys of a configuration file: every option but the one that names the file. */
 export const configKeys = optionNames.filter((name) => name !== 'config');
+
+/** The names that set an option, in order of precedence. */
+export function namesOf(name: OptionName): readonly string[] {
+  const { alias } = options[name];
+  return alias === undefined ? [name] : [alias, name];
+}
 
 /** `adminPort` → `--admin-port`. */
 export const flagOf = (name: string): string => `--${name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;

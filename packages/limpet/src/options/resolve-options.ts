@@ -5,7 +5,16 @@ import { formatDuration } from '../parsing/quantities.ts';
 import type { NestedValue, OptionReader } from '../parsing/reader.ts';
 import { type ConfigFile, readConfigFile } from './config-file.ts';
 import { findConflicts } from './find-conflicts.ts';
-import { configKeys, environmentOf, flagOf, type OptionName, optionNames, options, type Settings } from './options.ts';
+import {
+  configKeys,
+  environmentOf,
+  flagOf,
+  namesOf,
+  type OptionName,
+  optionNames,
+  options,
+  type Settings,
+} from './options.ts';
 import { type PresetName, presetValues } from './presets.ts';
 
 export interface OptionSources {
@@ -121,7 +130,8 @@ function problemsOf({ value, place, folder }: RawOption, reader: OptionReader<un
 }
 
 function find(name: OptionName, sources: OptionSources): RawOption | null {
-  const flag = flagOf(name);
+  const names = namesOf(name);
+  const flag = names.map(flagOf).find((one) => sources.flags.has(one)) ?? flagOf(name);
   const given = sources.flags.get(flag);
   if (given !== undefined) {
     return {
@@ -131,17 +141,18 @@ function find(name: OptionName, sources: OptionSources): RawOption | null {
       folder: sources.folder,
     };
   }
-  const variable = environmentOf(name);
+  const variable = names.map(environmentOf).find((one) => sources.environment[one]) ?? environmentOf(name);
   const text = sources.environment[variable];
   // An empty variable counts as unset, as in `LIMPET_PORT= npm start`.
   if (text !== undefined && text !== '') {
     const place = (path: readonly string[]) => `${[variable, ...path].join(' ')} (environment)`;
     return { value: text, origin: 'environment', place, folder: sources.folder };
   }
-  const value = sources.file?.values[name];
+  const key = names.find((one) => sources.file?.values[one] !== undefined) ?? name;
+  const value = sources.file?.values[key];
   if (sources.file === null || value === undefined || value === null) return null;
   const { file } = sources;
-  const place = (path: readonly string[]) => placeInFile(file, [name, ...path]);
+  const place = (path: readonly string[]) => placeInFile(file, [key, ...path]);
   return { value, origin: 'file', place, folder: file.folder };
 }
 
@@ -160,7 +171,7 @@ function findPreset(name: OptionName, chosen: readonly PresetName[], folder: str
 
 /** A misspelt option is reported only if this command uses it, so that it does not block other commands. */
 const concerns = (near: string | null, wanted: readonly OptionName[]): boolean =>
-  wanted.length === optionNames.length || wanted.some((name) => name === near);
+  wanted.length === optionNames.length || wanted.flatMap(namesOf).some((name) => name === near);
 
 /** Limpet ignores `$schema`, which is for editors, and `x-` keys, which hold YAML anchors. */
 const isNoOption = (key: string): boolean => key === '$schema' || key.startsWith('x-');
@@ -169,14 +180,20 @@ const isNoOption = (key: string): boolean => key === '$schema' || key.startsWith
 function nameKeys(file: ConfigFile | null, wanted: readonly OptionName[]) {
   if (file === null) return { file, problems: [] };
   const written = Object.entries(file.values).filter(([key]) => !isNoOption(key));
-  const { values, unknown, repeated } = nameValues(Object.fromEntries(written), configKeys);
+  const known = configKeys.flatMap(namesOf);
+  const { values, unknown, repeated } = nameValues(Object.fromEntries(written), known);
   const problems = [
     ...unknown
-      .filter((key) => concerns(suggest(key, configKeys), wanted))
-      .map((key) => `unknown key ${placeInFile(file, [key])}${didYouMean(key, configKeys)}`),
+      .filter((key) => concerns(suggest(key, known), wanted))
+      .map((key) => `unknown key ${placeInFile(file, [key])}${didYouMean(key, known)}`),
     ...repeated
       .filter(({ name }) => concerns(name, wanted))
       .map(({ key, first }) => `${placeInFile(file, [key])} is the same key as ${first}: keep one of them`),
+    ...wanted.flatMap((name) => {
+      const { alias } = options[name];
+      if (alias === undefined || !values.has(alias) || !values.has(name)) return [];
+      return [`${placeInFile(file, [alias])} is the same key as ${name}: keep one of them`];
+    }),
   ];
   return { file: { ...file, values: Object.fromEntries(values) }, problems };
 }
@@ -192,7 +209,7 @@ function misspeltVariables(
   environment: OptionSources['environment'],
   wanted: readonly OptionName[],
 ): readonly string[] {
-  const known = wanted.map(environmentOf);
+  const known = wanted.flatMap(namesOf).map(environmentOf);
   return Object.keys(environment)
     .filter((name) => name.startsWith('LIMPET_') && !known.includes(name) && !environmentOfWorkers.has(name))
     .flatMap((name) => {
