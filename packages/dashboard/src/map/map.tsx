@@ -3,8 +3,7 @@ import { useMemo, useRef } from 'preact/hooks';
 import { formatCount } from '../style/format.ts';
 import { useWidth } from '../style/hooks.ts';
 import { type DotScale, scaleOf } from './dots.ts';
-import { FollowedMarks } from './followed-marks.tsx';
-import { layOut } from './geometry.ts';
+import { type Geometry, layOut } from './geometry.ts';
 import { ChosenLinks, CopyLinks, MoveLinks } from './links.tsx';
 import { MoveAnimations } from './move-animations.tsx';
 import { NodeDisc } from './node-disc.tsx';
@@ -111,5 +110,24 @@ function ViewNumber({ view, left, top }: { view: Snapshot['status']['view']; lef
     <p class="view-number" style={{ left: `${left}px`, top: `${top}px` }}>
       view <b key={number}>{number}</b>
     </p>
+  );
+}
+
+/** Marks the primary and the buddies of the followed session. */
+function FollowedMarks({ followed, geometry }: { followed: FollowedSession; geometry: Geometry }) {
+  const holders = [followed.primary, ...followed.buddies].filter((node) => node !== null);
+  return (
+    <>
+      {holders.map((node, index) => {
+        const place = geometry.places.get(node);
+        const isPrimary = node === followed.primary;
+        const style = { transform: `translate(${place?.x}px, ${(place?.y ?? 0) - geometry.radius}px)` };
+        return (
+          <span key={index} class={`flag ${isPrimary ? 'primary' : 'buddy'}`} style={style}>
+            {isPrimary ? followed.hash : 'its buddy'}
+          </span>
+        );
+      })}
+    </>
   );
 }

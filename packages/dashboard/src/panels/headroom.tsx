@@ -25,7 +25,7 @@ export function HeadroomPanel({ headroom }: { headroom: readonly Headroom[] }) {
               core.
             </p>
           ) : (
-            <p class="soft">Any one may die: nobody would need more than {formatShare(fullest.cpu)} of a core.</p>
+            <p class="soft">Any one may die: no node would need more than {formatShare(fullest.cpu)} of a core.</p>
           )}
           <fieldset class="choice">
             <legend class="unseen">Which node dies</legend>

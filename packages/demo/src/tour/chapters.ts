@@ -71,8 +71,7 @@ function tellOthers({ stage }: Tour, { tally }: LoadResult, mayBeUncertain: bool
   const made = `${whole(crowd.sessions)} others made ${whole(requests)} requests`;
   stage.claim(isIntact(tally), `${made}: no change was lost, none was made twice.`, `lost ${lost}, doubled ${doubled}`);
   if (mayBeUncertain) {
-    if (uncertain > 0)
-      stage.say(`  ${uncertain} of them were told that nobody can know whether they ran: they are not run again.`);
+    if (uncertain > 0) stage.say(`  ${uncertain} of them have an unknown outcome: they are not run again.`);
   } else
     stage.claim(errors + non2xx === 0, 'Not one of them failed.', `${errors} without an answer, ${non2xx} refused`);
 }
