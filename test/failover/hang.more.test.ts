@@ -70,7 +70,7 @@ test('a loop blocks for longer than the hang limit: killed, its sessions go on, 
   expect([hung.status, hung.outcome]).toEqual([502, 'unknown']);
   await cluster.settled(30_000);
   expect(nodes.flatMap((name) => said('kill', name, since))).toHaveLength(2);
-  // P21: a session is refused for a minute where it ended two nodes, and served everywhere else.
+  // A session is refused for a minute where it ended two nodes, and served everywhere else.
   const refused = await user.get('/block?ms=1');
   expect([refused.status, refused.json().code]).toEqual([503, 'LIMPET_REFUSED']);
   expect((await user.get('/api/counter')).status).toBe(200);

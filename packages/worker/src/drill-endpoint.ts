@@ -28,45 +28,50 @@ const msMax = 120_000;
  * the supervisor's welcome contains its token. All other requests go to the app.
  */
 export class DrillEndpoint implements ServerInterceptor {
-  readonly #front: ServerInterceptor;
+  readonly #interceptor: ServerInterceptor;
   readonly #prefix: string;
   readonly #address: string;
   readonly #withSession: SessionMiddleware;
 
   /** `address` names this node and incarnation in every response. */
-  constructor(front: ServerInterceptor, token: string, address: string, withSession: SessionMiddleware = session()) {
+  constructor(
+    interceptor: ServerInterceptor,
+    token: string,
+    address: string,
+    withSession: SessionMiddleware = session(),
+  ) {
     this.#withSession = withSession;
-    this.#front = front;
+    this.#interceptor = interceptor;
     this.#prefix = `/${token}/`;
     this.#address = address;
   }
 
   connection(socket: Socket, port: number): void {
-    this.#front.connection(socket, port);
+    this.#interceptor.connection(socket, port);
   }
 
   request(req: IncomingMessage, res: ServerResponse, proceed: () => void): void {
-    this.#front.request(req, res, req.url?.startsWith(this.#prefix) ? () => this.#visit(req, res) : proceed);
+    this.#interceptor.request(req, res, req.url?.startsWith(this.#prefix) ? () => this.#handle(req, res) : proceed);
   }
 
   upgrade(req: IncomingMessage, socket: Duplex, proceed: () => void): void {
-    this.#front.upgrade(req, socket, proceed);
+    this.#interceptor.upgrade(req, socket, proceed);
   }
 
-  #visit(req: IncomingMessage, res: ServerResponse): void {
+  #handle(req: IncomingMessage, res: ServerResponse): void {
     req.resume();
     const url = new URL(req.url ?? '/', 'http://localhost');
-    const visit: EndpointRequest = { req, res, query: url.searchParams };
+    const call: EndpointRequest = { req, res, query: url.searchParams };
     const [name = ''] = url.pathname.slice(this.#prefix.length).split('/');
     const fault = faults[`${req.method} ${name}`];
     if (fault !== undefined) {
-      fault(visit.query);
+      fault(call.query);
       // Fatal faults send no response: if the request finished before the crash, another one would be blamed.
       if (name === 'block') this.#respond(res, null);
       return;
     }
     if (`${req.method} ${name}` === 'GET data') {
-      void sleep(spanOf(visit.query, 'data')).then(() => this.#respond(res, null, false));
+      void sleep(spanOf(call.query, 'data')).then(() => this.#respond(res, null, false));
       return;
     }
     const operation = operations[`${req.method} ${name}`];
@@ -77,13 +82,13 @@ export class DrillEndpoint implements ServerInterceptor {
     }
     this.#withSession(req, res, (error) => {
       if (error) return this.#fail(res);
-      this.#operate(visit, operation).catch(() => this.#fail(res));
+      this.#operate(call, operation).catch(() => this.#fail(res));
     });
   }
 
-  async #operate(visit: EndpointRequest, operation: EndpointHandler): Promise<void> {
-    const isWarm = visit.query.has('data') ? await findData(visit) : undefined;
-    this.#respond(visit.res, await operation(visit), isWarm);
+  async #operate(call: EndpointRequest, operation: EndpointHandler): Promise<void> {
+    const isWarm = call.query.has('data') ? await findData(call) : undefined;
+    this.#respond(call.res, await operation(call), isWarm);
   }
 
   #respond(res: ServerResponse, shown: object | null, isWarm?: boolean): void {
@@ -143,7 +148,7 @@ async function findData({ req, query }: EndpointRequest): Promise<boolean> {
   return false;
 }
 
-type EndpointHandler = (visit: EndpointRequest) => Promise<object | null>;
+type EndpointHandler = (call: EndpointRequest) => Promise<object | null>;
 
 const operations: Readonly<Record<string, EndpointHandler>> = {
   'POST login': async ({ req, query }) => {
@@ -157,14 +162,14 @@ const operations: Readonly<Record<string, EndpointHandler>> = {
     kept.limpetDrillList = [];
     return show(kept);
   },
-  'POST add': (visit) =>
-    changeSlowly(visit, (kept) => {
+  'POST add': (call) =>
+    changeSlowly(call, (kept) => {
       kept.limpetDrillCounter = (kept.limpetDrillCounter ?? 0) + 1;
     }),
-  'POST append': (visit) =>
-    changeSlowly(visit, (kept) => {
-      const list = [...(kept.limpetDrillList ?? []), visit.query.get('value') ?? ''];
-      kept.limpetDrillList = list.slice(-Number(visit.query.get('keep') ?? list.length));
+  'POST append': (call) =>
+    changeSlowly(call, (kept) => {
+      const list = [...(kept.limpetDrillList ?? []), call.query.get('value') ?? ''];
+      kept.limpetDrillList = list.slice(-Number(call.query.get('keep') ?? list.length));
     }),
   'GET read': async ({ req }) => show(sessionOf(req)),
   'POST logout': async ({ req }) => {

@@ -182,7 +182,7 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
   control.onMessage((message) => {
     if (message.kind !== 'renew-sockets' || stopper.stopping) return;
     for (const part of [listener, peers]) {
-      part.renew().catch((error: unknown) => note(`a deleted socket of this node cannot be made anew: ${error}`));
+      part.renew().catch((error: unknown) => note(`a deleted socket of this node cannot be recreated: ${error}`));
     }
   });
   // The control link is unreferenced, so without a timer the waiting process would exit.

@@ -26,7 +26,7 @@ export interface AffinityKey {
 }
 
 /** Returns all keys that one stickiness method finds in a request, the likeliest first. */
-export type AffinityKeyExtractor = (visit: AffinityRequest, nowMs: number) => readonly AffinityKey[];
+export type AffinityKeyExtractor = (request: AffinityRequest, nowMs: number) => readonly AffinityKey[];
 
 /**
  * How long the pin table remembers a failover, for methods without their own timeout. It exceeds most session idle timeouts, so that a
@@ -63,32 +63,33 @@ export function createKeyExtractor(
     isArithmetic: false,
     idleMs,
   });
-  const byHash = (shown: string, visit: AffinityRequest): AffinityKey => {
-    const { by, key, idleMs } = affinityKey(visit, shown, null);
-    const { version } = versions.choose(visit, pool.upstreams, drawOf(key));
+  const byHash = (shown: string, request: AffinityRequest): AffinityKey => {
+    const { by, key, idleMs } = affinityKey(request, shown, null);
+    const { version } = versions.choose(request, pool.upstreams, drawOf(key));
     const names = chooseByHash(versions.takers(version, pool.upstreams), key, rankKey)?.name ?? null;
     return { by, key, names, address: null, isArithmetic: true, idleMs };
   };
   switch (method.kind) {
     case 'route':
-      return (visit) =>
-        routesFromRequest(method, visit).flatMap((id) => {
+      return (request) =>
+        routesFromRequest(method, request).flatMap((id) => {
           const route = routeOf(id, method.separator);
-          return route === null ? [] : affinityKey(visit, id, route);
+          return route === null ? [] : affinityKey(request, id, route);
         });
     case 'learn':
-      return (visit) => sessionIdsFromRequest(method, visit).map((id) => affinityKey(visit, id, null, method.idleMs));
+      return (request) =>
+        sessionIdsFromRequest(method, request).map((id) => affinityKey(request, id, null, method.idleMs));
     case 'detect': {
       // Only ids learned from a response count. Other id-like values would pin users to the first upstream that they happened to reach.
       const setAt = ({ key }: AffinityKey, nowMs: number): number => {
         const pin = table.find(key, nowMs);
         return pin === null || pin.upstream === noUpstream ? 0 : pin.setAt;
       };
-      return (visit, nowMs) => {
-        const ids = likelyIdsFromRequest(visit);
+      return (request, nowMs) => {
+        const ids = likelyIdsFromRequest(request);
         if (ids.length === 0) return [];
         return ids
-          .map((id) => affinityKey(visit, id, null, method.idleMs))
+          .map((id) => affinityKey(request, id, null, method.idleMs))
           .map((found) => ({ found, at: setAt(found, nowMs) }))
           .filter(({ at }) => at > 0)
           .sort((a, b) => b.at - a.at)
@@ -96,14 +97,14 @@ export function createKeyExtractor(
       };
     }
     case 'hash':
-      return (visit) => {
-        const value = hashValueFromRequest(method, visit);
-        return value === null ? [] : [byHash(value, visit)];
+      return (request) => {
+        const value = hashValueFromRequest(method, request);
+        return value === null ? [] : [byHash(value, request)];
       };
     case 'ip':
-      return (visit) => {
-        const network = networkOf(visit.address, method.bits4, method.bits6);
-        return [method.idleMs === null ? byHash(network, visit) : affinityKey(visit, network, null, method.idleMs)];
+      return (request) => {
+        const network = networkOf(request.address, method.bits4, method.bits6);
+        return [method.idleMs === null ? byHash(network, request) : affinityKey(request, network, null, method.idleMs)];
       };
   }
 }

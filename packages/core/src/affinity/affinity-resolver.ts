@@ -27,7 +27,7 @@ import { cookiesSet, sessionIdsFromResponse } from './response-ids.ts';
  */
 export class AffinityResolver {
   readonly #pool: PoolPins;
-  readonly #visit: AffinityRequest;
+  readonly #request: AffinityRequest;
   readonly #affinityKeys: readonly AffinityKey[];
   /** The key in the pin link cookie; null if the user has followed no link. */
   readonly #link: AffinityKey | null;
@@ -46,19 +46,19 @@ export class AffinityResolver {
   /** The session id detected in the last response. */
   given: DetectedId | null = null;
 
-  constructor(pool: PoolPins, visit: AffinityRequest, nowMs: number) {
+  constructor(pool: PoolPins, request: AffinityRequest, nowMs: number) {
     this.#pool = pool;
-    this.#visit = visit;
+    this.#request = request;
     // Loops, here and in `answered`: V8 does not optimize flatMap, and every request passes here.
     const own: AffinityKey[] = [];
-    for (const find of pool.finders) for (const found of find(visit, nowMs)) own.push(found);
-    const connection = connectionOf(visit.target);
+    for (const find of pool.finders) for (const found of find(request, nowMs)) own.push(found);
+    const connection = connectionOf(request.target);
     const affinityKey = connection === null ? null : connectionAffinityKey(pool.rankKey, pool.plan.name, connection);
     this.#affinityKeys =
       affinityKey === null || pool.table.find(affinityKey.key, nowMs) === null ? own : [affinityKey, ...own];
-    this.#link = pool.link.find(visit, nowMs)[0] ?? null;
+    this.#link = pool.link.find(request, nowMs)[0] ?? null;
     const isUnknown = pool.finders.length > 0 && this.#affinityKeys.length === 0;
-    this.#clientGroup = isUnknown ? pool.clientGroup.nameOf(visit) : null;
+    this.#clientGroup = isUnknown ? pool.clientGroup.nameOf(request) : null;
   }
 
   /**
@@ -109,7 +109,7 @@ export class AffinityResolver {
     signedIn: SignedIn | null,
   ): UpstreamChoice {
     const { plan, clientGroup, versions } = this.#pool;
-    const visit = this.#visit;
+    const request = this.#request;
     const { known, unknown, lost, broken } = this.#look(candidates, tried, moment.nowMs);
     this.#isStray = broken !== null;
     const [first] = lost;
@@ -120,7 +120,7 @@ export class AffinityResolver {
           ? this.#move(first, broken.from, candidates, tried)
           : chooseForNewClient(
               this.#pool,
-              { visit, clientGroup: this.#clientGroup, signedIn },
+              { request, clientGroup: this.#clientGroup, signedIn },
               candidates,
               tried,
               moment,
@@ -171,9 +171,9 @@ export class AffinityResolver {
     const { clientGroup, inserted, link } = this.#pool;
     const [home, away] = [this.#home, this.#away];
     assert(home !== null || away !== null, 'an answer comes to a request that was sent somewhere');
-    if (this.#clientGroup !== null) clientGroup.end(this.#clientGroup, this.#visit, moment.nowMs);
-    const visit = away && { name: away.name, address: away.address.tag };
-    const ofLink = visit === null ? this.#link && link.end(this.#visit) : link.renew(this.#visit, visit, moment);
+    if (this.#clientGroup !== null) clientGroup.end(this.#clientGroup, this.#request, moment.nowMs);
+    const linked = away && { name: away.name, address: away.address.tag };
+    const ofLink = linked === null ? this.#link && link.end(this.#request) : link.renew(this.#request, linked, moment);
     const linkLines = ofLink === null || isForAll(response) ? [] : [ofLink];
     if (home === null) return linkLines;
     this.#learn(response, home, moment.nowMs);
@@ -184,7 +184,7 @@ export class AffinityResolver {
     if (isBare || this.#isDetected) return linkLines;
     const lines: string[] = [];
     for (const cookie of inserted) {
-      const line = cookie.renew(this.#visit, home, moment);
+      const line = cookie.renew(this.#request, home, moment);
       if (line !== null) lines.push(line);
     }
     return lines.length === 0 ? linkLines : [...lines, ...linkLines];

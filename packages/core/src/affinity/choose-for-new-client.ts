@@ -15,7 +15,7 @@ export interface NewClientChoice extends ChosenEndpoint {
 
 /** A request whose client is not pinned yet. */
 export interface NewClient {
-  readonly visit: AffinityRequest;
+  readonly request: AffinityRequest;
   /** The name of its new-client group; null if each request counts as a separate client. */
   readonly clientGroup: string | null;
   /** Addresses where the client has authenticated its connection, or null. Anywhere else the user would be signed out. */
@@ -32,7 +32,7 @@ export type SignedIn = Pick<ReadonlySet<CandidateAddress>, 'has'>;
  */
 export function chooseForNewClient(
   pool: PoolPins,
-  { visit, clientGroup, signedIn }: NewClient,
+  { request, clientGroup, signedIn }: NewClient,
   candidates: readonly UpstreamCandidate[],
   tried: TriedAddresses,
   { nowMs, draws }: ChoiceInputs,
@@ -43,10 +43,10 @@ export function chooseForNewClient(
     const address = untried(candidate, tried).find((one) => signedIn?.has(one));
     if (address) return { name: candidate.name, address, by: 'load', version: versions.of(candidate.name) };
   }
-  const isReckoned = clientGroup !== null && pool.balancers > 1 && isBrowser(visit);
+  const isReckoned = clientGroup !== null && pool.balancers > 1 && isBrowser(request);
   const key = isReckoned ? pool.clientGroup.keyOf(clientGroup, nowMs) : null;
   const draw = key === null ? draws[2] : drawOf(digest(rankKey, `${key} version`));
-  const { version, isNamed } = versions.choose(visit, candidates.filter(isOffered), draw);
+  const { version, isNamed } = versions.choose(request, candidates.filter(isOffered), draw);
   const takers = versions.takers(version, open);
   const joined = clientGroup === null ? null : join(pool, clientGroup, isNamed ? takers : open, tried, nowMs);
   if (joined !== null) return { ...joined, version: versions.of(joined.name) };

@@ -76,10 +76,10 @@ export function idsInHeaders({ header }: Pick<AffinityRequest, 'header'>): reado
   return found;
 }
 
-export function likelyIdsFromRequest(visit: AffinityRequest): readonly string[] {
-  const ids = idsInHeaders(visit).map(({ id }) => id);
-  const cookies = visit.header('cookie');
-  if (cookies !== undefined) ids.push(...memoized(visit.memo, idsInCookies, cookies));
+export function likelyIdsFromRequest(request: AffinityRequest): readonly string[] {
+  const ids = idsInHeaders(request).map(({ id }) => id);
+  const cookies = request.header('cookie');
+  if (cookies !== undefined) ids.push(...memoized(request.memo, idsInCookies, cookies));
   return ids;
 }
 

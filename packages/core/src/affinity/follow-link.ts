@@ -13,16 +13,16 @@ export function followPoolLink(
   { link, versions }: PoolPins,
   place: string,
   candidates: readonly UpstreamCandidate[],
-  visit: AffinityRequest,
+  request: AffinityRequest,
   moment: ChoiceInputs,
 ): readonly string[] | null {
   const isMeant = ({ name }: UpstreamCandidate): boolean => name === place || versions.of(name) === place;
   const open = candidates.filter((one) => isMeant(one) && one.mode === 'serve' && canTake(one, nobody));
-  const [present] = link.find(visit, moment.nowMs);
+  const [present] = link.find(request, moment.nowMs);
   if (open.some((one) => one.name === present?.names)) return [];
   const offered = open.filter(isOffered);
   const upstream = chooseByLoad(offered, [moment.draws[0], moment.draws[1]]) ?? open[0];
   const address = upstream && leastBusy(upstream.addresses, moment.draws[2]);
   if (!upstream || !address) return null;
-  return [link.renew(visit, { name: upstream.name, address: address.tag }, moment) ?? []].flat();
+  return [link.renew(request, { name: upstream.name, address: address.tag }, moment) ?? []].flat();
 }

@@ -43,40 +43,40 @@ export class InsertedCookie {
   }
 
   /** Finds the upstream that the request's cookie names. If that upstream has left the pool, only its tag is known. */
-  readonly find: AffinityKeyExtractor = (visit, nowMs) => this.#read(visit, nowMs)?.affinityKeys ?? noAffinityKeys;
+  readonly find: AffinityKeyExtractor = (request, nowMs) => this.#read(request, nowMs)?.affinityKeys ?? noAffinityKeys;
 
   /**
    * The Set-Cookie line for a response from this endpoint; null if the client's cookie is up to date. A non-sliding cookie is rewritten
    * only when its user moves or the signing key changes.
    */
-  renew(visit: AffinityRequest, { name, address }: EndpointRef, { nowMs, draws }: ChoiceInputs): string | null {
+  renew(request: AffinityRequest, { name, address }: EndpointRef, { nowMs, draws }: ChoiceInputs): string | null {
     const upstream = this.#tags.get(name);
     const [key] = this.#keys;
     if (upstream === undefined || key === undefined) return null;
     const { lifeMs, isSliding } = this.#method;
-    const old = this.#read(visit, nowMs);
+    const old = this.#read(request, nowMs);
     const isSame = old !== null && old.upstream === upstream && old.address === address;
     if (isSame && !old.isOldKey && !(isSliding && lifeMs !== null)) return null;
     const issuedMs = isSame && !isSliding ? old.issuedMs : nowMs;
     // A user who moves gets a new nonce, because the pin table may redirect the old cookie away from this endpoint.
     const nonce = isSame ? old.nonce : ([Math.floor(draws[0] * 2 ** 32), Math.floor(draws[1] * 2 ** 16)] as const);
     const value = formatPinCookie({ upstream, address, issuedMs, nonce }, key);
-    return `${this.#nameFor(visit)}=${value}${this.#attributes(visit, issuedMs, nowMs)}`;
+    return `${this.#nameFor(request)}=${value}${this.#attributes(request, issuedMs, nowMs)}`;
   }
 
   /** The Set-Cookie line that deletes the cookie; null if the client has none. */
-  end(visit: AffinityRequest): string | null {
-    const name = this.#nameFor(visit);
-    if (readCookie(visit.header('cookie'), name).length === 0) return null;
+  end(request: AffinityRequest): string | null {
+    const name = this.#nameFor(request);
+    if (readCookie(request.header('cookie'), name).length === 0) return null;
     // Browsers delete a `__Host-` cookie only if the line has the attributes required to set it.
-    return `${name}=; Path=/; Max-Age=0; HttpOnly${visit.isSecure ? '; Secure' : ''}`;
+    return `${name}=; Path=/; Max-Age=0; HttpOnly${request.isSecure ? '; Secure' : ''}`;
   }
 
   /** The first cookie that has a valid signature and has not expired. */
-  #read(visit: AffinityRequest, nowMs: number): Verified | null {
+  #read(request: AffinityRequest, nowMs: number): Verified | null {
     const { lifeMs } = this.#method;
-    const verify = visit.isSecure ? this.#verifySecure : this.#verifyPlain;
-    for (const cookie of memoized(visit.memo, verify, visit.header('cookie') ?? '')) {
+    const verify = request.isSecure ? this.#verifySecure : this.#verifyPlain;
+    for (const cookie of memoized(request.memo, verify, request.header('cookie') ?? '')) {
       // A client may ignore Max-Age, so the lifetime is checked here too.
       if (lifeMs === null || nowMs < cookie.issuedMs + lifeMs) return cookie;
     }

@@ -75,10 +75,10 @@ export class NewClientGroups {
   }
 
   /** Call on a response: it gives the client an affinity key, so the group is no longer needed. */
-  end(name: string, visit: AffinityRequest, nowMs: number): void {
+  end(name: string, request: AffinityRequest, nowMs: number): void {
     const group = this.#groups.get(name);
     if (group === undefined) return;
-    if (isBrowser(visit)) group.endsAt = Math.min(group.endsAt, nowMs + stragglersMs);
+    if (isBrowser(request)) group.endsAt = Math.min(group.endsAt, nowMs + stragglersMs);
     else this.#groups.delete(name);
   }
 }

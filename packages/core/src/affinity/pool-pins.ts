@@ -45,13 +45,13 @@ export interface FreshKey {
  * The request's keys that the client may have just received through another balancer: a long-polling connection id, or ids in headers.
  * Limpet's own cookies name the upstream, so they need no pin.
  */
-export function freshKeys({ plan, rankKey, balancers }: PoolPins, visit: AffinityRequest): readonly FreshKey[] {
+export function freshKeys({ plan, rankKey, balancers }: PoolPins, request: AffinityRequest): readonly FreshKey[] {
   if (balancers === 1) return [];
-  const connection = connectionOf(visit.target);
+  const connection = connectionOf(request.target);
   if (connection !== null)
     return [{ key: connectionAffinityKey(rankKey, plan.name, connection).key, ms: connectionNewsMs }];
   if (!plan.stickiness.some(({ kind }) => kind === 'detect')) return [];
-  return idsInHeaders(visit)
+  return idsInHeaders(request)
     .filter(({ id }) => !isState(id))
     .map(({ id }) => ({ key: affinityDigest(rankKey, plan.name, 'detect', id), ms: newsMs }));
 }

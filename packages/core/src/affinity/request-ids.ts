@@ -10,10 +10,10 @@ type StickinessOf<Kind extends Stickiness['kind']> = Extract<Stickiness, { reado
  */
 export const routesFromRequest = (
   { cookie, parameter }: StickinessOf<'route'>,
-  visit: AffinityRequest,
+  request: AffinityRequest,
 ): readonly string[] => [
-  ...readCookie(visit.header('cookie'), cookie).map(unquoted),
-  ...(parameter === null ? [] : readParameter(visit.target, parameter)),
+  ...readCookie(request.header('cookie'), cookie).map(unquoted),
+  ...(parameter === null ? [] : readParameter(request.target, parameter)),
 ];
 
 /** The text after the first separator. Not the last one, because upstream names may contain dots. */
@@ -24,23 +24,23 @@ export function routeOf(id: string, separator: string): string | null {
 
 export const sessionIdsFromRequest = (
   { cookie, header }: StickinessOf<'learn'>,
-  visit: AffinityRequest,
+  request: AffinityRequest,
 ): readonly string[] => [
-  ...(cookie === null ? [] : readCookie(visit.header('cookie'), cookie)).filter((id) => id !== ''),
-  ...given(header === null ? undefined : visit.header(header.toLowerCase())),
+  ...(cookie === null ? [] : readCookie(request.header('cookie'), cookie)).filter((id) => id !== ''),
+  ...given(header === null ? undefined : request.header(header.toLowerCase())),
 ];
 
 /** The value that is hashed, null when the request does not have it. */
-export function hashValueFromRequest({ of, name }: StickinessOf<'hash'>, visit: AffinityRequest): string | null {
+export function hashValueFromRequest({ of, name }: StickinessOf<'hash'>, request: AffinityRequest): string | null {
   switch (of) {
     case 'cookie':
-      return readCookie(visit.header('cookie'), name)[0] ?? null;
+      return readCookie(request.header('cookie'), name)[0] ?? null;
     case 'header':
-      return visit.header(name.toLowerCase()) ?? null;
+      return request.header(name.toLowerCase()) ?? null;
     case 'query':
-      return readQuery(visit.target, name);
+      return readQuery(request.target, name);
     case 'path':
-      return pathOf(visit.target);
+      return pathOf(request.target);
   }
 }
 

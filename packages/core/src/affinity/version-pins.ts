@@ -38,26 +38,26 @@ export class VersionPins {
   }
 
   /** `draw`: in [0, 1). */
-  greet(visit: AffinityRequest, moment: ChoiceInputs, draw: number): VersionAssignment {
+  greet(request: AffinityRequest, moment: ChoiceInputs, draw: number): VersionAssignment {
     const { main, arms } = this.#plan;
     const isKnown = (name: string): boolean => Object.hasOwn(arms, name);
     const pinned = this.#cookie
-      .find(visit, moment.nowMs)
+      .find(request, moment.nowMs)
       .flatMap(({ names }) => names ?? [])
       .find(isKnown);
-    const asked = chooseVersion({ ...this.#plan, shares: {} }, visit.header, isKnown, draw);
-    const drawn = chooseVersion({ ...this.#plan, header: null, cookie: null }, visit.header, isKnown, draw);
+    const asked = chooseVersion({ ...this.#plan, shares: {} }, request.header, isKnown, draw);
+    const drawn = chooseVersion({ ...this.#plan, header: null, cookie: null }, request.header, isKnown, draw);
     const version = asked?.version ?? pinned ?? drawn?.version ?? main;
     const isDrawn = asked === null && pinned === undefined;
     return {
       arm: arms[version] ?? 0,
-      setCookie: this.pin(visit, version, moment),
+      setCookie: this.pin(request, version, moment),
       ...(isDrawn && { isDrawn }),
     };
   }
 
   /** The Set-Cookie line that pins a user to this version. Null if the user is already pinned to it, or the version is unknown. */
-  pin(visit: AffinityRequest, version: string, moment: ChoiceInputs): string | null {
-    return this.#cookie.renew(visit, { name: version, address: 0 }, moment);
+  pin(request: AffinityRequest, version: string, moment: ChoiceInputs): string | null {
+    return this.#cookie.renew(request, { name: version, address: 0 }, moment);
   }
 }

@@ -233,7 +233,7 @@ export class Membership {
 
   #joining(view: View, id: NodeId): View {
     const candidate = this.#candidates.get(id);
-    assert(candidate !== undefined, 'who joins is a candidate');
+    assert(candidate !== undefined, 'a joining node is a candidate');
     this.#candidates.delete(id);
     return joining(view, { id, ...candidate });
   }

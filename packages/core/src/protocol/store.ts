@@ -126,7 +126,7 @@ function parsePlace(url: string): RepositoryAddress | string {
     .split(',')
     .map((server) => parseHost(server, how.sentinel === null ? scheme.port : sentinelPort));
   if (hosts.length > hostsMax || !hosts.every((host) => host !== null))
-    return `the part after ${name}:// wants a host, or a host and a port, with commas between several`;
+    return `the part after ${name}:// must be a host, or a host and a port, with commas between several`;
   const isMany = scheme.kind === 'redis' && hosts.length > 1 && !how.isCluster && how.sentinel === null;
   if (isMany)
     return 'several Redis servers are a Cluster (add ?cluster) or Sentinels (add ?sentinel=<name of the master>)';

@@ -62,7 +62,7 @@ export function workingRecord(given: SessionRecord): WorkingRecord {
 }
 
 /** A copy that later commits do not change. */
-export function snapshot(record: WorkingRecord, hasLog = true): SessionRecord {
+export function snapshot(record: WorkingRecord): SessionRecord {
   const { id, mark, deleted, createdAt, expiresAt, touchedAt } = record;
   const { attributes, log, kept } = record;
   return {
@@ -73,13 +73,10 @@ export function snapshot(record: WorkingRecord, hasLog = true): SessionRecord {
     createdAt,
     expiresAt,
     touchedAt,
-    log: hasLog ? [...log.values()] : [],
+    log: [...log.values()],
     kept: [...kept.values()],
   };
 }
-
-/** Omits the request log, for a copy that no retry can reach, such as one that outlasts the balancers. */
-export const snapshotWithoutLog = (record: WorkingRecord): SessionRecord => snapshot(record, false);
 
 /**
  * Advances the record to the version `mark`. Must be deterministic, because it applies both new commits and those read from the session

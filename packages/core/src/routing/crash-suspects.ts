@@ -59,7 +59,7 @@ interface CrashHistory {
 export class CrashSuspects {
   readonly #routes = new Map<string, CrashHistory>();
   /** By session and route. */
-  readonly #visits = new Map<string, CrashHistory>();
+  readonly #sessionRoutes = new Map<string, CrashHistory>();
   readonly #answered: string[] = [];
   #answers = 0;
 
@@ -71,7 +71,7 @@ export class CrashSuspects {
 
   /** No request is suspected, so every status is `free`. */
   get isEmpty(): boolean {
-    return this.#routes.size === 0 && this.#visits.size === 0;
+    return this.#routes.size === 0 && this.#sessionRoutes.size === 0;
   }
 
   /** Whether requests with this route were answered lately. */
@@ -90,7 +90,8 @@ export class CrashSuspects {
     const death: CrashRecord = { atMs: nowMs, isCertain, weight: isDoubtful ? doubtfulWeight : 1 };
     // If the route works for other clients, the crash counts only against this session.
     const isRouteRefused = !isDoubtful && count(this.#routes, route, ended, death, routeDeathsMax);
-    const isRefused = session !== null && count(this.#visits, visit(session, route), ended, death, sessionDeathsMax);
+    const isRefused =
+      session !== null && count(this.#sessionRoutes, sessionRouteKey(session, route), ended, death, sessionDeathsMax);
     return isRouteRefused ? 'route' : isRefused ? 'session' : null;
   }
 
@@ -99,12 +100,12 @@ export class CrashSuspects {
     this.#answered[this.#answers % answersKept] = route;
     this.#answers += 1;
     if (this.#routes.size > 0) acquit(this.#routes, route);
-    if (this.#visits.size > 0 && session !== null) acquit(this.#visits, visit(session, route));
+    if (this.#sessionRoutes.size > 0 && session !== null) acquit(this.#sessionRoutes, sessionRouteKey(session, route));
   }
 
   standing(route: string, session: SessionId | null, nowMs: number): SuspectStatus {
     if (this.isEmpty) return { kind: 'free' };
-    const own = session === null ? null : read(this.#visits, visit(session, route), nowMs);
+    const own = session === null ? null : read(this.#sessionRoutes, sessionRouteKey(session, route), nowMs);
     const ofAll = read(this.#routes, route, nowMs);
     if (own !== null && own.refusedUntil > nowMs)
       return { kind: 'refused', why: 'session', forMs: own.refusedUntil - nowMs };
@@ -121,8 +122,8 @@ export class CrashSuspects {
   #refusedForMs(session: SessionId, nowMs: number): number {
     /** The last death by each of its routes. */
     const lastMs: number[] = [];
-    for (const [key, record] of this.#visits) {
-      if (!key.startsWith(visit(session, ''))) continue;
+    for (const [key, record] of this.#sessionRoutes) {
+      if (!key.startsWith(sessionRouteKey(session, ''))) continue;
       forget(record, nowMs);
       const own = [...record.deaths.values()].filter(({ weight }) => weight === 1);
       if (own.length > 0) lastMs.push(Math.max(...own.map(({ atMs }) => atMs)));
@@ -131,7 +132,7 @@ export class CrashSuspects {
   }
 }
 
-const visit = (session: SessionId, route: string): string => `${session} ${route}`;
+const sessionRouteKey = (session: SessionId, route: string): string => `${session} ${route}`;
 
 const weigh = (record: CrashHistory | null): number => {
   let sum = 0;

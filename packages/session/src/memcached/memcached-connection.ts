@@ -115,7 +115,7 @@ export class MemcachedConnection {
         const { value, unique } = this.#item;
         this.#item = noItem;
         const question = this.#questions.shift();
-        if (question === undefined) socket.destroy(new Error('an answer that nobody has asked for'));
+        if (question === undefined) socket.destroy(new Error('the server sent an unexpected reply'));
         question?.resolve({ line, value, unique });
         continue;
       }

@@ -87,7 +87,7 @@ export class MemcachedRepository implements RepositoryClient {
 
   // biome-ignore lint/correctness/useYield: it has nothing to give.
   async *endAll(): AsyncGenerator<string> {
-    const what = 'memcached cannot say which sessions it has, so none can be looked for';
+    const what = 'memcached cannot list its sessions, so Limpet cannot search them';
     throw new LimpetError('LIMPET_STORE_CANNOT', { what });
   }
 

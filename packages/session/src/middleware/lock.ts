@@ -29,7 +29,7 @@ export function lock(): SessionMiddleware {
     const session = requestSessionOf(req);
     if (session === null) {
       next(
-        new LimpetError('LIMPET_SESSION_OPTION', { problems: 'lock() stands in front of it: mount session() first' }),
+        new LimpetError('LIMPET_SESSION_OPTION', { problems: 'lock() is mounted before it: mount session() first' }),
       );
       return;
     }

@@ -92,7 +92,7 @@ const foreignOptions: Readonly<Record<string, string>> = {
 };
 
 const foreignCookieOptions: Readonly<Record<string, string>> = {
-  expires: 'use maxAge: a date that is set once is past for later sessions',
+  expires: 'use maxAge: a date that is set once would be in the past for later sessions',
   signed: 'leave it out: every id is signed',
 };
 

@@ -230,7 +230,7 @@ function engineNow(): Engine {
   const engine = currentRuntime()?.engine ?? standaloneEngine();
   if (engine.sealer === undefined) return engine;
   throw new LimpetError('LIMPET_STORE_CANNOT', {
-    what: "sessions are sealed in cookies, and that of express-session and its like has an id only; use limpet's own session()",
+    what: "sessions are sealed in cookies, and the cookie of express-session or similar middleware holds only an id; use limpet's own session()",
   });
 }
 

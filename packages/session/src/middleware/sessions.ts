@@ -12,7 +12,9 @@ let indexed: string | null = null;
 /** `session({ index })`: one for the whole app. */
 export function indexBy(attribute: string): void {
   if (indexed !== null && indexed !== attribute)
-    throw new LimpetError('LIMPET_SESSION_OPTION', { problems: `index: is ${indexed} already, and there is one only` });
+    throw new LimpetError('LIMPET_SESSION_OPTION', {
+      problems: `index: is ${indexed} already, and an app can have only one`,
+    });
   indexed = attribute;
 }
 
@@ -43,10 +45,10 @@ export const sessions = {
   async destroyAll(value: IndexValue): Promise<number> {
     if (indexed === null)
       throw new LimpetError('LIMPET_SESSION_OPTION', {
-        problems: "destroyAll() needs the attribute that says whose session it is: session({ index: 'userId' })",
+        problems: "destroyAll() needs the attribute that identifies the user: session({ index: 'userId' })",
       });
     if (!['string', 'number', 'bigint'].includes(typeof value))
-      throw new LimpetError('LIMPET_SESSION_OPTION', { problems: 'destroyAll() wants a string, number or bigint' });
+      throw new LimpetError('LIMPET_SESSION_OPTION', { problems: 'destroyAll() needs a string, number or bigint' });
     const bytes = encode(indexed, value);
     const runtime = currentRuntime();
     if (runtime === null) return standaloneEngine().endAll(indexed, matcherOf(bytes));

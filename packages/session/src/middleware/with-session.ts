@@ -57,7 +57,7 @@ async function useSession<Result>(
   const held = await Promise.resolve(openReadable(engine, id, own.request)).catch(leave);
   if (held === null) return leave(new LimpetError('LIMPET_NO_SESSION'));
   let session: Session | undefined;
-  const part = new RequestSession(engine, own, id, held, {
+  const requestSession = new RequestSession(engine, own, id, held, {
     isHeadSent: () => true,
     makeCookie: () => new ResponseCookie({}),
     show: (shown) => {
@@ -69,12 +69,12 @@ async function useSession<Result>(
     engine.touch(held);
     await rejectUnsafe(engine.safe(held, own.request));
     const result = await use(session as unknown as Session);
-    await part.save();
+    await requestSession.save();
     return result;
   } catch (error) {
-    await part.reload().catch(() => {});
+    await requestSession.reload().catch(() => {});
     throw error;
   } finally {
-    part.end();
+    requestSession.end();
   }
 }

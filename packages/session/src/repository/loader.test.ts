@@ -8,7 +8,7 @@ test('loader: two requests wait for the same session, and the repository is sile
     health: { listen: (question: Promise<unknown>) => question },
     timeoutMs: 0,
     epoch: () => 0,
-    silent: () => new LimpetError('LIMPET_DEADLINE', { ms: 0, what: 'the repository of sessions is silent' }),
+    silent: () => new LimpetError('LIMPET_DEADLINE', { ms: 0, what: 'the session store does not respond' }),
   };
   const loader = new Loader(options as unknown as LoaderOptions);
   const id = 'a' as SessionId;

@@ -59,7 +59,7 @@ export class RepositoryEngine implements Engine {
   readonly #client: RepositoryClient;
   readonly #now: () => number;
   readonly #timeoutMs: number;
-  readonly #near: SessionCache;
+  readonly #cache: SessionCache;
   readonly #versions: VersionBuilder;
   readonly #timeouts = new LoopTimeouts();
   readonly #health: StoreHealth;
@@ -80,7 +80,7 @@ export class RepositoryEngine implements Engine {
     this.#client = client;
     this.#now = options.now ?? Date.now;
     this.#timeoutMs = options.timeoutMs ?? timeoutMsDefault;
-    this.#near = new SessionCache(options.near);
+    this.#cache = new SessionCache(options.near);
     this.#versions = new VersionBuilder(options);
     this.#trouble = new StoreErrors(options.tell);
     this.#health = new StoreHealth(
@@ -99,23 +99,26 @@ export class RepositoryEngine implements Engine {
         trouble: this.#trouble,
       },
       isPromising: options.trouble === 'serve-from-memory',
-      written: (session) => this.#near.put(session),
+      written: (session) => this.#cache.put(session),
       spared: (id) => this.#spare(id),
     });
     this.#loader = new Loader({
-      ...{ ...shared, timeoutMs: this.#timeoutMs, near: this.#near, writer: this.#writer },
+      ...{ ...shared, timeoutMs: this.#timeoutMs, near: this.#cache, writer: this.#writer },
       epoch: () => this.#epoch,
       silent: () => this.#notLoaded(),
       missing: (id) => this.#unheld.note(id),
     });
     this.#uses = new ExpiryRefresher({ ...shared, idleMs: options.idleMs });
     if (client.isTracking) this.doubt = (id) => this.#outrun(client.nameOf(id));
-    this.#sweep = setInterval(() => this.#near.dropOver((session) => this.#isForgotten(session)), sweepEveryMs).unref();
+    this.#sweep = setInterval(
+      () => this.#cache.dropOver((session) => this.#isForgotten(session)),
+      sweepEveryMs,
+    ).unref();
   }
 
   /** Counts only this process's cache. */
   get counts(): { readonly sessions: number; readonly bytes: number } {
-    return { sessions: this.#near.living, bytes: this.#near.bytes };
+    return { sessions: this.#cache.living, bytes: this.#cache.bytes };
   }
 
   /** The repository errors that this process has seen. */
@@ -135,25 +138,25 @@ export class RepositoryEngine implements Engine {
 
   /** Returns null if the session is not cached. */
   record(id: SessionId): WorkingRecord | null {
-    return this.#near.get(id)?.record ?? null;
+    return this.#cache.get(id)?.record ?? null;
   }
 
   /** The cached sessions, without tombstones. */
   *held(): IterableIterator<CachedSession> {
-    for (const session of this.#near.all()) if (!session.deleted) yield session;
+    for (const session of this.#cache.all()) if (!session.deleted) yield session;
   }
 
   // ——— Events of the repository ———
 
   changed(name: string): void {
     const session = this.#outrun(name);
-    if (session?.running.size === 0 && !session.isUnwritten) this.#near.drop(session);
+    if (session?.running.size === 0 && !session.isUnwritten) this.#cache.drop(session);
   }
 
   /** Marks the cached session, and any load in progress, as possibly stale. */
   #outrun(name: string): CachedSession | undefined {
     this.#loader.outrun(name);
-    const session = this.#near.named(name);
+    const session = this.#cache.named(name);
     if (session !== undefined) session.epoch = -1;
     return session;
   }
@@ -166,7 +169,7 @@ export class RepositoryEngine implements Engine {
   /** A flush is deliberate, so cached sessions are dropped instead of being restored. */
   emptied(): void {
     this.lost();
-    for (const session of [...this.#near.all()]) if (!session.isUnwritten) this.#near.drop(session);
+    for (const session of [...this.#cache.all()]) if (!session.isUnwritten) this.#cache.drop(session);
   }
 
   failed(why: string): void {
@@ -208,7 +211,7 @@ export class RepositoryEngine implements Engine {
     if (known !== undefined && session.running.get(request) !== false)
       return { kind: 'duplicate', answer: known.answer };
     const isNew = record.mark.version === 0;
-    if (isNew && input.bury === null && this.#near.isFull) {
+    if (isNew && input.bury === null && this.#cache.isFull) {
       this.#refused += 1;
       return { kind: 'full' };
     }
@@ -220,8 +223,8 @@ export class RepositoryEngine implements Engine {
     if (isNew) session.epoch = this.#epoch;
     this.#versions.apply(session, commit, old);
     session.next.carried.push(...commit.carries);
-    if (old !== null) this.#near.put(old);
-    this.#near.put(session);
+    if (old !== null) this.#cache.put(old);
+    this.#cache.put(session);
     this.#writer.send(session);
     const safety = this.safe(session, request);
     if (safety instanceof Promise) void safety.then((verdict) => isUnsaved(verdict) && this.#trouble.refused());
@@ -269,9 +272,9 @@ export class RepositoryEngine implements Engine {
 
   close(id: SessionId, request: RequestId): void {
     this.#opening.delete(`${id} ${request}`);
-    const session = this.#near.get(id);
+    const session = this.#cache.get(id);
     session?.aborted?.delete(request);
-    if (session?.running.delete(request) && session.running.size === 0) this.#near.put(session);
+    if (session?.running.delete(request) && session.running.size === 0) this.#cache.put(session);
   }
 
   /** Ends every session of the repository with such an attribute. */
@@ -287,7 +290,7 @@ export class RepositoryEngine implements Engine {
 
   /** Waits up to `limitMs` for pending writes. Returns the number of sessions still unwritten. */
   async settle(limitMs: number): Promise<number> {
-    const unwritten = (): readonly CachedSession[] => [...this.#near.all()].filter((session) => session.isUnwritten);
+    const unwritten = (): readonly CachedSession[] => [...this.#cache.all()].filter((session) => session.isUnwritten);
     this.#uses.tellAll();
     const untilMs = performance.now() + limitMs;
     while (unwritten().length > 0 && performance.now() < untilMs)
@@ -312,11 +315,11 @@ export class RepositoryEngine implements Engine {
     request: RequestId,
     waitMs = Number.POSITIVE_INFINITY,
   ): CachedSession | null | Promise<CachedSession | null> {
-    const near = this.#near.get(id);
+    const cached = this.#cache.get(id);
     const isServing = this.#options.trouble === 'serve-from-memory';
     const { isSilent } = this.#health;
-    const isNewest = near?.epoch === this.#epoch && this.#client.isTracking;
-    if (near !== undefined && (isSilent ? isServing : isNewest)) return this.#enter(near, request);
+    const isNewest = cached?.epoch === this.#epoch && this.#client.isTracking;
+    if (cached !== undefined && (isSilent ? isServing : isNewest)) return this.#enter(cached, request);
     if (isSilent) {
       this.#trouble.refused();
       return Promise.reject(this.#notLoaded());
@@ -324,12 +327,12 @@ export class RepositoryEngine implements Engine {
     const asking = `${id} ${request}`;
     this.#opening.add(asking);
     const late = (): CachedSession => {
-      if (near === undefined || !isServing) throw this.#notLoaded();
-      return near;
+      if (cached === undefined || !isServing) throw this.#notLoaded();
+      return cached;
     };
     const loaded = this.#loader.load(id).catch((error: unknown) => {
       if (!(error instanceof Rejection)) throw error;
-      if (near !== undefined && isServing) return near;
+      if (cached !== undefined && isServing) return cached;
       throw new LimpetError(storeRejections[error.reason], {}, error);
     });
     return this.#timeouts.within(Math.min(waitMs, this.#timeoutMs), loaded, late).then(
@@ -347,7 +350,7 @@ export class RepositoryEngine implements Engine {
 
   #enter(session: CachedSession, request: RequestId): CachedSession | null {
     if (this.#isOver(session)) {
-      this.#near.drop(session);
+      this.#cache.drop(session);
       return null;
     }
     if (!session.running.has(request)) session.running.set(request, session.record.log.has(request));
@@ -369,19 +372,19 @@ export class RepositoryEngine implements Engine {
   }
 
   #spare(id: SessionId): void {
-    const session = this.#near.get(id);
+    const session = this.#cache.get(id);
     if (session === undefined) return;
     session.replacedBy = null;
-    this.#near.drop(session);
+    this.#cache.drop(session);
   }
 
   /** An uncached session gets an empty record, so that its tombstone is still written. */
   #toReplace(id: SessionId): CachedSession {
-    return this.#near.get(id) ?? new CachedSession(emptyRecord(id), this.#client.nameOf(id));
+    return this.#cache.get(id) ?? new CachedSession(emptyRecord(id), this.#client.nameOf(id));
   }
 
   #notLoaded(): LimpetError {
-    return new LimpetError('LIMPET_DEADLINE', { ms: this.#timeoutMs, what: 'the repository of sessions is silent' });
+    return new LimpetError('LIMPET_DEADLINE', { ms: this.#timeoutMs, what: 'the session store does not respond' });
   }
 }
 

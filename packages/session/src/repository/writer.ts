@@ -70,21 +70,21 @@ export class Writer {
    * Reconciles the cached session with the loaded one, and returns null if there is no session. If the repository's version is older or
    * missing, it was lost in a restart or failover and is rewritten from the cache. An ended session is never revived.
    */
-  adopt(near: CachedSession | null, id: SessionId, name: string, stored: StoredVersion | null): CachedSession | null {
+  adopt(cached: CachedSession | null, id: SessionId, name: string, stored: StoredVersion | null): CachedSession | null {
     const now = this.#options.now();
-    if (near !== null && near.stored !== null) {
-      const isBehind = stored !== null && (near.deleted || parseMark(stored.mark).version < near.mark.version);
-      if (stored === null ? !near.deleted && now < near.endsAt : isBehind && !isEnded(stored)) {
-        this.#restore(near, stored);
-        return near;
+    if (cached !== null && cached.stored !== null) {
+      const isBehind = stored !== null && (cached.deleted || parseMark(stored.mark).version < cached.mark.version);
+      if (stored === null ? !cached.deleted && now < cached.endsAt : isBehind && !isEnded(stored)) {
+        this.#restore(cached, stored);
+        return cached;
       }
-      if (stored?.mark === near.stored) {
-        near.record.touchedAt = Math.max(near.record.touchedAt, stored.touchedAt ?? now);
-        return near;
+      if (stored?.mark === cached.stored) {
+        cached.record.touchedAt = Math.max(cached.record.touchedAt, stored.touchedAt ?? now);
+        return cached;
       }
       // Each version builds on the previous one, so two with the same number mean that the repository lost the first.
-      if (stored !== null && !isEnded(stored) && parseMark(stored.mark).version === near.mark.version)
-        this.#options.trouble.lost('the repository had forgotten it, and somebody else has changed the session since');
+      if (stored !== null && !isEnded(stored) && parseMark(stored.mark).version === cached.mark.version)
+        this.#options.trouble.lost('the store had lost it, and another process has changed the session since');
     }
     if (stored === null) return null;
     // The grace period covers uses that another node had not recorded yet.
@@ -94,7 +94,7 @@ export class Writer {
     // With such a short idle timeout every use is recorded at once (expiry-refresher.ts), so no grace is needed.
     const isExact = record.lifeMs !== null && record.lifeMs <= 2 * graceMs;
     if (isExact && stored.touchedAt !== undefined) record.touchedAt = Math.min(now, stored.touchedAt);
-    const session = near ?? new CachedSession(record, name);
+    const session = cached ?? new CachedSession(record, name);
     session.take(record, stored.mark);
     session.endsAt = this.#options.versions.endOf(session);
     return session;
@@ -187,7 +187,7 @@ export class Writer {
   }
 
   #refuseTooLarge(session: CachedSession, flight: PendingChanges): Verdict {
-    this.#options.tell('a session is larger than the servers of the repository take: its change is refused');
+    this.#options.tell('a session is larger than the servers of the store accept: its change is refused');
     return this.#rollBack(session, flight, { kind: 'too-large' });
   }
 
@@ -229,7 +229,7 @@ export class Writer {
       const verdict = isEnded(stored) ? gone : overtaken;
       if (unwritten.some(({ isPromised }) => isPromised)) {
         this.#options.trouble.lost(
-          'it was made while the repository was silent, and somebody else has changed the same',
+          'it was made while the store did not respond, and another process has changed the same data',
         );
       }
       session.take(record, stored.mark);

@@ -15,17 +15,17 @@ type DraftValue =
 /** Runs `change` on copies of the attributes, and applies them to the session only if it returns without throwing. */
 export function updateSession<Result>(
   session: AttributeOwner,
-  part: SessionScope,
+  scope: SessionScope,
   change: (session: Partial<SessionData>) => Result,
 ): Result {
   const draft = new Draft(session);
   try {
-    const result = change(createAttributesFacade(draft, part));
+    const result = change(createAttributesFacade(draft, scope));
     if (types.isPromise(result)) {
       result.catch(() => {});
       throw new LimpetError('LIMPET_UPDATE_ASYNC');
     }
-    draft.adopt(part);
+    draft.adopt(scope);
     return result;
   } finally {
     draft.close();
@@ -42,24 +42,24 @@ class Draft implements AttributeOwner {
     this.#session = session;
   }
 
-  read(part: SessionScope, name: string): unknown {
+  read(scope: SessionScope, name: string): unknown {
     const own = this.#own.get(name);
     if (own !== undefined) return shownBy(own);
-    const value = this.#session.read(part, name);
+    const value = this.#session.read(scope, name);
     if (typeof value !== 'object' || value === null) return value;
     const replica = new DeepCopy(name, value);
     this.#own.set(name, { kind: 'copied', replica });
     return replica.value;
   }
 
-  has(part: SessionScope, name: string): boolean {
+  has(scope: SessionScope, name: string): boolean {
     const own = this.#own.get(name);
-    return own === undefined ? this.#session.has(part, name) : own.kind !== 'removed';
+    return own === undefined ? this.#session.has(scope, name) : own.kind !== 'removed';
   }
 
-  list(part: SessionScope): string[] {
-    const names = new Set([...this.#session.list(part), ...this.#own.keys()]);
-    return [...names].filter((name) => this.has(part, name));
+  list(scope: SessionScope): string[] {
+    const names = new Set([...this.#session.list(scope), ...this.#own.keys()]);
+    return [...names].filter((name) => this.has(scope, name));
   }
 
   write(_part: SessionScope, name: string, value: unknown): void {
@@ -78,21 +78,21 @@ class Draft implements AttributeOwner {
   }
 
   /** Applies all changes to the session, or none if one is refused. */
-  adopt(part: SessionScope): void {
+  adopt(scope: SessionScope): void {
     for (const [name, own] of this.#own) {
       if (own.kind === 'removed') continue;
       const value = shownBy(own);
-      assertAttributeFits(name, value, assertCopyable(name, value), part.touches.sizeLimits);
+      assertAttributeFits(name, value, assertCopyable(name, value), scope.touches.sizeLimits);
     }
     const undo: (() => void)[] = [];
     try {
       for (const [name, own] of this.#own) {
         if (own.kind === 'copied') continue;
-        const [had, before] = [this.#session.has(part, name), this.#session.read(part, name)];
-        if (own.kind === 'written') this.#session.write(part, name, own.value, alreadyFits);
-        else this.#session.remove(part, name);
+        const [had, before] = [this.#session.has(scope, name), this.#session.read(scope, name)];
+        if (own.kind === 'written') this.#session.write(scope, name, own.value, alreadyFits);
+        else this.#session.remove(scope, name);
         undo.push(() =>
-          had ? this.#session.write(part, name, before, alreadyFits) : this.#session.remove(part, name),
+          had ? this.#session.write(scope, name, before, alreadyFits) : this.#session.remove(scope, name),
         );
       }
     } catch (error) {
@@ -102,7 +102,7 @@ class Draft implements AttributeOwner {
     for (const [name, own] of this.#own) {
       if (own.kind !== 'copied') continue;
       const value = own.replica.giveBack();
-      if (!own.replica.isSame(value)) this.#session.write(part, name, value, alreadyFits);
+      if (!own.replica.isSame(value)) this.#session.write(scope, name, value, alreadyFits);
     }
   }
 }

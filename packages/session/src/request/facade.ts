@@ -9,17 +9,17 @@ import type { Session, SessionCallback, SessionData } from './types.ts';
 
 /** Holds the attributes behind a facade. */
 export interface AttributeOwner {
-  read(part: SessionScope, name: string): unknown;
-  has(part: SessionScope, name: string): boolean;
-  list(part: SessionScope): string[];
+  read(scope: SessionScope, name: string): unknown;
+  has(scope: SessionScope, name: string): boolean;
+  list(scope: SessionScope): string[];
   /** `mostBytes` is an upper bound of the value's encoded size. */
-  write(part: SessionScope, name: string, value: unknown, mostBytes: number): void;
-  remove(part: SessionScope, name: string): void;
+  write(scope: SessionScope, name: string, value: unknown, mostBytes: number): void;
+  remove(scope: SessionScope, name: string): void;
 }
 
 /** The implementation of `req.session` (request-session.ts). */
 export interface FacadeOwner extends AttributeOwner {
-  idOf(part: SessionScope): SessionId;
+  idOf(scope: SessionScope): SessionId;
   readonly cookie: SessionCookie;
   regenerate(): Promise<void>;
   renew(): Promise<void>;
@@ -103,29 +103,29 @@ function createMethods(owner: FacadeOwner, { refuse }: SessionScope, facade: Ses
 }
 
 /** Creates `req.session`: a proxy that records which attributes this request reads, writes, deletes or lists. */
-export function createFacade(owner: FacadeOwner, part: SessionScope): Session {
-  return new SessionHandler(owner, part).facade as Session;
+export function createFacade(owner: FacadeOwner, scope: SessionScope): Session {
+  return new SessionHandler(owner, scope).facade as Session;
 }
 
 /** The attributes alone, without the methods of a session. */
-export function createAttributesFacade(owner: AttributeOwner, part: SessionScope): Partial<SessionData> {
-  return new AttributesHandler(owner, part).facade;
+export function createAttributesFacade(owner: AttributeOwner, scope: SessionScope): Partial<SessionData> {
+  return new AttributesHandler(owner, scope).facade;
 }
 
 class AttributesHandler implements ProxyHandler<object> {
   readonly #owner: AttributeOwner;
-  readonly #part: SessionScope;
+  readonly #scope: SessionScope;
   readonly facade: object = new Proxy(emptyTarget, this);
 
-  constructor(owner: AttributeOwner, part: SessionScope) {
+  constructor(owner: AttributeOwner, scope: SessionScope) {
     this.#owner = owner;
-    this.#part = part;
+    this.#scope = scope;
   }
 
   get(target: object, name: string | symbol): unknown {
     if (typeof name === 'symbol') return Reflect.get(target, name);
     if (reservedNames.has(name)) return this.reserved(target, name);
-    const value = this.#owner.read(this.#part, name);
+    const value = this.#owner.read(this.#scope, name);
     return value === undefined && name in Object.prototype ? Reflect.get(target, name) : value;
   }
 
@@ -144,22 +144,22 @@ class AttributesHandler implements ProxyHandler<object> {
 
   deleteProperty(_target: object, name: string | symbol): boolean {
     if (typeof name === 'symbol' || reservedNames.has(name)) return true;
-    orRefuse(this.#part.refuse, () => this.#owner.remove(this.#part, name));
+    orRefuse(this.#scope.refuse, () => this.#owner.remove(this.#scope, name));
     return true;
   }
 
   has(target: object, name: string | symbol): boolean {
     if (typeof name === 'symbol') return Reflect.has(target, name);
-    return reservedNames.has(name) || this.#owner.has(this.#part, name) || Reflect.has(target, name);
+    return reservedNames.has(name) || this.#owner.has(this.#scope, name) || Reflect.has(target, name);
   }
 
   ownKeys(): string[] {
-    return this.#owner.list(this.#part);
+    return this.#owner.list(this.#scope);
   }
 
   getOwnPropertyDescriptor(_target: object, name: string | symbol): PropertyDescriptor | undefined {
-    if (typeof name === 'symbol' || reservedNames.has(name) || !this.#owner.has(this.#part, name)) return undefined;
-    const value = this.#owner.read(this.#part, name);
+    if (typeof name === 'symbol' || reservedNames.has(name) || !this.#owner.has(this.#scope, name)) return undefined;
+    const value = this.#owner.read(this.#scope, name);
     return { value, writable: true, enumerable: true, configurable: true };
   }
 
@@ -188,9 +188,9 @@ class AttributesHandler implements ProxyHandler<object> {
         throw new LimpetError('LIMPET_NOT_COPYABLE', { path: String(name), what: 'a value named by a symbol' });
       const why = reservedNames.get(name);
       if (why !== undefined) throw new LimpetError('LIMPET_RESERVED_NAME', { name, why });
-      this.#owner.write(this.#part, name, value, assertCopyable(name, value));
+      this.#owner.write(this.#scope, name, value, assertCopyable(name, value));
     } catch (error) {
-      assignError(error, this.#part.refuse);
+      assignError(error, this.#scope.refuse);
       throw error;
     }
   }

@@ -14,7 +14,6 @@ import { combineVerdicts, isTooLarge, type PendingVerdict, rejectUnsafe, warnFai
 import type { Participant, WorkerRequestContext } from '../runtime/context.ts';
 import { updateSession } from './draft.ts';
 import { createFacade, type FacadeOwner } from './facade.ts';
-import { warnLateChange } from './late-change.ts';
 import { needsLogEntry } from './needs-log-entry.ts';
 import type { ResponseHooks, SessionIdUpdate } from './response-hooks.ts';
 import { abortScope, assertChangeable, newScope, type SessionScope } from './session-scope.ts';
@@ -419,4 +418,16 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
   #onceSafe(held: SessionHandle, refusal: Verdict): PendingVerdict {
     return combineVerdicts(this.#engine.safe(held, this.#request), refusal);
   }
+}
+
+let hasWarned = false;
+
+/** Warns once per process, because the same mistake usually affects every request. */
+function warnLateChange(name: string): void {
+  if (hasWarned) return;
+  hasWarned = true;
+  process.emitWarning(
+    `session attribute "${name}" was changed after the response had ended: the change is lost; change it before`,
+    { code: 'LIMPET_LATE_CHANGE' },
+  );
 }

@@ -27,7 +27,7 @@ export function declareSchema(options: SchemaOptions): void {
   if (schema === undefined && reads === undefined) return;
   if (own !== null && (own.schema !== schema || String(own.reads) !== String(reads)))
     throw new LimpetError('LIMPET_SESSION_OPTION', {
-      problems: 'schema, reads: are for the whole app, and it has said others before',
+      problems: 'schema, reads: apply to the whole app, which has already set other values',
     });
   own = options;
 }

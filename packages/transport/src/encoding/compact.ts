@@ -207,7 +207,7 @@ export function decodeCompact(bytes: Uint8Array, from: number, to: number = byte
   at = from;
   end = to;
   const value = read(0);
-  if (at !== end) throw new Error(`${end - at} bytes behind the message`);
+  if (at !== end) throw new Error(`${end - at} bytes follow the end of the message`);
   return value;
 }
 
@@ -285,7 +285,7 @@ function readWhole(): number {
     if (byte < 128) return value;
     factor *= 128;
   }
-  throw new Error('a number without end');
+  throw new Error('a number is not terminated');
 }
 
 function take(length: number): Uint8Array {

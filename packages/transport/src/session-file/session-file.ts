@@ -65,7 +65,8 @@ export type ParsedHeader =
 /** The magic and the format number have the same offsets in every format. */
 export function parseHeader(buffer: Buffer): ParsedHeader {
   if (buffer.length < headerBytes) return { kind: 'damaged', why: `it has only ${buffer.length} bytes` };
-  if (!buffer.subarray(0, magic.length).equals(magic)) return { kind: 'damaged', why: 'it does not begin like one' };
+  if (!buffer.subarray(0, magic.length).equals(magic))
+    return { kind: 'damaged', why: 'it does not begin like a session file' };
   const format = buffer.readUInt16BE(formatAt);
   const isSound = buffer.readUInt32BE(sumAt) === crc32(buffer.subarray(0, sumAt));
   if (format !== sessionFileFormat) {

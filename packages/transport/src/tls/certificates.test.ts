@@ -29,7 +29,7 @@ test('certificates: a name in none of them, and an address: no context of its ow
 
 test.each([
   [{ cert: fixture('one.cert.pem'), key: fixture('two.key.pem') }, /two\.key\.pem is refused: it is no key in PEM for/],
-  [{ cert: fixture('one.key.pem'), key: fixture('one.key.pem') }, /one\.key\.pem is refused: it is no certificate/],
+  [{ cert: fixture('one.key.pem'), key: fixture('one.key.pem') }, /one\.key\.pem is refused: it is not a certificate/],
   [{ cert: fixture('none.pem'), key: fixture('one.key.pem') }, /none\.pem is refused: it does not exist/],
   [{ cert: fixture(''), key: fixture('one.key.pem') }, /tls\/ is refused: it cannot be read/],
 ])('certificates: files that cannot be used: refused with the file and the reason', (files, message) => {
@@ -46,7 +46,9 @@ test('certificates: a key with a passphrase, a chain that begins with another ce
   );
   expect(() => new Certificates([{ cert: chain, key: fixture('two.key.pem') }])).not.toThrow();
   writeFileSync(chain, new X509Certificate(read('one.cert.pem')).raw);
-  expect(() => new Certificates([{ cert: chain, key: fixture('one.key.pem') }])).toThrow(/it is no certificate in PEM/);
+  expect(() => new Certificates([{ cert: chain, key: fixture('one.key.pem') }])).toThrow(
+    /it is not a certificate in PEM format/,
+  );
   for (const type of ['pkcs8', 'sec1'] as const) {
     const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
     writeFileSync(locked, privateKey.export({ type, format: 'pem', cipher: 'aes-128-cbc', passphrase: 'x' }));

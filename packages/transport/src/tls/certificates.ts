@@ -27,7 +27,7 @@ export class Certificates {
   /** For clients that name no host, or one that is in no certificate: the first pair. */
   get first(): { readonly cert: Buffer; readonly key: Buffer } {
     const [first] = this.#loaded;
-    if (first === undefined) throw new Error('broken invariant: certificates without one');
+    if (first === undefined) throw new Error('broken invariant: the list of certificates is empty');
     return first;
   }
 
@@ -59,7 +59,7 @@ export function stampOf(files: readonly CertificateFiles[]): string {
 function loadPair(files: CertificateFiles): LoadedCertificate {
   const cert = readTlsFile(files.cert);
   const key = readTlsFile(files.key);
-  const leaf = attempt(files.cert, 'it is no certificate in PEM', () => {
+  const leaf = attempt(files.cert, 'it is not a certificate in PEM format', () => {
     // Node would read the binary form (DER), too, and OpenSSL then blames the key.
     if (!cert.includes('-----BEGIN ')) throw new Error('no PEM');
     return new X509Certificate(cert);
@@ -75,7 +75,7 @@ function loadPair(files: CertificateFiles): LoadedCertificate {
 }
 
 const unlock =
-  'it has a passphrase, and nobody is there to type it when balancers start; write the key without one: openssl pkey -in <file> -out <new file>';
+  'it has a passphrase, which cannot be entered when balancers start; write the key without one: openssl pkey -in <file> -out <new file>';
 const reorder =
   'its certificates are in the wrong order: the one that belongs to the key must come first, then the one that signed it, and so on';
 

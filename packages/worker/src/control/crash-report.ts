@@ -12,7 +12,7 @@ interface CrashReportFile {
 }
 
 /** Where the supervisor looks for it after the death. */
-const deathNotePath = (run: WorkerIdentity): string =>
+const crashReportPath = (run: WorkerIdentity): string =>
   join(run.sockets, `${formatAddress({ id: run.node, incarnation: run.incarnation })}.death`);
 
 /** Keeps the line readable when an app throws a page of JSON. */
@@ -40,7 +40,7 @@ export function writeCrashReportOnExit(
     const note: CrashReportFile = { running: running(), code, ...(error === null ? {} : { error }) };
     try {
       closeSync(spare);
-      writeFileSync(deathNotePath(run), JSON.stringify(note), { mode: 0o600 });
+      writeFileSync(crashReportPath(run), JSON.stringify(note), { mode: 0o600 });
     } catch {
       // If the folder is gone, so is the supervisor. The exit code still shows the crash.
     }

@@ -51,12 +51,12 @@ export interface ServerInterceptor {
 export type ConnectionOrigin = 'balancer' | 'direct' | 'refused';
 
 /**
- * Puts `front` before every listener of the server, present and future, by wrapping its `emit`. Listeners that the app
+ * Puts `interceptor` before every listener of the server, present and future, by wrapping its `emit`. Listeners that the app
  * adds, removes or replaces later are still behind it.
  */
 export function interceptServer(
   server: Server,
-  front: ServerInterceptor,
+  interceptor: ServerInterceptor,
   portOf: () => number,
   originOf: (socket: Socket) => ConnectionOrigin,
 ): void {
@@ -72,7 +72,7 @@ export function interceptServer(
           socket.destroy();
           return true;
         }
-        if (origin === 'balancer') front.connection(socket, portOf());
+        if (origin === 'balancer') interceptor.connection(socket, portOf());
         return proceed();
       }
       case 'request':
@@ -81,7 +81,7 @@ export function interceptServer(
         const req = args[0] as IncomingMessage;
         if (originOf(req.socket) !== 'balancer') return proceed();
         const res = args[1] as ServerResponse;
-        front.request(req, res, () => {
+        interceptor.request(req, res, () => {
           proceed();
           begun(req, res);
         });
@@ -90,14 +90,14 @@ export function interceptServer(
       case 'upgrade': {
         const req = args[0] as IncomingMessage;
         if (originOf(req.socket) !== 'balancer') return proceed();
-        front.upgrade(req, args[1] as Duplex, proceed);
+        interceptor.upgrade(req, args[1] as Duplex, proceed);
         return true;
       }
       case 'clientError': {
         const { code, rawPacket } = args[0] as { readonly code?: string; readonly rawPacket?: Buffer };
         const socket = args[1] as Socket;
         const isUnread = code === 'HPE_JS_EXCEPTION' && rawPacket !== undefined && originOf(socket) === 'balancer';
-        return (isUnread && front.unread?.(rawPacket, socket)) || proceed();
+        return (isUnread && interceptor.unread?.(rawPacket, socket)) || proceed();
       }
       default:
         return proceed();

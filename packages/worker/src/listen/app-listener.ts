@@ -105,7 +105,7 @@ export class AppListener {
     const candidate: ServerCandidate = { server, asked: address, host: asked.host, privatePath: null, feeder: null };
     this.#candidates.add(candidate);
     server.once('close', () => this.#leave(candidate));
-    this.#front(server, asked.port, (socket) => (this.#direct.has(socket) ? 'direct' : 'balancer'));
+    this.#intercept(server, asked.port, (socket) => (this.#direct.has(socket) ? 'direct' : 'balancer'));
     this.#listenPrivately(server, asked, (path) => {
       candidate.privatePath = path;
       if (asked.port === this.#options.port) this.#choose(candidate);
@@ -113,7 +113,7 @@ export class AppListener {
     });
   }
 
-  #front(server: HttpServer, port: number, originOf: (socket: Socket) => ConnectionOrigin): void {
+  #intercept(server: HttpServer, port: number, originOf: (socket: Socket) => ConnectionOrigin): void {
     const known = this.#fronts.get(server);
     if (known !== undefined) {
       Object.assign(known, { port, originOf });
@@ -179,7 +179,7 @@ export class AppListener {
     const path = this.#options.appSocket.makePrivate();
     const address = candidate.server.address();
     const port = typeof address === 'object' && address !== null ? address.port : 0;
-    this.#front(candidate.server, port, (socket) => {
+    this.#intercept(candidate.server, port, (socket) => {
       if (this.#fed.has(socket)) return 'balancer';
       // A direct connection would bypass the balancer and admission.
       return this.#app === candidate ? 'refused' : 'direct';
@@ -217,7 +217,7 @@ export class AppListener {
       this.#noteMoved(candidate.asked.port, address.port);
       this.#claim(candidate.server, { port: candidate.asked.port, host: candidate.host }, take);
     } catch (error) {
-      this.#options.note(`port ${candidate.asked.port} of the app has no port here: ${String(error)}`);
+      this.#options.note(`port ${candidate.asked.port} of the app cannot be opened in this worker: ${String(error)}`);
     }
   }
 

@@ -34,7 +34,7 @@ interface HandedOverSession {
   readonly since: number;
   sentAtMs: number;
   /** The result of the change that has given the session a new id; null when there is none. */
-  burial: Promise<Verdict> | null;
+  tombstoneVerdict: Promise<Verdict> | null;
   /** A change was not confirmed. The record here has it, so no response may show the record, and no change may build on it. */
   isCut: boolean;
 }
@@ -96,7 +96,7 @@ export class HandedOverSessions {
       pending: new Map(),
       since,
       sentAtMs: since,
-      burial: null,
+      tombstoneVerdict: null,
       isCut: false,
     });
     this.#options.say({ kind: 'running', id, requests: [...running] }, home);
@@ -133,7 +133,7 @@ export class HandedOverSessions {
     });
     if (replaced !== undefined) {
       markDeleted(replaced.record);
-      replaced.burial ??= verdict;
+      replaced.tombstoneVerdict ??= verdict;
     }
     return verdict;
   }
@@ -142,7 +142,7 @@ export class HandedOverSessions {
   safe(id: SessionId): Verdict | Promise<Verdict> {
     const former = this.#sessions.get(id);
     if (former === undefined || former.isCut) return handedOver;
-    if (former.burial !== null) return former.burial;
+    if (former.tombstoneVerdict !== null) return former.tombstoneVerdict;
     const [last] = [...former.pending.values()].slice(-1);
     if (last === undefined) return { kind: 'safe' };
     return new Promise((resolve) => {

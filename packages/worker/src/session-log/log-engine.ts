@@ -45,7 +45,7 @@ import { NoteExchange } from './note-exchange.ts';
 import { SessionScanner } from './session-scanner.ts';
 
 /** The most ids that are generated in search of one that need not wait for another worker. */
-const generatorsMax = 8;
+const idAttemptsMax = 8;
 /** The number of dead workers for which takeover counts are kept. */
 const tookMax = 32;
 
@@ -192,9 +192,9 @@ export class LogEngine implements Engine {
     // The new id keeps the placement of an ended session only while this worker is its primary.
     if (sibling !== null && (this.isPrimary(sibling) || this.#formers.isLive(sibling)))
       return this.#options.mint(sibling);
-    for (let generators = 1; ; generators += 1) {
+    for (let attempts = 1; ; attempts += 1) {
       const id = this.#options.mint(null);
-      if (this.#ownership.isClear || generators === generatorsMax || this.#ownership.may(id) !== 'wait') return id;
+      if (this.#ownership.isClear || attempts === idAttemptsMax || this.#ownership.may(id) !== 'wait') return id;
     }
   }
 

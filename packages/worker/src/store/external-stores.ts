@@ -96,7 +96,7 @@ async function openSealed({ welcome, mint }: StoreOptions): Promise<WorkerStore>
     endAll: () =>
       Promise.reject(
         new LimpetError('LIMPET_STORE_CANNOT', {
-          what: 'sessions are sealed in cookies, and none of them can be ended from here',
+          what: 'sessions are sealed in cookies, and the server cannot end them',
         }),
       ),
     sessions: { ids: () => [], record: () => null, buddiesOf: () => [] },
