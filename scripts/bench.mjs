@@ -33,7 +33,7 @@ import { benchStack } from './bench/stack.mjs';
 
 const kills = Number(process.env.KILLS ?? 20);
 
-/** `start`: how the cluster comes about; `what`: what is special about it, for the table. */
+/** `start` starts the cluster, and `what` labels its row in the table. */
 async function benchKills({ ballastMb = 0, start = startCluster, what = '' } = {}) {
   // SLOW_DISK_MS: what a kill costs where each fsync takes so much longer.
   const slow = process.env.SLOW_DISK_MS
@@ -159,7 +159,7 @@ const parts = {
   cost: benchCost,
   proxies: benchProxies,
   peers: async () => {
-    // It starts foreign programs as the tests do, whose code is TypeScript.
+    // It starts external upstreams with the test helpers, which are TypeScript.
     const { benchPeers } = await tsImport('./bench/peers/peers.mjs', import.meta.url);
     await benchPeers();
   },

@@ -23,7 +23,7 @@ const root = fileURLToPath(new URL('..', import.meta.url));
 const face = join(root, 'packages', 'limpet');
 const bundle = join(face, 'bundle');
 
-/** Name in the bundle, and the module that begins there: what processes and threads are started with. */
+/** The entry points of processes and threads, by their name in the bundle. */
 const started = {
   cli: 'limpet/dist/cli.js',
   'balancer-main': 'balancer/dist/balancer-main.js',
@@ -37,7 +37,7 @@ const imported = Object.values(exports)
   .map((entry) => basename(entry.default, '.js'));
 const modules = { ...Object.fromEntries(imported.map((name) => [name, `limpet/dist/${name}.js`])), ...started };
 
-/** Packages of the registry stay what they are: an app that has the same ones shares them. */
+/** Dependencies are not bundled, so that an app with the same ones shares them. */
 const registry = {
   name: 'registry',
   setup(context) {

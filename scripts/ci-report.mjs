@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { stripVTControlCharacters } from 'node:util';
 
-/** Lines of a test's error shown here: who sees only the end of the output learns what went wrong, too. */
+/** This many lines of a test's error are repeated, so that the end of the output shows what went wrong. */
 const linesMax = 12;
 
 let passed = 0;

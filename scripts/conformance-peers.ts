@@ -36,7 +36,7 @@ interface Installed {
 /** A server is given this long to listen, and as long to end before it is killed. */
 const serverMs = 10_000;
 
-/** Debian puts servers where PATH does not lead everybody. */
+/** Debian installs servers in folders that are not in every user's PATH. */
 const env = { ...process.env, PATH: [process.env.PATH, '/usr/sbin', '/usr/local/sbin'].join(delimiter) };
 
 /** One worker, so that connections to the upstream are shared by all; `Connection ""` as its page on upstreams says. */
@@ -90,7 +90,7 @@ backend workers
   server worker unix@${socket}
 `;
 
-/** Ends when somebody listens there, or throws what the server has said. */
+/** Resolves when the port accepts connections, or throws with the server's output. */
 async function listening(child: ChildProcess, port: number, said: () => string): Promise<void> {
   for (let waited = 0; waited < serverMs && child.exitCode === null && child.signalCode === null; waited += 50) {
     const client = new RawClient(port);
@@ -106,7 +106,7 @@ async function listening(child: ChildProcess, port: number, said: () => string):
   throw new Error(said().trim() || 'it does not listen');
 }
 
-/** Starts a server in the foreground with this configuration, and gives what ends it, by its own pid. */
+/** Starts a server in the foreground with this configuration, and returns a function that stops it by its pid. */
 async function startServer(command: string, args: readonly string[], place: Place, file: string) {
   writeFileSync(join(place.folder, 'configuration'), file);
   const child = spawn(command, args, { env, cwd: place.folder, stdio: ['ignore', 'ignore', 'pipe'] });

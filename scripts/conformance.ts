@@ -8,8 +8,8 @@ import { type Contender, peerNames, startPeer } from './conformance-peers.ts';
 
 /**
  * `npm run conformance`: the raw inputs of test/http through the balancer, and, with `--against`, through nginx, HAProxy and
- * http-proxy-3 too, or those named (`--against nginx,haproxy`); who is not installed is named and left out.
- * Prints how the inputs ended, and a table of those that somebody does not treat as required. With `--show NAME`, the bytes of
+ * http-proxy-3 too, or those named (`--against nginx,haproxy`). A proxy that is not installed is reported and skipped.
+ * Prints the outcomes, and a table of the inputs that any proxy handles wrongly. With `--show NAME`, the bytes of
  * one input instead: what each upstream got and what the client got. Exit 1 if the balancer treats one as not required,
  * whatever the others do.
  */
@@ -30,15 +30,15 @@ type Change =
   | 'fields of one connection forwarded';
 
 /**
- * Time is counted in looks, this far apart: between two, everything that has come is read. So a machine that stands still
- * for seconds lets nobody in this program look silent.
+ * Time is counted in polls at this interval. All received data is read between two polls, so a machine that stalls
+ * for seconds does not make a proxy appear unresponsive.
  */
 const lookMs = 20;
 
-/** After an answer, more may follow for this many looks; nothing but the speed of this program hangs on it. */
+/** The number of polls to wait for more data after a response. It affects only the speed of this program. */
 const quietLooks = 8;
 
-/** Without an answer, one is waited for this many looks: who is only slow must not look silent. */
+/** The number of polls to wait for a response. A slow proxy must not appear unresponsive. */
 const timeoutLooks = 100;
 
 async function startBalancer(): Promise<Contender> {
@@ -46,7 +46,7 @@ async function startBalancer(): Promise<Contender> {
   return { name: 'Limpet', port: rig.port, upstream: rig.upstream, close: () => rig.close() };
 }
 
-/** What the worker must be told of a request, whoever forwards it. */
+/** The parts of a request that every proxy must pass to the worker. */
 function sense({ method, target, fields, body }: ReadRequest): string {
   const absolute = /^https?:\/\/([^/?]*)(.*)$/i.exec(target);
   const rest = absolute?.[2] ?? target;
@@ -54,13 +54,13 @@ function sense({ method, target, fields, body }: ReadRequest): string {
   return JSON.stringify([method, rest.startsWith('/') ? rest : `/${rest}`, host, body]);
 }
 
-/** Fields that every proxy writes anew for its own connection: what Connection says of them it need not obey. */
+/** Every proxy sets these fields for its own connection, so they may appear even if Connection names them. */
 const writtenAnew = ['close', 'keep-alive', 'host', 'content-length', 'transfer-encoding'];
 
-/** Whether a field that the client bound to its own connection went on with what the client had put into it. */
+/** Whether a hop-by-hop field was forwarded with the client's value. */
 function isOverheard(got: ReadRequest, sent: ReadRequest): boolean {
   const named = tokensOf(sent.fields, 'connection').filter((name) => !writtenAnew.includes(name));
-  // An upgrade may be offered anew on the next connection, except from a client of HTTP/1.0.
+  // A proxy may offer the upgrade again on the next hop, unless the client uses HTTP/1.0.
   const isOffered = sent.version === '1.1' && tokensOf(got.fields, 'connection').includes('upgrade');
   return named.some(
     (name) =>
@@ -98,7 +98,7 @@ async function examine(contender: Contender, [, text]: Row): Promise<Ending> {
   const { isClosed } = client;
   client.socket.destroy();
   const sent = readRequests(text).requests;
-  // Who takes no part in an upgrade goes on reading requests behind it.
+  // A proxy that ignores an upgrade reads the bytes after it as further requests.
   const unchanged = readRequests(text.replace(/^Upgrade: websocket/im, 'Upgrade: none')).requests;
   const got = [...upstream.requests];
   const malformed = upstream.connections.find(({ fault }) => fault !== null);
@@ -120,7 +120,7 @@ async function examine(contender: Contender, [, text]: Row): Promise<Ending> {
   return { kind: isClosed ? 'closed without an answer' : 'unanswered' };
 }
 
-/** The bytes of one input on both sides of everybody. */
+/** Prints the bytes of one input on both sides of each proxy. */
 async function show(contender: Contender, text: string): Promise<void> {
   contender.upstream.forget();
   const client = await sendInput(contender, text);
@@ -132,7 +132,7 @@ async function show(contender: Contender, text: string): Promise<void> {
 
 function isRequired(ending: Ending, [, , verdict]: Row): boolean {
   if (verdict === 'served') return ending.kind === 'forwarded';
-  // Who does not answer it may let the worker do so.
+  // A proxy may leave the response to the worker.
   if (verdict === 'answered') return ending.kind === 'forwarded' || (ending.kind === 'answered' && ending.status < 300);
   return ending.kind === 'answered' && ending.status >= 400;
 }
@@ -162,7 +162,7 @@ function describe(ending: Ending): string {
   }
 }
 
-/** Names shown of inputs that everybody treats alike. */
+/** The number of names shown for inputs that all proxies treat alike. */
 const namesShown = 6;
 
 function tableLine([cells, names]: readonly [string, readonly string[]]): string {
@@ -197,7 +197,7 @@ async function startAll(): Promise<readonly Contender[]> {
   return contenders;
 }
 
-/** Sends every input through everybody, prints what came of it, and gives how many the balancer got wrong. */
+/** Sends every input through every proxy, prints the outcomes, and returns how many the balancer got wrong. */
 async function compare(contenders: readonly Contender[], rows: readonly Row[]): Promise<number> {
   const wrong = contenders.map(() => 0);
   const classes = new Map<string, number[]>();

@@ -21,7 +21,7 @@ interface Table {
 }
 
 const whole = (value: number): string => Math.round(value).toLocaleString('en');
-/** Two digits that count, and no more than two behind the point. */
+/** Two significant digits, and at most two decimals. */
 const short = (value: number): string => (value >= 100 ? whole(value) : value.toFixed(value < 10 ? 2 : 1));
 const percent = (share: number): string => `${short(100 * share)} %`;
 const seconds = (value: number): string =>

@@ -10,7 +10,7 @@ const specifiers = /((?:from|import)\s*\(?\s*['"])(\.[^'"]+|@limpet\/[^'"]+)(?=[
 export function writeDeclarations(packages, entries, out) {
   const placeOf = (path) => join(out, relative(packages, path).replace(/^([^/\\]+)[/\\]dist/, '$1'));
   const reached = new Set(entries.map((entry) => join(packages, entry)));
-  // A set gives what is added while it is looked through, too.
+  // Iterating a Set also visits entries added meanwhile.
   for (const path of reached) {
     const text = readFileSync(path, 'utf8').replace(specifiers, (_, before, name) => {
       const target = name.startsWith('.')
@@ -31,7 +31,7 @@ export function writeDeclarations(packages, entries, out) {
   }
 }
 
-/** What is as it should be stays: a compiler or a packer may be reading it. */
+/** An unchanged file is not rewritten, because a compiler or a packer may be reading it. */
 function write(path, text) {
   if (existsSync(path) && readFileSync(path, 'utf8') === text) return;
   mkdirSync(dirname(path), { recursive: true });

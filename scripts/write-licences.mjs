@@ -21,7 +21,7 @@ export function dependenciesOf(packages) {
   return [...found.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-/** As Node does: next to whoever needs it, else in the folders above. */
+/** Resolves as Node does: beside the dependent package first, then in the parent folders. */
 function find(packages, folder, name) {
   for (let at = folder; ; at = at.includes('/') ? at.slice(0, at.lastIndexOf('/')) : '') {
     const place = `${at === '' ? '' : `${at}/`}node_modules/${name}`;

@@ -5,7 +5,7 @@ import { makeUser, ms, percentile, printTable, startCluster, steadyLoad } from '
 
 const sessions = Number(process.env.SESSIONS ?? 20_000);
 const rounds = Number(process.env.ROUNDS ?? 6);
-/** Requests per second, the same in both halves whatever the cluster does: the processors must not be the limit before anything happens. */
+/** Requests per second. The rate is fixed, and low enough not to saturate the processors before the kill. */
 const rate = Number(process.env.RATE ?? 250);
 /** Sessions that the requests go to, in turn: two requests of one session hardly ever meet. */
 const users = 400;

@@ -7,7 +7,7 @@ import { cpuOf, exchange, percentile, printTable, startCluster } from './cluster
 const rounds = Number(process.env.ROUNDS ?? 5);
 const perRound = Number(process.env.REQUESTS ?? 5_000);
 const connections = 64;
-/** Short connections whose share is looked at. */
+/** The number of short connections whose distribution is measured. */
 const short = 1_000;
 /** Throughput says something about the balancers only where they, the nodes and the load have processors of their own. */
 const processorsMin = 4;
@@ -40,7 +40,7 @@ async function measure(one) {
   one.perSecond.push((1_000 * perRound) / (performance.now() - from));
 }
 
-/** Nanoseconds that a process's loop has run so far. All requests are alike: their share of it is the requests'. */
+/** Nanoseconds that a process's event loop has run. All requests cost the same, so this shows its share of the requests. */
 const ranBy = (pid) => Number(readFileSync(`/proc/${pid}/schedstat`, 'latin1').split(' ')[0]);
 
 /** The smaller balancer's share of the short connections, in per cent. */

@@ -27,7 +27,7 @@ export function cpuOf(pid) {
   return (Number(fields[11]) + Number(fields[12])) * 10_000;
 }
 
-/** `ownRunDir`: one that the caller removes. `file`: the app; null for external upstreams alone. */
+/** The caller removes `ownRunDir`. `file` is the app, or null if there are only external upstreams. */
 export async function startCluster(env = {}, flags = [], ownRunDir = null, file = app) {
   const runDir = ownRunDir ?? mkdtempSync(join(tmpdir(), 'limpet-bench-'));
   const began = performance.now();
@@ -73,7 +73,7 @@ export async function startCluster(env = {}, flags = [], ownRunDir = null, file 
     admin ??= now?.admin?.url ?? null;
     return now;
   };
-  /** Until every node is back and the cluster has settled; asks every `askMs`. */
+  /** Polls every `askMs` until every node is back and the cluster has settled. */
   const whole = async (askMs = 20) => {
     const until = performance.now() + 60_000;
     while (performance.now() < until) {

@@ -7,7 +7,7 @@ import { printTable } from './cluster.mjs';
 
 const rounds = 3;
 
-/** Processor time of one call, in microseconds: the least of several rounds, the first of which is for the compiler. */
+/** Processor time of one call in microseconds, as the minimum of several rounds. The first round warms up the JIT. */
 function costOf(times, call) {
   let least = Number.POSITIVE_INFINITY;
   for (let round = 0; round <= rounds; round += 1) {
@@ -19,7 +19,7 @@ function costOf(times, call) {
   return least;
 }
 
-/** What a request costs a balancer beyond being served: being counted, and being written down. */
+/** Measures what metrics and the access log cost a balancer per request. */
 export function benchCounting() {
   const traffic = new Traffic();
   const ways = ['n1', 'n2', 'n3', 'n4'].map((node) => ({ id: 'ab'.repeat(16), node, retries: 0, failovers: 0 }));

@@ -6,7 +6,7 @@ import { app, makeUser, ms, percentile, printTable, startCluster, steadyLoad } f
 const overMs = Number(process.env.OVER_MS ?? 30_000);
 const nodes = process.env.NODES ?? '2';
 const users = Number(process.env.USERS ?? 200);
-/** Requests per second, the same before and during: the processors must not be the limit before anything happens. */
+/** Requests per second. The rate is fixed, and low enough not to saturate the processors before the deploy. */
 const rate = Number(process.env.RATE ?? 200);
 const warmMs = 5_000;
 

@@ -42,7 +42,7 @@ export async function benchExpress() {
   for (const one of both) {
     one.agent = new Agent({ keepAlive: true, maxSockets: connections });
     one.costs = [];
-    // Until the compiler has done its work.
+    // Warms up the JIT.
     await measure(one);
   }
   for (let round = 0; round < rounds; round += 1) for (const one of both) one.costs.push(await measure(one));

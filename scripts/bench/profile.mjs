@@ -68,7 +68,7 @@ async function readProfile(folder, pid) {
   const file = join(folder, `${pid}.json`);
   for (let tries = 0; tries < 200; tries += 1) {
     if (existsSync(file)) {
-      // It is there before all of it is.
+      // The file exists before it is complete.
       await sleep(200);
       return JSON.parse(readFileSync(file, 'utf8'));
     }
@@ -95,7 +95,7 @@ async function profile(sessions, role, title) {
   const { balancers, nodes } = await cluster.status();
   const pids = (role === 'balancer' ? balancers : nodes).map(({ pid }) => pid);
   const spent = () => pids.reduce((sum, pid) => sum + cpuOf(pid), 0);
-  // Until the compiler has done its work; and what it costs without the profiler.
+  // Warms up the JIT, and measures the cost without the profiler.
   await run(requests);
   const before = spent();
   await run(requests);

@@ -84,7 +84,7 @@ export async function benchSlowClients() {
   const people = await Promise.all(Array.from({ length: users }, () => makeUser(cluster.url, agent)));
   await load(cluster.url, agent, people);
 
-  // Whatever the load has taken is there already: what is added is that of the idle connections.
+  // The load has already allocated its memory, so any growth comes from the idle connections.
   const before = memoryOf(pid);
   const idle = await hold(port, { idle: held });
   await sleep(2_000);

@@ -1,4 +1,4 @@
-// Everything a request needs, against everything it needs: Limpet's balancer and workers, and nginx with two Node processes,
+// Compares two whole stacks: Limpet's balancer and workers, and nginx with two Node processes,
 // express-session, connect-redis and a redis-server. The same app, one write to the session per request.
 import { fileURLToPath } from 'node:url';
 import { printTable, startCluster } from './cluster.mjs';

@@ -7,7 +7,7 @@ const users = Number(process.env.USERS ?? 64);
 const connections = Math.min(users, 64);
 const rounds = Number(process.env.ROUNDS ?? 10);
 const perRound = Number(process.env.REQUESTS ?? 5_000);
-/** Until the compiler has done its work. */
+/** Warms up the JIT. */
 const warmUp = 30_000;
 /** Work that follows a response counts too, such as a buddy's reading of the log. */
 const afterRoundMs = 150;

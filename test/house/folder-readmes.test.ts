@@ -2,7 +2,7 @@ import { dirname } from 'node:path';
 import { expect, test } from 'vitest';
 import { isCode, readTree, repositoryRoot } from './tree.ts';
 
-/** Whoever opens a folder is told what it is for: by README.md, of a package by the description in its package.json. */
+/** Every folder states its purpose in a README.md, and every package in the description of its package.json. */
 const files = new Map(readTree(repositoryRoot).map(({ path, text }) => [path, text]));
 
 function descriptionOf(folder: string): string {

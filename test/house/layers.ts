@@ -96,7 +96,7 @@ function findCycles(graph: ReadonlyMap<string, readonly string[]>): readonly Vio
   return cycles;
 }
 
-/** Every broken rule of DESIGN's layering in `files`. Tests are held to the layers of their package, not to core's purity. */
+/** Finds the layering violations in `files`. Tests must respect the layers of their package, but not core's purity. */
 export function findLayerViolations(files: readonly SourceFile[]): readonly Violation[] {
   const violations: Violation[] = [];
   const graph = new Map<string, readonly string[]>();

@@ -1,6 +1,6 @@
 const blocks = /^( *)(```+).*?^\1\2 *$/gms;
 
-/** Where the links of a page lead, as they are written, pictures among them. What stands in code is none. */
+/** The targets of a page's links and images, as written. Code is skipped. */
 export function linksOf(text: string): readonly string[] {
   const prose = text.replaceAll(blocks, '').replaceAll(/(`+)(?:(?!\1).)+\1/g, '``');
   return [...prose.matchAll(/\]\(([^()\s]+)\)|\b(?:src|srcset|href)="([^"\s]+)"/g)].map(

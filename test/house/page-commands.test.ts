@@ -12,7 +12,7 @@ const read = (path: string): string => readFileSync(join(repositoryRoot, path), 
 const scripts: { readonly [name: string]: string } = JSON.parse(read('package.json')).scripts;
 const lines = commandBlocks.flatMap(({ commands }) => commands);
 
-/** `<file>`, `[node]`, `…`: a reader puts something in its place. */
+/** Placeholders such as `<file>`, `[node]` and `…`. */
 const isPlaceholder = (word: string): boolean => /^[<[{]|…/.test(word);
 
 /** What is wrong with a command of `limpet`, by the code that reads it. */
@@ -46,7 +46,7 @@ const problemsOfLine = (line: string): readonly string[] => splitCommands(line).
 test('commands on pages: each is understood, with its options and their values, by the code that reads it', () => {
   const wrong = lines.flatMap((line) => problemsOfLine(line).map((problem) => `${line}: ${problem}`));
   expect(wrong).toEqual([]);
-  // Between words a command may stand by its name alone: `limpet kill`.
+  // Prose may name a command without its arguments: `limpet kill`.
   const wrongInline = inlineCommands.filter(
     (line) => problemsOfLine(line).length > 0 && problemsOfLine(`${line} …`).length > 0,
   );

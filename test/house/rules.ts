@@ -8,7 +8,7 @@ export interface Breach {
   readonly what: string;
 }
 
-/** A file that grows past this wants a second name. */
+/** A longer file should be split. */
 const linesMax = 600;
 
 const forbiddenNames = /(?:^|\/)(?:utils?|helpers?|common|misc|shared)\.[cm]?[jt]s$/;
@@ -17,7 +17,7 @@ const mayPrint =
   /^(?:packages\/(?:limpet|demo)\/|packages\/[^/]+\/(?:fixtures|testing)\/|scripts\/|test\/(?:fixtures|apps)\/)/;
 const onlyOrSkip = /\b(?:describe|suite|test|it|bench)(?:\s*\.\s*\w+)*\s*\.\s*(?:only|skip|todo)\b/;
 
-// Above a folder whose name is empty, because nothing has set it yet, lies whatever the process runs in.
+// If a path variable is still empty, its parent resolves relative to the working directory.
 const removesAbove = /\brm(?:dir)?(?:Sync)?\([^;]*['"]\.\./;
 
 // Put together from pieces, else this file would break its own rule.

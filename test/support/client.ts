@@ -19,7 +19,7 @@ export interface RequestOptions {
 
 const sharedAgent = new Agent({ keepAlive: true, maxSockets: 256 });
 
-/** One request, whole answer. Rejects only when the connection fails or the time is over. */
+/** Sends one request and reads the whole response. Rejects only on a connection error or a timeout. */
 export function fetchOnce(url: string | URL, options: RequestOptions = {}): Promise<TestResponse> {
   const { method = 'GET', headers = {}, body, timeoutMs = 20_000, agent = sharedAgent } = options;
   return new Promise((resolve, reject) => {

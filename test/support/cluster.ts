@@ -16,7 +16,7 @@ export const limpetBin = fileURLToPath(new URL('../../packages/limpet/bin/limpet
 export const counterApp = fileURLToPath(new URL('../fixtures/counter-app.mjs', import.meta.url));
 
 export interface SpawnedClusterOptions {
-  /** Null: none, in front of the pools of a configuration file. */
+  /** Null starts no app, only the pools of a configuration file. */
   readonly app?: string | null;
   /** `n1=http://127.0.0.1:8081`: programs that run already, instead of an app. */
   readonly upstreams?: readonly string[];
@@ -30,7 +30,7 @@ export interface SpawnedClusterOptions {
   readonly folder?: string;
   /** Puts the command inside another one: a terminal, a package runner. */
   readonly through?: (command: readonly string[]) => readonly string[];
-  /** False: return at once, whatever becomes of it. */
+  /** If false, the start returns without waiting for the cluster. */
   readonly waitReady?: boolean;
 }
 
@@ -65,7 +65,7 @@ export interface SpawnedCluster {
 
 const running = new Map<string, string>();
 
-/** Ends every process of the cluster with this mark. A supervisor may be starting a worker: so it looks until nothing is left. */
+/** Kills every process of the cluster with this mark. It repeats until none is left, because a supervisor may be starting a worker. */
 function endMarked(mark: string): void {
   for (let round = 0; round < 50; round += 1) {
     const pids = pidsMarked(mark);
@@ -77,7 +77,7 @@ function endMarked(mark: string): void {
 function endAll(): void {
   for (const mark of running.keys()) endMarked(mark);
   for (const folder of running.values()) {
-    // Whatever folder a test names: what is not temporary stays.
+    // Only temporary folders are deleted, whatever folder a test names.
     if (resolve(folder).startsWith(`${resolve(tmpdir())}${sep}`)) {
       for (const log of logsInSharedMemory(folder)) rmSync(log, { recursive: true, force: true, maxRetries: 5 });
       rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
@@ -185,7 +185,7 @@ export async function startCluster(options: SpawnedClusterOptions = {}): Promise
       let last: StatusJson | null = null;
       const look = async (): Promise<StatusJson | null> => {
         last = await status();
-        // For a moment after a kill everything still looks well.
+        // The status still looks healthy for a moment after a kill.
         if (last.nodes.some(({ pid }) => pid !== null && killed.has(pid))) return null;
         return allAlive(last, nodes) ? last : null;
       };
@@ -200,7 +200,7 @@ export async function startCluster(options: SpawnedClusterOptions = {}): Promise
         timeout,
         what: 'the end of limpet start',
       });
-      // A package runner may end and leave behind those who hold its output.
+      // A package runner may exit while its children keep its output open.
       return Promise.race([exit, spanOf(2_000).then(() => supervisor.exitCode)]);
     },
     async stop() {

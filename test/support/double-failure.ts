@@ -2,7 +2,7 @@ import type { SpawnedCluster } from './cluster.ts';
 import type { User } from './load/load.ts';
 import { waitUntil } from './wait-until.ts';
 
-/** How long nothing may have changed for a count of what a death takes with it to be called exact, in milliseconds. */
+/** How long the cluster must be idle before its count of lost sessions is exact, in milliseconds. */
 const steadyMs = 1_500;
 
 /** Until all of `sessions` have been counted with all their copies, and nothing has changed for a while. */
@@ -36,9 +36,9 @@ export async function killAtOnce(cluster: SpawnedCluster, nodes: readonly string
 
 /** What became of the sessions of users who have each written once. */
 export interface SessionAudit {
-  /** As it was. */
+  /** The session is intact. */
   readonly kept: number;
-  /** Empty: theirs is lost. */
+  /** The session was lost, and the user got an empty one. */
   readonly fresh: number;
   readonly failed: number;
   /** Neither theirs nor an empty one. */

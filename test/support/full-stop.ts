@@ -12,7 +12,7 @@ export function savedFiles({ runDir }: Pick<SpawnedCluster, 'runDir'>): readonly
   return existsSync(folder) ? readdirSync(folder).sort() : [];
 }
 
-/** The newest event of this kind that the supervisor has told of. */
+/** The newest event of this kind that the supervisor has logged. */
 export const eventOf = ({ events }: SpawnedCluster, kind: string): LogLine | undefined =>
   events.filter(({ event }) => event === kind).at(-1);
 

@@ -30,7 +30,7 @@ export const isRunning = (pid: number): boolean => !['Z', 'X', null].includes(st
 export const startedWith = (pid: number): string =>
   `${readProc(pid, 'environ') ?? ''}\n${readProc(pid, 'cmdline') ?? ''}\n`;
 
-/** Every running process whose environment, arguments or working folder speak of `mark`. Detached ones are found too. */
+/** Every running process, even a detached one, whose environment, arguments or working directory contain `mark`. */
 export function pidsMarked(mark: string): readonly number[] {
   return readdirSync('/proc')
     .filter((name) => /^[0-9]+$/.test(name))
@@ -77,7 +77,7 @@ export function cpuOf(pid: number): number {
   return (Number(fields[11] ?? 0) + Number(fields[12] ?? 0)) * 10;
 }
 
-/** Sends SIGKILL and does not mind who is gone already. */
+/** Sends SIGKILL, and ignores processes that have already exited. */
 export function killAll(pids: Iterable<number>): void {
   for (const pid of pids) {
     try {

@@ -1,6 +1,6 @@
 import { request as httpRequest, type IncomingMessage } from 'node:http';
 
-/** A GET whose pieces are seen as they come. */
+/** A GET whose chunks can be read as they arrive. */
 export function openStream(
   url: string | URL,
   headers: { readonly [name: string]: string } = {},
@@ -32,7 +32,7 @@ export async function* eventsOf(stream: IncomingMessage): AsyncGenerator<ServerE
   }
 }
 
-/** Reads to the end; how many bytes came. */
+/** Reads to the end and returns the number of bytes. */
 export async function drain(stream: IncomingMessage): Promise<number> {
   let bytes = 0;
   for await (const piece of stream) bytes += piece.length;

@@ -3,15 +3,15 @@ import { setTimeout as sleep } from 'node:timers/promises';
 export interface WaitOptions {
   /** Milliseconds before it gives up. */
   readonly timeout?: number;
-  /** Milliseconds between two looks. */
+  /** The polling interval in milliseconds. */
   readonly every?: number;
-  /** What is waited for: the words of the error. */
+  /** Describes the condition in the timeout error. */
   readonly what?: string;
 }
 
 /**
- * Looks until `condition` gives something true, and returns that. An error thrown by `condition` counts as "not yet" and is
- * named when the time is over.
+ * Polls until `condition` returns a truthy value, and returns that. An error thrown by `condition` counts as "not yet" and is
+ * reported on timeout.
  */
 export async function waitUntil<T>(condition: () => T | Promise<T>, options: WaitOptions = {}): Promise<T> {
   const { timeout = 15_000, every = 20, what = 'the condition' } = options;

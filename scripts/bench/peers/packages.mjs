@@ -29,5 +29,5 @@ export function install(name) {
   return join(folder, 'node_modules', name);
 }
 
-/** Of a package of the project, or of one installed here; null: it is not installed. */
+/** The version of a package of the project or of one installed here, or null if it is not installed. */
 export const versionOf = (name) => readVersion(name in versions ? folder : project, name);

@@ -12,12 +12,12 @@ import { describeVersions } from './versions.mjs';
 const plan = {
   users: Number(process.env.USERS ?? 50),
   rate: Number(process.env.RATE ?? 400),
-  /** Before the measurement, for signing in and for compilers: with ten times as many clicks, if they are answered. */
+  /** The warm-up signs users in and lets the JIT compile, at up to ten times the request rate. */
   warmSeconds: Number(process.env.WARM ?? 6),
   seconds: Number(process.env.SECONDS ?? 5),
   kills: Number(process.env.KILLS ?? 2),
 };
-/** After a node is back: longer than nginx (10 s) and HAProxy leave one alone that has failed, so that nobody meets two deaths at a time. */
+/** The pause after a node is back. It outlasts the fail timeout of nginx (10 s) and HAProxy, so that two failures never overlap. */
 const wholeMs = 11_000;
 
 const interrupted = new AbortController();

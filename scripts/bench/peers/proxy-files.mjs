@@ -13,7 +13,7 @@ export const startNginx = (ports) =>
     return nginxArguments('nginx.conf');
   });
 
-/** Sticky by a cookie of its own; what is harmless to repeat goes to the other node when one breaks. */
+/** The proxy inserts an affinity cookie, and retries safe requests on the other node when one fails. */
 const haproxyFile = (port, ports) => `
 global
   nbthread 1

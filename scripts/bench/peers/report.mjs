@@ -48,7 +48,7 @@ ${killsTable(measured)}
 `;
 }
 
-/** Replaces the figures of the page and nothing else; a page that is not there is made of them. */
+/** Replaces only the figures of the page, and creates the page if it is missing. */
 export function writeFigures(file, report) {
   const page = existsSync(file) ? readFileSync(file, 'utf8') : `${begin}\n${end}\n`;
   const [from, to] = [page.indexOf(begin), page.indexOf(end)];

@@ -44,7 +44,7 @@ const startLimpet = async () => {
     async kill(at) {
       const { id, pid } = (await cluster.status()).nodes[at];
       process.kill(pid, 'SIGKILL');
-      // For a moment after a kill everything still looks well.
+      // The status still looks healthy for a moment after a kill.
       const isBack = async () => (await cluster.whole()).nodes.every((node) => node.id !== id || node.pid !== pid);
       await waitUntil(isBack, { timeout: backMs, what: `${id} back` });
     },
@@ -132,7 +132,7 @@ const missingTomcat = () =>
   hasTomcat ? missingProgram('haproxy', '-v') : 'Tomcat 10 is not installed (apt install tomcat10-common)';
 const missingBehind = (program) => () => missingProgram(program, '-v') ?? missingProgram('redis-server');
 
-/** `parts`: what somebody has to run and look after. `missing`: why it cannot be measured here, null otherwise. */
+/** `parts` is what an operator has to run. `missing` is why the setup cannot be measured here, or null. */
 export const setups = [
   {
     name: 'Limpet',

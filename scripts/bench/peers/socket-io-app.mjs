@@ -10,12 +10,12 @@ import { Server } from 'socket.io';
 const { setupMaster, setupWorker } = createRequire(import.meta.url)(process.env.STICKY);
 const server = createServer();
 if (cluster.isPrimary) {
-  // Its other way, by connections, sends everybody of a crowd that comes at once to the same process.
+  // The least-connection method would send a whole burst of clients to the same process.
   setupMaster(server, { loadBalancingMethod: 'round-robin' });
   cluster.setupPrimary({ serialization: 'advanced' });
   const nodes = [cluster.fork(), cluster.fork()];
   cluster.on('exit', () => cluster.fork());
-  // Who comes before them waits for an answer that never comes.
+  // A client that connects before the workers are ready never gets a response.
   await Promise.all(nodes.map((node) => once(node, 'message')));
   server.listen(Number(process.env.PORT), '127.0.0.1');
 } else {

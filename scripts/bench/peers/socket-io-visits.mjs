@@ -1,4 +1,4 @@
-// The same users as clients of Socket.IO, each with a connection of his own, which its client makes anew by itself.
+// The same users as Socket.IO clients. Each has its own connection and reconnects automatically.
 import { io } from 'socket.io-client';
 
 /** As its guide has it. */

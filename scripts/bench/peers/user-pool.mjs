@@ -3,9 +3,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { DrillClient } from '../../../packages/limpet/dist/drill/client.js';
 import { CookieJar } from '../../../packages/limpet/dist/drill/cookie-jar.js';
 
-/** Of so many clicks one is a write. */
+/** One in this many clicks is a write. */
 const writeEvery = 4;
-/** Fewer than users: the next click of somebody comes on another connection, as after a page that was read for a while. */
+/** There are fewer connections than users, so a user's next click uses another connection, as it would after a pause. */
 const connections = 32;
 
 /** Users of a page with one number in its session: POST counts on, GET shows it. */
@@ -28,14 +28,14 @@ export function visitPage(url) {
 
 const newCount = () => ({ clicks: 0, answered: 0, failed: 0, signedOut: new Set(), lostWrites: 0, longestMs: 0 });
 
-/** Somebody whose session holds the number of his writes, and who signs in anew when it is gone. */
+/** A user whose session counts the user's writes, and who signs in again when it is lost. */
 class User {
   #newClient;
   #ask;
   #clicks;
   /** Acknowledged writes that the session has to hold; none before the first, which makes the session. */
   #written = 0;
-  /** Of the first click that has not been answered since the last answer. */
+  /** The time of the first unanswered click since the last response. */
   #waitsFrom = null;
 
   constructor(newClient, number) {
@@ -74,7 +74,7 @@ class User {
   }
 }
 
-/** Who waits for an answer does not click meanwhile. */
+/** A user does not click while waiting for a response. */
 export class UserPool {
   /** Of the phase that is on. */
   count = newCount();

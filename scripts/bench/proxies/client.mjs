@@ -1,5 +1,5 @@
-// Loads one address with a closed loop: each connection sends its next request when the answer to the last is whole. Told by
-// messages what to do, and alive for the whole bench, so that its own compiling is over soon.
+// Loads one address in a closed loop: each connection sends its next request when the last response is complete. The parent controls
+// this process by messages. It runs for the whole benchmark, so its JIT warms up only once.
 import { createHistogram } from 'node:perf_hooks';
 import { Client } from 'undici';
 import { pageView } from './browser.mjs';

@@ -47,8 +47,8 @@ async function listenWithFastify() {
 }
 
 /**
- * The least that a balancer in Node can do: what a client sends goes to a node as it is, and back, and nothing of it is read. Whoever does
- * better than this has left JavaScript.
+ * A TCP relay that copies bytes in both directions without parsing them. Its cost is the lower bound for a balancer
+ * written in JavaScript.
  */
 function listenForBytes() {
   let clients = 0;

@@ -105,7 +105,7 @@ const medians = (results) =>
     ]),
   );
 
-/** All contenders stand at once and are loaded in turn, so that whatever else the machine does meets all of them. */
+/** All contenders run at once and are loaded in turn, so that other work on the machine affects all alike. */
 async function runRows(client, { tls = false, external = false }, report) {
   const jobs = Object.entries(rows).filter(
     ([row, job]) => job.tls === tls && job.external === external && wantedRows.test(row),

@@ -11,9 +11,9 @@ export interface Backend extends TestServer {
 
 /** What the apps of all kinds answer to `GET /`. */
 export interface BackendResponse {
-  /** Which process it was. */
+  /** The process that responded. */
   readonly node: string;
-  /** How many of this session it has seen, this one included. */
+  /** The number of requests that it has seen in this session, including this one. */
   readonly visits: number;
   /** JSP only: the address of the next page, with the session id as long as nobody knows whether the client takes cookies. */
   readonly next?: string;
@@ -31,7 +31,7 @@ export function isInstalled(file: string, debianPackage: string): boolean {
 
 const running = new Set<TestServer>();
 
-/** Ends all that this file has started, those of a start that failed, too. For `afterEach` or `afterAll`. */
+/** Stops every process that this file has started, even after a failed start. For `afterEach` or `afterAll`. */
 export async function endBackends(): Promise<void> {
   const servers = [...running];
   running.clear();

@@ -8,7 +8,7 @@ const jetty = '/usr/share/jetty9';
 export const hasTomcat = isInstalled(`${tomcat}/bin/bootstrap.jar`, 'tomcat10-common');
 export const hasJetty = isInstalled(`${jetty}/start.jar`, 'jetty9');
 
-/** Small and soon there: these processes live for seconds. */
+/** Tuned for low memory and a fast start, because these processes live for seconds. */
 const smallJvm = ['-Xmx64m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];
 
 /** Tomcat knows pages only with this file, which Debian keeps in the package that starts a service. */
@@ -53,7 +53,7 @@ const replication = (own: number, others: readonly number[], { manager, transfer
         <Valve className="org.apache.catalina.ha.session.JvmRouteBinderValve" />
       </Cluster>`;
 
-/** Sixteen bytes, as Java has them: from -128 to 127. One that Tomcat cannot read it replaces by dice, and then does not know its neighbour. */
+/** Sixteen signed bytes (-128 to 127). Tomcat replaces an unreadable id with a random one, and then does not recognize its peer. */
 const memberId = (port: number): string => {
   const bytes = Buffer.alloc(16);
   bytes.writeUInt16BE(port, 14);

@@ -4,14 +4,14 @@ import { type SpawnedCluster, startCluster } from '../cluster.ts';
 import { waitUntil } from '../wait-until.ts';
 import type { Backend, BackendResponse } from './backend.ts';
 
-/** Limpet in front of them, as a user would start it; but a node that is back gets newcomers at once, not little by little. */
+/** Starts Limpet in front of the upstreams as a user would, but without slow start. */
 export const startInFront = (backends: readonly Backend[], flags: readonly string[]): Promise<SpawnedCluster> =>
   startCluster({
     upstreams: backends.map(({ name, port }) => `${name}=http://127.0.0.1:${port}`),
     flags: ['--slow-start', '0', ...flags],
   });
 
-/** Somebody who looks at one page again and again. */
+/** A user who requests one page repeatedly. */
 export interface BackendUser {
   /** `n1 3`: which node answered, and how many visits of this session it knows of; the status instead when it is not 200. */
   visit(): Promise<string>;
@@ -46,7 +46,7 @@ export function withoutCookies(url: string): BackendUser {
   };
 }
 
-/** Newcomers are sent to any node: this one was sent to the wanted one, and has been there once. */
+/** New clients go to any node. This returns one that reached the wanted node and has made one request. */
 export const newClientAt = (node: string, come: () => BackendUser): Promise<BackendUser> =>
   waitUntil(
     async () => {
@@ -64,7 +64,7 @@ export const lost = ['n1 2', 'n1 3', 'n2 1', 'n2 2', 'n2 3'];
 
 /**
  * What users of n1 get, one of each kind: two visits after their first, two more after `kill -9` of all that are called n1, and one
- * when these serve newcomers again.
+ * when these accept new clients again.
  */
 export async function throughADeath(
   dying: readonly Backend[],

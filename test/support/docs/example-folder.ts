@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { repositoryRoot } from '../../house/tree.ts';
 import { counterApp, limpetBin, temporaryFolder } from '../cluster.ts';
 
-/** Whoever asks next finds a cluster that has done what it was told. */
+/** Waits for the cluster to settle, so that the next command sees the result of the last one. */
 const settled = `for round in $(seq 100); do
   limpet status --json | node -e '
     const { settled, nodes } = JSON.parse(require("node:fs").readFileSync(0));

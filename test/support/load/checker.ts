@@ -14,7 +14,7 @@ const answered = (effect: 'add' | 'read', response: TestResponse): RequestResult
   node: null,
 });
 
-/** One session of the counter app: every answer is held against what was acknowledged, and what failed is counted. */
+/** Checks every response in one session of the counter app against the acknowledged writes, and counts failures. */
 export class CounterCheck {
   #history: CounterHistory = emptyHistory;
   lost = 0;

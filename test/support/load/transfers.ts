@@ -13,10 +13,10 @@ interface CompletedTransfer {
   readonly answer: TestResponse;
 }
 
-/** Somebody signed in to the demo who transfers money, each order under a key of its own. */
+/** A signed-in user of the demo who transfers money, with a new idempotency key for each order. */
 export class Payer {
   readonly made: CompletedTransfer[] = [];
-  /** Answers that were not the order's: what made it repeat, by status and outcome. */
+  /** The responses that caused a retry, by status and outcome. */
   readonly repeatedAfter: string[] = [];
   /** An order is sent and not answered. */
   isWaiting = false;
