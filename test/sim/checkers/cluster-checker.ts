@@ -81,6 +81,8 @@ export class ClusterChecker {
       this.#world.fail('once', `${request} runs again at ${worker.address}, and nobody has said that it may`);
     if (this.#condemned.has(request) || (this.#ended.get(request) ?? 0) >= deathsMax)
       this.#world.fail('once', `${request} runs again at ${worker.address}, and has ended every worker before`);
+    if (this.#world.ledger.renewed.get(request) === session)
+      this.#world.fail('once', `${ask.tag} runs again after its renewal was logged`);
     for (const address of runs) {
       const isFenced = this.#world.workers.get(address)?.process.isAlive !== true;
       if (!isFenced && !isIdempotent(ask.method))

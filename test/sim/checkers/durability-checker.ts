@@ -1,4 +1,4 @@
-import { homeOf, type SessionId } from '@limpet/core';
+import { homeOf, type RequestId, type SessionId } from '@limpet/core';
 import { type Note, SessionLog } from '@limpet/transport';
 import type { Worker } from '../cluster/worker.ts';
 import type { World } from '../cluster/world.ts';
@@ -24,6 +24,8 @@ export class DurabilityChecker {
   readonly #unloggedUses = new Set<SessionId>();
   /** A session expires even when the log has no room for its tombstone: the versions of those tombstones. */
   readonly #unloggedEnds = new Map<SessionId, number>();
+  /** The id that each request has replaced by a new one. */
+  readonly renewed = new Map<RequestId, SessionId | null>();
   readonly #names = new Map<SessionId, string>();
 
   constructor(world: World) {
@@ -69,8 +71,12 @@ export class DurabilityChecker {
       id,
       mark: { version },
     } = entry.kind === 'whole' ? entry.record : { id: entry.id, mark: entry.change.mark };
+    if (entry.kind === 'change' && kind === 'renewal')
+      this.renewed.set(entry.change.commit.request, entry.change.commit.bury);
     const name = this.nameOf(id);
     world.log.line(by, `logs ${name} v${version} (${kind})`);
+    // The worker was killed right after this write, before it was recorded here.
+    if (!worker.process.isAlive && kind !== 'rewrite' && world.settings.copies < 2) this.#crashed.add(id);
     // Compaction may rewrite a version that the next primary has replaced already.
     if (kind === 'rewrite') return;
     const before = this.#newest.get(id)?.version ?? 0;

@@ -2,6 +2,7 @@ import {
   Adoption,
   type AdoptionEffect,
   beatMs,
+  compareViews,
   type Death,
   type FromSupervisor,
   formatAddress,
@@ -249,6 +250,11 @@ export class Supervisor {
       case 'begin': {
         const { term, adopt, dead } = effect;
         const { settings, wanted } = this.world;
+        const ahead = [...this.#peers].find(
+          ({ seen }) => seen !== null && adopt !== null && compareViews(seen, adopt) > 0,
+        );
+        if (ahead !== undefined)
+          this.world.fail('views', `term ${term} builds on an older view than ${ahead.name} has`);
         this.membership = new Membership({ term, copies: settings.copies, keyId: 1, wanted, adopt });
         this.world.disk.term = Math.max(this.world.disk.term, term);
         const deaths = dead.map(

@@ -44,6 +44,13 @@ class WatchedLog extends SessionLog {
     return true;
   }
 
+  override compact(...given: Parameters<SessionLog['compact']>): boolean {
+    const { holdsCompaction } = this.#worker;
+    if (holdsCompaction === null) return super.compact(...given);
+    holdsCompaction(() => super.compact(...given));
+    return false;
+  }
+
   override publish(state: Parameters<SessionLog['publish']>[0]): void {
     const { world, address } = this.#worker;
     for (const mark of ['released', 'adopted'] as const) {
@@ -72,6 +79,8 @@ export class Worker {
   readonly admission: RequestAdmission;
   readonly service = new Service(this);
   readonly control: ReconnectingLink<ToSupervisor, FromSupervisor>;
+  /** Gets each slice of compaction, and may run it later or leave it out. */
+  holdsCompaction: ((compact: () => void) => void) | null = null;
   #isStopping = false;
   #pause: { readonly reads: number; readonly ms: number } | null = null;
 
@@ -120,6 +129,7 @@ export class Worker {
   /** Cancels the faults that have not struck yet. */
   heal(): void {
     this.#pause = null;
+    this.holdsCompaction = null;
     this.files.heal();
   }
 

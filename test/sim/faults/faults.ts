@@ -3,6 +3,7 @@ import { drawPlacementRules } from '../cluster/placement-rules.ts';
 import type { Worker } from '../cluster/worker.ts';
 import type { World } from '../cluster/world.ts';
 import { Rng } from '../machine/rng.ts';
+import { openingAtMs, openingOf } from './openings.ts';
 import { TargetedFaults } from './targeted-faults.ts';
 
 interface FaultDefinition {
@@ -203,7 +204,18 @@ export class FaultInjector {
   constructor(world: World, rng: Rng) {
     this.#world = world;
     this.#rng = rng;
-    world.aim = new TargetedFaults(world, new Rng(world.settings.seed, 6), this);
+    const opening = openingOf(world.settings.seed);
+    if (opening === undefined) this.#begin();
+    else
+      world.scheduler.at(openingAtMs, null, () => {
+        const [one, other] = [...world.living].sort((a, b) => b.log.own.sessions - a.log.own.sessions);
+        if (!this.#isOver && one !== undefined && other !== undefined) opening(world, one, other);
+        world.scheduler.at(openingAtMs, null, () => this.#begin());
+      });
+  }
+
+  #begin(): void {
+    this.#world.aim = new TargetedFaults(this.#world, new Rng(this.#world.settings.seed, 6), this);
     this.#next();
   }
 
