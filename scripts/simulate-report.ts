@@ -10,7 +10,6 @@ export interface Result {
   /** Those of one size one after the other, Limpet's first. */
   readonly spreads: readonly Spread[];
   readonly costs: readonly Costs[];
-  readonly sessionBytes: number;
   readonly tableEntryBytes: number;
 }
 
@@ -24,8 +23,6 @@ const whole = (value: number): string => Math.round(value).toLocaleString('en');
 /** Two digits that count, and no more than two behind the point. */
 const short = (value: number): string => (value >= 100 ? whole(value) : value.toFixed(value < 10 ? 2 : 1));
 const percent = (share: number): string => `${short(100 * share)} %`;
-const seconds = (value: number): string =>
-  value >= 1 ? `${short(value)} s` : value >= 0.001 ? `${whole(value * 1_000)} ms` : 'under 1 ms';
 const kilobytes = (bytes: number): string => `${short(bytes / 1_000)} KB`;
 
 /** The first of each size, for what does not differ between ways of hashing. */
@@ -63,7 +60,7 @@ function spreadTable(result: Result): Table {
 
 const costTable = ({ costs }: Result): Table => ({
   title: 'Costs',
-  head: ['nodes', 'home µs', 'again µs', 'home and copy µs', 'new id µs', 'snapshot', 'with 10,000 exceptions'],
+  head: ['nodes', 'home µs', 'again µs', 'home and buddy µs', 'new id µs', 'snapshot', 'with 10,000 exceptions'],
   rows: costs.map(({ nodes, homeUs, homeAgainUs, writeSetUs, newIdUs, snapshotBytes, fullSnapshotBytes }) => [
     whole(nodes),
     ...[homeUs, homeAgainUs, writeSetUs, newIdUs].map(short),
@@ -82,26 +79,8 @@ const largeTable = (result: Result): Table => ({
   ]),
 });
 
-const gigabits = [0.1, 1, 10];
-
-/**
- * Of a dead node's sessions and of those it had copies of, each is sent once by a survivor to another: two of n parts of
- * all. The time is that of the survivor that has most to send.
- */
-function copyTable(result: Result): Table {
-  const secondsOf = (nodes: number, gigabit: number): number =>
-    (expectMost(2e6 / nodes, nodes - 1) * result.sessionBytes * 8) / (gigabit * 1e9);
-  return {
-    title: 'Until all copies are there again, by arithmetic',
-    head: ['nodes', ...gigabits.map((gigabit) => `${gigabit} Gbit/s`)],
-    rows: sizesOf(result)
-      .filter(({ nodes }) => nodes > 2)
-      .map(({ nodes }) => [whole(nodes), ...gigabits.map((gigabit) => seconds(secondsOf(nodes, gigabit)))]),
-  };
-}
-
 export const formatTables = (result: Result): string =>
-  [spreadTable, costTable, largeTable, copyTable]
+  [spreadTable, costTable, largeTable]
     .map((make) => make(result))
     .map(({ title, head, rows }) => [`${title}\n`, ...formatTable(head, rows)].join('\n').replaceAll('_', ''))
     .join('\n\n');
@@ -167,8 +146,8 @@ export function formatReport(result: Result, command: string, chart: string): st
 ${busy}
 ![How sessions are placed by four ways of hashing: who moves when a node ends, what one survivor has to take, and what the busiest node has](${chart})
 
-Limpet finds the home of a session by rendezvous hashing: every node has a score for every session, and the best one is its home, the second has
-the copy. Beside it stand the usual ways to do without a table: ring hashing (Karger et al., _Consistent hashing and random trees_, 1997) with 160
+Limpet finds the home of a session by rendezvous hashing: every node has a score for every session, and the best one is its home, the second is
+its buddy. Beside it stand the usual ways to do without a table: ring hashing (Karger et al., _Consistent hashing and random trees_, 1997) with 160
 points for each node, jump hash (Lamping and Veach, _A fast, minimal memory, consistent hash algorithm_, 2014) and Maglev (Eisenbud et al., _Maglev: a fast and
 reliable software network load balancer_, 2016). All were given the same _sessions_, as many as there was time for.
 
@@ -193,17 +172,9 @@ ${table(largeTable)}
 
 ${table(costTable)}
 
-_Home_ is asked for every request, _again_ when the same session had one shortly before (from 16 nodes on the answer is remembered), _home and copy_ for every write, _new id_ when a session begins: ids are drawn until one has its home at the node that draws. The _snapshot_ is all that a balancer
+_Home_ is asked for every request, _again_ when the same session had one shortly before (from 16 nodes on the answer is remembered), _home and buddy_ when sessions are counted, _new id_ when a session begins: ids are drawn until one has its home at the node that draws. The _snapshot_ is all that a balancer
 routes by, in its memory, with 256 KB for what it remembers; _exceptions_ are users who were put on a node or a version ([why they are there](../decisions/0114-who-is-put-somewhere-stands-in-the-view.md)).
 
 A table of all sessions would take ${whole(result.tableEntryBytes)} bytes for each of them, in every balancer: ${whole(result.tableEntryBytes)} MB for a million. [Why there is none](../why-no-session-table.md).
-
-## Until all copies are there again
-
-When a node dies, its sessions and those it had copies of have one copy left. With a million sessions of ${whole(result.sessionBytes)} bytes, the links alone need:
-
-${table(copyTable)}
-
-The more nodes there are, the less each has to send: every survivor takes part. What Limpet needs beyond the link's time is [measured](../guarantees.md).
 `;
 }

@@ -15,7 +15,6 @@ nodes' shares are, who moves when nodes come, go and change their weight, and wh
   --nodes <n,...>       sizes of the cluster, 2 to 1000   (4,16,64,256,1000)
   --sessions <n>        sessions ranked for each size, at most 1000000   (1000000)
   --seconds <s>         time for all ranking: sizes that need more rank fewer sessions   (40)
-  --session-bytes <n>   size of a session, for the time until all have their copies again   (2000)
   --report <file.md>    also write a page, and its chart beside it
   --help
 `;
@@ -26,7 +25,6 @@ function readOptions() {
       nodes: { type: 'string', default: '4,16,64,256,1000' },
       sessions: { type: 'string', default: '1000000' },
       seconds: { type: 'string', default: '40' },
-      'session-bytes': { type: 'string', default: '2000' },
       report: { type: 'string' },
       help: { type: 'boolean', default: false },
     },
@@ -43,7 +41,6 @@ function readOptions() {
     sizes: values.nodes.split(',').map((text) => whole('nodes', text, 2, 1_000)),
     sessions: whole('sessions', values.sessions, 1_000, 1_000_000),
     seconds: whole('seconds', values.seconds, 1, 3_600),
-    sessionBytes: whole('session-bytes', values['session-bytes'], 1, 1_000_000),
     report,
     isHelp: values.help,
   };
@@ -56,7 +53,7 @@ function tell(text: string): void {
   if (process.stderr.isTTY) process.stderr.write(`\r\x1b[K${text}`);
 }
 
-async function simulate({ sizes, sessions, seconds, sessionBytes, report }: Options): Promise<void> {
+async function simulate({ sizes, sessions, seconds, report }: Options): Promise<void> {
   const machine = describeMachine();
   const spreads: Spread[] = [];
   const costs: Costs[] = [];
@@ -75,7 +72,7 @@ async function simulate({ sizes, sessions, seconds, sessionBytes, report }: Opti
     leftMs -= performance.now() - began;
   }
   tell('a table of sessions, for comparison');
-  const result = { machine, spreads, costs, sessionBytes, tableEntryBytes: await measureTableEntry() };
+  const result = { machine, spreads, costs, tableEntryBytes: await measureTableEntry() };
   tell('');
   console.log(formatTables(result));
   if (report === null) return;
