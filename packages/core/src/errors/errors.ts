@@ -1,12 +1,90 @@
 import { adminTable } from './admin-errors.ts';
-import { broadcastTable } from './broadcast-errors.ts';
 import type { ErrorEntry } from './error-entry.ts';
-import { frameworkTable } from './framework-errors.ts';
-import { linkTable } from './link-errors.ts';
 import { refusalTable } from './refusals.ts';
 import { repositoryTable } from './repository-errors.ts';
 import { runDirectoryTable } from './run-directory-errors.ts';
-import { sessionWriteTable } from './session-write-errors.ts';
+
+/** The part of the error table for changes that cannot be written. Clients see these texts, so they name no path. */
+const sessionWriteTable = {
+  LIMPET_SESSION_LOG_FULL: {
+    fault: 'operator',
+    retryable: true,
+    status: 503,
+    text: 'the change to the session was not saved, because the session log is full or cannot be written; earlier changes are kept; try again later (operator: free some space, or choose another folder with --session-log)',
+  },
+} as const satisfies { readonly [code: string]: ErrorEntry };
+
+/** Errors of pin links, which move a user to a node or version. */
+const linkTable = {
+  LIMPET_LINK_ENDED: {
+    fault: 'client',
+    retryable: false,
+    status: 410,
+    text: 'this link has expired or is incomplete: ask its sender for a new one',
+  },
+  LIMPET_LINK_CLOSED: {
+    fault: 'cluster',
+    retryable: true,
+    status: 503,
+    text: 'the target of this link is unavailable now, or not available under this host name; your session has not changed',
+  },
+  LIMPET_LINK_TOO_EARLY: {
+    fault: 'client',
+    retryable: true,
+    status: 409,
+    text: 'this link moves your session, but you have none yet: sign in or use the site first, then follow the link again',
+  },
+} as const satisfies { readonly [code: string]: ErrorEntry };
+
+/** Errors of the framework adapters. */
+const frameworkTable = {
+  LIMPET_FOREIGN_ID: {
+    fault: 'app',
+    retryable: false,
+    status: 500,
+    text: 'the id of this session was not made by Limpet, so no balancer would find the session again: pass everything that limpet() returns, not only its store, as in expressSession({ ...limpet(), secret })',
+  },
+  LIMPET_NO_REQUEST: {
+    fault: 'app',
+    retryable: false,
+    status: 500,
+    text: 'getSession() was called outside of any request, or in one that began before limpet/next was loaded: load it before the server starts, for Next with --node-args "--import=limpet/next", and call it only while handling a request',
+  },
+  LIMPET_NO_SESSION: {
+    fault: 'client',
+    retryable: false,
+    status: 401,
+    text: 'the client of this connection has no session, or its session has ended: load a page that creates one, then reconnect',
+  },
+  LIMPET_HONO_SERVER: {
+    fault: 'app',
+    retryable: false,
+    status: 500,
+    text: 'limpetSession() finds no request of node:http: run the Hono app with serve() of @hono/node-server, and pass its c.env on',
+  },
+  LIMPET_OTHER_COOKIE: {
+    fault: 'app',
+    retryable: false,
+    status: null,
+    text: 'a session came in a cookie that the balancer does not read, so its requests go to any node: it reads {name}; leave the name to limpet(), or start the cluster with --cookie and the name you want',
+  },
+} as const satisfies { readonly [code: string]: ErrorEntry };
+
+/** Errors thrown by `publish` of `limpet/broadcast`. */
+const broadcastTable = {
+  LIMPET_MESSAGE_NOT_COPYABLE: {
+    fault: 'app',
+    retryable: false,
+    status: 500,
+    text: 'a message for the channel {channel} was not published: {path} holds {what}, which cannot be copied to another node; publish plain data',
+  },
+  LIMPET_MESSAGE_TOO_LARGE: {
+    fault: 'app',
+    retryable: false,
+    status: 500,
+    text: 'a message for the channel {channel} was not published: it has {bytes} bytes and may have {bytesMax}; store such data where every node can read it, and publish its key',
+  },
+} as const satisfies { readonly [code: string]: ErrorEntry };
 
 export type { ErrorEntry } from './error-entry.ts';
 

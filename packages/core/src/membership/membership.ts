@@ -1,11 +1,11 @@
 import type { NodeId } from '../base/ids.ts';
+import { nodeIndexOf } from '../base/ids.ts';
 import { assert, unreachable } from '../base/unreachable.ts';
 import { defaultPlacementRules, isSamePlacementRules, type PlacementRules } from '../placement/placement-rules.ts';
 import { compareViews, formatAddress, hasMember, type Member, type View } from '../placement/view.ts';
 import type { Death } from '../protocol/messages.ts';
 import type { MembershipEffect, MembershipEvent, MembershipOptions } from './events.ts';
 import { decideRingChange, type RingChange } from './ring-changes.ts';
-import { draining, joining, sorted, withoutMember } from './view-content.ts';
 
 export type { MembershipEffect, MembershipEvent, MembershipOptions } from './events.ts';
 export { rejoinWaitMs } from './ring-changes.ts';
@@ -334,4 +334,27 @@ export class Membership {
 const candidateOf = ({ incarnation, arm }: JoinCandidate): JoinCandidate => ({
   incarnation,
   ...(arm !== undefined && { arm }),
+});
+
+/** Pure functions that derive the content of the next view. The caller numbers it. */
+
+const sorted = (ids: readonly NodeId[]): readonly NodeId[] => [...ids].sort((a, b) => nodeIndexOf(a) - nodeIndexOf(b));
+const minus = (ids: readonly NodeId[], node: NodeId): readonly NodeId[] => ids.filter((id) => id !== node);
+
+function withoutMember(view: View, node: NodeId): View {
+  const { [node]: _, ...members } = view.members;
+  return { ...view, ring: minus(view.ring, node), leaving: minus(view.leaving, node), members };
+}
+
+/** With `member` in the ring. It may be one that was leaving. */
+function joining(view: View, member: Member): View {
+  const ring = sorted([...view.ring, member.id]);
+  return { ...view, ring, leaving: minus(view.leaving, member.id), members: { ...view.members, [member.id]: member } };
+}
+
+/** With `node` out of the ring. It stays a member until it has finished its requests and ended. */
+const draining = (view: View, node: NodeId): View => ({
+  ...view,
+  ring: minus(view.ring, node),
+  leaving: sorted([...view.leaving, node]),
 });

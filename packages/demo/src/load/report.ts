@@ -15,7 +15,7 @@ export function formatReport(result: LoadResult): string {
     ['uncertain', whole(tally.uncertain), 'may have run or not'],
     ['moved', whole(tally.moved), 'answered by another node than before'],
     ['lost', whole(tally.lost), `acknowledged additions gone; whole sessions: ${whole(tally.lostSessions)}`],
-    ['doubled', whole(tally.doubled), 'additions nobody asked for'],
+    ['doubled', whole(tally.doubled), 'additions that no request made'],
     ['checked', whole(tally.checked), 'sessions looked at after the load'],
     ...(tally.unchecked > 0 ? [['unchecked', whole(tally.unchecked), 'sessions without an answer'] as const] : []),
   ];

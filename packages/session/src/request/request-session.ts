@@ -12,9 +12,9 @@ import {
 } from '../engine/engine.ts';
 import { combineVerdicts, isTooLarge, type PendingVerdict, rejectUnsafe, warnFailed } from '../engine/verdict.ts';
 import type { Participant, WorkerRequestContext } from '../runtime/context.ts';
+import type { AccessTracker } from './access-tracker.ts';
 import { updateSession } from './draft.ts';
 import { createFacade, type FacadeOwner } from './facade.ts';
-import { needsLogEntry } from './needs-log-entry.ts';
 import type { ResponseHooks, SessionIdUpdate } from './response-hooks.ts';
 import { abortScope, assertChangeable, newScope, type SessionScope } from './session-scope.ts';
 import { type CollectedChanges, isEmpty, noChange, SharedAttributes } from './shared-attributes.ts';
@@ -430,4 +430,21 @@ function warnLateChange(name: string): void {
     `session attribute "${name}" was changed after the response had ended: the change is lost; change it before`,
     { code: 'LIMPET_LATE_CHANGE' },
   );
+}
+
+/** Whether a request is in its session's request log, and what it could store there now. */
+interface RequestLogState {
+  readonly isKeyed: boolean;
+  readonly isLogged: boolean;
+  /** The response is over. */
+  readonly isEnd: boolean;
+  readonly hasResponse: boolean;
+}
+
+/** Whether a commit without changes is still needed, to record the request's id or response for a retry. */
+function needsLogEntry(touches: AccessTracker, { isKeyed, isLogged, isEnd, hasResponse }: RequestLogState): boolean {
+  // The key is committed before the first byte of the response, so that a repeated request does not run again.
+  if (isKeyed && !isLogged) return true;
+  const belongsThere = touches.hasWritten || isLogged || touches.isCarried;
+  return belongsThere && (hasResponse || (isEnd && !isLogged));
 }

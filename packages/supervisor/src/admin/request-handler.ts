@@ -4,7 +4,6 @@ import type { AdminData } from './admin-data.ts';
 import { EventStream } from './event-stream.ts';
 import { isOwnHost, isSameSite } from './origin.ts';
 import { readPageFile } from './page-files.ts';
-import { readBody } from './request-body.ts';
 import { findRoute } from './routes.ts';
 import type { Token } from './token.ts';
 
@@ -120,4 +119,29 @@ const sendJson = (res: ServerResponse, code: number, body: unknown): void =>
 
 function send(res: ServerResponse, code: number, headers: OutgoingHttpHeaders, body: string | Buffer): void {
   res.writeHead(code, { ...headers, 'content-length': Buffer.byteLength(body) }).end(body);
+}
+
+const bytesMax = 4_096;
+
+/**
+ * The JSON of a request; null when it has no body. A form of another site can send text, but not this type without a CORS preflight.
+ * Rejects with LIMPET_ADMIN_BODY, LIMPET_BODY_TOO_LARGE or LIMPET_BAD_REQUEST.
+ */
+async function readBody(req: IncomingMessage): Promise<unknown> {
+  const parts: Buffer[] = [];
+  let bytes = 0;
+  // Otherwise the connection would be destroyed before the error response is sent.
+  for await (const part of req.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
+    bytes += part.length;
+    if (bytes > bytesMax) throw new LimpetError('LIMPET_BODY_TOO_LARGE');
+    parts.push(part);
+  }
+  if (bytes === 0) return null;
+  if (!/^application\/json *(?:;|$)/i.test(req.headers['content-type'] ?? ''))
+    throw new LimpetError('LIMPET_ADMIN_BODY');
+  try {
+    return JSON.parse(Buffer.concat(parts).toString());
+  } catch {
+    throw new LimpetError('LIMPET_BAD_REQUEST', { what: 'the body is not valid JSON' });
+  }
 }

@@ -9,12 +9,12 @@ import {
   rmSync,
   type Stats,
   statSync,
+  writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join, resolve } from 'node:path';
 import { findOtherRelease, LimpetError, release } from '@limpet/core';
 import { readJson, reasonOf, replaceFile } from '../base/files.ts';
-import { writeIgnoreFile } from './ignore-file.ts';
 
 /** Socket paths above this many bytes are cut silently by some Node versions. */
 const socketPathBytesMax = 100;
@@ -215,4 +215,19 @@ export function readClusterFile(run: RunDirectory): ClusterFile | null {
 export function assertCompatible(run: RunDirectory, written = readClusterFile(run)?.release): void {
   const running = findOtherRelease(written);
   if (running !== null) throw new LimpetError('LIMPET_OTHER_VERSION', { dir: run.path, running, own: release.version });
+}
+
+/**
+ * Keeps keys, the admin token and saved sessions out of git. `names`: all that Limpet writes in `folder`, also with a suffix
+ * (`views.json.new`). With `--run-dir .` there are files of the user, too: then only Limpet's are ignored. A `.gitignore` that is there
+ * already stays as it is.
+ */
+function writeIgnoreFile(folder: string, names: readonly string[]): void {
+  const isOurs = (present: string): boolean => names.some((name) => present === name || present.startsWith(`${name}.`));
+  const lines = readdirSync(folder).every(isOurs) ? ['*'] : names.flatMap((name) => [`/${name}`, `/${name}.*`]);
+  try {
+    writeFileSync(join(folder, '.gitignore'), `${lines.join('\n')}\n`, { flag: 'wx' });
+  } catch {
+    // The file exists, or the folder is not writable, which later writes will report.
+  }
 }

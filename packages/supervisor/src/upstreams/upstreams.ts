@@ -7,13 +7,13 @@ import {
   type UpstreamMode,
   type UpstreamReport,
   type UpstreamState,
+  unreachable,
 } from '@limpet/core';
 import type { ControlPeer, ControlServer } from '../control/control-server.ts';
 import type { ClusterEvent } from '../events/events.ts';
 import type { TrafficFigures } from '../metrics/node-traffic.ts';
 import type { ClusterOptions } from '../settings/options.ts';
 import { Drains } from './drains.ts';
-import { describeChange, formatSpan } from './format-change.ts';
 import { type Resolve, resolveHost } from './host-addresses.ts';
 import { describeUpstream, type PoolStatus } from './pool-status.ts';
 import { describeVersions } from './pool-version-status.ts';
@@ -280,3 +280,28 @@ const frameOf = ({ versions: _, ...plan }: PoolPlan): string => JSON.stringify({
 
 /** Matches `n1` or `shop/n1`. */
 const isCalled = ({ pool, name }: Upstream, called: string): boolean => name === called || `${pool}/${name}` === called;
+
+function describeChange(pool: string, change: HealthChange): ClusterEvent {
+  const { kind, upstream } = change;
+  return { kind: 'upstream', pool, upstream, change: kind, message: messageOf(change) };
+}
+
+function messageOf(change: HealthChange): string {
+  const { upstream } = change;
+  switch (change.kind) {
+    case 'up':
+      return `${upstream} is up again`;
+    case 'down':
+      return `${upstream} is down: ${change.why}`;
+    case 'ejected':
+      return `${upstream} gets no new users for ${formatSpan(change.forMs)}: ${change.why}`;
+    case 'readmitted':
+      return `${upstream} gets new users again`;
+    default:
+      return unreachable(change);
+  }
+}
+
+/** `90 s`, `30 min`: the larger unit where it is a whole number. */
+const formatSpan = (ms: number): string =>
+  ms >= 60_000 && ms % 60_000 === 0 ? `${ms / 60_000} min` : `${Math.round(ms / 1_000)} s`;

@@ -1,3 +1,4 @@
+import type { IdempotencyDigests } from '@limpet/core';
 import {
   decideRepeated,
   decideRetried,
@@ -16,9 +17,37 @@ import {
 import type { Engine, RecordedRequest, WorkerRequestContext } from '@limpet/session';
 import type { ViewFeed } from '../control/view-feed.ts';
 import { decideAdmission } from './admission-rule.ts';
-import { IdempotencyLocks } from './idempotency-locks.ts';
 import { ResponseRecorder } from './response-recorder.ts';
 import type { RunningRequests } from './running-requests.ts';
+
+/** The request that holds a key, and its fingerprint. */
+interface KeyLock {
+  readonly holder: object;
+  readonly print: string;
+}
+
+/**
+ * Locks the Idempotency-Keys of running requests. A request takes the lock before it looks for a stored response, so any earlier request
+ * with the key has committed by then, and no other can start.
+ */
+class IdempotencyLocks {
+  readonly #turns = new Map<string, KeyLock>();
+
+  /** `running`: the same request runs here already. `reused`: another request runs under the key. */
+  take(session: SessionId, { key, print }: IdempotencyDigests, holder: object): 'taken' | 'running' | 'reused' {
+    const name = `${session} ${key}`;
+    const turn = this.#turns.get(name);
+    if (turn !== undefined) return turn.print === print ? 'running' : 'reused';
+    this.#turns.set(name, { holder, print });
+    return 'taken';
+  }
+
+  /** Releases the lock if `holder` has it. */
+  give(session: SessionId, { key }: IdempotencyDigests, holder: object): void {
+    const name = `${session} ${key}`;
+    if (this.#turns.get(name)?.holder === holder) this.#turns.delete(name);
+  }
+}
 
 export interface RequestAdmissionOptions {
   readonly node: NodeId;
