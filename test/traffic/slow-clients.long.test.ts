@@ -11,12 +11,14 @@ const spare = 1_500;
 /** 20 KB is aimed at and measured by `npm run bench -- slow-clients`; a heap that has not been collected yet is no failure. */
 const idleBytesMax = 30 * 1024;
 
-test('10,000 connections held without use, with the limits that are usual: the idle ones stay and cost little, all others are cut off', async () => {
+test('10,000 connections held without use: the idle ones stay and cost little, all others are cut off', async () => {
   // Node has raised it as far as the system lets it.
   expect(openFilesMax(), 'this machine cannot: raise the limit of open files (ulimit -n)').toBeGreaterThan(
     wanted + spare,
   );
-  const cluster = await startCluster({ nodes: 2, flags: ['--connections', String(wanted + spare)] });
+  // By default an upload may pause for five minutes, and --keep-alive would close the idle connections first.
+  const flags = ['--connections', String(wanted + spare), '--body-grace', '5s'];
+  const cluster = await startCluster({ nodes: 2, flags });
   const pid = (await cluster.status()).balancers[0]?.pid ?? 0;
   const client = new Client(cluster.url);
   await client.post('/api/counter');

@@ -119,8 +119,8 @@ test('log: hostile bytes from both sides: no control character, no cookie, no qu
   const text = readFileSync(file, 'utf8');
   closeSync(fd);
   const lines = text.trimEnd().split('\n');
-  // The log is not empty, and every line of it can be read by a program.
-  expect(lines.filter((line) => JSON.parse(line).msg === 'refused an answer').length).toBeGreaterThan(10);
+  // Each reason is logged once, and the careful lane's parser gives several kinds of response the same reason.
+  expect(new Set(lines.map((line) => JSON.parse(line).why)).size).toBeGreaterThan(8);
   expect(JSON.parse(lines.at(-1) ?? '').err.message).toBe('a \x1b[31m\x9b31m\x7f\u2028 z');
   for (const line of lines) {
     expect([...line].filter(isControl)).toEqual([]);

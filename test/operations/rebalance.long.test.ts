@@ -5,6 +5,7 @@ import { waitUntil } from '../support/wait-until.ts';
 
 const nodeOf = async ({ client }: User): Promise<string> => (await client.get('/api/me')).json<{ node: string }>().node;
 
+// Among the long tests because they run one at a time: beside another test the node does not get the 80 % of a core that count as busy.
 test('rebalance: eight busy users on one node of three: some of them go elsewhere with their sessions, nobody else does', async () => {
   const cluster = await startCluster({ nodes: 3, flags: ['--rebalance', 'on'] });
   const users = await createUsers(cluster.url, 60);
