@@ -56,6 +56,7 @@ export * from './session-log/expiry.ts';
 export * from './session-log/ownership.ts';
 export * from './upstreams/active-users.ts';
 export * from './upstreams/address-health.ts';
+export * from './upstreams/connect-failure.ts';
 export * from './upstreams/ejection.ts';
 export * from './upstreams/good-status.ts';
 export * from './upstreams/pin-batches.ts';

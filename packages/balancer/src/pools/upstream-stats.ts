@@ -6,6 +6,8 @@ type UpstreamCounts = Pick<UpstreamReport, 'served' | 'errors' | 'refused' | 'br
 export class UpstreamStats {
   #counts = noCounts();
   #users = new Set<number>();
+  #statusClasses = [0, 0, 0, 0, 0];
+  #failure: string | null = null;
   #moved = 0;
   #failedInRow = 0;
   #isNews = false;
@@ -13,10 +15,13 @@ export class UpstreamStats {
   /** `user` identifies the client, if known. */
   answered(status: number, user: number | null): void {
     this.#note(status < 500 ? 'served' : 'errors');
+    const at = Math.min(4, Math.floor(status / 100) - 1);
+    this.#statusClasses[at] = (this.#statusClasses[at] ?? 0) + 1;
     if (user !== null && this.#users.size < usersReportedMax) this.#users.add(user);
   }
 
-  failed(how: 'refused' | 'broken' | 'late'): void {
+  failed(how: 'refused' | 'broken' | 'late', reason: string): void {
+    this.#failure = reason;
     this.#note(how);
   }
 
@@ -32,7 +37,16 @@ export class UpstreamStats {
   }
 
   take(): Omit<UpstreamReport, 'pool' | 'name' | 'inFlight'> {
-    const told = { ...this.#counts, failedInRow: this.#failedInRow, moved: this.#moved, users: [...this.#users] };
+    const told = {
+      ...this.#counts,
+      failedInRow: this.#failedInRow,
+      moved: this.#moved,
+      users: [...this.#users],
+      statusClasses: this.#statusClasses,
+      ...(this.#failure !== null && { failure: this.#failure }),
+    };
+    this.#statusClasses = [0, 0, 0, 0, 0];
+    this.#failure = null;
     this.#counts = noCounts();
     this.#users = new Set();
     this.#moved = 0;

@@ -2,6 +2,7 @@ import {
   AffinityResolver,
   assert,
   decidePoolRetry,
+  explainConnectFailure,
   openingBytes,
   opensConnection,
   type PoolAttemptEnd,
@@ -151,18 +152,21 @@ export class PoolRouter implements Router {
         if (isLocalExhaustion(result.why)) return giveUp(this.#request, 'LIMPET_OVERLOADED');
         this.#unsent += 1;
         this.#tried = new Set(this.#tried).add(address);
-        seen.failed('refused');
+        seen.failed('refused', explainConnectFailure(result.why ?? '') ?? `cannot connect (${result.why})`);
         this.#context.pools.reportSoon();
         return this.#follow({ kind: 'unsent' }, result.why);
       case 'broken':
         // The upstream may only have closed an idle connection, so a retry there uses a new one.
         if (result.back === 'nothing') this.#doubted = new Set(this.#doubted).add(address);
         else this.#tried = new Set(this.#tried).add(address);
-        seen.failed('broken');
+        seen.failed('broken', `connection closed ${result.back === 'nothing' ? 'before' : 'during'} the response`);
         return this.#follow(result);
       case 'late':
       case 'malformed':
-        seen.failed(result.kind === 'late' ? 'late' : 'broken');
+        seen.failed(
+          result.kind === 'late' ? 'late' : 'broken',
+          result.kind === 'late' ? 'no response in time' : `invalid response: ${result.why}`,
+        );
         return this.#follow({ kind: result.kind }, result.kind === 'late' ? undefined : result.why);
       case 'refused':
       case 'ended':

@@ -13,6 +13,8 @@ export interface UpstreamPlan {
   readonly weight: number;
   /** The limit of concurrent requests across all balancers; null: no limit. */
   readonly requestsMax: number | null;
+  /** It gets new clients only while no other upstream can take them. */
+  readonly isBackup?: boolean;
   /** `mainVersion` when absent. */
   readonly version?: string;
 }
@@ -145,6 +147,10 @@ export interface UpstreamReport {
   readonly broken: number;
   /** Requests that timed out. */
   readonly late: number;
+  /** Responses by status class, from 1xx to 5xx. Balancers of earlier releases omit it. */
+  readonly statusClasses?: readonly number[];
+  /** Why the last request without a valid response failed; absent if none did. */
+  readonly failure?: string;
   /** Consecutive failures since the last success, counted across reports. */
   readonly failedInRow: number;
   /** Affinity misses: requests pinned to this upstream that were sent elsewhere or refused. */

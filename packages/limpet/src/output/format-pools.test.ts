@@ -14,6 +14,8 @@ const upstream: UpstreamStatus = {
     mode: 'serve',
   },
   ...{ warmth: 1, weight: 2, inFlight: 3, requestsMax: null, users: 40, requests, moved: 0, reason: null, drain: null },
+  ...{ backup: false, latencyMs: null, lastFailure: null },
+  statusClasses: { '1xx': 0, '2xx': 0, '3xx': 0, '4xx': 0, '5xx': 0 },
 };
 const drain = { from: 300, leftMs: 1_500_000, etaMs: 720_000 };
 

@@ -79,6 +79,8 @@ test('top: a cluster in front of other programs: their table in the place of nod
       warmth: 1,
     },
     ...{ weight: 1, inFlight: 0, requestsMax: null, users: 3, requests, moved: 0, reason: null, drain: null },
+    ...{ backup: false, latencyMs: null, lastFailure: null },
+    statusClasses: { '1xx': 0, '2xx': 0, '3xx': 0, '4xx': 0, '5xx': 0 },
   };
   const pools = [{ name: 'shop', hosts: [], paths: [], versions: [], upstreams: [upstream] }];
   const alone = state([]);

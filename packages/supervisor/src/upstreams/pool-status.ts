@@ -1,8 +1,10 @@
-import type { UpstreamMode, UpstreamState } from '@limpet/core';
+import { formatUpstream, type UpstreamMode, type UpstreamState } from '@limpet/core';
+import type { TrafficFigures } from '../metrics/node-traffic.ts';
+import { type VersionFigures, versionFiguresOf } from '../metrics/version-totals.ts';
 import type { DrainProgress, Drains } from './drains.ts';
 import type { PoolVersionStatus } from './pool-version-status.ts';
 import type { Upstream } from './upstream.ts';
-import type { Outcomes } from './upstream-totals.ts';
+import type { Outcomes, UpstreamFailure, UpstreamStatusClasses } from './upstream-totals.ts';
 
 /** External upstreams behind the same hosts and paths. */
 export interface PoolStatus {
@@ -30,12 +32,18 @@ export interface UpstreamStatus {
   /** How much of its weight counts, 0 to 1. 0: it fails too often, and new clients go elsewhere. */
   readonly warmth: number;
   readonly weight: number;
+  /** It gets new clients only while no other upstream can take them. */
+  readonly backup: boolean;
   readonly inFlight: number;
   /** Requests that may run there at a time; null: no limit. */
   readonly requestsMax: number | null;
   /** Users seen there within the idle time of a session. */
   readonly users: number;
   readonly requests: Outcomes;
+  readonly statusClasses: UpstreamStatusClasses;
+  /** Time to the response head, since the supervisor began; null before the first request. */
+  readonly latencyMs: VersionFigures['latencyMs'];
+  readonly lastFailure: UpstreamFailure | null;
   /** Affinity misses since the supervisor began. */
   readonly moved: number;
   /** Why it is down or gets no new clients; null when it is neither. */
@@ -44,16 +52,22 @@ export interface UpstreamStatus {
   readonly drain: DrainProgress | null;
 }
 
-export function describeUpstream(upstream: Upstream, drains: Pick<Drains, 'progressOf'>): UpstreamStatus {
+export function describeUpstream(
+  upstream: Upstream,
+  drains: Pick<Drains, 'progressOf'>,
+  figures: TrafficFigures,
+): UpstreamStatus {
   const { watch, name, version, ledger } = upstream;
   const nowMs = performance.now();
   const state = watch.machine.states(nowMs).find((one) => one.name === name);
   const plan = watch.plan.upstreams.find((one) => one.name === name);
   if (state === undefined || plan === undefined) throw new Error(`broken invariant: the pool has no upstream ${name}`);
   const { addresses, health, mode, warmth } = state;
-  const { url, weight, requestsMax } = plan;
+  const { url, weight, requestsMax, isBackup: backup = false } = plan;
+  const { latencyMs } = versionFiguresOf(figures.nodeTraffic(formatUpstream(upstream.pool, name)));
+  const responses = { statusClasses: ledger.statusClasses, latencyMs, lastFailure: ledger.lastFailure };
   const users = ledger.users.count(nowMs);
   const counts = { inFlight: ledger.inFlight, requestsMax, users, requests: ledger.outcomes, moved: ledger.moved };
   const why = { reason: watch.machine.whyOf(name), drain: drains.progressOf(upstream, users) };
-  return { name, url, version, addresses, health, mode, warmth, weight, ...counts, ...why };
+  return { name, url, version, addresses, health, mode, warmth, weight, backup, ...counts, ...responses, ...why };
 }

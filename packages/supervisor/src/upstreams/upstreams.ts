@@ -101,7 +101,7 @@ export class Upstreams {
     return this.#watches.map((watch) => {
       const { name, hosts, paths } = watch.plan;
       const own = this.#all.filter((upstream) => upstream.watch === watch);
-      const upstreams = own.map((upstream) => describeUpstream(upstream, this.#drains));
+      const upstreams = own.map((upstream) => describeUpstream(upstream, this.#drains, figures));
       return { name, hosts, paths, versions: describeVersions(watch.plan, upstreams, figures), upstreams };
     });
   }
