@@ -254,6 +254,7 @@ export class ClusterRun implements Cluster {
     const processes = { workers: this.#workers, balancers: this.#balancers, url: this.url, admin: this.#admin };
     const rules = { loop: this.#loop, health: this.#health, ...this.#standing };
     const counts = {
+      table: this.#environment.table,
       progress: this.#progress,
       deaths: this.#deaths,
       failoverHandler: this.#failoverHandler,

@@ -5,7 +5,17 @@ import { formatTop } from './frame.ts';
 const node = (id: string, more: Partial<NodeStatus> = {}): NodeStatus => ({
   ...{ id, pid: 7, incarnation: 1, health: 'alive', mode: 'ready', leaving: false, paused: false, version: 'v1' },
   ...{ sessions: { primary: 10, buddy: 5 }, unprotected: 0, inFlight: 2, bytes: 9, memoryBytes: 2 ** 26 },
-  ...{ sessionShare: 0.1, starts: 1, ports: [], reason: null, givenUp: false, ...more },
+  ...{
+    restarts: 0,
+    uptimeMs: 1_000,
+    cpu: 0,
+    sessionShare: 0.1,
+    starts: 1,
+    ports: [],
+    reason: null,
+    givenUp: false,
+    ...more,
+  },
 });
 
 const status = (nodes: readonly NodeStatus[]): Status =>

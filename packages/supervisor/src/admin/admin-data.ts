@@ -101,10 +101,14 @@ export class AdminData {
     return findTightest(this.#headroomOf(nodes));
   }
 
+  cpuOf(node: string): number {
+    return this.#rates.nodes[node]?.cpu ?? 0;
+  }
+
   #headroomOf(nodes: readonly NodeStatus[]): readonly Headroom[] {
     const members = nodes.filter(({ health }) => health === 'alive' || health === 'suspect');
     const carried = members.map(({ id, sessions, bytes }) => ({
-      ...{ id, cpu: this.#rates.nodes[id]?.cpu ?? 0, sessions: sessions.primary, bytes },
+      ...{ id, cpu: this.cpuOf(id), sessions: sessions.primary, bytes },
     }));
     return planHeadroom(carried, estimatePairs(this.#parts.loop.view, nodes));
   }

@@ -12,7 +12,17 @@ import { TimelineRecorder } from './timeline.ts';
 
 const node: NodeStatus = {
   ...{ id: 'n1', pid: 5, incarnation: 1, health: 'alive', mode: 'ready', version: 'v1', starts: 1, ports: [] },
-  ...{ sessions: { primary: 0, buddy: 0 }, unprotected: 0, inFlight: 0, bytes: 0, memoryBytes: 0, sessionShare: 0 },
+  ...{
+    sessions: { primary: 0, buddy: 0 },
+    unprotected: 0,
+    inFlight: 0,
+    bytes: 0,
+    memoryBytes: 0,
+    restarts: 0,
+    uptimeMs: 1_000,
+    cpu: 0,
+    sessionShare: 0,
+  },
   ...{ givenUp: false, leaving: false, paused: false, reason: null },
 };
 

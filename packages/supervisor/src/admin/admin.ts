@@ -16,6 +16,7 @@ export interface Admin {
   readonly url: string;
   /** The node whose death would overload one of these members, if any. */
   tightest(members: readonly NodeStatus[]): Tight | null;
+  cpuOf(node: string): number;
   close(): Promise<void>;
 }
 
@@ -28,6 +29,7 @@ export async function openAdmin({ options, run, warn }: AdminOptions, parts: Adm
   const server = createServer((req, res) => void requestHandler.take(req, res));
   server.maxConnections = connectionsMax;
   const tightest: Admin['tightest'] = (members) => adminData.tightest(members);
+  const cpuOf: Admin['cpuOf'] = (node) => adminData.cpuOf(node);
   const close = async (): Promise<void> => {
     adminData.close();
     requestHandler.close();
@@ -38,7 +40,7 @@ export async function openAdmin({ options, run, warn }: AdminOptions, parts: Adm
       adminData.close();
       reject(portError(error.code ?? error.message, host, port, '--admin-port'));
     });
-    server.listen({ host, port }, () => resolve({ url: urlOf(host, portOf(server, port)), tightest, close }));
+    server.listen({ host, port }, () => resolve({ url: urlOf(host, portOf(server, port)), tightest, cpuOf, close }));
   });
 }
 

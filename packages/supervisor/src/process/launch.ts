@@ -71,10 +71,11 @@ export function launch(
   });
   child.on('exit', (code, signal) => watched.exited(code, signal));
   child.on('error', () => watched.look());
-  table.add({ name: what.name, role: what.role, incarnation: what.incarnation, pid, startTime: watched.startTime });
+  const { name, role, incarnation } = what;
+  table.add({ name, role, incarnation, pid, startTime: watched.startTime, startedAt: Date.now() });
   return {
     pid,
-    incarnation: what.incarnation,
+    incarnation,
     get dead() {
       return watched.dead;
     },

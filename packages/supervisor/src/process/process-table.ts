@@ -9,6 +9,8 @@ export interface ProcessEntry {
   readonly incarnation: number;
   readonly pid: number;
   readonly startTime: string | null;
+  /** Milliseconds since the epoch; absent if an older release started the process. */
+  readonly startedAt?: number;
 }
 
 export interface PreviousProcessTable {
@@ -16,6 +18,8 @@ export interface PreviousProcessTable {
   readonly living: readonly ProcessEntry[];
   /** How often each name has been started: an incarnation is never given out twice. */
   readonly starts: ReadonlyMap<string, number>;
+  /** How many of those starts belong to removed nodes that had the same name. */
+  readonly retired?: ReadonlyMap<string, number>;
 }
 
 /**
@@ -27,12 +31,14 @@ export class ProcessTable {
   readonly #onWarning: (why: string) => void;
   readonly #entries = new Map<number, ProcessEntry>();
   readonly #starts: Map<string, number>;
+  readonly #retired: Map<string, number>;
 
   /** `onWarning`: the table could not be written. The cluster goes on; only a later supervisor or `stop` would miss some. */
   constructor(path: string, onWarning: (why: string) => void, left: PreviousProcessTable | null = null) {
     this.#path = path;
     this.#onWarning = onWarning;
     this.#starts = new Map(left?.starts);
+    this.#retired = new Map(left?.retired);
     for (const entry of left?.living ?? []) this.#entries.set(entry.pid, entry);
   }
 
@@ -42,6 +48,21 @@ export class ProcessTable {
     this.#starts.set(name, incarnation);
     this.#write();
     return incarnation;
+  }
+
+  /** A deploy or a scale-up reuses the names of removed nodes, and a new node must not inherit their restarts. */
+  retire(name: string): void {
+    this.#retired.set(name, this.#starts.get(name) ?? 0);
+    this.#write();
+  }
+
+  restartsOf(name: string): number {
+    return Math.max(0, (this.#starts.get(name) ?? 0) - (this.#retired.get(name) ?? 0) - 1);
+  }
+
+  uptimeMsOf(pid: number, nowMs: number): number | null {
+    const startedAt = this.#entries.get(pid)?.startedAt;
+    return typeof startedAt === 'number' ? Math.max(0, nowMs - startedAt) : null;
   }
 
   add(entry: ProcessEntry): void {
@@ -57,6 +78,7 @@ export class ProcessTable {
     const content = {
       boot: bootId(),
       starts: Object.fromEntries(this.#starts),
+      retired: Object.fromEntries(this.#retired),
       processes: [...this.#entries.values()],
     };
     try {
@@ -71,13 +93,18 @@ export class ProcessTable {
 export function readTable(path: string): PreviousProcessTable {
   const content = readJson(path);
   if (typeof content !== 'object' || content === null) return { living: [], starts: new Map() };
-  const { boot, starts, processes } = content as { readonly [key: string]: unknown };
+  const { boot, starts, retired, processes } = content as { readonly [key: string]: unknown };
   const entries = Array.isArray(processes) && boot === bootId() ? processes.filter(isEntry) : [];
-  const counts = typeof starts === 'object' && starts !== null ? Object.entries(starts) : [];
   return {
     living: entries.filter((entry) => isAlive(entry.pid, entry.startTime)),
-    starts: new Map(counts.filter((pair): pair is [string, number] => Number.isSafeInteger(pair[1]))),
+    starts: readCounts(starts),
+    retired: readCounts(retired),
   };
+}
+
+function readCounts(value: unknown): ReadonlyMap<string, number> {
+  const counts = typeof value === 'object' && value !== null ? Object.entries(value) : [];
+  return new Map(counts.filter((pair): pair is [string, number] => Number.isSafeInteger(pair[1])));
 }
 
 function isEntry(value: unknown): value is ProcessEntry {

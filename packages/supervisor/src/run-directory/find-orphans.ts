@@ -32,6 +32,8 @@ export function findOrphans(run: RunDirectory): OrphanedCluster {
   return {
     living,
     starts,
+    // Without a living process a new cluster begins, and its nodes have no restarts.
+    retired: living.length === 0 ? starts : new Map(table.retired),
     sockets: folder ?? told?.sockets ?? null,
     sessionLog: told?.sessionLog ?? null,
     release: told?.release,

@@ -20,6 +20,7 @@ import type { TrafficFigures } from '../metrics/node-traffic.ts';
 import type { VersionFigures, VersionTotals } from '../metrics/version-totals.ts';
 import type { Operations } from '../operations/operations.ts';
 import type { Versions } from '../operations/versions.ts';
+import type { ProcessTable } from '../process/process-table.ts';
 import type { RunDirectory } from '../run-directory/run-directory.ts';
 import type { LogWatch, SessionLogStatus } from '../session-log/log-watch.ts';
 import type { ClusterOptions } from '../settings/options.ts';
@@ -72,7 +73,7 @@ export interface Status {
   readonly copies: number;
   /** The balancers' request parser. */
   readonly lane: Lane;
-  /** Null: no app is run, there are only the pools. */
+  /** The file of the main version, which a deploy replaces. Null: there are only pools. */
   readonly appFile: string | null;
   readonly runDir: string;
   /** Pools of external upstreams. */
@@ -135,6 +136,12 @@ export interface NodeStatus {
   readonly sessionShare: number;
   /** How often it was started. */
   readonly starts: number;
+  /** Restarts for any reason since the node was added. A takeover keeps the count, `limpet stop` resets it. */
+  readonly restarts: number;
+  /** Age of its process; null while none runs, or if an older release started it. */
+  readonly uptimeMs: number | null;
+  /** Processor use over the last two seconds: 1 is a whole core. */
+  readonly cpu: number;
   /** Other ports of the app and where they went. */
   readonly ports: readonly string[];
   /** Why the node is suspect, down or was restarted; otherwise null. */
@@ -149,6 +156,7 @@ export interface StatusParts {
   readonly options: ClusterOptions;
   readonly run: Pick<RunDirectory, 'path'>;
   readonly startedAt: number;
+  readonly table: Pick<ProcessTable, 'restartsOf' | 'uptimeMsOf'>;
   readonly url: string;
   readonly admin: AdminShown | null;
   readonly workers: { readonly slots: readonly NodeSlot[] };
@@ -169,6 +177,7 @@ export interface StatusParts {
 
 interface AdminShown {
   readonly url: string;
+  cpuOf(node: string): number;
   tightest(nodes: readonly NodeStatus[]): Tight | null;
 }
 
@@ -200,7 +209,7 @@ export function describeCluster(parts: StatusParts, audience: Audience): Status 
     store: String(options.store),
     copies: copiesOf(options),
     lane: options.lane,
-    appFile: options.app?.file ?? null,
+    appFile: options.app && (parts.versions.all[0]?.program ?? options.app).file,
     runDir: parts.run.path,
     pools: parts.upstreams.status(parts.figures),
     lastDeaths: audience === 'open' ? parts.deaths.last.map(openReport) : parts.deaths.last,
@@ -232,7 +241,7 @@ export const copiesOf = (options: ClusterOptions): number => (options.store === 
 function describeNode(
   slot: NodeSlot,
   view: View | null,
-  { health, operations, fullNodes }: StatusParts,
+  { health, operations, fullNodes, table, admin }: StatusParts,
   audience: Audience,
 ): NodeStatus {
   const suspicion = health.suspicionOf(slot.id);
@@ -262,6 +271,9 @@ function describeNode(
     memoryBytes,
     sessionShare: memoryBytes === 0 ? 0 : Math.min(1, Math.round((1000 * held) / taken) / 1000),
     starts: slot.incarnation,
+    restarts: table.restartsOf(slot.id),
+    uptimeMs: life && table.uptimeMsOf(life.running.pid, Date.now()),
+    cpu: life === null ? 0 : (admin?.cpuOf(slot.id) ?? 0),
     ports: life?.notes ?? [],
     reason: suspicion ?? slot.reason?.[audience] ?? null,
     givenUp: slot.givenUp,

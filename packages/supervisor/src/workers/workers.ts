@@ -109,6 +109,7 @@ export class Workers {
   remove(slot: NodeSlot): void {
     const at = this.#slots.indexOf(slot);
     if (at >= 0) this.#slots.splice(at, 1);
+    this.#environment.table.retire(slot.id);
     this.#environment.follower.remove(slot.output);
   }
 

@@ -1,0 +1,20 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { ProcessTable, readTable } from './process-table.ts';
+
+test('process table: restarts and uptime survive a takeover, and a reused name starts at zero', () => {
+  const folder = mkdtempSync(join(tmpdir(), 'limpet-table-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const path = join(folder, 'processes.json');
+  const first = new ProcessTable(path, expect.unreachable);
+  for (const name of ['n1', 'n1', 'n1', 'n2', 'n2']) first.nextIncarnation(name);
+  first.retire('n2');
+  expect(first.nextIncarnation('n2')).toBe(3);
+  first.add({ name: 'n2', role: 'worker', incarnation: 3, pid: process.pid, startTime: null, startedAt: 1_000 });
+
+  const second = new ProcessTable(path, expect.unreachable, readTable(path));
+  expect(['n1', 'n2', 'n3'].map((name) => second.restartsOf(name))).toEqual([2, 0, 0]);
+  expect(second.uptimeMsOf(process.pid, 5_000)).toBe(4_000);
+});
