@@ -2,6 +2,7 @@ import type { DeathReport, NodeStatus, Pair, Snapshot } from '@limpet/supervisor
 
 /** A healthy node with sessions. */
 export const nodeOf = (id: string, changes: Partial<NodeStatus> = {}): NodeStatus => ({
+  ...{ restarts: 0, uptimeMs: 60_000, cpu: 0 },
   ...{ id, pid: 1, incarnation: 1, health: 'alive', mode: 'ready', leaving: false, paused: false, version: 'v1' },
   ...{ sessions: { primary: 30, buddy: 30 }, unprotected: 0, inFlight: 0, bytes: 0, memoryBytes: 0, sessionShare: 0 },
   ...{ starts: 1, ports: [], reason: null, givenUp: false },
