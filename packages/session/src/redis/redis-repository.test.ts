@@ -272,7 +272,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
       expect(await a.commit(held, request, inputOf({ n: 2 }))).toEqual({ kind: 'unknown', why: 'deadline' });
       expect(performance.now() - from).toBeLessThan(1_500);
       // A synchronous throw instead of a rejection would crash the worker.
-      await expect(a.open(id, nextRequest())).rejects.toThrow('silent');
+      await expect(a.open(id, nextRequest())).rejects.toThrow('does not respond');
       expect(a.troubles).toEqual({ refused: 2, restored: 0, lost: 0 });
       redis.signal('SIGCONT');
       await until(
@@ -295,7 +295,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
       const fresh = await begin(a, { n: 1 });
       expect(performance.now() - from).toBeLessThan(2_000);
       expect(await read(a, id)).toEqual({ n: 20 });
-      await expect(read(a, a.mint(null))).rejects.toThrow('silent');
+      await expect(read(a, a.mint(null))).rejects.toThrow('does not respond');
       redis.signal('SIGCONT');
       expect(await a.settle(10_000)).toBe(0);
       const b = await openAnother();
