@@ -111,7 +111,7 @@ describe.skipIf(!hasProgram('redis-server'))('store redis: several servers', () 
     const late = await openNode(group.url, { timeoutMs: 1_500 });
     ends.push(() => late.stop());
     await until(() => isServed(late, there), 'a session of another master');
-    await expect(read(late, away)).rejects.toThrow('silent');
+    await expect(read(late, away)).rejects.toThrow('does not respond');
     replica.signal('SIGCONT');
     await until(() => isServed(late, away), 'the successor');
     expect(await read(late, there)).toEqual({ n: 1 });
