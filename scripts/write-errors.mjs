@@ -14,7 +14,7 @@ export function errorsPage(table) {
   return `# Errors
 
 Every error Limpet reports has a stable code. This page is written by \`npm run docs:errors\` from the table in
-[packages/core/src/errors/errors.ts](../packages/core/src/errors/errors.ts); a test compares the two.
+\`packages/core/src/errors/errors.ts\`; a test compares the two.
 
 *fault*: whose it is: the operator's (command line, configuration, machine), the app's, the client's (the far end of an
 HTTP connection), or a state of the cluster. *again*: whether trying again can help. *status*: the HTTP status, where the

@@ -20,7 +20,7 @@ spec:
       enableServiceLinks: false
       # The pause container reaps what a killed node leaves behind.
       shareProcessNamespace: true
-      # Below, and 5 s before it; a stop takes under 10 s, and --kill-timeout on top.
+      # Covers the 5 s of preStop, a stop of under 10 s, and --kill-timeout.
       terminationGracePeriodSeconds: 45
       securityContext:
         runAsNonRoot: true
@@ -78,7 +78,7 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
           lifecycle:
-            # Requests still come until everybody has heard that this pod is leaving.
+            # Requests still arrive until every proxy has removed this pod from its endpoints.
             preStop:
               exec: { command: [sleep, '5'] }
           resources:
@@ -142,8 +142,11 @@ spec:
     - ports: [{ port: http }]
     - ports: [{ port: admin }]
       from:
-        - podSelector:
-            matchLabels: { app: prometheus }
+        # Change both to match your Prometheus. Keep them in one item: as two, they would admit the whole namespace.
+        - namespaceSelector:
+            matchLabels: { kubernetes.io/metadata.name: monitoring }
+          podSelector:
+            matchLabels: { app.kubernetes.io/name: prometheus }
 ---
 # One Redis with its data on disk. For three masters with replicas, a chart or an operator of your choice, and ?cluster in LIMPET_STORE.
 apiVersion: apps/v1

@@ -1,4 +1,5 @@
-import { existsSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { existsSync, readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import { expect, test } from 'vitest';
 import { anchorsOf, linksOf } from './markdown.ts';
@@ -52,4 +53,20 @@ test('index: docs/README.md lists every page beside it, and leads to those below
   }
   const unreached = [...pages.keys()].filter((page) => page.startsWith('docs/') && !reached.has(page));
   expect(unreached).toEqual([]);
+});
+
+test('package: it has every file that its pages link to, or that a message names', { timeout: 60_000 }, () => {
+  const listing = execFileSync('npm', ['pack', '--dry-run', '--json', '--ignore-scripts'], {
+    cwd: repositoryRoot,
+    encoding: 'utf8',
+  });
+  const packed = [...listing.matchAll(/"path": "(.+)"/g)].map(([, path = '']) => path);
+  const linked = packed.flatMap((page) => pages.get(page)?.links.flatMap((link) => targetOf(page, link) ?? []) ?? []);
+  const named = packed
+    .filter((path) => /\.(?:js|ts|json|ya?ml|conf|service)$/.test(path))
+    .flatMap((path) => readFileSync(join(repositoryRoot, path), 'utf8').match(/(?<![\w/])docs\/[\w/.-]*\w/g) ?? []);
+  expect(linked).toContain('docs/limpet.service');
+  expect(named).toContain('docs/several-processes.md');
+  const isPacked = (target: string): boolean => packed.some((path) => `${path}/`.startsWith(`${target}/`));
+  expect([...new Set([...linked, ...named])].filter((target) => !isPacked(target))).toEqual([]);
 });

@@ -54,7 +54,26 @@ export const ranElsewhere: { readonly [command: string]: readonly [file: string,
   'systemd-analyze verify /etc/systemd/system/shop.service': ['.ci/run', 'systemd-analyze verify'],
 };
 
-/** Those that no test runs, and why. */
+/** The steps of docs/production.md. */
+const serverSetup = [
+  'apt-get update && apt-get install -y curl nginx certbot prometheus',
+  'useradd --system shop',
+  'mkdir /srv/shop && cd /srv/shop',
+  'limpet() { runuser -u shop -- /srv/shop/node_modules/.bin/limpet "$@"; }',
+  'cp node_modules/limpet/docs/limpet.service /etc/systemd/system/shop.service',
+  'systemctl enable --now shop',
+  'curl --fail --retry 10 --retry-connrefused http://127.0.0.1:8080/healthz',
+  "certbot certonly --webroot -w /var/www/html -d shop.example --deploy-hook 'systemctl reload nginx'",
+  'cp node_modules/limpet/docs/deploy/nginx-tls.conf /etc/nginx/conf.d/shop.conf',
+  'editor /etc/nginx/conf.d/shop.conf',
+  'nginx -t && systemctl reload nginx',
+  'curl -i -b ~/cookies -c ~/cookies https://shop.example/',
+  'cp node_modules/limpet/docs/alerts/limpet.yml /etc/prometheus/',
+  'promtool check config /etc/prometheus/prometheus.yml && systemctl reload prometheus',
+  'promtool query instant http://127.0.0.1:9090 limpet_node_up',
+];
+
+/** Commands that no test runs, with the reason. */
 export const ranNowhere: { readonly [command: string]: string } = {
   'npm install limpet@latest': 'asks the registry for the next release',
   'npm install @redis/client': 'asks the registry for what is installed here already',
@@ -63,8 +82,6 @@ export const ranNowhere: { readonly [command: string]: string } = {
     'Next.js takes 300 MB and a build; `test/adapters/get-session.test.ts` tries what it loads',
   'openssl s_client -connect shop.example:443 </dev/null 2>/dev/null | openssl x509 -noout -enddate':
     'asks a server on the network',
-  'cp limpet.service /etc/systemd/system/shop.service': 'changes the machine, as root',
-  'systemctl enable --now shop': 'changes the machine, as root',
-  'sudo -u shop npx limpet status --run-dir /var/lib/shop/limpet': 'needs the user of the lines before it',
+  ...Object.fromEntries(serverSetup.map((command) => [command, 'changes the machine as root, or needs such a step'])),
   'npm run bench -- kills': 'measures: only a quiet machine gives figures',
 };
