@@ -23,17 +23,19 @@ function readRows(): readonly Row[] {
 }
 
 const flagOf = (name: string): string => `\`--${name.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}\``;
+const limitFlags = Object.entries(clientLimitOptions).map(([name, option]) =>
+  flagOf(('alias' in option && option.alias) || name),
+);
 
 test('limits of clients: every option has a test on the page that meets it exactly and exceeds it by one', () => {
   const rows = readRows();
   const shown = new Set(rows.map(({ limit }) => limit));
-  const flags = Object.keys(clientLimitOptions).map(flagOf);
-  expect(flags.length).toBeGreaterThan(10);
-  expect(flags.filter((flag) => !shown.has(flag))).toEqual([]);
+  expect(limitFlags.length).toBeGreaterThan(10);
+  expect(limitFlags.filter((flag) => !shown.has(flag))).toEqual([]);
 });
 
 test('limits of clients: no line of the page names an option that there is none of', () => {
-  const flags = new Set(Object.keys(clientLimitOptions).map(flagOf));
+  const flags = new Set(limitFlags);
   const named = readRows().flatMap(({ limit }) => /`--[a-z-]+`/.exec(limit) ?? []);
   expect(named.filter((flag) => !flags.has(flag))).toEqual([]);
 });
