@@ -1,6 +1,6 @@
 import { defineConfig } from 'vitest/config';
 
-/** A file with several processes: what its name says decides when it runs. */
+/** Tests with several processes. The suffix of a file's name selects its project. */
 const withProcesses = {
   pool: 'forks',
   testTimeout: 90_000,
@@ -9,7 +9,7 @@ const withProcesses = {
 
 /**
  * `npm test` runs `unit`, `house` and `cluster`, which take at most five minutes on two processors. `npm run test:long` runs the
- * rest: `more` of the same kind, and then, one file at a time, those that take `long` or measure.
+ * rest: further cluster tests (`more`), then slow tests and measurements, one file at a time (`long`).
  */
 export default defineConfig({
   test: {
@@ -22,7 +22,7 @@ export default defineConfig({
           name: 'unit',
           include: ['packages/*/src/**/*.test.ts', 'test/transcripts/*.test.ts', 'test/sim/**/*.test.ts'],
           pool: 'forks',
-          // Far above what they take: a slow day is no failure.
+          // Generous, so that a busy machine does not fail a test.
           testTimeout: 120_000,
           hookTimeout: 60_000,
         },

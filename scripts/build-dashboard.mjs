@@ -1,4 +1,4 @@
-// Builds packages/dashboard when its sources have changed since it was last built. Cheap when not: `npm start` asks each time.
+// Builds packages/dashboard only if its sources have changed, because every `npm start` runs this.
 import { copyFileSync, readdirSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 const root = fileURLToPath(new URL('../packages/dashboard/', import.meta.url));
 const outputs = new Set(['dist', 'node_modules']);
 
-/** When the newest file below `folder` was written; 0 where there is none. */
+/** The modification time of the newest file below `folder`, or 0 if there is none. */
 function newestIn(folder, left = new Set()) {
   const times = readdirSync(folder, { withFileTypes: true })
     .filter(({ name }) => !left.has(name))

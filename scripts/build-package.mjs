@@ -1,4 +1,4 @@
-// Builds what the package `limpet` has. npm runs this before it packs (`prepack`), and after an installation in a clone and in the
+// Builds the files of the package `limpet`. npm runs this before it packs (`prepack`), and after an installation in a clone and in the
 // copy of the repository that it makes to install from a git address (`postprepare`). Not as `prepare`: npm would run it a second time
 // there, and warn everyone who installs the tarball of a script.
 import { execFileSync } from 'node:child_process';
@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 
-/** The compiler, null when npm was told to leave out what is needed for development only. */
+/** The compiler's path, or null if the development dependencies are not installed. */
 function findCompiler() {
   try {
     return join(dirname(createRequire(import.meta.url).resolve('typescript/package.json')), 'bin', 'tsc');

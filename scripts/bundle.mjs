@@ -1,6 +1,6 @@
-// What runs is packages/limpet/bundle: the built modules of all workspaces, joined into a few files (docs/design/performance.md), and the
-// type declarations for those who import them. Only files that have changed are written, each in one piece: a cluster may be
-// starting from them. `--without-maps`: no file names its source map, as for the package, which has none.
+// Bundles the built modules of all workspaces into packages/limpet/bundle (docs/design/performance.md), with their type
+// declarations. It writes only changed files, and each atomically, because a cluster may be starting from them.
+// `--without-maps` omits the references to source maps, which the package does not include.
 import {
   copyFileSync,
   existsSync,
@@ -30,7 +30,7 @@ const started = {
   'drill-app': 'limpet/dist/drill/app.js',
   'baseline-node': 'limpet/dist/compare/baseline-node.js',
 };
-/** What apps import. */
+/** The entry points that apps import. */
 const { exports } = JSON.parse(readFileSync(join(face, 'package.json'), 'utf8'));
 const imported = Object.values(exports)
   .filter((entry) => entry.types)
@@ -50,7 +50,7 @@ const registry = {
 const { outputFiles } = await build({
   entryPoints: Object.entries(modules).map(([name, path]) => ({ in: join(root, 'packages', path), out: name })),
   outdir: bundle,
-  // Each part of a file has a comment with its module's path from here: stacks and profiles are read by it.
+  // The bundle labels each module with its path from this folder, and the profiler reads those labels.
   absWorkingDir: root,
   bundle: true,
   splitting: true,
@@ -77,5 +77,5 @@ for (const entry of readdirSync(bundle, { withFileTypes: true }))
 
 const declarations = imported.map((name) => `limpet/dist/${name}.d.ts`);
 writeDeclarations(join(root, 'packages'), declarations, join(bundle, 'types'));
-// Editors find it by its place in the installed package.
+// Configuration files refer to the schema by its path in the installed package.
 copyFileSync(join(face, 'config.schema.json'), join(root, 'config.schema.json'));

@@ -1,5 +1,5 @@
 // Sums vitest's JSON reports for .ci/run: names what failed, counts a skipped test as failed, and ends with
-// `N passed, N failed` on a line of its own. Other steps are told as `--step name=0|1` (exit code).
+// `N passed, N failed` on a line of its own. `--step name=0|1` adds the exit code of another step.
 import { readFileSync } from 'node:fs';
 import { stripVTControlCharacters } from 'node:util';
 

@@ -13,7 +13,7 @@ import { RawClient } from '../test/http/rig/rig.ts';
 
 /** The proxies that `npm run conformance -- --against` sends its inputs through, each in front of an upstream of its own. */
 
-/** A proxy that listens on loopback, and what it forwards to. */
+/** A proxy on loopback, and its upstream. */
 export interface Contender {
   readonly name: string;
   readonly port: number;
@@ -21,7 +21,7 @@ export interface Contender {
   readonly close: () => Promise<void>;
 }
 
-/** Where a peer listens, what it forwards to, and the one folder that it may write to. */
+/** A proxy's port, its upstream, and the only folder that it may write to. */
 interface Place {
   readonly port: number;
   readonly socket: string;
@@ -39,7 +39,7 @@ const serverMs = 10_000;
 /** Debian installs servers in folders that are not in every user's PATH. */
 const env = { ...process.env, PATH: [process.env.PATH, '/usr/sbin', '/usr/local/sbin'].join(delimiter) };
 
-/** One worker, so that connections to the upstream are shared by all; `Connection ""` as its page on upstreams says. */
+/** One worker, so that all clients share the upstream connections; nginx needs `Connection ""` to keep them alive. */
 const nginxFile = ({ port, socket, folder }: Place): string => `
 daemon off;
 master_process off;
@@ -71,7 +71,7 @@ http {
 }
 `;
 
-/** One thread, for the same reason; `always`, so that the next user's request comes on a connection that was used. */
+/** One thread and `http-reuse always`, so that the next user's request reuses an upstream connection. */
 const haproxyFile = ({ port, socket }: Place): string => `
 global
   nbthread 1
@@ -125,7 +125,7 @@ async function startServer(command: string, args: readonly string[], place: Plac
   };
 }
 
-/** What a server says of its version, or null when it is not installed. */
+/** The server's version, or null if it is not installed. */
 function versionOf(command: string): string | null {
   const { stdout, stderr, error } = spawnSync(command, ['-v'], { env, encoding: 'utf8' });
   return error === undefined ? (/\d+\.\d+[.\d]*/.exec(stdout + stderr)?.[0] ?? 'of an unknown version') : null;

@@ -14,7 +14,7 @@ import { type Contender, peerNames, startPeer } from './conformance-peers.ts';
  * whatever the others do.
  */
 
-/** How an input ended: all but `forwarded` and `answered`, by the proxy itself, is wrong for every input. */
+/** The outcome of an input. Only `forwarded` and `answered` (by the proxy itself) can be correct. */
 type Ending =
   | { readonly kind: 'forwarded' }
   | { readonly kind: 'answered'; readonly status: number }
@@ -75,7 +75,7 @@ function explainChange(got: ReadRequest, sent: ReadRequest | undefined): Change 
   return isOverheard(got, sent) ? 'fields of one connection forwarded' : null;
 }
 
-/** Sends the input and waits for all that comes of it. */
+/** Sends the input, and waits for the responses and the forwarded requests. */
 async function sendInput({ port, upstream }: Contender, text: string): Promise<RawClient> {
   const client = new RawClient(port);
   client.methods.push(...readRequests(text).requests.map(({ method }) => method));
@@ -137,7 +137,7 @@ function isRequired(ending: Ending, [, , verdict]: Row): boolean {
   return ending.kind === 'answered' && ending.status >= 400;
 }
 
-/** The class of an ending that is not as required. */
+/** Classifies an outcome that differs from the required one. */
 function classify(ending: Ending): string {
   switch (ending.kind) {
     case 'forwarded':
@@ -234,5 +234,5 @@ for (const [name, text] of rows) {
   if (name === shown) for (const contender of contenders) await show(contender, text);
 }
 for (const { close } of contenders) await close();
-// Tunnels that http-proxy-3 has left open would keep the process.
+// Tunnels that http-proxy-3 has left open would keep the process alive.
 process.exit(wrong === 0 ? 0 : 1);

@@ -7,7 +7,7 @@ import type { Movement, Spread } from '../test/placement/spread.ts';
 
 export interface Result {
   readonly machine: Machine;
-  /** Those of one size one after the other, Limpet's first. */
+  /** Grouped by cluster size, with Limpet's result first in each group. */
   readonly spreads: readonly Spread[];
   readonly costs: readonly Costs[];
   readonly tableEntryBytes: number;
@@ -25,7 +25,7 @@ const short = (value: number): string => (value >= 100 ? whole(value) : value.to
 const percent = (share: number): string => `${short(100 * share)} %`;
 const kilobytes = (bytes: number): string => `${short(bytes / 1_000)} KB`;
 
-/** The first of each size, for what does not differ between ways of hashing. */
+/** The first result of each cluster size, for figures that do not depend on the hashing method. */
 const sizesOf = ({ spreads }: Result): readonly Spread[] =>
   spreads.filter(({ nodes }, at) => spreads[at - 1]?.nodes !== nodes);
 
@@ -90,7 +90,7 @@ function markdownOf({ head, rows }: Table): string {
   return [line(head), line(head.map((name) => (name === '' ? '---' : '---:'))), ...rows.map(line)].join('\n');
 }
 
-/** The size that the chart shows: large enough for differences, small enough for clusters that there are. */
+/** The cluster size in the chart: large enough to show differences, and still realistic. */
 const shownOf = ({ spreads }: Result): readonly Spread[] => {
   const nodes = spreads.some((spread) => spread.nodes === 64) ? 64 : spreads[0]?.nodes;
   return spreads.filter((spread) => spread.nodes === nodes);

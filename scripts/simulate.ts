@@ -48,7 +48,7 @@ function readOptions() {
 
 type Options = ReturnType<typeof readOptions>;
 
-/** One line that is written over, on a terminal only. */
+/** Overwrites one progress line, on a terminal only. */
 function tell(text: string): void {
   if (process.stderr.isTTY) process.stderr.write(`\r\x1b[K${text}`);
 }
@@ -62,7 +62,7 @@ async function simulate({ sizes, sessions, seconds, report }: Options): Promise<
     tell(`${nodes} nodes: what ranking costs`);
     costs.push(await measureCosts(nodes));
     const began = performance.now();
-    // What a small cluster leaves over is for the larger ones, which need it.
+    // Larger clusters get the time that smaller ones have not used.
     const endsAt = began + leftMs / (sizes.length - at);
     const isOver = (done: number): boolean => {
       tell(`${nodes} nodes: ${done.toLocaleString('en')} sessions ranked`);

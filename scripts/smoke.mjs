@@ -1,4 +1,4 @@
-// Start, load, kill, load, stop with the Node that runs this: what must hold on every supported version.
+// Smoke test for every supported version of Node: starts a cluster, kills a worker under load, and stops the cluster.
 // Exit code 0 when no request failed and no counter is wrong. No test runner, no dependency.
 import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -36,7 +36,7 @@ async function waitForStatus(what, condition) {
 const whole = (status) =>
   status.nodes.length === 4 && status.nodes.every((node) => node.health === 'alive') && status.settled;
 
-/** One user: adds one and reads it back, until told to end. */
+/** One user, who increments the counter and reads it back until the load stops. */
 async function user(url, state) {
   let cookie = '';
   let count = 0;

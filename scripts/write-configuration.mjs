@@ -22,14 +22,14 @@ const mainOptions = Object.fromEntries(Object.entries(options).filter(([name]) =
 
 const code = (text) => `\`${text}\``;
 
-/** Text in a cell: what Markdown would read as its own is escaped, but for code. */
+/** Escapes Markdown syntax in a table cell, except inside code spans. */
 const cell = (text) =>
   text
     .replaceAll(/(`[^`]+`)|([\\`*_<])/g, (_, span, sign) => span ?? `\\${sign}`)
     .replaceAll('|', '\\|')
     .replaceAll('\n', ' ');
 
-/** One line for each key: `names` gives what it is called. */
+/** One table row for each key; `names` formats the first column. */
 function table(fields, names) {
   const rows = Object.entries(fields).map(([name, { reader, byDefault, isRequired, means, effect }]) => {
     const unset = isRequired ? 'needed' : '';
@@ -58,7 +58,6 @@ const stickinessTables = () =>
     .map(([kind, { means, shape }]) => `#### ${code(kind)}\n\n${means}\n\n${table(shape.fields, oneName)}`)
     .join('\n\n');
 
-/** The page, as text. */
 export const configurationPage = () => `# Configuration
 
 This page is written by \`npm run docs:configuration\` from the table that the commands read; a test compares the two.

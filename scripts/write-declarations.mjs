@@ -4,8 +4,8 @@ import { dirname, join, relative } from 'node:path';
 const specifiers = /((?:from|import)\s*\(?\s*['"])(\.[^'"]+|@limpet\/[^'"]+)(?=['"])/g;
 
 /**
- * Writes the type declarations that `entries` lead to into the folder `out`, a folder for each workspace. They import each other by
- * their place: users have no package of the name @limpet/core. `packages`: the folder of the workspaces; `entries`: files below it.
+ * Copies the type declarations that `entries` need to `out`, with relative imports, because users have no package @limpet/core.
+ * `packages` is the folder of the workspaces, and `entries` are files below it.
  */
 export function writeDeclarations(packages, entries, out) {
   const placeOf = (path) => join(out, relative(packages, path).replace(/^([^/\\]+)[/\\]dist/, '$1'));

@@ -3,7 +3,6 @@ import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { errorTable } from '@limpet/core';
 
-/** The page, as text. */
 export function errorsPage(table) {
   const rows = Object.entries(table)
     .sort(([a], [b]) => (a < b ? -1 : 1))

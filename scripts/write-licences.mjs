@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 
 const fileOf = (path) => fileURLToPath(new URL(`../${path}`, import.meta.url));
 
-/** Every package of the registry that an installed limpet brings along, by name, with its licence. `packages`: of the lock file. */
+/** The runtime dependencies of limpet, including indirect ones, with their licences. `packages` comes from the lock file. */
 export function dependenciesOf(packages) {
   const found = new Map();
   const visit = (folder) => {
@@ -32,7 +32,6 @@ function find(packages, folder, name) {
 
 export const readLock = () => JSON.parse(readFileSync(fileOf('package-lock.json'), 'utf8')).packages;
 
-/** The page, as text. */
 export function licencesPage(packages) {
   const rows = dependenciesOf(packages).map(
     ({ name, licence }) => `| [${name}](https://www.npmjs.com/package/${name}) | ${licence} |`,

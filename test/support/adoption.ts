@@ -4,7 +4,7 @@ import { readOnce, type User, writeOnce } from './load/load.ts';
 import { isRunning } from './processes.ts';
 import { waitUntil } from './wait-until.ts';
 
-/** SIGKILL for the supervisor of `cluster`, and waits for its end. */
+/** Kills the supervisor of `cluster` with SIGKILL, and waits for its exit. */
 export async function killSupervisor(cluster: SpawnedCluster): Promise<void> {
   const { pid } = cluster.supervisor;
   if (pid === undefined) throw new Error('no supervisor');

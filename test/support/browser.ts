@@ -3,7 +3,7 @@ import { type Browser, chromium } from 'playwright-core';
 
 const places = ['/usr/bin/chromium', '/usr/bin/chromium-browser', '/usr/bin/google-chrome'];
 
-/** Chromium as the system has it: `LIMPET_TEST_CHROMIUM` names another one. */
+/** Uses the system's Chromium, unless `LIMPET_TEST_CHROMIUM` names another one. */
 export function openBrowser(): Promise<Browser> {
   const executablePath = process.env.LIMPET_TEST_CHROMIUM ?? places.find((place) => existsSync(place));
   if (executablePath === undefined) throw new Error('no Chromium: install the package chromium');
@@ -11,7 +11,7 @@ export function openBrowser(): Promise<Browser> {
   return chromium.launch({ executablePath, args: process.getuid?.() === 0 ? ['--no-sandbox'] : [] });
 }
 
-/** Processor time that the browser's processes that show pages have used, in seconds: Chromium's own accounting. */
+/** The CPU time of Chromium's renderer processes in seconds, as Chromium reports it. */
 export async function pageSeconds(browser: Browser): Promise<number> {
   const session = await browser.newBrowserCDPSession();
   const { processInfo } = await session.send('SystemInfo.getProcessInfo');

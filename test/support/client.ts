@@ -4,7 +4,7 @@ export interface TestResponse {
   readonly status: number;
   readonly headers: IncomingHttpHeaders;
   readonly body: string;
-  /** What Limpet says when it answered itself: `not-executed`, `unknown`, `executed`, `gone`; else null. */
+  /** The `Limpet-Outcome` header of Limpet's own responses, or null. */
   readonly outcome: string | null;
   json<T = { [key: string]: unknown }>(): T;
 }
@@ -52,13 +52,13 @@ export interface ClientTransport {
   close(): void;
 }
 
-/** Connections of HTTP/1 that stay open. */
+/** HTTP/1 keep-alive connections. */
 export const keptConnections = (agent = new Agent({ keepAlive: true, maxSockets: 100 })): ClientTransport => ({
   fetch: (url, options) => fetchOnce(url, { agent, ...options }),
   close: () => agent.destroy(),
 });
 
-/** One browser: a cookie jar, connections that stay open. */
+/** Simulates a browser, with a cookie jar and keep-alive connections. */
 export class Client {
   readonly url: string;
   readonly cookies = new Map<string, string>();

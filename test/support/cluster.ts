@@ -18,7 +18,7 @@ export const counterApp = fileURLToPath(new URL('../fixtures/counter-app.mjs', i
 export interface SpawnedClusterOptions {
   /** Null starts no app, only the pools of a configuration file. */
   readonly app?: string | null;
-  /** `n1=http://127.0.0.1:8081`: programs that run already, instead of an app. */
+  /** Running external upstreams to use instead of an app: `n1=http://127.0.0.1:8081`. */
   readonly upstreams?: readonly string[];
   readonly nodes?: number;
   readonly balancers?: number;
@@ -28,7 +28,7 @@ export interface SpawnedClusterOptions {
   readonly env?: { readonly [name: string]: string };
   /** Working directory; a fresh temporary one unless given. */
   readonly folder?: string;
-  /** Puts the command inside another one: a terminal, a package runner. */
+  /** Wraps the command in another one, such as a terminal or a package runner. */
   readonly through?: (command: readonly string[]) => readonly string[];
   /** If false, the start returns without waiting for the cluster. */
   readonly waitReady?: boolean;
@@ -48,18 +48,18 @@ export interface SpawnedCluster {
   readonly adminUrl: string;
   /** Every JSON line the supervisor has printed so far. */
   readonly events: readonly LogLine[];
-  /** All it has printed, both streams. */
+  /** The supervisor's stdout and stderr so far. */
   output(): string;
   status(): Promise<StatusJson>;
-  /** Sends `signal` (SIGKILL) to the worker of `node`; returns its pid. `moment`: waited for once the pid is known, right before the signal. */
+  /** Sends `signal` (default SIGKILL) to the worker of `node`, and returns its pid. It awaits `moment` just before the signal. */
   kill(node: string, signal?: NodeJS.Signals, moment?: () => Promise<void>): Promise<number>;
   /** All processes of this cluster that run now, from /proc. */
   pids(): readonly number[];
   /** Resolves when every node is alive and has taken over its sessions. */
   settled(timeout?: number): Promise<StatusJson>;
-  /** Resolves with the exit code (128 + signal number is the shell's business: a signal gives null). */
+  /** Resolves with the exit code, or null if a signal ended the process. */
   ended(timeout?: number): Promise<number | null>;
-  /** SIGTERM, and waits for the end. */
+  /** Sends SIGTERM, and waits for the exit. */
   stop(): Promise<number | null>;
 }
 
@@ -86,7 +86,7 @@ function endAll(): void {
   running.clear();
 }
 process.on('exit', endAll);
-// The runner ends a file that hangs with a signal, no exit event follows one, and process.exit is the runner's own.
+// Vitest ends a hung test file with a signal, which emits no exit event, and it replaces process.exit.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   process.once(signal, () => {
     endAll();
@@ -107,7 +107,7 @@ export async function startClusterForFile(options: SpawnedClusterOptions = {}): 
 }
 export const endClusters = endAll;
 
-/** A temporary folder that goes with the test's clusters. */
+/** A temporary folder that is deleted when the test's clusters end. */
 export function temporaryFolder(): string {
   const folder = mkdtempSync(join(tmpdir(), 'limpet-test-'));
   running.set(folder, folder);

@@ -5,7 +5,7 @@ import { waitUntil } from './wait-until.ts';
 /** How long the cluster must be idle before its count of lost sessions is exact, in milliseconds. */
 const steadyMs = 1_500;
 
-/** Until all of `sessions` have been counted with all their copies, and nothing has changed for a while. */
+/** Waits until the status counts all `sessions` and has been stable for a while. */
 export async function quiet(cluster: SpawnedCluster, sessions: number): Promise<void> {
   let since = performance.now();
   const isQuiet = async (): Promise<boolean> => {
@@ -18,8 +18,8 @@ export async function quiet(cluster: SpawnedCluster, sessions: number): Promise<
 }
 
 /**
- * SIGKILL to several nodes, none of which does anything between the first one's death and its own: this process may lose
- * its processor between two signals, so all are stopped first. Resolves when the cluster knows of their deaths.
+ * Kills several nodes at once, and resolves when the cluster has detected their deaths. It stops all of them first,
+ * because otherwise one could take over from another between two signals.
  */
 export async function killAtOnce(cluster: SpawnedCluster, nodes: readonly string[]): Promise<void> {
   const status = await cluster.status();
@@ -34,18 +34,18 @@ export async function killAtOnce(cluster: SpawnedCluster, nodes: readonly string
   await waitUntil(areGone, { what: `the deaths of ${nodes.join(' and ')} told` });
 }
 
-/** What became of the sessions of users who have each written once. */
+/** The state of the sessions of users who have each written once. */
 export interface SessionAudit {
   /** The session is intact. */
   readonly kept: number;
   /** The session was lost, and the user got an empty one. */
   readonly fresh: number;
   readonly failed: number;
-  /** Neither theirs nor an empty one. */
+  /** The user got neither their own session nor an empty one. */
   readonly strange: number;
 }
 
-/** Asks for every session. */
+/** Reads every user's session. */
 export async function auditSessions(users: readonly User[]): Promise<SessionAudit> {
   const counts = await Promise.all(
     users.map(async ({ client, check }) => {

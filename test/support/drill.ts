@@ -12,7 +12,7 @@ export async function drill(...flags: readonly string[]) {
   return { code: result.code, report: JSON.parse(result.stdout), markdown: () => readFileSync(file, 'utf8') };
 }
 
-/** What the report of a drill that lost nothing has. */
+/** The expected report fields of a drill without losses. */
 export const noLoss = {
   lostWrites: 0,
   doubledEffects: 0,

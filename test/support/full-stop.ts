@@ -6,7 +6,7 @@ import type { User } from './load/load.ts';
 import { killAll } from './processes.ts';
 import { waitUntil } from './wait-until.ts';
 
-/** What is in the folder of saved sessions. */
+/** Lists the folder of saved sessions. */
 export function savedFiles({ runDir }: Pick<SpawnedCluster, 'runDir'>): readonly string[] {
   const folder = join(runDir, 'sessions');
   return existsSync(folder) ? readdirSync(folder).sort() : [];
@@ -16,7 +16,7 @@ export function savedFiles({ runDir }: Pick<SpawnedCluster, 'runDir'>): readonly
 export const eventOf = ({ events }: SpawnedCluster, kind: string): LogLine | undefined =>
   events.filter(({ event }) => event === kind).at(-1);
 
-/** The same browser at another address: the port of a new start. */
+/** A client with the same cookies, for the port of a restarted cluster. */
 export function movedTo({ url }: SpawnedCluster, client: Client): Client {
   const moved = new Client(url);
   for (const [name, value] of client.cookies) moved.cookies.set(name, value);

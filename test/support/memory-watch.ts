@@ -1,11 +1,11 @@
 import { memoryOf } from './processes.ts';
 
 export interface MemoryWatch {
-  /** Ends the watch; the largest growth of any process in bytes, and whose it was. */
+  /** Stops sampling, and returns the process that grew most, with its growth in bytes. */
   end(): { readonly bytes: number; readonly pid: number };
 }
 
-/** Looks every 20 ms at the resident memory of processes. */
+/** Samples the resident memory of processes every 20 ms. */
 export function watchMemory(pids: readonly number[]): MemoryWatch {
   const first = new Map(pids.map((pid) => [pid, memoryOf(pid)]));
   let worst = { bytes: 0, pid: 0 };

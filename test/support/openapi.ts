@@ -6,7 +6,7 @@ interface OpenApiOperation {
   readonly responses: { readonly [status: string]: { readonly content: { readonly [type: string]: unknown } } };
 }
 
-/** An OpenAPI file, and which of the answers in it have been seen. */
+/** Checks responses against an OpenAPI file, and records which of the documented ones have occurred. */
 export class OpenApiCoverage {
   readonly #paths: { readonly [path: string]: { readonly [method: string]: OpenApiOperation } };
   readonly #ajv = new Ajv2020({ strict: false });
@@ -18,7 +18,7 @@ export class OpenApiCoverage {
     this.#ajv.addSchema(document, 'api');
   }
 
-  /** `GET /api/status 200`: all that the file promises. */
+  /** All documented responses, as `GET /api/status 200`. */
   get answers(): readonly string[] {
     return Object.entries(this.#paths).flatMap(([path, methods]) =>
       Object.entries(methods).flatMap(([method, { responses }]) =>
@@ -31,7 +31,7 @@ export class OpenApiCoverage {
     return this.answers.filter((response) => !this.#seen.has(response));
   }
 
-  /** What is wrong with a real answer; null: it is as described. `operation`: `GET /api/status`. */
+  /** Returns how a response differs from its description, or null. `operation` is written as `GET /api/status`. */
   check(
     operation: string,
     { status, headers, body }: Pick<TestResponse, 'status' | 'headers' | 'body'>,
@@ -50,9 +50,9 @@ export class OpenApiCoverage {
     );
   }
 
-  /** `place`: of the schema in the file, a JSON pointer. */
+  /** `place` is the JSON pointer of the schema in the file. */
   checkValue(place: string, value: unknown): string | null {
-    // By its name: it is compiled once.
+    // A schema that is looked up by name is compiled only once.
     const validate = this.#ajv.getSchema(`api#${encodeURI(place)}`);
     if (validate === undefined) return `there is no ${place}`;
     return validate(value)

@@ -1,7 +1,7 @@
 import type { SpawnedCluster } from './cluster.ts';
 import { runLimpet } from './command.ts';
 
-/** Runs an operator's command against the cluster; gives what it printed, once it has succeeded. */
+/** Runs a `limpet` command against the cluster, expects success, and returns its output. */
 export async function operate(
   { folder, runDir, output }: SpawnedCluster,
   ...words: readonly string[]

@@ -26,7 +26,7 @@ function stateOf(pid: number): string | null {
 /** Whether a process runs: a zombie does not. */
 export const isRunning = (pid: number): boolean => !['Z', 'X', null].includes(stateOf(pid));
 
-/** Arguments and environment of a process as it was started with them: what anybody may read who may read /proc. */
+/** The initial arguments and environment of a process, as /proc exposes them. */
 export const startedWith = (pid: number): string =>
   `${readProc(pid, 'environ') ?? ''}\n${readProc(pid, 'cmdline') ?? ''}\n`;
 
@@ -66,7 +66,7 @@ function connectionRows(port: number): readonly TcpConnection[] {
 export const connectionsTo = (port: number): number =>
   connectionRows(port).filter(({ state }) => state === '01').length;
 
-/** The peers' ports of those that a process still has a descriptor of, whatever has become of them. The listening socket does not count. */
+/** The peer ports of the connections that a process still has a descriptor for, in any TCP state except listening. */
 export const peersHeldAt = (port: number): readonly number[] =>
   connectionRows(port).flatMap(({ state, inode, peerPort }) => (state !== '0A' && inode !== '0' ? [peerPort] : []));
 
@@ -83,7 +83,7 @@ export function killAll(pids: Iterable<number>): void {
     try {
       process.kill(pid, 'SIGKILL');
     } catch {
-      // Gone already.
+      // The process has already exited.
     }
   }
 }

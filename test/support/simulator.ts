@@ -4,7 +4,7 @@ import { promisify } from 'node:util';
 const run = promisify(execFile);
 const main = new URL('../sim/dist/main.js', import.meta.url).pathname;
 
-/** Runs the simulator: its exit code and what it printed. */
+/** Runs the simulator, and returns its exit code and output. */
 export async function sim(...options: string[]): Promise<{ readonly code: number; readonly out: string }> {
   try {
     const { stdout } = await run(process.execPath, [main, ...options], { maxBuffer: 64 * 1024 * 1024 });

@@ -1,9 +1,9 @@
 import type { SessionLogStatus } from '@limpet/supervisor';
 
-/** What a test reads of `limpet status --json`; the command prints more. */
+/** The fields of `limpet status --json` that tests read. */
 export interface StatusJson {
   readonly view: { readonly term: number; readonly number: number } | null;
-  /** Nodes that new sessions are homed at. */
+  /** The nodes that get new sessions. */
   readonly ring: readonly string[];
   readonly url: string;
   readonly admin: { readonly url: string };
@@ -24,7 +24,7 @@ export interface StatusJson {
   }[];
   readonly lastRecall: { readonly version: string; readonly why: string } | null;
   readonly exceptions: number;
-  /** What came of each death, the newest last. */
+  /** The report of each worker death, the newest last. */
   readonly lastDeaths: readonly DeathJson[];
   readonly nodes: readonly {
     readonly id: string;
@@ -51,7 +51,7 @@ export interface DeathJson {
   readonly complete: boolean;
 }
 
-/** The status as the admin port tells it. */
+/** Reads the status from the admin port. */
 export async function readStatus(adminUrl: string): Promise<StatusJson> {
   const response = await fetch(new URL('/api/status', adminUrl), { signal: AbortSignal.timeout(5_000) });
   if (!response.ok) throw new Error(`status: ${response.status}`);

@@ -41,7 +41,7 @@ export async function drain(stream: IncomingMessage): Promise<number> {
 
 const piece = Buffer.alloc(64 * 1024, 'u');
 
-/** Uploads that many megabytes, never more than the connection takes; the parsed JSON answer. */
+/** Uploads the given number of megabytes with backpressure, and returns the parsed JSON response. */
 export function upload(url: string | URL, megabytes: number): Promise<{ readonly bytes: number }> {
   return new Promise((resolve, reject) => {
     const headers = { 'content-length': megabytes * 2 ** 20 };

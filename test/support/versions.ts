@@ -2,7 +2,7 @@ import type { SpawnedCluster } from './cluster.ts';
 import type { User } from './load/load.ts';
 import { waitUntil } from './wait-until.ts';
 
-/** The version that each of them sees now, in their order. */
+/** The version that each client sees now, in the order of the clients. */
 export async function versionsSeen(cluster: SpawnedCluster, users: readonly User[]): Promise<readonly string[]> {
   const { versions } = await cluster.status();
   const seen: string[] = [];

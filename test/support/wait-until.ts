@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
 export interface WaitOptions {
-  /** Milliseconds before it gives up. */
+  /** The timeout in milliseconds. */
   readonly timeout?: number;
   /** The polling interval in milliseconds. */
   readonly every?: number;
@@ -32,5 +32,5 @@ export async function waitUntil<T>(condition: () => T | Promise<T>, options: Wai
   }
 }
 
-/** For a measured span of time, where the test's subject is time itself (a load that must last so long). */
+/** Only for tests in which the duration itself matters, such as a load that must last a given time. */
 export const spanOf = (ms: number): Promise<void> => sleep(ms);

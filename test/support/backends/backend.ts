@@ -4,18 +4,18 @@ import type { TestServer } from '../../../packages/session/testing/server.ts';
 import { fetchOnce } from '../client.ts';
 import { waitUntil } from '../wait-until.ts';
 
-/** A program with sessions of its own that Limpet did not start. */
+/** An external upstream that keeps its own sessions. */
 export interface Backend extends TestServer {
   readonly name: string;
 }
 
-/** What the apps of all kinds answer to `GET /`. */
+/** The response of every test app to `GET /`. */
 export interface BackendResponse {
   /** The process that responded. */
   readonly node: string;
   /** The number of requests that it has seen in this session, including this one. */
   readonly visits: number;
-  /** JSP only: the address of the next page, with the session id as long as nobody knows whether the client takes cookies. */
+  /** JSP only: the next page's URL, which contains the session id until the client has sent a cookie. */
   readonly next?: string;
 }
 
@@ -38,7 +38,7 @@ export async function endBackends(): Promise<void> {
   await Promise.all(servers.map((server) => server.stop()));
 }
 
-/** Starts one of each name, side by side, and waits until every one has answered a request. */
+/** Starts one server for each name, in parallel, and waits until each has responded to a request. */
 export const startEach = (
   names: readonly string[],
   start: (name: string, at: number) => Promise<TestServer>,
@@ -50,7 +50,7 @@ export const startEach = (
       const isServing = async (): Promise<boolean> =>
         (await fetchOnce(`http://127.0.0.1:${server.port}/`)).status < 500;
       await waitUntil(isServing, { timeout: 60_000, what: `an answer of ${name}` });
-      // The server's pid changes with each restart: so no copy of its properties.
+      // The server's properties are not copied, because its pid changes with each restart.
       return Object.assign(Object.create(server), { name });
     }),
   );

@@ -11,7 +11,7 @@ export const hasJetty = isInstalled(`${jetty}/start.jar`, 'jetty9');
 /** Tuned for low memory and a fast start, because these processes live for seconds. */
 const smallJvm = ['-Xmx64m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];
 
-/** Tomcat knows pages only with this file, which Debian keeps in the package that starts a service. */
+/** Tomcat needs this file to serve pages; Debian has it in the package that starts a service. */
 const jspOnly = `<web-app>
   <servlet>
     <servlet-name>jsp</servlet-name>
@@ -28,15 +28,15 @@ const jspOnly = `<web-app>
 `;
 
 interface Replication {
-  /** Copies of each session are with every other Tomcat, or with one. */
+  /** Whether each session is replicated to all other Tomcats, or to one. */
   readonly manager: 'DeltaManager' | 'BackupManager';
-  /** A Tomcat that starts waits so long for the sessions of the others before it serves without them. */
+  /** How long a starting Tomcat waits for its peers' sessions before it serves without them. */
   readonly transferSeconds: number;
 }
 
 /**
- * Tomcat's own replication between processes that know each other, without multicast. A change is acknowledged before the answer ends.
- * Two that start at once ask each other for sessions, and wait in vain for as long as they may.
+ * Tomcat's own replication, with static membership instead of multicast. A change is acknowledged before the response ends.
+ * Two Tomcats that start at once wait for each other's sessions until the timeout.
  */
 const replication = (own: number, others: readonly number[], { manager, transferSeconds }: Replication): string => `
       <Cluster className="org.apache.catalina.ha.tcp.SimpleTcpCluster" channelSendOptions="6">

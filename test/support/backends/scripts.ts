@@ -19,8 +19,8 @@ export const startPhps = (
   );
 
 /**
- * Django's own server. `sessions` is its SESSION_ENGINE: `db`, what Django comes with, in a database that all of them use, or `cache`,
- * which is the memory of each process unless a site says otherwise.
+ * Django's own server. `sessions` is its SESSION_ENGINE: `db` (Django's default) uses a shared database, and `cache` uses
+ * the memory of each process.
  */
 export async function startDjangos(
   names: readonly string[],
@@ -41,7 +41,7 @@ export async function startDjangos(
   );
 }
 
-/** A program of test/fixtures/backends that is told its port and its name. */
+/** Starts a program of test/fixtures/backends with a port and a name. */
 export const startNodeApps = (
   names: readonly string[],
   app: 'express-app.mjs' | 'socket-io-app.mjs' | 'recorded-app.mjs',

@@ -32,7 +32,7 @@ export function withCookies(url: string, headers: OutgoingHttpHeaders = {}, way?
   };
 }
 
-/** Takes no cookies: the session id is in the addresses that the pages give. */
+/** A user without cookies, who follows links that contain the session id. */
 export function withoutCookies(url: string): BackendUser {
   let next = '/';
   return {
@@ -58,13 +58,13 @@ export const newClientAt = (node: string, come: () => BackendUser): Promise<Back
     { timeout: 30_000, what: `a newcomer at ${node}` },
   ) as Promise<BackendUser>;
 
-/** What `throughADeath` gives where the other node has the session, too, and where it has not. */
+/** The expected results of `throughADeath`, with and without shared sessions. */
 export const kept = ['n1 2', 'n1 3', 'n2 4', 'n2 5', 'n2 6'];
 export const lost = ['n1 2', 'n1 3', 'n2 1', 'n2 2', 'n2 3'];
 
 /**
- * What users of n1 get, one of each kind: two visits after their first, two more after `kill -9` of all that are called n1, and one
- * when these accept new clients again.
+ * Returns the responses for one user of each kind at n1: two after the first visit, two after `kill -9` of every upstream
+ * named n1, and one when these accept new clients again.
  */
 export async function throughADeath(
   dying: readonly Backend[],

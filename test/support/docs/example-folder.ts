@@ -13,7 +13,7 @@ done
 exit 1`;
 
 /**
- * A folder as the pages take it for granted: an app under each of their names, a project that can be built, a certificate.
+ * Makes a folder with the files that the pages assume: an app under each name that they use, a buildable project and a certificate.
  * `path` is PATH with `limpet`, `npx limpet` and `settled` in it.
  */
 export function readersFolder(): { readonly folder: string; readonly path: string } {

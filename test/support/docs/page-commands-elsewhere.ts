@@ -1,4 +1,4 @@
-/** Commands of the pages that `test/install/page-commands.more.test.ts` does not run, with the file that does, and the text in it that shows it. */
+/** Commands that `test/install/page-commands.more.test.ts` skips, each with the file that runs it and a text that this file must contain. */
 export const ranElsewhere: { readonly [command: string]: readonly [file: string, text: string] } = {
   'npm ci': ['.ci/run', 'npm ci '],
   'npm test': ['.ci/run', 'npm test '],

@@ -4,7 +4,7 @@ import { readTree, repositoryRoot } from '../../house/tree.ts';
 export interface CommandBlock {
   /** From the root: `docs/operations.md`. */
   readonly page: string;
-  /** What stands above it. */
+  /** The nearest heading above the block. */
   readonly heading: string;
   /** Without comments. */
   readonly commands: readonly string[];
@@ -29,13 +29,13 @@ export const commandBlocks: readonly CommandBlock[] = pages.flatMap(({ path, tex
 
 const wordsIn = ([, command = '']: RegExpMatchArray): string => command;
 
-/** Commands between the words of the pages, in their tables, and as the new lines of a difference. */
+/** Commands in inline code, and in the added lines of diffs. */
 export const inlineCommands: readonly string[] = pages.flatMap(({ text }) => [
   ...[...text.replaceAll(/^```.*?^```$/gms, '').matchAll(/`((?:npx |npm run |limpet )[^`]+)`/g)].map(wordsIn),
   ...[...text.matchAll(/^\+(limpet .+)$/gm)].map(wordsIn),
 ]);
 
-/** The simple commands of a line, each as its words: as a shell would split them, without what it sets and redirects. */
+/** Splits a line into commands and words as a shell does, without variable assignments and redirections. */
 export function splitCommands(line: string): readonly (readonly string[])[] {
   const commands: string[][] = [[]];
   for (const [piece] of line.matchAll(/(?:'[^']*'|"(?:[^"\\]|\\.)*"|[^\s'"])+/g)) {

@@ -4,5 +4,5 @@ import { repositoryRoot } from '../../house/tree.ts';
 
 const readme = readFileSync(join(repositoryRoot, 'README.md'), 'utf8');
 
-/** The app that the README has its readers write. */
+/** The example app of the README. */
 export const [, readmeApp = ''] = /^`app\.mjs`:\n\n```js\n(.*?)^```$/ms.exec(readme) ?? [];

@@ -19,7 +19,7 @@ export class CounterCheck {
   #history: CounterHistory = emptyHistory;
   lost = 0;
   doubled = 0;
-  /** Writes of which Limpet said `unknown` or `executed`, or whose connection broke. */
+  /** Writes with the outcome `unknown` or `executed`, or whose connection broke. */
   unknown = 0;
   /** Writes refused as `not-executed`. */
   refused = 0;
@@ -28,7 +28,7 @@ export class CounterCheck {
   failedReads = 0;
   readonly notes: string[] = [];
 
-  /** An answer to a write that adds one. `null`: the connection broke. */
+  /** Checks the response to an increment; `null` means that the connection broke. */
   wrote(response: TestResponse | null): void {
     if (response?.status === 200) {
       this.#take(answered('add', response), 'POST');
@@ -47,7 +47,7 @@ export class CounterCheck {
     }
   }
 
-  /** An answer to a read of the counter. `null`: the connection broke. */
+  /** Checks the response to a read of the counter; `null` means that the connection broke. */
   read(response: TestResponse | null): void {
     if (response?.status === 200) {
       this.#take(answered('read', response), 'GET');
@@ -57,7 +57,7 @@ export class CounterCheck {
     this.#note(`GET failed: ${response ? `${response.status} ${response.outcome}` : 'connection'}`);
   }
 
-  /** How many writes it has seen acknowledged, at least. */
+  /** A lower bound of the number of acknowledged writes. */
   get acknowledged(): number {
     return this.#history.least;
   }

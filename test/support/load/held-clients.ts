@@ -2,7 +2,7 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { waitUntil } from '../wait-until.ts';
 
-/** Connections that are held without use, by what they do: see fixtures/held-clients.mjs. */
+/** Idle and slow connections, by kind: see fixtures/held-clients.mjs. */
 export interface HeldKinds {
   readonly idle?: number;
   readonly silent?: number;
@@ -15,7 +15,7 @@ type HeldCounts = { readonly [key: string]: number };
 
 /** A process that holds many connections to a port. */
 export class HeldClients {
-  /** Open connections and those that were cut off, by kind; answers, as `heads 408`. Readers that were cut off do not know it. */
+  /** Counts open and closed connections by kind, and responses as `heads 408`. A client that does not read cannot detect a close. */
   open: HeldCounts = {};
   cut: HeldCounts = {};
   statuses: HeldCounts = {};
@@ -47,7 +47,7 @@ export class HeldClients {
     await waitUntil(() => this.#isHeld, { timeout, what: 'the connections are open' });
   }
 
-  /** Sends a request on every idle connection; how many are answered with 200. */
+  /** Sends a request on every idle connection, and returns the number of 200 responses. */
   async askIdle(): Promise<number> {
     this.#answered = null;
     this.#child.send('ask');

@@ -2,7 +2,7 @@ import { Client, type TestResponse } from '../client.ts';
 import { spanOf } from '../wait-until.ts';
 import { type CheckTotals, CounterCheck, totalsOf } from './checker.ts';
 
-/** One user of the counter app, whose every answer is checked. */
+/** One user of the counter app. Every response is checked. */
 export interface User {
   readonly client: Client;
   readonly check: CounterCheck;
@@ -28,7 +28,7 @@ export async function createUsers(
   return users;
 }
 
-/** Adds one and reads it back, checked. */
+/** Increments the counter, reads it back, and checks both responses. */
 export async function writeOnce({ client, check }: User): Promise<void> {
   check.wrote(await orNull(client.post('/api/counter')));
 }
@@ -38,11 +38,11 @@ export async function readOnce({ client, check }: User): Promise<void> {
 }
 
 export interface RunningLoad {
-  /** Requests answered so far, whatever the answer. */
+  /** The number of responses so far, with any status. */
   readonly requests: number;
   /** GETs of `/api/me` that were not 200. */
   readonly otherFailures: number;
-  /** Ends the load; resolves with the sums once every user has had the last answer and read the counter once more. */
+  /** Stops the load, and resolves with the totals after every user has read the counter once more. */
   end(): Promise<CheckTotals>;
 }
 

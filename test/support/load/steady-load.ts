@@ -5,15 +5,15 @@ export interface SteadyLoad {
   readonly answered: number;
   /** Requests sent and not answered yet. */
   readonly open: number;
-  /** Ends it and waits for the last answers; what failed, in words. */
+  /** Stops the load, waits for the last responses, and returns a description of each failure. */
   end(): Promise<readonly string[]>;
 }
 
 const isRefused = (error: unknown): boolean => Object(error).code === 'ECONNREFUSED';
 
 /**
- * So many requests per second, each on a connection of its own, whether or not earlier ones are answered. A refused
- * connection ends the load instead of counting as a failure: there is nobody left to ask.
+ * Sends requests at a fixed rate, each on a new connection, without waiting for earlier responses. A refused connection
+ * means that the cluster has stopped, so it ends the load and is not a failure.
  */
 export function startSteadyLoad(url: string | URL, perSecond: number): SteadyLoad {
   const failures: string[] = [];

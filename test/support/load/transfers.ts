@@ -6,7 +6,7 @@ import { waitUntil } from '../wait-until.ts';
 
 export const demoApp = fileURLToPath(new URL('../../../packages/demo/dist/app.js', import.meta.url));
 
-/** A transfer and its first answer. */
+/** A transfer and its first response. */
 interface CompletedTransfer {
   readonly key: string;
   readonly cents: number;
@@ -18,7 +18,7 @@ export class Payer {
   readonly made: CompletedTransfer[] = [];
   /** The responses that caused a retry, by status and outcome. */
   readonly repeatedAfter: string[] = [];
-  /** An order is sent and not answered. */
+  /** Whether an order is in flight. */
   isWaiting = false;
   readonly #client: Client;
   #openingCents = 0;
@@ -44,12 +44,12 @@ export class Payer {
     return this.made.reduce((left, { cents }) => left - cents, this.#openingCents);
   }
 
-  /** So many orders, one after the other. */
+  /** Sends the given number of orders, one after the other. */
   async transfers(count: number): Promise<void> {
     for (let order = 0; order < count; order += 1) await this.transfer(100 + this.made.length);
   }
 
-  /** Sends the order until it is answered, as a client that knows nothing but its key. */
+  /** Retries the order with the same idempotency key until it gets a final response. */
   async transfer(cents: number): Promise<void> {
     const key = randomUUID();
     this.isWaiting = true;
@@ -66,7 +66,7 @@ export class Payer {
     this.made.push({ key, cents, answer: response as TestResponse });
   }
 
-  /** The answers to orders sent once more that differ from the first. */
+  /** Repeats orders, and returns the responses that differ from the original ones. */
   async repeatAll(): Promise<readonly string[]> {
     const wrong: string[] = [];
     for (const { key, cents, answer } of this.made) {
@@ -95,7 +95,7 @@ export class Payer {
   }
 }
 
-/** Steps of the moment at which a node is killed, counted from the first request of its round: within the life of a request. */
+/** The kill is delayed in these steps after the first request of a round, so that it hits different phases of a request. */
 const momentStepMs = 0.5;
 
 /**
