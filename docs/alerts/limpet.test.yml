@@ -74,7 +74,7 @@ tests:
         alertname: LimpetSlow
         exp_alerts:
           - exp_labels: { severity: warning, job: limpet, instance: a }
-            exp_annotations: { summary: One request in a hundred waits longer than 1.75s for its answer. }
+            exp_annotations: { summary: One request in a hundred waits longer than 1.75s for its response. }
   - name: a repository has forgotten changes at one node, at another one it has lost none
     interval: 15s
     input_series:
@@ -88,4 +88,4 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: limpet, instance: a }
             exp_annotations:
-              summary: "4 changes were answered as saved, and the repository does not have them."
+              summary: "4 changes were acknowledged, and the repository does not have them."

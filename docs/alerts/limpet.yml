@@ -7,7 +7,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: Nobody watches the nodes of {{ $labels.instance }}. They serve on, and end by themselves after --orphan-timeout.
+          summary: The supervisor at {{ $labels.instance }} does not respond. Without it, running nodes serve until --orphan-timeout.
       - alert: LimpetNodeDown
         expr: limpet_node_up == 0
         for: 2m
@@ -39,13 +39,13 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "One request in a hundred waits longer than {{ $value | humanizeDuration }} for its answer."
+          summary: "One request in a hundred waits longer than {{ $value | humanizeDuration }} for its response."
       - alert: LimpetLoopBlocked
         expr: limpet_event_loop_lag_seconds > 0.5
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "Something in {{ $labels.process }} keeps its event loop for {{ $value | humanizeDuration }}."
+          summary: "The event loop of {{ $labels.process }} is blocked for {{ $value | humanizeDuration }}."
       - alert: LimpetSessionLogFails
         expr: limpet_session_log_up == 0
         for: 1m
@@ -61,11 +61,11 @@ groups:
         expr: sum by (job, instance) (increase(limpet_repository_lost_total[10m])) > 0
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value | humanize }} changes were answered as saved, and the repository does not have them."
+          summary: "{{ $value | humanize }} changes were acknowledged, and the repository does not have them."
       - alert: LimpetReplicationSlow
         expr: |
           histogram_quantile(0.99, sum by (job, instance, le) (rate(limpet_replication_wait_seconds_bucket[5m]))) > 0.1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "One answer in a hundred waits longer than {{ $value | humanizeDuration }} for its session to be stored."
+          summary: "One response in a hundred waits longer than {{ $value | humanizeDuration }} for its session to be stored."
