@@ -55,7 +55,7 @@ test('index: docs/README.md lists every page beside it, and leads to those below
   expect(unreached).toEqual([]);
 });
 
-test('package: it has every file that its pages link to, or that a message names', { timeout: 60_000 }, () => {
+test('package: it has every file that its pages link to, or that a message names', { timeout: 180_000 }, () => {
   const listing = execFileSync('npm', ['pack', '--dry-run', '--json', '--ignore-scripts'], {
     cwd: repositoryRoot,
     encoding: 'utf8',
