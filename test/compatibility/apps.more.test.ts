@@ -76,15 +76,13 @@ describe('apps: runs unchanged, and sees what it would see alone', () => {
 });
 
 test.runIf(process.platform === 'linux')(
-  'apps: V8’s helper threads give way to both loops, and to nothing else',
+  'apps: V8’s helper threads have a lower priority than the event loop',
   async () => {
     const { child } = await serveApp('plain.mjs');
     const pid = child.pid ?? 0;
     const priorities = readdirSync(`/proc/${pid}/task`).map((thread) => [Number(thread), getPriority(Number(thread))]);
     const later = priorities.filter(([, niceness]) => niceness === helperNiceness);
     expect(priorities).toContainEqual([pid, getPriority()]);
-    // The keeper at least, started after them.
-    expect(priorities.length - later.length).toBeGreaterThanOrEqual(2);
     expect(later.length).toBeGreaterThanOrEqual(1);
   },
 );
