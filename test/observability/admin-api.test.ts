@@ -8,6 +8,7 @@ import { runCommand, runLimpet } from '../support/command.ts';
 import { createUsers } from '../support/load/load.ts';
 import { OpenApiCoverage } from '../support/openapi.ts';
 import { waitUntil } from '../support/wait-until.ts';
+import { folderWithPool } from './canary-pool.ts';
 
 const described = new OpenApiCoverage(new URL('../../docs/openapi.json', import.meta.url));
 /** A connection for each request: one that has rested may end just when it is used. */
@@ -57,7 +58,7 @@ async function refuseAlike(client: Client, operation: string, path: string): Pro
 }
 
 test('admin API: a real cluster: every answer of docs/openapi.json is given, and is as described', async () => {
-  const cluster = await startCluster({ nodes: 2 });
+  const cluster = await startCluster({ nodes: 2, folder: await folderWithPool() });
   const client = new Client(cluster);
   await createUsers(cluster.url, 20);
   const nodeActions = ['kill', 'pause', 'resume', 'drain', 'undrain', 'restart'];
@@ -107,7 +108,13 @@ test('admin API: a real cluster: every answer of docs/openapi.json is given, and
   expect([killed.status, killed.json().node]).toEqual([200, victim]);
   expect(followed).toMatchObject({ hash: heaviest?.hash, version: 1 });
   expect([...codes]).toEqual([200]);
-  await client.ask('GET /api/history');
+  for (const range of ['10m', '1h', '24h', 'year']) await client.ask('GET /api/history', `/api/history?range=${range}`);
+  for (const path of ['n1/logs', 'n1/logs?lines=0', 'n9/logs'])
+    await client.ask('GET /api/nodes/{node}/logs', `/api/nodes/${path}`);
+  const recall = async (name: string) =>
+    (await client.ask('POST /api/versions/{version}/recall', `/api/versions/${name}/recall`)).status;
+  expect([await recall('v1'), await act('drain', 'a'), await recall('next')]).toEqual([400, 202, 409]);
+  expect([await act('undrain', 'a'), await recall('shop%2Fnext')]).toEqual([202, 202]);
   await cluster.settled();
 
   expect([await act('pause', 'n2'), await act('resume', 'n2'), await act('drain', 'n1')]).toEqual([202, 202, 202]);

@@ -46,7 +46,15 @@ const state = (nodes: readonly NodeStatus[]) => ({
     text: `event ${at}`,
   })),
   figures: {
-    n2: { requestsPerSecond: 41.7, errorsPerSecond: 0, latencyMs: null, cpu: 0.5, loopLagMs: 1, memoryBytes: 2 ** 26 },
+    n2: {
+      requestsPerSecond: 41.7,
+      clientErrorsPerSecond: 0,
+      errorsPerSecond: 0,
+      latencyMs: null,
+      cpu: 0.5,
+      loopLagMs: 1,
+      memoryBytes: 2 ** 26,
+    },
   },
 });
 

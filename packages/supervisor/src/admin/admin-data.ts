@@ -1,13 +1,16 @@
+import { join } from 'node:path';
 import { LimpetError } from '@limpet/core';
+import { unknownNode } from '../base/unknown-node.ts';
 import type { Audience } from '../events/reason.ts';
 import type { ViewLoop } from '../membership/view-loop.ts';
 import type { QueryHandler } from '../queries/query-handler.ts';
-import type { FollowedSession, Headroom, HistoryPoint, Snapshot } from '../status/api-types.ts';
+import type { FollowedSession, Headroom, History, LogTail, Snapshot } from '../status/api-types.ts';
 import type { Cluster } from '../status/cluster.ts';
 import type { ClusterTotals } from '../status/cluster-metrics.ts';
 import type { NodeStatus, Status, Tight } from '../status/status.ts';
 import type { AdminRequest } from './admin-request.ts';
 import { findTightest, planHeadroom } from './headroom.ts';
+import { readLogTail } from './log-tail.ts';
 import { estimatePairs } from './pairs.ts';
 import { Rates, readEveryMs } from './rates.ts';
 import type { TimelineRecorder } from './timeline.ts';
@@ -20,13 +23,18 @@ export interface AdminDataParts {
   readonly loop: Pick<ViewLoop, 'view'>;
 }
 
+const logLinesDefault = 200;
+const logLinesMax = 1_000;
+
 /** The data behind the admin API. */
 export class AdminData {
   readonly #parts: AdminDataParts;
+  readonly #logFolder: string;
   readonly #rates: Rates;
   readonly #timer: NodeJS.Timeout;
 
-  constructor(parts: AdminDataParts) {
+  constructor(parts: AdminDataParts, logFolder: string) {
+    this.#logFolder = logFolder;
     this.#parts = parts;
     this.#rates = new Rates(parts.figures);
     this.#timer = setInterval(() => this.#look(), readEveryMs).unref();
@@ -34,16 +42,31 @@ export class AdminData {
 
   /** Samples every second even without a viewer, so that a newly opened dashboard shows the last minutes. */
   #look(): void {
-    const { nodes, balancers } = this.status('open');
-    this.#rates.read({ nodes: nodes.map(({ id }) => id), balancers: balancers.map(({ id }) => id) });
+    const { nodes, balancers, pools } = this.status('open');
+    const upstreams = pools.flatMap((pool) => pool.upstreams.map(({ name }) => ({ pool: pool.name, name })));
+    this.#rates.read({ nodes: nodes.map(({ id }) => id), balancers: balancers.map(({ id }) => id), upstreams });
   }
 
   get timeline(): TimelineRecorder {
     return this.#parts.timeline;
   }
 
-  get history(): readonly HistoryPoint[] {
-    return this.#rates.history;
+  history({ query }: AdminRequest): History {
+    const range = query.get('range') ?? '10m';
+    if (range === '10m' || range === '1h' || range === '24h') return { points: this.#rates.history(range) };
+    throw new LimpetError('LIMPET_BAD_REQUEST', { what: 'range has to be 10m, 1h or 24h' });
+  }
+
+  async logs({ names: { node = '' }, query }: AdminRequest): Promise<LogTail> {
+    const { nodes, balancers } = this.status('open');
+    const known = [...nodes, ...balancers].map(({ id }) => id);
+    // Prevents path traversal, too.
+    if (!known.includes(node)) throw unknownNode(node, known);
+    const count = Number(query.get('lines') ?? logLinesDefault);
+    if (!Number.isInteger(count) || count < 1 || count > logLinesMax) {
+      throw new LimpetError('LIMPET_BAD_REQUEST', { what: `lines has to be a whole number from 1 to ${logLinesMax}` });
+    }
+    return { lines: await readLogTail(join(this.#logFolder, `${node}.log`), count) };
   }
 
   status(audience: Audience): Status {
@@ -81,15 +104,14 @@ export class AdminData {
     return isTrusted ? { id, ...shown } : shown;
   }
 
-  /** For the dashboard, which clients without the admin token may see. */
-  snapshot(): Snapshot {
-    const { nodes, balancers } = this.#rates;
-    const status = this.status('open');
+  snapshot(audience: Audience): Snapshot {
+    const { current, balancers } = this.#rates;
+    const status = this.status(audience);
     const headroom = this.#headroomOf(status.nodes);
     return {
+      ...current,
       at: Date.now(),
       status,
-      nodes,
       balancers,
       pairs: estimatePairs(this.#parts.loop.view, status.nodes),
       headroom,
@@ -102,7 +124,7 @@ export class AdminData {
   }
 
   cpuOf(node: string): number {
-    return this.#rates.nodes[node]?.cpu ?? 0;
+    return this.#rates.current.nodes[node]?.cpu ?? 0;
   }
 
   #headroomOf(nodes: readonly NodeStatus[]): readonly Headroom[] {

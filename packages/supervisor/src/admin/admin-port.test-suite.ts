@@ -77,6 +77,7 @@ export class AdminPort {
         timeline: this.timeline,
         figures: {
           nodeTraffic: () => noTraffic,
+          totalTraffic: () => noTraffic,
           balancerRequests: () => 0,
           process: () => null,
           metricsText: () => '',

@@ -24,7 +24,7 @@ export interface Admin {
 export async function openAdmin({ options, run, warn }: AdminOptions, parts: AdminDataParts): Promise<Admin> {
   const { adminHost: host, adminPort: port } = options;
   const token = new Token(loadToken(run.adminToken), warn);
-  const adminData = new AdminData(parts);
+  const adminData = new AdminData(parts, run.logs);
   const requestHandler = new AdminRequestHandler({ host, token, adminData, dashboard: options.dashboard });
   const server = createServer((req, res) => void requestHandler.take(req, res));
   server.maxConnections = connectionsMax;

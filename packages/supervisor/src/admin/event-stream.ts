@@ -1,5 +1,6 @@
 import type { ServerResponse } from 'node:http';
 import { LimpetError } from '@limpet/core';
+import type { Audience } from '../events/reason.ts';
 import type { Happening, Snapshot } from '../status/api-types.ts';
 import type { TimelineRecorder } from './timeline.ts';
 
@@ -14,6 +15,7 @@ const stalledMsMax = 15_000;
 
 interface StreamClient {
   readonly res: ServerResponse;
+  readonly audience: Audience;
   /** On the monotonic clock; null: it reads. */
   stalledSince: number | null;
 }
@@ -21,21 +23,21 @@ interface StreamClient {
 /** GET /api/events: snapshots and timeline events as server-sent events (HTML, 9.2). Without clients, nothing is computed. */
 export class EventStream {
   readonly #timeline: TimelineRecorder;
-  readonly #look: () => Snapshot;
+  readonly #look: (audience: Audience) => Snapshot;
   readonly #clients = new Set<StreamClient>();
   #timer: NodeJS.Timeout | null = null;
   #soon: NodeJS.Timeout | null = null;
   #unwatch: () => void = () => {};
 
-  constructor(timeline: TimelineRecorder, look: () => Snapshot) {
+  constructor(timeline: TimelineRecorder, look: (audience: Audience) => Snapshot) {
     this.#timeline = timeline;
     this.#look = look;
   }
 
   /** `after`: the last event that the client knows; null: it wants new ones only. Throws LIMPET_ADMIN_BUSY. */
-  open(res: ServerResponse, after: number | null): void {
+  open(res: ServerResponse, after: number | null, audience: Audience): void {
     if (this.#clients.size >= clientsMax) throw new LimpetError('LIMPET_ADMIN_BUSY', { max: clientsMax });
-    const client: StreamClient = { res, stalledSince: null };
+    const client: StreamClient = { res, audience, stalledSince: null };
     res.writeHead(200, { 'content-type': 'text/event-stream; charset=utf-8' });
     res.on('drain', () => {
       client.stalledSince = null;
@@ -45,7 +47,7 @@ export class EventStream {
     for (const happening of after === null ? [] : this.#timeline.after(after)) this.#write(client, frameOf(happening));
     this.#clients.add(client);
     if (this.#clients.size === 1) this.#begin();
-    this.#write(client, snapshotFrame(this.#look()));
+    this.#write(client, snapshotFrame(this.#look(audience)));
   }
 
   #begin(): void {
@@ -70,10 +72,11 @@ export class EventStream {
 
   #tell(): void {
     this.#soon = null;
-    const frame = snapshotFrame(this.#look());
+    const frames: { [audience in Audience]?: string } = {};
+    const frameFor = (audience: Audience): string => (frames[audience] ??= snapshotFrame(this.#look(audience)));
     // A slow client skips snapshots, because each one is complete.
     for (const client of this.#clients) {
-      if (client.stalledSince === null) this.#write(client, frame);
+      if (client.stalledSince === null) this.#write(client, frameFor(client.audience));
       else if (performance.now() - client.stalledSince > stalledMsMax) client.res.destroy();
     }
   }

@@ -1,5 +1,6 @@
+import { formatUpstream } from '@limpet/core';
 import { type NodeTraffic, quantile, round } from '../metrics/node-traffic.ts';
-import type { BalancerFigures, HistoryPoint, NodeFigures } from '../status/api-types.ts';
+import type { BalancerFigures, HistoryPoint, HistoryRange, NodeFigures, TrafficRates } from '../status/api-types.ts';
 import type { ClusterTotals, CurrentUsage } from '../status/cluster-metrics.ts';
 
 /** How often `Rates.read` must be called. */
@@ -7,11 +8,15 @@ export const readEveryMs = 1_000;
 /** Balancers report once a second, unsynchronized. A two-second window smooths the jitter. */
 const windowReadings = 2;
 const pointsMax = 600;
+const longPointsMax = 360;
 
 interface RateSample {
   /** On the monotonic clock. */
   readonly at: number;
-  readonly traffic: ReadonlyMap<string, NodeTraffic>;
+  readonly epochMs: number;
+  readonly total: NodeTraffic;
+  readonly nodes: ReadonlyMap<string, NodeTraffic>;
+  readonly upstreams: ReadonlyMap<string, NodeTraffic>;
   readonly requests: ReadonlyMap<string, number>;
   readonly uses: ReadonlyMap<string, CurrentUsage | null>;
 }
@@ -19,60 +24,118 @@ interface RateSample {
 export interface ProcessNames {
   readonly nodes: readonly string[];
   readonly balancers: readonly string[];
+  readonly upstreams: readonly { readonly pool: string; readonly name: string }[];
 }
 
-const idle: NodeFigures = {
-  ...{ requestsPerSecond: 0, errorsPerSecond: 0, latencyMs: null, cpu: 0, loopLagMs: 0, memoryBytes: 0 },
-};
+const idle: TrafficRates = { requestsPerSecond: 0, clientErrorsPerSecond: 0, errorsPerSecond: 0, latencyMs: null };
 
-/** Turns running totals into rates, once a second (`readEveryMs`), and keeps the last ten minutes of them. */
+/** Turns running totals into rates, once a second (`readEveryMs`), and keeps their history. */
 export class Rates {
   readonly #figures: ClusterTotals;
   readonly #readings: RateSample[] = [];
   readonly #points: HistoryPoint[] = [];
-  nodes: Readonly<Record<string, NodeFigures>> = {};
+  readonly #long = { '1h': new LongHistory(3_600_000), '24h': new LongHistory(24 * 3_600_000) };
   balancers: Readonly<Record<string, BalancerFigures>> = {};
 
   constructor(figures: ClusterTotals) {
     this.#figures = figures;
   }
 
-  /** The oldest first. */
-  get history(): readonly HistoryPoint[] {
-    return this.#points;
+  get current(): Omit<HistoryPoint, 'at'> {
+    return this.#points.at(-1) ?? { nodes: {}, upstreams: {}, total: idle };
   }
 
-  read({ nodes, balancers }: ProcessNames): void {
+  /** The oldest first. */
+  history(range: HistoryRange): readonly HistoryPoint[] {
+    return range === '10m' ? this.#points : this.#long[range].points;
+  }
+
+  read({ nodes, balancers, upstreams }: ProcessNames, nowMs = performance.now()): void {
+    const figures = this.#figures;
     const now: RateSample = {
-      at: performance.now(),
-      traffic: new Map(nodes.map((node) => [node, this.#figures.nodeTraffic(node)])),
-      requests: new Map(balancers.map((name) => [name, this.#figures.balancerRequests(name)])),
-      uses: new Map([...nodes, ...balancers].map((name) => [name, this.#figures.process(name)])),
+      at: nowMs,
+      epochMs: Date.now(),
+      total: figures.totalTraffic(),
+      nodes: new Map(nodes.map((node) => [node, figures.nodeTraffic(node)])),
+      upstreams: new Map(
+        upstreams.map(({ pool, name }) => [`${pool}/${name}`, figures.nodeTraffic(formatUpstream(pool, name))]),
+      ),
+      requests: new Map(balancers.map((name) => [name, figures.balancerRequests(name)])),
+      uses: new Map([...nodes, ...balancers].map((name) => [name, figures.process(name)])),
     };
+    for (const history of Object.values(this.#long)) history.add(now);
     this.#readings.push(now);
     const [before] = this.#readings;
     if (this.#readings.length > windowReadings) this.#readings.shift();
     if (before === undefined || before === now) return;
-    this.nodes = Object.fromEntries(nodes.map((node) => [node, nodeFigures(node, before, now)]));
     this.balancers = Object.fromEntries(balancers.map((name) => [name, balancerFigures(name, before, now)]));
-    this.#points.push({ at: Date.now(), nodes: this.nodes });
+    this.#points.push(pointOf(before, now));
     if (this.#points.length > pointsMax) this.#points.shift();
   }
 }
 
-function nodeFigures(node: string, before: RateSample, now: RateSample): NodeFigures {
-  const [was, is] = [before.traffic.get(node), now.traffic.get(node)];
-  const use = { ...useOf(node, before, now), loopLagMs: round(now.uses.get(node)?.loopLagMs ?? 0) };
-  if (was === undefined || is === undefined) return { ...idle, ...use };
+/** Each point comes from the totals at both ends of its interval, because percentiles cannot be averaged. */
+class LongHistory {
+  readonly #intervalMs: number;
+  readonly #points: HistoryPoint[] = [];
+  #start: RateSample | null = null;
+  #latest: RateSample | null = null;
+
+  constructor(spanMs: number) {
+    this.#intervalMs = spanMs / longPointsMax;
+  }
+
+  add(sample: RateSample): void {
+    this.#latest = sample;
+    this.#start ??= sample;
+    if (sample.at - this.#start.at < this.#intervalMs - readEveryMs / 2) return;
+    this.#points.push(pointOf(this.#start, sample));
+    if (this.#points.length > longPointsMax) this.#points.shift();
+    this.#start = sample;
+  }
+
+  /** The last point may cover an unfinished interval. */
+  get points(): readonly HistoryPoint[] {
+    const [start, latest] = [this.#start, this.#latest];
+    if (start === null || latest === null || latest.at - start.at < windowReadings * readEveryMs) return this.#points;
+    return [...this.#points, pointOf(start, latest)];
+  }
+}
+
+function pointOf(before: RateSample, now: RateSample): HistoryPoint {
   const seconds = (now.at - before.at) / 1_000;
-  const buckets = is.buckets.map((count, at) => count - (was.buckets[at] ?? 0));
+  const nodes = [...now.nodes].map(([node, traffic]): [string, NodeFigures] => [
+    node,
+    {
+      ...ratesOf(before.nodes.get(node), traffic, seconds),
+      ...useOf(node, before, now),
+      loopLagMs: round(now.uses.get(node)?.loopLagMs ?? 0),
+    },
+  ]);
+  const upstreams = [...now.upstreams].map(([name, traffic]) => [
+    name,
+    ratesOf(before.upstreams.get(name), traffic, seconds),
+  ]);
   return {
-    requestsPerSecond: round((is.requests - was.requests) / seconds),
-    errorsPerSecond: round((is.errors - was.errors) / seconds),
+    at: now.epochMs,
+    nodes: Object.fromEntries(nodes),
+    upstreams: Object.fromEntries(upstreams),
+    total: ratesOf(before.total, now.total, seconds),
+  };
+}
+
+function ratesOf(was: NodeTraffic | undefined, is: NodeTraffic, seconds: number): TrafficRates {
+  if (was === undefined) return idle;
+  const buckets = is.buckets.map((count, at) => count - (was.buckets[at] ?? 0));
+  // To thousandths, so that a single error in the longest interval does not become 0.
+  const rateOf = (count: number): number => Math.round((1_000 * count) / seconds) / 1_000;
+  return {
+    requestsPerSecond: rateOf(is.requests - was.requests),
+    clientErrorsPerSecond: rateOf(is.clientErrors - was.clientErrors),
+    errorsPerSecond: rateOf(is.errors - was.errors),
     latencyMs: buckets.some((count) => count > 0)
       ? { p50: quantile(buckets, 0.5), p99: quantile(buckets, 0.99) }
       : null,
-    ...use,
   };
 }
 

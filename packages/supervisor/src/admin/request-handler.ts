@@ -25,7 +25,7 @@ export class AdminRequestHandler {
 
   constructor(parts: AdminRequestHandlerParts) {
     this.#parts = parts;
-    this.#events = new EventStream(parts.adminData.timeline, () => parts.adminData.snapshot());
+    this.#events = new EventStream(parts.adminData.timeline, (audience) => parts.adminData.snapshot(audience));
   }
 
   close(): void {
@@ -56,7 +56,7 @@ export class AdminRequestHandler {
     const isTrusted = this.#isTrusted(req);
     if (path === eventsPath) {
       allow(req, res, ['GET']);
-      return this.#events.open(res, afterOf(headers['last-event-id'], query.get('after')));
+      return this.#events.open(res, afterOf(headers['last-event-id'], query.get('after')), isTrusted ? 'text' : 'open');
     }
     if (found === null) throw new LimpetError('LIMPET_ADMIN_PATH', { path });
     const { route, names } = found;

@@ -36,7 +36,8 @@ export const routes: readonly AdminRoute[] = [
   { ...see('/metrics', (adminData) => adminData.metrics()), type: 'text/plain; version=0.0.4; charset=utf-8' },
   see('/api/status', (adminData, { isTrusted }) => adminData.status(isTrusted ? 'text' : 'open')),
   see('/api/timeline', (adminData) => ({ happenings: adminData.timeline.all })),
-  see('/api/history', (adminData) => ({ points: adminData.history })),
+  see('/api/history', (adminData, call) => adminData.history(call)),
+  { ...see('/api/nodes/{node}/logs', (adminData, call) => adminData.logs(call)), needsToken: true },
   see('/api/sessions', (adminData, call) => adminData.heaviest(call)),
   see('/api/sessions/{name}', (adminData, call) => adminData.session(call)),
   ...nodeActions.map((action) => setDesired(`/api/nodes/{node}/${action}`, action, ({ names }) => names)),
@@ -45,6 +46,7 @@ export const routes: readonly AdminRoute[] = [
     ...{ method: 'POST', path: '/api/nodes/{node}/kill', needsToken: true, code: 200 },
     answer: (adminData, { names, body }) => adminData.ask('kill', { ...Object(body), ...names }),
   },
+  setDesired('/api/versions/{version}/recall', 'recall', ({ names }) => names),
   setDesired('/api/restart', 'restart', () => null),
   setDesired('/api/scale', 'scale', ({ body }) => body),
 ];

@@ -18,3 +18,11 @@ test('timeline: a view: stands after the death that has led to it', async () => 
   await Promise.resolve();
   expect(textsOf(timeline)).toEqual(['b1 died (SIGKILL), another one takes its place', 'view 1.8: n1 n3']);
 });
+
+test('timeline: the health of an upstream changes: only good news is marked as a recovery', () => {
+  const timeline = new TimelineRecorder(0);
+  for (const change of ['down', 'up', 'ejected', 'readmitted'] as const) {
+    timeline.event({ kind: 'upstream', change, pool: 'shop', upstream: 'n1', message: change });
+  }
+  expect(timeline.all.filter(({ recovered }) => recovered).map(({ text }) => text)).toEqual(['up', 'readmitted']);
+});

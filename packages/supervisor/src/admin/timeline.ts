@@ -4,6 +4,8 @@ import { kindOfError, openReport } from '../events/reason.ts';
 import type { Happening, HappeningKind } from '../status/api-types.ts';
 
 const happeningsMax = 500;
+/** A line with more nodes gives their number instead of their names. */
+const namesMax = 8;
 
 /** The cluster's recent events, for live and for reconnecting clients. */
 export class TimelineRecorder {
@@ -90,13 +92,22 @@ function happeningOf(event: ClusterEvent): TimelineInput | null {
       return { kind: 'death', node: report.node, text: describeRecovery(report), report: openReport(report) };
     }
     case 'node-joined':
-      return { kind: 'join', node: event.node, text: `${event.node} serves (incarnation ${event.incarnation})` };
+      return {
+        kind: 'join',
+        node: event.node,
+        text: `${event.node} is serving${event.incarnation > 1 ? ' again' : ''}`,
+      };
     case 'operation':
       return { kind: kindOf[event.change], node: event.node, text: event.openMessage ?? event.message };
     case 'health':
-      return { kind: 'health', node: event.node, text: event.message };
+      return { kind: 'health', node: event.node, text: event.message, recovered: event.change === 'cleared' };
     case 'upstream':
-      return { kind: 'health', node: event.upstream, text: event.message };
+      return {
+        kind: 'health',
+        node: event.upstream,
+        text: event.message,
+        recovered: event.change === 'up' || event.change === 'readmitted',
+      };
     case 'balancer-died':
       return {
         kind: 'balancer',
@@ -124,13 +135,16 @@ function happeningOf(event: ClusterEvent): TimelineInput | null {
 const sessionsOf = (count: number): string => (count === 1 ? '1 session' : `${count} sessions`);
 
 function describeView({ term, number, ring }: View): string {
-  return `view ${term}.${number}: ${ring.join(' ')}`;
+  return `view ${term}.${number}: ${ring.length > namesMax || ring.length === 0 ? `${ring.length} nodes` : ring.join(' ')}`;
 }
 
 function describePromotion({ node, sessions, took }: DeathReport): string {
   const takers = Object.entries(took).filter(([, count]) => count > 0);
-  const shares = takers.map(([taker, count]) => `${taker} ${count}`).join(', ');
-  return `${sessionsOf(sessions ?? 0)} of ${node} taken over${shares === '' ? '' : `: ${shares}`}`;
+  const shares =
+    takers.length > namesMax
+      ? `${takers.length} nodes`
+      : takers.map(([taker, count]) => `${taker} (${count})`).join(', ');
+  return `${sessionsOf(sessions ?? 0)} of ${node} taken over${shares === '' ? '' : ` by ${shares}`}`;
 }
 
 function describeRecovery({ node, lost, servedAfterMs, copiesAfterMs, backAfterMs }: DeathReport): string {

@@ -3,6 +3,8 @@ import { latencyBoundsMs, type NodeCounters } from '@limpet/core';
 /** Running totals of one node's requests, over all balancers and their earlier incarnations. */
 export interface NodeTraffic {
   readonly requests: number;
+  /** Responses with status 400 to 499. */
+  readonly clientErrors: number;
   /** Responses with status 500 and above. */
   readonly errors: number;
   /** How many requests took at most `latencyBoundsMs[i]` and more than the bound before; the last: more than all bounds. */
@@ -20,12 +22,28 @@ export interface TrafficFigures {
   nodeTraffic(node: string): NodeTraffic;
 }
 
-export const noTraffic: NodeTraffic = { requests: 0, errors: 0, buckets: [], retries: 0, failovers: 0, inFlight: 0 };
+export const noTraffic: NodeTraffic = {
+  requests: 0,
+  clientErrors: 0,
+  errors: 0,
+  buckets: [],
+  retries: 0,
+  failovers: 0,
+  inFlight: 0,
+};
 
 export function trafficOf({ codes, latency, retries, failovers, inFlight }: NodeCounters): NodeTraffic {
   const answered = (from: number): number =>
     codes.reduce((sum, [code, fast, careful]) => (code >= from ? sum + fast + careful : sum), 0);
-  return { requests: answered(0), errors: answered(500), buckets: latency.counts, retries, failovers, inFlight };
+  return {
+    requests: answered(0),
+    clientErrors: answered(400) - answered(500),
+    errors: answered(500),
+    buckets: latency.counts,
+    retries,
+    failovers,
+    inFlight,
+  };
 }
 
 /** Interpolates linearly within a bucket. For the overflow bucket it returns the last bound. */

@@ -53,7 +53,7 @@ function addTallies(one: BalancerCounters, other: BalancerCounters): BalancerCou
   return [...sums.values()];
 }
 
-function addTally(one: NodeCounters, other: NodeCounters): NodeCounters {
+export function addTally(one: NodeCounters, other: NodeCounters): NodeCounters {
   const codes = new Map<number, [number, number, number]>();
   for (const [code, fast, careful] of [...one.codes, ...other.codes]) {
     const [, knownFast, knownCareful] = codes.get(code) ?? [code, 0, 0];

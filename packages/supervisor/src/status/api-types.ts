@@ -1,13 +1,18 @@
 import type { DeathReport } from '../events/events.ts';
 import type { Status } from './status.ts';
 
-/** A node's traffic and resource use, over the last second or two. */
-export interface NodeFigures {
+/** Traffic over the last second or two, or over the interval of a history point. */
+export interface TrafficRates {
   readonly requestsPerSecond: number;
+  /** Responses with status 400 to 499. */
+  readonly clientErrorsPerSecond: number;
   /** Responses with status 500 and above. */
   readonly errorsPerSecond: number;
   /** From a request's head to the start of its response, as the balancers see it; null: there were no requests. */
   readonly latencyMs: { readonly p50: number; readonly p99: number } | null;
+}
+
+export interface NodeFigures extends TrafficRates {
   /** Of one processor core: 1.5 is one and a half. */
   readonly cpu: number;
   readonly loopLagMs: number;
@@ -42,11 +47,8 @@ export interface Load {
 }
 
 /** `event: snapshot` of GET /api/events: the cluster's status, with its figures. */
-export interface Snapshot {
-  /** Milliseconds since the epoch. */
-  readonly at: number;
+export interface Snapshot extends HistoryPoint {
   readonly status: Status;
-  readonly nodes: Readonly<Record<string, NodeFigures>>;
   readonly balancers: Readonly<Record<string, BalancerFigures>>;
   readonly pairs: readonly Pair[];
   readonly headroom: readonly Headroom[];
@@ -81,6 +83,8 @@ export interface Happening {
   readonly node: string | null;
   /** Human-readable. */
   readonly text: string;
+  /** For `health`: the node or upstream is healthy again. */
+  readonly recovered?: boolean;
   /** A death is reported twice, first when it is proven and again when all its figures are known. */
   readonly report?: DeathReport;
 }
@@ -90,14 +94,26 @@ export interface Timeline {
   readonly happenings: readonly Happening[];
 }
 
-/** GET /api/history: the last ten minutes, one point a second, the oldest first. */
+export type HistoryRange = '10m' | '1h' | '24h';
+
+/** GET /api/history: the oldest first. */
 export interface History {
   readonly points: readonly HistoryPoint[];
 }
 
 export interface HistoryPoint {
+  /** Milliseconds since the epoch. */
   readonly at: number;
-  readonly nodes: Readonly<Record<string, Omit<NodeFigures, 'memoryBytes'>>>;
+  readonly nodes: Readonly<Record<string, NodeFigures>>;
+  /** By pool and name: `default/n1`. */
+  readonly upstreams: Readonly<Record<string, TrafficRates>>;
+  /** Includes the responses of the balancers themselves, such as 503 while no node serves. */
+  readonly total: TrafficRates;
+}
+
+/** GET /api/nodes/{node}/logs: the oldest line first. */
+export interface LogTail {
+  readonly lines: readonly string[];
 }
 
 /** GET /api/sessions/{id or short hash}: where one session is now. */

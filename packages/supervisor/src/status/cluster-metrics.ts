@@ -13,7 +13,7 @@ import type { WorkerStats } from '../base/worker-stats.ts';
 import { CumulativeTotals } from '../metrics/cumulative-totals.ts';
 import { type NodeTraffic, noTraffic, type TrafficFigures, trafficOf } from '../metrics/node-traffic.ts';
 import { Peak } from '../metrics/peak.ts';
-import { TrafficTotals } from '../metrics/traffic-totals.ts';
+import { addTally, TrafficTotals } from '../metrics/traffic-totals.ts';
 import { renderMetrics } from './prometheus.ts';
 import type { Status } from './status.ts';
 
@@ -27,6 +27,8 @@ export interface CurrentUsage {
 
 /** The summed counters of balancers and workers. Reading them sends no message to any process. */
 export interface ClusterTotals extends TrafficFigures {
+  /** All requests, including those that reached no node or upstream. */
+  totalTraffic(): NodeTraffic;
   /** Requests that the balancer has answered, all its incarnations together. */
   balancerRequests(balancer: string): number;
   /** Of a worker (`n1`) or a balancer (`b1`); null while nothing is known of it. */
@@ -100,6 +102,11 @@ export class ClusterMetrics implements ClusterTotals {
   nodeTraffic(node: string): NodeTraffic {
     const tally = this.#traffic.nodes.find((one) => one.node === node);
     return tally === undefined ? noTraffic : trafficOf(tally);
+  }
+
+  totalTraffic(): NodeTraffic {
+    const { nodes } = this.#traffic;
+    return nodes.length === 0 ? noTraffic : trafficOf(nodes.reduce(addTally));
   }
 
   balancerRequests(balancer: string): number {
