@@ -96,7 +96,7 @@ try {
   const { url, adminUrl } = await ready;
   const token = readFileSync(join(folder, '.limpet', 'admin-token'), 'utf8').trim();
   // Without animations, so that no dot is caught half way.
-  const page = await browser.newPage({ viewport: { width: 1280, height: 870 }, reducedMotion: 'reduce' });
+  const page = await browser.newPage({ viewport: { width: 1280, height: 855 }, reducedMotion: 'reduce' });
   await page.goto(`${adminUrl}/#token=${token}`);
   await page.locator('.node[data-state=serving]').nth(3).waitFor();
   await page.evaluate(freezeAtTakeover);

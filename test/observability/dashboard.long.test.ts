@@ -1,13 +1,16 @@
 /// <reference lib="dom" />
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import type { Browser, Page } from 'playwright-core';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import type { Browser, Locator, Page } from 'playwright-core';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { openBrowser, pageSeconds } from '../support/browser.ts';
 import { fetchOnce } from '../support/client.ts';
-import { endClusters, type SpawnedCluster, startClusterForFile } from '../support/cluster.ts';
+import { endClusters, type SpawnedCluster, startCluster, startClusterForFile } from '../support/cluster.ts';
+import { operate } from '../support/operate.ts';
 import { spanOf, waitUntil } from '../support/wait-until.ts';
+import { folderWithPool } from './canary-pool.ts';
+import { busySnapshot, markup, serveSnapshot } from './mock-admin.ts';
 
 /** The size that the page's own cost is promised for. */
 const nodes = 8;
@@ -35,14 +38,20 @@ afterAll(async () => {
   endClusters();
 });
 
-/** Opens the dashboard and waits until it shows the cluster. What the browser complains of is a failure of the test. */
-async function openPage(options: Parameters<Browser['newPage']>[0], fragment = `#token=${token}`): Promise<Page> {
+/** Errors in the browser's console fail the last test. */
+async function openUrl(url: string, options: Parameters<Browser['newPage']>[0]): Promise<Page> {
   const page = await browser.newPage(options);
   page.on('pageerror', (error) => troubles.push(String(error)));
   // A refused request is an error to the browser, and to the page an answer.
   const isTrouble = (text: string): boolean => !text.startsWith('Failed to load resource');
   page.on('console', (line) => line.type() === 'error' && isTrouble(line.text()) && troubles.push(line.text()));
-  await page.goto(`${cluster.adminUrl}/${fragment}`);
+  await page.goto(url);
+  return page;
+}
+
+/** Opens the dashboard and waits until it shows the cluster. */
+async function openPage(options: Parameters<Browser['newPage']>[0], fragment = `#token=${token}`): Promise<Page> {
+  const page = await openUrl(`${cluster.adminUrl}/${fragment}`, options);
   await page
     .locator('.node[data-state=serving]')
     .nth(nodes - 1)
@@ -95,7 +104,7 @@ test('dashboard: a kill by its button, with the keyboard alone: seen at once, fo
   expect(await isFocused(page, `kill ${victim}`)).toBe(true);
 
   const seenAfter = [await killFocused(page, victim)];
-  await page.getByRole('heading', { name: new RegExp(`^${victim} died, its [\\d,]+ sessions went on$`) }).waitFor();
+  await page.getByRole('heading', { name: new RegExp(`^${victim} died, its [\\d,]+ sessions survived$`) }).waitFor();
   const moves = (): Promise<readonly string[]> => page.locator('.moves li').allTextContents();
   const elsewhere = expect.stringMatching(new RegExp(` on (?!${victim},)n\\d`));
   await expect.poll(moves, { timeout: 30_000 }).toContainEqual(elsewhere);
@@ -206,6 +215,129 @@ test.each([
   expect(await findBarriers(page)).toEqual([]);
   expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBe(options.viewport.width);
   await page.close();
+});
+
+const rowOf = (page: Page, name: string): Locator => page.locator(`tbody:has(th b:text-is("${name}"))`);
+
+const cellsOf = (row: Locator): Promise<Record<string, string>> =>
+  row
+    .locator('[data-name]')
+    .evaluateAll((cells) => Object.fromEntries(cells.map((cell) => [cell.dataset['name'], cell.textContent])));
+
+const press = (page: Page, name: string): Promise<void> => page.getByRole('button', { name, exact: true }).click();
+
+async function confirm(page: Page): Promise<void> {
+  await page.locator('dialog [type=submit]').click();
+  await page.locator('dialog').waitFor({ state: 'detached' });
+}
+
+async function openMock(count: number, viewport: typeof phone): Promise<Page> {
+  const mock = await serveSnapshot(busySnapshot(count));
+  onTestFinished(mock.close);
+  const page = await openUrl(mock.url, { viewport, reducedMotion: 'reduce' });
+  onTestFinished(() => page.close());
+  await page.getByText('a is up').waitFor();
+  await page.locator('canvas').nth(2).waitFor();
+  await page.waitForFunction(() => document.fonts.status === 'loaded');
+  return page;
+}
+
+/** In the page: the labels of the map that overlap another, or lie outside the window. */
+function findOverlaps(): readonly string[] {
+  const labels = [...document.querySelectorAll('.map .caption, .map text, .balancers li')];
+  const boxes = labels.map((label) => label.getBoundingClientRect());
+  const overlap = (a: DOMRect, b: DOMRect) =>
+    a !== b && a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
+  return boxes.flatMap((a, at) =>
+    a.right > innerWidth || boxes.some((b) => overlap(a, b)) ? [labels[at]?.textContent ?? ''] : [],
+  );
+}
+
+test.each([12, 32])('dashboard: a failover among %i nodes: no lines, and no label covers another', async (count) => {
+  const page = await openMock(count, laptop);
+  expect(await page.locator('.copies path, .moved path').count()).toBe(0);
+  expect(await page.locator('.moved text').count()).toBe(count - 1);
+  for (const viewport of [laptop, phone]) {
+    await page.setViewportSize(viewport);
+    await page.waitForFunction(
+      () => document.querySelector('.map svg')?.clientWidth === document.querySelector('.map')?.clientWidth,
+    );
+    expect(await page.evaluate(findOverlaps)).toEqual([]);
+    await page.waitForFunction(() => document.documentElement.scrollWidth === innerWidth);
+  }
+  if (count > 12) await press(page, `Show all ${count} nodes`);
+  await rowOf(page, `n${count - 1}`).waitFor();
+});
+
+test('dashboard: a canary, a pool and a crash: their figures and reasons are shown, markup as text', async () => {
+  const page = await openMock(4, laptop);
+  expect(await cellsOf(rowOf(page, 'v1'))).toMatchObject({ 'New users': '95 %', 'Error rate': '0.01 %' });
+  expect(await cellsOf(rowOf(page, 'v2'))).toMatchObject({ 'New users': '5 %', 'Error rate': '2.5 %', p99: '14 ms' });
+  expect(await cellsOf(rowOf(page, 'n1'))).toMatchObject({
+    Uptime: '90 min',
+    Restarts: '3',
+    '4xx/s': '1.5',
+    '5xx/s': '0',
+  });
+  expect(await cellsOf(rowOf(page, 'a'))).toMatchObject({ 'Requests/s': '55', p50: '2 ms', '4xx': '40', Failed: '7' });
+  expect(await rowOf(page, 'b').textContent()).toContain('Last failure, 10 s ago: connection refused');
+  expect([await page.getByText(markup).count(), await page.locator('u').count()]).toEqual([4, 0]);
+  expect(await page.locator('[data-kind=recovery] span').allTextContents()).toEqual(['a is up']);
+  expect(await findBarriers(page)).toEqual([]);
+
+  await page.getByText('1 h', { exact: true }).click();
+  await waitUntil(async () => {
+    await page.getByRole('img', { name: 'Requests in the last 1 h' }).hover();
+    return (await page.locator('.figure').first().textContent()) === '77';
+  });
+});
+
+const crashingApp = `
+  import { createServer } from 'node:http';
+  process.on('SIGWINCH', () => { throw new TypeError('private ${markup}'); });
+  createServer((req, res) => res.end()).listen(process.env.PORT);`;
+
+test('dashboard: a real cluster: logs and error text only with the token; drain, recall and rolling restart work', async () => {
+  const folder = await folderWithPool();
+  const app = join(folder, 'app.mjs');
+  writeFileSync(app, crashingApp);
+  const own = await startCluster({ app, folder, nodes: 2 });
+  const page = await openUrl(`${own.adminUrl}/#token=outdated`, { viewport: laptop, reducedMotion: 'reduce' });
+  onTestFinished(() => page.close());
+  await fetchOnce(`${own.url}/shop`);
+  process.kill((await own.status()).nodes[0]?.pid ?? Number.NaN, 'SIGWINCH');
+  await page.locator('.app-error', { hasText: /^TypeError$/ }).waitFor();
+  await press(page, 'logs n1');
+  await page.getByLabel('Token').fill(readFileSync(join(own.runDir, 'admin-token'), 'utf8').trim());
+  expect(await page.textContent('body')).not.toContain(markup);
+  await press(page, 'Show logs');
+  for (const place of ['pre', '.app-error']) await page.locator(place, { hasText: `private ${markup}` }).waitFor();
+  await press(page, 'Close');
+
+  await waitUntil(async () => (await cellsOf(rowOf(page, 'a')))['4xx'] === '1');
+  for (const [button, state] of [
+    ['drain b', 'drained'],
+    ['undrain b', 'up'],
+    ['recall next', 'drained'],
+  ] as const) {
+    await press(page, button);
+    if (button === 'drain b') await page.getByLabel('Deadline').selectOption('now');
+    await confirm(page);
+    await rowOf(page, 'b').getByText(state, { exact: true }).waitFor();
+  }
+
+  await own.settled();
+  await press(page, 'Rolling restart …');
+  await confirm(page);
+  await waitUntil(async () => (await page.locator('[data-name=Restarts]').allTextContents()).join() === '2,1');
+  await operate(own, 'canary', 'start', app);
+  await press(page, 'recall v2');
+  await confirm(page);
+  await page.getByText('v2 was recalled').waitFor();
+
+  await press(page, 'Sign out');
+  await page.getByRole('button', { name: 'Sign in' }).waitFor();
+  expect(await page.textContent('body')).not.toContain(markup);
 });
 
 test('dashboard: the cluster stops: the page says so, and how old it is; nothing went wrong before', async () => {

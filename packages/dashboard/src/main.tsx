@@ -2,6 +2,7 @@ import { render } from 'preact';
 import './style/style.css';
 import './style/map.css';
 import './style/panels.css';
+import './style/tables.css';
 import { needsRedraw } from './live/needs-redraw.ts';
 import { follow, type LiveState } from './live/stream.ts';
 import { takeTokenFromAddress } from './live/token.ts';
@@ -11,6 +12,7 @@ const root = document.querySelector('#page');
 if (root === null) throw new Error('the page has no element #page');
 
 takeTokenFromAddress();
+addEventListener('hashchange', takeTokenFromAddress);
 let latest: LiveState | null = null;
 let shown: LiveState | null = null;
 const show = (): void => {

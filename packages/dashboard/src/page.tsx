@@ -1,7 +1,9 @@
 import type { Snapshot } from '@limpet/supervisor';
+import { Fragment } from 'preact';
 import { useState } from 'preact/hooks';
-import { ActionDialog, type PendingAction } from './actions/action-dialog.tsx';
-import type { NodeAction } from './actions/preview.ts';
+import type { ActionHandler, PendingAction } from './actions/action.ts';
+import { ActionDialog } from './actions/action-dialog.tsx';
+import { nodesHoldSessions } from './actions/preview.ts';
 import { Charts } from './charts/charts.tsx';
 import { apiPost } from './live/api.ts';
 import { useFollowed } from './live/follow-session.ts';
@@ -16,62 +18,99 @@ import { NodeTable } from './panels/node-table.tsx';
 import { SessionsPanel } from './panels/sessions.tsx';
 import { Timeline } from './panels/timeline.tsx';
 import { UpstreamTable } from './panels/upstream-table.tsx';
+import { AppVersions, PoolVersions } from './panels/versions.tsx';
 import { prefersReducedMotion } from './style/hooks.ts';
 import { type Theme, useTheme } from './style/theme.ts';
 
-/** The effect of an action, or its refusal, appears at the top of the page. */
-const showMap = (): void => window.scrollTo({ top: 0, behavior: prefersReducedMotion() ? 'instant' : 'smooth' });
+const scrollToTop = (): void => window.scrollTo({ top: 0, behavior: prefersReducedMotion() ? 'instant' : 'smooth' });
 
 export function Page({ live }: { live: LiveState }) {
   const [theme, turnTheme] = useTheme();
+  const [asked, setAsked] = useState<PendingAction | null>(null);
+  const [refusal, setRefusal] = useState<string | null>(null);
   const { snapshot, link } = live;
+  const sent = (action: PendingAction, why: string | null = null): void => {
+    setRefusal(why);
+    // Refusals and the map are at the top; a pool shows the effect in its own table.
+    if (why !== null || !('pool' in action)) scrollToTop();
+  };
+  const operate: ActionHandler = (action) => {
+    setRefusal(null);
+    const known = token();
+    // Resume needs no confirmation: it is harmless, and a paused node is killed after three seconds.
+    if (action.kind === 'node' && action.action === 'resume' && known !== null) {
+      void apiPost(`/api/nodes/${action.node}/resume`, {}, known).then((result) =>
+        sent(action, result.ok ? null : result.why),
+      );
+    } else setAsked(action);
+  };
   return (
     <>
-      <Masthead snapshot={snapshot} link={link} theme={theme} turnTheme={turnTheme} />
+      <Masthead live={live} theme={theme} turnTheme={turnTheme} signIn={() => operate({ kind: 'sign-in' })} />
       {link === 'lost' && snapshot !== null && <LostLink at={snapshot.at} />}
       <main class={link === 'lost' ? 'old' : undefined}>
-        {snapshot === null && <NoCluster />}
-        {snapshot !== null && snapshot.status.nodes.length > 0 && (
-          <Cluster live={live} snapshot={snapshot} theme={theme} />
+        {refusal !== null && (
+          <p class="card warning refusal" role="alert">
+            {refusal}
+          </p>
         )}
-        {snapshot?.status.pools.map((pool) => (
-          <UpstreamTable key={pool.name} pool={pool} />
-        ))}
-        {snapshot !== null && snapshot.status.nodes.length === 0 && <Timeline happenings={live.happenings} />}
+        {snapshot === null ? (
+          <NoCluster />
+        ) : (
+          <Cluster live={live} snapshot={snapshot} theme={theme} operate={operate} />
+        )}
+        {asked !== null && snapshot !== null && (
+          // Each action gets its own dialog, because the close event of one may arrive after the next has opened.
+          <ActionDialog
+            key={asked}
+            asked={asked}
+            snapshot={snapshot}
+            runDir={snapshot.status.runDir}
+            sent={(why) => sent(asked, why)}
+            close={() => setAsked((now) => (now === asked ? null : now))}
+          />
+        )}
       </main>
     </>
   );
 }
 
-function Cluster({ live, snapshot, theme }: { live: LiveState; snapshot: Snapshot; theme: Theme }) {
-  const [asked, setAsked] = useState<PendingAction | null>(null);
-  const [refusal, setRefusal] = useState<string | null>(null);
+function Cluster({
+  live,
+  snapshot,
+  theme,
+  operate,
+}: {
+  live: LiveState;
+  snapshot: Snapshot;
+  theme: Theme;
+  operate: ActionHandler;
+}) {
   const [name, setName] = useState<string | null>(null);
   const { status } = snapshot;
   const followed = useFollowed(name, `${status.view?.term}.${status.view?.number}`);
   const followSession = (wanted: string | null): void => {
     setName(wanted);
-    if (wanted !== null) showMap();
+    if (wanted !== null) scrollToTop();
   };
-  const operate = (action: NodeAction, node: string): void => {
-    setRefusal(null);
-    const known = token();
-    // Resume needs no confirmation: it is harmless, and a paused node is killed after three seconds.
-    if (action === 'resume' && known !== null) {
-      void apiPost(`/api/nodes/${node}/resume`, {}, known).then((answer) => sent(answer.ok ? null : answer.why));
-    } else setAsked({ action, node });
-  };
-  const sent = (why: string | null = null): void => {
-    setRefusal(why);
-    showMap();
-  };
+  const charts = <Charts points={live.points} current={snapshot.total} happenings={live.happenings} theme={theme} />;
+  const timeline = <Timeline happenings={live.happenings} />;
+  const pools = status.pools.map((pool) => (
+    <Fragment key={pool.name}>
+      <UpstreamTable pool={pool} snapshot={snapshot} operate={operate} />
+      <PoolVersions pool={pool} operate={operate} />
+    </Fragment>
+  ));
+  if (status.nodes.length === 0)
+    return (
+      <>
+        {charts}
+        {pools}
+        {timeline}
+      </>
+    );
   return (
     <>
-      {refusal !== null && (
-        <p class="card warning refusal" role="alert">
-          {refusal}
-        </p>
-      )}
       {status.nodes.every(({ health }) => health === 'dead' || health === 'starting') && <NoNode status={status} />}
       <div class="first">
         <MapPanel
@@ -81,28 +120,18 @@ function Cluster({ live, snapshot, theme }: { live: LiveState; snapshot: Snapsho
           operate={operate}
         />
         <div class="aside">
-          <FailoverPanel status={status} kill={(node) => operate('kill', node)} />
-          <Timeline happenings={live.happenings} />
+          <FailoverPanel status={status} kill={(node) => operate({ kind: 'node', action: 'kill', node })} />
+          {timeline}
         </div>
       </div>
-      <div class="charts">
-        <Charts points={live.points} happenings={live.happenings} theme={theme} />
-      </div>
-      <NodeTable snapshot={snapshot} operate={operate} scale={() => setAsked({ action: 'scale' })} />
+      <AppVersions status={status} operate={operate} />
+      {charts}
+      <NodeTable snapshot={snapshot} operate={operate} />
+      {pools}
       <div class="last">
         <HeadroomPanel headroom={snapshot.headroom} />
-        <SessionsPanel followed={followed} followSession={followSession} />
+        {nodesHoldSessions(status) && <SessionsPanel followed={followed} followSession={followSession} />}
       </div>
-      {asked !== null && (
-        // Each action gets its own dialog, because the close event of one may arrive after the next has opened.
-        <ActionDialog
-          key={asked}
-          asked={asked}
-          snapshot={snapshot}
-          sent={sent}
-          close={() => setAsked((now) => (now === asked ? null : now))}
-        />
-      )}
     </>
   );
 }

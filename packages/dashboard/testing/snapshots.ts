@@ -1,4 +1,13 @@
-import type { DeathReport, NodeStatus, Pair, Snapshot } from '@limpet/supervisor';
+import type {
+  DeathReport,
+  NodeStatus,
+  Pair,
+  PoolStatus,
+  Snapshot,
+  TrafficRates,
+  UpstreamStatus,
+  VersionStatus,
+} from '@limpet/supervisor';
 
 /** A healthy node with sessions. */
 export const nodeOf = (id: string, changes: Partial<NodeStatus> = {}): NodeStatus => ({
@@ -37,7 +46,7 @@ export function snapshotOf(nodes: readonly NodeStatus[], changes: Partial<Snapsh
       },
       ...{ versions: [], rollout: null, lastRecall: null, exceptions: 0, pools: [], lastDeaths: [] },
     },
-    ...{ nodes: {}, balancers: {}, pairs: [], headroom: [] },
+    ...{ nodes: {}, upstreams: {}, total: ratesOf(0), balancers: {}, pairs: [], headroom: [] },
     ...changes,
   };
 }
@@ -49,4 +58,39 @@ export const deathOf = (node: string, changes: Partial<DeathReport> = {}): Death
   ...{ view: { term: 1, number: 6 }, sessions: 30, took: {}, lost: 0, lostIsExact: true, detectedMs: 8 },
   ...{ publishedMs: 4, diskMs: 1, servedAfterMs: null, copiesAfterMs: null, backAfterMs: null, complete: false },
   ...changes,
+});
+
+export const ratesOf = (requestsPerSecond: number, changes: Partial<TrafficRates> = {}): TrafficRates => ({
+  ...{ requestsPerSecond, clientErrorsPerSecond: 0, errorsPerSecond: 0, latencyMs: { p50: 2, p99: 14 } },
+  ...changes,
+});
+
+export const versionOf = (
+  name: string,
+  nodes: readonly string[],
+  changes: Partial<VersionStatus> = {},
+): VersionStatus => ({
+  ...{
+    name,
+    nodes,
+    share: null,
+    sessions: 30 * nodes.length,
+    requests: 20_000,
+    errors: 2,
+    latencyMs: { p50: 2, p99: 14 },
+  },
+  ...changes,
+});
+
+export const upstreamOf = (name: string, changes: Partial<UpstreamStatus> = {}): UpstreamStatus => ({
+  ...{ name, url: `http://${name}.example:8080`, version: 'main', addresses: [], health: 'up', mode: 'serve' },
+  ...{ warmth: 1, weight: 1, backup: false, inFlight: 2, requestsMax: null, users: 120, moved: 0 },
+  ...{ reason: null, drain: null, lastFailure: null, latencyMs: null },
+  requests: { served: 9_340, errors: 5, refused: 1, broken: 2, late: 4 },
+  statusClasses: { '1xx': 0, '2xx': 9_000, '3xx': 300, '4xx': 40, '5xx': 5 },
+  ...changes,
+});
+
+export const poolOf = (upstreams: readonly UpstreamStatus[], versions: PoolStatus['versions'] = []): PoolStatus => ({
+  ...{ name: 'shop', hosts: ['shop.example'], paths: [], versions, upstreams },
 });

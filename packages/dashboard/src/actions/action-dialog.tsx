@@ -1,58 +1,75 @@
 import type { Snapshot } from '@limpet/supervisor';
 import { useState } from 'preact/hooks';
-import { ConfirmDialog } from './confirm-dialog.tsx';
-import { type NodeAction, previewAction, previewScale } from './preview.ts';
-
-/** An action that the user has not confirmed yet. */
-export type PendingAction = { readonly action: NodeAction; readonly node: string } | { readonly action: 'scale' };
-
-interface ActionDialogProps {
-  readonly snapshot: Snapshot;
-  readonly sent: (refusal?: string) => void;
-  readonly close: () => void;
-}
+import { formatDuration } from '../style/format.ts';
+import type { PendingAction } from './action.ts';
+import { ConfirmDialog, type DialogContext } from './confirm-dialog.tsx';
+import { LogDialog } from './log-dialog.tsx';
+import {
+  previewAction,
+  previewRecall,
+  previewRollingRestart,
+  previewScale,
+  previewUpstream,
+  signInPreview,
+} from './preview.ts';
 
 const nodesMax = 256;
+const minuteMs = 60_000;
+const drainChoicesMs = [0, 5, 30, 120, 1_440].map((minutes) => minutes * minuteMs);
 
-export function ActionDialog({ asked, snapshot, sent, close }: ActionDialogProps & { asked: PendingAction }) {
-  if (asked.action === 'scale') return <ScaleDialog snapshot={snapshot} sent={sent} close={close} />;
-  const { action, node } = asked;
-  return (
-    <ConfirmDialog
-      consequences={previewAction(action, node, snapshot)}
-      button={`${action[0]?.toUpperCase()}${action.slice(1)} ${node}`}
-      isGrave={action === 'kill'}
-      request={{ path: `/api/nodes/${node}/${action}`, body: {} }}
-      runDir={snapshot.status.runDir}
-      sent={sent}
-      close={close}
-    />
-  );
-}
-
-function ScaleDialog({ snapshot, sent, close }: ActionDialogProps) {
-  const [nodes, setNodes] = useState(snapshot.status.nodes.length);
-  return (
-    <ConfirmDialog
-      consequences={previewScale(nodes, snapshot)}
-      button={`Run ${nodes} node${nodes === 1 ? '' : 's'}`}
-      isGrave={false}
-      request={{ path: '/api/scale', body: { nodes } }}
-      runDir={snapshot.status.runDir}
-      sent={sent}
-      close={close}
-    >
-      <label class="scale">
-        <span class="unseen">Nodes</span>
-        <input
-          type="number"
-          min={1}
-          max={nodesMax}
-          value={nodes}
-          required
-          onInput={({ currentTarget }) => setNodes(Math.max(1, Math.min(nodesMax, currentTarget.valueAsNumber || 1)))}
-        />
-      </label>
-    </ConfirmDialog>
-  );
+export function ActionDialog({
+  asked,
+  snapshot,
+  ...context
+}: DialogContext & { asked: PendingAction; snapshot: Snapshot }) {
+  const { status } = snapshot;
+  const [nodes, setNodes] = useState((status.versions[0] ?? status).nodes.length);
+  const [withinMs, setWithinMs] = useState(30 * minuteMs);
+  switch (asked.kind) {
+    case 'node':
+      return <ConfirmDialog {...context} preview={previewAction(asked.action, asked.node, snapshot)} />;
+    case 'recall':
+      return <ConfirmDialog {...context} preview={previewRecall(asked, status)} />;
+    case 'rolling-restart':
+      return <ConfirmDialog {...context} preview={previewRollingRestart(status)} />;
+    case 'sign-in':
+      return <ConfirmDialog {...context} preview={signInPreview} />;
+    case 'logs':
+      return <LogDialog node={asked.node} runDir={context.runDir} close={context.close} />;
+    case 'upstream':
+      return (
+        <ConfirmDialog {...context} preview={previewUpstream(asked, withinMs, status)}>
+          {asked.action === 'drain' && (
+            <label>
+              Deadline{' '}
+              <select value={withinMs} onChange={({ currentTarget }) => setWithinMs(Number(currentTarget.value))}>
+                {drainChoicesMs.map((ms) => (
+                  <option key={ms} value={ms}>
+                    {ms === 0 ? 'now' : `in ${formatDuration(ms)}`}
+                  </option>
+                ))}
+              </select>
+            </label>
+          )}
+        </ConfirmDialog>
+      );
+    case 'scale':
+      return (
+        <ConfirmDialog {...context} preview={previewScale(nodes, snapshot)}>
+          <label class="scale">
+            <span class="unseen">Nodes</span>
+            <input
+              type="number"
+              min={1}
+              max={nodesMax}
+              value={nodes}
+              required
+              onInput={({ currentTarget }) =>
+                setNodes(Math.max(1, Math.min(nodesMax, currentTarget.valueAsNumber || 1)))
+              }
+            />
+          </label>
+        </ConfirmDialog>
+      );
+  }
 }

@@ -1,7 +1,5 @@
 import type { NodeStatus } from '@limpet/supervisor';
-import type { NodeAction } from './preview.ts';
-
-export type ActionHandler = (action: NodeAction, node: string) => void;
+import type { ActionHandler, NodeAction } from './action.ts';
 
 export function NodeButtons({ node, operate }: { node: NodeStatus; operate: ActionHandler }) {
   const runs = node.health !== 'dead';
@@ -10,13 +8,26 @@ export function NodeButtons({ node, operate }: { node: NodeStatus; operate: Acti
       ? ['undrain']
       : [...(runs ? (['kill', node.paused ? 'resume' : 'pause'] as const) : []), 'restart', 'drain'];
   return (
-    <span class="deeds">
+    <span class="actions">
       {actions.map((action) => (
-        <button key={action} type="button" class={`deed ${action}`} onClick={() => operate(action, node.id)}>
-          {action}
-          <span class="unseen"> {node.id}</span>
-        </button>
+        <ActionButton
+          key={action}
+          verb={action}
+          target={node.id}
+          click={() => operate({ kind: 'node', action, node: node.id })}
+        />
       ))}
+      <ActionButton verb="logs" target={node.id} click={() => operate({ kind: 'logs', node: node.id })} />
     </span>
+  );
+}
+
+/** Only screen readers get the `target`; other users see it in the same row. */
+export function ActionButton({ verb, target, click }: { verb: string; target: string; click: () => void }) {
+  return (
+    <button type="button" class={`action ${verb}`} onClick={click}>
+      {verb}
+      <span class="unseen"> {target}</span>
+    </button>
   );
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { nodeOf, pair, snapshotOf } from '../../testing/snapshots.ts';
+import { nodeOf, pair, snapshotOf, versionOf } from '../../testing/snapshots.ts';
 import { previewAction, previewScale } from './preview.ts';
 
 const three = [nodeOf('n1'), nodeOf('n2', { sessions: { primary: 151, buddy: 40 } }), nodeOf('n10')];
@@ -29,9 +29,25 @@ test('consequences: a survivor without headroom: named', () => {
   expect(full.warning).toBe('n1 would then need 92 % of its processor core.');
 });
 
-test('consequences: another number of nodes: who comes or goes, and what each has then', () => {
+test('consequences: another number of nodes: how many start, and what each has then', () => {
   const snapshot = snapshotOf([nodeOf('n1'), nodeOf('n2')]);
-  expect(previewScale(4, snapshot).says[0]).toContain('n3 and n4 will start');
+  expect(previewScale(4, snapshot).says[0]).toContain('2 nodes will start');
   expect(previewScale(4, snapshot).says[0]).toContain('about 15 sessions on each node');
   expect(previewScale(1, snapshot).warning).toContain('wait for the next process');
+});
+
+test('consequences: a kill without a buddy: says where the sessions are', () => {
+  const one = snapshotOf([nodeOf('n1')]);
+  expect(previewAction('kill', 'n1', one).says[0]).toContain('reads them from the session log');
+  expect(previewAction('kill', 'n1', { ...one, status: { ...one.status, store: 'sealed' } }).says[0]).toContain(
+    'outside the nodes',
+  );
+});
+
+test('consequences: scaling during a canary: counts only the nodes of the main version', () => {
+  const snapshot = snapshotOf(three);
+  const versions = [versionOf('v1', ['n1', 'n2']), versionOf('v2', ['n10'], { share: 5 })];
+  expect(previewScale(3, { ...snapshot, status: { ...snapshot.status, versions } }).says[0]).toContain(
+    '1 node will start',
+  );
 });

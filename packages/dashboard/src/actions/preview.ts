@@ -1,13 +1,16 @@
 import type { Headroom, NodeStatus, Snapshot, Status } from '@limpet/supervisor';
-import { countOf, formatShare, listOf } from '../style/format.ts';
+import { countOf, formatCount, formatDuration, formatShare, listOf, namesMax } from '../style/format.ts';
+import type { NodeAction, PendingAction } from './action.ts';
 
-export type NodeAction = 'kill' | 'pause' | 'resume' | 'drain' | 'undrain' | 'restart';
-
-/** The text of a confirmation dialog. */
+/** The text of a confirmation dialog, and the request that it sends. */
 export interface ActionPreview {
   readonly title: string;
   readonly says: readonly string[];
   readonly warning: string | null;
+  readonly button: string;
+  readonly isDestructive?: boolean;
+  /** Null: the dialog only asks for the token. */
+  readonly request: { readonly path: string; readonly body?: object } | null;
 }
 
 /** Above this CPU share, a surviving node has no headroom for a load peak. */
@@ -17,47 +20,71 @@ export const fullShare = 0.85;
 export const losesSessions = ({ store, copies }: Status): boolean =>
   store === 'memory' || (store === 'buddy' && copies === 1);
 
-export function previewAction(action: NodeAction, id: string, snapshot: Snapshot): ActionPreview {
-  const node = snapshot.status.nodes.find((one) => one.id === id);
-  const title = `${action[0]?.toUpperCase()}${action.slice(1)} ${id}?`;
-  if (node === undefined) return { title, says: [`${id} is not there any more.`], warning: null };
-  const successors = successorsOf(id, snapshot);
-  return { title, says: saysOf(action, node, successors), warning: warningOf(action, node, snapshot) };
+/** False if sessions are in a repository or in cookies. */
+export const nodesHoldSessions = ({ store }: Status): boolean => store === 'buddy' || store === 'memory';
+
+function confirmationOf(verb: string, target: string): Pick<ActionPreview, 'title' | 'button'> {
+  const button = `${verb[0]?.toUpperCase()}${verb.slice(1)} ${target}`;
+  return { title: `${button}?`, button };
 }
 
-type Successors = readonly { readonly node: string; readonly sessions: number }[];
+export const signInPreview: ActionPreview = {
+  title: 'Sign in',
+  says: ["With the token you can change the cluster, and read the app's logs and error messages."],
+  ...{ warning: null, button: 'Sign in', request: null },
+};
 
-const successorsOf = (id: string, { pairs }: Snapshot): Successors =>
-  pairs
-    .filter(({ primary, sessions }) => primary === id && sessions > 0)
-    .map(({ buddy, sessions }) => ({ node: buddy, sessions }))
-    .sort((a, b) => a.node.localeCompare(b.node, 'en', { numeric: true }));
+export function previewAction(action: NodeAction, id: string, snapshot: Snapshot): ActionPreview {
+  const node = snapshot.status.nodes.find((one) => one.id === id);
+  return {
+    ...confirmationOf(action, id),
+    says: node === undefined ? [`${id} has been removed.`] : saysOf(action, node, snapshot),
+    warning: node === undefined ? null : warningOf(action, node, snapshot),
+    isDestructive: action === 'kill',
+    request: { path: `/api/nodes/${id}/${action}` },
+  };
+}
 
-function saysOf(action: NodeAction, { id, sessions }: NodeStatus, successors: Successors): readonly string[] {
+/** What the node's death would do to its sessions. */
+function describeTakeover({ id, sessions }: NodeStatus, { status, pairs }: Snapshot): string {
+  if (!nodesHoldSessions(status)) return 'Sessions are stored outside the nodes, so none is lost.';
   const held = `${id} serves ${countOf(sessions.primary, 'session')}.`;
-  const names = listOf(successors.map(({ node }) => node));
-  const shares = listOf(successors.map(({ sessions: share }) => String(share)));
-  const take = successors.length === 1 ? 'takes them over' : `take over about ${shares} of them`;
-  const goOn = successors.length === 0 ? 'They have no buddy.' : `${names} ${take}.`;
+  if (sessions.primary === 0 || losesSessions(status)) return held;
+  const own = pairs
+    .filter((pair) => pair.primary === id && pair.sessions > 0)
+    .sort((a, b) => a.buddy.localeCompare(b.buddy, 'en', { numeric: true }));
+  if (own.length === 0) return `${held} The next process reads them from the session log.`;
+  if (own.length > namesMax) return `${held} ${own.length} other nodes take them over from the session log.`;
+  const shares = listOf(own.map((pair) => formatCount(pair.sessions)));
+  const take = own.length === 1 ? 'takes them over' : `take over about ${shares} of them`;
+  return `${held} ${listOf(own.map(({ buddy }) => buddy))} ${take}.`;
+}
+
+const singleRestart =
+  'The node finishes its requests and restarts. New requests wait for the new process, and sessions are kept.';
+
+function saysOf(action: NodeAction, node: NodeStatus, snapshot: Snapshot): readonly string[] {
+  const { id } = node;
+  const handover = `The other nodes take over the users of ${id}, and their sessions are kept.`;
   switch (action) {
     case 'kill':
-      return [`${held} ${goOn}`, `A new ${id} starts at once and gets its users back.`];
+      return [describeTakeover(node, snapshot), `Limpet starts a new process for ${id}, and its users return to it.`];
     case 'pause':
       return [
-        `${id} stops where it stands (SIGSTOP), and its users wait.`,
-        `Unless you resume it, it counts as dead after about three seconds and is killed. ${goOn}`,
+        `${id} is stopped with SIGSTOP, and its users wait.`,
+        'Limpet kills it after about three seconds, unless it is resumed, is the last node, or other nodes are stopped too.',
+        describeTakeover(node, snapshot),
       ];
     case 'drain':
-      return [
-        `${held} They are handed over to the others while everything goes on.`,
-        `Then ${id} finishes its requests, ends, and stays down until you undrain it.`,
-      ];
+      return [handover, `${id} finishes its requests, exits, and stays down until you undrain it.`];
     case 'restart':
-      return [`${held} They are handed over, a new process starts, and they come back. No request is lost.`];
+      if (node.health === 'dead') return [`Limpet starts a new process for ${id}.`];
+      if (snapshot.status.nodes.length === 1) return [singleRestart];
+      return [handover, `${id} finishes its requests and restarts. Then its users return to it.`];
     case 'undrain':
-      return [`${id} starts, takes over its share of the sessions, and serves again.`];
+      return [`${id} starts and takes over its share of the users.`];
     case 'resume':
-      return [`${id} goes on where it stood.`];
+      return [`${id} continues to run.`];
   }
 }
 
@@ -79,21 +106,77 @@ export function fullestOf(headroom: Headroom | undefined): { readonly node: stri
   return loads[0] === undefined ? null : { node: loads[0][0], cpu: loads[0][1].cpu };
 }
 
+/** Scaling changes only the nodes of the main version. */
 export function previewScale(wanted: number, { status }: Snapshot): ActionPreview {
-  const present = status.nodes.length;
-  const title = 'How many nodes?';
-  const sessions = status.nodes.reduce((sum, node) => sum + node.sessions.primary, 0);
-  const share = countOf(sessions / Math.max(1, wanted), 'session');
-  if (wanted === present) return { title, says: [`There are ${countOf(present, 'node')} now.`], warning: null };
-  const changed = Array.from(
-    { length: Math.abs(wanted - present) },
-    (_, at) => `n${Math.min(wanted, present) + at + 1}`,
-  );
-  const names = changed.length > 4 ? countOf(changed.length, 'node') : listOf(changed);
-  const what =
-    wanted > present
-      ? `${names} will start and take over a share: about ${share} on each node.`
-      : `${names} will hand everything over and end: about ${share} on each node that stays.`;
-  const warning = wanted === 1 ? 'When a single node dies, its users wait for the next process.' : null;
-  return { title, says: [what], warning };
+  const [main, canary] = status.versions;
+  const nodes = status.nodes.filter(({ id }) => main?.nodes.includes(id) ?? true);
+  const sessions = nodes.reduce((sum, node) => sum + node.sessions.primary, 0);
+  const changed = countOf(Math.abs(wanted - nodes.length), 'node');
+  const change = wanted > nodes.length ? `${changed} will start.` : `${changed} will be drained and removed.`;
+  const share = sessions === 0 ? '' : ` There will be about ${countOf(sessions / wanted, 'session')} on each node.`;
+  return {
+    title: canary === undefined ? 'How many nodes?' : `How many nodes for ${main?.name}?`,
+    says: [wanted === nodes.length ? 'This is the current number.' : change + share],
+    warning:
+      wanted === 1 && canary === undefined ? 'When a single node dies, its users wait for the next process.' : null,
+    button: `Run ${countOf(wanted, 'node')}`,
+    request: { path: '/api/scale', body: { nodes: wanted } },
+  };
+}
+
+export function previewRollingRestart({ nodes, tight }: Status): ActionPreview {
+  const rolling =
+    'The nodes restart one at a time. Each finishes its requests while the others serve its users. Sessions are kept.';
+  return {
+    ...confirmationOf('restart', countOf(nodes.filter(({ mode }) => mode === 'ready').length, 'node')),
+    says: [nodes.length === 1 ? singleRestart : rolling],
+    warning:
+      tight &&
+      `While ${tight.dies} restarts, ${tight.survivor} would need ${formatShare(tight.cpu)} of its processor core.`,
+    request: { path: '/api/restart' },
+  };
+}
+
+const upstreamLoss = 'Users who are moved lose their sessions, unless the upstreams share them.';
+
+export function previewUpstream(
+  { action, pool, name }: PendingAction & { kind: 'upstream' },
+  withinMs: number,
+  { pools }: Status,
+): ActionPreview {
+  const path = `/api/nodes/${encodeURIComponent(`${pool}/${name}`)}/${action}`;
+  const confirmation = confirmationOf(action, name);
+  if (action === 'undrain') {
+    return {
+      ...confirmation,
+      says: [`${name} gets new users again while it is healthy.`],
+      warning: null,
+      request: { path },
+    };
+  }
+  const users = pools.find((one) => one.name === pool)?.upstreams.find((one) => one.name === name)?.users ?? 0;
+  const when = withinMs === 0 ? 'at once' : `if they are still there after ${formatDuration(withinMs)}`;
+  return {
+    ...confirmation,
+    says: [`${name} has ${countOf(users, 'user')} and gets no new ones. Its users move to other upstreams ${when}.`],
+    warning: users > 0 ? upstreamLoss : null,
+    request: { path, body: { withinMs } },
+  };
+}
+
+export function previewRecall(
+  { pool, version }: PendingAction & { kind: 'recall' },
+  { versions }: Status,
+): ActionPreview {
+  const name = pool === null ? version : `${pool}/${version}`;
+  const effect =
+    pool === null
+      ? `All users of ${version} move to ${versions[0]?.name} and keep their sessions. Then the nodes of ${version} are removed.`
+      : `All upstreams of ${version} are drained at once, and their users move to the other upstreams.`;
+  return {
+    ...confirmationOf('recall', version),
+    says: [effect],
+    warning: pool === null ? null : upstreamLoss,
+    request: { path: `/api/versions/${encodeURIComponent(name)}/recall` },
+  };
 }

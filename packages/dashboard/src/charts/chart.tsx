@@ -8,12 +8,13 @@ interface ChartProps {
   /** The chart is recreated when `look` changes, because its series and colours are fixed at creation. */
   readonly options: () => Omit<uPlot.Options, 'width' | 'height'>;
   readonly look: string;
-  readonly height: number;
   /** Text for screen readers. */
   readonly label: string;
 }
 
-export function Chart({ data, options, look, height, label }: ChartProps) {
+const height = 140;
+
+export function Chart({ data, options, look, label }: ChartProps) {
   const [box, width] = useWidth<HTMLDivElement>(0);
   const plot = useRef<uPlot | null>(null);
   useEffect(() => {

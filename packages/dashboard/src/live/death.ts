@@ -7,7 +7,7 @@ export function withDeath(snapshot: Snapshot, report: DeathReport): Snapshot {
   if (isKnown || report.complete) return snapshot;
   const nodes = status.nodes.map((node) =>
     node.id === report.node
-      ? { ...node, health: 'dead' as const, pid: null, sessions: { primary: 0, buddy: 0 }, inFlight: 0 }
+      ? { ...node, health: 'dead' as const, pid: null, uptimeMs: null, sessions: { primary: 0, buddy: 0 }, inFlight: 0 }
       : node,
   );
   return {

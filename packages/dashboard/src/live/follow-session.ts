@@ -59,7 +59,7 @@ export function useFollowed(name: string | null, view: string): TrackedSession |
 function withMove({ now, moves }: TrackedSession, next: FollowedSession): TrackedSession['moves'] {
   const text =
     next.primary === null
-      ? 'nobody holds it'
+      ? 'on no node'
       : next.buddies.length === 0
         ? `on ${next.primary}, no buddy`
         : `on ${next.primary}, buddy ${listOf(next.buddies)}`;

@@ -3,7 +3,7 @@ import type { LiveState } from './stream.ts';
 /** Snapshots arrive twice a second. A calm cluster is drawn only once a second, with the charts, which halves the page's CPU use. */
 export function needsRedraw(shown: LiveState | null, next: LiveState): boolean {
   if (shown === null || shown.link !== next.link || shown.happenings !== next.happenings) return true;
-  return shown.points !== next.points || !isCalm(shown) || !isCalm(next);
+  return shown.isSignedIn !== next.isSignedIn || shown.points !== next.points || !isCalm(shown) || !isCalm(next);
 }
 
 function isCalm({ snapshot }: LiveState): boolean {

@@ -1,9 +1,12 @@
 import type { Happening, History, HistoryPoint, Snapshot, Timeline } from '@limpet/supervisor';
-import { apiGet } from './api.ts';
+import { apiGet, authorizationOf } from './api.ts';
 import { withDeath } from './death.ts';
+import { readEvents } from './read-events.ts';
+import { forgetToken, token, watchToken } from './token.ts';
 
 export interface LiveState {
   readonly link: 'connecting' | 'live' | 'lost';
+  readonly isSignedIn: boolean;
   readonly snapshot: Snapshot | null;
   /** The oldest first. */
   readonly happenings: readonly Happening[];
@@ -20,54 +23,76 @@ const pointMs = 1_000;
 
 /** Subscribes to the cluster's event stream, and reconnects whenever it ends. */
 export function follow(changed: (live: LiveState) => void): void {
-  let live: LiveState = { link: 'connecting', snapshot: null, happenings: [], points: [] };
-  let source: EventSource | null = null;
-  let silence = 0;
+  let live: LiveState = { link: 'connecting', isSignedIn: false, snapshot: null, happenings: [], points: [] };
+  let connection = new AbortController();
+  let timer = 0;
   const set = (part: Partial<LiveState>): void => {
     live = { ...live, ...part };
     changed(live);
   };
+  const schedule = (next: () => void, ms: number): void => {
+    clearTimeout(timer);
+    timer = window.setTimeout(next, ms);
+  };
 
-  const connect = (): void => {
-    const own = new EventSource('/api/events');
-    source = own;
-    own.addEventListener('snapshot', (event) => {
-      clearTimeout(silence);
-      silence = window.setTimeout(again, silentMs);
-      const snapshot: Snapshot = JSON.parse(event.data);
-      set({ link: 'live', snapshot, points: withPoint(live.points, snapshot) });
-    });
-    own.addEventListener('happening', (event) => {
-      const happening: Happening = JSON.parse(event.data);
+  const take = (event: string, data: string): void => {
+    schedule(retry, silentMs);
+    if (event === 'snapshot') {
+      const snapshot: Snapshot = JSON.parse(data);
+      // A change of the token opens a new connection, so the current token is the one of this snapshot.
+      set({ link: 'live', isSignedIn: token() !== null, snapshot, points: withPoint(live.points, snapshot) });
+    } else if (event === 'happening') {
+      const happening: Happening = JSON.parse(data);
       const known = live.happenings.filter(({ id }) => id !== happening.id);
       const { report } = happening;
       const snapshot = live.snapshot && report ? withDeath(live.snapshot, report) : live.snapshot;
       set({ snapshot, happenings: [...known, happening].slice(-happeningsMax) });
-    });
-    // Reload the history: events may have been missed, and a new supervisor restarts their numbering.
-    own.addEventListener('open', async () => {
-      const [past, history] = await Promise.all([apiGet<Timeline>('/api/timeline'), apiGet<History>('/api/history')]);
-      if (source !== own) return;
-      if (past.ok) set({ happenings: past.body.happenings.slice(-happeningsMax) });
-      if (history.ok) set({ points: history.body.points.slice(-pointsMax) });
-    });
-    own.addEventListener('error', again);
+    }
   };
 
-  /** The browser's own reconnect gives up after a response such as 503, and otherwise waits three seconds. */
-  const again = (): void => {
-    clearTimeout(silence);
-    source?.close();
-    source = null;
+  /** Events may have been missed while there was no connection. */
+  const loadPast = async (signal: AbortSignal): Promise<void> => {
+    const [past, history] = await Promise.all([apiGet<Timeline>('/api/timeline'), apiGet<History>('/api/history')]);
+    if (signal.aborted) return;
+    if (history.ok) set({ points: history.body.points.slice(-pointsMax) });
+    if (!past.ok) return;
+    const { happenings } = past.body;
+    const newer = live.happenings.filter(({ id }) => id > (happenings.at(-1)?.id ?? 0));
+    set({ happenings: [...happenings, ...newer].slice(-happeningsMax) });
+  };
+
+  const connect = async (): Promise<void> => {
+    connection.abort();
+    connection = new AbortController();
+    const { signal } = connection;
+    schedule(retry, silentMs);
+    const response = await fetch('/api/events', { headers: authorizationOf(token()), signal }).catch(() => null);
+    if (response?.status === 401) forgetToken();
+    if (response?.ok && response.body !== null) {
+      void loadPast(signal);
+      // The microtask keeps errors of the page out of this catch, which is for a broken connection.
+      await readEvents(response.body, (event, data) => queueMicrotask(() => take(event, data))).catch(() => {});
+    }
+    if (!signal.aborted) retry();
+  };
+
+  const retry = (): void => {
+    connection.abort();
     if (live.link === 'live') set({ link: 'lost' });
-    silence = window.setTimeout(connect, retryMs);
+    schedule(connect, retryMs);
   };
 
+  watchToken(connect);
   changed(live);
-  connect();
+  void connect();
 }
 
-function withPoint(points: readonly HistoryPoint[], { at, nodes }: Snapshot): readonly HistoryPoint[] {
+function withPoint(
+  points: readonly HistoryPoint[],
+  { at, nodes, upstreams, total }: Snapshot,
+): readonly HistoryPoint[] {
   const last = points.at(-1);
-  return last !== undefined && at - last.at < pointMs * 0.9 ? points : [...points, { at, nodes }].slice(-pointsMax);
+  return last !== undefined && at - last.at < pointMs * 0.9
+    ? points
+    : [...points, { at, nodes, upstreams, total }].slice(-pointsMax);
 }

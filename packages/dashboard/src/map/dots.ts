@@ -9,20 +9,23 @@ export interface DotScale {
 /** More dots would blur into a grey area and slow the browser. */
 const roomMax = 130;
 const rooms = [12, 20, 32, 50, 80, 104, roomMax];
+/** Smaller discs get fewer dots. */
+const smallRadius = 38;
 /** Room for what a survivor takes over, so that a death does not change the scale. */
 const spare = 1.35;
 const goldenAngle = Math.PI * (3 - Math.sqrt(5));
 
 /** Picks a scale that suits a disc with `fullest` sessions. It keeps `present` while that fits, so that dots rarely change size. */
-export function scaleOf(fullest: number, present: DotScale | null): DotScale {
-  if (present !== null) {
+export function scaleOf(fullest: number, present: DotScale | null, radius = Number.POSITIVE_INFINITY): DotScale {
+  const fitting = radius < smallRadius ? rooms.slice(0, 4) : rooms;
+  if (present !== null && fitting.includes(present.room)) {
     const filled = fullest / present.perDot / present.room;
     if (filled <= 1 && (filled >= 0.35 || (present.perDot === 1 && present.room === rooms[0]))) return present;
   }
   for (let power = 1; ; power *= 10) {
     for (const step of [1, 2, 5]) {
       const perDot = step * power;
-      const room = rooms.find((dots) => (fullest * spare) / perDot <= dots);
+      const room = fitting.find((dots) => (fullest * spare) / perDot <= dots);
       if (room !== undefined) return { perDot, room };
     }
   }

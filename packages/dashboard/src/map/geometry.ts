@@ -11,9 +11,8 @@ export interface Geometry {
   /** Radius of a node's disc. */
   readonly radius: number;
   readonly places: ReadonlyMap<string, Point>;
-  /** SVG path of the ring of nodes. It begins at the top, below the balancers. */
-  readonly road: string;
-  readonly roadTop: number;
+  /** The SVG path of the ring, and its top. Null: the nodes are in a grid, without lines between them. */
+  readonly ring: { readonly path: string; readonly top: number } | null;
 }
 
 /** Room for the balancers above the ring, and for the words under a node. */
@@ -21,7 +20,33 @@ const top = 66;
 const caption = 34;
 const roadSteps = 96;
 
-export function layOut(nodes: readonly string[], width: number): Geometry {
+/** A ring has room for only a few nodes with lines and labels between them. */
+const ringNodesMax = 4;
+
+export const layOut = (nodes: readonly string[], width: number): Geometry =>
+  nodes.length > ringNodesMax ? layOutGrid(nodes, width) : layOutRing(nodes, width);
+
+const cellWidthMin = 80;
+const gridMargin = 12;
+
+function layOutGrid(nodes: readonly string[], width: number): Geometry {
+  const inner = width - 2 * gridMargin;
+  const columnsMax = Math.max(1, Math.min(Math.floor(inner / cellWidthMin), Math.ceil(Math.sqrt(2 * nodes.length))));
+  const rows = Math.ceil(nodes.length / columnsMax);
+  const columns = Math.ceil(nodes.length / rows);
+  const cellWidth = inner / columns;
+  const radius = Math.max(8, Math.round(Math.min(rows > 2 ? 46 : 58, cellWidth * 0.31)));
+  const cellHeight = 2 * radius + caption + 8;
+  const height = top + rows * cellHeight;
+  const placeOf = (index: number): Point => ({
+    x: gridMargin + ((index % columns) + 0.5) * cellWidth,
+    y: top + radius + Math.floor(index / columns) * cellHeight,
+  });
+  const places = new Map(nodes.map((id, index) => [id, placeOf(index)]));
+  return { width, height, centre: { x: width / 2, y: height / 2 }, radius, places, ring: null };
+}
+
+function layOutRing(nodes: readonly string[], width: number): Geometry {
   const height = Math.round(Math.min(478, Math.max(400, width * 0.66)));
   const largest = width < 520 ? 40 : 58;
   const reach = { x: Math.min(width / 2 - largest - 10, 318), y: (height - top - caption) / 2 - largest };
@@ -32,9 +57,9 @@ export function layOut(nodes: readonly string[], width: number): Geometry {
   const radius = nodes.length < 2 ? largest : Math.max(8, Math.min(largest, (Math.min(...gaps) - caption) / 2));
   const road = Array.from({ length: roadSteps }, (_, step) => round(onRoad(step / roadSteps, centre, reach)));
   return {
-    ...{ width, height, centre, radius, roadTop: centre.y - reach.y },
+    ...{ width, height, centre, radius },
     places: new Map(nodes.map((id, index) => [id, places[index] ?? centre])),
-    road: `M${road.join('L')}Z`,
+    ring: { path: `M${road.join('L')}Z`, top: centre.y - reach.y },
   };
 }
 

@@ -67,10 +67,41 @@ function LabelledChord({ line, centre, text }: { line: Chord; centre: Point; tex
   const places = [0.5, 0.56, 0.62, 0.68, 0.74].map((t) => line.at(t));
   const free = places.find((place) => Math.hypot(place.x - centre.x, place.y - centre.y) > middle);
   const { x, y } = free ?? line.at(0.74);
-  const width = 14 + 7.5 * text.length;
   return (
     <g>
       <path d={line.path} />
+      <Badge x={x} y={y} text={text} />
+    </g>
+  );
+}
+
+interface BadgeProps {
+  readonly chosen: string | null;
+  readonly pairs: readonly Pair[];
+  readonly moves: readonly SessionMove[];
+  readonly geometry: Geometry;
+}
+
+/** In a grid, a label on each node replaces the lines: what it took over, or would take over from the chosen node. */
+export function TakeoverBadges({ chosen, pairs, moves, geometry: { places, radius } }: BadgeProps) {
+  const shares =
+    chosen === null
+      ? moves
+      : pairs.filter(({ primary }) => primary === chosen).map(({ buddy, sessions }) => ({ host: buddy, sessions }));
+  return (
+    <g class={chosen !== null ? 'chosen' : moves.every(({ isOver }) => isOver) ? 'moved over' : 'moved'}>
+      {[...places].map(([node, { x, y }]) => {
+        const count = shares.reduce((sum, { host, sessions }) => sum + (host === node ? sessions : 0), 0);
+        return count > 0 && <Badge key={node} x={x + 0.7 * radius} y={y - 0.85 * radius} text={`+${count}`} />;
+      })}
+    </g>
+  );
+}
+
+function Badge({ x, y, text }: Point & { text: string }) {
+  const width = 14 + 7.5 * text.length;
+  return (
+    <g>
       <rect x={x - width / 2} y={y - 11} width={width} height={22} rx={11} />
       <text x={x} y={y + 4.5}>
         {text}

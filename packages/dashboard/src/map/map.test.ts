@@ -8,7 +8,7 @@ const names = (count: number): readonly string[] => Array.from({ length: count }
 
 test('map: any number of nodes, laptop and phone: discs lie inside, and none touches another', () => {
   for (const width of [355, 700, 990]) {
-    for (const count of [1, 2, 3, 4, 8, 16, 32]) {
+    for (const count of [1, 2, 3, 4, 6, 8, 12, 32, 256]) {
       const { places, radius, height } = layOut(names(count), width);
       const all = [...places.values()];
       const outside = all.filter(({ x, y }) => Math.min(x, width - x, y, height - y) < radius);

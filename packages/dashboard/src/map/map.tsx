@@ -1,10 +1,11 @@
 import type { FollowedSession, Snapshot } from '@limpet/supervisor';
 import { useMemo, useRef } from 'preact/hooks';
-import { formatCount } from '../style/format.ts';
+import { nodesHoldSessions } from '../actions/preview.ts';
+import { countOf, formatCount, namesOf } from '../style/format.ts';
 import { useWidth } from '../style/hooks.ts';
 import { type DotScale, scaleOf } from './dots.ts';
 import { type Geometry, layOut } from './geometry.ts';
-import { ChosenLinks, CopyLinks, MoveLinks } from './links.tsx';
+import { ChosenLinks, CopyLinks, MoveLinks, TakeoverBadges } from './links.tsx';
 import { MoveAnimations } from './move-animations.tsx';
 import { NodeDisc } from './node-disc.tsx';
 import { labelOf, movesIn, stateOf, takenOverAt } from './node-state.ts';
@@ -26,21 +27,25 @@ export function ClusterMap({ snapshot, chosen, choose, followed }: MapProps) {
   const scale = scaleOf(
     Math.max(0, ...status.nodes.map(({ sessions: { primary, buddy } }) => primary + buddy)),
     kept.current,
+    geometry.radius,
   );
   kept.current = scale;
-  const { centre, height, radius } = geometry;
+  const { centre, height, radius, ring } = geometry;
   const isChosen = chosen !== null && status.ring.includes(chosen);
 
   return (
-    <div class="map" ref={box} style={{ height: `${height}px` }}>
+    <div class={ring === null ? 'map grid' : 'map'} ref={box} style={{ height: `${height}px` }}>
       <svg width={width} height={height} aria-hidden="true">
-        <path class="road" d={`M${centre.x} 34V${geometry.roadTop}`} />
-        <path class="road" d={geometry.road} />
-        <CopyLinks pairs={pairs} geometry={geometry} />
-        {isChosen ? (
-          <ChosenLinks node={chosen} pairs={pairs} geometry={geometry} />
-        ) : (
-          <MoveLinks moves={moves} geometry={geometry} />
+        {ring !== null && (
+          <>
+            <path class="road" d={`M${centre.x} 34V${ring.top}${ring.path}`} />
+            <CopyLinks pairs={pairs} geometry={geometry} />
+            {isChosen ? (
+              <ChosenLinks node={chosen} pairs={pairs} geometry={geometry} />
+            ) : (
+              <MoveLinks moves={moves} geometry={geometry} />
+            )}
+          </>
         )}
         {status.nodes.map((node) => {
           const place = geometry.places.get(node.id);
@@ -58,14 +63,19 @@ export function ClusterMap({ snapshot, chosen, choose, followed }: MapProps) {
             </g>
           );
         })}
-        <MoveAnimations moves={moves} geometry={geometry} />
+        {ring === null ? (
+          <TakeoverBadges chosen={isChosen ? chosen : null} pairs={pairs} moves={moves} geometry={geometry} />
+        ) : (
+          <MoveAnimations moves={moves} geometry={geometry} />
+        )}
       </svg>
       <Balancers snapshot={snapshot} />
-      <ViewNumber view={status.view} left={centre.x} top={centre.y} />
+      {ring !== null && <ViewNumber view={status.view} left={centre.x} top={centre.y} />}
       {status.nodes.map((node) => {
         const place = geometry.places.get(node.id);
         const state = stateOf(node, status);
-        const what = state === 'serving' ? formatCount(node.sessions.primary) : labelOf[state];
+        const showsCount = state === 'serving' && nodesHoldSessions(status);
+        const what = showsCount ? formatCount(node.sessions.primary) : labelOf[state];
         return (
           <button
             key={node.id}
@@ -79,9 +89,8 @@ export function ClusterMap({ snapshot, chosen, choose, followed }: MapProps) {
             <span class="caption">
               <b>{node.id}</b> <span class={state}>{what}</span>
             </span>
-            {state === 'serving' && (
-              <span class="unseen"> sessions served, buddy of {formatCount(node.sessions.buddy)}</span>
-            )}
+            {node.version !== (status.versions[0]?.name ?? node.version) && <span class="tag">{node.version}</span>}
+            {showsCount && <span class="unseen"> sessions served, buddy of {formatCount(node.sessions.buddy)}</span>}
           </button>
         );
       })}
@@ -90,15 +99,16 @@ export function ClusterMap({ snapshot, chosen, choose, followed }: MapProps) {
   );
 }
 
-function Balancers({ snapshot }: { snapshot: Snapshot }) {
+/** Several balancers are summed up, because their labels would not fit a phone. */
+function Balancers({ snapshot: { status, total } }: { snapshot: Snapshot }) {
+  const { balancers } = status;
+  const down = balancers.filter(({ health }) => health !== 'alive').map(({ id }) => id);
   return (
     <ul class="balancers" aria-label="Balancers">
-      {snapshot.status.balancers.map(({ id, health }) => (
-        <li key={id} class={health}>
-          <b>{id}</b>{' '}
-          {health === 'alive' ? `${formatCount(snapshot.balancers[id]?.requestsPerSecond ?? 0)} requests/s` : health}
-        </li>
-      ))}
+      <li>
+        <b>{countOf(balancers.length, 'balancer')}</b> {formatCount(total.requestsPerSecond)} requests/s
+      </li>
+      {down.length > 0 && <li class="dead">{namesOf(down, 'balancer')} starting</li>}
     </ul>
   );
 }

@@ -12,9 +12,9 @@ export type NodeState =
   | 'drained'
   | 'dead';
 
-export function stateOf(node: NodeStatus, { ring, lastDeaths }: Status): NodeState {
+export function stateOf(node: NodeStatus, { ring, lastDeaths, restarts }: Status): NodeState {
   if (node.mode === 'drain') return node.health === 'dead' || !ring.includes(node.id) ? 'drained' : 'leaving';
-  if (node.health === 'dead') return 'dead';
+  if (node.health === 'dead') return restarts[0] === node.id && node.reason === null ? 'starting' : 'dead';
   if (node.paused) return 'paused';
   // The new process starts within milliseconds, so a separate state keeps the death visible.
   if (node.health === 'starting') return isAway(node.id, lastDeaths) ? 'reviving' : 'starting';
@@ -28,7 +28,7 @@ export const labelOf: Readonly<Record<NodeState, string>> = {
   joining: 'joining',
   starting: 'starting',
   reviving: 'restarting',
-  suspect: 'silent',
+  suspect: 'stalled',
   paused: 'paused',
   leaving: 'draining',
   drained: 'drained',

@@ -7,7 +7,9 @@ export function NoCluster() {
   return (
     <section class="card nothing" role="status">
       <h2>Connecting to the cluster …</h2>
-      <p>If this stays, the cluster has stopped: limpet start begins it again, and this page goes on by itself.</p>
+      <p>
+        If the supervisor has stopped, run <code>limpet start</code>. This page reconnects automatically.
+      </p>
     </section>
   );
 }
@@ -22,8 +24,8 @@ export function LostLink({ at }: { at: number }) {
   const seconds = Math.max(0, Math.round((now - at) / 1_000));
   return (
     <p class="lost" role="alert">
-      No connection to the cluster. This is how it was at {formatTime(at)}, {countOf(seconds, 'second')} ago. Trying
-      again.
+      No connection to the cluster. The page shows its state at {formatTime(at)}, {countOf(seconds, 'second')} ago.
+      Reconnecting …
     </p>
   );
 }
@@ -34,9 +36,9 @@ export function NoNode({ status }: { status: Status }) {
   const over = status.nodes.every(({ givenUp, mode }) => givenUp || mode === 'drain');
   return (
     <section class="card nothing" role="alert">
-      <h2>{isComing ? 'No node serves yet' : 'No node is left'}</h2>
+      <h2>{isComing ? 'No node is ready yet' : 'All nodes are down'}</h2>
       <p>
-        Requests are not served. {over ? 'Restart or undrain a node below.' : 'The nodes are being started again.'}
+        Requests are not served. {over ? 'Restart or undrain a node below.' : 'The nodes are starting.'}
         {why && ` The last reason: ${why}`}
       </p>
     </section>

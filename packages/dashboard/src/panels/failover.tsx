@@ -1,25 +1,23 @@
 import type { DeathReport, Status } from '@limpet/supervisor';
-import { countOf, formatMs, formatTime } from '../style/format.ts';
+import { losesSessions, nodesHoldSessions } from '../actions/preview.ts';
+import { countOf, formatCount, formatMs, formatTime, namesMax } from '../style/format.ts';
 
 /** Shows the progress of the latest failover. */
 export function FailoverPanel({ status, kill }: { status: Status; kill: (node: string) => void }) {
   const death = status.lastDeaths.at(-1);
   return (
     <section class="card story" aria-labelledby="story">
-      {death === undefined ? <Quiet status={status} kill={kill} /> : <Told death={death} status={status} />}
+      {death === undefined ? <Quiet status={status} kill={kill} /> : <Report death={death} />}
     </section>
   );
 }
 
 function Quiet({ status, kill }: { status: Status; kill: (node: string) => void }) {
-  const victim = status.ring.length > 1 ? status.ring[Math.min(1, status.ring.length - 1)] : undefined;
+  const victim = losesSessions(status) ? undefined : status.ring[1];
   return (
     <>
       <h2 id="story">No node has died</h2>
-      <p>
-        Every change of a session is in a log that outlives its node. Kill a node and watch: its sessions go on at their
-        buddies.
-      </p>
+      <p>{describeProtection(status)}</p>
       {victim !== undefined && (
         <button type="button" class="main" onClick={() => kill(victim)}>
           Kill {victim} …
@@ -29,32 +27,46 @@ function Quiet({ status, kill }: { status: Status; kill: (node: string) => void 
   );
 }
 
-function Told({ death, status }: { death: DeathReport; status: Status }) {
+function describeProtection(status: Status): string {
+  if (losesSessions(status)) return 'Sessions have no buddies in this cluster. If a node dies, its sessions end.';
+  if (!nodesHoldSessions(status)) return 'Sessions are stored outside the nodes, so they are kept if a node dies.';
+  const reader =
+    status.nodes.length > 1 ? 'the other nodes read its log and serve' : 'its next process reads the log and serves';
+  return `Each change of a session is written to a log before the response is sent. If a node dies, ${reader} its users.`;
+}
+
+function Report({ death }: { death: DeathReport }) {
   const { node, sessions, took, lost, how, at } = death;
   const hosts = Object.entries(took)
     .filter(([, count]) => count > 0)
     .sort(([a], [b]) => a.localeCompare(b, 'en', { numeric: true }));
   const steps: readonly (readonly [string, number | null])[] = [
-    ['death seen', death.detectedMs],
-    [`view ${death.view.term}.${death.view.number} without it`, (death.detectedMs ?? 0) + death.publishedMs],
-    ['its users served again', death.servedAfterMs],
-    [status.copies > 1 ? 'takeover complete' : 'settled', death.copiesAfterMs],
+    ['Death detected', death.detectedMs],
+    [`View ${death.view.term}.${death.view.number} published`, (death.detectedMs ?? 0) + death.publishedMs],
+    ['Users served again', death.servedAfterMs],
+    ['Takeover complete', death.copiesAfterMs],
     [`${node} is back`, death.backAfterMs],
   ];
   return (
     <>
       <h2 id="story">
         {node} died
-        {sessions !== null && sessions > 0 && lost === 0 ? `, its ${countOf(sessions, 'session')} went on` : ''}
+        {sessions !== null && sessions > 0 && lost === 0 ? `, its ${countOf(sessions, 'session')} survived` : ''}
       </h2>
       <p class="when">
         {formatTime(at)} · {how}
       </p>
-      {hosts.length > 0 && (
+      {death.error !== null && (
+        <p class="app-error">
+          <code>{death.error}</code>
+        </p>
+      )}
+      {hosts.length > namesMax && <p>{hosts.length} nodes took over its sessions.</p>}
+      {hosts.length > 0 && hosts.length <= namesMax && (
         <p class="took">
           {hosts.map(([host, count]) => (
             <span key={host}>
-              <b>{count}</b> at {host}
+              <b>{formatCount(count)}</b> to {host}
             </span>
           ))}
         </p>
@@ -63,7 +75,7 @@ function Told({ death, status }: { death: DeathReport; status: Status }) {
       <ol class="steps" aria-live="polite">
         {steps.map(([what, ms]) => (
           <li key={what} class={ms === null ? (death.complete ? 'unknown' : 'open') : 'done'}>
-            <span>{what}</span> <b>{ms === null ? (death.complete ? 'not known' : '…') : formatMs(ms)}</b>
+            <span>{what}</span> <b>{ms === null ? (death.complete ? 'not measured' : '…') : formatMs(ms)}</b>
           </li>
         ))}
       </ol>

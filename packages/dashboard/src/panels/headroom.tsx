@@ -3,6 +3,8 @@ import { useState } from 'preact/hooks';
 import { fullestOf, fullShare } from '../actions/preview.ts';
 import { countOf, formatBytes, formatShare } from '../style/format.ts';
 
+const barsMax = 5;
+
 /** Predicts the load of the other nodes if one died now. It shows the worst case unless the user selects a node. */
 export function HeadroomPanel({ headroom }: { headroom: readonly Headroom[] }) {
   const [chosen, setChosen] = useState<string | null>(null);
@@ -25,30 +27,37 @@ export function HeadroomPanel({ headroom }: { headroom: readonly Headroom[] }) {
               core.
             </p>
           ) : (
-            <p class="soft">Any one may die: no node would need more than {formatShare(fullest.cpu)} of a core.</p>
+            <p class="soft">
+              The other nodes could take its load: none would need more than {formatShare(fullest.cpu)} of a core.
+            </p>
           )}
-          <fieldset class="choice">
-            <legend class="unseen">Which node dies</legend>
-            {headroom.map(({ dies }) => (
-              <label key={dies}>
-                <input type="radio" name="dies" checked={dies === shown.dies} onChange={() => setChosen(dies)} />
-                <span>{dies}</span>
-              </label>
-            ))}
-          </fieldset>
+          <label>
+            The busiest nodes without{' '}
+            <select
+              onFocus={() => setChosen(shown.dies)}
+              value={shown.dies}
+              onChange={({ currentTarget }) => setChosen(currentTarget.value)}
+            >
+              {headroom.map(({ dies }) => (
+                <option key={dies} value={dies}>
+                  {dies}
+                </option>
+              ))}
+            </select>
+          </label>
           <ul class="bars">
-            {Object.entries(shown.survivors).map(([node, { cpu, sessions, bytes }]) => (
-              <li key={node} class={cpu > fullShare ? 'full' : undefined}>
-                <b>{node}</b>
-                <span class="bar">
-                  <i style={{ width: `${Math.min(100, cpu * 100).toFixed(1)}%` }} />
-                </span>
-                <span class="share">{formatShare(cpu)}</span>
-                <small>
-                  {countOf(sessions, 'session')}, {formatBytes(bytes)}
-                </small>
-              </li>
-            ))}
+            {Object.entries(shown.survivors)
+              .slice(0, barsMax)
+              .map(([node, { cpu, sessions, bytes }]) => (
+                <li key={node} class={cpu > fullShare ? 'full' : undefined}>
+                  <b>{node}</b>
+                  <span class="bar">
+                    <i style={{ width: `${Math.min(100, cpu * 100).toFixed(1)}%` }} />
+                  </span>
+                  <span class="share">{formatShare(cpu)}</span>
+                  <small>{sessions > 0 && `${countOf(sessions, 'session')}, ${formatBytes(bytes)}`}</small>
+                </li>
+              ))}
           </ul>
         </>
       )}

@@ -1,9 +1,11 @@
 import type { FollowedSession, Snapshot } from '@limpet/supervisor';
 import { useState } from 'preact/hooks';
-import { type ActionHandler, NodeButtons } from '../actions/node-buttons.tsx';
+import type { ActionHandler } from '../actions/action.ts';
+import { NodeButtons } from '../actions/node-buttons.tsx';
+import { nodesHoldSessions } from '../actions/preview.ts';
 import { ClusterMap } from '../map/map.tsx';
 import { labelOf, stateOf } from '../map/node-state.ts';
-import { countOf, listOf } from '../style/format.ts';
+import { countOf, formatCount } from '../style/format.ts';
 
 interface MapPanelProps {
   readonly snapshot: Snapshot;
@@ -15,17 +17,24 @@ interface MapPanelProps {
 export function MapPanel({ snapshot, followed, leave, operate }: MapPanelProps) {
   const [chosen, choose] = useState<string | null>(null);
   const node = snapshot.status.nodes.find(({ id }) => id === chosen);
-  const successors = snapshot.pairs.filter(({ primary, sessions }) => primary === chosen && sessions > 0);
+  const hasSessions = nodesHoldSessions(snapshot.status);
   return (
     <section class="card map-panel" aria-label="Nodes and sessions">
       <ClusterMap snapshot={snapshot} chosen={node?.id ?? null} choose={choose} followed={followed} />
       {node === undefined ? (
-        <Legend followed={followed} leave={leave} />
+        hasSessions ? (
+          <Legend followed={followed} leave={leave} />
+        ) : (
+          <p class="legend">Sessions are stored outside the nodes.</p>
+        )
       ) : (
         <div class="chosen-node">
           <p>
-            <b>{node.id}</b> {labelOf[stateOf(node, snapshot.status)]}, {countOf(node.sessions.primary, 'session')}
-            {successors.length > 0 && `, backed by ${listOf(successors.map(({ buddy }) => buddy))}`}
+            <b>{node.id}</b> {labelOf[stateOf(node, snapshot.status)]}
+            {hasSessions &&
+              `, primary of ${countOf(node.sessions.primary, 'session')}, buddy of ${formatCount(node.sessions.buddy)}.`}
+            {snapshot.pairs.some(({ primary }) => primary === chosen) &&
+              ' The labels show about how many each node would take over.'}
           </p>
           <NodeButtons node={node} operate={operate} />
         </div>
@@ -38,10 +47,10 @@ function Legend({ followed, leave }: Pick<MapPanelProps, 'followed' | 'leave'>) 
   return (
     <ul class="legend">
       <li>
-        <i class="own" /> sessions served
+        <i class="own" /> sessions it serves
       </li>
       <li>
-        <i class="copy" /> sessions it is buddy of
+        <i class="copy" /> sessions it would take over as buddy
       </li>
       <li>
         <i class="guest" /> taken over from a dead node

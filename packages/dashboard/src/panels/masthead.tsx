@@ -1,17 +1,18 @@
-import type { Snapshot, Status } from '@limpet/supervisor';
-import { losesSessions } from '../actions/preview.ts';
+import type { Status } from '@limpet/supervisor';
 import type { LiveState } from '../live/stream.ts';
-import { countOf } from '../style/format.ts';
+import { forgetToken } from '../live/token.ts';
+import { formatDuration } from '../style/format.ts';
 import type { Theme } from '../style/theme.ts';
+import { summarize } from './summary.ts';
 
 interface MastheadProps {
-  readonly snapshot: Snapshot | null;
-  readonly link: LiveState['link'];
+  readonly live: LiveState;
+  readonly signIn: () => void;
   readonly theme: Theme;
   readonly turnTheme: () => void;
 }
 
-export function Masthead({ snapshot, link, theme, turnTheme }: MastheadProps) {
+export function Masthead({ live: { snapshot, link, isSignedIn }, signIn, theme, turnTheme }: MastheadProps) {
   return (
     <header class="masthead">
       <h1>
@@ -22,15 +23,21 @@ export function Masthead({ snapshot, link, theme, turnTheme }: MastheadProps) {
           <span title={snapshot.status.appFile ?? ''}>
             {snapshot.status.appFile?.split(/[\\/]/).at(-1) ?? 'limpet'}
           </span>{' '}
-          at <a href={snapshot.status.url}>{snapshot.status.url.replace(/^https?:\/\//, '')}</a>
+          at <a href={snapshot.status.url}>{snapshot.status.url.replace(/^https?:\/\//, '')}</a>, supervisor up{' '}
+          {formatDuration(snapshot.status.supervisor.uptimeMs)}
         </p>
       )}
-      {snapshot !== null && link === 'live' && <Safety status={snapshot.status} />}
+      {snapshot !== null && link === 'live' && <Summary status={snapshot.status} />}
+      {link === 'live' && (
+        <button type="button" class="action sign-in" onClick={isSignedIn ? forgetToken : signIn}>
+          {isSignedIn ? 'Sign out' : 'Sign in'}
+        </button>
+      )}
       <button
         type="button"
         class="quiet theme"
         onClick={turnTheme}
-        aria-label={`Change to ${theme === 'dark' ? 'light' : 'dark'}`}
+        aria-label={`Switch to the ${theme === 'dark' ? 'light' : 'dark'} theme`}
       >
         <svg width="18" height="18" viewBox="-9 -9 18 18" aria-hidden="true">
           <circle r="7" />
@@ -41,28 +48,9 @@ export function Masthead({ snapshot, link, theme, turnTheme }: MastheadProps) {
   );
 }
 
-/** Shows whether sessions would survive a kill. */
-function Safety({ status }: { status: Status }) {
-  const { sessionLog, moving, nodes } = status;
-  if (nodes.length === 0) return <Upstreams status={status} />;
-  if (sessionLog?.problems.length) return <Sign isSafe={false} text="The session log has a problem" />;
-  if (losesSessions(status)) return <Sign isSafe={false} text="Sessions end with their node" />;
-  const text =
-    moving === null
-      ? 'Sessions survive a kill'
-      : `${moving.node} ${moving.kind === 'drain' ? 'hands over' : 'takes its share'}: ${moving.left} to go`;
-  return <Sign isSafe text={text} />;
-}
-
-/** Replaces the session status in a cluster that has only upstreams. */
-function Upstreams({ status }: { status: Status }) {
-  const upstreams = status.pools.flatMap((pool) => pool.upstreams);
-  const down = upstreams.filter(({ health }) => health === 'down').length;
-  const text = down === 0 ? 'Every upstream is up' : `${down} of ${countOf(upstreams.length, 'upstream')} down`;
-  return <Sign isSafe={down === 0} text={text} />;
-}
-
-function Sign({ isSafe, text }: { isSafe: boolean; text: string }) {
+function Summary({ status }: { status: Status }) {
+  const { isProblem, text } = summarize(status);
+  const isSafe = !isProblem;
   return (
     <p class={`safety ${isSafe ? 'safe' : 'unsafe'}`} role="status">
       <svg width="16" height="16" viewBox="-8 -8 16 16" aria-hidden="true">

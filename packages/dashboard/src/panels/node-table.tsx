@@ -1,43 +1,43 @@
 import type { NodeStatus, Snapshot, Status } from '@limpet/supervisor';
-import { type ActionHandler, NodeButtons } from '../actions/node-buttons.tsx';
+import { useState } from 'preact/hooks';
+import type { ActionHandler } from '../actions/action.ts';
+import { NodeButtons } from '../actions/node-buttons.tsx';
+import { nodesHoldSessions } from '../actions/preview.ts';
 import { labelOf, stateOf } from '../map/node-state.ts';
-import { formatBytes, formatCount, formatMs, formatShare } from '../style/format.ts';
+import { formatBytes, formatCount, formatDuration, formatRate, formatShare } from '../style/format.ts';
+import { type FigureRow, FigureTable, latencyCells } from './figure-table.tsx';
 
-interface TableProps {
-  readonly snapshot: Snapshot;
-  readonly operate: ActionHandler;
-  readonly scale: () => void;
-}
+/** Further nodes are listed only on request, or if they have a problem or run a new version. */
+const rowsMax = 12;
 
-export function NodeTable({ snapshot, operate, scale }: TableProps) {
+export function NodeTable({ snapshot, operate }: { snapshot: Snapshot; operate: ActionHandler }) {
+  const { status } = snapshot;
+  const [showsAll, setShowsAll] = useState(false);
+  const hasProblem = (node: NodeStatus): boolean =>
+    stateOf(node, status) !== 'serving' || node.reason !== null || node.full !== undefined;
+  const shown = status.nodes.filter(
+    (node, at) => showsAll || at < rowsMax || hasProblem(node) || node.version !== status.versions[0]?.name,
+  );
   return (
-    <section class="card nodes" aria-labelledby="nodes">
+    <section class="card figures" aria-labelledby="nodes">
       <header>
         <h2 id="nodes">Nodes</h2>
-        <button type="button" class="quiet" onClick={scale}>
-          Scale …
-        </button>
+        <span class="actions">
+          <button type="button" class="quiet" onClick={() => operate({ kind: 'rolling-restart' })}>
+            Rolling restart …
+          </button>
+          <button type="button" class="quiet" onClick={() => operate({ kind: 'scale' })}>
+            Scale …
+          </button>
+        </span>
       </header>
-      <table>
-        <thead>
-          <tr>
-            {['Node', 'Sessions', 'Buddy of', 'Requests/s', 'p50', 'p99', 'Errors/s', 'Core', 'Memory', 'Running'].map(
-              (name) => (
-                <th key={name} scope="col">
-                  {name}
-                </th>
-              ),
-            )}
-            <td />
-          </tr>
-        </thead>
-        <tbody>
-          {snapshot.status.nodes.map((node) => (
-            <Row key={node.id} node={node} snapshot={snapshot} operate={operate} />
-          ))}
-        </tbody>
-      </table>
-      <SessionLog log={snapshot.status.sessionLog} />
+      <FigureTable subject="Node" rows={shown.map((node) => rowOf(node, snapshot, operate))} />
+      {status.nodes.length > rowsMax && (
+        <button type="button" class="quiet" onClick={() => setShowsAll(!showsAll)}>
+          {showsAll ? 'Show fewer nodes' : `Show all ${status.nodes.length} nodes`}
+        </button>
+      )}
+      <SessionLog log={status.sessionLog} />
     </section>
   );
 }
@@ -46,8 +46,8 @@ function SessionLog({ log }: { log: Status['sessionLog'] }) {
   if (log === null) return null;
   return (
     <>
-      <p>
-        Session log: {formatBytes(log.bytes)}, of which {formatBytes(log.liveBytes)} live.
+      <p class="soft">
+        The session log takes {formatBytes(log.bytes)}, of which current sessions need {formatBytes(log.liveBytes)}.
       </p>
       {log.problems.map((problem) => (
         <p key={problem} class="warning">
@@ -58,36 +58,34 @@ function SessionLog({ log }: { log: Status['sessionLog'] }) {
   );
 }
 
-function Row({ node, snapshot, operate }: { node: NodeStatus; snapshot: Snapshot; operate: ActionHandler }) {
-  const figures = snapshot.nodes[node.id];
-  const state = stateOf(node, snapshot.status);
-  const latency = figures?.latencyMs ?? null;
+function rowOf(node: NodeStatus, { status, nodes }: Snapshot, operate: ActionHandler): FigureRow {
+  const figures = nodes[node.id];
+  const state = stateOf(node, status);
   const errors = figures?.errorsPerSecond ?? 0;
-  const cells: readonly (readonly [string, string])[] = [
-    ['Sessions', formatCount(node.sessions.primary)],
-    ['Buddy of', formatCount(node.sessions.buddy)],
-    ['Requests/s', formatCount(figures?.requestsPerSecond ?? 0)],
-    ['p50', latency === null ? '–' : formatMs(latency.p50)],
-    ['p99', latency === null ? '–' : formatMs(latency.p99)],
-    ['Errors/s', formatCount(errors)],
-    ['Core', formatShare(figures?.cpu ?? 0)],
-    ['Memory', node.memoryBytes === 0 ? '–' : formatBytes(node.memoryBytes)],
-    ['Running', formatCount(node.inFlight)],
-  ];
-  return (
-    <tr class={state}>
-      <th scope="row">
-        <b>{node.id}</b> <span class={`state ${state}`}>{labelOf[state]}</span>
-        {node.reason !== null && <small>{node.reason}</small>}
-      </th>
-      {cells.map(([name, value]) => (
-        <td key={name} data-name={name} class={name === 'Errors/s' && errors > 0 ? 'bad' : undefined}>
-          {value}
-        </td>
-      ))}
-      <td class="operate">
-        <NodeButtons node={node} operate={operate} />
-      </td>
-    </tr>
-  );
+  return {
+    name: node.id,
+    state: (
+      <>
+        <span class={`state ${state}`}>{labelOf[state]}</span>{' '}
+        {status.versions.length > 1 && <span class="tag">{node.version}</span>}
+      </>
+    ),
+    notes: [
+      node.reason !== null && `${state === 'serving' ? 'Last restart' : 'Reason'}: ${node.reason}`,
+      node.full !== undefined && `Refuses new sessions: ${node.full}`,
+    ],
+    cells: [
+      ['Uptime', node.uptimeMs === null ? '–' : formatDuration(node.uptimeMs)],
+      ['Restarts', formatCount(node.restarts)],
+      ['CPU', formatShare(node.cpu)],
+      ['Memory', node.memoryBytes === 0 ? '–' : formatBytes(node.memoryBytes)],
+      ['Sessions', nodesHoldSessions(status) ? formatCount(node.sessions.primary) : '–'],
+      ['In flight', formatCount(node.inFlight)],
+      ['Requests/s', formatRate(figures?.requestsPerSecond ?? 0)],
+      ['4xx/s', formatRate(figures?.clientErrorsPerSecond ?? 0)],
+      ['5xx/s', formatRate(errors), errors > 0],
+      ...latencyCells(figures?.latencyMs),
+    ],
+    buttons: <NodeButtons node={node} operate={operate} />,
+  };
 }

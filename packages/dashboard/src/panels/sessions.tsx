@@ -1,7 +1,6 @@
-import type { FollowedSession, HeaviestResult, ShownSession } from '@limpet/supervisor';
-import { useEffect, useState } from 'preact/hooks';
-import { apiGet } from '../live/api.ts';
+import type { FollowedSession, HeaviestResult } from '@limpet/supervisor';
 import type { TrackedSession } from '../live/follow-session.ts';
+import { usePolled } from '../live/poll.ts';
 import { countOf, formatBytes, formatTime, listOf } from '../style/format.ts';
 
 const lookMs = 5_000;
@@ -26,7 +25,8 @@ export function SessionsPanel({ followed, followSession }: SessionsProps) {
 }
 
 function Choice({ followSession }: Pick<SessionsProps, 'followSession'>) {
-  const heaviest = useHeaviest();
+  const result = usePolled<HeaviestResult>('/api/sessions?top=5', lookMs);
+  const heaviest = result?.ok ? result.body.sessions : [];
   const most = heaviest[0]?.bytes ?? 1;
   const submit = (event: SubmitEvent): void => {
     event.preventDefault();
@@ -44,7 +44,7 @@ function Choice({ followSession }: Pick<SessionsProps, 'followSession'>) {
           Follow
         </button>
       </form>
-      {heaviest.length > 0 && <h3>The largest now</h3>}
+      {heaviest.length > 0 && <h3>The largest sessions</h3>}
       <ul class="bars heavy">
         {heaviest.map((session) => (
           <li key={session.hash}>
@@ -56,7 +56,7 @@ function Choice({ followSession }: Pick<SessionsProps, 'followSession'>) {
               <i style={{ width: `${((100 * session.bytes) / most).toFixed(1)}%` }} />
             </span>
             <span class="share">{formatBytes(session.bytes)}</span>
-            <small>at {session.node}</small>
+            <small>on {session.node}</small>
           </li>
         ))}
       </ul>
@@ -69,7 +69,7 @@ function Path({ followed, leave }: { followed: TrackedSession; leave: () => void
   return (
     <>
       {now === null ? (
-        <p class={problem === null ? 'soft' : 'warning'}>{problem ?? 'Looking for it …'}</p>
+        <p class={problem === null ? 'soft' : 'warning'}>{problem ?? 'Searching …'}</p>
       ) : (
         <Place now={now} />
       )}
@@ -90,34 +90,19 @@ function Path({ followed, leave }: { followed: TrackedSession; leave: () => void
 function Place({ now }: { now: FollowedSession }) {
   return (
     <p>
-      It lives on <b>{now.primary}</b>
+      Its primary is <b>{now.primary}</b>
       {now.buddies.length > 0 && (
         <>
           , with {now.buddies.length === 1 ? 'the buddy' : 'the buddies'} <b>{listOf(now.buddies)}</b>
         </>
       )}
-      . Changed {countOf(now.version, 'time')}, {formatBytes(now.bytes)}
+      . It was written {countOf(now.version, 'time')} and takes {formatBytes(now.bytes)}
       {now.attributes.length > 0 &&
-        `: ${now.attributes
+        `. Its largest attributes: ${now.attributes
           .slice(0, 3)
           .map(([name]) => name)
           .join(', ')}`}
       .
     </p>
   );
-}
-
-function useHeaviest(): readonly ShownSession[] {
-  const [sessions, setSessions] = useState<readonly ShownSession[]>([]);
-  useEffect(() => {
-    const look = async (): Promise<void> => {
-      if (document.hidden) return;
-      const answer = await apiGet<HeaviestResult>('/api/sessions?top=5');
-      if (answer.ok) setSessions(answer.body.sessions);
-    };
-    void look();
-    const timer = setInterval(look, lookMs);
-    return () => clearInterval(timer);
-  }, []);
-  return sessions;
 }

@@ -1,26 +1,26 @@
-import type { DeathReport, Happening, HappeningKind } from '@limpet/supervisor';
+import type { Happening, HappeningKind } from '@limpet/supervisor';
 import { useMemo } from 'preact/hooks';
 import { formatTime } from '../style/format.ts';
 
 const shownMax = 60;
 
 export function Timeline({ happenings }: { happenings: readonly Happening[] }) {
-  return useMemo(() => <Told happenings={happenings} />, [happenings]);
+  return useMemo(() => <Events happenings={happenings} />, [happenings]);
 }
 
-function Told({ happenings }: { happenings: readonly Happening[] }) {
+function Events({ happenings }: { happenings: readonly Happening[] }) {
   const shown = happenings.slice(-shownMax).reverse();
   return (
     <section class="card timeline" aria-labelledby="timeline">
       <h2 id="timeline">Timeline</h2>
-      {shown.length === 0 && <p class="soft">Nothing yet. Deaths, new views, joins and drains appear here.</p>}
+      {shown.length === 0 && <p class="soft">There are no events yet. Failures, restarts and drains appear here.</p>}
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: what scrolls must be reachable by keyboard */}
       <ol tabIndex={0} aria-label="Events, the newest first">
-        {shown.map(({ id, at, kind, text, report }) => (
-          <li key={id} class={isOutcome(report) ? 'mended' : kind}>
-            <time>{formatTime(at)}</time>
-            <Mark path={isOutcome(report) ? done : marks[kind]} />
-            <span>{text}</span>
+        {shown.map((event) => (
+          <li key={event.id} data-kind={isGoodNews(event) ? 'recovery' : event.kind}>
+            <time>{formatTime(event.at)}</time>
+            <Mark path={isGoodNews(event) ? done : marks[event.kind]} />
+            <span>{event.text}</span>
           </li>
         ))}
       </ol>
@@ -29,7 +29,8 @@ function Told({ happenings }: { happenings: readonly Happening[] }) {
 }
 
 /** A death is reported twice, the second time with its outcome. */
-const isOutcome = (report: DeathReport | undefined): boolean => report !== undefined && report.sessions !== null;
+const isGoodNews = ({ recovered, report }: Happening): boolean =>
+  recovered ?? (report !== undefined && (report.complete || report.sessions !== null) && !report.lost);
 
 /** A shape per kind, so that colour is not the only sign. */
 function Mark({ path }: { path: string }) {
@@ -40,7 +41,7 @@ function Mark({ path }: { path: string }) {
   );
 }
 
-/** A check mark, for a completed failover. */
+/** A check mark, for good news. */
 const done = 'M-5 0L-2 4L5 -4';
 const cross = 'M-4 -4L4 4M4 -4L-4 4';
 const dot = 'M-3 0A3 3 0 1 0 3 0A3 3 0 1 0 -3 0';

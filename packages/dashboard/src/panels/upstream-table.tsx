@@ -1,64 +1,77 @@
-import type { PoolStatus, UpstreamStatus } from '@limpet/supervisor';
-import { formatCount } from '../style/format.ts';
+import type { PoolStatus, Snapshot, UpstreamStatus } from '@limpet/supervisor';
+import type { ActionHandler } from '../actions/action.ts';
+import { ActionButton } from '../actions/node-buttons.tsx';
+import { formatCount, formatDuration, formatRate } from '../style/format.ts';
+import { type FigureRow, FigureTable, latencyCells, type TableCell } from './figure-table.tsx';
 
-const columns = ['Upstream', 'Users', 'Running', 'Requests', 'Failed', 'Weight'];
+interface PoolProps {
+  readonly pool: PoolStatus;
+  readonly snapshot: Snapshot;
+  readonly operate: ActionHandler;
+}
 
-export function UpstreamTable({ pool }: { pool: PoolStatus }) {
-  const id = `pool-${pool.name}`;
+export function UpstreamTable(props: PoolProps) {
+  const { name, hosts, paths, upstreams } = props.pool;
   return (
-    <section class="card nodes" aria-labelledby={id}>
+    <section class="card figures" aria-label={`Pool ${name}`}>
       <header>
-        <h2 id={id}>Pool {pool.name}</h2>
-        <span class="soft">{[...pool.hosts, ...pool.paths].join(' ')}</span>
+        <h2>Pool {name}</h2>
+        <span class="soft">{[...hosts, ...paths].join(' ')}</span>
       </header>
-      <table>
-        <thead>
-          <tr>
-            {columns.map((name) => (
-              <th key={name} scope="col">
-                {name}
-              </th>
-            ))}
-          </tr>
-        </thead>
-        <tbody>
-          {pool.upstreams.map((upstream) => (
-            <Row key={upstream.name} upstream={upstream} />
-          ))}
-        </tbody>
-      </table>
+      <FigureTable subject="Upstream" rows={upstreams.map((upstream) => rowOf(upstream, props))} />
+      <p class="soft">
+        Rates and latency are current. Status codes are totals since the supervisor started. Failed counts attempts
+        without a valid response.
+      </p>
     </section>
   );
 }
 
-function Row({ upstream }: { upstream: UpstreamStatus }) {
-  const { name, url, users, inFlight, weight, warmth, reason } = upstream;
-  const { served, ...failures } = upstream.requests;
-  const failed = Object.values(failures).reduce((sum, count) => sum + count, 0);
-  const cells: readonly (readonly [string, string])[] = [
-    ['Users', formatCount(users)],
-    ['Running', formatCount(inFlight)],
-    ['Requests', formatCount(served + failed)],
-    ['Failed', formatCount(failed)],
-    ['Weight', warmth === 1 ? String(weight) : `${weight} × ${Number(warmth.toFixed(2))}`],
-  ];
-  return (
-    <tr>
-      <th scope="row">
-        <b>{name}</b> <span class={`state ${upstream.health === 'down' ? 'dead' : ''}`}>{wordOf(upstream)}</span>
-        <small>{reason ?? url}</small>
-      </th>
-      {cells.map(([column, value]) => (
-        <td key={column} data-name={column}>
-          {value}
-        </td>
-      ))}
-    </tr>
-  );
+function rowOf(upstream: UpstreamStatus, { pool, snapshot, operate }: PoolProps): FigureRow {
+  const { name, weight, warmth, reason, drain, lastFailure, statusClasses, requests } = upstream;
+  const rates = snapshot.upstreams[`${pool.name}/${name}`];
+  const errors = rates?.errorsPerSecond ?? 0;
+  const action = drain === null ? 'drain' : 'undrain';
+  const state = stateOf(upstream);
+  return {
+    name,
+    state: (
+      <>
+        <span class={`state ${state}`}>{state}</span>{' '}
+        {pool.versions.length > 0 && <span class="tag">{upstream.version}</span>}{' '}
+        {upstream.backup && <span class="tag">backup</span>}
+        <small>{upstream.url}</small>
+      </>
+    ),
+    notes: [
+      reason && `Reason: ${reason}`,
+      lastFailure && `Last failure, ${formatDuration(snapshot.at - lastFailure.at)} ago: ${lastFailure.reason}`,
+      upstream.mode === 'drain' &&
+        drain &&
+        `The drain ends in about ${formatDuration(drain.etaMs)}, and in ${formatDuration(drain.leftMs)} at the latest.`,
+    ],
+    cells: [
+      ['Weight', warmth === 1 ? String(weight) : `${weight} × ${Number(warmth.toFixed(2))}`],
+      ['Users', formatCount(upstream.users)],
+      ['In flight', formatCount(upstream.inFlight)],
+      ['Requests/s', formatRate(rates?.requestsPerSecond ?? 0)],
+      ['5xx/s', formatRate(errors), errors > 0],
+      ...latencyCells(rates?.latencyMs),
+      ...(['2xx', '3xx', '4xx', '5xx'] as const).map((code): TableCell => [code, formatCount(statusClasses[code])]),
+      ['Failed', formatCount(requests.refused + requests.broken + requests.late)],
+    ],
+    buttons: (
+      <ActionButton
+        verb={action}
+        target={name}
+        click={() => operate({ kind: 'upstream', action, pool: pool.name, name })}
+      />
+    ),
+  };
 }
 
 /** `down` takes precedence over the mode, because such an upstream gets no requests in any mode. */
-function wordOf({ health, mode }: UpstreamStatus): string {
+function stateOf({ health, mode, warmth }: UpstreamStatus): string {
   if (health === 'down') return 'down';
-  return { serve: 'up', drain: 'draining', off: 'drained' }[mode];
+  return { serve: warmth === 0 ? 'ejected' : 'up', drain: 'draining', off: 'drained' }[mode];
 }

@@ -29,3 +29,28 @@ export function listOf(words: readonly string[]): string {
   const last = words.at(-1) ?? '';
   return words.length < 2 ? last : `${words.slice(0, -1).join(', ')} and ${last}`;
 }
+
+/** Longer lists are replaced by a count. */
+export const namesMax = 7;
+
+/** `n1 and n2`, `31 nodes`. */
+export const namesOf = (names: readonly string[], noun: string): string =>
+  names.length === 0 || names.length > namesMax ? countOf(names.length, noun) : listOf(names);
+
+/** `0.5`, `1,200`: a small rate is not rounded to 0. */
+export const formatRate = (rate: number): string =>
+  rate < 10 ? String(Number(rate.toPrecision(2))) : formatCount(rate);
+
+export const formatPercent = (percent: number): string => `${Number(percent.toPrecision(percent < 10 ? 2 : 4))} %`;
+
+/** `45 s`, `90 min`, `26 h`, `3 d`. */
+export function formatDuration(ms: number): string {
+  const seconds = Math.max(0, ms / 1_000);
+  const units = [
+    [86_400, 'd'],
+    [3_600, 'h'],
+    [60, 'min'],
+  ] as const;
+  const [size, unit] = units.find(([length]) => seconds >= 2 * length) ?? [1, 's'];
+  return `${Math.floor(seconds / size)} ${unit}`;
+}

@@ -1,4 +1,4 @@
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useState } from 'preact/hooks';
 
 export type Theme = 'light' | 'dark';
 
@@ -20,7 +20,8 @@ export function useTheme(): [Theme, () => void] {
     dark.addEventListener('change', follow);
     return () => dark.removeEventListener('change', follow);
   }, []);
-  useEffect(() => {
+  // Before the effects of the charts, which read the theme's colours.
+  useLayoutEffect(() => {
     document.documentElement.dataset['theme'] = theme;
   }, [theme]);
   const turn = (): void => {

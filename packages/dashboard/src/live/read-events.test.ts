@@ -1,0 +1,16 @@
+import { expect, test } from 'vitest';
+import { readEvents } from './read-events.ts';
+
+test('event stream: arrives byte by byte: complete events only, with their text unchanged', async () => {
+  const text =
+    'retry: 1000\n\nid: 1\nevent: happening\ndata: "é\u2028"\n\nevent: snapshot\ndata: {}\n\nevent: snapshot\ndata: {';
+  const body = new ReadableStream<Uint8Array>({
+    start(controller) {
+      for (const byte of new TextEncoder().encode(text)) controller.enqueue(Uint8Array.of(byte));
+      controller.close();
+    },
+  });
+  const events: string[] = [];
+  await readEvents(body, (event, data) => events.push(`${event} ${data}`));
+  expect(events).toEqual(['happening "é\u2028"', 'snapshot {}']);
+});

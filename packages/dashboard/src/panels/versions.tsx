@@ -1,0 +1,116 @@
+import type { PoolStatus, Status, VersionStatus } from '@limpet/supervisor';
+import type { ActionHandler } from '../actions/action.ts';
+import { ActionButton } from '../actions/node-buttons.tsx';
+import { nodesHoldSessions } from '../actions/preview.ts';
+import { formatCount, formatPercent, namesOf } from '../style/format.ts';
+import { type FigureRow, FigureTable, latencyCells, type TableCell } from './figure-table.tsx';
+
+/** Compares the versions of the app during a canary or a deploy, and gives the reason of the last recall. */
+export function AppVersions({ status, operate }: { status: Status; operate: ActionHandler }) {
+  const { versions, rollout, lastRecall } = status;
+  if (versions.length < 2 && lastRecall === null) return null;
+  const rows = versions.map((version): FigureRow => {
+    const { name, share, nodes, sessions } = version;
+    const mayRecall = share !== null && (rollout === null || rollout.to === name);
+    // During a rollout, its progress decides where new users go.
+    const isMoving = rollout?.from === name || rollout?.to === name;
+    return {
+      name,
+      state: (
+        <span class="state">
+          {share === null ? 'main' : 'new'}, on {namesOf(nodes, 'node')}
+        </span>
+      ),
+      notes: [],
+      cells: [
+        ['New users', isMoving ? '–' : formatPercent(share ?? restOf(versions))],
+        ['Sessions', nodesHoldSessions(status) ? formatCount(sessions) : '–'],
+        ...trafficCells(version, versions[0]),
+      ],
+      buttons: mayRecall && (
+        <ActionButton
+          verb="recall"
+          target={name}
+          click={() => operate({ kind: 'recall', pool: null, version: name })}
+        />
+      ),
+    };
+  });
+  return (
+    <section class="card figures" aria-label="Versions">
+      <header>
+        <h2>Versions</h2>
+        {versions.length > 1 && <span class="soft">Totals since each version started</span>}
+      </header>
+      {versions.length > 1 && <FigureTable subject="Version" rows={rows} />}
+      {rollout !== null && (
+        <label class="rollout">
+          Users are moving from {rollout.from} to {rollout.to}: {rollout.moved} %{' '}
+          <progress max={100} value={rollout.moved} />
+        </label>
+      )}
+      {lastRecall !== null && (
+        <p>
+          {lastRecall.version} was recalled ({lastRecall.why}).
+        </p>
+      )}
+    </section>
+  );
+}
+
+export function PoolVersions({ pool, operate }: { pool: PoolStatus; operate: ActionHandler }) {
+  if (pool.versions.length === 0) return null;
+  // A recall drains the upstreams and leaves the configured share unchanged.
+  const serving = pool.versions.filter(({ name }) =>
+    pool.upstreams.some(({ version, mode }) => version === name && mode === 'serve'),
+  );
+  const rows = pool.versions.map((version): FigureRow => {
+    const { name, share, upstreams, users } = version;
+    const isDrained = pool.upstreams.every((one) => one.version !== name || one.mode === 'off');
+    return {
+      name,
+      state: <span class="state">{isDrained ? 'drained' : `on ${namesOf(upstreams, 'upstream')}`}</span>,
+      notes: [],
+      cells: [
+        ['New users', formatPercent(serving.includes(version) ? (share ?? restOf(serving)) : 0)],
+        ['Users', formatCount(users)],
+        ...trafficCells(version, pool.versions[0]),
+      ],
+      buttons: share !== null && !isDrained && (
+        <ActionButton
+          verb="recall"
+          target={name}
+          click={() => operate({ kind: 'recall', pool: pool.name, version: name })}
+        />
+      ),
+    };
+  });
+  return (
+    <section class="card figures" aria-label={`Versions in ${pool.name}`}>
+      <header>
+        <h2>Versions in {pool.name}</h2>
+        <span class="soft">Totals since the supervisor started</span>
+      </header>
+      <FigureTable subject="Version" rows={rows} />
+    </section>
+  );
+}
+
+type Version = Omit<VersionStatus, 'nodes' | 'sessions'>;
+
+/** The main version's percentage of the new users. */
+const restOf = (versions: readonly Version[]): number => versions.reduce((rest, { share }) => rest - (share ?? 0), 100);
+
+const errorPercentOf = ({ errors, requests }: Version): number => (100 * errors) / Math.max(1, requests);
+
+/** An error rate of more than twice the main version's is highlighted. */
+const trafficCells = (version: Version, main = version): readonly TableCell[] => [
+  ['Requests', formatCount(version.requests)],
+  ['5xx', formatCount(version.errors)],
+  [
+    'Error rate',
+    version.requests === 0 ? '–' : formatPercent(errorPercentOf(version)),
+    errorPercentOf(version) > 2 * errorPercentOf(main),
+  ],
+  ...latencyCells(version.latencyMs),
+];
