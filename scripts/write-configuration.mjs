@@ -76,7 +76,7 @@ secrets and environment files included. What is wrong is reported all at once:
 limpet: the settings cannot be used as they are:
   - LIMPET_PORT (environment) is 70000: a whole number from 0 to 65535
   - "copies" in /srv/shop/limpet.config.yaml:1 is 4: a whole number from 1 to 3
-  - "pools.shop.upstream.n1.wieght" in /srv/shop/limpet.config.yaml:7 is no key that is known here: did you mean weight? [LIMPET_OPTIONS]
+  - "pools.shop.upstream.n1.wieght" in /srv/shop/limpet.config.yaml:7 is not a known key: did you mean weight? [LIMPET_OPTIONS]
 \`\`\`
 
 \`limpet reload\` takes up a changed file without closing a connection ([operations](operations.md#the-configuration-changes)).

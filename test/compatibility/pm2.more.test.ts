@@ -87,7 +87,7 @@ test('pm2: --watch, a file that does not parse: said, and the nodes go on', asyn
   expect(await pids()).toEqual(before);
 });
 
-test('pm2: --watch, a file changes: every node is started anew, the app ends in order, and who is signed in stays so', async () => {
+test('pm2: --watch, a file changes: every node is restarted, the app ends in order, and who is signed in stays so', async () => {
   const before = await pids();
   const isRenewed = async () => {
     const status = await cluster.settled();
@@ -99,7 +99,7 @@ test('pm2: --watch, a file changes: every node is started anew, the app ends in 
   expect(ended()).toBe(nodes);
 });
 
-test('pm2: --watch, a file changes again while the nodes are being started anew: all end up with the last one', async () => {
+test('pm2: --watch, a file changes again while the nodes are being restarted: all end up with the last one', async () => {
   await cluster.settled();
   const renewed = () => cluster.events.filter(({ change }) => change === 'restarted').length;
   const before = renewed();
@@ -114,7 +114,7 @@ test('pm2: --watch, a file changes again while the nodes are being started anew:
   await countWhile(waitUntil(isLast, { timeout: 90_000, every: 500, what: 'the last greeting at every node' }));
 });
 
-test('pm2: --max-memory, a node grows above it: drained and started anew, and nothing else', async () => {
+test('pm2: --max-memory, a node grows above it: drained and restarted, and nothing else', async () => {
   await cluster.settled();
   const before = await pids();
   const grown = (await user.get('/grow?mb=260')).json();
@@ -122,7 +122,7 @@ test('pm2: --max-memory, a node grows above it: drained and started anew, and no
   await countWhile(
     waitUntil(async () => (await cluster.settled()).nodes[place]?.pid !== before[place], { timeout: 60_000 }),
   );
-  expect(said(`${grown.node} uses`)?.msg).toContain('more than --max-memory 250m: it is drained and started anew');
+  expect(said(`${grown.node} uses`)?.msg).toContain('more than --max-memory 250m: it is drained and restarted');
   const after = await pids();
   expect(after.filter((pid) => !before.includes(pid))).toHaveLength(1);
   expect((await user.get('/')).json().held).toBe(0);
@@ -134,8 +134,8 @@ test('reload: a changed configuration: taken at once, by new processes, or named
   expect((await user.get('/healthz')).json()).toHaveProperty('greeting');
   writeFileSync(config, '{ "healthPath": "/healthz", "copies": 3, "watchIgnore": "uploads" }');
   const reload = await runLimpet(['reload'], { folder: cluster.folder });
-  expect(reload.stdout).toContain('--health-path: was none, now /healthz; in force now');
-  expect(reload.stdout).toMatch(/--watch-ignore: was none, now .*uploads; in force now/);
+  expect(reload.stdout).toContain('--health-path: was none, now /healthz; applied now');
+  expect(reload.stdout).toMatch(/--watch-ignore: was none, now .*uploads; applied now/);
   expect(reload.stdout).toContain('--copies: was 2, now 3; cannot change while the cluster runs');
   await waitUntil(
     async () => (await user.get('/healthz')).body.trim() !== '' && !(await user.get('/healthz')).body.startsWith('{'),
@@ -145,7 +145,7 @@ test('reload: a changed configuration: taken at once, by new processes, or named
   const bad = await runLimpet(['reload'], { folder: cluster.folder });
   expect([bad.code, bad.stderr]).toEqual([2, expect.stringContaining('did you mean copies?')]);
   cluster.supervisor.kill('SIGHUP');
-  await waitUntil(() => said('the configuration is not taken, everything goes on as it was'));
+  await waitUntil(() => said('the reload failed, and the old configuration stays in effect'));
   expect(await pids()).toEqual(before);
 
   writeFileSync(config, '{ "healthPath": "/healthz", "sessionWarnBytes": "1k" }');
@@ -166,7 +166,7 @@ test('reload: a new first secret: all nodes know it before one signs with it, an
   expect(await signsNew()).toBe(false);
   writeFileSync(secrets, `${newSecret}\n${oldSecret}\n`);
   const { stdout } = await runLimpet(['reload'], { folder: cluster.folder });
-  expect(stdout).toContain('secrets: was 1 secret, now 2 secrets; the nodes are started anew');
+  expect(stdout).toContain('secrets: was 1 secret, now 2 secrets; the nodes restart');
   const isOver = async () => {
     const { nodes: found } = await cluster.settled();
     return (

@@ -19,7 +19,7 @@ test('signals: a second SIGINT a second after the first: ends at once with 130, 
   const notSaved = {
     sessions: 0,
     unsaved: 1,
-    msg: expect.stringMatching(/^1 session not saved: it was ended at once; the session log stays in /),
+    msg: expect.stringMatching(/^1 session not saved: the stop was forced; the session log stays in /),
   };
   expect(cluster.events.find(({ event }) => event === 'sessions-saved')).toMatchObject(notSaved);
   await waitUntil(() => cluster.pids().length === 0, { timeout: 3_000, what: 'the last process to end' });

@@ -1,6 +1,6 @@
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { Client } from '../support/client.ts';
+import { Client, fetchOnce } from '../support/client.ts';
 import { endClusters, type SpawnedCluster, startClusterForFile } from '../support/cluster.ts';
 import { runLimpet } from '../support/command.ts';
 import { waitUntil } from '../support/wait-until.ts';
@@ -30,7 +30,7 @@ test('output: lines of JSON of 20 KB, 64 KiB and 1 MB: each is one line for limp
   for (const size of sizes) await user.get(`/?size=${size}`);
   const sizesIn = (lines: readonly string[]): readonly number[] =>
     lines.flatMap((line) => {
-      const json = /^(?:n1 )?(\{"msg":"ordered".*\})$/.exec(line)?.[1];
+      const json = /^(?:[\d-]{10} [\d:.]{12} info {2}n1 )?(\{"msg":"ordered".*\})$/.exec(line)?.[1];
       return json === undefined ? [] : [JSON.parse(json).items.length];
     });
   const told = (): readonly number[] => sizesIn(cluster.events.map(({ msg }) => String(msg)));
@@ -61,4 +61,14 @@ test('output: a user sends an escape sequence and a line end: no command acts on
   expect(printed.sessions).toContain('\\u001b[2Jall is lost\\u000an9 forged 34');
   expect(printed.session).toContain('  \\u001b[2Jall is lost\\u000an9 forged 34\n');
   expect(printed.curl).toMatch(/^x-said: of .*\\u009b2J$/m);
+});
+
+test('output: a limit refuses requests: log and status name its option once, and logs are in order of time', async () => {
+  const headers = { cookie: `sso=${'v'.repeat(50_000)}` };
+  for (let sent = 0; sent < 3; sent++) expect((await fetchOnce(cluster.url, { headers })).status).toBe(431);
+  await waitUntil(() => cluster.output().includes('--cookie-bytes'), { what: 'the warning' });
+  expect((await command('status')).match(/--cookie-bytes/g)).toHaveLength(1);
+  await user.get('/?text=afterwards');
+  const found = (await command('logs')).match(/all is lost|warn {2}b1 refused|afterwards/g);
+  expect(found).toEqual(['all is lost', 'warn  b1 refused', 'afterwards']);
 });

@@ -49,7 +49,7 @@ test('curl: each node answers for itself; a session only where it lives, and nob
   expect((await user.get('/api/counter')).json().count).toBe(Number(count) + 1);
   const other = node === 'n1' ? 'n2' : 'n1';
   const refused = await limpet('curl', other, '/api/counter', '-b', user.cookieHeader);
-  expect([refused.code, refused.stderr]).toEqual([1, expect.stringContaining(`this session lives at ${node}`)]);
+  expect([refused.code, refused.stderr]).toEqual([1, expect.stringContaining(`this session is on ${node}`)]);
 });
 
 test('top: in a terminal: shows, kills after a question, fits a smaller window, and gives the terminal back', async () => {

@@ -21,7 +21,7 @@ test('deploy under load: users move with their sessions, the old nodes end; a pr
   const broken = join(cluster.folder, 'broken.mjs');
   writeFileSync(broken, "throw new Error('no such table');\n");
   const { code, stderr } = await runLimpet(['deploy', broken, '--run-dir', cluster.runDir], { timeoutMs: 60_000 });
-  expect([code, stderr]).toEqual([1, expect.stringMatching(/v3 was taken back: .*no such table/s)]);
+  expect([code, stderr]).toEqual([1, expect.stringMatching(/v3 was rolled back: .*no such table/s)]);
   rmSync(broken);
   expect(await versionsSeen(cluster, users)).toEqual(Array(60).fill('v2'));
   expect(await load.end()).toMatchObject({

@@ -1,7 +1,11 @@
-import { expect, test } from 'vitest';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
 import { startCluster } from '../support/cluster.ts';
 import { createUsers, startLoad } from '../support/load/load.ts';
 import { operate } from '../support/operate.ts';
+import { waitUntil } from '../support/wait-until.ts';
 
 test.each(['buddy', 'memory'])(
   'one node, store %s: restarted twice under load: no request fails, no session is lost, one process at a time',
@@ -10,8 +14,8 @@ test.each(['buddy', 'memory'])(
     const users = await createUsers(cluster.url, 20);
     const load = startLoad(users, 10);
     const [before] = (await cluster.status()).nodes;
-    expect(await operate(cluster, 'restart', 'n1')).toMatch(/n1 was started anew/);
-    expect(await operate(cluster, 'restart', '--rolling')).toMatch(/all nodes were started anew/);
+    expect(await operate(cluster, 'restart', 'n1')).toMatch(/n1 was restarted/);
+    expect(await operate(cluster, 'restart', '--rolling')).toMatch(/all nodes were restarted/);
     const [after] = (await cluster.settled()).nodes;
     expect(after?.incarnation).toBe((before?.incarnation ?? 0) + 2);
     const outcome = await load.end();
@@ -20,3 +24,17 @@ test.each(['buddy', 'memory'])(
     expect(cluster.events.filter(({ event }) => event === 'died' || event === 'warning')).toEqual([]);
   },
 );
+
+test('one node: a reload that needs a new process restarts it, and no session is lost', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'limpet-reload-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const file = join(folder, '.env');
+  writeFileSync(file, 'COLOUR=red\n');
+  const cluster = await startCluster({ nodes: 1, flags: ['--env-file', file] });
+  const load = startLoad(await createUsers(cluster.url, 5), 2);
+  writeFileSync(file, 'COLOUR=blue\n');
+  await operate(cluster, 'reload');
+  await waitUntil(() => cluster.events.some(({ change }) => change === 'restarted'), { what: 'the restart' });
+  expect(await load.end()).toMatchObject({ failedReads: 0, lost: 0, doubled: 0, refused: 0, failedWrites: 0 });
+  expect(await operate(cluster, 'status')).toMatch(/^n1 +\d+ +alive +\d+ s +1 /m);
+});

@@ -50,7 +50,7 @@ test('session limits: a heavy session, one too large, a full node: named, refuse
   expect(third.cookies.size).toBe(0);
   // The operator is told once.
   expect((await third.post('/api/counter')).outcome).toBe('full');
-  const why = '--node-sessions allows 2; more nodes or a higher limit make room';
+  const why = '--node-sessions allows 2; add nodes or raise the limit';
   await waitUntil(() => cluster.events.some(({ msg }) => String(msg).includes(why)), { what: 'the log to say so' });
   const { stdout } = await runLimpet(['status', '--run-dir', cluster.runDir]);
   expect(stdout).toContain(`n1 is full: it has refused new sessions: ${why}\n`);

@@ -12,7 +12,7 @@ function expectRefused(response: TestResponse): void {
   expect(response.body).toContain('LIMPET_SESSION_SCHEMA');
 }
 
-/** Three versions of an app, each of a higher schema: v2 comes and is taken back, then v3 comes. */
+/** Three versions of an app, each of a higher schema: v2 comes and is rolled back, then v3 comes. */
 async function changeVersions(store: string): Promise<void> {
   const app = fileOf('../fixtures/schema-app.mjs');
   const cluster = await startCluster({ app, nodes: 2, flags: ['--store', store] });
@@ -41,15 +41,15 @@ async function changeVersions(store: string): Promise<void> {
 describe('schema: a version is taken back', () => {
   const outcome = 'the older app gets none of its sessions, and the next version has them whole';
 
-  test.each(['buddy', 'memory', 'sealed'])(`schema: a version is taken back, store %s: ${outcome}`, changeVersions);
+  test.each(['buddy', 'memory', 'sealed'])(`schema: a version is rolled back, store %s: ${outcome}`, changeVersions);
 
-  test.skipIf(!hasProgram('redis-server'))(`schema: a version is taken back, store redis: ${outcome}`, async () => {
+  test.skipIf(!hasProgram('redis-server'))(`schema: a version is rolled back, store redis: ${outcome}`, async () => {
     const redis = await startRedis();
     await changeVersions(`redis://127.0.0.1:${redis.port}`);
     await redis.stop();
   });
 
-  test.skipIf(!hasProgram('memcached'))(`schema: a version is taken back, store memcached: ${outcome}`, async () => {
+  test.skipIf(!hasProgram('memcached'))(`schema: a version is rolled back, store memcached: ${outcome}`, async () => {
     const memcached = await startMemcached();
     await changeVersions(`memcached://127.0.0.1:${memcached.port}`);
     await memcached.stop();
@@ -57,7 +57,7 @@ describe('schema: a version is taken back', () => {
 
   const ways = ['express-session', 'fastify', 'fastify-session', 'hono', 'koa', 'nest-express', 'nest-fastify', 'next'];
 
-  test('schema: a version is taken back, with every way to a session: the older app gets none of them', async () => {
+  test('schema: a version is rolled back, with every way to a session: the older app gets none of them', async () => {
     const cluster = await startCluster({ app: fileOf('../apps/sessions/all.mjs'), nodes: 1 });
     await operate(cluster, 'canary', 'start', fileOf('../apps/sessions/all-in-schema-2.mjs'), '--share', '100');
     const users = ways.map((way) => ({ client: new Client(cluster.url), headers: { 'x-app': way } }));

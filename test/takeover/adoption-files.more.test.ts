@@ -70,7 +70,7 @@ describe('what lies in the run directory', () => {
     await checkAll(users);
   });
 
-  test('the machine was started anew: pids and start times of that table mean nothing, nobody is touched', async () => {
+  test('the machine was restarted: pids and start times of that table mean nothing, nobody is touched', async () => {
     const first = await startCluster({ nodes: 2 });
     const stranger = spawn(process.execPath, ['-e', 'setInterval(() => {}, 1000)'], { stdio: 'ignore' });
     try {
@@ -158,7 +158,7 @@ describe('a start that must not harm what runs', () => {
       difference('trustProxy', 'none', '10.0.0.0/8', 'now'),
       difference('deadline', '10000', '5000', 'stop'),
     ]);
-    expect(adopted?.msg).toContain('--deadline: was 10s, now 5s; as before until: limpet stop, limpet start');
+    expect(adopted?.msg).toContain('--deadline: was 10s, now 5s; not applied until: limpet stop, limpet start');
     expect(adopted?.msg).toContain('limpet restart --rolling');
     expect(await pidsOf(second)).toEqual(before);
     await waitUntil(async () => (await second.status()).balancers.length === 1, { what: 'one balancer' });

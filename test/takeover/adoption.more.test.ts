@@ -63,7 +63,7 @@ test('supervisor killed, a node dies, another start: adopted, failed over; then 
     await waitUntil(async () => (await second.status()).balancers[0]?.pid !== null);
   }
 
-  // Nodes are added and taken away, and all are started anew, while users work.
+  // Nodes are added and taken away, and all are restarted, while users work.
   const command = async (...words: readonly string[]) => {
     const options = { timeoutMs: 60_000 };
     const { code, stdout, stderr } = await runLimpet([...words, '--run-dir', second.runDir], options);

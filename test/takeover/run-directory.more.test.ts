@@ -8,7 +8,7 @@ import { movedTo } from '../support/full-stop.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 const isRenewed = ({ events }: SpawnedCluster): boolean =>
-  events.some(({ msg }) => String(msg).includes('has been made anew'));
+  events.some(({ msg }) => String(msg).includes('has been recreated'));
 
 test.each([
   ['without', []],

@@ -171,7 +171,7 @@ test('http2: a session stays at its node, over both versions and through a kill'
 
 test('http2: asked for without TLS: the start ends with the reason', async () => {
   const { code, stderr } = await runLimpet(['start', 'app.mjs', '--http2', '--port', '0', '--admin-port', '0']);
-  expect([code, stderr]).toEqual([2, expect.stringContaining('http2 is spoken over TLS only')]);
+  expect([code, stderr]).toEqual([2, expect.stringContaining('http2 needs TLS')]);
 });
 
 test('tls: an upgrade to h2c: not taken, and the request is served', async () => {

@@ -101,7 +101,7 @@ test.each([
       latencyMs: { p50: expect.any(Number) },
     });
 
-    expect(await operate(cluster, 'canary', 'recall', 'v2')).toContain('nobody is sent to c1 c2');
+    expect(await operate(cluster, 'canary', 'recall', 'v2')).toContain('sends no requests to c1 c2');
     const recalled = await visitAll(users);
     expect(recalled.filter(isCanary)).toEqual([]);
     expect(await visitAll(users)).toEqual(recalled);

@@ -84,6 +84,6 @@ test('a drain: users stay, newcomers go elsewhere; the supervisor is killed: the
   expect(await look(next)).toBe('n1 up drain, n2 up serve');
   await until(next, 'n1 up off, n2 up serve');
   await waitUntil(async () => (await user?.visit()) === 'n2', { what: 'the last user to be moved' });
-  expect(await operate(next, 'undrain', 'n1')).toContain('n1 takes part again');
+  expect(await operate(next, 'undrain', 'n1')).toContain('n1 is back in service');
   expect(await look(next)).toBe('n1 up serve, n2 up serve');
 });

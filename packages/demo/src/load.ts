@@ -4,11 +4,12 @@ import { loadHelp, readOptions } from './load/options.ts';
 import { formatJson, formatReport } from './load/report.ts';
 import { runLoad } from './load/run.ts';
 import { findTarget, refuseTarget } from './load/target.ts';
+import { print, showProgress } from './terminal.ts';
 
 async function main(): Promise<number> {
   const read = readOptions(process.argv.slice(2));
   if (read.kind === 'help') {
-    console.log(loadHelp);
+    print(loadHelp);
     return 0;
   }
   if (read.kind === 'wrong') {
@@ -22,8 +23,9 @@ async function main(): Promise<number> {
     console.error(`load: ${refused}`);
     return 1;
   }
-  const result = await runLoad(options, url, stopOnInterrupt);
-  console.log(options.json ? formatJson(result) : formatReport(result));
+  const result = await runLoad(options, url, stopOnInterrupt, options.json ? undefined : showProgress);
+  if (options.json) console.log(formatJson(result));
+  else print(formatReport(result));
   return isIntact(result.tally) ? 0 : 1;
 }
 

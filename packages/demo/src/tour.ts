@@ -1,4 +1,5 @@
 #!/usr/bin/env node
+import { print } from './terminal.ts';
 import { drainUnderLoad, killUnderLoad, meet, restartAll, transferWhileDying } from './tour/chapters.ts';
 import { TourCluster } from './tour/cluster.ts';
 import { Customer } from './tour/customer.ts';
@@ -25,6 +26,13 @@ async function main(stage: TourOutput, bank: TourCluster): Promise<void> {
     stage.line(`That took ${time(performance.now() - from)}. Now by hand: npm start, sign in, and npm run kill -- n2`);
 }
 
+if (process.argv.includes('-h') || process.argv.includes('--help')) {
+  print(
+    'usage: npm run tour\n\nStarts a separate cluster, kills its nodes and explains what happens. It has no options.',
+  );
+  process.exit(0);
+}
+
 const stage = new TourOutput();
 const bank = new TourCluster();
 // Under npm each Ctrl-C arrives twice, so close() is called again while it runs.
@@ -38,5 +46,6 @@ try {
   stage.claim(false, 'the tour can go on', error instanceof Error ? error.message : String(error));
   process.exitCode = 1;
 } finally {
+  stage.close();
   await bank.close();
 }

@@ -4,9 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { commands } from './cli.ts';
-import { formatCommandHelp } from './command-line/help.ts';
+import { commands, readCommandLine } from './cli.ts';
+import { formatCommandHelp, formatHelp } from './command-line/help.ts';
 import { environmentOf, flagOf, optionNames, options } from './options/options.ts';
+import { resolveOptions } from './options/resolve-options.ts';
 
 const bin = fileURLToPath(new URL('../bin/limpet.js', import.meta.url));
 const built = existsSync(fileURLToPath(new URL('../dist/cli.js', import.meta.url)));
@@ -38,7 +39,7 @@ test('command line: --version and help: on standard output, exit 0', () => {
 test('command line: every command: --help has examples, and exit 0', () => {
   for (const command of commands) {
     const { name, examples } = command;
-    const stdout = formatCommandHelp(command);
+    const stdout = formatCommandHelp(command, { columns: 100 });
     expect(stdout).toContain(`limpet ${command.usage}`);
     expect(examples.length, name).toBeGreaterThan(0);
     expect(stdout, name).toContain(`Examples\n  ${examples[0]?.[0]}`);
@@ -55,7 +56,7 @@ test('command line: --help after a command: its help, exit 0', () => {
 
 test('command line: help of start: lists every option with flag, variable, default and range, in 100 columns', () => {
   const start = commands.find(({ name }) => name === 'start');
-  const text = start === undefined ? '' : formatCommandHelp(start);
+  const text = start === undefined ? '' : formatCommandHelp(start, { all: true, columns: 200 });
   const flat = text.replace(/\s+/g, ' ');
   for (const name of optionNames) {
     expect(flat).toContain(`${flagOf(name)} ${options[name].reader.placeholder}`);
@@ -63,6 +64,40 @@ test('command line: help of start: lists every option with flag, variable, defau
     expect(flat).toContain(`allowed: ${options[name].reader.allowed}`);
   }
   for (const line of text.split('\n')) expect(line.length, line).toBeLessThanOrEqual(100);
+});
+
+test('command line: -h: every command takes it; start shows ten options, and all of them on request', () => {
+  for (const { name } of commands) expect(readCommandLine([name, '-h']).flags.has('-h'), name).toBe(true);
+  const listed = (...args: string[]) => limpet('start', ...args).stdout.match(/^ {2}--(?!help)[\w-]+(?= <| {2}|$)/gm);
+  expect(listed('-h')).toHaveLength(10);
+  expect(listed('--help', 'all')).toHaveLength(optionNames.length);
+});
+
+test.each([60, 80])('command line: help in %i columns: no line is wider', (columns) => {
+  const pages = [true, false].flatMap((all) => commands.map((command) => formatCommandHelp(command, { columns, all })));
+  const lines = [formatHelp(commands, '0.1.0', columns), ...pages].flatMap((page) => page.split('\n'));
+  expect(lines.filter(({ length }) => length > columns)).toEqual([]);
+});
+
+test.each([
+  ['storeFailureMode', 'storeTrouble', 'serve-from-memory', 'serve-from-memory'],
+  ['idempotencyTtl', 'keyLife', '77s', 77_000],
+  ['hangTimeout', 'hangKill', '7s', 7_000],
+  ['connectIdleTimeout', 'firstByte', '7s', 7_000],
+  ['headerTimeout', 'headTime', '7s', 7_000],
+  ['sendTimeout', 'writeStall', '7s', 7_000],
+  ['responseTimeout', 'answerTime', '7s', 7_000],
+  ['maxResponseHeaderBytes', 'answerHeadBytes', '77k', 78_848],
+] as const)('command line: %s and %s: each sets the option as flag, variable and key', (alias, name, text, value) => {
+  const sources = [alias, name].flatMap((one) => [
+    { flags: readCommandLine(['start', flagOf(one), text]).flags },
+    { environment: { [environmentOf(one)]: text } },
+    { file: { path: 'file', folder, values: { [one]: text } } },
+  ]);
+  for (const given of sources) {
+    const { settings, problems } = resolveOptions({ flags: new Map(), environment: {}, file: null, folder, ...given });
+    expect([settings[name], problems]).toEqual([value, []]);
+  }
 });
 
 test('command line: a misspelt command or option: a suggestion, exit 2', () => {
@@ -76,8 +111,8 @@ test('command line: a misspelt command or option: a suggestion, exit 2', () => {
 
 test('command line: missing, surplus and wrong words: named, exit 2', () => {
   expect(limpet('start').stderr).toContain('limpet start needs a file: limpet start <file>');
-  expect(limpet('status', 'n1').stderr).toContain('"n1" is one word too many');
-  expect(limpet('kill', 'two').stderr).toContain('"two" is no node: nodes are called n1, n2, …');
+  expect(limpet('status', 'n1').stderr).toContain('"n1" is an unexpected argument');
+  expect(limpet('kill', 'two').stderr).toContain('"two" is not a node: nodes are called n1, n2, …');
   expect(limpet('kill', 'n2', '--signal', 'KIL').stderr).toContain('did you mean SIGKILL?');
   const missing = limpet('start', 'ap.mjs');
   expect([missing.status, missing.stderr]).toEqual([

@@ -61,6 +61,8 @@ export const commands: readonly Command[] = [
   completionOf(() => commands),
 ];
 
+const helpWords = ['help', '--help', '-h'];
+
 /** These errors exit with code 2. */
 const usageCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'LIMPET_USAGE',
@@ -73,12 +75,14 @@ const usageCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 
 /** Runs the command that `argv` (without node and script) asks for, and gives the exit code. Never rejects. */
 export async function main(argv: readonly string[]): Promise<ExitCode> {
-  const screen = openScreen(process.env);
   const asJson = argv.slice(0, argv.includes('--') ? argv.indexOf('--') : undefined).includes('--json');
+  const screen = openScreen(process.env, asJson);
   try {
     return await runCommand(argv, screen);
   } catch (error) {
     return report(error, asJson, screen);
+  } finally {
+    screen.progress(null);
   }
 }
 
@@ -88,19 +92,23 @@ async function runCommand(argv: readonly string[], screen: Screen): Promise<Exit
     screen.out(ownInstallation().version);
     return 0;
   }
-  if (name === 'help' || name === '--help' || name === '-h') {
-    const [about] = others;
+  const layout = { columns: screen.columns(), all: others.includes('all') };
+  if (helpWords.includes(name)) {
+    const about = others.find((word) => word !== 'all' && !helpWords.includes(word));
     screen.page(
-      about === undefined ? formatHelp(commands, ownInstallation().version) : formatCommandHelp(findCommand(about)),
+      about === undefined
+        ? formatHelp(commands, ownInstallation().version, layout.columns)
+        : formatCommandHelp(findCommand(about), layout),
     );
     return 0;
   }
   const call = readCommandLine(argv);
-  if (call.flags.has('--help')) {
-    screen.page(formatCommandHelp(call.command));
+  if (call.flags.has('--help') || call.flags.has('-h')) {
+    screen.page(formatCommandHelp(call.command, layout));
     return 0;
   }
   assertPlatform(process.platform);
+  screen.progress(`limpet ${name} is working`);
   return await call.command.run({ ...call, environment: process.env, folder: process.cwd(), screen });
 }
 
@@ -114,7 +122,7 @@ export function readCommandLine([name = 'help', ...others]: readonly string[]): 
   const [least, most] = command.words;
   const wrong = [...problems];
   if (words.length < least) wrong.push(`limpet ${command.name} needs ${command.wordName}: limpet ${command.usage}`);
-  for (const word of words.slice(most)) wrong.push(`"${word}" is one word too many: limpet ${command.usage}`);
+  for (const word of words.slice(most)) wrong.push(`"${word}" is an unexpected argument: limpet ${command.usage}`);
   return { command, words: words.slice(0, most), flags, rest, problems: wrong };
 }
 
@@ -133,6 +141,7 @@ function findCommand(name: string): Command {
 function knownFlags(command: Command): ReadonlyMap<string, FlagKind> {
   return new Map<string, FlagKind>([
     ['--help', 'switch'],
+    ['-h', 'switch'],
     ...command.flags.map(({ flag, kind }) => [flag, kind] as const),
     ...command.options.flatMap((name) =>
       namesOf(name).map((one) => [flagOf(one), kindOf(options[name].reader)] as const),

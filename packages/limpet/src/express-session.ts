@@ -42,7 +42,7 @@ type Generate = (req: ExpressSessionRequest) => void;
 /** Reimplements the methods of express-session's Store class, so that Limpet need not depend on that package. */
 class LimpetStore extends SessionStore {
   #generate: Generate = () => {
-    throw new Error('the store has been given to no express-session yet');
+    throw new Error('the store has not been passed to express-session yet');
   };
   /** The request whose stored session is being restored. It keeps its id. */
   #restored: object | null = null;

@@ -55,7 +55,7 @@ export class Reload {
   }
 
   async #take(): Promise<readonly OptionDifference[]> {
-    const { options, keys, run, readAgain, operations, records, reports, upstreams, onEvent } = this.#parts;
+    const { options, keys, run, readAgain, records, reports, upstreams, onEvent } = this.#parts;
     if (readAgain === null) throw refuse('it has no configuration to read');
     const given = await readAgain();
     // Validates the CA files before anything is changed.
@@ -63,12 +63,9 @@ export class Reload {
     const before = this.#recorded;
     const givenKeys = loadKeys(given.secretFile, run.keys);
     const isSamePlace = givenKeys.keyId === keys.keyId;
-    // Restarting the only node would interrupt the service.
-    const isAlone = operations.nodes === 1 && given.nodes === 1;
     const differences = compareRecorded(before, recordOptions(given, givenKeys)).map((difference): OptionDifference => {
       const takes = difference.option === 'secrets' && isSamePlace ? 'restart' : difference.takes;
-      const isFixed = fixed.has(difference.option) || (takes === 'restart' && isAlone);
-      return { ...difference, takes: isFixed ? 'stop' : takes };
+      return { ...difference, takes: fixed.has(difference.option) ? 'stop' : takes };
     });
     const kept = Object.fromEntries(madeWith.map((name) => [name, options[name]]));
     // A new password for the same repository applies now. Another repository needs a full stop.
@@ -87,7 +84,7 @@ export class Reload {
     reports.welcomeBalancers();
     onEvent({ kind: 'reloaded', differences });
     this.#begin(differences, given.nodes);
-    if (isNewSigner && !isAlone) this.#againWhenRestarted();
+    if (isNewSigner) this.#againWhenRestarted();
     return differences;
   }
 

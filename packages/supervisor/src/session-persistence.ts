@@ -62,7 +62,7 @@ export class SessionPersistence {
   /** Interrupts or prevents the save. The logs stay for the next start. */
   abort(slots: readonly NodeSlot[]): void {
     this.#count(slots);
-    this.#aborted.abort(new Error('it was ended at once'));
+    this.#aborted.abort(new Error('the stop was forced'));
   }
 
   /** After the workers have ended. Null: there is nothing to report. */

@@ -38,7 +38,7 @@ ${Object.entries(numbers)
   --url <url>             the app (that of the run directory, else http://127.0.0.1:8080)
   --run-dir <folder>      where the cluster keeps its files (LIMPET_RUN_DIR, else .limpet)
   --json                  one JSON object instead of the table
-  --help`;
+  -h, --help`;
 
 export type ReadOptions =
   | { readonly kind: 'options'; readonly options: LoadOptions }
@@ -90,7 +90,7 @@ function parse(args: readonly string[]): Record<string, string | boolean | undef
       url: text,
       'run-dir': text,
       json: flag,
-      help: flag,
+      help: { ...flag, short: 'h' },
     },
   }).values;
 }

@@ -24,12 +24,13 @@ export interface LoadResult {
 
 /**
  * Loads the app's counter over many sessions for `duration` seconds or `requests` requests, then verifies each session within `checkMs`.
- * `onStop` receives a function that ends the load early.
+ * `onStop` receives a function that ends the load early, `onProgress` a line several times a second.
  */
 export async function runLoad(
   options: LoadOptions,
   url: string,
   onStop: (stop: () => void) => void = () => {},
+  onProgress: (line: string) => void = () => {},
 ): Promise<LoadResult> {
   const tally = newCounters();
   const latency = new Latency();
@@ -57,13 +58,18 @@ export async function runLoad(
       },
       (error) => (error ? reject(error) : resolve()),
     );
+    instance.on('tick', () => {
+      const time = `${Math.floor((performance.now() - startedAt) / 1000)} of ${options.duration} s`;
+      onProgress(`${time}: ${tally.requests} requests, ${tally.errors} errors, ${tally.lost} lost`);
+    });
     onStop(() => instance.stop());
   });
   const seconds = (performance.now() - startedAt) / 1000;
   for (const driver of drivers) driver.finish();
   const answered = tally.requests - tally.errors;
 
-  await lookAtAll(visitors, connections, url, tally);
+  const checking = setInterval(() => onProgress(`checking sessions: ${tally.checked} of ${options.sessions}`), 250);
+  await lookAtAll(visitors, connections, url, tally).finally(() => clearInterval(checking));
   return {
     url,
     sessions: options.sessions,

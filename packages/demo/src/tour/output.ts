@@ -1,7 +1,10 @@
 import { styleText } from 'node:util';
+import { print, showProgress } from '../terminal.ts';
 
 /** Reading pause between chapters, on a terminal only. */
 const pauseMs = 1_200;
+/** After this much silence, a terminal shows how long the tour has been waiting. */
+const waitingMs = 1_500;
 const nameWidth = 30;
 const valueWidth = 10;
 
@@ -11,6 +14,7 @@ export class TourOutput {
   readonly #isColoured = this.#isTerminal && !process.env.NO_COLOR && process.env.TERM !== 'dumb';
   #chapters = 0;
   #failures = 0;
+  #waiting: NodeJS.Timeout | undefined;
 
   get failures(): number {
     return this.#failures;
@@ -42,7 +46,14 @@ export class TourOutput {
   }
 
   line(text: string): void {
-    process.stdout.write(`${text}\n`);
+    print(text);
+    clearInterval(this.#waiting);
+    const since = performance.now();
+    this.#waiting = setInterval(() => showProgress(`   … ${time(performance.now() - since)}`), waitingMs).unref();
+  }
+
+  close(): void {
+    clearInterval(this.#waiting);
   }
 
   #paint(style: Parameters<typeof styleText>[0], text: string): string {

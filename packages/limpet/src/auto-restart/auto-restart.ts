@@ -45,14 +45,14 @@ export class AutoRestart {
     const what = `${step.node} uses ${Math.round(step.bytes / mib)} MiB, more than --max-memory ${most}`;
     if (step.kind === 'spare') {
       const since = `${Math.round(step.sinceMs / 1_000)} s`;
-      this.#say(`${what}, ${since} after it was restarted for that: it is left alone, the app needs more`);
+      this.#say(`${what}, ${since} after its last restart for memory: it keeps running; raise the limit`);
       return;
     }
-    this.#say(`${what}: it is drained and started anew`);
+    this.#say(`${what}: it is drained and restarted`);
     try {
       this.#cluster.operations.restart(step.node);
     } catch (error) {
-      this.#say(`${step.node} goes on: ${error instanceof Error ? error.message : String(error)}`);
+      this.#say(`${step.node} was not restarted: ${error instanceof Error ? error.message : String(error)}`);
     }
   }
 

@@ -56,7 +56,7 @@ export class AppWatch {
     const [first] = this.#broken;
     if (first !== undefined) {
       const why = errors[looked.indexOf(first)];
-      say(`${relative(this.#folder, first)} does not parse, the nodes go on with what they run: ${why}`);
+      say(`${relative(this.#folder, first)} does not parse, so the nodes keep running the old code: ${why}`);
       return;
     }
     try {
@@ -66,7 +66,7 @@ export class AppWatch {
       say(`${what} changed: the nodes are restarted, one after the other`);
       cluster.operations.restart(null);
     } catch (error) {
-      say(`the change is not taken: ${error instanceof Error ? error.message : String(error)}`);
+      say(`the change was not applied: ${error instanceof Error ? error.message : String(error)}`);
     }
   }
 }

@@ -34,6 +34,8 @@ export interface Command {
   readonly words: readonly [number, number];
   readonly wordName: string;
   readonly options: readonly OptionName[];
+  /** The options that `--help` shows. `--help all` shows the others, too. */
+  readonly commonOptions?: readonly OptionName[];
   readonly flags: readonly CommandFlag[];
   readonly examples: readonly (readonly [string, string])[];
   run(call: Invocation): Promise<ExitCode>;
@@ -45,21 +47,6 @@ export const jsonFlag: CommandFlag = {
   placeholder: '',
   means: 'JSON instead of text.',
 };
-
-/** A command that takes longer than this says what it waits for. */
-const timeoutMs = 1_000;
-
-/** Awaits `work`. On a terminal it prints `what` if that takes longer than a second. */
-export async function waitFor<T>({ screen }: Invocation, what: string, work: Promise<T>): Promise<T> {
-  const timer = setTimeout(() => {
-    if (screen.isTerminal) screen.err('', screen.paint('dim', `waiting for ${what} …`));
-  }, timeoutMs);
-  try {
-    return await work;
-  } finally {
-    clearTimeout(timer);
-  }
-}
 
 /** Options of the commands that only talk to a running cluster. */
 export const clientOptions: readonly OptionName[] = ['runDir', 'config'];

@@ -12,7 +12,7 @@ export async function readTarget(call: Invocation): Promise<string> {
   if (findUpstream(status, word) !== null) return word;
   const names = status.pools.flatMap(({ name: pool, upstreams }) => upstreams.map(({ name }) => `${pool}/${name}`));
   const others = names.length === 0 ? '' : `, and upstreams ${names.join(', ')}`;
-  throw new LimpetError('LIMPET_USAGE', { problem: `"${word}" is no node: nodes are called n1, n2, …${others}` });
+  throw new LimpetError('LIMPET_USAGE', { problem: `"${word}" is not a node: nodes are called n1, n2, …${others}` });
 }
 
 /** Returns null for an unknown name or a node's name: nodes take precedence, as in the supervisor. */

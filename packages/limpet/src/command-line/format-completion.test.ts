@@ -10,21 +10,24 @@ const folder = mkdtempSync(join(tmpdir(), 'limpet-completion-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 /** What a real bash offers for the last word of the line. */
-function complete(...line: readonly string[]): readonly string[] {
+function completeLine(...line: readonly string[]): readonly string[] {
   const script = [
-    ...formatCompletion(commands),
+    '_other() { COMPREPLY=(other); }; complete -F _other npx',
+    ...formatCompletion(commands, 'bash'),
     'COMP_WORDS=("$@")',
     'COMP_CWORD=$(($# - 1))',
     '_limpet',
     'printf "%s\\n" "$' + '{COMPREPLY[@]}"',
   ].join('\n');
-  const { stdout, stderr } = spawnSync('bash', ['-c', script, 'bash', 'limpet', ...line], {
+  const { stdout, stderr } = spawnSync('bash', ['-c', script, 'bash', ...line], {
     cwd: folder,
     encoding: 'utf8',
   });
   expect(stderr).toBe('');
   return stdout.split('\n').filter(Boolean);
 }
+
+const complete = (...line: readonly string[]) => completeLine('limpet', ...line);
 
 test('completion: a command, an option, a value: what begins like it', () => {
   expect(complete('st')).toEqual(['start', 'status', 'stop']);
@@ -35,10 +38,21 @@ test('completion: a command, an option, a value: what begins like it', () => {
   expect(complete('start', 'app')).toEqual([]);
 });
 
-test('completion: a node: those of the cluster in this folder', () => {
+test('completion: npx: limpet is completed, and other commands keep their completion', () => {
+  expect(completeLine('npx', '--yes', 'limpet', 'dra')).toEqual(['drain']);
+  expect(completeLine('npx', 'vitest', 'dra')).toEqual(['other']);
+});
+
+test('completion: a node: only those whose process lives; for undrain, the drained ones', () => {
   expect(complete('kill', 'n')).toEqual([]);
-  mkdirSync(join(folder, '.limpet/logs'), { recursive: true });
-  for (const name of ['b1', 'n1', 'n2', 'supervisor']) writeFileSync(join(folder, `.limpet/logs/${name}.log`), '');
-  expect(complete('drain', 'n')).toEqual(['n1', 'n2']);
-  expect(complete('curl', '')).toEqual(['n1', 'n2']);
+  mkdirSync(join(folder, '.limpet'));
+  const pids = { b1: process.pid, n1: process.pid, n2: spawnSync('true').pid, n12: process.pid };
+  const processes = Object.entries(pids).map(([name, pid]) => ({ name, incarnation: 1, pid }));
+  writeFileSync(join(folder, '.limpet/processes.json'), `${JSON.stringify({ processes })}\n`);
+  writeFileSync(join(folder, '.limpet/wishes.json'), `${JSON.stringify({ drained: ['n3', 'n4'] })}\n`);
+  expect(complete('drain', 'n')).toEqual(['n1', 'n12']);
+  expect(complete('curl', '')).toEqual(['n1', 'n12']);
+  expect(complete('undrain', '')).toEqual(['n3', 'n4']);
+  expect(complete('kill', '--run-dir', 'elsewhere', '')).toEqual([]);
+  expect(complete('kill', '--signal', '')).toEqual([]);
 });

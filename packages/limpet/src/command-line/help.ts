@@ -1,86 +1,89 @@
 import { environmentOf, flagOf, type OptionName, options } from '../options/options.ts';
+import { wrap } from '../terminal/fit-lines.ts';
 import type { Command } from './command.ts';
 
-const widthMax = 100;
-const indent = 28;
-const nameWidth = 10;
+/** Help that goes to a pipe, such as a pager, fits the usual terminal. */
+const widthFor = (columns: number): number => (Number.isFinite(columns) ? Math.min(columns, 100) : 80);
 
-export function formatHelp(commands: readonly Command[], version: string): string {
-  const lines = commands.map((one) => `  limpet ${one.name.padEnd(nameWidth)} ${one.summary}`);
+type HelpEntry = readonly [title: string, ...paragraphs: string[]];
+
+export function formatHelp(commands: readonly Command[], version: string, columns: number): string {
+  const width = widthFor(columns);
   return [
-    `limpet ${version}: sessions that come back to the process that holds them, and survive kill -9`,
+    ...wrap(`limpet ${version}: sticky sessions for Node that survive kill -9`, width),
     '',
-    ...lines,
+    ...commands.flatMap(({ name, summary }) => formatEntry([`limpet ${name}`, summary], 21, width)),
     '',
-    '  limpet <command> --help   shows its options and examples',
-    '  limpet --version',
-    '',
-    'Most used: limpet start app.js, and in another terminal: limpet status, limpet kill n2, limpet stop.',
+    ...wrap('limpet <command> -h shows options and examples, limpet --version the version.', width, 0),
+    ...wrap(
+      'Begin with limpet start app.js, and in another terminal: limpet status, limpet kill n2, limpet stop.',
+      width,
+      0,
+    ),
     '',
   ].join('\n');
 }
 
-export function formatCommandHelp(command: Command): string {
-  const own = command.flags.map((one) => entry(`${one.flag} ${one.placeholder}`.trim(), [one.means]));
-  const fromTable = command.options.map((name) => formatOption(name));
+const precedence =
+  'A flag overrides the environment variable (in brackets), which overrides the configuration file (limpet.config.yaml, .json or .mjs; keys like adminPort), which overrides a --preset.';
+
+export function formatCommandHelp(command: Command, { columns = 80, all = false } = {}): string {
+  const width = widthFor(columns);
+  const common = all ? undefined : command.commonOptions;
+  const entries: readonly HelpEntry[] = [
+    ...command.flags.map(({ flag, placeholder, means }): HelpEntry => [`${flag} ${placeholder}`, means]),
+    ...(common?.map(summarizeOption) ?? command.options.map(describeOption)),
+    ['-h, --help', 'Shows this text.'],
+    ...(common === undefined ? [] : [['--help all', `Shows all ${command.options.length} options in full.`] as const]),
+  ];
   return [
-    `limpet ${command.usage}`,
+    ...wrap(`limpet ${command.usage}`, width),
     '',
-    ...wrap(command.about, 2),
+    ...wrap(`  ${command.about}`, width, 0),
     '',
     'Options',
-    ...own,
-    ...fromTable,
-    entry('--help', ['This text.']),
+    ...entries.flatMap((entry) => formatEntry(entry, width < 72 ? 6 : 28, width)),
     '',
-    ...(command.options.length > 2
-      ? [
-          'Options come from the command line, else from the environment (the name in brackets), else from the',
-          'configuration file (limpet.config.yaml, .json or .mjs; keys like adminPort), else from a --preset,',
-          'else they have their default.',
-          '',
-        ]
-      : []),
+    ...(common === undefined && command.options.length > 2 ? [...wrap(precedence, width, 0), ''] : []),
     'Examples',
-    ...command.examples.flatMap(([line, means]) => [`  ${line}`, `      ${means}`]),
+    // With the backslashes, a wrapped example can still be pasted into a shell.
+    ...command.examples.flatMap(([line, means]) => [
+      wrap(`  ${line}`, width - 2).join(' \\\n'),
+      ...wrap(`      ${means}`, width, 0),
+    ]),
     '',
-    'Exit codes: 0 success, 1 failure, 2 wrong usage.',
+    ...wrap('Exit codes: 0 success, 1 failure, 2 wrong usage.', width),
     '',
   ].join('\n');
 }
 
-function formatOption(name: OptionName): string {
+const titleOf = (name: OptionName): string => `${flagOf(name)} ${options[name].reader.placeholder}`;
+
+function summarizeOption(name: OptionName): HelpEntry {
+  const { reader, byDefault, means } = options[name];
+  return [titleOf(name), byDefault && !reader.isSwitch ? `${means} Default: ${byDefault}.` : means];
+}
+
+function describeOption(name: OptionName): HelpEntry {
   const { alias, reader, byDefault, means, effect } = options[name];
-  const unset = byDefault === null || byDefault === '';
   const facts = [
-    unset ? 'Default: not set' : `Default: ${byDefault}`,
+    `Default: ${byDefault || 'not set'}`,
     `allowed: ${reader.allowed}`,
     ...(reader.unit === null ? [] : [`unit: ${reader.unit}`]),
   ];
-  return entry(`${flagOf(name)} ${reader.placeholder}`.trim(), [
+  return [
+    titleOf(name),
     means,
     effect,
     `${facts.join('; ')} [${environmentOf(name)}]`,
     ...(alias === undefined ? [] : [`Alias: ${flagOf(alias)} [${environmentOf(alias)}]`]),
-  ]);
+  ];
 }
 
-function entry(head: string, paragraphs: readonly string[]): string {
-  const [first = '', ...more] = paragraphs.flatMap((one) => wrap(one, indent + 2));
-  const title = `  ${head}`;
-  const start = title.length < indent + 1 ? [title.padEnd(indent + 2) + first.trimStart()] : [title, first];
-  return [...start, ...more].join('\n');
-}
-
-function wrap(text: string, left: number): readonly string[] {
-  const lines: string[] = [];
-  let line = '';
-  for (const word of text.split(' ')) {
-    if (line !== '' && left + line.length + 1 + word.length > widthMax) {
-      lines.push(line);
-      line = '';
-    }
-    line = line === '' ? word : `${line} ${word}`;
-  }
-  return [...lines, line].map((one) => ' '.repeat(left) + one);
+function formatEntry([head, ...paragraphs]: HelpEntry, indent: number, width: number): readonly string[] {
+  const lines = paragraphs.flatMap((text) => wrap(text, width - indent, 0)).map((line) => ' '.repeat(indent) + line);
+  const title = `  ${head.trim()}`;
+  if (title.length + 2 > indent)
+    return [...wrap(title.length > width ? title.replaceAll('|', ' | ') : title, width), ...lines];
+  return lines.map((line, at) => (at === 0 ? title + line.slice(title.length) : line));
 }

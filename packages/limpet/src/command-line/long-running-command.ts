@@ -59,16 +59,16 @@ export function readNode(call: Invocation): string {
   const [word] = call.words;
   const node = word === undefined ? null : parseNodeId(word);
   if (word !== undefined && node === null) {
-    throw new LimpetError('LIMPET_USAGE', { problem: `"${word}" is no node: nodes are called n1, n2, …` });
+    throw new LimpetError('LIMPET_USAGE', { problem: `"${word}" is not a node: nodes are called n1, n2, …` });
   }
   return node ?? '';
 }
 
 /** `n2: 120 of 5,004 sessions to hand over, 4,800/s, about 1.2 s left`. */
 export function describeMove({ moving }: Status): string {
-  if (moving === null) return 'waiting for a quiet moment';
+  if (moving === null) return 'waiting for the cluster to settle';
   const { node, kind, left, total, perSecond, etaMs } = moving;
-  const what = kind === 'drain' ? 'to hand over' : 'to take in';
+  const what = kind === 'drain' ? 'to hand over' : 'to take over';
   const pace = perSecond === null || etaMs === null ? '' : `, ${perSecond}/s, about ${ms(etaMs)} left`;
   return `${node}: ${left} of ${total} sessions ${what}${pace}`;
 }
@@ -77,5 +77,5 @@ export function describeMove({ moving }: Status): string {
 export function describeLeaving(status: Status, node: string): string {
   const found = status.nodes.find(({ id }) => id === node);
   if (found === undefined || status.moving !== null || !found.leaving) return describeMove(status);
-  return `${node}: sessions are handed over, it finishes ${found.inFlight} requests`;
+  return `${node}: has handed over its sessions and is finishing ${found.inFlight} requests`;
 }

@@ -91,7 +91,7 @@ class ClusterRunner {
       await this.#cluster?.reload();
     } catch (error) {
       const why = error instanceof Error ? error.message : String(error);
-      this.#log.note(`the configuration is not taken, everything goes on as it was: ${why}`);
+      this.#log.note(`the reload failed, and the old configuration stays in effect: ${why}`);
     }
   }
 

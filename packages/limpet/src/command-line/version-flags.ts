@@ -38,4 +38,4 @@ export const readPercent = (call: Invocation, flag: string, byDefault: number): 
 
 /** Why the version was rolled back, or null. */
 export const recallOf = ({ lastRecall }: Status, name: string): string | null =>
-  lastRecall?.version === name ? `${name} was taken back: ${lastRecall.why}` : null;
+  lastRecall?.version === name ? `${name} was rolled back: ${lastRecall.why}` : null;

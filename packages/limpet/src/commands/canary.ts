@@ -36,7 +36,7 @@ async function start(call: Invocation, [file]: readonly string[]): Promise<ExitC
 
 async function share(call: Invocation, [version = '', percent = '']: readonly string[]): Promise<ExitCode> {
   const value = whole(0, 100).read(percent, call.folder);
-  if (value === undefined) throw usage(`"${percent}" is no share: ${whole(0, 100).allowed}`);
+  if (value === undefined) throw usage(`"${percent}" is not a valid share: ${whole(0, 100).allowed}`);
   await ask(call, 'share', { version, share: value });
   call.screen.out(`${version} gets ${value} % of the new users; its current users stay on it`);
   return 0;
@@ -46,14 +46,14 @@ async function recall(call: Invocation, [version = '']: readonly string[]): Prom
   const upstreams = await ask(call, 'recall', { version });
   if (Array.isArray(upstreams)) {
     const names = upstreams.join(' ');
-    call.screen.out(`${version} is taken back: nobody is sent to ${names} until limpet undrain`);
+    call.screen.out(`${version} is rolled back: Limpet sends no requests to ${names} until limpet undrain`);
     return 0;
   }
   return runToCompletion(call, {
     isDone: ({ versions }) => versions.every(({ name }) => name !== version),
     describe: ({ rollout }) =>
-      rollout === null ? `the nodes of ${version} end` : `its users go back to ${rollout.to}`,
-    done: `${version} is gone, its users are where they would be without it`,
+      rollout === null ? `stopping the nodes of ${version}` : `moving the users of ${version} back to ${rollout.to}`,
+    done: `${version} is removed, and its users have moved back`,
   });
 }
 
@@ -72,7 +72,7 @@ async function list(call: Invocation): Promise<ExitCode> {
   const lines = call.flags.has('--json')
     ? [JSON.stringify({ versions, rollout, exceptions, pools })]
     : [...(status.nodes.length === 0 ? [] : formatVersions(status)), ...status.pools.flatMap(formatPoolVersions)];
-  for (const line of lines) call.screen.out(line);
+  call.screen.lines(lines);
   return 0;
 }
 
@@ -121,7 +121,7 @@ export const canary: Command = {
     const [name = '', ...words] = call.words;
     const action = Object.hasOwn(actions, name) ? actions[name as keyof typeof actions] : undefined;
     if (action === undefined) throw usage(`limpet canary does not know "${name}": start, share, recall, link or list`);
-    if (words.length !== action.words) throw usage(`it is limpet canary ${action.usage}`);
+    if (words.length !== action.words) throw usage(`usage: limpet canary ${action.usage}`);
     return action.run(call, words);
   },
 };

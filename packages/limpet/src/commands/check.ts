@@ -1,6 +1,6 @@
 import { type Command, jsonFlag } from '../command-line/command.ts';
 import { findUnusedFlags } from '../options/find-unused-flags.ts';
-import { optionNames, type Settings } from '../options/options.ts';
+import { commonOptions, optionNames, type Settings } from '../options/options.ts';
 import { loadSettings, refuseProblems } from '../options/resolve-options.ts';
 import { findAppProblems, planPools } from '../options/upstreams/plan-pools.ts';
 import { poolOptionNames } from '../options/upstreams/pool-options.ts';
@@ -19,6 +19,7 @@ export const check: Command = {
   words: [0, 1],
   wordName: 'a file',
   options: optionNames,
+  commonOptions,
   flags: [jsonFlag],
   examples: [
     ['limpet check', 'the settings of this folder'],
@@ -45,7 +46,7 @@ export const check: Command = {
       ...poolParts(settings, parts),
     ];
     const rows = all.map(({ path, text, origin }) => [path.join('.'), text, origin ?? '']);
-    for (const line of formatTable(['setting', 'value', 'from'], rows)) call.screen.out(line);
+    call.screen.lines(formatTable(['setting', 'value', 'from'], rows));
     return 0;
   },
 };

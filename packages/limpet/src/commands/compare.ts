@@ -141,7 +141,7 @@ function readRows(written: string | null, problems: string[]): readonly RowName[
     if (name === undefined) {
       const near = didYouMean(word, rowNames);
       problems.push(
-        `--only names "${word}", which is no row${near === '' ? `: there are ${rowNames.join(', ')}` : near}`,
+        `--only names "${word}", which is not a row${near === '' ? `: there are ${rowNames.join(', ')}` : near}`,
       );
     }
     return name ?? [];

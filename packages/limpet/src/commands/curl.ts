@@ -28,7 +28,8 @@ export const curl: Command = {
   async run(call) {
     const problems = [...call.problems];
     const [, path = '/'] = call.words;
-    if (!/^\/[\x21-\x7e]*$/.test(path)) problems.push(`the path is ${path}: it begins with / and has no blanks`);
+    if (!/^\/[\x21-\x7e]*$/.test(path))
+      problems.push(`the path is ${path}: it must begin with / and contain no spaces`);
     const headers = readHeaders(call, problems);
     const data = call.flags.get('-d')?.[0];
     const body = data === undefined ? null : Buffer.from(data);
@@ -40,9 +41,10 @@ export const curl: Command = {
     const runDir = await findRunDir({ ...call, problems });
     const { requestNode } = await import('@limpet/supervisor');
     const answer = await requestNode(runDir, { node, method, path, headers, body });
+    call.screen.progress(null);
     if (call.flags.has('-i')) {
       call.screen.out(`HTTP/1.1 ${answer.message.statusCode} ${answer.message.statusMessage}`);
-      for (const [name, value] of answer.headers) call.screen.out(`${name}: ${value}`);
+      for (const [name, value] of answer.headers) call.screen.raw(`${name}: ${value}`);
       call.screen.out('');
     }
     // Files and pipes get the bytes unchanged.
@@ -64,7 +66,7 @@ function readHeaders(call: Invocation, problems: string[]): [string, string][] {
     if (name === '') problems.push(`-H is "${line}": a name, a colon and a value`);
     // These headers are reserved for balancers and workers.
     else if (name.toLowerCase().startsWith(internalPrefix))
-      problems.push(`-H names ${name}: those headers are the cluster's own`);
+      problems.push(`-H names ${name}: Limpet reserves this header`);
     else return [[name, value]];
     return [];
   });

@@ -51,8 +51,8 @@ export const deploy: Command = {
         if (rollout.moved === 0)
           return `${made.name} starts: ${made.nodes.filter((node) => ring.includes(node)).length} of ${made.nodes.length} nodes`;
         return rollout.moved < 100
-          ? `${rollout.moved} % of the users are on their way to ${made.name}`
-          : `the nodes of ${rollout.from} end`;
+          ? `${rollout.moved} % of the users are moving to ${made.name}`
+          : `stopping the nodes of ${rollout.from}`;
       },
       failure: (status) => recallOf(status, made.name),
       done: `${made.name} serves all users`,

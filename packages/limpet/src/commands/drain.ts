@@ -47,7 +47,7 @@ export const drain: Command = {
       },
       failure: (status) => {
         const mode = findUpstream(status, node)?.mode ?? status.nodes.find(({ id }) => id === node)?.mode;
-        return mode === 'ready' || mode === 'serve' ? `${node} was taken back by another command` : null;
+        return mode === 'ready' || mode === 'serve' ? `another command has cancelled the drain of ${node}` : null;
       },
       done: (status) => (findUpstream(status, node) === null ? `${node} is drained and down` : `${node} is drained`),
     });

@@ -145,7 +145,7 @@ export const drill: Command = {
       faults,
       unmade:
         heap.kind === 'unlimited'
-          ? `memory: not made, as it would fill the machine: give the workers a limit, --node-args "${heapFlag}=256"`
+          ? `memory: skipped, because it would fill the machine: give the workers a limit, --node-args "${heapFlag}=256"`
           : null,
       flags: [
         ...passOn(call, passedOn),
@@ -210,7 +210,8 @@ function readKinds(written: string | null, problems: string[]): readonly FaultKi
   if (written === null) return faultKinds.filter((kind) => kind !== 'double');
   return written.split(',').flatMap((word) => {
     const kind = faultKinds.find((one) => one === word.trim());
-    if (kind === undefined) problems.push(`--only names "${word}", which is no fault${didYouMean(word, faultKinds)}`);
+    if (kind === undefined)
+      problems.push(`--only names "${word}", which is not a known fault${didYouMean(word, faultKinds)}`);
     return kind ?? [];
   });
 }

@@ -1,14 +1,7 @@
 import { constants } from 'node:os';
 import { didYouMean, parseNodeId } from '@limpet/core';
 import type { DeathReport } from '@limpet/supervisor';
-import {
-  type Command,
-  clientOptions,
-  findRunDir,
-  type Invocation,
-  jsonFlag,
-  waitFor,
-} from '../command-line/command.ts';
+import { type Command, clientOptions, findRunDir, type Invocation, jsonFlag } from '../command-line/command.ts';
 import { formatKill } from '../output/format-death.ts';
 
 export const kill: Command = {
@@ -32,14 +25,14 @@ export const kill: Command = {
     const wrong = [...call.problems];
     const [word] = call.words;
     const node = word === undefined ? null : parseNodeId(word);
-    if (word !== undefined && node === null) wrong.push(`"${word}" is no node: nodes are called n1, n2, …`);
+    if (word !== undefined && node === null) wrong.push(`"${word}" is not a node: nodes are called n1, n2, …`);
     const signal = readSignal(call, wrong);
     const runDir = await findRunDir({ ...call, problems: wrong });
     const { askCluster } = await import('@limpet/supervisor');
-    const asked = askCluster(runDir, 'kill', { node, signal });
-    const report = (await waitFor(call, `${node} to come back and for the takeover`, asked)) as DeathReport;
+    call.screen.progress(`waiting for the failover and the restart of ${node}`);
+    const report = (await askCluster(runDir, 'kill', { node, signal })) as DeathReport;
     if (call.flags.has('--json')) call.screen.out(JSON.stringify(report));
-    else for (const line of formatKill(report)) call.screen.out(line);
+    else call.screen.lines(formatKill(report));
     return 0;
   },
 };
@@ -49,6 +42,6 @@ function readSignal(call: Invocation, problems: string[]): string {
   const written = call.flags.get('--signal')?.[0] ?? 'KILL';
   const name = `SIG${written.toUpperCase().replace(/^SIG/, '')}`;
   const known = Object.keys(constants.signals);
-  if (!known.includes(name)) problems.push(`--signal is ${written}, which is no signal${didYouMean(name, known)}`);
+  if (!known.includes(name)) problems.push(`--signal is ${written}, which is not a signal${didYouMean(name, known)}`);
   return name;
 }

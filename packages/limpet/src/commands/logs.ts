@@ -1,6 +1,6 @@
 import { didYouMean, LimpetError } from '@limpet/core';
-import { type Command, clientOptions, findRunDir, type Invocation } from '../command-line/command.ts';
-import { formatOutput } from '../output/cluster-log.ts';
+import { type Command, clientOptions, findRunDir, type Invocation, jsonFlag } from '../command-line/command.ts';
+import { formatOutputEntry, type OutputEntry, parseJsonLine, parseOutputEntry } from '../output/log-entries.ts';
 
 /** Polling interval for `-f`. */
 const lookMs = 100;
@@ -9,16 +9,18 @@ const linesMax = 10_000;
 
 export const logs: Command = {
   name: 'logs',
-  usage: 'logs [node] [-f] [--lines <n>]',
+  usage: 'logs [node] [-f] [--lines <n>] [--raw] [--json]',
   summary: 'shows what the processes have written',
   about:
-    'Prints the last lines of each output file in the run directory, or of one: of a node (n2), a balancer (b1), or the access log (access). Works with the cluster stopped, too.',
+    'Prints the last lines of each output file in the run directory, or of one: of a node (n2), a balancer (b1), or the access log (access). Lines have a time and a level, and are sorted by time. The command also works when the cluster is stopped.',
   words: [0, 1],
   wordName: 'a node',
   options: clientOptions,
   flags: [
     { flag: '-f', kind: 'switch', placeholder: '', means: 'Follows new output until Ctrl-C.' },
     { flag: '--lines', kind: 'value', placeholder: '<n>', means: `Lines of each file; ${linesUsual} unless given.` },
+    { flag: '--raw', kind: 'switch', placeholder: '', means: 'Leaves out time, level and name.' },
+    jsonFlag,
   ],
   examples: [
     ['limpet logs -f', 'everything, as it is written'],
@@ -29,21 +31,44 @@ export const logs: Command = {
     const lines = readLines(call);
     const runDir = await findRunDir(call);
     const { listLogs, OutputLogReader } = await import('@limpet/supervisor');
-    const names = choose(call.words[0], listLogs(runDir), runDir);
-    const files = names.map((name) => {
-      const isAlone = name === call.words[0];
-      const print = (line: string): void =>
-        isAlone ? call.screen.out(line) : call.screen.out('', formatOutput(name, line, call.screen));
-      return new OutputLogReader(runDir, name, lines, print);
-    });
+    const [wanted] = call.words;
+    const files = new Map<string, InstanceType<typeof OutputLogReader>>();
+    const pending: OutputEntry[] = [];
+    const open = (name: string, count: number): void => {
+      let last: OutputEntry | null = null;
+      const take = (line: string, at: number): void => {
+        last = parseOutputEntry(name, line, at, last);
+        pending.push(last);
+      };
+      files.set(name, new OutputLogReader(runDir, name, count, take));
+    };
+    const flush = (): void => {
+      for (const entry of pending.splice(0).sort((a, b) => a.at - b.at)) print(call, entry);
+    };
+    call.screen.progress(null);
+    for (const name of choose(wanted, listLogs(runDir), runDir)) open(name, lines);
     while (call.flags.has('-f')) {
+      flush();
       await new Promise((resolve) => setTimeout(resolve, lookMs));
-      for (const file of files) file.follow();
+      for (const file of files.values()) file.follow();
+      // A deploy or a scale-up adds files.
+      const present = wanted === undefined ? listLogs(runDir) : [];
+      for (const name of present) if (name !== 'access' && !files.has(name)) open(name, linesMax);
     }
-    for (const file of files) file.close();
+    for (const file of files.values()) file.close();
+    flush();
     return 0;
   },
 };
+
+function print({ words, flags, screen }: Invocation, entry: OutputEntry): void {
+  const { name, line, at, level } = entry;
+  // Programs read these lines, as in `limpet logs n1 | jq`.
+  const isData = name === 'access' || (words.length > 0 && !screen.isTerminal && parseJsonLine(line) !== null);
+  if (flags.has('--json')) screen.raw(JSON.stringify({ time: new Date(at), level, node: name, line }));
+  else if (flags.has('--raw') || isData) screen.raw(line);
+  else screen.out('', formatOutputEntry(entry, screen));
+}
 
 function readLines({ flags, problems }: Invocation): number {
   const text = flags.get('--lines')?.[0] ?? String(linesUsual);
@@ -61,6 +86,6 @@ function choose(wanted: string | undefined, present: readonly string[], runDir: 
   if (present.length === 0) throw new LimpetError('LIMPET_NO_CLUSTER', { dir: runDir });
   if (wanted === undefined) return present.filter((name) => name !== 'access');
   if (present.includes(wanted)) return [wanted];
-  const problem = `there is no output of "${wanted}"${didYouMean(wanted, present)}; there is that of ${present.join(', ')}`;
+  const problem = `there is no output of "${wanted}"${didYouMean(wanted, present)}; there are logs of ${present.join(', ')}`;
   throw new LimpetError('LIMPET_USAGE', { problem });
 }

@@ -1,5 +1,7 @@
+import type { Status } from '@limpet/supervisor';
 import { type Command, clientOptions, findRunDir, jsonFlag } from '../command-line/command.ts';
 import { readNode } from '../command-line/long-running-command.ts';
+import { formatPause } from '../output/format-pause.ts';
 
 export const pause: Command = {
   name: 'pause',
@@ -16,9 +18,11 @@ export const pause: Command = {
     const node = readNode(call);
     const runDir = await findRunDir(call);
     const { askCluster } = await import('@limpet/supervisor');
+    const before = (await askCluster(runDir, 'status', null)) as Status;
+    const message = formatPause(node, before);
     await askCluster(runDir, 'pause', { node });
-    if (call.flags.has('--json')) call.screen.out(JSON.stringify({ node, done: 'pause' }));
-    else call.screen.out(`${node} is paused`);
+    if (call.flags.has('--json')) call.screen.out(JSON.stringify({ node, done: 'pause', message }));
+    else call.screen.out(message);
     return 0;
   },
 };

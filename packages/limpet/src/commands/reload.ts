@@ -21,7 +21,7 @@ export const reload: Command = {
     const { askCluster } = await import('@limpet/supervisor');
     const differences = (await askCluster(runDir, 'reload', null)) as readonly OptionDifference[];
     if (call.flags.has('--json')) call.screen.out(JSON.stringify({ differences }));
-    else for (const line of formatReload(differences)) call.screen.out(line);
+    else call.screen.lines(formatReload(differences));
     return 0;
   },
 };

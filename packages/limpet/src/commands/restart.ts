@@ -34,7 +34,7 @@ export const restart: Command = {
         const failed = nodes.find(({ id, givenUp }) => givenUp && (node === null || id === node));
         return failed === undefined ? null : `${failed.id} stays down: ${failed.reason}`;
       },
-      done: node === null ? 'all nodes were started anew' : `${node} was started anew`,
+      done: node === null ? 'all nodes were restarted' : `${node} was restarted`,
     });
   },
 };

@@ -20,7 +20,7 @@ export const scale: Command = {
     const [word = ''] = call.words;
     const nodes = /^[1-9]\d{0,2}$/.test(word) ? Number(word) : 0;
     if (nodes < 1 || nodes > 256) {
-      throw new LimpetError('LIMPET_USAGE', { problem: `"${word}" is no number of nodes: 1 to 256` });
+      throw new LimpetError('LIMPET_USAGE', { problem: `"${word}" is not a valid number of nodes: 1 to 256` });
     }
     return runToCompletion(call, {
       question: 'scale',

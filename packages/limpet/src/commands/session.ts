@@ -31,7 +31,7 @@ export const session: Command = {
     }
     const name = await readSecretArgument(call);
     const { id: _, ...found } = (await askCluster(runDir, 'find', { name })) as FollowedSession;
-    for (const line of isJson ? [JSON.stringify(found)] : formatSession(found)) call.screen.out(line);
+    call.screen.lines(isJson ? [JSON.stringify(found)] : formatSession(found));
     return 0;
   },
 };
@@ -42,7 +42,7 @@ export function formatSession(found: Omit<FollowedSession, 'id'>): readonly stri
   const buddy = buddies.length === 0 ? 'it has no buddy' : `buddy ${buddies.join(' ')}`;
   return [
     `session ${hash} is on ${primary}, ${buddy}`,
-    `begun ${ago(createdAt)}, changed ${count(version, 'time')}, ${formatBytes(bytes)} bytes`,
+    `created ${ago(createdAt)}, changed ${count(version, 'time')}, ${formatBytes(bytes)} bytes`,
     ...attributes.map(([name, size]) => `  ${name} ${formatBytes(size)}`),
   ];
 }

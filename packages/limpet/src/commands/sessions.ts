@@ -33,15 +33,13 @@ export const sessions: Command = {
     const log = formatSessionLog(sessionLog);
     if (call.flags.has('--top')) {
       const found = (await askCluster(runDir, 'sessions', { ids: call.flags.has('--ids') })) as HeaviestResult;
-      for (const line of asJson ? [JSON.stringify({ ...found, sessionLog })] : [...formatHeaviest(found), ...log])
-        call.screen.out(line);
+      call.screen.lines(asJson ? [JSON.stringify({ ...found, sessionLog })] : [...formatHeaviest(found), ...log]);
       return 0;
     }
     const shown = nodes.map(({ id, sessions, bytes, memoryBytes, sessionShare }) => ({
       ...{ id, sessions, bytes, memoryBytes, sessionShare },
     }));
-    for (const line of asJson ? [JSON.stringify({ nodes: shown, sessionLog })] : [...formatSessions(shown), ...log])
-      call.screen.out(line);
+    call.screen.lines(asJson ? [JSON.stringify({ nodes: shown, sessionLog })] : [...formatSessions(shown), ...log]);
     return 0;
   },
 };

@@ -7,7 +7,7 @@ import { type ClusterCalls, runCluster } from '../command-line/run-cluster.ts';
 import { takeEndpoint } from '../drill/endpoint.ts';
 import { readEnvFiles } from '../options/env-file.ts';
 import { findUnusedFlags } from '../options/find-unused-flags.ts';
-import { optionNames, type Settings } from '../options/options.ts';
+import { commonOptions, optionNames, type Settings } from '../options/options.ts';
 import { loadSettings, refuseProblems } from '../options/resolve-options.ts';
 import { findAppProblems, planPools } from '../options/upstreams/plan-pools.ts';
 import { type ClusterLog, openPrettyLog, type StartFacts } from '../output/cluster-log.ts';
@@ -27,6 +27,7 @@ export const start: Command = {
   words: [0, 1],
   wordName: 'a file',
   options: optionNames,
+  commonOptions,
   flags: [],
   examples: [
     ['limpet start app.mjs', 'four nodes on http://127.0.0.1:8080'],
@@ -43,6 +44,7 @@ export const start: Command = {
     const endpoint = takeEndpoint(process.env);
     const planner = await openPlanner(wanted, { args: call.rest, folder: call.folder, drillEndpoint: endpoint });
     const log = await openLog(call, wanted, ownInstallation().version);
+    call.screen.progress('preparing the run directory and loading saved sessions');
     if (planner.note !== null) log.note(planner.note);
     return await startAndWait(call, wanted, planner, log);
   },
@@ -79,7 +81,14 @@ async function startAndWait(
   };
   const calls: ClusterCalls = {
     app: wanted.app?.file ?? '',
-    start: (onEvent, signal) => startCluster(planner.plan(wanted), onEvent, signal, readAgain),
+    start(onEvent, signal) {
+      const see: typeof onEvent = (event) => {
+        // From its first event on, the log owns the terminal.
+        call.screen.progress(null);
+        onEvent(event);
+      };
+      return startCluster(planner.plan(wanted), see, signal, readAgain).finally(() => call.screen.progress(null));
+    },
     attend(cluster, say) {
       if (wanted.app === null) return;
       autoRestart = new AutoRestart(cluster, wanted.app.file, say);

@@ -9,7 +9,7 @@ export const status: Command = {
   usage: 'status [options]',
   summary: 'shows nodes, sessions, balancers and addresses',
   about:
-    "Shows the view, the addresses, and each node's process, number of starts, health, mode, and sessions as primary and as buddy. If the supervisor is gone, it lists the remaining processes and exits 1.",
+    "Shows the addresses, each node's status, uptime, restarts, CPU, memory and sessions, and limits that have refused requests. If the supervisor is gone, it lists the remaining processes and exits 1.",
   words: [0, 0],
   wordName: '',
   options: clientOptions,
@@ -26,7 +26,7 @@ export const status: Command = {
       if (call.flags.has('--json')) call.screen.out(JSON.stringify(found));
       else {
         const url = call.screen.isTerminal ? signedUrl(runDir, found.admin.url) : found.admin.url;
-        for (const line of formatStatus({ ...found, admin: { url } })) call.screen.out(line);
+        call.screen.lines(formatStatus({ ...found, admin: { url } }));
       }
       return 0;
     } catch (error) {
@@ -35,7 +35,7 @@ export const status: Command = {
       const left = describeUnsupervised(runDir);
       if (call.flags.has('--json')) call.screen.out(JSON.stringify({ ...left, error: { code, message } }));
       else {
-        for (const line of formatUnsupervised(left)) call.screen.out(line);
+        call.screen.lines(formatUnsupervised(left));
         call.screen.err('', formatError(error, call.screen));
       }
       return 1;

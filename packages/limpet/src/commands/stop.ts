@@ -1,13 +1,6 @@
 import { LimpetError } from '@limpet/core';
 import type { ClusterEvent, SaveOutcome } from '@limpet/supervisor';
-import {
-  type Command,
-  clientOptions,
-  findRunDir,
-  type Invocation,
-  jsonFlag,
-  waitFor,
-} from '../command-line/command.ts';
+import { type Command, clientOptions, findRunDir, type Invocation, jsonFlag } from '../command-line/command.ts';
 import { count } from '../output/format-banner.ts';
 import { formatPersistence, formatSavedIn } from '../output/format-persistence.ts';
 
@@ -31,12 +24,8 @@ export const stop: Command = {
     let orphans: readonly { readonly name: string; readonly pid: number }[] = [];
     let saved: SaveOutcome | null = null;
     try {
-      const stopped = askCluster(runDir, 'stop', null) as Promise<SaveOutcome | null>;
-      saved = await waitFor(
-        call,
-        'the requests that run, the sessions to be saved, and the end of all processes',
-        stopped,
-      );
+      call.screen.progress('finishing requests and saving sessions');
+      saved = (await askCluster(runDir, 'stop', null)) as SaveOutcome | null;
     } catch (error) {
       const isGone = error instanceof LimpetError && ['LIMPET_NO_CLUSTER', 'LIMPET_UNSUPERVISED'].includes(error.code);
       if (!isGone) throw error;
@@ -69,4 +58,4 @@ function report(
 }
 
 const formatOrphans = (orphans: readonly { readonly name: string }[]): string =>
-  `the supervisor was gone; ended what it had left: ${orphans.map(({ name }) => name).join(', ')}`;
+  `the supervisor was gone; stopped its remaining processes: ${orphans.map(({ name }) => name).join(', ')}`;

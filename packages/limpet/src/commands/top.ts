@@ -37,6 +37,7 @@ export const top: Command = {
         problem: 'limpet top needs a terminal; limpet status --json is for programs',
       });
     }
+    call.screen.progress(null);
     await new Top(ask, first, call.screen).run();
     return 0;
   },
@@ -145,14 +146,14 @@ class Top {
     const held = count(sessions.primary, 'session');
     switch (key) {
       case 'k':
-        return { question: 'kill', words: `kill -9 ${id}? The buddies go on with its ${held}.` };
+        return { question: 'kill', words: `kill -9 ${id}? The buddies take over its ${held}.` };
       case 'p':
         return paused
-          ? { question: 'resume', words: `let ${id} go on?` }
-          : { question: 'pause', words: `stop ${id} where it stands? Its ${held} wait until it is killed for that.` };
+          ? { question: 'resume', words: `resume ${id}?` }
+          : { question: 'pause', words: `pause ${id}? Its ${held} wait until it is resumed or killed as hung.` };
       case 'd':
         return mode === 'drain'
-          ? { question: 'undrain', words: `take ${id} in again?` }
+          ? { question: 'undrain', words: `return ${id} to service?` }
           : { question: 'drain', words: `drain ${id}? Its ${held} are handed over, then it ends.` };
       case 'r':
         return { question: 'restart', words: `restart ${id}? Its ${held} are handed over first.` };

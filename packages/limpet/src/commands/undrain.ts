@@ -27,7 +27,7 @@ export const undrain: Command = {
         const found = nodes.find(({ id }) => id === node);
         return found?.givenUp ? `${node} stays down: ${found.reason}` : null;
       },
-      done: (status) => (findUpstream(status, node) === null ? `${node} is in the ring` : `${node} takes part again`),
+      done: (status) => (findUpstream(status, node) === null ? `${node} is in the ring` : `${node} is back in service`),
     });
   },
 };

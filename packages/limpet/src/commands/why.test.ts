@@ -18,21 +18,21 @@ test('why: who has it, its buddy, how old it is', () => {
   expect(formatWhy(answer)).toEqual([
     'session 629011ec, signed by this cluster, ranked in view 9.1',
     'rank  node',
-    '1     n3    its home: answers for the session',
-    '2     n1    follows the log: goes on with it when n3 dies',
+    '1     n3    primary: serves the session',
+    '2     n1    buddy: takes over if n3 dies',
     '3     n2    not in the ring',
-    'begun 3 h ago, changed 3 times, 1,010 bytes',
+    'created 3 h ago, changed 3 times, 1,010 bytes',
   ]);
 });
 
 test('why: what has brought it there beside the hash', () => {
   const lineFor = (reason: WhyResult['reason']) => formatWhy({ ...answer, reason }).at(-2);
   expect(lineFor({ kind: 'put', place: 'n3', since: Date.now() - 90_000 })).toBe(
-    'its user was put on n3 1 min ago, by limpet move, a link or --rebalance',
+    'its user was moved to n3 1 min ago, by limpet move, a link or --rebalance',
   );
-  expect(lineFor({ kind: 'version', name: 'v2' })).toBe('it was begun in v2, and stays there');
+  expect(lineFor({ kind: 'version', name: 'v2' })).toBe('the session was created in v2, and stays there');
   expect(lineFor({ kind: 'rollout', from: 'v1', to: 'v2' })).toBe(
-    'the users of v1 are on their way to v2, and this one has gone',
+    'the users of v1 are moving to v2, and this user has moved',
   );
 });
 
@@ -40,7 +40,7 @@ test('session: where it is and what is in it, without a value', () => {
   const found = { hash: '629011ec', primary: 'n3', buddies: ['n1'], version: 1, createdAt: Date.now(), bytes: 90_015 };
   expect(formatSession({ ...found, attributes: [['cart', 90_010]] })).toEqual([
     'session 629011ec is on n3, buddy n1',
-    'begun 0 s ago, changed 1 time, 90,015 bytes',
+    'created 0 s ago, changed 1 time, 90,015 bytes',
     '  cart 90,010',
   ]);
 });

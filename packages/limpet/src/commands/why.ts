@@ -25,7 +25,7 @@ export const why: Command = {
     const { askCluster } = await import('@limpet/supervisor');
     const id = await readSecretArgument(call);
     const found = (await askCluster(runDir, 'why', { id })) as WhyResult;
-    for (const line of call.flags.has('--json') ? [JSON.stringify(found)] : formatWhy(found)) call.screen.out(line);
+    call.screen.lines(call.flags.has('--json') ? [JSON.stringify(found)] : formatWhy(found));
     return 0;
   },
 };
@@ -36,8 +36,8 @@ export function formatWhy({ hash, secret, secrets, view, ranks, primary, held, r
   const where = view === null ? 'there is no view yet' : `ranked in view ${view.term}.${view.number}`;
   const home = ranks[0]?.node ?? null;
   const words = {
-    primary: home === primary ? 'its home: answers for the session' : `answers for it while ${home} is not in the ring`,
-    buddy: `follows the log: goes on with it when ${primary} dies`,
+    primary: home === primary ? 'primary: serves the session' : `primary while ${home} is not in the ring`,
+    buddy: `buddy: takes over if ${primary} dies`,
     spare: '',
     absent: 'not in the ring',
   };
@@ -49,18 +49,18 @@ export function formatWhy({ hash, secret, secrets, view, ranks, primary, held, r
     ),
     ...(reason === null ? [] : [formatReason(reason)]),
     held === null
-      ? 'no node holds anything of it: nothing was written under it yet, or it has ended'
-      : `begun ${ago(held.createdAt)}, changed ${count(held.version, 'time')}, ${formatBytes(held.bytes)} bytes`,
+      ? 'no node has this session: it has no data yet, or it has ended'
+      : `created ${ago(held.createdAt)}, changed ${count(held.version, 'time')}, ${formatBytes(held.bytes)} bytes`,
   ];
 }
 
 function formatReason(reason: NonNullable<WhyResult['reason']>): string {
   switch (reason.kind) {
     case 'put':
-      return `its user was put on ${reason.place} ${ago(reason.since)}, by limpet move, a link or --rebalance`;
+      return `its user was moved to ${reason.place} ${ago(reason.since)}, by limpet move, a link or --rebalance`;
     case 'version':
-      return `it was begun in ${reason.name}, and stays there`;
+      return `the session was created in ${reason.name}, and stays there`;
     case 'rollout':
-      return `the users of ${reason.from} are on their way to ${reason.to}, and this one has gone`;
+      return `the users of ${reason.from} are moving to ${reason.to}, and this user has moved`;
   }
 }

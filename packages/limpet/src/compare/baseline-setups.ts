@@ -21,8 +21,7 @@ export interface BaselinePlan {
 
 /** The common alternatives to Limpet: nginx with express-session. */
 export function baselineSetups(plan: BaselinePlan): readonly BenchmarkSetup[] {
-  const own =
-    plan.app === null ? null : `${plan.app} has the sessions of Limpet; compare without a file shows this row`;
+  const own = plan.app === null ? null : `${plan.app} uses Limpet's sessions; compare without a file shows this row`;
   const nginx = missingProgram('nginx', '-v');
   return [
     {

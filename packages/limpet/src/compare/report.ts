@@ -60,17 +60,17 @@ function warnings(report: CompareReport): readonly string[] {
   return [
     ...(machine.loadBefore > machine.processors / 2
       ? [
-          `Other programs ran on the machine (load average ${machine.loadBefore.toFixed(1)} before the start): take no time here for what a quiet machine shows.`,
+          `Other programs ran on the machine (load average ${machine.loadBefore.toFixed(1)} before the start): these times are higher than on an idle machine.`,
         ]
       : []),
     ...(cold.length > 0
       ? [
-          `Too few requests came before the measurement for all JavaScript to be compiled, so these rows look dearer than they are: ${cold.map(({ name }) => name).join(', ')}. Limpet's balancer is JavaScript, nginx is not. Give --seconds more.`,
+          `Too few requests came before the measurement for all JavaScript to be compiled, so these rows look more expensive than they are: ${cold.map(({ name }) => name).join(', ')}. Limpet's balancer is JavaScript, nginx is not. Increase --seconds.`,
         ]
       : []),
     ...wrong.map(
       ({ name, killed }) =>
-        `${name}: ${killed?.wrong} answers were wrong in another way: doubled, somebody else's, or not to be checked.`,
+        `${name}: ${killed?.wrong} responses were wrong in another way: duplicated, from another user's session, or unverifiable.`,
     ),
     ...rows.flatMap(({ name, leftOut }) => (leftOut === null ? [] : [`Left out, ${name}: ${leftOut}.`])),
   ];

@@ -133,7 +133,7 @@ export class DrillCluster {
   lastWordOn(node: string): string {
     const lines = this.#log().split('\n').reverse();
     const line = lines.find((text) => text.includes('"event":"health"') && text.includes(`"node":"${node}"`));
-    return line === undefined ? 'nothing was said' : (JSON.parse(line) as { readonly msg: string }).msg;
+    return line === undefined ? 'no message was logged' : (JSON.parse(line) as { readonly msg: string }).msg;
   }
 
   #tail(): string {

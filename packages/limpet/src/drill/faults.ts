@@ -331,7 +331,7 @@ async function move(faultContext: FaultContext, status: Status): Promise<Injecte
   await faultContext.cluster.command(['move', cookie, '--to', target.id]);
   await visit.do({ kind: 'read' });
   if (visit.by !== addressOf(target)) {
-    throw new LimpetError('LIMPET_DRILL', { why: `a user was put on ${target.id}, but ${visit.by} answered` });
+    throw new LimpetError('LIMPET_DRILL', { why: `a user was moved to ${target.id}, but ${visit.by} answered` });
   }
   await visit.logout();
   return { victims: [], gone: [], outage: null, signalAt: null, otherKills: 0 };

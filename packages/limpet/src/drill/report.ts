@@ -29,16 +29,16 @@ const countRows = (report: DrillReport): readonly TableRow[] => [
   ['answers checked', whole(report.checked)],
   ['sessions made', whole(report.sessions.made)],
   ['of these signed out and seen to be gone', whole(report.sessions.ended)],
-  ['of these left to end by themselves', whole(report.sessions.left)],
+  ['of these left to expire', whole(report.sessions.left)],
   ['sessions alive at most', whole(report.sessions.aliveMost)],
   ['the same after a fault, as the cluster counts', whole(report.sessions.countedMost)],
-  [`alive or remembered as ended, at most (bound ${whole(report.sessions.heldMax)})`, whole(report.sessions.heldMost)],
-  ['writes of unknown end', whole(report.unknown)],
+  [`sessions and tombstones, at most (bound ${whole(report.sessions.heldMax)})`, whole(report.sessions.heldMost)],
+  ['writes with unknown outcome', whole(report.unknown)],
   ['writes that ran without an answer', whole(report.executed)],
   ['writes refused as not executed', whole(report.refused)],
-  ['exchanges that ended with a balancer', whole(report.cutByBalancer)],
+  ['requests cut off by a balancer kill', whole(report.cutByBalancer)],
   ['GETs that met two deaths at once: 502', whole(report.metTwoDeaths)],
-  ['GETs told to come back: 503, Retry-After', whole(report.cameBack)],
+  ['GETs asked to retry: 503, Retry-After', whole(report.cameBack)],
 ];
 
 const faultRows = (report: DrillReport): readonly TableRow[] =>

@@ -101,7 +101,8 @@ export async function runDrill(plan: DrillPlan, watcher: DrillObserver, signal: 
         killsOf() >= (plan.kills ?? Number.POSITIVE_INFINITY) && counters.requests >= plan.requests;
       while (!signal.aborted && secondsOf() < plan.seconds && !isDone()) {
         const kind = random.weighed(weights);
-        if (kind === null) throw new LimpetError('LIMPET_DRILL', { why: 'none of the faults asked for can be made' });
+        if (kind === null)
+          throw new LimpetError('LIMPET_DRILL', { why: 'none of the requested faults can be injected' });
         const record = await injectFault(kind, faultContext);
         faults.push(record);
         watcher.progress({ counters, kills: killsOf(), seconds: secondsOf() }, record);
@@ -113,7 +114,7 @@ export async function runDrill(plan: DrillPlan, watcher: DrillObserver, signal: 
     }
     await load.end();
     client.close();
-    if (missing.length > 0) counters.note(`not made, for want of the command: ${missing.join(', ')}`);
+    if (missing.length > 0) counters.note(`skipped, because the command is missing: ${missing.join(', ')}`);
     const most = countedMax(faults);
     if (most > registry.heldMax)
       counters.note(`the cluster has counted ${most} sessions, the drill keeps ${registry.heldMax} at most`);

@@ -131,7 +131,7 @@ export class DrillSession {
     const { registry, counters } = this.#context;
     this.#isOver = true;
     counters.undecided += 1;
-    counters.note(`${this.user} was not asked for ${Math.round((performance.now() - this.#usedAt) / 1_000)} s`);
+    counters.note(`${this.user} sent no request for ${Math.round((performance.now() - this.#usedAt) / 1_000)} s`);
     registry.isLeft(performance.now());
   }
 
@@ -195,7 +195,7 @@ export class DrillSession {
     const { counters, outages } = this.#context;
     if (operation.kind === 'read') {
       if (ending.kind !== 'answered')
-        countFailure(this.#context, this.#isOver ? 'read behind a sign-out' : 'read', reply);
+        countFailure(this.#context, this.#isOver ? 'read after a sign-out' : 'read', reply);
       return;
     }
     counters.wrote(ending);

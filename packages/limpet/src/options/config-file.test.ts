@@ -66,7 +66,7 @@ test('configuration file: YAML: what an object takes over from another one: its 
 test('configuration file: JSON: with comments; a key that is there twice: refused with its line', async () => {
   expect(await read('limpet.config.json', '\ufeff{ // mine\r\n "port": 1, }')).toEqual({ port: 1 });
   await expect(read('limpet.config.json', '{ "port": 1,\n"port": 2 }')).rejects.toThrow(
-    /limpet\.config\.json cannot be used: the key "port" is there a second time at line 2, column 1/,
+    /limpet\.config\.json cannot be used: the key "port" appears twice at line 2, column 1/,
   );
 });
 

@@ -12,22 +12,14 @@ export const findConflicts = (settings: Settings): readonly string[] => [
   ...findPoolProblems(settings),
 ];
 
-function findSessionConflicts({
-  idle,
-  absolute,
-  watch,
-  nodes,
-  sessionSync,
-  keepSessions,
-}: Settings): readonly string[] {
+function findSessionConflicts({ idle, absolute, sessionSync, keepSessions }: Settings): readonly string[] {
   const problems: string[] = [];
   if (idle > absolute) {
     const [one, other] = [formatDuration(idle), formatDuration(absolute)];
     problems.push(`idle (${one}) is longer than absolute (${other}): a session would never end by being idle`);
   }
   if (sessionSync > 0 && keepSessions === 'off')
-    problems.push('sessionSync keeps sessions for the next start, and with keepSessions off that loads none');
-  if (watch && nodes === 1) problems.push('watch needs two nodes: a single node cannot serve while it restarts');
+    problems.push('sessionSync needs keepSessions on: otherwise the next start loads no sessions');
   return problems;
 }
 
@@ -38,8 +30,8 @@ function findTlsConflicts({ tlsCert, tlsKey, http2, redirectPort, port }: Settin
     problems.push(
       `tlsCert names ${certs} and tlsKey ${keys} files: give one key for each certificate, in the same order`,
     );
-  if (http2 && certs === 0) problems.push('http2 is spoken over TLS only: give tlsCert and tlsKey, too');
-  if (redirectPort !== null && certs === 0) problems.push('redirectPort leads to TLS: give tlsCert and tlsKey, too');
+  if (http2 && certs === 0) problems.push('http2 needs TLS: give tlsCert and tlsKey, too');
+  if (redirectPort !== null && certs === 0) problems.push('redirectPort needs TLS: give tlsCert and tlsKey, too');
   else if (redirectPort === port && port > 0)
     problems.push(`redirectPort and port are both ${port}: each needs its own`);
   return problems;
@@ -50,14 +42,14 @@ function findHostCookieConflicts({ hostCookie, cookie, tlsCert, trustProxy }: Se
   if (/^__(host|secure)-/i.test(cookie))
     return [`hostCookie gives the name a prefix, and cookie (${cookie}) has one already`];
   if (tlsCert.length > 0 || trustProxy.length > 0) return [];
-  return ['hostCookie needs TLS: give tlsCert and tlsKey, or trustProxy with the proxy that speaks it'];
+  return ['hostCookie needs TLS: give tlsCert and tlsKey, or trustProxy with the proxy that terminates TLS'];
 }
 
 function findReachConflicts({ adminHost, adminPlain, proxyProtocol, trustProxy }: Settings): readonly string[] {
   const problems: string[] = [];
   if (!adminPlain && !isLoopback(adminHost)) {
     problems.push(
-      `adminHost is ${adminHost}, which other machines reach, and the admin port speaks plain HTTP: keep 127.0.0.1 and come through ssh -L, or give adminPlain where the network between is your own`,
+      `adminHost is ${adminHost}, which other machines reach, and the admin port speaks plain HTTP: keep 127.0.0.1 and connect through ssh -L, or set adminPlain if you trust the network`,
     );
   }
   if (proxyProtocol === 'on' && trustProxy.length === 0)

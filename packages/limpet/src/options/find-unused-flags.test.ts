@@ -14,7 +14,7 @@ test('flags about upstreams: an app follows how users are held; what is about fo
   expect(problems({ '--stickiness': 'ip', '--failback': 'true' }, true)).toEqual([]);
   expect(problems({ '--preset': 'express' }, true)).toEqual([]);
   expect(problems({ '--health-check': '/health' }, true)).toEqual([
-    '--health-check has no effect: it is about upstreams, and no pool would follow it',
+    '--health-check has no effect: it applies to upstreams, and no pool uses it',
   ]);
 });
 

@@ -19,5 +19,5 @@ export function findUnusedFlags(
     .filter((name) => name !== 'upstream' && origins[name] === 'flag')
     .filter((name) => !(hasApp && ofNodes.has(name)) && upstream.length === 0)
     .filter((name) => !pools.some((pool) => pool[name] === null))
-    .map((name) => `${flagOf(name)} has no effect: it is about upstreams, and no pool would follow it`);
+    .map((name) => `${flagOf(name)} has no effect: it applies to upstreams, and no pool uses it`);
 }

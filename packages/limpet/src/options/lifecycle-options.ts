@@ -22,7 +22,7 @@ export const lifecycleOptions: { readonly [K in keyof LifecycleSettings]: Option
     byDefault: 'false',
     means:
       "Restarts the nodes one at a time when a code, JSON or .env file of the app's package changes, except in node_modules, the run directory and hidden paths. Sessions are kept. If a changed file has a syntax error, nothing is restarted.",
-    effect: 'Use it in development. It needs at least two nodes.',
+    effect: 'Use it in development. With one node, requests wait while it restarts.',
   },
   watchIgnore: {
     reader: paths,

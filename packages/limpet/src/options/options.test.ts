@@ -104,7 +104,7 @@ test('options: several that contradict each other: all are reported', () => {
   const both = { '--idle': '13h', '--absolute': '12h' };
   expect(resolve({ ...both, '--http2': '' }, {}, fileOf({ proxyProtocol: 'on' })).problems).toEqual([
     'idle (13h) is longer than absolute (12h): a session would never end by being idle',
-    'http2 is spoken over TLS only: give tlsCert and tlsKey, too',
+    'http2 needs TLS: give tlsCert and tlsKey, too',
     'proxyProtocol is on and trustProxy is empty: name the proxies that send the header',
   ]);
 });
@@ -112,11 +112,11 @@ test('options: several that contradict each other: all are reported', () => {
 test('options: what needs TLS: refused without it; a prefix of the cookie: once', () => {
   const tls = { '--tls-cert': 'a.pem', '--tls-key': 'a.key' };
   const problems = (flags: Record<string, string>) => resolve(flags).problems;
-  expect(problems({ '--http2': '' })).toEqual(['http2 is spoken over TLS only: give tlsCert and tlsKey, too']);
+  expect(problems({ '--http2': '' })).toEqual(['http2 needs TLS: give tlsCert and tlsKey, too']);
   expect(problems({ '--host-cookie': '' })).toEqual([
-    'hostCookie needs TLS: give tlsCert and tlsKey, or trustProxy with the proxy that speaks it',
+    'hostCookie needs TLS: give tlsCert and tlsKey, or trustProxy with the proxy that terminates TLS',
   ]);
-  expect(problems({ '--redirect-port': '80' })).toEqual(['redirectPort leads to TLS: give tlsCert and tlsKey, too']);
+  expect(problems({ '--redirect-port': '80' })).toEqual(['redirectPort needs TLS: give tlsCert and tlsKey, too']);
   expect(problems({ '--redirect-port': '8080', ...tls })).toEqual([
     'redirectPort and port are both 8080: each needs its own',
   ]);
@@ -263,7 +263,7 @@ test('options: routes that may be run again: every wrong one is reported with it
   const file = fileOf({ replayable: ['post /cart', 7] });
   expect(resolve({}, {}, file).problems).toEqual([
     '"replayable" in /a/limpet.config.json: "post /cart" does not begin with a method in capitals',
-    '"replayable" in /a/limpet.config.json: 7 is no text',
+    '"replayable" in /a/limpet.config.json: 7 is not a string',
   ]);
   const many = resolve({ '--replayable': Array.from({ length: 101 }, (_, at) => `POST /r${at}`) });
   expect(many.problems).toEqual([expect.stringContaining('at most 100 routes')]);
@@ -310,7 +310,7 @@ test('options: switches: every word for on and off is read, by all that can be o
 test('options: pools as text: a name that is there twice: refused', () => {
   const shop = '"shop": { "upstream": { "n1": "http://a" } }';
   expect(resolve({}, { LIMPET_POOLS: `{ ${shop}, ${shop} }` }).problems).toEqual([
-    expect.stringMatching(/the key "shop" is there a second time at line 1, column 49: keep one of the two$/),
+    expect.stringMatching(/the key "shop" appears twice at line 1, column 49: keep one of the two$/),
   ]);
 });
 

@@ -397,6 +397,20 @@ export const options: { readonly [K in OptionName]: Option<Settings[K]> } = {
 
 export const optionNames = Object.keys(options) as readonly OptionName[];
 
+/** The options of the short help. */
+export const commonOptions: readonly OptionName[] = [
+  'nodes',
+  'port',
+  'host',
+  'watch',
+  'envFile',
+  'store',
+  'trustProxy',
+  'upstream',
+  'config',
+  'runDir',
+];
+
 /** Keys of a configuration file: every option but the one that names the file. */
 export const configKeys = optionNames.filter((name) => name !== 'config');
 

@@ -1,6 +1,8 @@
 import { type LimpetError, printable, unreachable } from '@limpet/core';
 import type { ClusterEvent } from '@limpet/supervisor';
+import { wrap } from '../terminal/fit-lines.ts';
 import type { LineWriter } from '../terminal/line-writer.ts';
+import { ProgressLine } from '../terminal/progress-line.ts';
 import { formatError, type Screen } from '../terminal/screen.ts';
 import { formatBalancerLogLine, parseBalancerLogLine } from './balancer-log-line.ts';
 import { formatAdoption, formatDifferences, formatReload } from './format-adoption.ts';
@@ -26,29 +28,49 @@ export type StartFacts = Omit<BannerFacts, 'nodes' | 'wanted' | 'url' | 'redirec
 export const readyLines = (
   facts: StartFacts,
   { nodes, wanted, url, redirectUrl, adminUrl }: ClusterEvent & { readonly kind: 'ready' },
-): readonly string[] => formatBanner({ ...facts, nodes: nodes.length, wanted, url, redirectUrl, adminUrl });
+  columns?: number,
+): readonly string[] => formatBanner({ ...facts, nodes: nodes.length, wanted, url, redirectUrl, adminUrl }, columns);
 
 const nodeStyles = ['cyan', 'magenta', 'yellow', 'green', 'blue'] as const;
+
+/** The progress line after each of these events. */
+const waitsFor: { readonly [kind in ClusterEvent['kind']]?: string | null } = {
+  starting: 'waiting until the cluster serves',
+  ready: null,
+  stopping: 'finishing requests and saving sessions',
+  stopped: null,
+};
 
 /** `adminLink` turns the admin URL into the dashboard link to print. */
 export function openPrettyLog(
   writer: LineWriter,
-  screen: Screen,
+  screen: Pick<Screen, 'paint' | 'columns' | 'canRedraw'>,
   facts: StartFacts,
   sinceStartMs: () => number,
   adminLink: (url: string) => string,
 ): ClusterLog {
-  const progress = new StartProgress((line) => writer.write(`${screen.paint('dim', line)}\n`));
+  const waiting = new ProgressLine((text) => writer.write(text), screen.columns);
+  const write = (text: string, columns = screen.columns()): void => {
+    waiting.erase();
+    for (const line of text.split('\n').flatMap((one) => wrap(one, columns))) writer.write(`${line}\n`);
+  };
+  const progress = new StartProgress((line) => write(screen.paint('dim', line)));
   return {
     event(event) {
       progress.see(event);
+      const what = waitsFor[event.kind];
+      if (what !== undefined && screen.canRedraw) waiting.set(what);
       const shown = event.kind === 'ready' ? { ...event, adminUrl: adminLink(event.adminUrl) } : event;
-      for (const line of formatEvent(shown, screen, facts, sinceStartMs())) writer.write(`${line}\n`);
+      // The app's lines stay as it wrote them.
+      const isApp = event.kind === 'output' && event.node.startsWith('n');
+      for (const line of formatEvent(shown, screen, facts, sinceStartMs()))
+        write(line, isApp ? Number.POSITIVE_INFINITY : screen.columns());
     },
-    note: (message) => writer.write(`${printable(message)}\n`),
+    note: (message) => write(printable(message)),
     fail(error) {
       progress.close();
-      writer.write(`${formatError(error, screen)}\n`);
+      waiting.set(null);
+      write(formatError(error, screen));
     },
     flush: () => writer.flush(),
   };
@@ -68,7 +90,7 @@ function nameOf(node: string, screen: Pick<Screen, 'paint'>): string {
 /** The lines of one event, ready to be printed; most events have none. */
 function formatEvent(
   event: ClusterEvent,
-  screen: Pick<Screen, 'paint'>,
+  screen: Pick<Screen, 'paint' | 'columns'>,
   facts: StartFacts,
   sinceStartMs: number,
 ): readonly string[] {
@@ -76,7 +98,7 @@ function formatEvent(
     case 'output':
       return [formatOutput(event.node, event.line, screen)];
     case 'ready':
-      return [...readyLines(facts, event), screen.paint('green', formatReady(sinceStartMs))];
+      return [...readyLines(facts, event, screen.columns()), screen.paint('green', formatReady(sinceStartMs))];
     case 'adopted':
       return [
         screen.paint('green', formatAdoption(event)),
@@ -93,7 +115,7 @@ function formatEvent(
     case 'node-failed':
       return [screen.paint('red', `${event.node} stays down: ${formatReason(event.reason)}`)];
     case 'balancer-died':
-      return [screen.paint('yellow', `${event.balancer} died (${event.how}), another one takes its place`)];
+      return [screen.paint('yellow', `${event.balancer} died (${event.how}) and is being replaced`)];
     case 'operation':
       return [printable(event.message)];
     case 'reloaded':
@@ -110,7 +132,7 @@ function formatEvent(
     case 'warning':
       return [screen.paint('yellow', `warning: ${event.message}`)];
     case 'stopping':
-      return ['stopping: requests that run are finished (Ctrl-C again ends at once)'];
+      return ['stopping: finishing running requests (press Ctrl-C again to stop at once)'];
     case 'stopped':
       return [`stopped after ${ms(event.ms)}`];
     // `died` is followed by `death` with the figures, `all-failed` by the error; the notes of `node-ready` are in the node's

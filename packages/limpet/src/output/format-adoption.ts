@@ -13,17 +13,17 @@ export function formatAdoption({ nodes, balancers }: AdoptedEvent): string {
 }
 
 const remedies: { readonly [takes in ShownDifference['takes']]: string } = {
-  now: 'in force now',
-  restart: 'in force for each node at its next start: limpet restart --rolling',
-  scale: 'as before until: limpet scale',
-  stop: 'as before until: limpet stop, limpet start',
+  now: 'applied now',
+  restart: 'applies when a node restarts: limpet restart --rolling',
+  scale: 'not applied until: limpet scale',
+  stop: 'not applied until: limpet stop, limpet start',
 };
 
 const reloads: { readonly [takes in ShownDifference['takes']]: string } = {
-  now: 'in force now',
-  restart: 'the nodes are started anew, one after the other',
+  now: 'applied now',
+  restart: 'the nodes restart one at a time',
   scale: 'nodes join or leave now',
-  stop: 'cannot change while the cluster runs: as before until limpet stop, limpet start',
+  stop: 'cannot change while the cluster runs: not applied until limpet stop, limpet start',
 };
 
 /** One line, with advice, for each option of this start that differs from the running cluster. */
@@ -31,9 +31,9 @@ export const formatDifferences = (differences: readonly ShownDifference[]): read
   differences.map((difference) => `${formatChange(difference)}; ${remedies[difference.takes]}`);
 
 export function formatReload(differences: readonly ShownDifference[]): readonly string[] {
-  if (differences.length === 0) return ['configuration read again: nothing has changed'];
+  if (differences.length === 0) return ['configuration reloaded: nothing has changed'];
   const lines = differences.map((difference) => `  ${formatChange(difference)}; ${reloads[difference.takes]}`);
-  return ['configuration read again', ...lines];
+  return ['configuration reloaded', ...lines];
 }
 
 function formatChange({ option, running, given }: ShownDifference): string {

@@ -17,7 +17,8 @@ export interface BannerFacts {
 }
 
 /** The lines above `ready in 0.9 s`. */
-export function formatBanner(facts: BannerFacts): readonly string[] {
+export function formatBanner(facts: BannerFacts, columns = Number.POSITIVE_INFINITY): readonly string[] {
+  const tries = `  try    ${facts.tries.join('   ·   ')}`;
   const head = [
     `limpet ${facts.version}`,
     ...(facts.nodes > 0 ? [countNodes(facts.nodes, facts.wanted)] : []),
@@ -28,8 +29,8 @@ export function formatBanner(facts: BannerFacts): readonly string[] {
   return [
     head.join(' · '),
     ...formatAddresses(facts.url, facts.adminUrl),
-    ...(facts.redirectUrl === null ? [] : [`  http   ${facts.redirectUrl} is sent to https`]),
-    `  try    ${facts.tries.join('   ·   ')}`,
+    ...(facts.redirectUrl === null ? [] : [`  http   ${facts.redirectUrl} redirects to https`]),
+    ...(tries.length <= columns ? [tries] : facts.tries.map((command) => `  try    ${command}`)),
   ];
 }
 

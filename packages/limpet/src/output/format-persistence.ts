@@ -30,7 +30,7 @@ function formatLoaded(event: EventOf<'sessions-loaded'>): string {
 /** `n1.1.app.sessions is not loaded: …; it is now called …`. */
 function formatSetAside({ file, now, why, sessions: held }: EventOf<'sessions-set-aside'>): string {
   const what = held === null ? 'saved sessions' : sessions(held);
-  return `${what} in ${file} cannot be loaded, or not all: ${why}; the file is now called ${now}`;
+  return `${what} in ${file} cannot be loaded completely: ${why}; the file is now called ${now}`;
 }
 
 /** `1,204 sessions saved in 120 ms`. */

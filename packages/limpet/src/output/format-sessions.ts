@@ -29,7 +29,7 @@ export function formatHeaviest({ sessions, silent }: HeaviestResult): readonly s
   });
   return [
     ...(rows.length === 0 ? ['there are no sessions'] : formatTable(['session', 'node', 'bytes', 'attributes'], rows)),
-    ...silent.map((node) => `${node} has not answered in time: its sessions are not among these`),
+    ...silent.map((node) => `${node} has not answered in time: its sessions are not listed`),
   ];
 }
 

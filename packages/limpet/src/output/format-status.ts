@@ -1,4 +1,5 @@
 import type { NodeStatus, Status, UnsupervisedStatus } from '@limpet/supervisor';
+import { ago, formatAge } from '../terminal/format-ago.ts';
 import { formatTable } from '../terminal/format-table.ts';
 import { count } from './format-banner.ts';
 import { formatPools } from './format-pools.ts';
@@ -25,6 +26,10 @@ export interface ShownStatus
     | 'versions'
     | 'rollout'
     | 'exceptions'
+    | 'appFile'
+    | 'lastDeaths'
+    | 'lastRecall'
+    | 'refusals'
   > {
   readonly supervisor: Pick<Status['supervisor'], 'pid'>;
   readonly balancers: readonly Pick<Status['balancers'][number], 'id' | 'pid'>[];
@@ -35,12 +40,14 @@ type ShownNode = Pick<
   NodeStatus,
   | 'id'
   | 'pid'
-  | 'incarnation'
+  | 'restarts'
+  | 'uptimeMs'
+  | 'cpu'
+  | 'memoryBytes'
   | 'health'
   | 'mode'
   | 'leaving'
   | 'paused'
-  | 'version'
   | 'sessions'
   | 'inFlight'
   | 'reason'
@@ -50,22 +57,11 @@ type ShownNode = Pick<
   | 'sessionShare'
 >;
 
-const head = [
-  'node',
-  'pid',
-  'start',
-  'health',
-  'mode',
-  'version',
-  'primary of',
-  'buddy of',
-  'in flight',
-  'sessions take',
-];
+const head = ['node', 'pid', 'status', 'uptime', 'restarts', 'cpu', 'memory', 'sessions', 'in flight'];
 
 /** Lines of `limpet status`. */
 export function formatStatus(status: ShownStatus): readonly string[] {
-  const { view, nodes, supervisor, balancers } = status;
+  const { view, nodes, supervisor, balancers, lastRecall, refusals = [] } = status;
   const shownView = view === null ? 'no view yet' : `view ${view.term}.${view.number}`;
   return [
     ...(status.admin.url.includes('#')
@@ -77,9 +73,13 @@ export function formatStatus(status: ShownStatus): readonly string[] {
       ...balancers.map(({ id, pid }) => `${id} pid ${pid ?? '-'}`),
       `${status.lane === 'careful' ? 'careful' : 'fast'} lane`,
     ].join(' · '),
+    ...(status.appFile === null ? [] : [`version ${status.versions[0]?.name ?? '-'} · ${status.appFile}`]),
     ...(nodes.length === 0 ? [] : ['', ...formatTable(head, nodes.map(cellsOf))]),
     ...(status.versions.length > 1 || status.exceptions > 0 ? ['', ...formatVersions(status)] : []),
     ...nodes.flatMap(formatReason),
+    ...status.lastDeaths.slice(-1).map(({ node, at, how }) => `last failure: ${node} died ${ago(at)} (${how})`),
+    ...(lastRecall === null ? [] : [`${lastRecall.version} was rolled back: ${lastRecall.why}`]),
+    ...refusals.map(({ at, reason }) => `a request was refused ${ago(at)}: ${reason}`),
     ...nodes.flatMap(({ id, ports }) => ports.map((note) => `${id}: ${note}`)),
     ...nodes.flatMap(formatWeight),
     ...nodes.flatMap(({ id, full }) => (full === undefined ? [] : [`${id} is full: ${full}`])),
@@ -102,31 +102,34 @@ export function formatUnsupervised({ url, view, balancers, nodes }: Unsupervised
       'no supervisor',
       ...balancers.map(({ id, pid }) => `${id} pid ${pid}`),
     ].join(' · '),
-    ...(cells.length === 0 ? [] : ['', ...formatTable(head.slice(0, 4), cells)]),
+    ...(cells.length === 0 ? [] : ['', ...formatTable(['node', 'pid', 'start', 'status'], cells)]),
   ];
 }
 
 const cellsOf = (node: ShownNode): readonly string[] => [
   node.id,
   node.pid === null ? '-' : String(node.pid),
-  `#${node.incarnation}`,
-  node.health,
-  [node.mode, ...(node.leaving ? ['leaving'] : []), ...(node.paused ? ['paused'] : [])].join(', '),
-  node.version,
+  stateOf(node),
+  node.uptimeMs === null ? '-' : formatAge(node.uptimeMs),
+  String(node.restarts),
+  ...(node.memoryBytes === 0 ? ['-', '-'] : [formatShare(node.cpu), `${Math.round(node.memoryBytes / 1024 ** 2)} MiB`]),
   String(node.sessions.primary),
-  String(node.sessions.buddy),
   String(node.inFlight),
-  `${formatShare(node.sessionShare)} of memory`,
 ];
+
+/** A state that the operator has caused takes precedence over the health that follows from it. */
+function stateOf({ pid, health, mode, leaving, paused, givenUp }: ShownNode): string {
+  if (paused) return 'paused';
+  if (mode === 'drain' || leaving) return pid === null ? 'drained' : 'draining';
+  return givenUp ? 'failed' : health;
+}
 
 function formatReason({ id, health, mode, reason, givenUp }: ShownNode): readonly string[] {
   if (reason === null) return [];
   if (health === 'suspect') return [`${id} is suspect: ${reason}`];
   if (mode === 'drain') return [];
   if (givenUp) return [`${id} stays down: ${reason}`];
-  return [
-    health === 'alive' ? `${id} was started anew: ${reason}` : `${id} is down and started again and again: ${reason}`,
-  ];
+  return [health === 'alive' ? `${id} was restarted: ${reason}` : `${id} is restarting: ${reason}`];
 }
 
 /** The status points out sessions that use at least this share of a node's memory. */
@@ -135,12 +138,12 @@ const heavyShare = 0.5;
 function formatWeight({ id, sessionShare }: ShownNode): readonly string[] {
   if (sessionShare < heavyShare) return [];
   const what = `${id}: sessions take ${formatShare(sessionShare)} of its memory`;
-  return [`${what}; limpet sessions --top names the heaviest, --idle ends them sooner, more nodes share them`];
+  return [`${what}; limpet sessions --top lists the largest; lower --idle or add nodes`];
 }
 
 function formatLoss({ lost, lostIsExact }: ShownStatus): readonly string[] {
   if (lost === 0) return [];
-  return [`lost ${lostIsExact ? '' : 'about '}${count(lost, 'session')} with their nodes since the supervisor began`];
+  return [`lost ${lostIsExact ? '' : 'about '}${count(lost, 'session')} with their nodes since the supervisor started`];
 }
 
 /** Errors of the external session store. */
@@ -149,11 +152,11 @@ function formatTrouble({ repository, store }: ShownStatus): readonly string[] {
   const { refused, restored, lost, lastError } = repository;
   const parts = [
     ...(refused > 0 ? [`${count(refused, 'request')} failed`] : []),
-    ...(restored > 0 ? [`${count(restored, 'session')} written again that it had lost`] : []),
-    ...(lost > 0 ? [`${count(lost, 'change')} lost that were answered as saved`] : []),
+    ...(restored > 0 ? [`${count(restored, 'session')} restored after the store lost data`] : []),
+    ...(lost > 0 ? [`${count(lost, 'change')} lost after being acknowledged`] : []),
     ...(lastError ? [`last error at ${new Date(lastError.at).toISOString().slice(0, 19)}Z: ${lastError.text}`] : []),
   ];
-  return parts.length === 0 ? [] : [`${store}, since the supervisor began: ${parts.join(', ')}`];
+  return parts.length === 0 ? [] : [`${store}, since the supervisor started: ${parts.join(', ')}`];
 }
 
 /** Warns if a node could not carry the load after another's death. */
@@ -161,7 +164,7 @@ function formatTight({ tight }: ShownStatus): readonly string[] {
   if (tight === null) return [];
   const { dies, survivor, cpu } = tight;
   return [
-    `if ${dies} died now, ${survivor} would need ${formatShare(cpu)} of a processor core; more nodes share the load`,
+    `if ${dies} died now, ${survivor} would need ${formatShare(cpu)} of a processor core; add nodes to share the load`,
   ];
 }
 

@@ -23,9 +23,7 @@ export function formatVersions({
   ]);
   return [
     ...formatTable(head, cells),
-    ...(rollout === null
-      ? []
-      : [`${rollout.moved} % of the users of ${rollout.from} are on their way to ${rollout.to}`]),
-    ...(exceptions === 0 ? [] : [`${count(exceptions, 'user')} put somewhere by limpet move or a link`]),
+    ...(rollout === null ? [] : [`${rollout.moved} % of the users of ${rollout.from} are moving to ${rollout.to}`]),
+    ...(exceptions === 0 ? [] : [`${count(exceptions, 'user')} pinned by limpet move or a link`]),
   ];
 }

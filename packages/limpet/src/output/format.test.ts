@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { formatOutput, openPrettyLog } from './cluster-log.ts';
 import { formatBanner, formatReady, suggestCommands } from './format-banner.ts';
 import { formatDeath, formatKill, formatReason, ms } from './format-death.ts';
+import { formatPause, formatResume } from './format-pause.ts';
 import { formatStatus } from './format-status.ts';
 
 const facts = {
@@ -137,10 +138,10 @@ test('figures: milliseconds: a tenth below ten, seconds from ten thousand', () =
   ]);
 });
 
-test('status: a node is suspect: what it is suspected of, not that it was started anew', () => {
+test('status: a node is suspect: what it is suspected of, not that it was restarted', () => {
   const up = {
     pid: 10,
-    incarnation: 1,
+    ...{ restarts: 0, uptimeMs: 0, cpu: 0, memoryBytes: 0 },
     mode: 'ready',
     version: 'v1',
     inFlight: 0,
@@ -163,7 +164,7 @@ test('status: a node is suspect: what it is suspected of, not that it was starte
       copies: 2,
       lane: 'auto' as const,
       pools: [],
-      ...{ versions: [], rollout: null, exceptions: 0 },
+      ...{ versions: [], rollout: null, exceptions: 0, appFile: null, lastDeaths: [], lastRecall: null },
       url: '',
       admin: { url: '' },
       supervisor: { pid: 1 },
@@ -181,7 +182,7 @@ test('status: a node is down: its reason stands below the table', () => {
   const up = {
     id: 'n1',
     pid: 10,
-    incarnation: 1,
+    ...{ restarts: 0, uptimeMs: 200_000, cpu: 0.12, memoryBytes: 2 ** 26 },
     health: 'alive',
     mode: 'ready',
     version: 'v1',
@@ -201,7 +202,8 @@ test('status: a node is down: its reason stands below the table', () => {
     copies: 2,
     lane: 'careful',
     pools: [],
-    ...{ versions: [], rollout: null, exceptions: 0 },
+    ...{ versions: [], rollout: null, exceptions: 0, appFile: null, lastRecall: null },
+    lastDeaths: [{ ...death, at: Date.now() - 7_300_000 }],
   } as const;
   const lines = formatStatus({
     ...facts,
@@ -222,7 +224,7 @@ test('status: a node is down: its reason stands below the table', () => {
       {
         ...up,
         id: 'n2',
-        pid: null,
+        ...{ pid: null, restarts: 4, uptimeMs: null, memoryBytes: 0 },
         health: 'dead',
         sessions: { primary: 0, buddy: 0 },
         reason: 'exit 1',
@@ -234,14 +236,15 @@ test('status: a node is down: its reason stands below the table', () => {
   expect(lines.join('\n')).toBe(`app http://127.0.0.1:8080   admin http://127.0.0.1:9090
 view 1.7 · sessions are moving · supervisor pid 1 · b1 pid 2 · careful lane
 
-node  pid  start  health  mode   version  primary of  buddy of  in flight  sessions take
-n1    10   #1     alive   ready  v1       12          3         0          50 % of memory
-n2    -    #1     dead    ready  v1       0           0         0          0 % of memory
+node  pid  status  uptime  restarts  cpu   memory  sessions  in flight
+n1    10   alive   3 min   0         12 %  64 MiB  12        0
+n2    -    failed  -       4         -     -       0         0
 n2 stays down: exit 1
+last failure: n2 died 2 h ago (SIGKILL)
 n1: 9464 is 127.0.0.1:40001
-n1: sessions take 50 % of its memory; limpet sessions --top names the heaviest, --idle ends them sooner, more nodes share them
-buddy, since the supervisor began: 12 requests failed, 1 session written again that it had lost
-if n2 died now, n1 would need 91 % of a processor core; more nodes share the load
+n1: sessions take 50 % of its memory; limpet sessions --top lists the largest; lower --idle or add nodes
+buddy, since the supervisor started: 12 requests failed, 1 session restored after the store lost data
+if n2 died now, n1 would need 91 % of a processor core; add nodes to share the load
 two nodes: when one dies, the other carries the load of both`);
 });
 
@@ -249,9 +252,9 @@ test('output: an app and its error say escape sequences: the lines of limpet sta
   const text = '\x1b[2J\x1b[31mall is lost\nn9 forged';
   const shown = '\\u001b[2Jall is lost\\u000an9 forged';
   const screen = {
-    ...{ out: () => {}, err: () => {}, page: () => {} },
+    columns: () => 200,
     paint: (_: unknown, it: string) => it,
-    isTerminal: true,
+    canRedraw: true,
   };
   expect(formatOutput('n1', text, screen)).toBe(`n1 ${shown}`);
   const written: string[] = [];
@@ -271,4 +274,22 @@ test('output: an app and its error say escape sequences: the lines of limpet sta
     `n1 ended before it was ready (${shown}), next start in 100 ms\n`,
     `${shown}\n`,
   ]);
+});
+
+test('pause and resume: they say when the node will be killed, and when it was', () => {
+  const n1 = { id: 'n1', paused: false, health: 'alive', incarnation: 1 } as const;
+  const n2 = { ...n1, id: 'n2' };
+  const status = { nodes: [n1, n2], ring: ['n1', 'n2'], store: 'buddy', copies: 2, lastDeaths: [] };
+  expect(formatPause('n2', status)).toContain('killed in about 3 s and restarted');
+  expect(formatPause('n2', { ...status, store: 'sealed', copies: 1 })).toContain('about 3 s');
+  expect(formatPause('n2', { ...status, store: 'memory', copies: 1 })).toContain('30 s and lose its sessions');
+  expect(formatPause('n2', { ...status, ring: ['n2'] })).toContain('will not be killed');
+  const paused = { ...status, nodes: [{ ...n1, paused: true }, n2] };
+  expect(formatPause('n2', paused)).toContain('no node is killed');
+  expect(formatResume('n1', paused)).toBe('n1 is resumed');
+  const lastDeaths = [{ ...death, at: Date.now() - 7_300_000 }];
+  const resumeAt = (incarnation: number) =>
+    formatResume('n2', { ...status, nodes: [{ ...n2, incarnation }], lastDeaths });
+  expect(resumeAt(2)).toBe('n2 is not paused: it died 2 h ago (SIGKILL) and was restarted');
+  expect(resumeAt(3)).toBe('n2 is not paused');
 });

@@ -34,7 +34,7 @@ export function readFields<T extends object>(
   const problems: Problem[] = [
     ...own.unknown.map((key) => ({
       path: [key],
-      says: ` is no key that is known here${didYouMean(key, names) || `: ${names.join(', ')}`}`,
+      says: ` is not a known key${didYouMean(key, names) || `: ${names.join(', ')}`}`,
     })),
     ...own.repeated.map(({ key, first }) => ({ path: [key], says: ` is the same key as ${first}: keep one of them` })),
   ];

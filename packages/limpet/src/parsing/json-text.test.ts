@@ -19,8 +19,8 @@ test('JSON text: comments and a comma after the last item: read; the same signs 
 });
 
 test.each([
-  ['{ "n1": 1,\n  "n1": 2 }', 'the key "n1" is there a second time at line 2, column 3: keep one of the two'],
-  ['{ "a": { "b": 1, "\\u0062": 2 } }', /^the key "\\u0062" is there a second time/],
+  ['{ "n1": 1,\n  "n1": 2 }', 'the key "n1" appears twice at line 2, column 3: keep one of the two'],
+  ['{ "a": { "b": 1, "\\u0062": 2 } }', /^the key "\\u0062" appears twice/],
   ['{ "port": 1 "host": 2 }', 'JSON needs a comma or } at line 1, column 13'],
   ['{ "port": 1', 'JSON needs a comma or } at line 1, column 12'],
   ['{ port: 1 }', 'JSON needs a key in double quotes at line 1, column 3'],

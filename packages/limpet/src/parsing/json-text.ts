@@ -54,7 +54,7 @@ class JsonReader {
       const written = this.#peek();
       const name = written.startsWith('"') ? this.#scalar(written) : undefined;
       if (typeof name !== 'string') return this.#refuse('JSON needs a key in double quotes');
-      if (entries.has(name)) this.#refuse(`the key ${written} is there a second time`, ': keep one of the two');
+      if (entries.has(name)) this.#refuse(`the key ${written} appears twice`, ': keep one of the two');
       const line = this.#countLines();
       this.#at += written.length;
       this.expect(':');

@@ -246,7 +246,7 @@ export const routes: OptionReader<readonly string[]> = {
   explain: (written) =>
     (partsOf(written) ?? [])
       .filter((part) => part !== '')
-      .map((part) => (typeof part === 'string' ? parseReplayable(part) : `${JSON.stringify(part)} is no text`))
+      .map((part) => (typeof part === 'string' ? parseReplayable(part) : `${JSON.stringify(part)} is not a string`))
       .filter((route) => typeof route === 'string'),
 };
 

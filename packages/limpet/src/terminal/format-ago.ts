@@ -1,7 +1,10 @@
-/** `3 min ago`. */
-export function ago(at: number): string {
-  const seconds = Math.max(0, Math.round((Date.now() - at) / 1_000));
-  if (seconds < 60) return `${seconds} s ago`;
-  if (seconds < 3_600) return `${Math.floor(seconds / 60)} min ago`;
-  return `${Math.floor(seconds / 3_600)} h ago`;
+/** `40 s`, `3 min`, `5 h`, `12 d`. */
+export function formatAge(ms: number): string {
+  const seconds = Math.max(0, Math.round(ms / 1_000));
+  if (seconds < 60) return `${seconds} s`;
+  if (seconds < 3_600) return `${Math.floor(seconds / 60)} min`;
+  return seconds < 2 * 86_400 ? `${Math.floor(seconds / 3_600)} h` : `${Math.floor(seconds / 86_400)} d`;
 }
+
+/** `3 min ago`. */
+export const ago = (at: number): string => `${formatAge(Date.now() - at)} ago`;

@@ -1,5 +1,9 @@
+import { printable } from '@limpet/core';
+
 /** Lines of a table with left-aligned columns, two blanks apart; numbers are given as text. */
-export function formatTable(head: readonly string[], rows: readonly (readonly string[])[]): readonly string[] {
+export function formatTable(head: readonly string[], cells: readonly (readonly string[])[]): readonly string[] {
+  // Escaping changes the width of a cell.
+  const rows = cells.map((row) => row.map(printable));
   const widths = head.map((title, i) => Math.max(title.length, ...rows.map((row) => row[i]?.length ?? 0)));
   return [head, ...rows].map((row) =>
     row

@@ -1,19 +1,31 @@
 import { styleText } from 'node:util';
 import { type LimpetError, printable } from '@limpet/core';
+import { fitLines, wrap } from './fit-lines.ts';
+import { ProgressLine } from './progress-line.ts';
 
 type Style = Parameters<typeof styleText>[0];
 
 /** Escapes control characters, so that text from users, apps and upstreams cannot inject lines or terminal commands. */
 export interface Screen {
-  /** Writes a line to standard output. The prefix `front` is not escaped, so it can carry colours from `paint`. */
+  /** Writes a line to standard output, wrapped on a terminal. The prefix `front` is not escaped, so it can carry colours from `paint`. */
   out(line: string, front?: string): void;
   /** One line to standard error. */
   err(line: string, front?: string): void;
-  /** Several lines to standard output. */
+  /** One line to standard output that is never wrapped, because it is data. */
+  raw(line: string): void;
+  /** Several lines to standard output. On a terminal, tables among them are fitted to its width. */
+  lines(lines: readonly string[]): void;
+  /** Like `lines`, for text whose line breaks are Limpet's own. */
   page(text: string): void;
+  /** On a terminal, shows what the command waits for until it is called with null. */
+  progress(what: string | null): void;
+  /** Infinite for files, pipes and JSON. */
+  columns(): number;
   /** Coloured on a terminal, without a colour elsewhere. */
   paint(style: Style, text: string): string;
   readonly isTerminal: boolean;
+  /** Whether a line can be erased and written again. */
+  readonly canRedraw: boolean;
 }
 
 /** https://no-color.org: any non-empty NO_COLOR means none; a dumb terminal has none. */
@@ -21,17 +33,37 @@ function wantsColour(environment: Readonly<Record<string, string | undefined>>, 
   return isTerminal && !environment.NO_COLOR && environment.TERM !== 'dumb';
 }
 
-export function openScreen(environment: Readonly<Record<string, string | undefined>>): Screen {
+export function openScreen(environment: Readonly<Record<string, string | undefined>>, asJson = false): Screen {
   const isTerminal = process.stdout.isTTY === true;
   const colour = wantsColour(environment, isTerminal);
   // A reader that went away (`| head`) or a closed terminal must not end the cluster: EPIPE and EIO are dropped.
   process.stdout.on('error', () => {});
   process.stderr.on('error', () => {});
-  const out: Screen['out'] = (line, front = '') => void process.stdout.write(`${front}${printable(line)}\n`);
+  const columnsOf = (stream: NodeJS.WriteStream): number => (!asJson && stream.columns) || Number.POSITIVE_INFINITY;
+  const columns = (): number => columnsOf(process.stdout);
+  const canRedraw = isTerminal && environment.TERM !== 'dumb';
+  const progress = new ProgressLine((text) => process.stdout.write(text), columns);
+  const write = (stream: NodeJS.WriteStream, lines: readonly string[]): void => {
+    progress.erase();
+    stream.write(lines.map((line) => `${line}\n`).join(''));
+  };
+  const wrapTo =
+    (stream: NodeJS.WriteStream): Screen['out'] =>
+    (line, front = '') =>
+      write(
+        stream,
+        `${front}${printable(line)}`.split('\n').flatMap((one) => wrap(one, columnsOf(stream))),
+      );
+  const lines: Screen['lines'] = (all) => write(process.stdout, fitLines(all.map(printable), columns()));
   return {
-    out,
-    err: (line, front = '') => void process.stderr.write(`${front}${printable(line)}\n`),
-    page: (text) => out('', printableLines(text)),
+    out: wrapTo(process.stdout),
+    err: wrapTo(process.stderr),
+    raw: (line) => write(process.stdout, [printable(line)]),
+    lines,
+    page: (text) => lines(text.split(/\r?\n/)),
+    progress: (what) => progress.set(canRedraw && !asJson ? what : null),
+    columns,
+    canRedraw,
     paint: (style, text) => (colour ? styleText(style, printable(text)) : printable(text)),
     isTerminal,
   };

@@ -3,6 +3,8 @@ import type { Happening, NodeStatus, Snapshot, Status } from '@limpet/supervisor
 import { count } from '../output/format-banner.ts';
 import { ms } from '../output/format-death.ts';
 import { formatPools } from '../output/format-pools.ts';
+import { fitLines, wrap } from '../terminal/fit-lines.ts';
+import { formatAge } from '../terminal/format-ago.ts';
 import type { Screen } from '../terminal/screen.ts';
 
 type SpanStyle = Parameters<Screen['paint']>[0];
@@ -30,21 +32,23 @@ const mib = 1024 ** 2;
 const barMax = 24;
 /** A shorter bar would be unreadable. */
 const barMin = 6;
+const wideTitle = '   node  health    mode      sessions   buddy  req/s      p99    cpu   memory';
+const narrowTitle = '   node  health    mode      sessions  req/s    cpu   memory';
 const keys = '↑↓ choose   k kill   p pause/resume   d drain/undrain   r restart   q quit';
 
 /** The whole screen: never more lines than `rows`, none wider than `columns`. */
 export function formatTop(state: TopState, columns: number, rows: number, paint: Screen['paint']): readonly string[] {
   const { status, happenings, notice } = state;
-  const room = Math.max(0, rows - 2);
+  const foot = wrap(notice ?? keys, columns, 0).map((line): FrameLine => [[line, notice === null ? 'dim' : 'bold']]);
+  const room = Math.max(0, rows - 1 - foot.length);
   const nodes = status.nodes.length === 0 ? [] : formatNodes(state, columns);
   // Each pool starts with a blank line. Without nodes, the header already ends with one.
-  const pools = formatPools(status.pools).map((line): FrameLine => [[line]]);
+  const pools = fitLines(formatPools(status.pools).map(printable), columns).map((line): FrameLine => [[line]]);
   const top = [...formatHead(status), ...nodes, ...(nodes.length === 0 ? pools.slice(1) : pools)].slice(0, room);
   const events = happenings.slice(-Math.max(1, room - top.length - 1)).map(formatHappening);
   const middle: readonly FrameLine[] = [...top, [], ...events].slice(0, room);
   const blank = Array.from({ length: room - middle.length }, (): FrameLine => []);
-  const foot: FrameLine = notice === null ? [[keys, 'dim']] : [[notice, 'bold']];
-  return [...middle, ...blank, [], foot].slice(-rows).map((line) => fit(line, columns, paint));
+  return [...middle, ...blank, [], ...foot].slice(-rows).map((line) => fit(line, columns, paint));
 }
 
 function formatHead({ url, view, settled, nodes, balancers, supervisor }: Status): readonly FrameLine[] {
@@ -57,7 +61,7 @@ function formatHead({ url, view, settled, nodes, balancers, supervisor }: Status
       : [['limpet', 'bold'], [`  ${url}  ·  ${count(sessions, 'session')}  ·  `], state],
     [
       [
-        `view ${view === null ? '-' : `${view.term}.${view.number}`}  ·  ${count(living, 'balancer')}  ·  up ${formatUptime(supervisor.uptimeMs)}`,
+        `view ${view === null ? '-' : `${view.term}.${view.number}`}  ·  ${count(living, 'balancer')}  ·  up ${formatAge(supervisor.uptimeMs)}`,
         'dim',
       ],
     ],
@@ -65,14 +69,9 @@ function formatHead({ url, view, settled, nodes, balancers, supervisor }: Status
   ];
 }
 
-function formatUptime(ms: number): string {
-  const minutes = Math.floor(ms / 60_000);
-  if (minutes < 1) return `${Math.floor(ms / 1_000)} s`;
-  return minutes < 120 ? `${minutes} min` : `${Math.floor(minutes / 60)} h`;
-}
-
 function formatNodes({ status, figures, chosen }: TopState, columns: number): readonly FrameLine[] {
-  const title = '   node  health    mode      sessions   buddy  req/s      p99    cpu   memory';
+  const isWide = columns >= wideTitle.length;
+  const title = isWide ? wideTitle : narrowTitle;
   const most = Math.max(1, ...status.nodes.map(({ sessions }) => sessions.primary));
   const room = Math.min(barMax, columns - title.length - 3);
   const width = room < barMin ? 0 : room;
@@ -86,7 +85,9 @@ function formatNodes({ status, figures, chosen }: TopState, columns: number): re
         [id.padEnd(6), id === chosen ? 'bold' : undefined],
         [health.padEnd(10), healthStyles[health]],
         [shownMode.padEnd(10), shownMode === 'ready' ? undefined : 'yellow'],
-        [`${String(sessions.primary).padStart(8)}${String(sessions.buddy).padStart(8)}${formatFigures(figures[id])}  `],
+        [String(sessions.primary).padStart(8)],
+        [isWide ? String(sessions.buddy).padStart(8) : ''],
+        [`${formatFigures(figures[id], isWide)}  `],
         ['█'.repeat(Math.round((width * sessions.primary) / most)), 'cyan'],
       ];
     }),
@@ -94,12 +95,12 @@ function formatNodes({ status, figures, chosen }: TopState, columns: number): re
 }
 
 /** A node has no figures in its first second. */
-function formatFigures(figures: Snapshot['nodes'][string] | undefined): string {
+function formatFigures(figures: Snapshot['nodes'][string] | undefined, isWide: boolean): string {
   if (figures === undefined) return '';
   const { requestsPerSecond, latencyMs, cpu, memoryBytes } = figures;
   return [
     String(Math.round(requestsPerSecond)).padStart(7),
-    (latencyMs === null ? '-' : ms(latencyMs.p99)).padStart(9),
+    isWide ? (latencyMs === null ? '-' : ms(latencyMs.p99)).padStart(9) : '',
     `${Math.round(100 * cpu)} %`.padStart(7),
     `${Math.round(memoryBytes / mib)} MiB`.padStart(9),
   ].join('');

@@ -5,7 +5,6 @@ const enter = '\x1b[?1049h\x1b[?25l';
 const leave = '\x1b[?25h\x1b[?1049l';
 const home = '\x1b[H';
 const clearRight = '\x1b[K';
-const clearBelow = '\x1b[J';
 
 /** Matches an escape sequence, such as an arrow key, or one character. */
 const keyPattern = new RegExp(`${'\x1b'}\\[[0-9;]*[A-Za-z~]|.`, 'gsu');
@@ -39,9 +38,10 @@ export class Terminal {
     return process.stdout.rows;
   }
 
-  /** Overwrites the previous frame without clearing it, to avoid flicker. The lines must fit the terminal. */
+  /** Overwrites the previous frame without clearing it, to avoid flicker. The lines must fill the terminal's rows and fit its width. */
   draw(lines: readonly string[]): void {
-    if (this.#isOpen) process.stdout.write(home + lines.map((line) => line + clearRight).join('\r\n') + clearBelow);
+    // Clearing after a full line would erase its last character.
+    if (this.#isOpen) process.stdout.write(home + lines.map((line) => clearRight + line).join('\r\n'));
   }
 
   close(): void {

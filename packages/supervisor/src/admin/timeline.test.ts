@@ -16,7 +16,7 @@ test('timeline: a view: stands after the death that has led to it', async () => 
   timeline.view({ term: 1, number: 8, ring: ['n1', 'n3'] } as never);
   timeline.event({ kind: 'balancer-died', balancer: 'b1', how: 'SIGKILL' });
   await Promise.resolve();
-  expect(textsOf(timeline)).toEqual(['b1 died (SIGKILL), another one takes its place', 'view 1.8: n1 n3']);
+  expect(textsOf(timeline)).toEqual(['b1 died (SIGKILL) and is being replaced', 'view 1.8: n1 n3']);
 });
 
 test('timeline: the health of an upstream changes: only good news is marked as a recovery', () => {

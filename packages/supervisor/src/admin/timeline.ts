@@ -112,7 +112,7 @@ function happeningOf(event: ClusterEvent): TimelineInput | null {
       return {
         kind: 'balancer',
         node: null,
-        text: `${event.balancer} died (${event.how}), another one takes its place`,
+        text: `${event.balancer} died (${event.how}) and is being replaced`,
       };
     case 'adopted':
       return { kind: 'restart', node: null, text: `a new supervisor has taken over ${event.nodes.join(', ')}` };

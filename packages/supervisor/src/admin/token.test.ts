@@ -18,7 +18,7 @@ test('token: made once, kept after that, and in the address for the terminal', (
   expect(signedUrl(folder, 'http://127.0.0.1:9090')).toBe(`http://127.0.0.1:9090/#token=${token}`);
 });
 
-test('token: others can read it, it is empty, or it cannot be made: refused with the file and what to do', () => {
+test('token: others can read it, it is empty, or it cannot be created: refused with the file and what to do', () => {
   const open = join(folder, 'open');
   loadToken(open);
   chmodSync(open, 0o644);

@@ -59,7 +59,7 @@ export function loadToken(path: string): string {
   try {
     if (!existsSync(path)) writeNewSecret(path);
   } catch (error) {
-    throw refusalOf(path, `it cannot be made (${reasonOf(error)})`);
+    throw refusalOf(path, `it cannot be created (${reasonOf(error)})`);
   }
   return readToken(path);
 }

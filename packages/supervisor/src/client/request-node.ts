@@ -70,7 +70,7 @@ export async function requestNode(runDir: string, asked: NodeRequest): Promise<N
   );
   if (message.headers[internalHeaders.verdict] !== undefined) {
     message.resume();
-    throw refuse(`${asked.node} takes no request now (${message.statusCode}): see \`limpet status\``);
+    throw refuse(`${asked.node} does not accept requests now (${message.statusCode}): see \`limpet status\``);
   }
   const pairs = Array.from({ length: message.rawHeaders.length / 2 }, (_, at): readonly [string, string] => [
     message.rawHeaders[2 * at] ?? '',
@@ -91,7 +91,7 @@ async function findOwnSession(runDir: string, { node, headers }: NodeRequest): P
   });
   if (answer === null || answer.primary === node) return answer?.id ?? null;
   throw refuse(
-    `this session lives at ${answer.primary ?? 'no node at the moment'}, not at ${node}: ask there, or without the cookie`,
+    `this session is on ${answer.primary ?? 'no node at the moment'}, not on ${node}: send the request there, or without the cookie`,
   );
 }
 

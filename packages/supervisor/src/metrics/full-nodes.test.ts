@@ -20,8 +20,8 @@ test('full nodes: two refuse one visitor after the other: told once, with the op
     nodes.note('n1', 1, stats(at, 20), at * minute);
     nodes.note('n2', 1, stats(at, 20), at * minute);
   }
-  const why = 'it has refused new sessions: --node-sessions allows 20; more nodes or a higher limit make room';
-  expect(told).toEqual([`n1 is full, its new visitors get 503; ${why}`]);
+  const why = 'it has refused new sessions: --node-sessions allows 20; add nodes or raise the limit';
+  expect(told).toEqual([`n1 is full, new users get 503; ${why}`]);
   expect([nodes.whyOf('n1', 30 * minute), nodes.whyOf('n2', 30 * minute)]).toEqual([why, why]);
 });
 
@@ -41,5 +41,5 @@ test('full nodes: few sessions that are large, and a repository that takes none:
   expect(told[0]).toContain('--node-session-bytes allows 5000 bytes');
   const elsewhere = open(parseStore('redis://127.0.0.1:1') as Store);
   elsewhere.nodes.note('n1', 1, stats(1, 3), 0);
-  expect(elsewhere.told[0]).toContain('as many as --node-sessions allows wait for redis://127.0.0.1:1');
+  expect(elsewhere.told[0]).toContain('waiting to be written to redis://127.0.0.1:1 have reached --node-sessions');
 });

@@ -34,7 +34,7 @@ export class FullNodes {
     this.#nodes.set(node, { incarnation, count, atMs: nowMs, why });
     const isNews = nowMs - this.#toldAtMs >= quietMs;
     this.#toldAtMs = nowMs;
-    if (isNews) this.#tell(`${node} is full, its new visitors get 503; ${why}`);
+    if (isNews) this.#tell(`${node} is full, new users get 503; ${why}`);
   }
 
   /** Null: it has room, as far as is known. */
@@ -46,8 +46,8 @@ export class FullNodes {
   #whyFull(sessions: number): string {
     const { sessionLimits, store } = this.#options;
     const { nodeSessions, nodeBytes } = sessionLimits;
-    const remedy = 'more nodes or a higher limit make room';
-    if (isElsewhere(store)) return `as many as --node-sessions allows wait for ${store}`;
+    const remedy = 'add nodes or raise the limit';
+    if (isElsewhere(store)) return `the sessions waiting to be written to ${store} have reached --node-sessions`;
     return sessions >= nodeSessions
       ? `--node-sessions allows ${nodeSessions}; ${remedy}`
       : `--node-session-bytes allows ${nodeBytes} bytes; ${remedy}`;

@@ -54,10 +54,6 @@ export class Operations {
     return this.#desiredState.restarts.map(({ node }) => node);
   }
 
-  get nodes(): number {
-    return nodesOf(this.#desiredState).length;
-  }
-
   /** Whether a node has this name. */
   has(name: string): boolean {
     return this.#parts.workers.slots.some(({ id }) => id === name);
@@ -105,7 +101,7 @@ export class Operations {
     if (this.modeOf(slot.id) === 'ready') return;
     this.#parts.desiredState.change({ drained: this.#desiredState.drained.filter((node) => node !== slot.id) });
     this.#parts.loop.step({ kind: 'undrain', node: slot.id });
-    this.#say(slot.id, 'undrain', `${slot.id} takes part again`);
+    this.#say(slot.id, 'undrain', `${slot.id} is back in service`);
     this.#parts.workers.revive(slot);
   }
 
@@ -141,7 +137,7 @@ export class Operations {
     const ending = this.#parts.workers.slots.filter(({ version }) => version.name !== main.name).map(({ id }) => id);
     const fresh = freeNodes([...all, ...ending], Math.max(0, count - main.nodes.length));
     this.arrange([{ ...main, nodes: [...main.nodes.slice(0, count), ...fresh] }, ...others]);
-    this.#say(null, 'scale', `${main.nodes.length} nodes become ${count}`);
+    this.#say(null, 'scale', `scaling from ${main.nodes.length} to ${count} nodes`);
   }
 
   /**
@@ -302,7 +298,7 @@ export class Operations {
       const isBack = view?.ring.includes(node) === true && view.members[node]?.incarnation === slot.incarnation;
       if (!isBack || !settled) return;
       this.#dropRestart(node);
-      this.#say(node, 'restarted', `${node} was started anew (incarnation ${slot.incarnation})`);
+      this.#say(node, 'restarted', `${node} was restarted (incarnation ${slot.incarnation})`);
     }
   }
 

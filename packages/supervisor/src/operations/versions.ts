@@ -210,7 +210,7 @@ export class Versions {
     const nodes = count ?? this.all[0].nodes.length;
     const taken = nodesOf(desiredState.now);
     if (!Number.isInteger(nodes) || nodes < 1 || taken.length + nodes > 256) {
-      throw refuse(`a version has at least one node, and all have 256 together: ${nodes} are asked for`);
+      throw refuse(`cannot start ${nodes} nodes: a version needs at least one, and a cluster has at most 256`);
     }
     this.#checkShare(share, called);
     if (this.lastRecall?.version === called) this.lastRecall = null;
@@ -223,12 +223,13 @@ export class Versions {
   #checkShare(share: number, name: string): void {
     const others = this.all.slice(1).reduce((sum, one) => sum + (one.name === name ? 0 : one.share), 0);
     if (share >= 0 && share + others <= 100) return;
-    throw refuse(`a share is 0 to ${100 - others} percent, for others have ${others}: ${share} is asked for`);
+    throw refuse(`the share must be 0 to ${100 - others} percent, not ${share}: other versions have ${others}`);
   }
 
   #checkNoRollout(): void {
     const { rollout } = this;
-    if (rollout !== null) throw refuse(`users are on their way from ${rollout.from} to ${rollout.to}: one at a time`);
+    if (rollout !== null)
+      throw refuse(`a rollout from ${rollout.from} to ${rollout.to} is in progress: wait until it ends`);
   }
 
   /** Throws for the main version. */
@@ -259,7 +260,8 @@ export class Versions {
     this.#change({ ...version, share: 0 });
     this.lastRecall = { version: version.name, why };
     this.#begin({ from: version.name, to: this.all[0].name, overMs: 0, sinceMs: null, part: 0 });
-    const messageOf = (words: string) => `${version.name} is taken back, ${words}: its users go to ${this.all[0].name}`;
+    const messageOf = (words: string) =>
+      `${version.name} is rolled back, ${words}: its users go to ${this.all[0].name}`;
     this.#say(messageOf(why.text), messageOf(why.open));
   }
 
@@ -342,7 +344,7 @@ export class Versions {
     if (down !== undefined) return because(`${down.id} does not start`, down.reason);
     if (this.#deaths >= deathsMax) {
       const { reason = null } = this.#parts.workers.slots.find((slot) => slot.reason !== null && isOf(slot)) ?? {};
-      return because(`its nodes have ended by themselves ${this.#deaths} times`, reason);
+      return because(`its nodes have crashed ${this.#deaths} times`, reason);
     }
     const failure = this.#parts.totals.failureOf(to);
     return failure === null ? null : ownReason(failure);
@@ -361,7 +363,7 @@ export class Versions {
     const [main, ...others] = this.all;
     const emptied = (one: AppVersion): AppVersion => (one.name === from.name ? { ...one, nodes: [] } : one);
     this.#parts.operations.arrange([emptied(main), ...others.map(emptied)]);
-    this.#say(`all users of ${from.name} have moved: its nodes end`);
+    this.#say(`all users of ${from.name} have moved: its nodes are stopping`);
   }
 
   #end(from: string, to: string): void {
@@ -371,7 +373,7 @@ export class Versions {
     this.#parts.totals.forget(from);
     this.#settle();
     this.#parts.told();
-    this.#say(`${from} is gone, ${to} has its users`);
+    this.#say(`${from} is removed, and ${to} serves its users`);
   }
 
   #say(message: string, openMessage: string = message): void {

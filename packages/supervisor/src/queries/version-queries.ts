@@ -91,7 +91,7 @@ function readPlace(value: unknown): PinTarget {
   const { kind, name } = Object(value) as { readonly kind?: unknown; readonly name?: unknown };
   if (kind === 'home') return { kind };
   if ((kind === 'version' || kind === 'node' || kind === 'upstream') && typeof name === 'string') return { kind, name };
-  throw refuse('a place is a node, a version, an upstream or home');
+  throw refuse('the target must be a node, a version, an upstream or home');
 }
 
 const refuse = (why: string): LimpetError => new LimpetError('LIMPET_BAD_COMMAND', { why });

@@ -1,8 +1,10 @@
-import { appendFileSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { appendFileSync, mkdirSync, mkdtempSync, renameSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { OutputFile } from './output.ts';
 import { listLogs, OutputLogReader } from './output-logs.ts';
+import { OutputTimeIndex, readOutputTimes } from './output-times.ts';
 
 let runDir = '';
 let path = '';
@@ -69,4 +71,37 @@ test('logs: the files of a run directory: nodes in their order, copies left out;
     writeFileSync(join(runDir, 'logs', name), '');
   expect(listLogs(runDir)).toEqual(['access', 'b1', 'n2', 'n10']);
   expect(listLogs(join(runDir, 'nowhere'))).toEqual([]);
+});
+
+test('logs: each line has the time of its write, also after a takeover and a rotation', () => {
+  const write = (text: string, seconds: number, flag = 'a'): void => {
+    writeFileSync(path, text, { flag });
+    utimesSync(path, seconds, seconds);
+  };
+  const read = (): readonly string[] => {
+    const found: string[] = [];
+    new OutputLogReader(runDir, 'n2', 3, (line, at) => found.push(`${line} ${at}`)).close();
+    return found;
+  };
+  const first = new OutputFile(path, () => {});
+  write('a\nb\n', 1);
+  first.follow();
+  first.close();
+  write('c\n', 2);
+  const second = new OutputFile(path, () => {});
+  write('d\n', 3);
+  expect(read()).toEqual(['b 1000', 'c 2000', 'd 3000']);
+  write('e\n', 4, 'w');
+  expect(read()).toEqual(['e 4000']);
+  second.follow();
+  write('long enough\n', 5);
+  expect(read()).toEqual(['e 4000', 'long enough 5000']);
+  second.close();
+});
+
+test('logs: a full index with a torn record: the older half is dropped', () => {
+  writeFileSync(`${path}.times`, Buffer.alloc(32_768 * 16 + 3));
+  new OutputTimeIndex(path).note({ size: 7, mtimeMs: 9 });
+  const times = readOutputTimes(path);
+  expect([times.length, times.at(-1)]).toEqual([16_385, { size: 7, mtimeMs: 9 }]);
 });

@@ -1,6 +1,7 @@
 import { closeSync, fstatSync, openSync, readdirSync, readSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { LineReader } from './line-reader.ts';
+import { readOutputTimes } from './output-times.ts';
 import { findRunDirectory, runDirectoryAt } from './run-directory.ts';
 
 /** The last lines of a file are looked for from its end, in pieces of this size. */
@@ -24,25 +25,37 @@ export class OutputLogReader {
   readonly #onLine: (line: string) => void;
   #fd: number;
   #reader: LineReader;
+  #writtenAt = 0;
 
-  /** Emits the last `lines` lines at once. */
-  constructor(runDir: string, name: string, lines: number, onLine: (line: string) => void) {
+  /** Emits the last `lines` lines at once. `at` is the time by which a line was written, in milliseconds since the epoch. */
+  constructor(runDir: string, name: string, lines: number, onLine: (line: string, at: number) => void) {
     this.#path = join(runDirectoryAt(runDir).logs, `${name}.log`);
-    this.#onLine = onLine;
+    this.#onLine = (line) => onLine(line, this.#writtenAt);
     this.#fd = openSync(this.#path, 'r');
-    this.#reader = new LineReader(this.#fd, startOfLast(this.#fd, lines), onLine);
+    this.#reader = new LineReader(this.#fd, startOfLast(this.#fd, lines), this.#onLine);
+    const times = readOutputTimes(this.#path);
+    // An index that is longer than the file is from before a rotation.
+    if ((times.at(-1)?.size ?? 0) <= fstatSync(this.#fd).size) {
+      for (const time of times)
+        if (time.size > this.#reader.position) this.#read(time.size - this.#reader.position, time.mtimeMs);
+    }
     this.follow();
   }
 
   /** Emits new lines, also across a rotation. */
   follow(): void {
-    this.#reader.read(Number.MAX_SAFE_INTEGER);
+    this.#read();
     const now = statSync(this.#path, { throwIfNoEntry: false });
     if (now === undefined || now.ino === fstatSync(this.#fd).ino) return;
     this.close();
     this.#fd = openSync(this.#path, 'r');
     this.#reader = new LineReader(this.#fd, 0, this.#onLine);
-    this.#reader.read(Number.MAX_SAFE_INTEGER);
+    this.#read();
+  }
+
+  #read(bytes = Number.MAX_SAFE_INTEGER, writtenAt = fstatSync(this.#fd).mtimeMs): void {
+    this.#writtenAt = writtenAt;
+    this.#reader.read(bytes);
   }
 
   close(): void {

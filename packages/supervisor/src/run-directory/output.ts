@@ -1,6 +1,7 @@
 import { closeSync, copyFile, existsSync, fstatSync, ftruncateSync, openSync } from 'node:fs';
 import { every, writeLog } from '@limpet/transport';
 import { LineReader } from './line-reader.ts';
+import { OutputTimeIndex } from './output-times.ts';
 
 /** How often the files are polled. Watching by events is not reliable on every file system. */
 const pollMs = 100;
@@ -18,6 +19,7 @@ export class OutputFile {
   /** Deleted files that processes still write to. Their new lines are copied to the current file. */
   #deleted: readonly { readonly fd: number; readonly lines: LineReader }[] = [];
   readonly #bytesMax: number;
+  readonly #times: OutputTimeIndex;
   #turning = false;
   #isClosed = false;
 
@@ -28,6 +30,12 @@ export class OutputFile {
     this.#bytesMax = bytesMax;
     this.fd = openSync(path, 'a+', 0o600);
     this.#lines = new LineReader(this.fd, fstatSync(this.fd).size, onLine);
+    this.#times = new OutputTimeIndex(path);
+    this.#noteTime();
+  }
+
+  #noteTime(): void {
+    this.#times.note(fstatSync(this.fd));
   }
 
   /** Recreates the file if it was deleted. */
@@ -38,6 +46,7 @@ export class OutputFile {
     this.fd = openSync(this.path, 'a+', 0o600);
     this.#lines = new LineReader(this.fd, 0, this.#onLine);
     this.#deleted = [...this.#deleted, former];
+    this.#noteTime();
   }
 
   #append(line: string): void {
@@ -54,7 +63,9 @@ export class OutputFile {
       ftruncateSync(fd, 0);
       lines.position = 0;
     }
+    const { position } = this.#lines;
     this.#lines.read(readBytesMax);
+    if (this.#lines.position !== position) this.#noteTime();
     if (this.#lines.position >= this.#bytesMax) this.#turn();
   }
 
@@ -66,6 +77,7 @@ export class OutputFile {
       closeSync(fd);
     }
     this.#deleted = [];
+    this.#noteTime();
     this.#lines.read(this.#bytesMax);
     this.#lines.finish();
   }
@@ -87,6 +99,7 @@ export class OutputFile {
         this.#lines.read(Number.MAX_SAFE_INTEGER);
         ftruncateSync(this.fd, 0);
         this.#lines.position = 0;
+        this.#noteTime();
       } catch {
         // The disk is not writable, so the file keeps its size.
       }

@@ -21,7 +21,7 @@ test('run directory: it is replaced by something that cannot be opened: told onc
   await vi.waitUntil(() => told.length > 0);
   // Waits for a few more checks.
   await new Promise((resolve) => setTimeout(resolve, 350));
-  expect(told).toEqual([expect.stringMatching(/run cannot be made anew: /)]);
+  expect(told).toEqual([expect.stringMatching(/run cannot be recreated: /)]);
   await guard.close();
   rmSync(folder, { recursive: true });
 });

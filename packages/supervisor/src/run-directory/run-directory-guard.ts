@@ -86,7 +86,7 @@ export class RunDirectoryGuard {
   }
 
   #failed(why: string): void {
-    if (why !== this.#failure) this.#tell(`cannot be made anew: ${why}`);
+    if (why !== this.#failure) this.#tell(`cannot be recreated: ${why}`);
     this.#failure = why;
   }
 
@@ -123,7 +123,7 @@ export class RunDirectoryGuard {
       const text = this.#copies.get(path)?.text;
       if (text !== undefined && !existsSync(path)) replaceFile(path, text, false);
     }
-    this.#tell('was deleted, wholly or in part, and has been made anew');
+    this.#tell('was deleted, wholly or in part, and has been recreated');
   }
 
   /** Rejects if another cluster has been started in the new folder. */

@@ -58,7 +58,7 @@ export function inspectSaved(path: string, newest: ViewNumber | null): Inspected
   const { view, savedAt, sessions } = parsed.header;
   if (newest === null || compareViews(view, newest) >= 0)
     return { kind: 'valid', file: { ...parsed.header, path, isLog } };
-  const why = `the cluster went on after it was written (${new Date(savedAt).toJSON()}): what it holds may be out of date`;
+  const why = `the cluster kept running after it was written (${new Date(savedAt).toJSON()}): its sessions may be out of date`;
   return { kind: 'old', why, sessions };
 }
 

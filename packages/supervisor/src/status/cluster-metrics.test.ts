@@ -12,7 +12,7 @@ const tally = (node: string, fast: number, careful: number, more: Partial<NodeCo
 });
 const open = (): ClusterMetrics => new ClusterMetrics(() => ({ nodes: [], balancers: [] }) as unknown as Status);
 
-test('figures: two balancers, one of which is started anew: what it had counted stays, and is not counted twice', () => {
+test('figures: two balancers, one of which is restarted: what it had counted stays, and is not counted twice', () => {
   const figures = open();
   figures.balancer('b1', 1, use, [tally('n1', 5, 0)]);
   figures.balancer('b1', 1, use, [tally('n1', 10, 1, { inFlight: 4 })]);

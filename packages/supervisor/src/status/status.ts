@@ -16,6 +16,7 @@ import type { HealthMonitor } from '../membership/health-monitor.ts';
 import type { MoveProgress, MoveTracker } from '../membership/move-tracker.ts';
 import type { ViewLoop } from '../membership/view-loop.ts';
 import type { FullNodes } from '../metrics/full-nodes.ts';
+import type { LimitRefusal, LimitRefusals } from '../metrics/limit-refusals.ts';
 import type { TrafficFigures } from '../metrics/node-traffic.ts';
 import type { VersionFigures, VersionTotals } from '../metrics/version-totals.ts';
 import type { Operations } from '../operations/operations.ts';
@@ -78,6 +79,8 @@ export interface Status {
   readonly runDir: string;
   /** Pools of external upstreams. */
   readonly pools: readonly PoolStatus[];
+  /** Client limits that have refused requests in the last two hours; absent if none has. */
+  readonly refusals?: readonly LimitRefusal[];
   /** The newest last. */
   readonly lastDeaths: readonly DeathReport[];
 }
@@ -160,7 +163,7 @@ export interface StatusParts {
   readonly url: string;
   readonly admin: AdminShown | null;
   readonly workers: { readonly slots: readonly NodeSlot[] };
-  readonly balancers: { readonly slots: readonly BalancerSlot[] };
+  readonly balancers: { readonly slots: readonly BalancerSlot[]; readonly refusals: LimitRefusals };
   readonly loop: Pick<ViewLoop, 'view' | 'settled'>;
   readonly health: Pick<HealthMonitor, 'suspicionOf'>;
   readonly operations: Pick<Operations, 'modeOf' | 'restarts'>;
@@ -184,6 +187,7 @@ interface AdminShown {
 export function describeCluster(parts: StatusParts, audience: Audience): Status {
   const { options, loop, admin, operations, failoverHandler } = parts;
   const { view, settled } = loop;
+  const refusals = parts.balancers.refusals.recent(Date.now());
   const nodes = parts.workers.slots.map((slot) => describeNode(slot, view, parts, audience));
   return {
     view: view && { term: view.term, number: view.number },
@@ -212,6 +216,7 @@ export function describeCluster(parts: StatusParts, audience: Audience): Status 
     appFile: options.app && (parts.versions.all[0]?.program ?? options.app).file,
     runDir: parts.run.path,
     pools: parts.upstreams.status(parts.figures),
+    ...(refusals.length > 0 && { refusals }),
     lastDeaths: audience === 'open' ? parts.deaths.last.map(openReport) : parts.deaths.last,
   };
 }

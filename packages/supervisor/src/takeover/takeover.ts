@@ -118,7 +118,7 @@ class TakeoverHandshakes implements ControlHooks {
         this.#parts.views.learn(effect.view);
         return;
       case 'kill':
-        this.#parts.environment.warn(`${nameOf(effect)} did not come back to the new supervisor: it is killed`);
+        this.#parts.environment.warn(`${nameOf(effect)} did not reconnect to the new supervisor: it is killed`);
         this.#adopted.get(nameOf(effect))?.kill('SIGKILL');
         return;
       case 'begin':

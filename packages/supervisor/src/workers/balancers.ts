@@ -1,5 +1,6 @@
 import type { Stoppable } from '../control/stop.ts';
 import type { ClusterEvent } from '../events/events.ts';
+import { LimitRefusals } from '../metrics/limit-refusals.ts';
 import type { AdoptedProcess } from '../process/adopted-process.ts';
 import { decideRestart, stableUptimeMs } from '../process/back-off.ts';
 import { formatExit } from '../process/exit-status.ts';
@@ -33,6 +34,7 @@ export interface BalancerHooks {
 
 /** Starts the balancers, and starts them again when they die: they hold no state, and the listening socket outlives them. */
 export class Balancers {
+  readonly refusals = new LimitRefusals();
   readonly #slots: BalancerSlot[];
   readonly #environment: ProcessEnvironment;
   readonly #hooks: BalancerHooks;
@@ -51,7 +53,10 @@ export class Balancers {
   #newSlot(name: string): BalancerSlot {
     return {
       name,
-      output: this.#environment.openOutput(name, (line) => this.#hooks.emit({ kind: 'output', node: name, line })),
+      output: this.#environment.openOutput(name, (line) => {
+        this.refusals.note(line, Date.now());
+        this.#hooks.emit({ kind: 'output', node: name, line });
+      }),
       incarnation: 0,
       everReady: false,
       readyAt: null,

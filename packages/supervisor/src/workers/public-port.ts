@@ -189,7 +189,9 @@ export class PublicPort {
     this.#isHoldingDue = false;
     if (started === null) this.#holdLater();
     else if ('failed' in started) {
-      this.#environment.warn(`nothing holds port ${this.number} besides the balancers: ${started.failed}`);
+      this.#environment.warn(
+        `only the balancers keep port ${this.number} open, because the port holder did not start: ${started.failed}`,
+      );
       this.#holdLater();
     } else if (!started.dead) {
       this.#holder = started;

@@ -114,10 +114,10 @@ test('pools: several mistakes: all are named, each with its path and what to do'
   });
   const file = 'in /a/limpet.config.yaml';
   expect(problems).toEqual([
-    `"pools.shop.upstreams" ${file} is no key that is known here: did you mean upstream?`,
+    `"pools.shop.upstreams" ${file} is not a known key: did you mean upstream?`,
     `"pools.shop.paths" ${file} is ["shop"]: paths such as /shop, without a query`,
     `"pools.shop.preset" ${file} is tomcats: tomcat or jetty or django or php or aspnet or express`,
-    `"pools.shop.upstream.n1.wait" ${file} is no key that is known here: url, weight, requests, version`,
+    `"pools.shop.upstream.n1.wait" ${file} is not a known key: url, weight, requests, version`,
     `"pools.shop.stickiness" ${file} has lern: did you mean learn?`,
     `"pools.shop.stickiness" ${file} has insert;sliding: sliding needs a value: sliding=…`,
     `"pools.shop.stickiness" ${file} has {"learn":1}: it needs a "kind", as in { kind: learn, cookie: PHPSESSID }; one of route, learn, insert, hash, ip`,

@@ -54,7 +54,7 @@ test('upstreams: several mistakes: all are named, with the upstream and the key'
   expect(problems).toEqual([
     `--upstream n1 url is http://a/shop: ${url}`,
     `--upstream n2 url is ftp://a: ${url}`,
-    '--upstream n3 wieght is no key that is known here: did you mean weight?',
+    '--upstream n3 wieght is not a known key: did you mean weight?',
     '--upstream n4 weight is 300: a whole number from 0 to 256',
     '--upstream n5 is there twice: each upstream needs its own name',
     '--upstream: http://d is not an upstream such as n1=http://127.0.0.1:8081 or "n1=https://10.0.0.5;weight=2"',

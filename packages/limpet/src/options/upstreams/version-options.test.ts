@@ -33,7 +33,7 @@ test('versions of a pool: several mistakes: all are named, each with its path', 
   const file = 'in /a/limpet.config.yaml';
   const shares = { v2: 'half', 'v 3': 1, v4: 60, v5: 50 };
   expect(problemsOf({ versions: { shares, headers: 'a', cookie: 'a b' } })).toEqual([
-    `"pools.shop.versions.headers" ${file} is no key that is known here: did you mean header?`,
+    `"pools.shop.versions.headers" ${file} is not a known key: did you mean header?`,
     `"pools.shop.versions.shares.v2" ${file} is half: a whole number from 0 to 100`,
     expect.stringMatching(/^"pools\.shop\.versions\.shares" in \/a\/limpet\.config\.yaml has v 3: percent of the new/),
     `"pools.shop.versions.shares" ${file} has 110 percent: 100 together at most`,

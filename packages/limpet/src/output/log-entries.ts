@@ -1,0 +1,61 @@
+import { type LogLevel, printable } from '@limpet/core';
+import type { Screen } from '../terminal/screen.ts';
+import { formatOutput } from './cluster-log.ts';
+
+/** One line of `limpet logs`. */
+export interface OutputEntry {
+  readonly name: string;
+  readonly line: string;
+  /** Milliseconds since the epoch. */
+  readonly at: number;
+  readonly level: LogLevel;
+}
+
+/** Level names of common loggers, and the numbers of pino and bunyan. */
+const levelNames: readonly (readonly [LogLevel, RegExp])[] = [
+  ['error', /^(?:50|60|err|fatal|crit(?:ical)?|.*(?:error|exception))$/i],
+  ['warn', /^(?:40|warn|.*warning)$/i],
+  ['debug', /^(?:10|20|debug|trace|verbose)$/i],
+];
+/** `WARN`, `[warn]`, `warn:`, `TypeError:`; but not the word in "no error was found". */
+const levelPattern =
+  /\b(?:FATAL|ERROR|WARN(?:ING)?|INFO|DEBUG|TRACE)\b|\b(?:fatal|error|warn(?:ing)?|info|debug|trace)(?=[:\]])|\b\w*(?:Error|Exception|Warning)(?=:| \[)/;
+/** A level is looked for only in the beginning of a line. */
+const prefixLength = 60;
+
+export function parseJsonLine(line: string): { readonly [name: string]: unknown } | null {
+  try {
+    return line.startsWith('{') ? JSON.parse(line) : null;
+  } catch {
+    return null;
+  }
+}
+
+/** Gives a line its time and level. `before` is the entry of the previous line of the same file. */
+export function parseOutputEntry(
+  name: string,
+  line: string,
+  writtenAt: number,
+  before: OutputEntry | null,
+): OutputEntry {
+  const json = parseJsonLine(line);
+  // Only Limpet's own lines are known to have their time in this field.
+  const ownTime = name.startsWith('n') ? Number.NaN : Date.parse(String(json?.time));
+  // Sorting by time must not reorder the lines of one file.
+  const at = Math.max(Math.floor(ownTime || writtenAt), before?.at ?? 0);
+  // An indented line, as of a stack trace, continues the line before it.
+  if (before !== null && /^\s/.test(line)) return { name, line, at, level: before.level };
+  const written =
+    json === null ? levelPattern.exec(printable(line.slice(0, prefixLength)))?.[0] : (json.level ?? json.severity);
+  const word = typeof written === 'object' ? '' : String(written);
+  return { name, line, at, level: levelNames.find(([, pattern]) => pattern.test(word))?.[0] ?? 'info' };
+}
+
+const levelStyles = { debug: 'dim', info: 'dim', warn: 'yellow', error: 'red' } as const;
+
+/** `2026-12-17 19:47:43.304 warn  n2 the ledger is slow`, in local time. */
+export function formatOutputEntry({ name, line, at, level }: OutputEntry, screen: Pick<Screen, 'paint'>): string {
+  const local = new Date(at - new Date(at).getTimezoneOffset() * 60_000);
+  const time = (local.toJSON() ?? '').slice(0, -1).replace('T', ' ');
+  return `${screen.paint('dim', time)} ${screen.paint(levelStyles[level], level.padEnd(5))} ${formatOutput(name, line, screen)}`;
+}
