@@ -68,7 +68,7 @@ test('command line: help of start: lists every option with flag, variable, defau
 
 test('command line: -h: every command takes it; start shows ten options, and all of them on request', () => {
   for (const { name } of commands) expect(readCommandLine([name, '-h']).flags.has('-h'), name).toBe(true);
-  const listed = (...args: string[]) => limpet('start', ...args).stdout.match(/^ {2}--(?!help)[\w-]+(?= <| {2}|$)/gm);
+  const listed = (...args: string[]) => limpet('start', ...args).stdout.match(/^ {2}--(?!help)[\w-]+(?= [^a-z]|$)/gm);
   expect(listed('-h')).toHaveLength(10);
   expect(listed('--help', 'all')).toHaveLength(optionNames.length);
 });

@@ -67,6 +67,7 @@ async function load(path: string): Promise<ParsedConfig> {
       return { values: value, lineOf: (wanted) => findLine(keys, wanted) };
     }
     if (kind === '.mjs') {
+      if (!path.endsWith(kind)) throw new Error('Node loads a module only if .mjs is in lower case: rename the file');
       const url = pathToFileURL(path);
       // The query bypasses the module cache, so that a reload sees the changed file.
       url.searchParams.set('changed', String(statSync(path).mtimeMs));

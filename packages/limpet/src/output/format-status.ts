@@ -175,6 +175,7 @@ function formatAdvice({ nodes, store, copies }: ShownStatus): readonly string[] 
   if (store !== 'buddy' && store !== 'memory')
     return [`sessions in ${store}, and in the memory of the node that serves them`];
   if (store === 'memory' || copies === 1) return ['sessions have no buddy: they die with their node'];
-  if (nodes.length === 1) return ['one node: when it dies, its sessions wait for the next process'];
-  return nodes.length === 2 ? ['two nodes: when one dies, the other carries the load of both'] : [];
+  const inService = nodes.filter(({ mode }) => mode === 'ready').length;
+  if (inService === 1) return ['one node: when it dies, its sessions wait for the next process'];
+  return inService === 2 ? ['two nodes: when one dies, the other carries the load of both'] : [];
 }

@@ -56,3 +56,9 @@ test('arguments: several mistakes: all are reported', () => {
     '--port needs a value',
   ]);
 });
+
+test('arguments: the word after a toggle: its value if it means yes or no', () => {
+  const toggles = new Map([['--watch', 'toggle'] as const, ['--http2', 'toggle'] as const]);
+  const { words, flags } = parseArguments(['--watch', 'No', '--http2', 'app.js'], toggles);
+  expect([words, Object.fromEntries(flags)]).toEqual([['app.js'], { '--watch': ['No'], '--http2': [''] }]);
+});

@@ -1,7 +1,7 @@
 import { didYouMean, suggest } from '@limpet/core';
 
 /**
- * `switch` takes no value. `toggle` also accepts `=false`, to override a file. `value` takes one, and the last wins. `values` may be
+ * `switch` takes no value. `toggle` also accepts `=false` or a word such as `no`, to override a file. `value` takes one, and the last wins. `values` may be
  * repeated. `verbatim` takes a value even if it looks like a Limpet flag, as Node's `--inspect` does.
  */
 export type FlagKind = 'switch' | 'toggle' | 'value' | 'values' | 'verbatim';
@@ -14,6 +14,8 @@ export interface Arguments {
   readonly rest: readonly string[];
   readonly problems: readonly string[];
 }
+
+const togglePattern = /^(?:yes|no|on|off|true|false)$/i;
 
 /** Splits a command line into positional arguments, flags and the rest after `--`. It collects all problems instead of throwing. */
 export function parseArguments(argv: readonly string[], known: ReadonlyMap<string, FlagKind>): Arguments {
@@ -46,6 +48,7 @@ export function parseArguments(argv: readonly string[], known: ReadonlyMap<strin
       continue;
     }
     if (kind === 'toggle') {
+      if (value === null && togglePattern.test(own[i + 1] ?? '')) value = own[++i] ?? '';
       flags.set(flag, [value ?? '']);
       continue;
     }

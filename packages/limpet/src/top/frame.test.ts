@@ -117,3 +117,9 @@ test('top: what happened is told with an escape sequence and a line end: shown, 
   const lines = formatTop({ ...state([node('n1')]), happenings }, 100, 24, plain);
   expect(lines.join('')).toContain('n1 died: \\u001b[2J\\u000an9 forged');
 });
+
+test('top: 60 columns: memory, the quit key and the end of a long prompt are visible', () => {
+  const narrow = state([node('n2')]);
+  expect(formatTop(narrow, 60, 24, plain).join()).toMatch(/64 MiB.*q quit$/);
+  expect(formatTop({ ...narrow, notice: `${'word '.repeat(15)}y / n` }, 60, 24, plain).at(-1)).toContain('y / n');
+});

@@ -34,12 +34,13 @@ const barMax = 24;
 const barMin = 6;
 const wideTitle = '   node  health    mode      sessions   buddy  req/s      p99    cpu   memory';
 const narrowTitle = '   node  health    mode      sessions  req/s    cpu   memory';
+const narrowKeys = '↑↓ choose  k kill  p pause  d drain  r restart  q quit';
 const keys = '↑↓ choose   k kill   p pause/resume   d drain/undrain   r restart   q quit';
 
 /** The whole screen: never more lines than `rows`, none wider than `columns`. */
 export function formatTop(state: TopState, columns: number, rows: number, paint: Screen['paint']): readonly string[] {
   const { status, happenings, notice } = state;
-  const foot = wrap(notice ?? keys, columns, 0).map((line): FrameLine => [[line, notice === null ? 'dim' : 'bold']]);
+  const foot = wrap(notice ?? (columns < keys.length ? narrowKeys : keys), columns, 0).map((line): FrameLine => [[line, notice === null ? 'dim' : 'bold']]);
   const room = Math.max(0, rows - 1 - foot.length);
   const nodes = status.nodes.length === 0 ? [] : formatNodes(state, columns);
   // Each pool starts with a blank line. Without nodes, the header already ends with one.

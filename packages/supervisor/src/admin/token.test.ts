@@ -27,5 +27,5 @@ test('token: others can read it, it is empty, or it cannot be created: refused w
   writeFileSync(empty, '\n', { mode: 0o600 });
   expect(() => loadToken(empty)).toThrow(refused('remove it'));
   mkdirSync(join(folder, 'sub'));
-  expect(() => loadToken(join(folder, 'sub', 'missing', 'token'))).toThrow(refused('it cannot be made'));
+  expect(() => loadToken(join(folder, 'sub', 'missing', 'token'))).toThrow(refused('it cannot be created'));
 });

@@ -174,6 +174,7 @@ export class Operations {
     const { id, life } = this.#slotOf(name);
     if (life === null) throw new LimpetError('LIMPET_NODE_DOWN', { node: id });
     life.running.kill(paused ? 'SIGSTOP' : 'SIGCONT');
+    if (life.paused === paused) return;
     life.paused = paused;
     this.#say(id, paused ? 'pause' : 'resume', paused ? `${id} is paused (SIGSTOP)` : `${id} is resumed (SIGCONT)`);
   }
