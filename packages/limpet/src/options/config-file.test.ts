@@ -26,7 +26,8 @@ test('configuration file: YAML: words stay words, comments and an empty file ask
 });
 
 test('configuration file: YAML with mistakes: all of them, each with its line', async () => {
-  const problem = /limpet\.config\.yaml cannot be used: Map keys must be unique at line 2, column 1; .* at line 4/;
+  const problem =
+    /limpet\.config\.yaml cannot be used: Map keys must be unique at line 2, column 1: keep one of the two; .* at line 4/;
   await expect(read('limpet.config.yaml', 'port: 1\nport: 2\nhost: [a\n')).rejects.toThrow(problem);
   await expect(read('limpet.config.yaml', '- port\n')).rejects.toThrow('it must hold one object with options as keys');
   await expect(read('limpet.config.yaml', 'port: !!binary x\n')).rejects.toThrow(/cannot be used: .*binary/);

@@ -87,7 +87,10 @@ async function parseYaml(text: string): Promise<ParsedConfig> {
   const document = parseDocument(withPlainBlanks(text), { merge: true, resolveKnownTags: false, lineCounter: lines });
   const problems = [...document.errors, ...document.warnings];
   // The lines after the first only repeat the position as a source excerpt.
-  if (problems.length > 0) throw new Error(problems.map(({ message }) => message.split(/:?\n/, 1)[0]).join('; '));
+  const texts = problems.map(
+    ({ code, message }) => message.split(/:?\n/, 1)[0] + (code === 'DUPLICATE_KEY' ? ': keep one of the two' : ''),
+  );
+  if (texts.length > 0) throw new Error(texts.join('; '));
   // Positions are resolved lazily, because nested aliases would expand to a huge table.
   const placesIn = (node: unknown): readonly KeyPosition[] => {
     if (isAlias(node)) return placesIn(node.resolve(document));

@@ -40,7 +40,9 @@ const keys = '↑↓ choose   k kill   p pause/resume   d drain/undrain   r rest
 /** The whole screen: never more lines than `rows`, none wider than `columns`. */
 export function formatTop(state: TopState, columns: number, rows: number, paint: Screen['paint']): readonly string[] {
   const { status, happenings, notice } = state;
-  const foot = wrap(notice ?? (columns < keys.length ? narrowKeys : keys), columns, 0).map((line): FrameLine => [[line, notice === null ? 'dim' : 'bold']]);
+  const foot = wrap(notice ?? (columns < keys.length ? narrowKeys : keys), columns, 0).map(
+    (line): FrameLine => [[line, notice === null ? 'dim' : 'bold']],
+  );
   const room = Math.max(0, rows - 1 - foot.length);
   const nodes = status.nodes.length === 0 ? [] : formatNodes(state, columns);
   // Each pool starts with a blank line. Without nodes, the header already ends with one.
