@@ -54,7 +54,7 @@ test('supervisor killed: traffic goes on, status says who still serves, stop end
     error: { code: 'LIMPET_UNSUPERVISED' },
   });
   const stopped = await command('stop');
-  expect([stopped.code, stopped.stdout]).toEqual([0, expect.stringMatching(/the supervisor was gone; ended .*n1/)]);
+  expect([stopped.code, stopped.stdout]).toEqual([0, expect.stringMatching(/the supervisor was gone; stopped .*n1/)]);
   expect(cluster.pids()).toEqual([]);
   await expect(fetch(cluster.url)).rejects.toMatchObject({ cause: { code: 'ECONNREFUSED' } });
   client.close();
