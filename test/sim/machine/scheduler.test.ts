@@ -42,13 +42,13 @@ describe('scheduler: a process that stands still', () => {
 
   test('its loop blocks twice at once: the other loop runs on, it goes on when both are over', async () => {
     const { scheduler, process, thread, ranAt } = ticking();
-    const keeper = new Thread('n1.1 keeper', process, false);
-    const keeperRanAt: number[] = [];
-    scheduler.at(20, keeper, () => keeperRanAt.push(scheduler.nowMs));
+    const helper = new Thread('n1.1 helper', process, false);
+    const helperRanAt: number[] = [];
+    scheduler.at(20, helper, () => helperRanAt.push(scheduler.nowMs));
     scheduler.block(thread, 5);
     scheduler.block(thread, 25);
     await scheduler.run(30, never);
-    expect([keeperRanAt, ranAt]).toEqual([[20], [25, 25, 30]]);
+    expect([helperRanAt, ranAt]).toEqual([[20], [25, 25, 30]]);
   });
 
   test('it dies while it stands still: nothing of it runs any more', async () => {
