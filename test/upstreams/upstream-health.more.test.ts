@@ -87,3 +87,17 @@ test('a drain: users stay, newcomers go elsewhere; the supervisor is killed: the
   expect(await operate(next, 'undrain', 'n1')).toContain('n1 is back in service');
   expect(await look(next)).toBe('n1 up serve, n2 up serve');
 });
+
+test('limpet weight, with a checked Unix socket and affinity by hash: requests follow the new weight', async () => {
+  programs.push(await new TestUpstream('web').onSocket(), await new TestUpstream('n2').listen());
+  const upstreams = programs.map(({ plan }) => `${plan.name}=${plan.url}`);
+  const cluster = await startCluster({ upstreams, flags: ['--health-check', '/', '--stickiness', 'hash;of=path'] });
+  const used = async (): Promise<string> => {
+    const asked = Array.from({ length: 30 }, async (_, at) => (await fetch(`${cluster.url}/${at}`)).text());
+    return [...new Set(await Promise.all(asked))].sort().join(' ');
+  };
+  expect(await used()).toBe('n2 web');
+  expect(await operate(cluster, 'weight', 'web', '0')).toContain('web has weight 0');
+  await waitUntil(async () => (await used()) === 'n2', { what: 'only n2 serves' });
+  expect(await operate(cluster, 'status')).toMatch(/^web +up +serve +0 .* unix:/m);
+});

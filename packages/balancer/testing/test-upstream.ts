@@ -1,6 +1,9 @@
+import { randomUUID } from 'node:crypto';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { createServer as createTlsServer, type ServerOptions } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import type { PoolPlan, UpstreamPlan } from '@limpet/core';
 import type { ReceivedRequest } from './harness.ts';
 
@@ -11,6 +14,8 @@ export class TestUpstream {
   readonly server: Server;
   readonly sockets = new Set<Socket>();
   port = 0;
+  /** If set, it listens there instead of on a port. */
+  socketPath: string | null = null;
   readonly #protocol: string;
 
   /** Without a handler it answers with its name. `tls`: it speaks https. */
@@ -42,20 +47,31 @@ export class TestUpstream {
   }
 
   async listen(): Promise<this> {
-    await new Promise<void>((resolve) => this.server.listen(this.port, '127.0.0.1', resolve));
-    this.port = (this.server.address() as AddressInfo).port;
+    const where = this.socketPath === null ? { port: this.port, host: '127.0.0.1' } : { path: this.socketPath };
+    await new Promise<void>((resolve) => this.server.listen(where, resolve));
+    if (this.socketPath === null) this.port = (this.server.address() as AddressInfo).port;
     return this;
+  }
+
+  /** Moves to a Unix socket, whose file is removed when it dies. */
+  async onSocket(): Promise<this> {
+    await this.die();
+    this.socketPath = join(tmpdir(), `limpet-${randomUUID().slice(0, 8)}.sock`);
+    return this.listen();
   }
 
   /** Closes all its sockets at once, as with kill -9. It can listen again, on the same port. */
   async die(): Promise<void> {
     const closed = new Promise((resolve) => this.server.close(resolve));
-    for (const socket of this.sockets) socket.resetAndDestroy();
+    for (const socket of this.sockets) {
+      if (this.socketPath === null) socket.resetAndDestroy();
+      else socket.destroy();
+    }
     await closed;
   }
 
   get plan(): UpstreamPlan {
-    const url = `${this.#protocol}://127.0.0.1:${this.port}`;
+    const url = this.socketPath !== null ? `unix:${this.socketPath}` : `${this.#protocol}://127.0.0.1:${this.port}`;
     return { name: this.name, url, weight: 1, requestsMax: null };
   }
 }

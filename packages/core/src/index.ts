@@ -1,5 +1,6 @@
 export * from './affinity/affinity-request.ts';
 export * from './affinity/affinity-resolver.ts';
+export { openOf } from './affinity/choose-by-load.ts';
 export { type DetectedId, isSessionName } from './affinity/detected-ids.ts';
 export { openingBytes, opensConnection } from './affinity/engine-io.ts';
 export * from './affinity/follow-link.ts';
@@ -50,6 +51,7 @@ export * from './routing/crash-suspects.ts';
 export * from './routing/pool-retry.ts';
 export * from './routing/replayable.ts';
 export * from './routing/retry.ts';
+export * from './routing/reverse-mapping.ts';
 export * from './routing/route.ts';
 export * from './session-log/decide-commit.ts';
 export * from './session-log/expiry.ts';

@@ -47,7 +47,7 @@ export function createControllers(parts: ControllersParts): Controllers {
   });
   const totals = new VersionTotals(figures);
   const versions = new Versions({ ...parts, operations, totals });
-  const upstreams = new Upstreams({ options, path: run.drains, control, emit, warn });
+  const upstreams = new Upstreams({ options, path: run.drains, weightsPath: run.weights, control, emit, warn });
   const rebalancer = new Rebalancer({ ...parts, versions });
   const instances = new Instances(parts);
   const close = () => {

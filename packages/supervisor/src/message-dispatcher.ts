@@ -120,6 +120,7 @@ export class MessageDispatcher implements ControlHooks {
       ...(nodeStickiness && { nodeStickiness }),
       tls,
       http2,
+      tlsCiphers: options.tlsCiphers ?? null,
       ...redirect,
       versions: versions.plan,
       findsBusy: options.rebalance,

@@ -27,4 +27,5 @@ export { logFormat } from './session-log/segment.ts';
 export type { IndexEntry } from './session-log/session-index.ts';
 export { SessionLog, type SessionLogOptions } from './session-log/session-log.ts';
 export { Certificates, stampOf, tlsVersionMin } from './tls/certificates.ts';
+export { forwardSecretCiphers, isCipherList } from './tls/ciphers.ts';
 export { type TlsTrust, trustOf } from './tls/trust.ts';

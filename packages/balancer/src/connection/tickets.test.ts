@@ -116,3 +116,25 @@ test('tickets: the certificate is renewed: those from before are resumed', async
   await until(() => warnings.includes('new certificates are in use'));
   expect((await visit(port, {}, session)).isReused).toBe(true);
 });
+
+test.each([
+  [null, false],
+  ['HIGH:!aNULL', true],
+])('ciphers %s: RSA key exchange is accepted: %s; ECDHE and TLS 1.3 always are', async (tlsCiphers, hasRsa) => {
+  const cluster = new TestCluster({ nodes: 1, welcome: { tls: [pair('rsa')], tlsCiphers } });
+  clusters.push(cluster);
+  const to = { port: await cluster.start(), host: '127.0.0.1', rejectUnauthorized: false };
+  const accepts = (servername: string, ciphers: string) =>
+    new Promise((resolve) => {
+      const version = ciphers.startsWith('TLS_') ? 'TLSv1.3' : 'TLSv1.2';
+      const socket = connect({ ...to, servername, ciphers, minVersion: version, maxVersion: version }, () => {
+        socket.destroy();
+        resolve(true);
+      });
+      socket.on('error', () => resolve(false));
+    });
+  for (const name of ['rsa.example', 'unknown.example']) {
+    const offers = ['kRSA', 'kECDHE', 'TLS_AES_128_GCM_SHA256'];
+    expect(await Promise.all(offers.map((ciphers) => accepts(name, ciphers)))).toEqual([hasRsa, true, true]);
+  }
+});

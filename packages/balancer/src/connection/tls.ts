@@ -1,6 +1,6 @@
 import type { Server, TlsOptions } from 'node:tls';
 import type { CertificateFiles } from '@limpet/core';
-import { Certificates, stampOf, tlsVersionMin } from '@limpet/transport';
+import { Certificates, forwardSecretCiphers, stampOf, tlsVersionMin } from '@limpet/transport';
 import { certificateCheckMs, handshakeMs, tlsSessionMs } from '../limits/limits.ts';
 import type { Logger } from '../log/log.ts';
 
@@ -10,6 +10,8 @@ const sessionIdContext = 'limpet';
 export interface TlsSettings {
   readonly tls: readonly CertificateFiles[];
   readonly http2: boolean;
+  /** Null: suites with forward secrecy. */
+  readonly tlsCiphers: string | null;
   /** 48 bytes that all balancers share; null: this balancer uses its own key. */
   readonly ticketKey: Buffer | null;
 }
@@ -19,6 +21,7 @@ export class Tls {
   readonly #files: readonly CertificateFiles[];
   /** HTTP/2 is offered by ALPN. */
   readonly hasHttp2: boolean;
+  readonly #ciphers: string;
   readonly #log: Logger;
   #certificates: Certificates;
   #stamp: string;
@@ -27,10 +30,11 @@ export class Tls {
   #timer: NodeJS.Timeout | null = null;
 
   /** Throws LIMPET_TLS. */
-  constructor({ tls: files, http2, ticketKey }: TlsSettings, log: Logger) {
+  constructor({ tls: files, http2, tlsCiphers, ticketKey }: TlsSettings, log: Logger) {
     this.#files = files;
     this.hasHttp2 = http2;
     this.#ticketKey = ticketKey;
+    this.#ciphers = tlsCiphers ?? forwardSecretCiphers();
     this.#log = log;
     this.#stamp = stampOf(files);
     this.#certificates = new Certificates(files);
@@ -57,6 +61,7 @@ export class Tls {
     return {
       ...this.#certificates.first,
       minVersion: tlsVersionMin,
+      ciphers: this.#ciphers,
       sessionIdContext,
       sessionTimeout: tlsSessionMs / 1000,
       ...(this.#ticketKey !== null && { ticketKeys: this.#ticketKey }),

@@ -1,4 +1,4 @@
-import { describeClient, forwardedLines, type RemotePeer } from '../http/forwarded.ts';
+import { describeClient, forwardedHostOf, forwardedLines, type RemotePeer } from '../http/forwarded.ts';
 import { formatLines, HeaderLines, splitLines } from '../http/header-lines.ts';
 import { type LineScanner, unusual } from '../http/line-scanner.ts';
 import { formatVia, type HeadOptions, isLoop } from '../http/request-head.ts';
@@ -19,6 +19,7 @@ export interface RequestFields {
 /** The lines that the balancer adds, with the parts of the request that they were made from. */
 interface AddedLines {
   readonly host: string;
+  readonly forwardedHost: string;
   /** The client's Via and X-Forwarded-* lines. */
   readonly claims: string;
   readonly text: string;
@@ -112,5 +113,6 @@ function addLines(
   const forwarded = formatLines(forwardedLines(peer, host, claimed, trust(peer.address)));
   // Joined, so that it is one piece of memory for all the requests that use it.
   const text = ['Via: ', formatVia(via, '1.1', pseudonym), '\r\n', forwarded].join('');
-  return { host, claims, text, client: describeClient(peer, claimed, trust) };
+  const forwardedHost = forwardedHostOf(host, claimed, trust(peer.address));
+  return { host, forwardedHost, claims, text, client: describeClient(peer, claimed, trust) };
 }

@@ -97,6 +97,7 @@ export class RequestReader {
       method,
       path,
       host: fields.added.host,
+      forwardedHost: fields.added.forwardedHost,
       lines: fields.lines,
       framing: bodyBytes === 0 ? noBody : { kind: 'length', bytes: bodyBytes },
       client: fields.added.client,

@@ -25,9 +25,14 @@ export function forwardedLines(
 ): string[] {
   const chain = isTrusted ? [...chainOf(claimed.for), address] : [address];
   const proto = protocolOf(isSecure, claimed, isTrusted);
-  const outerHost = isTrusted ? lastOf(claimed.host) : undefined;
-  const outer = outerHost !== undefined && isHost(outerHost) ? outerHost : host;
+  const outer = forwardedHostOf(host, claimed, isTrusted);
   return ['X-Forwarded-For', chain.join(', '), 'X-Forwarded-Proto', proto, 'X-Forwarded-Host', outer];
+}
+
+/** The host that a trusted proxy reports, else that of the request. */
+export function forwardedHostOf(host: string, claimed: ForwardedHeaders, isTrusted: boolean): string {
+  const outer = isTrusted ? lastOf(claimed.host) : undefined;
+  return outer !== undefined && isHost(outer) ? outer : host;
 }
 
 /** The protocol that a trusted proxy reports, else that of this connection. */

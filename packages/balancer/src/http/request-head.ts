@@ -14,7 +14,7 @@ import {
   noValues,
   withValue,
 } from './fields.ts';
-import { describeClient, forwardedLines } from './forwarded.ts';
+import { describeClient, forwardedHostOf, forwardedLines } from './forwarded.ts';
 import { HeaderLines } from './header-lines.ts';
 import { isHost, parseTarget } from './target.ts';
 
@@ -44,6 +44,8 @@ export interface RequestHead {
   readonly method: string;
   readonly path: string;
   readonly host: string;
+  /** The value of X-Forwarded-Host: the host in the client's URL. */
+  readonly forwardedHost: string;
   /** Without Host, framing, hop-by-hop and internal fields. */
   readonly lines: HeaderLines;
   readonly framing: Framing;
@@ -59,6 +61,9 @@ export interface RequestHead {
   /** The client wants the connection to end with the response. Node's parser does not see it in "close\t". */
   readonly isLast: boolean;
 }
+
+/** The parts of a head that are written to an upstream. */
+export type OutgoingHead = Pick<RequestHead, 'method' | 'path' | 'host' | 'lines'>;
 
 /** A request that is not forwarded. `options`: `OPTIONS *` or `Max-Forwards: 0`, to which the balancer responds itself. */
 export type RefusedRequest =
@@ -148,6 +153,7 @@ export function buildRequestHead(raw: RawHead, options: HeadOptions): RequestHea
     method: raw.method,
     path: target.path,
     host,
+    forwardedHost: forwardedHostOf(host, seen.claimed, seen.claimed.host.length > 0 && options.trust(raw.address)),
     lines: HeaderLines.ofList(buildLines(raw, host, seen, new Set(named), forwards, options)),
     framing,
     client: describeClient(raw, seen.claimed, options.trust),

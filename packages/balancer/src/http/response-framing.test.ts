@@ -71,7 +71,8 @@ test.each([['HTTP/1.1 103'], ['HTTP/1.1 103 Early Hints'], ['HTTP/1.0 102 ']])(
     const challenge = 'HTTP/1.0 401 No\r\nWWW-Authenticate: NTLM\r\nContent-Length: 2';
     socket.push(Buffer.from(`${interim}\r\n\r\n${challenge}\r\nContent-Length: 2\r\n\r\nab`));
     socket.push(null);
-    const plain = 'HTTP/1.0 401 No\r\nWWW-Authenticate: NTLM\r\nContent-Length: 2\r\nConnection: close';
+    const plain =
+      'HTTP/1.0 401 No\r\nWWW-Authenticate: NTLM\r\nContent-Length: 2\r\nlimpet-repaired: 1\r\nConnection: close';
     expect(String(socket.read())).toBe(`${interim}\r\n\r\n${plain}\r\n\r\nab`);
   },
 );

@@ -3,6 +3,9 @@ import { connectionTokens, isHopByHop, isInternal, noValues, withoutSpace, withV
 import { HeaderLines } from './header-lines.ts';
 import { commonLength, frameResponse } from './response-framing.ts';
 
+/** Marks a head whose framing was repaired before Node's parser read it. Like every internal header, it is not forwarded. */
+export const repairedHeader = 'limpet-repaired';
+
 /** An upstream's response head, split into internal fields and those that the client may see. */
 export class ResponseHead {
   readonly status: number;
@@ -14,6 +17,8 @@ export class ResponseHead {
   /** Known length of the body; 0 where the method or status has none; null when it ends by chunks or with the connection. */
   readonly bytes: number | null;
   isUntilClose = false;
+  /** It had a repeated Content-Length, or one beside Transfer-Encoding. */
+  isRepaired = false;
   /** The request id it echoes. */
   echo: string | undefined;
   verdict: string | undefined;
@@ -93,6 +98,7 @@ export function readResponseHead(
   let view: ViewNumber | null = null;
   let verdict: string | undefined;
   let hasSessions = true;
+  let isRepaired = lengths.length > 0 && (codings.length > 0 || lengths.join().includes(','));
   for (let at = 0; at + 1 < raw.length; at += 2) {
     const spelled = text(raw[at]);
     const name = spelled.toLowerCase();
@@ -103,6 +109,7 @@ export function readResponseHead(
     } else if (name === internalHeaders.view) view = parseViewNumber(value);
     else if (name === internalHeaders.verdict) verdict = value;
     else if (name === internalHeaders.sessions) hasSessions = false;
+    else if (name === repairedHeader) isRepaired = true;
     if (isInternal(name) || isHopByHop(name)) continue;
     if (name === 'content-length') {
       if (length !== null) lines.push(spelled, length);
@@ -127,6 +134,7 @@ export function readResponseHead(
   head.verdict = verdict;
   head.view = verdict === undefined ? null : view;
   head.hasSessions = hasSessions;
+  head.isRepaired = isRepaired;
   head.isUntilClose = framing.kind === 'until-close';
   head.fault = status < 100 || status > 999 ? 'its status' : framing.kind === 'fault' ? framing.why : null;
   return head;

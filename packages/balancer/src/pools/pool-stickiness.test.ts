@@ -92,7 +92,10 @@ test('pool: users lose their upstream: the log says from where, to where and why
   expect(moved.size).toBe(1);
   const [to] = moved;
   expect(to).not.toBe(home);
-  expect(lines).toEqual([{ pool: 'default', from: home, to, why: 'failed', by: 'hash', requests: 1 }]);
+  const failure = { request: expect.any(String), upstream: home, why: expect.stringMatching(/^connection /) };
+  const isMove = (line: unknown): boolean => 'from' in Object(line);
+  expect(lines.filter(isMove)).toEqual([{ pool: 'default', from: home, to, why: 'failed', by: 'hash', requests: 1 }]);
+  expect(lines).toContainEqual(failure);
   const moves = () =>
     cluster.told
       .flatMap((message) => (message.kind === 'upstream-reports' ? message.reports : []))

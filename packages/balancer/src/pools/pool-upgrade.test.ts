@@ -85,3 +85,16 @@ test('websocket in a pool: an https upstream: the tunnel runs over TLS, verified
   expect(refused.text()).toMatch(/^HTTP\/1\.1 503 /);
   expect(seen.filter((name) => name.toLowerCase() === 'upgrade')).toHaveLength(1);
 });
+
+test('websocket in a pool: a Unix socket, with host, path and headers rewritten', async () => {
+  const n1 = await (await rig.run('n1')).onSocket();
+  echo(n1);
+  const seen: unknown[] = [];
+  n1.server.on('upgrade', ({ url, headers }) => seen.push({ url, ...headers }));
+  const headers = { requestHeaders: { 'X-In': '1' }, responseHeaders: { 'X-Out': '2' } };
+  const [port] = await rig.serve([poolOf([n1], { upstreamHost: 'inner', upstreamPath: '/app', ...headers })]);
+  const { text } = open(port);
+  await until(() => text().includes('\r\n\r\n'));
+  expect(text()).toMatch(/^HTTP\/1\.1 101 .*X-Out: 2/s);
+  expect(seen).toMatchObject([{ url: '/app/socket', host: 'inner', 'x-in': '1', 'x-forwarded-port': '80' }]);
+});

@@ -4,6 +4,8 @@ import {
   type UpstreamPlan,
   type UpstreamReport,
   type UpstreamState,
+  upstreamOriginOf,
+  upstreamSocketOf,
 } from '@limpet/core';
 import type { ConnectionBudget } from '../limits/connection-budget.ts';
 import type { TlsVerification } from '../upstream/upstream-target.ts';
@@ -15,7 +17,9 @@ export class PoolUpstream implements UpstreamCandidate {
   readonly name: string;
   /** With the name of its pool, as in logs and metrics. */
   readonly fullName: string;
-  readonly weight: number;
+  weight: number;
+  readonly #configuredWeight: number;
+  readonly isBackup: boolean;
   readonly seen = new UpstreamStats();
   /** Requests and tunnels that this balancer has there. */
   inFlight = 0;
@@ -28,17 +32,25 @@ export class PoolUpstream implements UpstreamCandidate {
 
   constructor(
     pool: string,
-    { name, url, weight }: UpstreamPlan,
+    { name, url, weight, isBackup = false }: UpstreamPlan,
     verification: TlsVerification,
     budget: ConnectionBudget,
   ) {
-    const { protocol, hostname, host } = new URL(url);
+    const { protocol, hostname, host } = new URL(upstreamOriginOf(url));
     this.name = name;
     this.fullName = formatUpstream(pool, name);
     this.weight = weight;
-    this.#site = { protocol: protocol === 'https:' ? 'https:' : 'http:', host: hostname, verification, budget };
+    this.#configuredWeight = weight;
+    this.isBackup = isBackup;
+    this.#site = {
+      protocol: protocol === 'https:' ? 'https:' : 'http:',
+      host: hostname,
+      urlHost: host,
+      verification,
+      budget,
+    };
     // Until the supervisor sends its addresses the name is resolved with each connection.
-    this.#reach([host]);
+    this.#reach([upstreamSocketOf(url) === null ? host : url]);
   }
 
   get tunnels(): number {
@@ -57,8 +69,8 @@ export class PoolUpstream implements UpstreamCandidate {
 
   /** This upstream as if it were healthy. */
   get asUp(): UpstreamCandidate {
-    const { name, weight, mode, warmth, inFlight, isFull, addresses } = this;
-    return { name, weight, mode, health: 'up', warmth, inFlight, isFull, addresses };
+    const { name, weight, isBackup, mode, warmth, inFlight, isFull, addresses } = this;
+    return { name, weight, isBackup, mode, health: 'up', warmth, inFlight, isFull, addresses };
   }
 
   get warmth(): number {
@@ -72,6 +84,7 @@ export class PoolUpstream implements UpstreamCandidate {
 
   follow(state: UpstreamState): void {
     this.#state = state;
+    this.weight = state.weight ?? this.#configuredWeight;
     if (state.addresses.length > 0) this.#reach(state.addresses);
   }
 

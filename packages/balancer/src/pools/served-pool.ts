@@ -14,6 +14,7 @@ import type { ConnectionBudget } from '../limits/connection-budget.ts';
 import { poolWaitingMax } from '../limits/limits.ts';
 import type { Logger } from '../log/log.ts';
 import type { TlsVerification } from '../upstream/upstream-target.ts';
+import { PoolRewrites } from './pool-rewrites.ts';
 import { PoolUpstream } from './pool-upstream.ts';
 
 /** Upstreams of earlier configurations that are remembered. */
@@ -23,6 +24,7 @@ const formerMax = 1_000;
 export class ServedPool {
   #plan: PoolPlan;
   #pins: PoolPins;
+  rewrites: PoolRewrites;
   #verification: TlsVerification;
   /** Recently removed upstreams, kept because their users still belong to a version. */
   #former: readonly UpstreamPlan[] = [];
@@ -46,6 +48,7 @@ export class ServedPool {
     this.#budget = budget;
     this.#plan = plan;
     this.#pins = createPoolPins(plan, common, table);
+    this.rewrites = new PoolRewrites(plan);
     this.#verification = planVerification(plan, log);
     this.#open(plan);
   }
@@ -62,13 +65,21 @@ export class ServedPool {
     return this.#plan.paths;
   }
 
+  get timeoutMs(): number | undefined {
+    return this.#plan.timeoutMs;
+  }
+
   get pins(): PoolPins {
     return this.#pins;
   }
 
   /** Unchanged upstreams keep their connections. Running requests at the others finish. */
   change(plan: PoolPlan, common: AffinitySettings, table: PinTable): void {
-    if (plan.caFile !== this.#plan.caFile || plan.isVerified !== this.#plan.isVerified) {
+    if (
+      plan.caFile !== this.#plan.caFile ||
+      plan.isVerified !== this.#plan.isVerified ||
+      plan.ciphers !== this.#plan.ciphers
+    ) {
       this.#verification = planVerification(plan, this.#log);
       this.#closeBut(new Set());
     }
@@ -76,6 +87,7 @@ export class ServedPool {
     this.#former = [...this.#former, ...this.#plan.upstreams].filter(isLost).slice(-formerMax);
     this.#plan = plan;
     this.#pins = createPoolPins(plan, common, table, this.#former);
+    this.rewrites = new PoolRewrites(plan);
     this.#open(plan);
   }
 
@@ -119,7 +131,16 @@ export class ServedPool {
     for (const state of states) {
       if (state.pool === this.name) this.upstreams.find(({ name }) => name === state.name)?.follow(state);
     }
+    this.#followWeights();
     for (const look of this.#waiting.splice(0)) look();
+  }
+
+  /** Affinity by hash reads the weights from the plan, so that must have those set by `limpet weight`. */
+  #followWeights(): void {
+    const { plan, table } = this.#pins;
+    const upstreams = plan.upstreams.map((one, at) => ({ ...one, weight: this.upstreams[at]?.weight ?? one.weight }));
+    if (upstreams.every(({ weight }, at) => weight === plan.upstreams[at]?.weight)) return;
+    this.#pins = createPoolPins({ ...plan, upstreams }, this.#pins, table, this.#former);
   }
 
   /** Waits until an upstream may have room. Resolves to false if `ms` has passed or the queue is full. */
@@ -166,6 +187,6 @@ function planVerification(plan: PoolPlan, log: Pick<Logger, 'error'>): TlsVerifi
     return { rejectUnauthorized, secureContext: createSecureContext(trust) };
   } catch (error) {
     log.error({ pool: plan.name, err: error }, 'upstreams are verified with the default CA certificates only');
-    return { rejectUnauthorized: true, secureContext: createSecureContext() };
+    return { rejectUnauthorized: true, secureContext: createSecureContext(trustOf({ ...plan, caFile: null })) };
   }
 }

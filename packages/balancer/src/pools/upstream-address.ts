@@ -1,5 +1,5 @@
 import { isIP, isIPv6 } from 'node:net';
-import { type CandidateAddress, tagOf } from '@limpet/core';
+import { type CandidateAddress, tagOf, upstreamSocketOf } from '@limpet/core';
 import { buildConnector, Client, type Dispatcher, Pool } from 'undici';
 import type { ConnectionBudget } from '../limits/connection-budget.ts';
 import {
@@ -25,6 +25,8 @@ export interface UpstreamConnectOptions {
   readonly protocol: 'http:' | 'https:';
   /** The host in the URL. The certificate must match it, whichever address it resolves to. */
   readonly host: string;
+  /** The host in the URL with its port, unless that is the default. */
+  readonly urlHost: string;
   readonly verification: TlsVerification;
   /** Limits all upstream connections of this process. */
   readonly budget: ConnectionBudget;
@@ -34,6 +36,11 @@ export interface UpstreamConnectOptions {
 export class UpstreamAddress implements RequestDispatcher, CandidateAddress {
   readonly tag: number;
   readonly upgradeTarget: UpgradeTarget;
+  readonly urlHost: string;
+  /** Hosts with ports by which the server may name itself in a redirect. */
+  readonly hosts: readonly string[];
+  /** Requests that have timed out since its last response. */
+  timeoutsInRow = 0;
   /** Requests and tunnels that this balancer has there. */
   inFlight = 0;
   /** The tunnels among them. Each has a connection of its own, outside the pool. */
@@ -46,10 +53,15 @@ export class UpstreamAddress implements RequestDispatcher, CandidateAddress {
   readonly #options: Client.Options;
   readonly #budget: ConnectionBudget;
 
-  /** `address`: a host and a port, `10.0.0.7:8080`, `[::1]:8080`. */
-  constructor({ protocol, host, verification, budget }: UpstreamConnectOptions, address: string) {
+  /** `address`: a host and a port, `10.0.0.7:8080`, `[::1]:8080`; or `unix:/run/app.sock`. */
+  constructor({ protocol, host, urlHost, verification, budget }: UpstreamConnectOptions, address: string) {
     this.tag = tagOf(address);
-    const { hostname, port } = new URL(`${protocol}//${address}`);
+    const socketPath = upstreamSocketOf(address);
+    const unix = socketPath === null ? null : { socketPath };
+    this.urlHost = urlHost;
+    this.hosts = unix === null ? [urlHost, address] : [];
+    this.#origin = `${protocol}//${unix === null ? address : host}`;
+    const { hostname, port } = new URL(this.#origin);
     // undici and Node default to the Host header, which would let the client choose the name that the certificate must match.
     const servername = isIP(bare(host)) === 0 ? host : '';
     const tls = protocol === 'https:' ? { ...verification, servername } : null;
@@ -57,13 +69,17 @@ export class UpstreamAddress implements RequestDispatcher, CandidateAddress {
     this.#host = host;
     this.#budget = budget;
     const place = { host: bare(hostname), port: Number(port || usualPort) };
-    this.upgradeTarget = { protocol, ...place, tls };
+    this.upgradeTarget = { protocol, ...place, ...unix, tls };
     const tcp = { ...place, noDelay: true, keepAlive: true, keepAliveInitialDelay: externalKeepAliveMs };
-    const endpoint = { address: tcp, connectMs: externalConnectMs, idleMs: externalIdleMs, isExternal: true };
+    const endpoint = {
+      address: socketPath === null ? tcp : { path: socketPath },
+      connectMs: externalConnectMs,
+      idleMs: externalIdleMs,
+      isExternal: true,
+    };
     this.#fast = tls === null ? new ConnectionPool(endpoint, budget) : null;
-    const connector = buildConnector({ ...verification, timeout: externalConnectMs, allowH2: false });
+    const connector = buildConnector({ ...verification, ...unix, timeout: externalConnectMs, allowH2: false });
     const connect = connectNormalizing(connectWithinBudget(budget, connector));
-    this.#origin = `${protocol}//${address}`;
     this.#options = {
       pipelining: 1,
       strictContentLength: true,

@@ -72,7 +72,7 @@ class Attempt implements ResponseHandler, PendingAttempt {
   start() {
     const { head, body, settings } = this.#request;
     const side = this.#side;
-    const answerMs = settings.clientLimits.answerTimeMs;
+    const answerMs = side.timeoutMs ?? settings.clientLimits.answerTimeMs;
     this.#down.onGone = () => this.#leave();
     side.attempts?.enter(this);
     try {
@@ -80,7 +80,7 @@ class Attempt implements ResponseHandler, PendingAttempt {
         dedicatedConnections(this.#down.connection, head.client, side.place, head.lines) ?? side.connections;
       if (connections instanceof ConnectionPool) {
         assert(body.kind === 'whole', 'a long body is sent by undici');
-        connections.send(head, side.lines, body.bytes, answerMs, this);
+        connections.send(side.head ?? head, side.lines, body.bytes, answerMs, this);
       } else this.#dispatch(connections, answerMs);
     } catch (error) {
       // The head is not safe to write: nothing was sent.
@@ -89,7 +89,8 @@ class Attempt implements ResponseHandler, PendingAttempt {
   }
 
   #dispatch(connections: RequestDispatcher, answerMs: number): void {
-    const { head, body } = this.#request;
+    const { body } = this.#request;
+    const head = this.#side.head ?? this.#request.head;
     const { method, path } = head;
     const isLong = body.kind === 'long';
     this.#isByUndici = true;
@@ -181,7 +182,12 @@ class Attempt implements ResponseHandler, PendingAttempt {
       return this.#finish({ kind: 'late' });
     if (this.#back === 'nothing' && isMalformedResponse(error))
       return this.#finish({ kind: 'malformed', why: error.message });
-    this.#finish({ kind: 'broken', back: this.#back, out: this.#isOut });
+    this.#finish({
+      kind: 'broken',
+      back: this.#back,
+      out: this.#isOut,
+      ...explainInvalid(error, this.#back === 'nothing'),
+    });
   }
 
   #explainSize({ size }: ResponseHead): string | null {
@@ -274,7 +280,17 @@ export function workerVerdictOf({ status, verdict, view }: ResponseHead): Attemp
 export function isMalformedResponse(error: unknown): boolean {
   const code = codeOf(error);
   if (code === 'HPE_INVALID_EOF_STATE') return false;
+  // The errors of undici's parser may have no code.
+  if (error instanceof Error && error.name === 'HTTPParserError') return !/invalid EOF state/i.test(error.message);
   return code?.startsWith('HPE_') === true || code === 'UND_ERR_HEADERS_OVERFLOW' || code === 'LIMPET_NO_ANSWER';
+}
+
+/** The reason for the log, if the parser has ended the connection. */
+function explainInvalid(error: Error, isInHead: boolean): { readonly why?: string } {
+  // Once undici has read a Content-Length, it reports every fault with this code.
+  if (isInHead && codeOf(error) === 'UND_ERR_RES_CONTENT_LENGTH_MISMATCH')
+    return { why: 'its head is malformed or incomplete after Content-Length' };
+  return isMalformedResponse(error) ? { why: error.message } : {};
 }
 
 export const codeOf = (error: unknown): string | undefined =>

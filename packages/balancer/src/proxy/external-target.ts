@@ -1,34 +1,53 @@
 import type { AffinityResolver } from '@limpet/core';
+import type { OutgoingHead, RequestHead } from '../http/request-head.ts';
 import type { ResponseHead } from '../http/response-head.ts';
+import { warnRateLimited } from '../log/warn-rate-limited.ts';
+import type { PoolRewrites } from '../pools/pool-rewrites.ts';
 import type { PoolUpstream } from '../pools/pool-upstream.ts';
-import type { Pools } from '../pools/pools.ts';
+import type { ServedPool } from '../pools/served-pool.ts';
 import type { UpstreamAddress } from '../pools/upstream-address.ts';
 import { affinityResponseOf, choiceInputsNow } from '../state/affinity-request.ts';
 import type { UpgradeTarget, UpstreamTarget } from '../upstream/upstream-target.ts';
+import type { BalancerContext } from './context.ts';
+
+export interface PoolEndpoint {
+  readonly upstream: PoolUpstream;
+  readonly address: UpstreamAddress;
+}
 
 /** An external upstream. It gets no internal headers, and `Limpet-*` headers in its responses are ignored and removed. */
 export class ExternalTarget implements UpstreamTarget {
   readonly #upstream: PoolUpstream;
   readonly #address: UpstreamAddress;
   readonly #resolver: AffinityResolver;
-  readonly #pools: Pick<Pools, 'tellPins'>;
+  readonly #context: Pick<BalancerContext, 'pools' | 'log'>;
+  readonly #rewrites: PoolRewrites;
+  readonly #received: RequestHead;
   readonly connections: UpstreamTarget['connections'];
-  readonly lines = '';
+  readonly head: OutgoingHead;
+  readonly lines: string;
+  readonly timeoutMs: number | undefined;
   readonly attempts = null;
   readonly admits = false;
 
   constructor(
-    upstream: PoolUpstream,
-    address: UpstreamAddress,
+    received: RequestHead,
+    { rewrites, timeoutMs }: ServedPool,
+    { upstream, address }: PoolEndpoint,
     connections: UpstreamTarget['connections'],
     resolver: AffinityResolver,
-    pools: Pick<Pools, 'tellPins'>,
+    context: Pick<BalancerContext, 'pools' | 'log'>,
   ) {
     this.#upstream = upstream;
     this.#address = address;
     this.#resolver = resolver;
-    this.#pools = pools;
+    this.#context = context;
+    this.#rewrites = rewrites;
+    this.#received = received;
     this.connections = connections;
+    this.head = rewrites.request(received, address);
+    this.lines = rewrites.portLine(received);
+    this.timeoutMs = timeoutMs;
   }
 
   get place(): UpstreamAddress {
@@ -43,11 +62,22 @@ export class ExternalTarget implements UpstreamTarget {
     head.verdict = undefined;
     if (!head.isFinal || head.fault !== null) return head;
     this.#upstream.seen.answered(head.status, this.#resolver.user);
+    this.#address.timeoutsInRow = 0;
+    if (head.isRepaired) this.#warnOfRepair();
+    // First, because a configured Cache-Control decides whether the affinity cookie may be added.
+    this.#rewrites.response(head, this.#received, this.#address);
     const cookies = this.#resolver.answered(affinityResponseOf(head), choiceInputsNow());
     // Before the client has the response: its next request may reach another balancer.
-    this.#pools.tellPins();
+    this.#context.pools.tellPins();
     head.addCookies(cookies);
     return head;
+  }
+
+  /** nginx refuses such a response, and RFC 9112 §6.3 calls it a possible sign of response splitting. */
+  #warnOfRepair(): void {
+    const upstream = this.#upstream.fullName;
+    const text = 'an upstream sent Content-Length twice, or beside Transfer-Encoding: the response was repaired';
+    warnRateLimited(this.#context.log, `repaired ${upstream}`, { upstream }, text, { most: 1, everyMs: 3_600_000 });
   }
 
   explain({ fault }: ResponseHead): string | null {

@@ -7,7 +7,13 @@ import type { RequestContext } from '../state/request-context.ts';
 /** How a request ends: with a buffered response, an error page, an aborted connection, or nothing left to send. */
 export type FinalResult =
   | Extract<AttemptResult, { readonly kind: 'held' }>
-  | { readonly kind: 'page'; readonly code: ErrorCode; readonly outcome: Outcome; readonly retryAfter?: number }
+  | {
+      readonly kind: 'page';
+      readonly code: ErrorCode;
+      readonly outcome: Outcome;
+      readonly retryAfter?: number;
+      readonly detail?: Readonly<Record<string, string>>;
+    }
   /** `error`: the exception that ended it. */
   | { readonly kind: 'cut'; readonly error?: unknown }
   | { readonly kind: 'done' };
@@ -47,7 +53,12 @@ export function sendResult(end: FinalResult, { head, down }: RequestContext): vo
       return;
     case 'page': {
       const retry = end.retryAfter === undefined ? {} : { retryAfter: end.retryAfter };
-      const page = renderPage(end.code, { accept: head.accept, outcome: end.outcome, ...retry });
+      const page = renderPage(end.code, {
+        accept: head.accept,
+        outcome: end.outcome,
+        detail: end.detail ?? {},
+        ...retry,
+      });
       sendPage(down, page, head.method === 'HEAD');
       return;
     }

@@ -48,6 +48,7 @@ const headOf = ({ method, path, lines = [] }: InternalRequest): RequestHead => (
   method,
   path,
   host: 'localhost',
+  forwardedHost: 'localhost',
   lines: HeaderLines.ofList(lines),
   framing: { kind: 'none' },
   client: '127.0.0.1 0 http',

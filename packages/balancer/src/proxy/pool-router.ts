@@ -3,7 +3,9 @@ import {
   assert,
   decidePoolRetry,
   explainConnectFailure,
+  hungAfterTimeouts,
   openingBytes,
+  openOf,
   opensConnection,
   type PoolAttemptEnd,
   type UpstreamCandidate,
@@ -12,7 +14,7 @@ import {
 } from '@limpet/core';
 import { type BodyChunk, bufferOf } from '../http/body-chunk.ts';
 import { brokenPauseMs, unsentPauseMs } from '../limits/limits.ts';
-import type { PoolUpstream } from '../pools/pool-upstream.ts';
+import { warnRateLimited } from '../log/warn-rate-limited.ts';
 import type { ServedPool } from '../pools/served-pool.ts';
 import type { UpstreamAddress } from '../pools/upstream-address.ts';
 import { choiceInputsNow } from '../state/affinity-request.ts';
@@ -22,16 +24,18 @@ import { isLocalExhaustion } from '../upstream/connect-within-budget.ts';
 import { authenticatedTargets } from '../upstream/dedicated-connections.ts';
 import type { BalancerContext } from './context.ts';
 import { exchange } from './exchange.ts';
-import { ExternalTarget } from './external-target.ts';
+import { ExternalTarget, type PoolEndpoint } from './external-target.ts';
 import { type FinalResult, failureResult, refusedResult } from './final-result.ts';
 import { type ForwardStep, giveUp, type Router } from './forwarder.ts';
 
-interface PoolEndpoint {
-  readonly upstream: PoolUpstream;
-  readonly address: UpstreamAddress;
-}
-
 const noAddresses: ReadonlySet<UpstreamAddress> = new Set();
+
+const outsideMapping: FinalResult = {
+  kind: 'page',
+  code: 'LIMPET_BAD_REQUEST',
+  outcome: 'not-executed',
+  detail: { what: 'the path has a .. segment' },
+};
 
 /** Chooses among the external upstreams of a pool for one request, and decides on retries. */
 export class PoolRouter implements Router {
@@ -42,6 +46,8 @@ export class PoolRouter implements Router {
   readonly #resolver: AffinityResolver;
   /** Of the present attempt. */
   #place: PoolEndpoint | null = null;
+  /** The user's session may be at that endpoint. */
+  #isPinned = false;
   #sentMs = 0;
   /** Addresses at which an attempt has failed. */
   #tried = noAddresses;
@@ -58,7 +64,7 @@ export class PoolRouter implements Router {
   }
 
   admit(): ForwardStep {
-    return null;
+    return this.#pool.rewrites.escapes(this.#request.head) ? outsideMapping : null;
   }
 
   choose(): ForwardStep {
@@ -73,12 +79,12 @@ export class PoolRouter implements Router {
 
   send(listener: AttemptListener): void {
     assert(this.#place !== null, 'an upstream is chosen before an attempt');
-    const { upstream, address } = this.#place;
+    const { address } = this.#place;
     const connections = this.#doubted.has(address) ? address.anew : address.connectionsFor(this.#request);
     this.#sentMs = performance.now();
     exchange(
       this.#request,
-      new ExternalTarget(upstream, address, connections, this.#resolver, this.#context.pools),
+      new ExternalTarget(this.#request.head, this.#pool, this.#place, connections, this.#resolver, this.#context),
       listener,
     );
   }
@@ -117,6 +123,7 @@ export class PoolRouter implements Router {
     place.upstream.inFlight += 1;
     place.address.inFlight += 1;
     this.#place = place;
+    this.#isPinned = choice.kind === 'upstream' && choice.by !== 'load' && choice.by !== 'group';
     this.chosen = place.upstream.fullName;
     return this.#doubted.has(place.address) ? this.#request.waitBudget.pause(brokenPauseMs).then(() => null) : null;
   }
@@ -152,22 +159,24 @@ export class PoolRouter implements Router {
         if (isLocalExhaustion(result.why)) return giveUp(this.#request, 'LIMPET_OVERLOADED');
         this.#unsent += 1;
         this.#tried = new Set(this.#tried).add(address);
-        seen.failed('refused', explainConnectFailure(result.why ?? '') ?? `cannot connect (${result.why})`);
-        this.#context.pools.reportSoon();
+        this.#record('refused', explainConnectFailure(result.why ?? '') ?? `cannot connect (${result.why})`);
         return this.#follow({ kind: 'unsent' }, result.why);
       case 'broken':
         // The upstream may only have closed an idle connection, so a retry there uses a new one.
         if (result.back === 'nothing') this.#doubted = new Set(this.#doubted).add(address);
         else this.#tried = new Set(this.#tried).add(address);
-        seen.failed('broken', `connection closed ${result.back === 'nothing' ? 'before' : 'during'} the response`);
+        this.#record('broken', explainBreak(result));
         return this.#follow(result);
       case 'late':
+        address.timeoutsInRow += 1;
+        this.#tried = new Set(this.#tried).add(address);
+        this.#record('late', this.#explainTimeout());
+        return this.#follow({ kind: 'late', mayMove: this.#mayLeave(this.#place) });
       case 'malformed':
-        seen.failed(
-          result.kind === 'late' ? 'late' : 'broken',
-          result.kind === 'late' ? 'no response in time' : `invalid response: ${result.why}`,
-        );
-        return this.#follow({ kind: result.kind }, result.kind === 'late' ? undefined : result.why);
+        // The forwarder has logged it.
+        seen.failed('broken', `invalid response: ${result.why}`);
+        this.#context.pools.reportSoon();
+        return this.#follow({ kind: 'malformed' }, result.why);
       case 'refused':
       case 'ended':
       case 'verdict':
@@ -175,6 +184,29 @@ export class PoolRouter implements Router {
       default:
         return unreachable(result);
     }
+  }
+
+  /** Counts and logs a failure of the present attempt. */
+  #record(how: 'refused' | 'broken' | 'late', why: string): void {
+    const { log, pools } = this.#context;
+    this.#place?.upstream.seen.failed(how, why);
+    pools.reportSoon();
+    const about = { request: this.#request.id, upstream: this.chosen, why };
+    warnRateLimited(log, `upstream ${this.chosen} ${how}`, about, 'a request to an upstream failed');
+  }
+
+  #explainTimeout(): string {
+    const { upgrade, settings } = this.#request;
+    if (upgrade !== null) return 'the WebSocket handshake timed out';
+    const ms = this.#pool.timeoutMs ?? settings.clientLimits.answerTimeMs;
+    return `no response within ${ms / 1_000} s (--upstream-timeout)`;
+  }
+
+  /** Whether a request that timed out may go elsewhere. One slow page must not separate a user from their session. */
+  #mayLeave({ upstream, address }: PoolEndpoint): boolean {
+    const isDown = upstream.health === 'down' || !upstream.addresses.includes(address);
+    if (this.#isPinned && !isDown && address.timeoutsInRow < hungAfterTimeouts) return false;
+    return openOf(this.#pool.upstreams, this.#tried).length > 0;
   }
 
   /** Carries out the decision of `decidePoolRetry`. `why`: for the log. */
@@ -203,4 +235,9 @@ export class PoolRouter implements Router {
     }
     return null;
   }
+}
+
+function explainBreak({ back, why }: FailedAttempt & { readonly kind: 'broken' }): string {
+  if (why !== undefined) return `invalid response: ${why}`;
+  return `connection closed ${back === 'nothing' ? 'before' : 'during'} the response`;
 }

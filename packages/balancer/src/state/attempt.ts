@@ -15,7 +15,13 @@ export type AttemptResult =
   | { readonly kind: 'verdict'; readonly outcome: WorkerVerdict; readonly isLate: boolean }
   /** No connection could be made. `why`: a code, for the log. */
   | { readonly kind: 'unsent'; readonly why?: string }
-  | { readonly kind: 'broken'; readonly back: 'nothing' | 'head' | 'part'; readonly out: boolean }
+  /** `why`: set if the balancer closed the connection because the response was invalid. */
+  | {
+      readonly kind: 'broken';
+      readonly back: 'nothing' | 'head' | 'part';
+      readonly out: boolean;
+      readonly why?: string;
+    }
   | { readonly kind: 'late' }
   /** `why` is logged, so it contains no received bytes. */
   | { readonly kind: 'malformed'; readonly why: string }

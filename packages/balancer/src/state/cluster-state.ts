@@ -57,6 +57,7 @@ export interface BalancerSettings extends SessionNames {
   readonly ticketKey: Buffer | null;
   /** Applies only with TLS. */
   readonly http2: boolean;
+  readonly tlsCiphers: string | null;
   /** Which lane reads requests: the fast one what it can, or the careful one all. */
   readonly lane: Lane;
   readonly replayable: readonly ReplayableRoute[];
@@ -169,6 +170,7 @@ export class ClusterState {
       redirectsTo: welcome.redirect?.to ?? null,
       ticketKey: welcome.ticketKey === undefined ? null : Buffer.from(welcome.ticketKey),
       http2: welcome.http2 ?? false,
+      tlsCiphers: welcome.tlsCiphers ?? null,
       lane: welcome.lane ?? 'auto',
       hasNodes: welcome.hasNodes ?? true,
       versions: new VersionPins(welcome.versions ?? oneVersion, sipKey(welcome.rankKey), macKeys),

@@ -1,5 +1,5 @@
 import { notWritableError } from '../http/header-lines.ts';
-import type { RequestHead } from '../http/request-head.ts';
+import type { OutgoingHead } from '../http/request-head.ts';
 import type { BudgetConsumer, ConnectionBudget } from '../limits/connection-budget.ts';
 import { connectionWaitMs, lookMs } from '../limits/limits.ts';
 import { poolExhaustedError } from './connect-within-budget.ts';
@@ -38,7 +38,7 @@ export class ConnectionPool implements BudgetConsumer {
 
   /** `lastLines`: follow those of the head. Throws LIMPET_NOT_WRITABLE for a head with a character that could end a line early. */
   send(
-    { method, path, host, lines }: Pick<RequestHead, 'method' | 'path' | 'host' | 'lines'>,
+    { method, path, host, lines }: OutgoingHead,
     lastLines: string,
     body: Buffer,
     answerMs: number,

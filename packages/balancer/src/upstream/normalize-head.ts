@@ -3,6 +3,7 @@ import type { Socket } from 'node:net';
 import type { buildConnector } from 'undici';
 import { isChunked, withoutSpace } from '../http/fields.ts';
 import { commonLength, isBodiless } from '../http/response-framing.ts';
+import { repairedHeader } from '../http/response-head.ts';
 import { headEnd, isHeadPrefix, readLines, statusLine } from '../http/response-lines.ts';
 import { plainHeadBytesMax } from '../limits/limits.ts';
 import { isConnectionAuthChallenge } from './dedicated-connections.ts';
@@ -53,7 +54,9 @@ class HeadNormalizer {
       return nextAt === bytes.length ? isTaken : this.#read(bytes.subarray(nextAt), method);
     }
     this.#method = null;
-    const plain = this.#isOwn ? normalizeHead(method, head) : closeBehindChallenge(normalizeHead(method, head));
+    const normal = normalizeHead(method, head);
+    const marked = normal === head ? head : `${normal}\r\n${repairedHeader}: 1`;
+    const plain = this.#isOwn ? marked : closeBehindChallenge(marked);
     return this.#push(plain === head ? bytes : Buffer.concat([Buffer.from(plain, 'latin1'), bytes.subarray(end)]));
   }
 }

@@ -1,5 +1,6 @@
 import type { SecureContext } from 'node:tls';
 import type { SetEntry, SwapRemoveSet } from '@limpet/core';
+import type { OutgoingHead } from '../http/request-head.ts';
 import type { ResponseHead } from '../http/response-head.ts';
 import type { ConnectionPool } from './connection-pool.ts';
 import type { AuthTarget } from './dedicated-connections.ts';
@@ -36,6 +37,10 @@ export interface UpstreamTarget {
   /** Provides dedicated connections for a client that uses NTLM or Negotiate. */
   readonly place: AuthTarget;
   readonly upgradeTarget: UpgradeTarget;
+  /** Sent instead of the request's head. */
+  readonly head?: OutgoingHead;
+  /** Replaces `--answer-time`; 0: no limit. */
+  readonly timeoutMs?: number | undefined;
   /** The last lines of the head, each with its CRLF, after everything a client sent. */
   readonly lines: string;
   /** The rest of a long body stays with the client until the worker has said, by a 102, that it takes the request. */

@@ -38,7 +38,7 @@ export function handshake(way: Handshake): Promise<AttemptResult> {
     const proxy = httpProxy.createProxyServer({});
     let sent: ClientRequest | null = null;
     proxy.on('proxyReqWs', (outgoing: ClientRequest) => {
-      outgoing.path = request.head.path;
+      outgoing.path = (side.head ?? request.head).path;
       // 0 stops Node from dropping header lines. The size of the head is still limited.
       outgoing.maxHeadersCount = 0;
       sent = outgoing;
@@ -80,10 +80,13 @@ class UpgradeAttempt implements PendingAttempt {
     this.#request = request;
     this.#resolve = resolve;
     // http-proxy has no timeout for a worker that accepts and stays silent.
-    this.#timer = setTimeout(() => {
-      this.#isLate = true;
-      request.destroy();
-    }, handshakeTimeoutMs);
+    this.#timer = setTimeout(
+      () => {
+        this.#isLate = true;
+        request.destroy();
+      },
+      Math.min(handshakeTimeoutMs, way.side.timeoutMs || handshakeTimeoutMs),
+    );
   }
 
   follow(): void {
@@ -252,10 +255,11 @@ function headersOf(lines: readonly string[]): Record<string, string | string[]> 
 
 /** The request as http-proxy reads it: the head that was built here, and nothing else of the client's. */
 function plainRequest(request: RequestContext, { socket }: IncomingMessage, side: UpstreamTarget): IncomingMessage {
+  const head = side.head ?? request.head;
   const lines = [
     'Host',
-    request.head.host,
-    ...request.head.lines.list,
+    head.host,
+    ...head.lines.list,
     'connection',
     'Upgrade',
     'upgrade',

@@ -4,6 +4,7 @@ import { noUpstream, type PinTable } from '../upstreams/pin-table.ts';
 import type { PoolPlan, Stickiness } from '../upstreams/pool.ts';
 import type { AffinityRequest, AffinitySource } from './affinity-request.ts';
 import { chooseByHash } from './choose-by-hash.ts';
+import { avoidingBackups } from './choose-by-load.ts';
 import { likelyIdsFromRequest } from './detected-ids.ts';
 import { memoized } from './memo.ts';
 import { networkOf } from './network.ts';
@@ -66,7 +67,7 @@ export function createKeyExtractor(
   const byHash = (shown: string, request: AffinityRequest): AffinityKey => {
     const { by, key, idleMs } = affinityKey(request, shown, null);
     const { version } = versions.choose(request, pool.upstreams, drawOf(key));
-    const names = chooseByHash(versions.takers(version, pool.upstreams), key, rankKey)?.name ?? null;
+    const names = chooseByHash(avoidingBackups(versions.takers(version, pool.upstreams)), key, rankKey)?.name ?? null;
     return { by, key, names, address: null, isArithmetic: true, idleMs };
   };
   switch (method.kind) {

@@ -38,6 +38,7 @@ export interface EndpointRef {
 export interface UpstreamCandidate {
   readonly name: string;
   readonly weight: number;
+  readonly isBackup?: boolean;
   readonly mode: UpstreamMode;
   readonly health: UpstreamState['health'];
   readonly warmth: number;

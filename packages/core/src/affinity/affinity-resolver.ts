@@ -12,7 +12,7 @@ import type {
 } from './affinity-request.ts';
 import { addressByHash, type TriedAddresses, untried } from './choose-address.ts';
 import { chooseByHash } from './choose-by-hash.ts';
-import { openOf } from './choose-by-load.ts';
+import { avoidingBackups, avoidingEjected, openOf } from './choose-by-load.ts';
 import { chooseForNewClient, type NewClientChoice, type SignedIn } from './choose-for-new-client.ts';
 import { type DetectedId, isSessionName, likelyIdsFromResponse } from './detected-ids.ts';
 import { connectionAffinityKey, connectionOf, openedConnection } from './engine-io.ts';
@@ -283,7 +283,8 @@ export class AffinityResolver {
   ): NewClientChoice | null {
     const { versions, rankKey } = this.#pool;
     const version = versions.of(from);
-    const candidate = chooseByHash(versions.takers(version, openOf(candidates, tried)), affinityKey.key, rankKey);
+    const takers = avoidingBackups(avoidingEjected(versions.takers(version, openOf(candidates, tried))));
+    const candidate = chooseByHash(takers, affinityKey.key, rankKey);
     const address = candidate && addressByHash(untried(candidate, tried), affinityKey.key, rankKey);
     return candidate && address && { name: candidate.name, address, by: 'moved', version };
   }

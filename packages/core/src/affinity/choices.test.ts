@@ -179,3 +179,45 @@ test('stickiness by address: networks, however they are written', () => {
   expect(networkOf('2001:db8:0:1::1', 32, 56)).toBe(networkOf('2001:db8::1', 32, 56));
   for (const odd of ['', 'unix', '1.2.3', ':::', '1::2::3', '1:2:3', 'g::']) expect(networkOf(odd, 0, 0)).toBe(odd);
 });
+
+test('an ejected upstream is idle and the other busy: it gets no new users, unless it is the last', () => {
+  const site = new Site([]);
+  site.remove('n3');
+  site.set('n1', { warmth: 0 });
+  site.set('n2', { inFlight: 5 });
+  expect(countOf(site, 200)).toEqual({ n2: 200 });
+  site.set('n2', { health: 'down' });
+  expect(countOf(site, 10)).toEqual({ n1: 10 });
+});
+
+describe.each<Stickiness>([
+  { kind: 'insert', cookie: 'pin', lifeMs: null, isSliding: false, sameSite: 'lax' },
+  { kind: 'ip', idleMs: minutes, bits4: 32, bits6: 64 },
+  { kind: 'ip', idleMs: null, bits4: 32, bits6: 64 },
+])('backup, %j', (method) => {
+  const upstreams = ['n1', 'n2', 'spare'].map((name) => ({
+    name,
+    url: `http://${name}`,
+    weight: 1,
+    requestsMax: null,
+    isBackup: name === 'spare',
+  }));
+
+  test.each([false, true])(
+    'it serves only when all others are down; its users leave only with failback: %s',
+    (failback) => {
+      const site = new Site([method], { upstreams, failback });
+      const browsers = Array.from({ length: 30 }, (_, at) => new Browser(`192.0.2.${at}`));
+      const used = () => [...new Set(browsers.map((browser) => site.visit(browser)))].sort();
+      expect(used()).toEqual(['n1', 'n2']);
+      site.set('n1', { health: 'down' });
+      expect(used()).toEqual(['n2']);
+      site.set('n2', { health: 'down' });
+      browsers.push(new Browser('192.0.2.99'));
+      expect(used()).toEqual(['spare']);
+      site.set('n2', { health: 'up' });
+      site.nowMs += 1_000;
+      expect(used()).toEqual([failback ? 'n2' : 'spare']);
+    },
+  );
+});

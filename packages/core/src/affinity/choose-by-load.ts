@@ -8,6 +8,18 @@ export const isOffered = ({ mode, weight }: UpstreamCandidate): boolean => mode 
 export const openOf = (candidates: readonly UpstreamCandidate[], tried: TriedAddresses): readonly UpstreamCandidate[] =>
   candidates.filter((candidate) => isOffered(candidate) && canTake(candidate, tried));
 
+/** Leaves out the upstreams that are `isLastResort`, unless there are no others. */
+function avoiding<Upstream>(all: readonly Upstream[], isLastResort: (one: Upstream) => boolean): readonly Upstream[] {
+  return all.some(isLastResort) && !all.every(isLastResort) ? all.filter((one) => !isLastResort(one)) : all;
+}
+
+export const avoidingEjected = (open: readonly UpstreamCandidate[]): readonly UpstreamCandidate[] =>
+  avoiding(open, ({ warmth }) => warmth === 0);
+
+export const avoidingBackups = <Upstream extends Pick<UpstreamCandidate, 'weight' | 'isBackup'>>(
+  all: readonly Upstream[],
+): readonly Upstream[] => avoiding(all, ({ isBackup }) => isBackup === true);
+
 export const canTake = (candidate: UpstreamCandidate, tried: TriedAddresses): boolean =>
   candidate.health === 'up' && !candidate.isFull && untried(candidate, tried).length > 0;
 
@@ -27,7 +39,7 @@ export function chooseByLoad(
   return second !== null && business(second) < business(first) ? second : first;
 }
 
-/** The weight during slow start. At least 1 % remains, because only traffic shows whether the upstream works. */
+/** The weight during slow start. It is never 0, so that ejected upstreams can be compared when no other is left. */
 export const weightNow = (candidate: UpstreamCandidate): number => candidate.weight * Math.max(candidate.warmth, 0.01);
 
 /** Idle upstreams tie regardless of weight. The first draw then wins, and it is already weighted. */

@@ -3,7 +3,7 @@ import { drawOf } from './affinity-keys.ts';
 import type { AffinityRequest, CandidateAddress, ChoiceInputs, UpstreamCandidate } from './affinity-request.ts';
 import { addressByHash, leastBusy, type TriedAddresses, untried } from './choose-address.ts';
 import { chooseByHash } from './choose-by-hash.ts';
-import { chooseByLoad, isOffered, openOf, weightNow } from './choose-by-load.ts';
+import { avoidingBackups, avoidingEjected, chooseByLoad, isOffered, openOf, weightNow } from './choose-by-load.ts';
 import { isBrowser } from './new-client-groups.ts';
 import type { PoolPins } from './pool-pins.ts';
 import type { ChosenEndpoint } from './resolve-key.ts';
@@ -47,7 +47,10 @@ export function chooseForNewClient(
   const key = isReckoned ? pool.clientGroup.keyOf(clientGroup, nowMs) : null;
   const draw = key === null ? draws[2] : drawOf(digest(rankKey, `${key} version`));
   const { version, isNamed } = versions.choose(request, candidates.filter(isOffered), draw);
-  const takers = versions.takers(version, open);
+  // A user who names a version gets it even if all its upstreams are ejected.
+  const takers = avoidingBackups(
+    isNamed ? avoidingEjected(versions.takers(version, open)) : versions.takers(version, avoidingEjected(open)),
+  );
   const joined = clientGroup === null ? null : join(pool, clientGroup, isNamed ? takers : open, tried, nowMs);
   if (joined !== null) return { ...joined, version: versions.of(joined.name) };
   if (key === null) {

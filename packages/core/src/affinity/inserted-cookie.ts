@@ -10,6 +10,8 @@ import { formatPinCookie, type PinCookieKey, parsePinCookie, pinCookieKey, type 
 /** A cookie with a valid signature. */
 interface Verified extends ReadPinCookie {
   readonly affinityKeys: readonly AffinityKey[];
+  /** It came under its `__Host-` name. */
+  readonly isSecure: boolean;
 }
 
 const noAffinityKeys: readonly AffinityKey[] = [];
@@ -47,7 +49,7 @@ export class InsertedCookie {
 
   /**
    * The Set-Cookie line for a response from this endpoint; null if the client's cookie is up to date. A non-sliding cookie is rewritten
-   * only when its user moves or the signing key changes.
+   * only when its user moves, changes to TLS, or the signing key changes.
    */
   renew(request: AffinityRequest, { name, address }: EndpointRef, { nowMs, draws }: ChoiceInputs): string | null {
     const upstream = this.#tags.get(name);
@@ -56,7 +58,8 @@ export class InsertedCookie {
     const { lifeMs, isSliding } = this.#method;
     const old = this.#read(request, nowMs);
     const isSame = old !== null && old.upstream === upstream && old.address === address;
-    if (isSame && !old.isOldKey && !(isSliding && lifeMs !== null)) return null;
+    const isCurrent = isSame && !old.isOldKey && old.isSecure === this.#isSecure(request);
+    if (isCurrent && !(isSliding && lifeMs !== null)) return null;
     const issuedMs = isSame && !isSliding ? old.issuedMs : nowMs;
     // A user who moves gets a new nonce, because the pin table may redirect the old cookie away from this endpoint.
     const nonce = isSame ? old.nonce : ([Math.floor(draws[0] * 2 ** 32), Math.floor(draws[1] * 2 ** 16)] as const);
@@ -75,7 +78,7 @@ export class InsertedCookie {
   /** The first cookie that has a valid signature and has not expired. */
   #read(request: AffinityRequest, nowMs: number): Verified | null {
     const { lifeMs } = this.#method;
-    const verify = request.isSecure ? this.#verifySecure : this.#verifyPlain;
+    const verify = this.#isSecure(request) ? this.#verifySecure : this.#verifyPlain;
     for (const cookie of memoized(request.memo, verify, request.header('cookie') ?? '')) {
       // A client may ignore Max-Age, so the lifetime is checked here too.
       if (lifeMs === null || nowMs < cookie.issuedMs + lifeMs) return cookie;
@@ -84,7 +87,15 @@ export class InsertedCookie {
   }
 
   readonly #verifyPlain = (header: string) => this.#verify(header, false);
-  readonly #verifySecure = (header: string) => this.#verify(header, true);
+  /** A user who began over plain HTTP has only the plain cookie. It comes last, because a sibling subdomain may have planted it. */
+  readonly #verifySecure = (header: string) => [
+    ...this.#verify(header, true),
+    ...(this.#by === 'insert' ? this.#verify(header, false) : []),
+  ];
+
+  #isSecure({ isSecure }: Pick<AffinityRequest, 'isSecure'>): boolean {
+    return isSecure && this.#method.isPlain !== true;
+  }
 
   #verify(header: string, isSecure: boolean): readonly Verified[] {
     const verified: Verified[] = [];
@@ -95,12 +106,13 @@ export class InsertedCookie {
       const key = this.#keyOf(`${nonce} ${upstream} ${address}`);
       const names = this.#names.get(upstream) ?? `#${upstream.toString(16)}`;
       const affinityKeys = [{ by: this.#by, key, names, address, isArithmetic: false, idleMs: movedIdleMs }];
-      verified.push({ upstream, address, issuedMs, nonce, isOldKey, affinityKeys });
+      verified.push({ upstream, address, issuedMs, nonce, isOldKey, affinityKeys, isSecure });
     }
     return verified;
   }
 
-  #attributes({ isSecure }: AffinityRequest, issuedMs: number, nowMs: number): string {
+  #attributes(request: AffinityRequest, issuedMs: number, nowMs: number): string {
+    const isSecure = this.#isSecure(request);
     const { lifeMs, sameSite } = this.#method;
     const life = lifeMs === null ? '' : `; Max-Age=${Math.ceil((issuedMs + lifeMs - nowMs) / 1000)}`;
     // Browsers refuse `None` without `Secure`, and take a cookie without either for `Lax`.
@@ -109,8 +121,8 @@ export class InsertedCookie {
   }
 
   /** Browsers accept a `__Host-` cookie only from this exact host over TLS, so a sibling subdomain cannot plant one. */
-  #nameFor = ({ isSecure }: Pick<AffinityRequest, 'isSecure'>): string =>
-    isSecure ? `__Host-${this.#name}` : this.#name;
+  #nameFor = (request: Pick<AffinityRequest, 'isSecure'>): string =>
+    this.#isSecure(request) ? `__Host-${this.#name}` : this.#name;
 }
 
 const sites = { strict: 'Strict', lax: 'Lax' } as const;

@@ -3,7 +3,7 @@ import { sipKey } from '../base/siphash.ts';
 import { InsertedCookie } from './inserted-cookie.ts';
 import { Memo } from './memo.ts';
 
-test('memo: an affinity cookie on one connection: verified once; still expires, and means nothing under other keys or over TLS', () => {
+test('memo: an affinity cookie on one connection: verified once; still expires, and means nothing under other keys', () => {
   const method = { kind: 'insert', cookie: 'c', lifeMs: 5_000, isSliding: false, sameSite: 'lax' } as const;
   const signedBy = (byte: number): InsertedCookie => {
     const key = sipKey(new Uint8Array(16).fill(byte));
@@ -18,9 +18,6 @@ test('memo: an affinity cookie on one connection: verified once; still expires, 
   const [a, b] = [userOf('a'), userOf('b')];
   expect([a, b, newClient, a].map((visit) => cookie.find(visit, 0)[0]?.names)).toEqual(['a', 'b', undefined, 'a']);
   expect(cookie.find(a, 4_999)).toBe(cookie.find(a, 0));
-  expect([cookie.find(a, 5_000), signedBy(2).find(a, 0), cookie.find({ ...a, isSecure: true }, 0)]).toEqual([
-    [],
-    [],
-    [],
-  ]);
+  expect([cookie.find(a, 5_000), signedBy(2).find(a, 0)]).toEqual([[], []]);
+  expect(cookie.find({ ...a, isSecure: true }, 0)).toEqual(cookie.find(a, 0));
 });

@@ -79,13 +79,29 @@ test('inserted cookie: every flag that its connection allows', () => {
   expect(lineOf({ ...insert, sameSite: 'none' }, false)).toBe('limpet=…; Path=/; HttpOnly');
 });
 
-test('inserted cookie: over TLS a cookie without the prefix, which a neighbour may have planted, says nothing', () => {
+test('inserted cookie: from http to https: the user stays, and a plain cookie planted later does not move them', () => {
   const site = new Site([insert]);
   const browser = new Browser();
-  site.visit(browser);
+  const home = site.visit(browser) ?? '';
   browser.isSecure = true;
-  expect(site.send(browser).choice).toMatchObject({ kind: 'upstream', broken: null });
-  expect(site.send(browser).choice).not.toMatchObject({ by: 'insert' });
+  const first = site.send(browser);
+  expect(first.choice).toMatchObject({ name: home, by: 'insert' });
+  expect(first.respond()).toEqual([expect.stringMatching(/^__Host-limpet=/)]);
+  const [planted = ''] = site.send(new Browser('192.0.2.9'), '/', { dead: [home] }).respond();
+  browser.take(planted, site.nowMs);
+  const second = site.send(browser);
+  expect([second.to, second.respond()]).toEqual([home, []]);
+});
+
+test('inserted cookie: secure=off: one cookie for https and http', () => {
+  const site = new Site([{ ...insert, isPlain: true }]);
+  const browser = new Browser();
+  browser.isSecure = true;
+  const first = site.send(browser);
+  expect(first.respond()).toEqual([expect.stringMatching(/^limpet=[^;]+; Path=\/; HttpOnly; SameSite=Lax$/)]);
+  expect(site.send(browser).respond()).toEqual([]);
+  browser.isSecure = false;
+  expect(site.send(browser).choice).toMatchObject({ name: first.to, by: 'insert' });
 });
 
 test('inserted cookie: another key signs: users stay, and have a cookie by it before the old one is taken away', () => {

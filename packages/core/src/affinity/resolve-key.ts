@@ -1,5 +1,6 @@
 import type { SipKey } from '../base/siphash.ts';
 import type { PinTable } from '../upstreams/pin-table.ts';
+import type { PoolPlan } from '../upstreams/pool.ts';
 import type { AffinityKey } from './affinity-keys.ts';
 import type {
   AffinityMiss,
@@ -9,6 +10,7 @@ import type {
   UpstreamChoice,
 } from './affinity-request.ts';
 import { addressByHash, type TriedAddresses, untried } from './choose-address.ts';
+import { openOf } from './choose-by-load.ts';
 
 /** An upstream, one of its addresses, and the reason for the choice. */
 export interface ChosenEndpoint {
@@ -25,6 +27,7 @@ export type KeyResolution =
   | { readonly kind: 'lost'; readonly to: ChosenEndpoint | null; readonly broken: AffinityMiss | null };
 
 interface AffinityState {
+  readonly plan: Pick<PoolPlan, 'failback'>;
   readonly table: PinTable;
   readonly rankKey: SipKey;
 }
@@ -33,7 +36,7 @@ export function resolveAffinityKey(
   affinityKey: AffinityKey,
   candidates: readonly UpstreamCandidate[],
   tried: TriedAddresses,
-  { table, rankKey }: AffinityState,
+  { plan, table, rankKey }: AffinityState,
   nowMs: number,
 ): KeyResolution {
   const { by, key } = affinityKey;
@@ -42,6 +45,10 @@ export function resolveAffinityKey(
   if (name === null) return { kind: 'unknown' };
   const home = pin?.address ?? affinityKey.address;
   const candidate = candidates.find((one) => one.name === name);
+  if (plan.failback && candidate?.isBackup && by !== 'link' && by !== 'connection') {
+    // Users who began at a backup have no upstream to return to, so they are assigned like new ones.
+    if (openOf(candidates, tried).some(({ isBackup, warmth }) => !isBackup && warmth > 0)) return { kind: 'unknown' };
+  }
   const left = candidate === undefined ? [] : untried(candidate, tried);
   const address = left.find(({ tag }) => tag === home) ?? addressByHash(left, key, rankKey);
   const why = refusalOf(candidate, affinityKey.isArithmetic && pin === null);

@@ -117,9 +117,9 @@ export class Site {
   #open(): void {
     const { upstreams } = this.plan;
     for (const name of this.#upstreams.keys()) if (!upstreams.some((one) => one.name === name)) this.remove(name);
-    for (const { name, weight } of upstreams) {
+    for (const { name, weight, isBackup = false } of upstreams) {
       const known = this.#upstreams.get(name) ?? { ...fresh, name, addresses: [addressOf(name)] };
-      this.#upstreams.set(name, { ...known, weight });
+      this.#upstreams.set(name, { ...known, weight, isBackup });
     }
   }
 

@@ -220,7 +220,7 @@ export const errorTable = {
     fault: 'cluster',
     retryable: false,
     status: 502,
-    text: 'the node died while it worked on this request: your last step may have been carried out; look before you repeat it',
+    text: 'the connection to the server was lost during this request: your last step may have been carried out; look before you repeat it',
   },
   LIMPET_NO_ANSWER: {
     fault: 'app',

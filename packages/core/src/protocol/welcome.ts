@@ -69,6 +69,8 @@ export interface Welcome {
   readonly ticketKey?: Uint8Array;
   /** Balancer: offer HTTP/2 over TLS; off when absent. */
   readonly http2?: boolean;
+  /** Balancer: OpenSSL's cipher list; suites with forward secrecy when absent or null. */
+  readonly tlsCiphers?: string | null;
   /** Balancer: which lane reads requests; `auto` when absent. */
   readonly lane?: Lane;
   /** Balancer: `warn` when absent. */

@@ -50,6 +50,10 @@ function fitHost(hosts: readonly string[], name: string): number {
   return fit;
 }
 
+/** The start of `path` that the longest of these prefixes matches, without a trailing slash. */
+export const matchedPrefix = (paths: readonly string[], path: string): string =>
+  path.slice(0, Math.max(0, fitPath(paths, path)));
+
 function fitPath(paths: readonly string[], path: string): number {
   let fit = paths.length === 0 ? 0 : -1;
   for (const prefix of paths) {

@@ -47,8 +47,19 @@ test('retry in a pool: a PUT broke off, and nobody else can be reached: never sa
 test('retry in a pool: part of the answer is out: cut; the body is gone: not again; late: 504', () => {
   expect(decidePoolRetry(attempted({ end: { ...broken, out: true }, runs: 1 }))).toEqual({ kind: 'cut' });
   expect(decidePoolRetry(attempted({ end: broken, runs: 1, replayable: false }))).toMatchObject({ kind: 'respond' });
-  const late = decidePoolRetry(attempted({ end: { kind: 'late' }, runs: 1 }));
+  const late = decidePoolRetry(attempted({ end: { kind: 'late', mayMove: false }, runs: 1 }));
   expect(late).toEqual({ kind: 'respond', outcome: 'unknown', status: 504 });
   const odd = decidePoolRetry(attempted({ end: { kind: 'malformed' }, runs: 1 }));
   expect(odd).toEqual({ kind: 'respond', outcome: 'unknown', status: 502 });
+});
+
+test('retry in a pool: a timeout: only a safe method goes elsewhere, and only once', () => {
+  const after = (method: string, runs: number) =>
+    decidePoolRetry(attempted({ method, runs, end: { kind: 'late', mayMove: true } })).kind;
+  expect([after('GET', 1), after('GET', 2), after('PUT', 1), after('POST', 1)]).toEqual([
+    'again',
+    'respond',
+    'respond',
+    'respond',
+  ]);
 });

@@ -1,6 +1,6 @@
 import { unreachable } from '../base/unreachable.ts';
 import type { Outcome } from '../protocol/headers.ts';
-import { decideOutcome, isHarmless, isIdempotent, type PriorResponse } from './retry.ts';
+import { decideOutcome, isHarmless, isIdempotent, isSafe, type PriorResponse } from './retry.ts';
 
 /**
  * Retry rules for external upstreams. Limpet cannot confirm their death and they keep no request log, so less is retried than for nodes
@@ -12,12 +12,16 @@ export const poolRunsMax = 2;
 /** Connections that may fail before a request is given up. */
 export const poolUnsentMax = 8;
 
+/** An address counts as hung after this many timeouts without a response between them. */
+export const hungAfterTimeouts = 3;
+
 /** How an attempt failed. */
 export type PoolAttemptEnd =
   /** No connection could be made: nothing was sent. */
   | { readonly kind: 'unsent' }
   | { readonly kind: 'broken'; readonly back: 'nothing' | 'head' | 'part'; readonly out: boolean }
-  | { readonly kind: 'late' }
+  /** `mayMove`: another address can take the request, and the user loses no usable session by going there. */
+  | { readonly kind: 'late'; readonly mayMove: boolean }
   /** The response is invalid or ambiguous HTTP. */
   | { readonly kind: 'malformed' };
 
@@ -60,6 +64,9 @@ export function decidePoolRetry(attempted: PoolRetryInput): PoolRetryDecision {
       return { kind: 'respond', ...decideOutcome(seen, false) };
     }
     case 'late':
+      // Not PUT or DELETE: the first attempt may still run, and undo a later request of the user.
+      if (end.mayMove && replayable && isSafe(method) && runs < poolRunsMax)
+        return { kind: 'again', prior: prior ?? 'nothing', pause: false };
       return { kind: 'respond', outcome: 'unknown', status: 504 };
     case 'malformed':
       return { kind: 'respond', ...decideOutcome(prior ?? 'nothing', false) };

@@ -3,11 +3,13 @@ import type { VersionRules } from '../placement/versions.ts';
 /** The version of upstreams that do not specify one. */
 export const mainVersion = 'main';
 
+export const upstreamWeightMax = 256;
+
 /** An external upstream: a server that Limpet did not start. */
 export interface UpstreamPlan {
   /** Unique in its pool. Used as the route suffix in session ids, and for display. */
   readonly name: string;
-  /** `http:` or `https:`, with a host and a port, without a path. The host name is resolved periodically. */
+  /** `http:` or `https:`, with a host and a port, without a path; the host name is resolved periodically. Or `unix:` and an absolute path. */
   readonly url: string;
   /** Its relative share of new clients. With 0 it gets none. */
   readonly weight: number;
@@ -18,6 +20,16 @@ export interface UpstreamPlan {
   /** `mainVersion` when absent. */
   readonly version?: string;
 }
+
+/** The path in an upstream's URL or address such as `unix:/run/app.sock`; null for TCP. `unix:80` is a host and a port. */
+export const upstreamSocketOf = (url: string): string | null =>
+  url.startsWith('unix:/') ? url.slice('unix:'.length) : null;
+
+/** An upstream's protocol, host and port. One on a Unix socket is `http://localhost`. */
+export const upstreamOriginOf = (url: string): string => (upstreamSocketOf(url) === null ? url : 'http://localhost');
+
+/** Header values by name. Each replaces the headers of its name; an empty value only removes them. */
+export type ConfiguredHeaders = { readonly [name: string]: string };
 
 /** How a request finds the upstream that has its session. Times in milliseconds. */
 export type Stickiness =
@@ -42,6 +54,8 @@ export type Stickiness =
       readonly lifeMs: number | null;
       readonly isSliding: boolean;
       readonly sameSite: 'strict' | 'lax' | 'none';
+      /** The cookie has neither `Secure` nor `__Host-` over TLS, so that browsers also send it over plain HTTP. */
+      readonly isPlain?: boolean;
     }
   /** The same value goes to the same upstream. `name`: of the cookie, header or query parameter. */
   | { readonly kind: 'hash'; readonly of: 'cookie' | 'header' | 'query' | 'path'; readonly name: string }
@@ -51,6 +65,11 @@ export type Stickiness =
 /** An active health check. */
 export interface HealthCheck {
   readonly path: string;
+  /** The Host header; absent: the host in the upstream's URL. */
+  readonly host?: string;
+  /** Absent: the upstream's port. */
+  readonly port?: number;
+  readonly headers?: ConfiguredHeaders;
   /** Status codes that pass: `200`, `200-399`. */
   readonly status: string;
   /** A text that the body must contain; null: any body. */
@@ -85,7 +104,22 @@ export interface PoolPlan {
   readonly isVerified: boolean;
   /** Which version new users see; absent: the main one. */
   readonly versions?: VersionRules;
+  /** OpenSSL's cipher list for https upstreams; absent: suites with forward secrecy. */
+  readonly ciphers?: string;
+  /** Time limit for the response head; 0: none. Absent: the same as for the app's nodes. */
+  readonly timeoutMs?: number;
+  /** The Host header for upstreams, or `hostOfUpstream`. Absent: the client's. */
+  readonly upstreamHost?: string;
+  /** Replaces the matched prefix of `paths`. It has no trailing slash, so the root is empty. Absent: the path is unchanged. */
+  readonly upstreamPath?: string;
+  /** Redirects are forwarded unchanged, even if they name the upstream's own address. */
+  readonly keepsRedirects?: boolean;
+  readonly requestHeaders?: ConfiguredHeaders;
+  readonly responseHeaders?: ConfiguredHeaders;
 }
+
+/** As `upstreamHost`: each upstream gets the host and port of its own URL. */
+export const hostOfUpstream = 'upstream';
 
 /** How users whose session is not Limpet's find their node. */
 export interface NodeStickiness {
@@ -122,6 +156,8 @@ export interface UpstreamState {
   readonly health: 'up' | 'down';
   /** The factor on its weight during slow start, 0 to 1. It is 0 while the upstream is ejected for failing requests. */
   readonly warmth: number;
+  /** Set by `limpet weight`; absent: the configured weight applies. */
+  readonly weight?: number;
   /** The addresses its host name has now, `10.0.0.7:8080`. Each is one connection pool; a request takes the less busy. */
   readonly addresses: readonly string[];
   /** One balancer's share of `requestsMax`; null: no limit. */

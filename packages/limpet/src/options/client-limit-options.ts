@@ -144,8 +144,9 @@ export const clientLimitOptions: { readonly [K in keyof ClientLimitSettings]: Op
     reader: durationOrNever(second, 8760 * hour),
     byDefault: '1h',
     means:
-      'Time that the app or an upstream has to begin its response once it has the request. After it the client gets 504. 0 means no limit.',
-    effect: 'A longer time allows slow reports and exports, and keeps hung requests open longer.',
+      'Time that the app has to begin its response once it has the request. After it the client gets 504. 0 means no limit.',
+    effect:
+      'A longer time allows slow reports and exports, and keeps hung requests open longer. Pools have --upstream-timeout.',
   },
   answerHeadBytes: {
     alias: 'maxResponseHeaderBytes',

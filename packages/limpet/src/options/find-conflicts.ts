@@ -23,13 +23,14 @@ function findSessionConflicts({ idle, absolute, sessionSync, keepSessions }: Set
   return problems;
 }
 
-function findTlsConflicts({ tlsCert, tlsKey, http2, redirectPort, port }: Settings): readonly string[] {
+function findTlsConflicts({ tlsCert, tlsKey, tlsCiphers, http2, redirectPort, port }: Settings): readonly string[] {
   const problems: string[] = [];
   const [certs, keys] = [tlsCert.length, tlsKey.length];
   if (certs !== keys)
     problems.push(
       `tlsCert names ${certs} and tlsKey ${keys} files: give one key for each certificate, in the same order`,
     );
+  if (tlsCiphers !== null && certs === 0) problems.push('tlsCiphers needs TLS: give tlsCert and tlsKey, too');
   if (http2 && certs === 0) problems.push('http2 needs TLS: give tlsCert and tlsKey, too');
   if (redirectPort !== null && certs === 0) problems.push('redirectPort needs TLS: give tlsCert and tlsKey, too');
   else if (redirectPort === port && port > 0)

@@ -280,7 +280,10 @@ test('options: keys of a file: their words may be joined in any way; one that is
   const upstream = { n1: { URL: 'http://a' } };
   const shop = { PRESET: 'tomcat', upstream, 'health-check': { path: '/', EVERY: '1m30s' } };
   const [pool] = resolve({}, {}, fileOf({ pools: { shop } })).settings.pools;
-  expect(pool).toMatchObject({ healthCheck: { everyMs: 90_000 }, stickiness: [{ kind: 'route' }, { kind: 'learn' }] });
+  expect(pool).toMatchObject({
+    healthCheck: { everyMs: 90_000 },
+    stickiness: [{ kind: 'route' }, { kind: 'learn' }, { kind: 'insert' }],
+  });
   expect(resolve({ '--stickiness': 'insert;same-site=strict' }).settings.stickiness).toMatchObject([
     { sameSite: 'strict' },
   ]);

@@ -2,6 +2,7 @@ import type { Store, StoreTrouble } from '@limpet/core';
 import type { Option } from '../parsing/option.ts';
 import {
   choice,
+  ciphers,
   duration,
   durationOrNever,
   networks,
@@ -79,6 +80,7 @@ export interface Settings
   readonly secretFile: string | null;
   readonly tlsCert: readonly string[];
   readonly tlsKey: readonly string[];
+  readonly tlsCiphers: string | null;
   readonly http2: boolean;
   readonly lane: 'auto' | 'fast' | 'careful';
   readonly redirectPort: number | null;
@@ -243,6 +245,13 @@ export const options: { readonly [K in OptionName]: Option<Settings[K]> } = {
     byDefault: '',
     means: 'Private key of each --tls-cert, PEM, without a passphrase, in the same order.',
     effect: 'It is read by the balancers; keep it readable for their user only.',
+  },
+  tlsCiphers: {
+    reader: ciphers,
+    byDefault: null,
+    means: 'Cipher suites offered to clients, like ssl_ciphers of nginx; needs --tls-cert.',
+    effect:
+      "By default these are Node's suites with forward secrecy. HIGH:!aNULL also admits old clients that need RSA key exchange.",
   },
   http2: {
     reader: toggle,

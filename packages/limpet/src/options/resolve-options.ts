@@ -135,7 +135,7 @@ function find(name: OptionName, sources: OptionSources): RawOption | null {
   const given = sources.flags.get(flag);
   if (given !== undefined) {
     return {
-      value: given.join(','),
+      value: given.join(options[name].reader.separator ?? ','),
       origin: 'flag',
       place: (path) => [flag, ...path].join(' '),
       folder: sources.folder,

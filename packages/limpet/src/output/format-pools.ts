@@ -13,6 +13,7 @@ export const formatPools = (pools: readonly PoolStatus[]): readonly string[] =>
     `pool ${pool.name} · ${formatPlaces(pool)}`,
     ...formatTable(head, pool.upstreams.map(cellsOf)),
     ...pool.upstreams.flatMap(formatReason),
+    ...pool.upstreams.flatMap(formatFailure),
     ...pool.upstreams.flatMap(formatDrain),
     ...formatPoolVersions(pool),
   ]);
@@ -38,7 +39,13 @@ function cellsOf(upstream: UpstreamStatus): readonly string[] {
   const { served, errors, refused, broken, late } = upstream.requests;
   const failed = errors + refused + broken + late;
   return [
-    ...[name, health, mode, warmth === 1 ? String(weight) : `${weight} × ${Number(warmth.toFixed(2))}`, String(users)],
+    ...[
+      name,
+      health,
+      upstream.backup && mode === 'serve' ? 'backup' : mode,
+      warmth === 1 ? String(weight) : `${weight} × ${Number(warmth.toFixed(2))}`,
+      String(users),
+    ],
     requestsMax === null ? String(inFlight) : `${inFlight} of ${requestsMax}`,
     ...[String(served + failed), String(failed)],
     addresses.length > 1 ? `${addresses.length} of ${url}` : (addresses[0] ?? url),
@@ -48,6 +55,12 @@ function cellsOf(upstream: UpstreamStatus): readonly string[] {
 function formatReason({ name, health, reason }: UpstreamStatus): readonly string[] {
   if (reason === null) return [];
   return [health === 'down' ? `${name} is down: ${reason}` : `${name} gets no new users for now: ${reason}`];
+}
+
+function formatFailure({ name, reason, lastFailure }: UpstreamStatus): readonly string[] {
+  // A supervisor of an earlier release omits the field.
+  if (!lastFailure || lastFailure.reason === reason) return [];
+  return [`${name} last failed ${formatLeft(Math.max(0, Date.now() - lastFailure.at))} ago: ${lastFailure.reason}`];
 }
 
 function formatDrain({ name, mode, users, drain }: UpstreamStatus): readonly string[] {

@@ -137,7 +137,7 @@ export function shape<T extends object, P>({ fields, main, allowed, judge, plan 
     fields,
     schema: schemaOf(fields),
     read(written, folder) {
-      const given = isRecord(written) ? written : main === null ? undefined : expandLine(written, main);
+      const given = isRecord(written) ? written : main === null ? undefined : expandLine(written, main, fields);
       if (given === undefined) return refuse(` is ${show(written)}: ${allowed}`);
       const { value, ...inside } = readFields(fields, given, folder);
       if (value === undefined) return { value, ...inside };
@@ -149,14 +149,19 @@ export function shape<T extends object, P>({ fields, main, allowed, judge, plan 
 
 /**
  * `http://127.0.0.1:8081;weight=2` is `{ url: 'http://127.0.0.1:8081', weight: '2' }`, where `main` is `url`. Undefined when a part is no
- * `key=value` or comes twice.
+ * `key=value` or comes twice. A switch among `fields` needs no value: `;backup`.
  */
-export function expandLine(line: unknown, main: string): Readonly<Record<string, unknown>> | undefined {
+export function expandLine(
+  line: unknown,
+  main: string,
+  fields: Shape<unknown>['fields'] = {},
+): Readonly<Record<string, unknown>> | undefined {
   if (typeof line !== 'string') return undefined;
   const [first = '', ...others] = line.split(';').map((part) => part.trim());
   const found: Record<string, unknown> = { [main]: first };
   for (const other of others) {
-    const [, key = '', value] = /^([A-Za-z0-9_-]+)=(.*)$/.exec(other) ?? [];
+    const isSwitch = Object.hasOwn(fields, other) && fields[other]?.reader.isSwitch;
+    const [, key = '', value] = /^([A-Za-z0-9_-]+)=(.*)$/.exec(isSwitch ? `${other}=true` : other) ?? [];
     if (value === undefined || Object.hasOwn(found, key)) return undefined;
     found[key] = value;
   }

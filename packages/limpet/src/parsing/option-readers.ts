@@ -9,7 +9,7 @@ import {
   replayableMax,
   type Store,
 } from '@limpet/core';
-import { availableProcessors } from '@limpet/transport';
+import { availableProcessors, isCipherList } from '@limpet/transport';
 import { durationPattern, formatDuration, formatSize, parseDuration, parseSize, sizePattern } from './quantities.ts';
 import type { OptionReader, Schema } from './reader.ts';
 
@@ -174,6 +174,14 @@ export const text = (placeholder: string, allowed: string, pattern: RegExp): Opt
   schema: { type: 'string', pattern: pattern.source },
   read: (written) => (typeof written === 'string' && pattern.test(written) ? written : undefined),
 });
+
+export const ciphers: OptionReader<string> = {
+  ...single,
+  placeholder: '<list>',
+  allowed: 'a cipher list of OpenSSL, such as ECDHE+AESGCM:AES128-GCM-SHA256',
+  schema: { type: 'string', minLength: 1 },
+  read: (written) => (typeof written === 'string' && isCipherList(written) ? written : undefined),
+};
 
 export const path = (placeholder: string): OptionReader<string> => ({
   ...single,

@@ -12,6 +12,8 @@ export interface OptionReader<T> {
   readonly schema: Schema;
   /** May be given several times; the values are then read together, joined by commas. */
   readonly repeatable: boolean;
+  /** Joins repeated flags instead of the comma, for values that may contain commas. */
+  readonly separator?: string;
   /** The flag alone means true, and `read` then gets an empty string. */
   readonly isSwitch?: boolean;
   /** The flag takes the next argument as its value, even if that looks like a flag. */

@@ -72,6 +72,7 @@ export function planCluster(settings: Settings, resolved: ResolvedStart): Cluste
     tls: tlsPairs(settings),
     clientLimits: planClientLimits(settings),
     http2: settings.http2,
+    tlsCiphers: settings.tlsCiphers,
     lane: settings.lane,
     redirectPort: settings.redirectPort,
     deadlineMs: settings.deadline,

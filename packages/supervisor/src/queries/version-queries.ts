@@ -13,7 +13,7 @@ const linkMsMax = 30 * 24 * 3_600_000;
 /** A version of the app takes precedence over a pool's version of the same name. */
 export interface VersionHolders {
   readonly versions: Versions;
-  readonly upstreams: Pick<Upstreams, 'isNone' | 'placeOf' | 'recall'>;
+  readonly upstreams: Pick<Upstreams, 'isNone' | 'placeOf' | 'recall' | 'weigh'>;
 }
 
 /** Executes the query. Throws a LimpetError if it is refused. */
@@ -33,8 +33,11 @@ export function queryVersions(question: VersionQuery, body: unknown, holders: Ve
     }
     case 'recall':
       return isOurs({ kind: 'version', name }, holders) ? versions.recall(name) : upstreams.recall(name);
-    case 'weigh':
-      return versions.weigh(String(fields.node ?? ''), numberOf(fields, 'weight'));
+    case 'weigh': {
+      const node = String(fields.node ?? '');
+      const holder = isOurs({ kind: 'node', name: node }, holders) ? versions : upstreams;
+      return holder.weigh(node, numberOf(fields, 'weight'));
+    }
     case 'put':
       return versions.put(familyOf(readId(fields, keys)), readPlace(fields.to));
     case 'link':

@@ -35,9 +35,10 @@ export class RunDirectoryGuard {
   constructor(environment: ProcessEnvironment, control: Pick<ControlServer, 'renew' | 'of'>) {
     this.#environment = environment;
     this.#control = control;
-    const { keys, adminToken, views, desiredState, drains, options, processes, sessionLog, cluster } = environment.run;
+    const { keys, adminToken, views, desiredState, drains, weights, options, processes, sessionLog, cluster } =
+      environment.run;
     // `cluster` is restored last, because commands take it to mean that the rest exists.
-    this.#files = [keys, adminToken, views, desiredState, drains, options, processes, sessionLog, cluster];
+    this.#files = [keys, adminToken, views, desiredState, drains, weights, options, processes, sessionLog, cluster];
     this.#folder = inodeOf(environment.run.path);
     this.#stopLooks = every(lookMs, () => this.#look());
   }

@@ -38,6 +38,8 @@ export interface RunDirectory {
   readonly desiredState: string;
   /** The drains of external upstreams. */
   readonly drains: string;
+  /** The weights of external upstreams that an operator has set. */
+  readonly weights: string;
   readonly adminToken: string;
 }
 
@@ -75,6 +77,7 @@ export function runDirectoryAt(path: string): RunDirectory {
     options: at('options.json'),
     desiredState: at('wishes.json'),
     drains: at('drains.json'),
+    weights: at('weights.json'),
     adminToken: at('admin-token'),
   };
 }

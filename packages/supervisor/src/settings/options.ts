@@ -65,6 +65,8 @@ export interface ClusterOptions {
   readonly redirectPort: number | null;
   /** Applies only with TLS. */
   readonly http2: boolean;
+  /** OpenSSL's cipher list; suites with forward secrecy when absent or null. */
+  readonly tlsCiphers?: string | null;
   /** Selects the balancers' request parser. */
   readonly lane: Lane;
   /** Milliseconds that Limpet may add to a request. */

@@ -43,6 +43,7 @@ const takes: { readonly [option: string]: TakesEffect } = {
     port: 'stop',
     tls: 'stop',
     http2: 'stop',
+    tlsCiphers: 'stop',
     redirectPort: 'stop',
     adminHost: 'now',
     adminPort: 'now',
@@ -85,6 +86,13 @@ const recordApp = (app: AppOptions): RecordedOptions => ({
   inspectPort: app.inspectPort,
 });
 
+/** Headers for upstreams may contain credentials. */
+const recordPool = (pool: PoolPlan): object => ({
+  ...pool,
+  ...(pool.requestHeaders && { requestHeaders: digest(JSON.stringify(pool.requestHeaders)) }),
+  ...(pool.check?.headers && { check: { ...pool.check, headers: digest(JSON.stringify(pool.check.headers)) } }),
+});
+
 export function recordOptions(options: ClusterOptions, keys: Keys): RecordedOptions {
   const { app } = options;
   return {
@@ -96,6 +104,7 @@ export function recordOptions(options: ClusterOptions, keys: Keys): RecordedOpti
     port: options.port,
     tls: options.tls.flatMap(({ cert, key }) => [cert, key]),
     http2: options.http2,
+    tlsCiphers: options.tlsCiphers ?? null,
     lane: options.lane,
     redirectPort: options.redirectPort,
     adminHost: options.adminHost,
@@ -123,7 +132,7 @@ export function recordOptions(options: ClusterOptions, keys: Keys): RecordedOpti
     hangKill: options.hangKillMs,
     readyTimeout: options.readyTimeoutMs,
     drainTime: options.drainMs,
-    pools: options.pools ?? [],
+    pools: (options.pools ?? []).map(recordPool),
     stickiness: options.nodeStickiness ?? null,
     logLevel: options.logLevel,
     accessLog: options.accessLog?.format ?? 'off',
@@ -221,7 +230,7 @@ function wordsOf(value: unknown): string {
 
 /** `given` with the running values of the options that all processes must share. */
 export function keepAgreed(given: ClusterOptions, running: RecordedOptions): ClusterOptions {
-  const { host, port, store, copies, cookie, sessionHeader, nodes } = running;
+  const { host, port, store, copies, cookie, sessionHeader, nodes, tlsCiphers } = running;
   const { deadline, idle, absolute, keyLife, tls, http2, redirectPort, sessionLog, sessionSync } = running;
   return {
     ...given,
@@ -229,6 +238,7 @@ export function keepAgreed(given: ClusterOptions, running: RecordedOptions): Clu
     ...(typeof port === 'number' && { port }),
     ...(Array.isArray(tls) && { tls: pairsOf(tls) }),
     ...(typeof http2 === 'boolean' && { http2 }),
+    ...((typeof tlsCiphers === 'string' || tlsCiphers === null) && { tlsCiphers }),
     ...((typeof redirectPort === 'number' || redirectPort === null) && { redirectPort }),
     ...((store === 'buddy' || store === 'memory' || store === 'sealed') && { store }),
     ...(typeof copies === 'number' && { copies }),

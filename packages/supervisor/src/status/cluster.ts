@@ -33,7 +33,7 @@ export interface Cluster {
   /** Versions of the app, and the assignment of users to them. */
   readonly versions: Versions;
   /** Operations on external upstreams. */
-  readonly upstreams: Pick<Upstreams, 'isNone' | 'drain' | 'undrain' | 'placeOf' | 'recall'>;
+  readonly upstreams: Pick<Upstreams, 'weigh' | 'isNone' | 'drain' | 'undrain' | 'placeOf' | 'recall'>;
   /** Resolves when the cluster has stopped for any reason, with the outcome of saving its sessions; null: there were none. */
   readonly stopped: Promise<SaveOutcome | null>;
 }

@@ -25,6 +25,8 @@ const listen = async (server: Server): Promise<string> => {
 
 const serve = (listener: RequestListener): Promise<string> => listen(createServer(listener));
 
+const at = (address: string) => ({ url: `http://${address}`, address, trust: plain });
+
 const ask = (address: string, changed: Partial<HealthCheck> = {}) =>
   checkUpstream({ url: `http://shop.test:${address.split(':')[1]}`, address, trust: plain }, { ...check, ...changed });
 
@@ -80,8 +82,8 @@ test('check: nothing comes: late; nobody listens, or the connection is closed: t
   gone.close();
   await once(gone, 'close');
   expect(await ask(address)).toEqual({ why: 'connection refused', isLate: false });
-  expect(await checkConnection(address, 1_000)).toEqual({ why: 'connection refused', isLate: false });
-  expect(await checkConnection(silent, 1_000)).toBeNull();
+  expect(await checkConnection(at(address), 1_000)).toEqual({ why: 'connection refused', isLate: false });
+  expect(await checkConnection(at(silent), 1_000)).toBeNull();
 });
 
 // Where a process may open a million files, to open them all takes longer than the test is worth.
@@ -93,10 +95,10 @@ test.skipIf(readOpenFilesMax() > 100_000)(
     try {
       for (;;) files.push(openSync('/dev/null', 'r'));
     } catch {}
-    const failure = await checkConnection(address, 1_000);
+    const failure = await checkConnection(at(address), 1_000);
     for (const file of files) closeSync(file);
     expect(failure).toMatchObject({ isUnasked: true });
-    expect(await checkConnection(address, 1_000)).toBeNull();
+    expect(await checkConnection(at(address), 1_000)).toBeNull();
   },
 );
 
@@ -113,4 +115,20 @@ test('check: https: the certificate is verified by the name, unless that is not 
   expect((await askAs('localhost', null))?.why).toMatch(/self-signed|unable to verify/);
   expect((await askAs('shop.test', own))?.why).toMatch(/does not match|altnames/);
   expect(await askAs('shop.test', null, false)).toBeNull();
+  const named = { url: `https://localhost:${port}`, address, trust: trustOf({ caFile: own, isVerified: true }) };
+  expect(await checkUpstream(named, { ...check, host: 'shop.test' })).toBeNull();
+  expect(await checkConnection(named, 5_000)).toBeNull();
+  expect((await checkConnection({ ...named, trust: plain }, 5_000))?.why).toContain('self-signed');
+});
+
+test('check: host, headers and port: the request has them, and goes to that port', async () => {
+  const seen: unknown[] = [];
+  const address = await serve((_req, res) => void res.writeHead(500).end());
+  const management = await serve((req, res) => {
+    seen.push(req.headers);
+    res.end();
+  });
+  const headers = { 'X-Key': 'k', 'User-Agent': 'probe' };
+  expect(await ask(address, { host: 'a.example', headers, port: Number(management.split(':')[1]) })).toBeNull();
+  expect(seen).toMatchObject([{ host: 'a.example', 'x-key': 'k', 'user-agent': 'probe' }]);
 });

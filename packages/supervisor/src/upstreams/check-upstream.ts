@@ -1,5 +1,12 @@
-import { connect, isIPv6, type LookupFunction } from 'node:net';
-import { type HealthCheck, isGoodStatus } from '@limpet/core';
+import { connect, isIP, type Socket } from 'node:net';
+import { connect as connectTls } from 'node:tls';
+import {
+  explainConnectFailure,
+  type HealthCheck,
+  isGoodStatus,
+  upstreamOriginOf,
+  upstreamSocketOf,
+} from '@limpet/core';
 import { isOutOfFiles, type TlsTrust } from '@limpet/transport';
 import type { Client, Dispatcher } from 'undici';
 import { splitAddress } from './host-addresses.ts';
@@ -26,9 +33,9 @@ export interface CheckFailure {
 /** Uses a new connection, to test that the upstream still accepts them. Resolves to null if it is healthy. */
 export async function checkUpstream(upstream: CheckedUpstream, check: HealthCheck): Promise<CheckFailure | null> {
   const signal = AbortSignal.timeout(check.timeoutMs);
-  const client = await open(upstream, check.timeoutMs);
+  const client = await open(upstream, check);
   try {
-    const headers = { 'user-agent': 'limpet-check', accept: '*/*' };
+    const headers = headersOf(check);
     const answer = await client.request({ method: 'GET', path: check.path, headers, signal, reset: true });
     if (!isGoodStatus(check.status, answer.statusCode)) return because(`status ${answer.statusCode}`);
     if (check.body === null || (await hasText(answer.body, check.body))) return null;
@@ -41,30 +48,57 @@ export async function checkUpstream(upstream: CheckedUpstream, check: HealthChec
   }
 }
 
-/** A TCP health check. */
-export function checkConnection(address: string, timeoutMs: number): Promise<CheckFailure | null> {
-  return new Promise((resolve) => {
-    const socket = connect({ ...splitAddress(address), timeout: timeoutMs });
-    const end = (failure: CheckFailure | null): void => {
-      socket.destroy();
-      resolve(failure);
+/** Only connects, with a TLS handshake for https. */
+export async function checkConnection(upstream: CheckedUpstream, timeoutMs: number): Promise<CheckFailure | null> {
+  try {
+    (await connectTo(upstream, timeoutMs)).destroy();
+    return null;
+  } catch (error) {
+    return error === connectTimeout ? lateAfter(timeoutMs) : describeFailure(error);
+  }
+}
+
+const connectTimeout = new Error('connection timed out');
+
+/** `port` replaces that of the address. The certificate must match the host in the URL, whatever Host the check sends. */
+function connectTo({ url, address, trust }: CheckedUpstream, timeoutMs: number, port?: number): Promise<Socket> {
+  const path = upstreamSocketOf(address);
+  const to = path === null ? { ...splitAddress(address), ...(port !== undefined && { port }) } : { path };
+  const { protocol, hostname } = new URL(upstreamOriginOf(url));
+  const isName = isIP(hostname) === 0 && !hostname.startsWith('[');
+  return new Promise((resolve, reject) => {
+    const connected = (): void => {
+      clearTimeout(timer);
+      resolve(socket);
     };
-    socket.once('connect', () => end(null));
-    socket.once('timeout', () => end(lateAfter(timeoutMs)));
-    socket.once('error', (error) => end(describeFailure(error)));
+    const socket: Socket =
+      protocol === 'https:'
+        ? connectTls({ ...to, ...trust, ...(isName && { servername: hostname }) }, connected)
+        : connect(to, connected);
+    const timer = setTimeout(() => socket.destroy(connectTimeout), timeoutMs);
+    socket.on('error', (error) => {
+      clearTimeout(timer);
+      reject(error);
+    });
   });
 }
 
-async function open({ url, address, trust }: CheckedUpstream, timeoutMs: number): Promise<Client> {
+async function open(upstream: CheckedUpstream, { timeoutMs, port }: HealthCheck): Promise<Client> {
   // Imported on demand, because only clusters with pools need it.
   const { Client } = await import('undici');
-  const { host } = splitAddress(address);
-  const family = isIPv6(host) ? 6 : 4;
-  const lookup: LookupFunction = (_name, options, give) => {
-    if (options.all) give(null, [{ address: host, family }]);
-    else give(null, host, family);
-  };
-  return new Client(url, { connect: { ...trust, lookup, timeout: timeoutMs } });
+  return new Client(upstreamOriginOf(upstream.url), {
+    connect: (_, done) =>
+      void connectTo(upstream, timeoutMs, port).then(
+        (socket) => done(null, socket),
+        (error: Error) => done(error, null),
+      ),
+  });
+}
+
+function headersOf({ host = '', headers = {} }: HealthCheck): Record<string, string> {
+  const all = new Map(Object.entries({ host, 'user-agent': 'limpet-check', accept: '*/*' }));
+  for (const [name, value] of Object.entries(headers)) all.set(name.toLowerCase(), value);
+  return Object.fromEntries([...all].filter(([, value]) => value !== ''));
 }
 
 async function hasText(body: Dispatcher.ResponseData['body'], text: string): Promise<boolean> {
@@ -82,15 +116,9 @@ const because = (why: string): CheckFailure => ({ why, isLate: false });
 
 const lateAfter = (ms: number): CheckFailure => ({ why: `no answer within ${ms} ms`, isLate: true });
 
-const known: { readonly [code: string]: string } = {
-  ECONNREFUSED: 'connection refused',
-  ECONNRESET: 'connection reset',
-  UND_ERR_SOCKET: 'connection closed without an answer',
-  EHOSTUNREACH: 'host unreachable',
-  ENETUNREACH: 'network unreachable',
-};
-
 function describeFailure(error: unknown): CheckFailure {
   const { code = '', message } = error as NodeJS.ErrnoException;
-  return isOutOfFiles(code) ? { ...because(message), isUnasked: true } : because(known[code] ?? message);
+  return isOutOfFiles(code)
+    ? { ...because(message), isUnasked: true }
+    : because(explainConnectFailure(code) ?? message);
 }

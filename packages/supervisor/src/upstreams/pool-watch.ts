@@ -7,6 +7,7 @@ import {
   type UpstreamHealthEvent,
   UpstreamHealthMachine,
   type UpstreamPlan,
+  upstreamSocketOf,
 } from '@limpet/core';
 import { type TlsTrust, trustOf } from '@limpet/transport';
 import { type CheckFailure, checkConnection, checkUpstream } from './check-upstream.ts';
@@ -77,7 +78,8 @@ export class PoolWatch {
   }
 
   async #lookUp({ name, url }: UpstreamPlan): Promise<void> {
-    this.step({ kind: 'resolved', upstream: name, ...(await this.#resolve(new URL(url))) });
+    const found = await (upstreamSocketOf(url) === null ? this.#resolve(new URL(url)) : { addresses: [url] });
+    this.step({ kind: 'resolved', upstream: name, ...found });
   }
 
   async #check(upstream: string, address: string): Promise<void> {
@@ -98,7 +100,8 @@ export class PoolWatch {
     const url = upstreams.find(({ name }) => name === upstream)?.url;
     // The upstream was removed meanwhile, so the result is not used.
     if (url === undefined) return null;
-    if (check === null) return checkConnection(address, connectSchedule.timeoutMs);
-    return checkUpstream({ url, address, trust: this.#trust }, check);
+    const checked = { url, address, trust: this.#trust };
+    if (check === null) return checkConnection(checked, connectSchedule.timeoutMs);
+    return checkUpstream(checked, check);
   }
 }

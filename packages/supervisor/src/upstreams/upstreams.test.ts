@@ -79,6 +79,7 @@ function open(pools: readonly PoolPlan[], balancers = 1, resolve: Resolve = reso
     resolve,
     options,
     path: join(folder, 'drains.json'),
+    weightsPath: join(folder, 'weights.json'),
     control: { of: () => peers },
     emit,
     warn: expect.fail,
@@ -234,4 +235,21 @@ describe('upstreams', () => {
     expect(() => upstreams.recall('default/v2')).toThrow('n2 n3');
     expect(look()).toBe('n1 up off, n2 up serve, n3 up serve');
   });
+});
+
+test('weight: balancers and the next supervisor get it, until the configured weight changes', async () => {
+  const plan = planOf([(await serve()).port, (await serve()).port], { check: null });
+  const { upstreams, told, look } = open([plan]);
+  await until(look, 'n1 up serve, n2 up serve');
+  upstreams.weigh('n1', 0);
+  expect(told[0]?.map(({ weight }) => weight)).toEqual([0, undefined]);
+  expect(() => upstreams.weigh('n2', 0)).toThrow('no other one');
+  expect(() => upstreams.weigh('n2', 257)).toThrow('from 0 to 256');
+  const weightsAfter = (next: PoolPlan) =>
+    open([next])
+      .upstreams.status(figures)[0]
+      ?.upstreams.map(({ weight }) => weight);
+  expect(weightsAfter(plan)).toEqual([0, 1]);
+  expect(weightsAfter({ ...plan, upstreams: plan.upstreams.map((one) => ({ ...one, weight: 5 })) })).toEqual([5, 5]);
+  expect(weightsAfter(plan)).toEqual([1, 1]);
 });

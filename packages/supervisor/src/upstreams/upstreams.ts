@@ -8,6 +8,7 @@ import {
   type UpstreamReport,
   type UpstreamState,
   unreachable,
+  upstreamWeightMax,
 } from '@limpet/core';
 import type { ControlPeer, ControlServer } from '../control/control-server.ts';
 import type { ClusterEvent } from '../events/events.ts';
@@ -20,6 +21,7 @@ import { describeVersions } from './pool-version-status.ts';
 import { type HealthChange, PoolWatch } from './pool-watch.ts';
 import type { Upstream } from './upstream.ts';
 import { UpstreamTotals } from './upstream-totals.ts';
+import { isUpstreamWeight, UpstreamWeights } from './weights.ts';
 
 const tickMs = 100;
 /** The longest wait for the first health checks, before the upstreams' states are sent to the balancers anyway. */
@@ -30,6 +32,8 @@ export interface UpstreamsParts {
   readonly options: Pick<ClusterOptions, 'pools'>;
   /** Where drains are kept on disk. */
   readonly path: string;
+  /** Where weights are kept on disk. */
+  readonly weightsPath: string;
   readonly control: Pick<ControlServer, 'of'>;
   readonly emit: (event: ClusterEvent) => void;
   readonly warn: (why: string) => void;
@@ -42,6 +46,7 @@ export class Upstreams {
   readonly #parts: UpstreamsParts;
   readonly #resolve: Resolve;
   readonly #drains: Drains;
+  readonly #weights: UpstreamWeights;
   #watches: readonly PoolWatch[] = [];
   /** In the order of the pools and of the upstreams in each. */
   #all: readonly Upstream[] = [];
@@ -55,6 +60,7 @@ export class Upstreams {
     this.#parts = parts;
     this.#resolve = parts.resolve ?? resolveHost;
     this.#drains = new Drains(parts.path, parts.warn);
+    this.#weights = new UpstreamWeights(parts.weightsPath, parts.warn);
     this.follow();
   }
 
@@ -62,7 +68,7 @@ export class Upstreams {
   follow(): void {
     const former = new Map(this.#watches.map((watch) => [frameOf(watch.plan), watch]));
     const known = this.#all;
-    this.#watches = (this.#parts.options.pools ?? []).map((plan) => {
+    this.#watches = this.#weights.follow(this.#parts.options.pools ?? []).map((plan) => {
       const frame = frameOf(plan);
       const watch = former.get(frame);
       former.delete(frame);
@@ -151,6 +157,16 @@ export class Upstreams {
     this.#operate(upstream, 'drain', `${upstream.name} gets ${what}`);
   }
 
+  /** Changes the upstream's share of new users. Throws as `drain` does. */
+  weigh(name: string, weight: number): void {
+    const upstream = this.#find(name);
+    if (!isUpstreamWeight(weight)) throw refuse(`the weight of an upstream is a number from 0 to ${upstreamWeightMax}`);
+    if (weight === 0) this.#checkOthers(upstream, [upstream.name]);
+    this.#weights.set(upstream.pool, upstream.name, weight);
+    this.follow();
+    this.#tellNews();
+  }
+
   /** Cancels the drain. Throws as `drain` does, but never for being the last. */
   undrain(name: string): void {
     const upstream = this.#find(name);
@@ -200,7 +216,9 @@ export class Upstreams {
   /** Throws unless another upstream can take new clients. */
   #checkOthers({ watch, pool }: Upstream, names: readonly string[]): void {
     const others = watch.machine.states(performance.now()).filter((state) => !names.includes(state.name));
-    if (others.some(({ mode, health }) => mode === 'serve' && health === 'up')) return;
+    const hasWeight = (name: string): boolean =>
+      watch.plan.upstreams.some((one) => one.name === name && one.weight > 0);
+    if (others.some(({ name, mode, health }) => mode === 'serve' && health === 'up' && hasWeight(name))) return;
     throw new LimpetError('LIMPET_LAST_UPSTREAM', { upstream: names.join(' '), pool });
   }
 
@@ -265,7 +283,12 @@ export class Upstreams {
   }
 
   #states(): readonly Omit<UpstreamState, 'places'>[] {
-    return this.#watches.flatMap(({ machine }) => machine.states(performance.now()));
+    return this.#watches
+      .flatMap(({ machine }) => machine.states(performance.now()))
+      .map((state) => {
+        const weight = this.#weights.find(state.pool, state.name);
+        return weight === undefined ? state : { ...state, weight };
+      });
   }
 
   #tellNews(): void {

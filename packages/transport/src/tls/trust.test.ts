@@ -1,14 +1,20 @@
+import { readFileSync } from 'node:fs';
 import { rootCertificates } from 'node:tls';
 import { fileURLToPath } from 'node:url';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { trustOf } from './trust.ts';
 
 const file = (name: string): string => fileURLToPath(new URL(`../../../../test/fixtures/tls/${name}`, import.meta.url));
 
 test('trust: without a file: what Node trusts; with one: that too', () => {
-  expect(trustOf({ caFile: null, isVerified: true })).toEqual({ rejectUnauthorized: true, minVersion: 'TLSv1.2' });
-  const { ca } = trustOf({ caFile: file('one.cert.pem'), isVerified: true });
-  expect(ca?.length).toBe(rootCertificates.length + 1);
+  const usual = { rejectUnauthorized: true, minVersion: 'TLSv1.2', ciphers: expect.stringContaining('!kRSA') };
+  expect(trustOf({ caFile: null, isVerified: true })).toEqual(usual);
+  vi.stubEnv('NODE_EXTRA_CA_CERTS', file('two.cert.pem'));
+  const { ca = [] } = trustOf({ caFile: file('one.cert.pem'), isVerified: true });
+  vi.unstubAllEnvs();
+  const added = ['two', 'one'].map((name) => readFileSync(file(`${name}.cert.pem`), 'utf8'));
+  expect(ca.slice(-2).map(String)).toEqual(added);
+  expect(ca.length).toBeGreaterThanOrEqual(rootCertificates.length + 2);
 });
 
 test('trust: a file without a certificate, or none: refused by its name', () => {

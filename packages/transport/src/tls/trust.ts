@@ -1,19 +1,26 @@
 import { X509Certificate } from 'node:crypto';
-import { rootCertificates } from 'node:tls';
+import { readFileSync } from 'node:fs';
+import tls from 'node:tls';
 import { LimpetError, type PoolPlan } from '@limpet/core';
 import { readTlsFile, tlsVersionMin } from './certificates.ts';
+import { forwardSecretCiphers } from './ciphers.ts';
 
 /** How a connection to an https upstream is verified: options of `tls.connect`. */
 export interface TlsTrust {
   readonly rejectUnauthorized: boolean;
   readonly minVersion: 'TLSv1.2';
+  readonly ciphers: string;
   /** Absent: what Node trusts anyway, `NODE_EXTRA_CA_CERTS` included. */
   readonly ca?: (string | Buffer)[];
 }
 
 /** Throws LIMPET_TLS when the pool's file of certificates cannot be used. */
-export function trustOf({ caFile, isVerified }: Pick<PoolPlan, 'caFile' | 'isVerified'>): TlsTrust {
-  const trust = { rejectUnauthorized: isVerified, minVersion: tlsVersionMin } as const;
+export function trustOf({
+  caFile,
+  isVerified,
+  ciphers = forwardSecretCiphers(),
+}: Pick<PoolPlan, 'ciphers' | 'caFile' | 'isVerified'>): TlsTrust {
+  const trust = { rejectUnauthorized: isVerified, minVersion: tlsVersionMin, ciphers } as const;
   if (caFile === null) return trust;
   const pem = readTlsFile(caFile);
   try {
@@ -22,5 +29,22 @@ export function trustOf({ caFile, isVerified }: Pick<PoolPlan, 'caFile' | 'isVer
   } catch (error) {
     throw new LimpetError('LIMPET_TLS', { file: caFile, why: 'it has no certificate in PEM' }, error);
   }
-  return { ...trust, ca: [...rootCertificates, pem] };
+  return { ...trust, ca: [...defaultAuthorities(), pem] };
+}
+
+/** The CA certificates that Node trusts by default. The option `ca` replaces them, so they must be listed again. */
+function defaultAuthorities(): readonly string[] {
+  // From Node 22.15 on. It includes those of --use-system-ca.
+  const { getCACertificates } = tls as { getCACertificates?: () => string[] };
+  return [...(getCACertificates?.() ?? tls.rootCertificates), ...extraAuthorities()];
+}
+
+function extraAuthorities(): readonly string[] {
+  const file = process.env.NODE_EXTRA_CA_CERTS;
+  try {
+    return file ? [readFileSync(file, 'utf8')] : [];
+  } catch {
+    // Node has warned of the file at its start, and ignores it too.
+    return [];
+  }
 }

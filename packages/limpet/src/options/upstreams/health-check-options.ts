@@ -1,10 +1,14 @@
-import type { HealthCheck } from '@limpet/core';
+import type { ConfiguredHeaders, HealthCheck } from '@limpet/core';
 import { shape } from '../../parsing/fields.ts';
 import { duration, readSwitch, text, textOf, whole } from '../../parsing/option-readers.ts';
 import type { OptionReader } from '../../parsing/reader.ts';
+import { headers, hostHeader } from './header-options.ts';
 
 interface HealthCheckFields {
   readonly path: string;
+  readonly host: string | null;
+  readonly port: number | null;
+  readonly header: ConfiguredHeaders | null;
   readonly status: string;
   readonly body: string | null;
   readonly every: number;
@@ -38,6 +42,24 @@ export const healthCheckShape = shape<HealthCheckFields, HealthCheck>({
       means: 'Path that the check requests with GET.',
       effect:
         'A path that queries the database detects more failures, but marks all upstreams down when the database is slow.',
+    },
+    host: {
+      reader: hostHeader,
+      byDefault: null,
+      means: "Host header of the check, for virtual hosts and Django's ALLOWED_HOSTS.",
+      effect: "By default it is the name in `upstreamHost`, or else the host in the upstream's URL.",
+    },
+    port: {
+      reader: whole(1, 65_535),
+      byDefault: null,
+      means: 'Port that the check connects to, such as a management port.',
+      effect: "By default it is the upstream's port. The protocol is always the upstream's.",
+    },
+    header: {
+      reader: headers,
+      byDefault: null,
+      means: 'Further headers of the check: one in a flag, any number in a file.',
+      effect: 'Checks do not send those of `requestHeader`.',
     },
     status: {
       reader: status,
@@ -76,7 +98,14 @@ export const healthCheckShape = shape<HealthCheckFields, HealthCheck>({
       effect: 'With a higher number, the upstream returns later.',
     },
   },
-  plan: ({ every, timeout, ...same }) => ({ ...same, everyMs: every, timeoutMs: timeout }),
+  plan: ({ every, timeout, host, port, header, ...same }) => ({
+    ...same,
+    everyMs: every,
+    timeoutMs: timeout,
+    ...(host !== null && { host }),
+    ...(port !== null && { port }),
+    ...(header !== null && { headers: header }),
+  }),
 });
 
 const isOff = (written: unknown): boolean => readSwitch(written) === false;

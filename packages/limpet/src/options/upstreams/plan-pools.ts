@@ -1,4 +1,12 @@
-import { defaultPool, mainVersion, noVersionRules, type PoolPlan, type Stickiness } from '@limpet/core';
+import {
+  defaultPool,
+  hostOfUpstream,
+  mainVersion,
+  noVersionRules,
+  type PoolPlan,
+  type Stickiness,
+  upstreamSocketOf,
+} from '@limpet/core';
 import type { PoolSettings } from './pool-options.ts';
 import type { PoolConfig } from './pools-reader.ts';
 
@@ -15,6 +23,9 @@ export function planPools(settings: PoolsInput): readonly PoolPlan[] {
 function plan(pool: PoolConfig, all: PoolSettings): PoolPlan {
   const check = pool.healthCheck ?? all.healthCheck;
   const versions = pool.versions ?? all.versions;
+  const ciphers = pool.upstreamCiphers ?? all.upstreamCiphers;
+  const rewrites = planRewrites(pool, all);
+  const { upstreamHost: host = hostOfUpstream } = rewrites;
   return {
     name: pool.name,
     hosts: pool.hosts,
@@ -22,11 +33,28 @@ function plan(pool: PoolConfig, all: PoolSettings): PoolPlan {
     upstreams: pool.upstream ?? [],
     stickiness: pool.stickiness ?? all.stickiness,
     failback: pool.failback ?? all.failback,
-    check: check === 'off' ? null : check,
+    check: check === 'off' ? null : { ...(host !== hostOfUpstream && { host }), ...check },
     slowStartMs: pool.slowStart ?? all.slowStart,
     caFile: pool.upstreamCa ?? all.upstreamCa,
     isVerified: (pool.upstreamVerify ?? all.upstreamVerify) === 'on',
     ...(versions !== null && { versions }),
+    ...(ciphers !== null && { ciphers }),
+    timeoutMs: pool.upstreamTimeout ?? all.upstreamTimeout,
+    ...rewrites,
+  };
+}
+
+function planRewrites(pool: PoolConfig, all: PoolSettings): Partial<PoolPlan> {
+  const upstreamHost = pool.upstreamHost ?? all.upstreamHost;
+  const path = pool.upstreamPath ?? all.upstreamPath;
+  const requestHeaders = pool.requestHeader ?? all.requestHeader;
+  const responseHeaders = pool.responseHeader ?? all.responseHeader;
+  return {
+    ...(upstreamHost !== 'preserve' && { upstreamHost }),
+    ...(path !== null && { upstreamPath: path.replace(/\/+$/, '') }),
+    ...((pool.proxyRedirect ?? all.proxyRedirect) === 'off' && { keepsRedirects: true }),
+    ...(requestHeaders !== null && { requestHeaders }),
+    ...(responseHeaders !== null && { responseHeaders }),
   };
 }
 
@@ -36,7 +64,9 @@ export function findPoolProblems(settings: PoolsInput): readonly string[] {
   if (settings.upstream.length > 0 && settings.pools.some(({ name }) => name === defaultPool))
     problems.push(`pools has one called ${defaultPool}, and so is the one of upstream: give upstream a name in pools`);
   const taken = new Map<string, string>();
-  for (const { name, hosts, paths } of planPools(settings)) {
+  for (const { name, hosts, paths, check, upstreams } of planPools(settings)) {
+    if (check?.port !== undefined && upstreams.some(({ url }) => upstreamSocketOf(url) !== null))
+      problems.push(`pool ${name}: its health check has a port, which an upstream on a Unix socket cannot have`);
     for (const place of placesOf(hosts, paths)) {
       const first = taken.get(place) ?? name;
       if (first !== name) problems.push(`pools ${first} and ${name} both have ${place}: nothing would reach ${name}`);

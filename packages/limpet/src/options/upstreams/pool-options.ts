@@ -1,6 +1,7 @@
-import type { HealthCheck, Stickiness, UpstreamPlan, VersionRules } from '@limpet/core';
+import type { ConfiguredHeaders, HealthCheck, Stickiness, UpstreamPlan, VersionRules } from '@limpet/core';
 import type { Option } from '../../parsing/option.ts';
-import { choice, duration, path, toggle } from '../../parsing/option-readers.ts';
+import { choice, ciphers, duration, durationOrNever, path, text, toggle } from '../../parsing/option-readers.ts';
+import { headers, hostHeader } from './header-options.ts';
 import { healthCheck } from './health-check-options.ts';
 import { stickiness } from './stickiness-options.ts';
 import { upstreams } from './upstream-options.ts';
@@ -14,6 +15,13 @@ export interface PoolSettings {
   readonly failback: boolean;
   readonly healthCheck: HealthCheck | 'off';
   readonly slowStart: number;
+  readonly upstreamTimeout: number;
+  readonly upstreamHost: string;
+  readonly upstreamPath: string | null;
+  readonly proxyRedirect: 'on' | 'off';
+  readonly requestHeader: ConfiguredHeaders | null;
+  readonly responseHeader: ConfiguredHeaders | null;
+  readonly upstreamCiphers: string | null;
   readonly upstreamCa: string | null;
   readonly upstreamVerify: 'on' | 'off';
 }
@@ -61,6 +69,52 @@ export const poolOptions: { readonly [K in keyof PoolSettings]: Option<PoolSetti
     byDefault: '10s',
     means: 'Time over which a recovered upstream ramps up to its full share of new users.',
     effect: 'A longer time lets its caches fill. With 0 it gets its full share at once.',
+  },
+  upstreamTimeout: {
+    reader: durationOrNever(1_000, 8760 * hour),
+    byDefault: '60s',
+    means:
+      'Time that an upstream has to begin its response, like proxy_read_timeout of nginx and timeout server of HAProxy.',
+    effect:
+      'After it the client gets 504, or a GET goes to another upstream if that costs no session. Slow exports and long polling may need more.',
+  },
+  upstreamHost: {
+    reader: { ...hostHeader, allowed: `preserve, upstream, or ${hostHeader.allowed}` },
+    byDefault: 'preserve',
+    means:
+      "Host header for upstreams: the client's (preserve), the host in each upstream's URL (upstream), or a fixed one.",
+    effect: "X-Forwarded-Host always has the client's.",
+  },
+  upstreamPath: {
+    reader: text('<path>', 'a path such as / or /app, without a query', /^\/[!"$->@-~]{0,1023}$/),
+    byDefault: null,
+    means:
+      "Path that replaces the pool's matched prefix, like the path in proxy_pass or ProxyPass. / strips the prefix.",
+    effect: 'Paths of redirects and cookies are mapped back; links in response bodies are not.',
+  },
+  proxyRedirect: {
+    reader: choice('on', 'off'),
+    byDefault: 'on',
+    means: "Rewrites redirects to an upstream's own host, port or path, like proxy_redirect and ProxyPassReverse.",
+    effect: 'With off, clients get each Location as the upstream sent it.',
+  },
+  requestHeader: {
+    reader: headers,
+    byDefault: null,
+    means: 'Header to set in requests to upstreams, like proxy_set_header; may be repeated.',
+    effect: "It replaces the client's header of that name. An empty value removes it.",
+  },
+  responseHeader: {
+    reader: headers,
+    byDefault: null,
+    means: 'Header to set in responses of upstreams, such as Strict-Transport-Security (HSTS); may be repeated.',
+    effect: "It replaces the upstream's header of that name. An empty value removes it.",
+  },
+  upstreamCiphers: {
+    reader: ciphers,
+    byDefault: null,
+    means: 'Cipher suites offered to https upstreams, like proxy_ssl_ciphers of nginx.',
+    effect: "By default these are Node's suites with forward secrecy.",
   },
   upstreamCa: {
     reader: path('<file>'),

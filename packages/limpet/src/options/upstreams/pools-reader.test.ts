@@ -42,6 +42,7 @@ test('pools: in a file: each with its hosts, paths, check and certificates; what
     failback: true,
     check: { path: '/health', status: '200', body: null, everyMs: 5000, timeoutMs: 2000, fall: 3, rise: 2 },
     slowStartMs: 30_000,
+    timeoutMs: 60_000,
     caFile: '/a/ca.pem',
     isVerified: true,
   });
@@ -81,8 +82,8 @@ test('pools: presets: the cookie of each kind of program; what is written beside
       'cookie' in one ? `${one.kind} ${one.cookie}` : one.kind,
     );
   expect(['tomcat', 'jetty', 'django', 'php', 'aspnet', 'express'].map(cookies)).toEqual([
-    ['route JSESSIONID', 'learn JSESSIONID'],
-    ['route JSESSIONID', 'learn JSESSIONID'],
+    ['route JSESSIONID', 'learn JSESSIONID', 'insert limpet-upstream'],
+    ['route JSESSIONID', 'learn JSESSIONID', 'insert limpet-upstream'],
     ['learn sessionid', 'insert limpet-upstream'],
     ['learn PHPSESSID', 'insert limpet-upstream'],
     ['learn ASP.NET_SessionId', 'learn .AspNetCore.Session', 'insert limpet-upstream'],
@@ -117,7 +118,7 @@ test('pools: several mistakes: all are named, each with its path and what to do'
     `"pools.shop.upstreams" ${file} is not a known key: did you mean upstream?`,
     `"pools.shop.paths" ${file} is ["shop"]: paths such as /shop, without a query`,
     `"pools.shop.preset" ${file} is tomcats: tomcat or jetty or django or php or aspnet or express`,
-    `"pools.shop.upstream.n1.wait" ${file} is not a known key: url, weight, requests, version`,
+    `"pools.shop.upstream.n1.wait" ${file} is not a known key: url, weight, backup, requests, version`,
     `"pools.shop.stickiness" ${file} has lern: did you mean learn?`,
     `"pools.shop.stickiness" ${file} has insert;sliding: sliding needs a value: sliding=…`,
     `"pools.shop.stickiness" ${file} has {"learn":1}: it needs a "kind", as in { kind: learn, cookie: PHPSESSID }; one of route, learn, insert, hash, ip`,
@@ -155,4 +156,43 @@ test('pools: beside an app: it gets what they leave, and is refused when they le
       ),
     ]);
   }
+});
+
+test('pools: host, path, headers, timeout, backup and sockets: a pool inherits each unless it has its own', () => {
+  const shop = {
+    ...{ paths: '/shop', upstream: ['a=unix:run/a.sock', 'b=http://b;backup'], upstreamPath: '/', upstreamTimeout: 0 },
+    ...{ upstreamHost: 'preserve', proxyRedirect: false, responseHeader: [{ Server: null }, 'X-A: 1'] },
+    healthCheck: '/up;host=shop.example;header=X-Key: k',
+  };
+  const all = { '--upstream': 'c=http://c', '--upstream-host': 'inner', '--health-check': '/;port=9000' };
+  const [own, inherited] = plan({ pools: { shop }, requestHeader: { 'X-N': 1 } }, all);
+  expect(own).toMatchObject({
+    upstreams: [{ url: 'unix:/a/run/a.sock' }, { isBackup: true }],
+    ...{ upstreamPath: '', timeoutMs: 0, keepsRedirects: true, requestHeaders: { 'X-N': '1' } },
+    responseHeaders: { Server: '', 'X-A': '1' },
+    check: { host: 'shop.example', headers: { 'X-Key': 'k' } },
+  });
+  expect(own).not.toHaveProperty('upstreamHost');
+  expect(inherited).toMatchObject({ upstreamHost: 'inner', timeoutMs: 60_000, check: { host: 'inner', port: 9000 } });
+});
+
+test('pools: a repeated header flag: commas and semicolons stay in the values', () => {
+  const flags = new Map([['--response-header', ['Cache-Control: private, no-store', 'X-A: 1; b,c:d']]]);
+  const { settings } = resolveOptions({ flags, environment: {}, file: null, folder: '/' });
+  expect(settings.responseHeader).toEqual({ 'Cache-Control': 'private, no-store', 'X-A': '1; b,c:d' });
+});
+
+test.each([
+  [{ requestHeader: { 'X-A': 'secret\r\nX-B: 1' } }, 'must be one line'],
+  [{ requestHeader: 'Bearer secret' }, 'has no valid name'],
+  [{ requestHeader: 'Host: a' }, 'upstreamHost'],
+  [{ responseHeader: 'Content-Length: 1' }, 'cannot be changed'],
+  [{ responseHeader: ['A: 1', 'a: 2'] }, 'twice'],
+  [{ upstream: `a=unix:/${'x'.repeat(110)}` }, 'at most 103 bytes'],
+  [{ upstream: 'a=unix:/a', healthCheck: '/;port=1' }, 'Unix socket'],
+  [{ upstreamCiphers: 'nonsense' }, 'a cipher list'],
+])('pools: %j: refused with the reason', (values, reason) => {
+  const { problems } = resolve(values);
+  expect(problems).toEqual([expect.stringContaining(reason)]);
+  expect(problems.join()).not.toContain('secret');
 });

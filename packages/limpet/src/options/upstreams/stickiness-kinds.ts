@@ -68,7 +68,13 @@ export const stickinessKinds: Readonly<Record<Exclude<Stickiness['kind'], 'detec
         ? 'learn needs the name of a cookie or a header, as in "learn;cookie=PHPSESSID"'
         : null,
   ),
-  insert: kind<{ cookie: string; life: number; sliding: boolean; sameSite: 'strict' | 'lax' | 'none' }>(
+  insert: kind<{
+    cookie: string;
+    life: number;
+    sliding: boolean;
+    secure: boolean;
+    sameSite: 'strict' | 'lax' | 'none';
+  }>(
     'Limpet adds a signed, opaque cookie that identifies the upstream.',
     {
       cookie: cookieOf(
@@ -88,6 +94,12 @@ export const stickinessKinds: Readonly<Record<Exclude<Stickiness['kind'], 'detec
         means: "Counts the cookie's lifetime from the last response instead of the first.",
         effect: 'More responses then carry the cookie.',
       },
+      secure: {
+        reader: toggle,
+        byDefault: 'true',
+        means: 'Over TLS, the cookie has `Secure` and the prefix `__Host-`.',
+        effect: 'Turn it off if users go from https to plain http within a session.',
+      },
       sameSite: {
         reader: choice('strict', 'lax', 'none'),
         byDefault: 'lax',
@@ -95,13 +107,16 @@ export const stickinessKinds: Readonly<Record<Exclude<Stickiness['kind'], 'detec
         effect: 'With none, browsers also send it from frames of other sites; this needs TLS.',
       },
     },
-    ({ cookie, life, sliding, sameSite }) => ({
+    ({ cookie, life, sliding, secure, sameSite }) => ({
       kind: 'insert',
       cookie,
       lifeMs: life === 0 ? null : life,
       isSliding: sliding,
       sameSite,
+      ...(!secure && { isPlain: true }),
     }),
+    ({ secure, sameSite }) =>
+      !secure && sameSite === 'none' ? 'browsers accept sameSite=none only with secure' : null,
   ),
   hash: kind<{ of: 'cookie' | 'header' | 'query' | 'path'; name: string }>(
     'A hash of a value in the request selects the upstream. Limpet stores nothing and adds nothing to responses.',

@@ -50,7 +50,8 @@ test('upstreams: several mistakes: all are named, with the upstream and the key'
     'n6=http://joe:secret@a',
     'n7=http://a:0',
   ]);
-  const url = 'http:// or https:// with a host, a port if it is not the usual one, and no path';
+  const url =
+    'http:// or https:// with a host, a port if it is not the usual one, and no path (see upstreamPath); or unix:/run/app.sock';
   expect(problems).toEqual([
     `--upstream n1 url is http://a/shop: ${url}`,
     `--upstream n2 url is ftp://a: ${url}`,

@@ -1,6 +1,7 @@
-import { mainVersion, type UpstreamPlan } from '@limpet/core';
+import { resolve } from 'node:path';
+import { mainVersion, type UpstreamPlan, upstreamWeightMax } from '@limpet/core';
 import { isRecord, shape, show, under } from '../../parsing/fields.ts';
-import { textOf, whole } from '../../parsing/option-readers.ts';
+import { textOf, toggle, whole } from '../../parsing/option-readers.ts';
 import type { NestedResult, NestedValue, OptionReader, Problem } from '../../parsing/reader.ts';
 import { versionName } from './version-options.ts';
 
@@ -8,12 +9,16 @@ import { versionName } from './version-options.ts';
 interface UpstreamFields {
   readonly url: string;
   readonly weight: number;
+  readonly backup: boolean;
   readonly requests: number | null;
   readonly version: string | null;
 }
 
 /** A larger pool should use a host name that resolves to all its addresses. */
 const upstreamsMax = 1_000;
+
+/** The limit of macOS; Linux allows 107. Node cuts a longer path without an error. */
+const socketPathBytesMax = 103;
 
 const namePattern = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 const example = 'an upstream such as n1=http://127.0.0.1:8081 or "n1=https://10.0.0.5;weight=2"';
@@ -22,13 +27,26 @@ const address: OptionReader<string> = {
   placeholder: '<url>',
   unit: null,
   repeatable: false,
-  allowed: 'http:// or https:// with a host, a port if it is not the usual one, and no path',
-  schema: { type: 'string', pattern: String.raw`^[hH][tT][tT][pP][sS]?://[^\s/?#@\\]+/?$` },
-  read: (written) => (typeof written === 'string' ? readAddress(written) : undefined),
+  allowed:
+    'http:// or https:// with a host, a port if it is not the usual one, and no path (see upstreamPath); or unix:/run/app.sock',
+  schema: { type: 'string', pattern: String.raw`^[hH][tT][tT][pP][sS]?://[^\s/?#@\\]+/?$|^unix:.+$` },
+  read: (written, folder) =>
+    typeof written === 'string' ? (readSocket(written, folder) ?? readAddress(written)) : undefined,
   // The message omits the URL, because it contains credentials.
   explain: (written) =>
-    textOf(written).includes('@') ? ['it has a user name or password, which is not used here'] : [],
+    textOf(written).includes('@')
+      ? ['it has a user name or password, which is not used here']
+      : textOf(written).startsWith('unix:')
+        ? [`a socket needs a path of at most ${socketPathBytesMax} bytes, counted from the root`]
+        : [],
 };
+
+/** Returns `unix:` with an absolute path. */
+function readSocket(written: string, folder: string): string | undefined {
+  if (!/^unix:[^\0]+$/.test(written)) return undefined;
+  const path = resolve(folder, written.slice('unix:'.length));
+  return Buffer.byteLength(path) > socketPathBytesMax ? undefined : `unix:${path}`;
+}
 
 /** Returns the URL with an explicit port, or undefined if it has more than scheme, host and port. */
 function readAddress(written: string): string | undefined {
@@ -49,10 +67,16 @@ export const upstreamShape = shape<UpstreamFields, Omit<UpstreamPlan, 'name'>>({
       effect: 'With https, its certificate is verified.',
     },
     weight: {
-      reader: whole(0, 256),
+      reader: whole(0, upstreamWeightMax),
       byDefault: '1',
       means: 'Relative share of new users.',
       effect: 'Weight 2 gets twice as many as weight 1. Weight 0 serves only users who are already pinned to it.',
+    },
+    backup: {
+      reader: toggle,
+      byDefault: 'false',
+      means: 'The upstream gets new users only while no other one can take them.',
+      effect: 'Its users stay when the others recover, unless `failback` is set.',
     },
     requests: {
       reader: whole(1, 1_000_000),
@@ -67,9 +91,10 @@ export const upstreamShape = shape<UpstreamFields, Omit<UpstreamPlan, 'name'>>({
       effect: 'By default the upstream belongs to the main version, which serves all other users.',
     },
   },
-  plan: ({ requests, version, ...same }) => ({
+  plan: ({ requests, version, backup, ...same }) => ({
     ...same,
     requestsMax: requests,
+    ...(backup && { isBackup: true }),
     ...(version !== null && version !== mainVersion && { version }),
   }),
 });

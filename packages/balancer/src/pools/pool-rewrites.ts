@@ -1,0 +1,126 @@
+import {
+  type ConfiguredHeaders,
+  hasParentSegment,
+  hostOfUpstream,
+  matchedPrefix,
+  type PoolPlan,
+  replacePrefix,
+  reverseCookie,
+  reverseUrl,
+  splitHost,
+  type UrlMapping,
+} from '@limpet/core';
+import { HeaderLines } from '../http/header-lines.ts';
+import type { OutgoingHead, RequestHead } from '../http/request-head.ts';
+import type { ResponseHead } from '../http/response-head.ts';
+import type { UpstreamAddress } from './upstream-address.ts';
+
+/** Sets and removes configured headers. */
+class HeaderEdits {
+  readonly #names: ReadonlySet<string>;
+  readonly #added: readonly string[];
+
+  constructor(headers: ConfiguredHeaders = {}, except = '') {
+    const entries = Object.entries(headers).filter(([name]) => name.toLowerCase() !== except);
+    this.#names = new Set(entries.map(([name]) => canonical(name)));
+    this.#added = entries.filter(([, value]) => value !== '').flat();
+  }
+
+  has(name: string): boolean {
+    return this.#names.has(name);
+  }
+
+  apply(lines: HeaderLines): HeaderLines {
+    if (this.#names.size === 0) return lines;
+    const { list } = lines;
+    const kept: string[] = [];
+    for (let at = 0; at < list.length; at += 2) {
+      const name = list[at] ?? '';
+      if (!this.#names.has(canonical(name))) kept.push(name, list[at + 1] ?? '');
+    }
+    return HeaderLines.ofList(kept.concat(this.#added));
+  }
+}
+
+/** CGI-like servers read `X_User` as `X-User`, so a client could otherwise forge a configured header. */
+const canonical = (name: string): string => name.toLowerCase().replaceAll('_', '-');
+
+const usesTls = ({ client }: RequestHead): boolean => client.endsWith('https');
+
+/** What a pool changes in requests and responses. Without options, it parses only the headers of redirects. */
+export class PoolRewrites {
+  readonly #plan: PoolPlan;
+  /** The upstream sees another host or path than the client. */
+  readonly #isMapped: boolean;
+  readonly #request: HeaderEdits;
+  readonly #secureResponse: HeaderEdits;
+  readonly #plainResponse: HeaderEdits;
+  readonly #addsPort: boolean;
+  /** The last result of `portLine`, because most requests of a pool have the same host. */
+  #port = { host: '', isSecure: false, line: '' };
+
+  constructor(plan: PoolPlan) {
+    this.#plan = plan;
+    this.#isMapped = plan.upstreamHost !== undefined || plan.upstreamPath !== undefined;
+    this.#request = new HeaderEdits(plan.requestHeaders);
+    this.#secureResponse = new HeaderEdits(plan.responseHeaders);
+    // RFC 6797 §7.2 forbids this header over plain HTTP.
+    this.#plainResponse = new HeaderEdits(plan.responseHeaders, 'strict-transport-security');
+    this.#addsPort = !this.#request.has('x-forwarded-port');
+  }
+
+  /** Whether the request could reach a path outside `upstreamPath`. */
+  escapes({ path }: RequestHead): boolean {
+    return this.#plan.upstreamPath !== undefined && hasParentSegment(path);
+  }
+
+  /** The X-Forwarded-Port line, with the port in the client's URL. Empty if a trusted proxy or the configuration sets it. */
+  portLine(head: RequestHead): string {
+    if (!this.#addsPort || head.lines.has('x-forwarded-port')) return '';
+    const host = head.forwardedHost;
+    const isSecure = usesTls(head);
+    if (host !== this.#port.host || isSecure !== this.#port.isSecure)
+      this.#port = { host, isSecure, line: `X-Forwarded-Port: ${splitHost(host, isSecure).port}\r\n` };
+    return this.#port.line;
+  }
+
+  request(head: RequestHead, address: UpstreamAddress): OutgoingHead {
+    if (!this.#isMapped && this.#plan.requestHeaders === undefined) return head;
+    const { client, upstream } = this.#mapping(head, address);
+    const path = replacePrefix(head.path, client.prefix, upstream.prefix);
+    return { method: head.method, path, host: upstream.host, lines: this.#request.apply(head.lines) };
+  }
+
+  /** Changes the response in place. */
+  response(response: ResponseHead, head: RequestHead, address: UpstreamAddress): void {
+    if (this.#isMapped || (response.status !== 200 && response.fields.has('location'))) {
+      const mapping = this.#mapping(head, address);
+      response.fields = HeaderLines.ofList(
+        response.lines.map((part, at, list) =>
+          at % 2 === 0 ? part : this.#reverse(list[at - 1] ?? '', part, mapping),
+        ),
+      );
+    }
+    if (this.#plan.responseHeaders === undefined) return;
+    response.fields = (usesTls(head) ? this.#secureResponse : this.#plainResponse).apply(response.fields);
+  }
+
+  #reverse(spelled: string, value: string, mapping: UrlMapping): string {
+    const name = spelled.toLowerCase();
+    if (name === 'set-cookie' && this.#isMapped) return reverseCookie(value, mapping);
+    if (this.#plan.keepsRedirects) return value;
+    if (name === 'location' || name === 'content-location') return reverseUrl(value, mapping);
+    return name === 'refresh' ? value.replace(/(?<=url=['"]?)[^'"]+/i, (url) => reverseUrl(url, mapping)) : value;
+  }
+
+  #mapping(head: RequestHead, { urlHost, hosts, upgradeTarget }: UpstreamAddress): UrlMapping {
+    const { paths, upstreamHost, upstreamPath } = this.#plan;
+    const prefix = matchedPrefix(paths, head.path);
+    const host = upstreamHost === hostOfUpstream ? urlHost : (upstreamHost ?? head.host);
+    return {
+      client: { isSecure: usesTls(head), host: head.forwardedHost, prefix },
+      upstream: { isSecure: upgradeTarget.tls !== null, host, prefix: upstreamPath ?? prefix },
+      addresses: hosts,
+    };
+  }
+}
