@@ -32,8 +32,14 @@ export function stack(points: readonly HistoryPoint[], bands: readonly string[])
   return [...linesOf(points, (total) => total.requestsPerSecond), ...lines.reverse()];
 }
 
-/** A single point makes no line, so it is drawn as a dot. */
-const points: uPlot.Series.Points = { show: ({ data }) => data[0].length === 1 };
+/** A value between two gaps makes no line, so it is drawn as a dot. */
+const points: uPlot.Series.Points = {
+  show: false,
+  filter({ data }, series) {
+    const has = (at: number): boolean => typeof data[series]?.[at] === 'number';
+    return [...data[0].keys()].filter((at) => has(at) && !has(at - 1) && !has(at + 1));
+  },
+};
 
 /** Each band is painted over the one before it. */
 export function stackSeries(bands: readonly string[]): uPlot.Series[] {

@@ -7,7 +7,11 @@ export function FailoverPanel({ status, kill }: { status: Status; kill: (node: s
   const death = status.lastDeaths.at(-1);
   return (
     <section class="card story" aria-labelledby="story">
-      {death === undefined ? <Quiet status={status} kill={kill} /> : <Report death={death} />}
+      {death === undefined ? (
+        <Quiet status={status} kill={kill} />
+      ) : (
+        <Report death={death} hasBuddies={status.copies > 1} />
+      )}
     </section>
   );
 }
@@ -35,16 +39,17 @@ function describeProtection(status: Status): string {
   return `Each change of a session is written to a log before the response is sent. If a node dies, ${reader} its users.`;
 }
 
-function Report({ death }: { death: DeathReport }) {
+function Report({ death, hasBuddies }: { death: DeathReport; hasBuddies: boolean }) {
   const { node, sessions, took, lost, how, at } = death;
   const hosts = Object.entries(took)
     .filter(([, count]) => count > 0)
     .sort(([a], [b]) => a.localeCompare(b, 'en', { numeric: true }));
   const steps: readonly (readonly [string, number | null])[] = [
-    ['Death detected', death.detectedMs],
+    // Only a kill by the supervisor has a known start.
+    ...(death.detectedMs === null ? [] : [['Death detected', death.detectedMs] as const]),
     [`View ${death.view.term}.${death.view.number} published`, (death.detectedMs ?? 0) + death.publishedMs],
     ['Users served again', death.servedAfterMs],
-    ['Takeover complete', death.copiesAfterMs],
+    ...(hasBuddies ? [['Takeover complete', death.copiesAfterMs] as const] : []),
     [`${node} is back`, death.backAfterMs],
   ];
   return (

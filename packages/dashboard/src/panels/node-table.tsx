@@ -71,7 +71,7 @@ function rowOf(node: NodeStatus, { status, nodes }: Snapshot, operate: ActionHan
       </>
     ),
     notes: [
-      node.reason !== null && `${state === 'serving' ? 'Last restart' : 'Reason'}: ${node.reason}`,
+      node.reason !== null && `Reason: ${node.reason}`,
       node.full !== undefined && `Refuses new sessions: ${node.full}`,
     ],
     cells: [

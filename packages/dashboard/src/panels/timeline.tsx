@@ -30,7 +30,7 @@ function Events({ happenings }: { happenings: readonly Happening[] }) {
 
 /** A death is reported twice, the second time with its outcome. */
 const isGoodNews = ({ recovered, report }: Happening): boolean =>
-  recovered ?? (report !== undefined && (report.complete || report.sessions !== null) && !report.lost);
+  recovered ?? (report !== undefined && (report.servedAfterMs !== null || report.sessions !== null) && !report.lost);
 
 /** A shape per kind, so that colour is not the only sign. */
 function Mark({ path }: { path: string }) {

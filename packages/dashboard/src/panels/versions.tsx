@@ -12,13 +12,14 @@ export function AppVersions({ status, operate }: { status: Status; operate: Acti
   const rows = versions.map((version): FigureRow => {
     const { name, share, nodes, sessions } = version;
     const mayRecall = share !== null && (rollout === null || rollout.to === name);
+    const role = share === null ? 'main' : 'new';
     // During a rollout, its progress decides where new users go.
     const isMoving = rollout?.from === name || rollout?.to === name;
     return {
       name,
       state: (
         <span class="state">
-          {share === null ? 'main' : 'new'}, on {namesOf(nodes, 'node')}
+          {rollout?.from === name ? 'being removed' : role}, on {namesOf(nodes, 'node')}
         </span>
       ),
       notes: [],
