@@ -17,7 +17,7 @@ export const urlOf = ({ port }: { readonly port: number }, login = ''): string =
 /** The engine of one node, and its log. */
 export async function openLogged(url: string, options: Partial<RepositoryEngineOptions> = {}) {
   const log: string[] = [];
-  const node = await forTest(openNode(url, { tell: (text) => log.push(text), ...options }));
+  const node = await forTest(openNode(url, { report: (text) => log.push(text), ...options }));
   const logged = (pattern: RegExp) => until(() => log.some((line) => pattern.test(line)), `${pattern} in the log`);
   return { node, log, logged };
 }

@@ -83,7 +83,7 @@ export class Balancer {
   readonly #upstreams: NodeConnectionTable;
   readonly #context: BalancerContext;
   /** Null until the supervisor has sent the settings. */
-  #front: HttpListener | null = null;
+  #listener: HttpListener | null = null;
   readonly #link: Link<FromSupervisor, ToSupervisor>;
   readonly #stopReports: readonly (() => void)[];
   readonly #use = watchUsage();
@@ -94,7 +94,7 @@ export class Balancer {
   #isStarted = false;
   #isReady = false;
   #isStopping = false;
-  #toldInFlight = 0;
+  #reportedInFlight = 0;
   #isBusyDue = false;
 
   constructor(options: BalancerOptions) {
@@ -109,7 +109,7 @@ export class Balancer {
     this.#cluster = new ClusterState((view) => {
       this.#upstreams.keepOnly(view);
       // Reports the new view at once: a leaving worker is stopped only when no balancer routes to it any more.
-      setImmediate(() => this.#tellStats());
+      setImmediate(() => this.#reportStats());
     });
     this.#context = {
       cluster: this.#cluster,
@@ -125,20 +125,20 @@ export class Balancer {
       pools: new Pools(
         options.log,
         {
-          reports: (reports) => this.#tell({ kind: 'upstream-reports', reports }),
-          pins: (pins) => this.#tell({ kind: 'pins', pins }),
+          reports: (reports) => this.#report({ kind: 'upstream-reports', reports }),
+          pins: (pins) => this.#report({ kind: 'pins', pins }),
         },
         budget,
       ),
       traffic: new Traffic(),
       accessLog: new AccessLog(options.log),
       log: options.log,
-      reset: (upstream) => this.#tellReset(upstream),
-      put: (family, to) => this.#tell({ kind: 'put', family, to }),
+      reset: (upstream) => this.#reportReset(upstream),
+      put: (family, to) => this.#report({ kind: 'put', family, to }),
     };
     this.#stopReports = [
-      every(statsMs, () => this.#tellStats()),
-      every(trafficMs, () => this.#tellTraffic()),
+      every(statsMs, () => this.#reportStats()),
+      every(trafficMs, () => this.#reportTraffic()),
       every(sessionCheckMs, () => this.#context.sessions.look()),
     ];
     // Without a supervisor the balancer serves the last view for a limited time, so that it does not block the port for ever.
@@ -170,17 +170,17 @@ export class Balancer {
 
   /** The address clients connect to, once listening. */
   get address(): string | AddressInfo | null {
-    return this.#front?.address ?? null;
+    return this.#listener?.address ?? null;
   }
 
   /** The address that redirects plain HTTP to HTTPS, or null. */
   get redirectAddress(): string | AddressInfo | null {
-    return this.#front?.redirectAddress ?? null;
+    return this.#listener?.redirectAddress ?? null;
   }
 
   /** How many connections the fast lane has had, and how many of them it has handed over; null before it listens. */
   get lanes(): { readonly connections: number; readonly handedOver: number } | null {
-    return this.#front?.lanes ?? null;
+    return this.#listener?.lanes ?? null;
   }
 
   /** Flushes and closes the access log. The next line reopens it by name, which log rotation needs. */
@@ -192,15 +192,15 @@ export class Balancer {
   stop(graceMs: number): void {
     if (this.#isStopping) return;
     this.#isStopping = true;
-    const front = this.#front;
-    front?.refuseNew();
+    const listener = this.#listener;
+    listener?.refuseNew();
     const startedAt = performance.now();
     const timer = setInterval(() => {
       const passedMs = performance.now() - startedAt;
-      if (passedMs >= Math.min(idleGraceMs, graceMs / 2)) front?.closeIdle();
+      if (passedMs >= Math.min(idleGraceMs, graceMs / 2)) listener?.closeIdle();
       const isIdle =
         this.#upstreams.inFlightTotal - this.#upstreams.tunnelsTotal + this.#context.pools.inFlight <= 0 &&
-        front?.hasAnswered !== false &&
+        listener?.hasAnswered !== false &&
         passedMs >= Math.min(idleGraceMs, graceMs / 2);
       if (!isIdle && passedMs < graceMs) return;
       clearInterval(timer);
@@ -214,11 +214,11 @@ export class Balancer {
     this.#users.follow(null);
     for (const stop of this.#stopReports) stop();
     // Reports the traffic since the last periodic report.
-    this.#tellTraffic();
+    this.#reportTraffic();
     this.#context.accessLog.close();
     this.#orphanTimer.end();
     this.#link.close();
-    this.#front?.close();
+    this.#listener?.close();
     await Promise.all([this.#upstreams.close(), this.#context.pools.destroy()]);
   }
 
@@ -228,7 +228,7 @@ export class Balancer {
 
   #sendHello(): void {
     const { name, incarnation, version } = this.#options;
-    this.#tell({
+    this.#report({
       kind: 'hello',
       role: 'balancer',
       name,
@@ -245,7 +245,7 @@ export class Balancer {
     if (message.kind === 'challenge') {
       const proof = this.#prover.answer(message);
       if (proof === null) this.#options.log.error({}, 'a supervisor with other keys was refused');
-      this.#tell({ kind: 'proof', proof });
+      this.#report({ kind: 'proof', proof });
       return;
     }
     if (!this.#prover.isProven) return;
@@ -256,15 +256,15 @@ export class Balancer {
         this.#cluster.welcome(message);
         this.#followPools(message);
         this.#users.follow(message.findsBusy === true ? () => this.#context.sessions.running : null);
-        if (this.#cluster.settings !== null) this.#front?.follow(this.#cluster.settings);
+        if (this.#cluster.settings !== null) this.#listener?.follow(this.#cluster.settings);
         this.#options.log.level = message.logLevel ?? 'warn';
         this.#context.accessLog.follow(message.accessLog ?? null, this.#cluster.settings?.trust ?? (() => false));
-        if (message.ticketKey !== undefined) this.#front?.sealWith(Buffer.from(message.ticketKey));
+        if (message.ticketKey !== undefined) this.#listener?.sealWith(Buffer.from(message.ticketKey));
         // A restarted supervisor does not know that this balancer is ready.
-        if (this.#isReady) this.#tell({ kind: 'ready', notes: [] });
+        if (this.#isReady) this.#report({ kind: 'ready', notes: [] });
         return;
       case 'spawn':
-        spawnSibling(message, this.#cluster.settings?.redirectsTo != null, (response) => this.#tell(response));
+        spawnSibling(message, this.#cluster.settings?.redirectsTo != null, (response) => this.#report(response));
         return;
       case 'views':
         this.#cluster.tell(message);
@@ -281,7 +281,7 @@ export class Balancer {
         this.#context.pools.learn(message.pins);
         return;
       case 'ticket-key':
-        this.#front?.sealWith(Buffer.from(message.key));
+        this.#listener?.sealWith(Buffer.from(message.key));
         return;
       case 'probe':
         void this.#probe(message);
@@ -326,52 +326,52 @@ export class Balancer {
   #listen(settings: BalancerSettings): void {
     const { log, listen, redirect, bounds } = this.#options;
     const tls = settings.tls.length === 0 ? null : new Tls(settings, log);
-    const front = new HttpListener(this.#context, tls, new Semaphore(bounds?.proxyWaiting ?? proxyWaitingMax), {
+    const listener = new HttpListener(this.#context, tls, new Semaphore(bounds?.proxyWaiting ?? proxyWaitingMax), {
       isCrowded: () => this.#upstreams.isCrowded || this.#context.pools.isCrowded,
-      request: () => this.#tellBusy(),
+      request: () => this.#reportBusy(),
       error: (error) => this.#fail(error),
     });
-    this.#front = front;
-    front.listen(listen, redirect, () => {
+    this.#listener = listener;
+    listener.listen(listen, redirect, () => {
       this.#isReady = true;
-      this.#tell({ kind: 'ready', notes: [] });
+      this.#report({ kind: 'ready', notes: [] });
     });
   }
 
   /** A balancer cannot serve without its listening socket or its certificates. */
   #fail(error: NodeJS.ErrnoException): void {
     this.#options.log.error({ err: error }, 'cannot listen');
-    this.#tell({ kind: 'failed', code: error.code ?? 'ERROR', message: error.message });
+    this.#report({ kind: 'failed', code: error.code ?? 'ERROR', message: error.message });
     this.#end(1);
   }
 
   async #probe(message: Extract<FromSupervisor, { kind: 'probe' }>): Promise<void> {
     const ok = await probe(this.#context, message.node).catch(() => false);
-    this.#tell({ kind: 'probed', sequence: message.sequence, ok });
+    this.#report({ kind: 'probed', sequence: message.sequence, ok });
   }
 
-  #tellReset(upstream: NodeConnections): void {
+  #reportReset(upstream: NodeConnections): void {
     const nowMs = performance.now();
     if (nowMs - upstream.resetToldAt < resetEveryMs) return;
     upstream.resetToldAt = nowMs;
-    this.#tell({ kind: 'reset', node: upstream.member.id, incarnation: upstream.member.incarnation });
+    this.#report({ kind: 'reset', node: upstream.member.id, incarnation: upstream.member.incarnation });
   }
 
   /** Reports the first request after an idle period at once. The periodic report covers the others. */
-  #tellBusy(): void {
-    if (this.#toldInFlight > 0 || this.#isBusyDue) return;
+  #reportBusy(): void {
+    if (this.#reportedInFlight > 0 || this.#isBusyDue) return;
     this.#isBusyDue = true;
     setImmediate(() => {
       this.#isBusyDue = false;
-      this.#tellStats();
+      this.#reportStats();
     });
   }
 
-  #tellStats(): void {
+  #reportStats(): void {
     const inFlight = this.#upstreams.inFlightTotal + this.#context.pools.inFlight;
-    this.#toldInFlight = inFlight;
+    this.#reportedInFlight = inFlight;
     const view = this.#cluster.view;
-    this.#tell({
+    this.#report({
       kind: 'stats',
       view: view === null ? null : { term: view.term, number: view.number },
       primary: 0,
@@ -383,13 +383,13 @@ export class Balancer {
     });
   }
 
-  #tellTraffic(): void {
+  #reportTraffic(): void {
     const nodes = this.#context.traffic.read(this.#upstreams.loads);
-    this.#tell({ kind: 'traffic', use: this.#use(), nodes, users: this.#users.read() });
+    this.#report({ kind: 'traffic', use: this.#use(), nodes, users: this.#users.read() });
     this.#context.pools.report();
   }
 
-  #tell(message: ToSupervisor): void {
+  #report(message: ToSupervisor): void {
     this.#link.send(message);
   }
 }

@@ -14,11 +14,11 @@ export const redirectFd = 4;
 export function spawnSibling(
   { sequence, program }: FromSupervisor & { readonly kind: 'spawn' },
   hasRedirect: boolean,
-  tell: (message: ToSupervisor) => void,
+  report: (message: ToSupervisor) => void,
 ): void {
   const failed = (error: unknown): void => {
     const why = error instanceof Error ? error.message : String(error);
-    tell({ kind: 'spawned', sequence, pid: null, why });
+    report({ kind: 'spawned', sequence, pid: null, why });
   };
   let log: number | null = null;
   try {
@@ -30,7 +30,7 @@ export function spawnSibling(
       stdio: ['ignore', log, log, listenFd, ...(hasRedirect ? [redirectFd] : [])],
     });
     if (child.pid === undefined) child.once('error', failed);
-    else tell({ kind: 'spawned', sequence, pid: child.pid, why: '' });
+    else report({ kind: 'spawned', sequence, pid: child.pid, why: '' });
     child.on('error', () => {});
     child.unref();
   } catch (error) {

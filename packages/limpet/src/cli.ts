@@ -130,11 +130,11 @@ function findCommand(name: string): Command {
   const found = commands.find((one) => one.name === name);
   if (found !== undefined) return found;
   const what = name.startsWith('-') ? 'option' : 'command';
-  const near = didYouMean(
+  const suggestion = didYouMean(
     name,
     commands.map((one) => one.name),
   );
-  const problem = `unknown ${what} ${name}${near}${near === '' ? '; limpet help lists the commands' : ''}`;
+  const problem = `unknown ${what} ${name}${suggestion}${suggestion === '' ? '; limpet help lists the commands' : ''}`;
   throw new LimpetError('LIMPET_USAGE', { problem });
 }
 

@@ -18,8 +18,8 @@ export async function openRepository(
     changed: (name) => engine?.changed(name),
     lost: () => engine?.lost(),
     emptied: () => engine?.emptied(),
-    trouble: (why) => (engine === null ? options.tell(`the repository: ${why}`) : engine.failed(why)),
-    notice: options.tell,
+    trouble: (why) => (engine === null ? options.report(`the repository: ${why}`) : engine.failed(why)),
+    notice: options.report,
   };
   const client = await connect(place, listener, options.idleMs);
   engine = new RepositoryEngine(options, client);

@@ -122,7 +122,7 @@ export class ClusterRun implements Cluster {
     });
     this.#standing = createControllers({
       ...{ ...parts, workers: this.#workers, loop: this.#loop, figures: this.#figures, emit },
-      told: () => this.#reports?.welcomeBalancers(),
+      onChange: () => this.#reports?.welcomeBalancers(),
     });
     this.#failoverHandler = new FailoverHandler({
       loop: this.#loop,

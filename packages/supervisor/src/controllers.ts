@@ -21,7 +21,7 @@ export interface ControllersParts
   readonly figures: Pick<ClusterTotals, 'nodeTraffic' | 'process'>;
   readonly emit: (event: ClusterEvent) => void;
   /** Called when the balancers' settings have changed. */
-  readonly told: () => void;
+  readonly onChange: () => void;
 }
 
 /** The controllers that keep a running cluster in its desired state. */

@@ -36,7 +36,7 @@ export interface MessageDispatcherParts {
   readonly figures: ClusterMetrics;
   readonly upstreams: Upstreams;
   readonly versions: Pick<Versions, 'plan' | 'put'>;
-  readonly rebalancer: Pick<Rebalancer, 'told'>;
+  readonly rebalancer: Pick<Rebalancer, 'recordUserLoad'>;
   readonly fullNodes: Pick<FullNodes, 'note'>;
   readonly environment: Pick<ProcessEnvironment, 'clockZeroMs' | 'logOf' | 'sessionLog' | 'warn' | 'watch'>;
 }
@@ -235,7 +235,7 @@ export class MessageDispatcher implements ControlHooks {
         return;
       case 'traffic':
         figures.balancer(peer.name, peer.incarnation, message.use, message.nodes);
-        this.#parts.rebalancer.told(peer.name, message.users);
+        this.#parts.rebalancer.recordUserLoad(peer.name, message.users);
         environment.watch.isCalm = figures.calmMs > calmFromMs;
         return;
       case 'pins':

@@ -55,7 +55,7 @@ function make(rebalance = true, leaving = '') {
     emit: () => {},
   });
   open.push(rebalancer);
-  rebalancer.told(
+  rebalancer.recordUserLoad(
     'b1',
     usersOf('n1').map((family) => ({ family, load: 1 })),
   );

@@ -55,7 +55,7 @@ export class Rebalancer {
     this.#timer = setInterval(() => this.look(performance.now()), lookMs).unref();
   }
 
-  told(balancer: string, users: readonly UserLoad[]): void {
+  recordUserLoad(balancer: string, users: readonly UserLoad[]): void {
     this.#users.set(balancer, users);
   }
 

@@ -49,7 +49,7 @@ export async function startCluster(
 ): Promise<Cluster> {
   const startedAt = performance.now();
   const timeline = new TimelineRecorder(Date.now());
-  const tell = (event: ClusterEvent): void => {
+  const report = (event: ClusterEvent): void => {
     timeline.event(event);
     onEvent(event);
   };
@@ -63,14 +63,14 @@ export async function startCluster(
     });
   }
   try {
-    const warn = (message: string) => tell({ kind: 'warning', message });
+    const warn = (message: string) => report({ kind: 'warning', message });
     warnOfFewFiles(options, warn);
     const left = findOrphans(run);
     const prepared =
       left.living.length === 0
-        ? await prepareNew(options, run, left, { warn, emit: tell, signal })
+        ? await prepareNew(options, run, left, { warn, emit: report, signal })
         : prepareAdoption(options, run, left, warn);
-    const cluster = new ClusterRun({ ...prepared, run, lock, startedAt, timeline, onEvent: tell, readAgain });
+    const cluster = new ClusterRun({ ...prepared, run, lock, startedAt, timeline, onEvent: report, readAgain });
     await cluster.start(signal);
     return cluster;
   } catch (error) {

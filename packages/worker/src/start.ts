@@ -162,13 +162,13 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
   shareDatagramPorts(ports);
   followFiles(
     new OverwrittenFiles((file) => {
-      if ((views.current?.ring.length ?? 0) > 1) tellOnce(run.sockets, file);
+      if ((views.current?.ring.length ?? 0) > 1) reportOnce(run.sockets, file);
     }),
   );
   stopper.beforeStop(() => ownPorts.close());
   const listener = patchListen({
     appSocket: endpoint,
-    front: frontOf(admission, welcome.drillEndpoint, formatAddress({ id: node, incarnation })),
+    interceptor: frontOf(admission, welcome.drillEndpoint, formatAddress({ id: node, incarnation })),
     port: readPort(process.env.PORT),
     graceMs,
     note,
@@ -220,7 +220,7 @@ async function flush(store: WorkerStore, running: RunningRequests, control: Cont
 }
 
 /** Warns once per cluster: only the node that creates the marker file prints the line. */
-function tellOnce(sockets: string, file: string): void {
+function reportOnce(sockets: string, file: string): void {
   try {
     closeSync(openSync(join(sockets, 'overwritten'), 'wx'));
   } catch {

@@ -76,7 +76,7 @@ export const requestMutants: readonly Mutant[] = [
     name: 'a retried request runs before its log is asked',
     rule: 'retries',
     file: 'packages/worker/dist/admission/request-admission.js',
-    find: "visit.attempt > 1 || turn === 'taken'",
+    find: "admission.attempt > 1 || turn === 'taken'",
     replace: "turn === 'taken'",
     why: 'A request that must not run twice runs twice.',
   },

@@ -102,7 +102,7 @@ export const sessionMutants: readonly Mutant[] = [
     name: 'a commit does not name unfinished requests',
     rule: 'concurrency',
     file: 'packages/session/dist/request/shared-attributes.js',
-    find: 'carries: this.#unfinished(touches, change)',
+    find: 'carries: this.#unfinished(accesses, change)',
     replace: 'carries: []',
     why: 'A request runs again although its change is committed.',
   },

@@ -117,8 +117,8 @@ const endsOf = ({ remoteAddress, remotePort, localAddress, localPort }: Socket):
 /** Logs invalid PROXY headers with a rate limit: a misconfigured proxy causes one for every connection. */
 class ProxyErrorLog {
   readonly #log: BalancerContext['log'];
-  #toldAt = Number.NEGATIVE_INFINITY;
-  #untold = 0;
+  #reportedAt = Number.NEGATIVE_INFINITY;
+  #suppressed = 0;
 
   constructor(log: BalancerContext['log']) {
     this.#log = log;
@@ -126,12 +126,12 @@ class ProxyErrorLog {
 
   note(peer: string, why: string): void {
     const nowMs = performance.now();
-    if (nowMs - this.#toldAt < proxyFaultLogMs) {
-      this.#untold += 1;
+    if (nowMs - this.#reportedAt < proxyFaultLogMs) {
+      this.#suppressed += 1;
       return;
     }
-    this.#log.warn({ peer, why, untold: this.#untold }, 'a connection without a valid PROXY header was closed');
-    this.#toldAt = nowMs;
-    this.#untold = 0;
+    this.#log.warn({ peer, why, untold: this.#suppressed }, 'a connection without a valid PROXY header was closed');
+    this.#reportedAt = nowMs;
+    this.#suppressed = 0;
   }
 }

@@ -20,7 +20,7 @@ import { type PlainHead, RequestReader } from './request-reader.ts';
 import { ResponseWriter } from './response-writer.ts';
 
 /** Maximum reads for one request. A request that needs more goes to the careful lane, which has the timeouts for slow clients. */
-const piecesMax = 8;
+const chunksMax = 8;
 /** Maximum bytes buffered for an incomplete request. Larger ones go to the careful lane, which limits the total over all requests. */
 const partialBytesMax = 16 * 1024;
 
@@ -44,7 +44,7 @@ export class ClientConnection implements RequestListener {
   readonly #reader: RequestReader;
   readonly #cache = new ConnectionCache();
   /** Received, and not served yet. */
-  #pieces: Buffer[] = [];
+  #chunks: Buffer[] = [];
   #bytes = 0;
   /** Number of reads for the current request. */
   #count = 0;
@@ -102,15 +102,15 @@ export class ClientConnection implements RequestListener {
     this.#socket.off('error', this.#onError).off('drain', this.#onDrain);
   }
 
-  readonly #onData = (piece: Buffer): void => {
+  readonly #onData = (chunk: Buffer): void => {
     this.#count += 1;
-    if (this.#response === null && this.#bytes === 0) this.#readRequest(piece);
-    else this.#append(piece);
+    if (this.#response === null && this.#bytes === 0) this.#readRequest(chunk);
+    else this.#append(chunk);
   };
 
-  #append(piece: Buffer): void {
-    this.#pieces.push(piece);
-    this.#bytes += piece.length;
+  #append(chunk: Buffer): void {
+    this.#chunks.push(chunk);
+    this.#bytes += chunk.length;
     if (this.#response === null) this.#readPending();
     // Backpressure: further pipelined requests stay in the kernel.
     else if (this.#bytes > readAheadBytes) this.#socket.pause();
@@ -153,9 +153,9 @@ export class ClientConnection implements RequestListener {
   };
 
   #takeBytes(): Buffer {
-    const [first] = this.#pieces;
-    const bytes = this.#pieces.length === 1 && first !== undefined ? first : Buffer.concat(this.#pieces);
-    this.#pieces = [];
+    const [first] = this.#chunks;
+    const bytes = this.#chunks.length === 1 && first !== undefined ? first : Buffer.concat(this.#chunks);
+    this.#chunks = [];
     this.#bytes = 0;
     return bytes;
   }
@@ -173,7 +173,7 @@ export class ClientConnection implements RequestListener {
   }
 
   get #isTooMuch(): boolean {
-    return this.#count >= piecesMax || this.#bytes > partialBytesMax;
+    return this.#count >= chunksMax || this.#bytes > partialBytesMax;
   }
 
   /** Serves the request that the bytes begin with, waits for its rest, or hands the connection over. */
@@ -206,7 +206,7 @@ export class ClientConnection implements RequestListener {
   }
 
   #keep(bytes: Buffer): void {
-    this.#pieces = [bytes];
+    this.#chunks = [bytes];
     this.#bytes = bytes.length;
   }
 

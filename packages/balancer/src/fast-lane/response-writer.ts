@@ -55,11 +55,11 @@ export class ResponseWriter implements Downstream {
 
   whole({ status, statusText, fields }: ResponseHead, body: readonly BodyChunk[]): void {
     this.#begin(status, statusText, fields, false);
-    for (const piece of body) {
-      if (typeof piece !== 'string' || this.#isChunked) this.write(bufferOf(piece));
+    for (const chunk of body) {
+      if (typeof chunk !== 'string' || this.#isChunked) this.write(bufferOf(chunk));
       else if (!this.isGone) {
-        this.bytes += piece.length;
-        this.#waiting += piece;
+        this.bytes += chunk.length;
+        this.#waiting += chunk;
       }
     }
     this.end();

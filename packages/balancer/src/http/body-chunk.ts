@@ -7,5 +7,5 @@ export type BodyChunk = Buffer | string;
 /** Node writes a string of up to this length from the stack. */
 export const textBytesMax = 16 * 1024;
 
-export const bufferOf = (piece: BodyChunk): Buffer =>
-  typeof piece === 'string' ? Buffer.from(piece, 'latin1') : piece;
+export const bufferOf = (chunk: BodyChunk): Buffer =>
+  typeof chunk === 'string' ? Buffer.from(chunk, 'latin1') : chunk;

@@ -111,7 +111,7 @@ export class Upload extends Readable {
   readonly #body: Extract<RequestBody, { kind: 'long' }>;
   readonly #source: BodySource;
   /** Buffered chunks that are not sent yet. */
-  readonly #pieces: Buffer[];
+  readonly #chunks: Buffer[];
   #bytesRead: number;
   #isAdmitted = false;
   #isWanted = false;
@@ -128,8 +128,8 @@ export class Upload extends Readable {
     super();
     this.#body = body;
     this.#source = body.source;
-    this.#pieces = [body.prefix, ...(body.later ?? [])];
-    this.#bytesRead = this.#pieces.reduce((bytes, { length }) => bytes + length, 0);
+    this.#chunks = [body.prefix, ...(body.later ?? [])];
+    this.#bytesRead = this.#chunks.reduce((bytes, { length }) => bytes + length, 0);
     this.#bytesLeft = body.bytesMax - this.#bytesRead;
     this.#onProgress = onProgress;
     this.#onUnkept = onUnkept;
@@ -143,9 +143,9 @@ export class Upload extends Readable {
 
   override _read(): void {
     this.#onProgress();
-    const piece = this.#pieces.shift();
-    if (piece !== undefined) {
-      this.push(piece);
+    const chunk = this.#chunks.shift();
+    if (chunk !== undefined) {
+      this.push(chunk);
       return;
     }
     this.#isWanted = true;

@@ -5,7 +5,7 @@ import type { Page } from '../http/page.ts';
 import type { BodySource } from '../http/upload.ts';
 
 /** Responses are written in pieces of the default frame size, so that the client's progress is visible. */
-const pieceBytes = 16 * 1024;
+const chunkBytes = 16 * 1024;
 
 /** Node sends no status above this one in HTTP/2. */
 const statusMax = 599;
@@ -97,8 +97,8 @@ export class Http2Downstream implements Downstream {
     if (this.#isOver || this.#stream.writableEnded) return true;
     this.bytes += chunk.length;
     let isTaken = true;
-    for (let at = 0; at < chunk.length; at += pieceBytes) {
-      isTaken = this.#stream.write(chunk.subarray(at, at + pieceBytes), this.#noteTaken);
+    for (let at = 0; at < chunk.length; at += chunkBytes) {
+      isTaken = this.#stream.write(chunk.subarray(at, at + chunkBytes), this.#noteTaken);
     }
     this.#waitsSinceMs ??= performance.now();
     return isTaken;

@@ -42,10 +42,10 @@ test('connections: addresses of one IPv6 network, however they are spelled: coun
     fc.property(
       fc.array(group, { minLength: 4, maxLength: 4 }),
       fc.array(group, { minLength: 4, maxLength: 4 }),
-      (front, back) => {
-        const whole = connectionLimitKey([...front, ...back].join(':'));
-        expect(whole).toBe(`${front.map((one) => Number.parseInt(one, 16).toString(16)).join(':')}::/64`);
-        expect(connectionLimitKey(`${front.join(':')}::${back.at(-1)}`)).toBe(whole);
+      (listener, back) => {
+        const whole = connectionLimitKey([...listener, ...back].join(':'));
+        expect(whole).toBe(`${listener.map((one) => Number.parseInt(one, 16).toString(16)).join(':')}::/64`);
+        expect(connectionLimitKey(`${listener.join(':')}::${back.at(-1)}`)).toBe(whole);
       },
     ),
   );

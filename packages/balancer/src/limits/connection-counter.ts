@@ -48,8 +48,8 @@ export function connectionLimitKey(address: string): string {
   // The first call of isIPv6 takes about 10 ms, so IPv4 clients skip it.
   if (!address.includes(':') || !isIPv6(address)) return address;
   const [plain = ''] = address.split('%');
-  const [front = '', back] = plain.split('::');
-  const head = front === '' ? [] : front.split(':');
+  const [listener = '', back] = plain.split('::');
+  const head = listener === '' ? [] : listener.split(':');
   const tail = back === undefined || back === '' ? [] : back.split(':');
   // An embedded IPv4 address counts as two groups, and is never part of the /64 prefix.
   const groups = tail.length + (tail.at(-1)?.includes('.') ? 1 : 0);

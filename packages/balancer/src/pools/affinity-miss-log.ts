@@ -14,7 +14,7 @@ interface SuppressedMisses {
 export class AffinityMissLog {
   readonly #log: Pick<Logger, 'warn'>;
   /** Keyed by upstream and reason, which bounds its size. */
-  readonly #untold = new Map<string, SuppressedMisses>();
+  readonly #suppressed = new Map<string, SuppressedMisses>();
 
   constructor(log: Pick<Logger, 'warn'>) {
     this.#log = log;
@@ -52,13 +52,13 @@ export class AffinityMissLog {
 
   /** Returns the number of requests to log now, or null while logging is suppressed. */
   #count(key: string, nowMs: number): number | null {
-    const untold = this.#untold.get(key) ?? { toldAt: Number.NEGATIVE_INFINITY, requests: 0 };
-    this.#untold.set(key, untold);
-    untold.requests += 1;
-    if (nowMs - untold.toldAt < affinityMissLogMs) return null;
-    const { requests } = untold;
-    untold.toldAt = nowMs;
-    untold.requests = 0;
+    const suppressed = this.#suppressed.get(key) ?? { toldAt: Number.NEGATIVE_INFINITY, requests: 0 };
+    this.#suppressed.set(key, suppressed);
+    suppressed.requests += 1;
+    if (nowMs - suppressed.toldAt < affinityMissLogMs) return null;
+    const { requests } = suppressed;
+    suppressed.toldAt = nowMs;
+    suppressed.requests = 0;
     return requests;
   }
 }

@@ -47,7 +47,7 @@ export class NodeAffinity {
   readonly #log: Pick<Logger, 'warn'>;
   readonly #broken: AffinityMissLog;
   /** Called when a response may have made new pins, before it is sent to its client. */
-  readonly #told: () => void;
+  readonly #reported: () => void;
   #policy: NodeStickiness = { stickiness: null, failback: false };
   #common: AffinitySettings | null = null;
   #pins: PoolPins | null = null;
@@ -63,13 +63,13 @@ export class NodeAffinity {
   /** A response has set a session id of the app's own. */
   #hasIds = false;
   /** The warning about the app's own sessions has been logged. */
-  #isTold = false;
+  #isReported = false;
 
-  constructor(table: PinTable, log: Pick<Logger, 'warn'>, broken: AffinityMissLog, told: () => void) {
+  constructor(table: PinTable, log: Pick<Logger, 'warn'>, broken: AffinityMissLog, reported: () => void) {
     this.#table = table;
     this.#log = log;
     this.#broken = broken;
-    this.#told = told;
+    this.#reported = reported;
   }
 
   follow(policy: NodeStickiness, common: AffinitySettings): void {
@@ -83,7 +83,7 @@ export class NodeAffinity {
   learn(pins: readonly Pin[]): void {
     if (this.#hasIds || !pins.some(({ pool, isLearned }) => pool === nodePool && isLearned)) return;
     this.#hasIds = true;
-    this.#isTold = true;
+    this.#isReported = true;
   }
 
   /** Whether stickiness is not configured. */
@@ -132,13 +132,13 @@ export class NodeAffinity {
   /** The nodes that this user may be routed to. */
   candidatesFor(
     routes: RoutingTable,
-    { greeting }: RequestContext,
+    { assignment }: RequestContext,
     { upstreams }: NodeSource,
   ): readonly UpstreamCandidate[] {
-    const key = greeting === null ? '' : `${greeting.arm} ${greeting.isDrawn === true}`;
+    const key = assignment === null ? '' : `${assignment.arm} ${assignment.isDrawn === true}`;
     const known = this.#candidates.get(key);
     if (known !== undefined) return known;
-    const candidates = nodeCandidates(routes, this.#nodes, greeting, (member) => upstreams.inFlight(member));
+    const candidates = nodeCandidates(routes, this.#nodes, assignment, (member) => upstreams.inFlight(member));
     this.#candidates.set(key, candidates);
     return candidates;
   }
@@ -163,20 +163,20 @@ export class NodeAffinity {
       this.#hasIds = true;
       // In an app that uses Limpet's sessions, other ids are rarely session ids.
       const isSession = !hasSessions || isSessionName(given.name);
-      if (isSession && !this.#isTold) {
+      if (isSession && !this.#isReported) {
         const remedy = `Two lines of code keep them: ${migrationHintLines(given)}`;
         this.#log.warn(
           { session: given.name, node },
           `the app has sessions of its own. Unless its processes share them, each ends with its process. ${remedy}`,
         );
-        this.#isTold = true;
+        this.#isReported = true;
       }
     }
-    this.#told();
+    this.#reported();
   }
 
   tell(): void {
-    this.#told();
+    this.#reported();
   }
 }
 
@@ -266,8 +266,8 @@ export class NodeAffinityRequest {
 
   /** Whether the user was sent to another version than the one drawn, because a node of that version already knows them. */
   get isOfOtherVersion(): boolean {
-    const { greeting } = this.#request;
-    return greeting?.isDrawn === true && this.#member !== null && (this.#member.arm ?? 0) !== greeting.arm;
+    const { assignment } = this.#request;
+    return assignment?.isDrawn === true && this.#member !== null && (this.#member.arm ?? 0) !== assignment.arm;
   }
 
   /** Learns the connection id from the buffered body of an Engine.IO handshake. */

@@ -28,7 +28,7 @@ export class PoolUpstream implements UpstreamCandidate {
   readonly #addresses = new Map<string, UpstreamAddress>();
   addresses: readonly UpstreamAddress[] = [];
   #state: UpstreamState | null = null;
-  #toldInFlight = 0;
+  #reportedInFlight = 0;
 
   constructor(
     pool: string,
@@ -91,8 +91,8 @@ export class PoolUpstream implements UpstreamCandidate {
   /** Returns null if nothing has changed since the last report. */
   report(pool: string): UpstreamReport | null {
     const { name, inFlight } = this;
-    if (!this.seen.isNews && inFlight === this.#toldInFlight) return null;
-    this.#toldInFlight = inFlight;
+    if (!this.seen.isNews && inFlight === this.#reportedInFlight) return null;
+    this.#reportedInFlight = inFlight;
     return { pool, name, inFlight, ...this.seen.take() };
   }
 

@@ -114,7 +114,7 @@ export class UpstreamAddress implements RequestDispatcher, CandidateAddress {
   }
 
   /** Dispatches over a new, single-use connection: after one keep-alive connection broke, the others may be dead too. */
-  readonly anew: RequestDispatcher = {
+  readonly unpooled: RequestDispatcher = {
     dispatch: (request, handler) => {
       const client = new Client(this.#origin, this.#options);
       client.dispatch(this.#named(request), handler);

@@ -37,7 +37,7 @@ export class UpstreamStats {
   }
 
   take(): Omit<UpstreamReport, 'pool' | 'name' | 'inFlight'> {
-    const told = {
+    const reported = {
       ...this.#counts,
       failedInRow: this.#failedInRow,
       moved: this.#moved,
@@ -51,7 +51,7 @@ export class UpstreamStats {
     this.#users = new Set();
     this.#moved = 0;
     this.#isNews = false;
-    return told;
+    return reported;
   }
 
   #note(what: keyof UpstreamCounts): void {

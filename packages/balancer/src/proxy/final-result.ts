@@ -32,10 +32,10 @@ export function failureResult({ outcome, status }: FailureResponse): FinalResult
 }
 
 /** The page for a request whose response was refused. */
-export const refusedResult = (told: FailureResponse): FinalResult =>
-  told.outcome === 'unknown'
+export const refusedResult = (failure: FailureResponse): FinalResult =>
+  failure.outcome === 'unknown'
     ? { kind: 'page', code: 'LIMPET_UNKNOWN_ANSWER', outcome: 'unknown' }
-    : failureResult(told);
+    : failureResult(failure);
 
 /** The page for an outcome. `isLate`: a timeout was the cause. */
 export function resultOfOutcome(outcome: Outcome, isLate: boolean): FinalResult {

@@ -166,8 +166,8 @@ export class Forwarder implements AttemptListener {
 
 /** The error page when no further attempt is made: `code` if nothing has run, else the outcome of the earlier attempts. */
 export function giveUp({ head, prior, mayRun }: RequestContext, code: ErrorCode): FinalResult {
-  const told = decideOutcome(prior, isHarmless({ method: head.method, mayRun }));
-  return told.outcome === 'not-executed'
-    ? { kind: 'page', code, outcome: told.outcome, retryAfter: 1 }
-    : failureResult(told);
+  const failure = decideOutcome(prior, isHarmless({ method: head.method, mayRun }));
+  return failure.outcome === 'not-executed'
+    ? { kind: 'page', code, outcome: failure.outcome, retryAfter: 1 }
+    : failureResult(failure);
 }

@@ -196,7 +196,7 @@ export class NodeRouter<To extends NodeEndpoint> implements Router {
     if (known !== null) return known;
     const draws: [number, number] = [Math.random(), Math.random()];
     const inFlight = (member: Member) => this.#context.upstreams.inFlight(member);
-    const newClient = { arm: this.#request.greeting?.arm ?? null, avoid: this.#avoid };
+    const newClient = { arm: this.#request.assignment?.arm ?? null, avoid: this.#avoid };
     const route = decideRoute(table, null, inFlight, draws, newClient);
     return route.kind === 'none' ? null : route.member;
   }
@@ -259,7 +259,7 @@ export class NodeRouter<To extends NodeEndpoint> implements Router {
   async #cutAfter(upstream: To): Promise<FinalResult> {
     this.#request.down.cut();
     const end = await this.#proof('part', upstream);
-    if (end.kind === 'died' && end.suspicion === 'alone') this.#tellCulprit();
+    if (end.kind === 'died' && end.suspicion === 'alone') this.#reportCulprit();
     return { kind: 'done' };
   }
 
@@ -336,12 +336,12 @@ export class NodeRouter<To extends NodeEndpoint> implements Router {
 
   /** Delays the error page until the cluster has recovered, so that a client in a loop cannot crash nodes faster than they restart. */
   async #holdBack(): Promise<void> {
-    this.#tellCulprit();
+    this.#reportCulprit();
     const { cluster } = this.#context;
     await this.#request.waitBudget.until(() => cluster.isWhole);
   }
 
-  #tellCulprit(): void {
+  #reportCulprit(): void {
     const who = requesterOf(this.#request);
     this.#context.log.warn({ ...who, ended: this.#ended }, 'a request ended the node that ran it');
   }

@@ -60,7 +60,7 @@ export class NodeTarget implements UpstreamTarget {
 
   read(head: ResponseHead): ResponseHead {
     this.#affinityRequest?.read(head, this.#upstream.member);
-    const setCookie = this.#affinityRequest?.isOfOtherVersion ? null : (this.#request.greeting?.setCookie ?? null);
+    const setCookie = this.#affinityRequest?.isOfOtherVersion ? null : (this.#request.assignment?.setCookie ?? null);
     if (setCookie === null || !head.isFinal) return head;
     // A shared cache would give the cookie to all users. The client's next request is assigned a version again.
     if (!isForSharedCaches(head.fields.all('cache-control').join())) head.addCookies([setCookie]);

@@ -80,7 +80,7 @@ export class PoolRouter implements Router {
   send(listener: AttemptListener): void {
     assert(this.#place !== null, 'an upstream is chosen before an attempt');
     const { address } = this.#place;
-    const connections = this.#doubted.has(address) ? address.anew : address.connectionsFor(this.#request);
+    const connections = this.#doubted.has(address) ? address.unpooled : address.connectionsFor(this.#request);
     this.#sentMs = performance.now();
     exchange(
       this.#request,

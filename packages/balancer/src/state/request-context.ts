@@ -32,7 +32,7 @@ export class RequestContext {
   /** Its signature is valid. */
   session: SessionId | null;
   /** Which version of the app it is to see; null: its session says it, or there is only one. */
-  readonly greeting: VersionAssignment | null;
+  readonly assignment: VersionAssignment | null;
   /** Digests of its Idempotency-Key and of the request. */
   readonly keyed: IdempotencyDigests | null;
   /** The client, by its key, or the operator, by a route, has said that it may run again after a crash. */
@@ -81,7 +81,7 @@ export class RequestContext {
     this.keyed = idempotencyDigestsOf(head, body);
     this.declared = this.keyed !== null || isReplayable(settings.replayable, head.method, head.path);
     const hasChoice = this.session === null && settings.versions.isOpen;
-    this.greeting = hasChoice ? settings.versions.greet(this.visit, choiceInputsNow(), Math.random()) : null;
+    this.assignment = hasChoice ? settings.versions.greet(this.visit, choiceInputsNow(), Math.random()) : null;
   }
 
   /** The request as the rules of session affinity read it. */

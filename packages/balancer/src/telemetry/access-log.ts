@@ -22,7 +22,7 @@ export class AccessLog {
   #settings: AccessLogSettings | null = null;
   #trust: TrustedProxies = () => false;
   #file: LineFile | null = null;
-  #toldAt = Number.NEGATIVE_INFINITY;
+  #reportedAt = Number.NEGATIVE_INFINITY;
 
   constructor(log: Pick<Logger, 'error'>) {
     this.#log = log;
@@ -34,7 +34,7 @@ export class AccessLog {
     this.#trust = trust;
     if (settings?.file === this.#file?.path) return;
     this.close();
-    this.#file = settings === null ? null : new LineFile(settings.file, (error, lost) => this.#tell(error, lost));
+    this.#file = settings === null ? null : new LineFile(settings.file, (error, lost) => this.#report(error, lost));
   }
 
   /** Failed requests are always logged; others are sampled. */
@@ -56,10 +56,10 @@ export class AccessLog {
     this.#file?.close();
   }
 
-  #tell(error: unknown, lost: number): void {
+  #report(error: unknown, lost: number): void {
     const now = performance.now();
-    if (now - this.#toldAt < troubleEveryMs) return;
-    this.#toldAt = now;
+    if (now - this.#reportedAt < troubleEveryMs) return;
+    this.#reportedAt = now;
     this.#log.error({ err: error, lost }, 'the access log cannot be written');
   }
 }

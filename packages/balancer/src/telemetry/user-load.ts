@@ -6,7 +6,7 @@ const lookMs = 50;
 const fading = 0.8;
 const least = 0.01;
 const usersMax = 50_000;
-const toldMax = 100;
+const reportedMax = 100;
 
 /**
  * How many requests each user has under way, on average over the last seconds. Periodic sampling costs requests nothing, and a request that
@@ -44,6 +44,6 @@ export class UserLoads {
       if (count * fading < least * looks) this.#seen.delete(family);
       else this.#seen.set(family, count * fading);
     }
-    return loads.sort((a, b) => b.load - a.load).slice(0, toldMax);
+    return loads.sort((a, b) => b.load - a.load).slice(0, reportedMax);
   }
 }

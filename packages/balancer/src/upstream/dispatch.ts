@@ -29,7 +29,7 @@ export interface ResponseHandler {
   started(control: ExchangeController): void;
   /** Also called for interim responses. */
   head(head: ResponseHead): void;
-  data(piece: BodyChunk): void;
+  data(chunk: BodyChunk): void;
   end(): void;
   failed(error: Error): void;
 }
@@ -39,7 +39,7 @@ export const forUndici = (method: string, handler: ResponseHandler): Dispatcher.
   onRequestStart: (controller) => handler.started(controller),
   onResponseStart: ({ rawHeaders }, status, _, statusText = '') =>
     handler.head(readResponseHead(method, status, statusText, (rawHeaders ?? []) as readonly (string | Buffer)[])),
-  onResponseData: (_, piece) => handler.data(piece),
+  onResponseData: (_, chunk) => handler.data(chunk),
   onResponseEnd: () => handler.end(),
   onResponseError: (_, error) => handler.failed(error),
 });

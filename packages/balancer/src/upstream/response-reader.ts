@@ -10,7 +10,7 @@ import { type ReceivedHead, readPlainResponse } from './plain-response.ts';
 export interface ResponseSink {
   /** Also called for an interim response (status below 200), after which another head follows. */
   head(received: ReceivedHead): void;
-  data(piece: BodyChunk): void;
+  data(chunk: BodyChunk): void;
   end(): void;
 }
 
@@ -62,8 +62,8 @@ export class ResponseReader {
   }
 
   /** Parses the next piece. Returns why the response is invalid, or null. */
-  read(piece: Buffer): string | null {
-    let bytes = this.#partial === null ? piece : Buffer.concat([this.#partial, piece]);
+  read(chunk: Buffer): string | null {
+    let bytes = this.#partial === null ? chunk : Buffer.concat([this.#partial, chunk]);
     this.#partial = null;
     while (bytes.length > 0) {
       if (this.#part === 'over') return 'bytes after the end of a response';

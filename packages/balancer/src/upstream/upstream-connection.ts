@@ -142,8 +142,8 @@ export class UpstreamConnection implements ResponseSink {
     this.#handler?.head(head);
   }
 
-  data(piece: BodyChunk): void {
-    this.#handler?.data(piece);
+  data(chunk: BodyChunk): void {
+    this.#handler?.data(chunk);
   }
 
   end(): void {

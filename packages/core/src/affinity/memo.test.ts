@@ -16,7 +16,12 @@ test('memo: an affinity cookie on one connection: verified once; still expires, 
     return { ...newClient, header: () => line?.split(';')[0] };
   };
   const [a, b] = [userOf('a'), userOf('b')];
-  expect([a, b, newClient, a].map((visit) => cookie.find(visit, 0)[0]?.names)).toEqual(['a', 'b', undefined, 'a']);
+  expect([a, b, newClient, a].map((affinityRequest) => cookie.find(affinityRequest, 0)[0]?.names)).toEqual([
+    'a',
+    'b',
+    undefined,
+    'a',
+  ]);
   expect(cookie.find(a, 4_999)).toBe(cookie.find(a, 0));
   expect([cookie.find(a, 5_000), signedBy(2).find(a, 0)]).toEqual([[], []]);
   expect(cookie.find({ ...a, isSecure: true }, 0)).toEqual(cookie.find(a, 0));

@@ -36,23 +36,23 @@ export const planNodePool = (
 });
 
 /**
- * The candidates for a user without a Limpet session. New users go to nodes of the version in `greeting`. Nodes of another version keep
- * their existing users, except those who have requested the version in `greeting` or are pinned to it. `known`: every node seen so far.
+ * The candidates for a user without a Limpet session. New users go to nodes of the version in `assignment`. Nodes of another version keep
+ * their existing users, except those who have requested the version in `assignment` or are pinned to it. `known`: every node seen so far.
  */
 export function nodeCandidates(
   table: RoutingTable,
   known: readonly string[],
-  greeting: Pick<VersionAssignment, 'arm' | 'isDrawn'> | null,
+  assignment: Pick<VersionAssignment, 'arm' | 'isDrawn'> | null,
   inFlight: (member: Member) => number,
 ): readonly UpstreamCandidate[] {
   const { view } = table;
-  const open: readonly string[] = openTo(table, greeting?.arm ?? null);
+  const open: readonly string[] = openTo(table, assignment?.arm ?? null);
   return known.map((name): UpstreamCandidate => {
     const member = view.members[name];
     const weight = view.homing?.weights[name as NodeId] ?? 1;
     if (member === undefined) return { ...gone, name, weight };
     const isOpen = open.includes(name);
-    const isOther = greeting !== null && greeting.isDrawn !== true && !isOpen;
+    const isOther = assignment !== null && assignment.isDrawn !== true && !isOpen;
     const mode = !acceptsNewSessions(view, member.id) || isOther ? 'off' : isOpen ? 'serve' : 'drain';
     const address = new NodeAddress(member, inFlight);
     return new NodeCandidate(name, weight, mode, address);

@@ -122,7 +122,8 @@ test('inserted cookie: two pools of one host: each has its own, and neither know
   const browser = new Browser();
   const [shop, blog] = [new Site([insert], { name: 'shop' }), new Site([insert], { name: 'blog' })];
   const homes = [shop.visit(browser), blog.visit(browser)];
-  for (let visit = 0; visit < 5; visit++) expect([shop.visit(browser), blog.visit(browser)]).toEqual(homes);
+  for (let affinityRequest = 0; affinityRequest < 5; affinityRequest++)
+    expect([shop.visit(browser), blog.visit(browser)]).toEqual(homes);
   expect(browser.cookies(shop.nowMs)).toMatch(/^limpet-shop=[\w-]{36}; limpet-blog=[\w-]{36}$/);
   browser.take(browser.cookies(shop.nowMs).replace(/^limpet-shop=([\w-]{36}).*/, 'limpet-blog=$1'), shop.nowMs);
   expect(blog.send(browser).choice).toMatchObject({ broken: { why: 'gone' } });

@@ -167,9 +167,9 @@ export class Site {
   ): PendingRequest {
     const pins = this.#balancers[by];
     if (pins === undefined) throw new Error(`there is no balancer ${by}`);
-    const visit = this.#visitOf(browser, target);
-    const cookie = visit.header('cookie') ?? '';
-    const resolver = new AffinityResolver(pins, visit, this.nowMs);
+    const affinityRequest = this.#visitOf(browser, target);
+    const cookie = affinityRequest.header('cookie') ?? '';
+    const resolver = new AffinityResolver(pins, affinityRequest, this.nowMs);
     const tried = new Set<CandidateAddress>();
     const choose = () => resolver.choose([...this.#upstreams.values()], tried, this.#moment());
     let choice = choose();
@@ -200,12 +200,12 @@ export class Site {
   /** Follows a pin link to `place`, or home if that is null. Returns whether the target is available. */
   follow(browser: Browser, place: string | null): boolean {
     const [pins] = this.#balancers;
-    const visit = this.#visitOf(browser, '/');
+    const affinityRequest = this.#visitOf(browser, '/');
     if (pins === undefined) return false;
     const lines =
       place === null
-        ? [pins.link.end(visit) ?? []].flat()
-        : followPoolLink(pins, place, [...this.#upstreams.values()], visit, this.#moment());
+        ? [pins.link.end(affinityRequest) ?? []].flat()
+        : followPoolLink(pins, place, [...this.#upstreams.values()], affinityRequest, this.#moment());
     for (const line of lines ?? []) browser.take(line, this.nowMs);
     return lines !== null;
   }

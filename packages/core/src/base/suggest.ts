@@ -18,8 +18,8 @@ export function suggest(word: string, known: Iterable<string>): string | null {
 
 /** `: did you mean X?`, or nothing. */
 export function didYouMean(word: string, known: Iterable<string>): string {
-  const near = suggest(word, known);
-  return near === null ? '' : `: did you mean ${near}?`;
+  const suggestion = suggest(word, known);
+  return suggestion === null ? '' : `: did you mean ${suggestion}?`;
 }
 
 /** Letters inserted, removed, replaced or swapped with their neighbour (optimal string alignment). */

@@ -133,7 +133,7 @@ export class HealthMachine {
         this.#view = event.view;
         return [];
       case 'beat':
-        return this.#hear(event, nowMs);
+        return this.#receive(event, nowMs);
       case 'tick':
         return this.#judge(event.lagMs, nowMs);
       default:
@@ -180,7 +180,7 @@ export class HealthMachine {
     member.inspected ||= inspected;
   }
 
-  #hear(beat: HealthEvent & { readonly kind: 'beat' }, nowMs: number): readonly HealthEffect[] {
+  #receive(beat: HealthEvent & { readonly kind: 'beat' }, nowMs: number): readonly HealthEffect[] {
     const member = this.#find(beat.node, beat.incarnation);
     if (member === null) return [];
     member.heardAtMs = nowMs;

@@ -20,8 +20,8 @@ export function findOtherRelease(written: unknown): string | null {
   return version === release.version ? `${version} (contract ${contract})` : String(version);
 }
 
-/** Throws LIMPET_UPGRADED if the supervisor's release is incompatible with this one. `told`: the parsed `LIMPET_RUN`. */
-export function assertStarter(told: unknown): void {
-  const running = findOtherRelease(Object(told).release);
+/** Throws LIMPET_UPGRADED if the supervisor's release is incompatible with this one. `reported`: the parsed `LIMPET_RUN`. */
+export function assertStarter(reported: unknown): void {
+  const running = findOtherRelease(Object(reported).release);
   if (running !== null) throw new LimpetError('LIMPET_UPGRADED', { running, own: release.version });
 }

@@ -22,7 +22,7 @@ export const noUpstream = '';
 export const pinsMax = 100_000;
 
 /** Uses of a pin are reported to other processes at most once per this share of its idle timeout. */
-const toldShare = 1 / 8;
+const reportedShare = 1 / 8;
 
 interface PinEntry {
   readonly pin: Pin;
@@ -64,7 +64,7 @@ export class PinTable {
     pins.delete(key);
     pins.set(key, entry);
     entry.usedAt = nowMs;
-    if (nowMs - entry.toldAt > entry.pin.idleMs * toldShare) this.#tell(entry);
+    if (nowMs - entry.toldAt > entry.pin.idleMs * reportedShare) this.#report(entry);
     return entry.pin;
   }
 
@@ -76,7 +76,7 @@ export class PinTable {
     const isLearned = wanted.isLearned || wasLearned;
     const isSame = known?.upstream === wanted.upstream && known.address === wanted.address;
     if (isSame && isLearned === wasLearned) return;
-    this.#tell(this.#put({ ...wanted, isLearned, setAt: nowMs, usedAt: nowMs }));
+    this.#report(this.#put({ ...wanted, isLearned, setAt: nowMs, usedAt: nowMs }));
   }
 
   /** Merges pins from other processes. Returns those that were new, for the supervisor to pass on. */
@@ -126,7 +126,7 @@ export class PinTable {
     this.#news.delete(entry);
   }
 
-  #tell(entry: PinEntry): void {
+  #report(entry: PinEntry): void {
     entry.toldAt = entry.usedAt;
     this.#news.add(entry);
   }

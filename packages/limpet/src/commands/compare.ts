@@ -139,9 +139,9 @@ function readRows(written: string | null, problems: string[]): readonly RowName[
   return written.split(',').flatMap((word) => {
     const name = rowNames.find((one) => one === word.trim());
     if (name === undefined) {
-      const near = didYouMean(word, rowNames);
+      const suggestion = didYouMean(word, rowNames);
       problems.push(
-        `--only names "${word}", which is not a row${near === '' ? `: there are ${rowNames.join(', ')}` : near}`,
+        `--only names "${word}", which is not a row${suggestion === '' ? `: there are ${rowNames.join(', ')}` : suggestion}`,
       );
     }
     return name ?? [];

@@ -170,8 +170,8 @@ function findPreset(name: OptionName, chosen: readonly PresetName[], folder: str
 }
 
 /** A misspelt option is reported only if this command uses it, so that it does not block other commands. */
-const concerns = (near: string | null, wanted: readonly OptionName[]): boolean =>
-  wanted.length === optionNames.length || wanted.flatMap(namesOf).some((name) => name === near);
+const concerns = (suggestion: string | null, wanted: readonly OptionName[]): boolean =>
+  wanted.length === optionNames.length || wanted.flatMap(namesOf).some((name) => name === suggestion);
 
 /** Limpet ignores `$schema`, which is for editors, and `x-` keys, which hold YAML anchors. */
 const isNoOption = (key: string): boolean => key === '$schema' || key.startsWith('x-');
@@ -213,7 +213,7 @@ function misspeltVariables(
   return Object.keys(environment)
     .filter((name) => name.startsWith('LIMPET_') && !known.includes(name) && !environmentOfWorkers.has(name))
     .flatMap((name) => {
-      const near = known.find((one) => editDistance(name, one) === 1);
-      return near === undefined ? [] : [`unknown variable ${name} (environment): did you mean ${near}?`];
+      const suggestion = known.find((one) => editDistance(name, one) === 1);
+      return suggestion === undefined ? [] : [`unknown variable ${name} (environment): did you mean ${suggestion}?`];
     });
 }

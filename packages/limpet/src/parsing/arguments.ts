@@ -68,7 +68,7 @@ export function parseArguments(argv: readonly string[], known: ReadonlyMap<strin
 }
 
 function nearIsValued(flag: string, known: ReadonlyMap<string, FlagKind>): boolean {
-  const near = suggest(flag, known.keys());
-  const kind = near === null ? undefined : known.get(near);
+  const suggestion = suggest(flag, known.keys());
+  const kind = suggestion === null ? undefined : known.get(suggestion);
   return kind !== undefined && kind !== 'switch' && kind !== 'toggle';
 }

@@ -79,8 +79,8 @@ function nearby(path: string): string {
   const names = readdirSync(folder).filter((name) => endings.includes(extname(name)));
   const name = basename(path);
   const stem = basename(name, extname(name));
-  const near = names.find((one) => basename(one, extname(one)) === stem) ?? suggest(name, names);
-  return near === null ? '' : `: did you mean ${shown(join(folder, near))}?`;
+  const suggestion = names.find((one) => basename(one, extname(one)) === stem) ?? suggest(name, names);
+  return suggestion === null ? '' : `: did you mean ${shown(join(folder, suggestion))}?`;
 }
 
 function shown(path: string): string {

@@ -13,8 +13,8 @@ import { encode } from './codec.ts';
 export type SizeLimits = Pick<SessionLimits, 'warnBytes' | 'bytesMax'>;
 
 /** How many sessions are remembered as already warned about. An evicted one causes another warning. */
-const toldMax = 10_000;
-const told = new Set<SessionId>();
+const reportedMax = 10_000;
+const warned = new Set<SessionId>();
 
 const format = (bytes: number): string => bytes.toLocaleString('en');
 
@@ -57,11 +57,11 @@ function heaviestOf(attributes: SessionHandle['attributes']): readonly [name: st
 
 /** Called at the end of a request. Warns once about each large session, naming its largest attribute. */
 export function watchSize({ id, bytes, attributes }: SessionHandle, { warnBytes }: SizeLimits): void {
-  if (bytes <= warnBytes || told.has(id)) return;
-  told.add(id);
-  for (const oldest of told) {
-    if (told.size <= toldMax) break;
-    told.delete(oldest);
+  if (bytes <= warnBytes || warned.has(id)) return;
+  warned.add(id);
+  for (const oldest of warned) {
+    if (warned.size <= reportedMax) break;
+    warned.delete(oldest);
   }
   const [name, heaviest] = heaviestOf(attributes);
   process.emitWarning(

@@ -79,7 +79,7 @@ export class MemcachedConnection {
       clearTimeout(timeouts);
       this.#socket = socket;
     });
-    socket.on('data', (piece) => this.#take(piece, socket));
+    socket.on('data', (chunk) => this.#take(chunk, socket));
     socket.on('error', ({ message }) => {
       why = message;
     });
@@ -99,11 +99,11 @@ export class MemcachedConnection {
     });
   }
 
-  #take(piece: Buffer, socket: Socket): void {
-    this.#received.push(piece);
-    this.#receivedBytes += piece.length;
+  #take(chunk: Buffer, socket: Socket): void {
+    this.#received.push(chunk);
+    this.#receivedBytes += chunk.length;
     if (this.#receivedBytes < this.#wantedBytes) return;
-    const bytes = this.#received.length === 1 ? piece : Buffer.concat(this.#received);
+    const bytes = this.#received.length === 1 ? chunk : Buffer.concat(this.#received);
     let at = 0;
     for (;;) {
       const end = bytes.indexOf(lineEnd, at);

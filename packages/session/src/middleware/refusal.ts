@@ -54,12 +54,12 @@ export function refuseRequest({ req, res, context, reach }: FailedRequest, error
   else if (res !== null) void Promise.resolve(refusal).then((known) => refuseAlone(res, known, error.status));
 }
 
-const told = new Set<string>();
+const warned = new Set<string>();
 
 /** Warns once per error code, because the same mistake usually affects many requests. */
 export function warnUncaught({ code, message, stack = '' }: LimpetError): void {
-  if (told.has(code)) return;
-  told.add(code);
+  if (warned.has(code)) return;
+  warned.add(code);
   process.emitWarning(
     `the app has not caught an error of req.session, so its request was refused: ${message}. Catch it where the session is changed`,
     { code, detail: stack.slice(stack.indexOf('\n    at ') + 1) },

@@ -49,11 +49,11 @@ export function describeHead(
   const mayRepeat = (isRolling || isRenewing) && !isForSharedCaches(cacheControl());
   const isChanged = used !== null && ResponseCookie.isChanged(used);
   const announcement = requestSession.announce(isChanged || (mayRepeat && isRolling), mayRepeat && isRenewing);
-  const told = sealed(exchange, requestSession, announcement);
-  if (told.kind === 'keep') return noAddition;
+  const reported = sealed(exchange, requestSession, announcement);
+  if (reported.kind === 'keep') return noAddition;
   return {
-    setCookie: setCookieLine(exchange, requestSession, told),
-    headers: headerLines(exchange.idHeader, told),
+    setCookie: setCookieLine(exchange, requestSession, reported),
+    headers: headerLines(exchange.idHeader, reported),
     status: null,
   };
 }

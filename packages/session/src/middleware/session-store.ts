@@ -202,7 +202,7 @@ export class SessionStore extends EventEmitter {
     work: () => Result | Promise<Result>,
     session: object | null = null,
   ): void {
-    const told = callback ?? (() => {});
+    const reported = callback ?? (() => {});
     const own = (error: unknown): unknown => {
       assignError(error, this.#requestOf(session)?.refuse ?? warnUncaught);
       return error;
@@ -211,17 +211,17 @@ export class SessionStore extends EventEmitter {
     try {
       result = work();
     } catch (error) {
-      told(own(error));
+      reported(own(error));
       return;
     }
     if (!(result instanceof Promise)) {
-      told(null, result);
+      reported(null, result);
       return;
     }
     // `nextTick` keeps an exception in the callback from becoming a promise rejection.
     result.then(
-      (found) => process.nextTick(told, null, found),
-      (error: unknown) => process.nextTick(told, own(error)),
+      (found) => process.nextTick(reported, null, found),
+      (error: unknown) => process.nextTick(reported, own(error)),
     );
   }
 }

@@ -232,10 +232,10 @@ export class StoreRequest {
     context.participant = {
       reach: (answer) => machine.reach(answer),
       delivered: () => machine.delivered(),
-      end: (told) =>
+      end: (reported) =>
         ending.closed(() => {
           over();
-          told();
+          reported();
         }),
       held: () => machine.held(),
       cookieName: cookieName(),

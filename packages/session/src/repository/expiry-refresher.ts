@@ -29,12 +29,12 @@ export class ExpiryRefresher {
     this.#used.add(session);
     // A session that could expire before the next batch is refreshed at once.
     const { client, now } = this.#options;
-    if (session.endsAt - now() < 2 * client.usedEveryMs) this.#tell(session);
+    if (session.endsAt - now() < 2 * client.usedEveryMs) this.#report(session);
   }
 
   tellAll(): void {
     if (this.#options.health.isSilent) return;
-    for (const session of this.#used) this.#tell(session);
+    for (const session of this.#used) this.#report(session);
   }
 
   stop(): void {
@@ -42,7 +42,7 @@ export class ExpiryRefresher {
   }
 
   /** Skips a session with a pending write, which sets an expiry itself. The session stays queued for the next batch. */
-  #tell(session: CachedSession): void {
+  #report(session: CachedSession): void {
     if (session.isUnwritten) return;
     this.#used.delete(session);
     if (session.stored === null || session.deleted) return;

@@ -10,7 +10,7 @@ export interface LoaderOptions {
   readonly client: RepositoryClient;
   readonly health: StoreHealth;
   readonly timeoutMs: number;
-  readonly near: SessionCache;
+  readonly cache: SessionCache;
   readonly writer: Writer;
   /** The number of lost connections so far. */
   readonly epoch: () => number;
@@ -44,7 +44,7 @@ export class Loader {
   }
 
   load(id: SessionId): Promise<CachedSession | null> {
-    const { client, near, writer, epoch, missing } = this.#options;
+    const { client, cache, writer, epoch, missing } = this.#options;
     const name = client.nameOf(id);
     const known = this.#loads.get(name);
     if (known !== undefined && !known.isOutrun) return this.#share(known.found);
@@ -53,7 +53,7 @@ export class Loader {
       isOutrun: false,
       found: this.#ask(id).then((stored) => {
         if (this.#loads.get(name) === load) this.#loads.delete(name);
-        const held = near.get(id);
+        const held = cache.get(id);
         if (held?.isUnwritten) return this.#written(held);
         const session = writer.adopt(held ?? null, id, name, stored);
         if (session === null) {
@@ -61,7 +61,7 @@ export class Loader {
           return null;
         }
         session.epoch = load.isOutrun ? -1 : from;
-        near.put(session);
+        cache.put(session);
         return session;
       }),
     };

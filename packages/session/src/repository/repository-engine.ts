@@ -35,14 +35,14 @@ export interface RepositoryEngineOptions extends VersionBuilderOptions {
   readonly parse: (text: string) => SessionId | null;
   readonly absoluteMs: number;
   /** The limits of this process's cache. */
-  readonly near: SessionCacheLimits;
+  readonly cache: SessionCacheLimits;
   readonly trouble: StoreTrouble;
   /** The timeout of one query. A request makes at most two: a load and a write. */
   readonly timeoutMs?: number;
   /** Milliseconds since the epoch. */
   readonly now?: () => number;
   /** Logs a message for the operator. */
-  readonly tell: (text: string) => void;
+  readonly report: (text: string) => void;
 }
 
 /** Keeps two timeouts plus a typical handler under 2 s. */
@@ -80,14 +80,14 @@ export class RepositoryEngine implements Engine {
     this.#client = client;
     this.#now = options.now ?? Date.now;
     this.#timeoutMs = options.timeoutMs ?? timeoutMsDefault;
-    this.#cache = new SessionCache(options.near);
+    this.#cache = new SessionCache(options.cache);
     this.#versions = new VersionBuilder(options);
-    this.#trouble = new StoreErrors(options.tell);
+    this.#trouble = new StoreErrors(options.report);
     this.#health = new StoreHealth(
       this.#timeouts,
       this.#timeoutMs,
       () => client.ping(),
-      (isSilent) => (isSilent ? this.#trouble.silent(options.trouble) : options.tell('the repository answers again')),
+      (isSilent) => (isSilent ? this.#trouble.silent(options.trouble) : options.report('the repository answers again')),
     );
     const shared = { client, health: this.#health, now: this.#now, versions: this.#versions };
     this.#writer = new Writer({
@@ -95,7 +95,7 @@ export class RepositoryEngine implements Engine {
         ...shared,
         timeouts: this.#timeouts,
         timeoutMs: this.#timeoutMs,
-        tell: options.tell,
+        report: options.report,
         trouble: this.#trouble,
       },
       isPromising: options.trouble === 'serve-from-memory',
@@ -103,7 +103,7 @@ export class RepositoryEngine implements Engine {
       spared: (id) => this.#spare(id),
     });
     this.#loader = new Loader({
-      ...{ ...shared, timeoutMs: this.#timeoutMs, near: this.#cache, writer: this.#writer },
+      ...{ ...shared, timeoutMs: this.#timeoutMs, cache: this.#cache, writer: this.#writer },
       epoch: () => this.#epoch,
       silent: () => this.#notLoaded(),
       missing: (id) => this.#unheld.note(id),

@@ -36,11 +36,11 @@ export async function openNode(url: string, options: Partial<RepositoryEngineOpt
       mint,
       parse: (text) => parseSessionId(text, [key]),
       trouble: 'fail',
-      tell: () => {},
+      report: () => {},
     },
     // Long enough for a busy machine. Tests of the timeout set their own.
     timeoutMs: 10_000,
-    ...{ near: { sessions: 1_000, bytes: 10_000_000 }, ...lifetimes },
+    ...{ cache: { sessions: 1_000, bytes: 10_000_000 }, ...lifetimes },
     ...options,
   });
 }

@@ -7,14 +7,14 @@ const consequences: { readonly [T in StoreTrouble]: string } = {
 
 /** Counts and logs this process's repository errors. */
 export class StoreErrors {
-  readonly #tell: (text: string) => void;
+  readonly #report: (text: string) => void;
   #refused = 0;
   #restored = 0;
   #lost = 0;
   #lastError: RepositoryCounters['lastError'];
 
-  constructor(tell: (text: string) => void) {
-    this.#tell = tell;
+  constructor(report: (text: string) => void) {
+    this.#report = report;
   }
 
   /** A request was refused, or the outcome of its write is unknown. */
@@ -23,25 +23,25 @@ export class StoreErrors {
   }
 
   silent(mode: StoreTrouble): void {
-    this.#tell(`the repository does not answer: ${consequences[mode]}`);
+    this.#report(`the repository does not answer: ${consequences[mode]}`);
   }
 
   /** A connection error or an error reply. */
   failed(text: string): void {
     this.#lastError = { text, at: Date.now() };
-    this.#tell(`the repository: ${text}`);
+    this.#report(`the repository: ${text}`);
   }
 
   /** The repository had lost an acknowledged version, which was rewritten from the cache. */
   restored(): void {
     this.#restored += 1;
-    this.#tell('the repository has lost changes to a session: they are written again from memory');
+    this.#report('the repository has lost changes to a session: they are written again from memory');
   }
 
   /** A change that was acknowledged to a client is permanently lost. */
   lost(why: string): void {
     this.#lost += 1;
-    this.#tell(`a change is lost that was answered as saved: ${why}`);
+    this.#report(`a change is lost that was answered as saved: ${why}`);
   }
 
   read(): RepositoryCounters {

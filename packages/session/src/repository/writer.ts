@@ -34,7 +34,7 @@ export interface WriterOptions {
   /** Called for a replaced session when the write of its successor is refused. The repository's version stays valid. */
   readonly spared: (id: SessionId) => void;
   readonly trouble: StoreErrors;
-  readonly tell: (text: string) => void;
+  readonly report: (text: string) => void;
 }
 
 const safe: Verdict = { kind: 'safe' };
@@ -187,7 +187,7 @@ export class Writer {
   }
 
   #refuseTooLarge(session: CachedSession, flight: PendingChanges): Verdict {
-    this.#options.tell('a session is larger than the servers of the store accept: its change is refused');
+    this.#options.report('a session is larger than the servers of the store accept: its change is refused');
     return this.#rollBack(session, flight, { kind: 'too-large' });
   }
 

@@ -82,7 +82,7 @@ class Draft implements AttributeOwner {
     for (const [name, own] of this.#own) {
       if (own.kind === 'removed') continue;
       const value = shownBy(own);
-      assertAttributeFits(name, value, assertCopyable(name, value), scope.touches.sizeLimits);
+      assertAttributeFits(name, value, assertCopyable(name, value), scope.accesses.sizeLimits);
     }
     const undo: (() => void)[] = [];
     try {

@@ -81,26 +81,26 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
   // Attribute access, called by the facade.
 
   read(scope: SessionScope, name: string): unknown {
-    return scope.live?.get(scope.touches, name);
+    return scope.live?.get(scope.accesses, name);
   }
 
   has(scope: SessionScope, name: string): boolean {
-    return scope.live?.has(scope.touches, name) ?? false;
+    return scope.live?.has(scope.accesses, name) ?? false;
   }
 
   list(scope: SessionScope): string[] {
-    return scope.live?.list(scope.touches) ?? [];
+    return scope.live?.list(scope.accesses) ?? [];
   }
 
   write(scope: SessionScope, name: string, value: unknown, mostBytes: number): void {
     if (this.#isTooLate(scope, name)) return;
     if (scope.held === null && value === undefined) return;
-    this.#liveFor(scope).set(scope.touches, name, value, mostBytes);
+    this.#liveFor(scope).set(scope.accesses, name, value, mostBytes);
   }
 
   remove(scope: SessionScope, name: string): void {
-    if (scope.live === null || !scope.live.has(scope.touches, name) || this.#isTooLate(scope, name)) return;
-    scope.live.delete(scope.touches, name);
+    if (scope.live === null || !scope.live.has(scope.accesses, name) || this.#isTooLate(scope, name)) return;
+    scope.live.delete(scope.accesses, name);
   }
 
   /** The id of the current `req.session`. */
@@ -129,7 +129,7 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
 
   regenerate(): Promise<void> {
     this.#assertHeadNotSent('regenerated');
-    this.#leavePart();
+    this.#leaveScope();
     this.#isDestroyed = false;
     this.#hooks.show(createFacade(this, this.#scope));
     return Promise.resolve();
@@ -146,7 +146,7 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
 
   destroy(): Promise<void> {
     this.#assertHeadNotSent('destroyed');
-    this.#leavePart();
+    this.#leaveScope();
     const old = this.#bury;
     this.#bury = null;
     this.#isDestroyed = true;
@@ -158,7 +158,7 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
 
   /** The app has unset `req.session`. The session ends in the commit that stores the response. */
   discard(): void {
-    if (this.#scope.held !== null) this.#leavePart();
+    if (this.#scope.held !== null) this.#leaveScope();
   }
 
   async save(): Promise<void> {
@@ -169,11 +169,11 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
     if (this.#scope.held?.deleted) throw new LimpetError('LIMPET_SESSION_GONE', { attribute: '*' });
     this.rollback();
     // A WebSocket keeps its session for hours: it may start again from the committed values.
-    if (this.#hasReached) this.#scope.touches.isAborted = false;
+    if (this.#hasReached) this.#scope.accesses.isAborted = false;
   }
 
   rollback(): readonly string[] {
-    return this.#scope.live?.restore(this.#scope.touches) ?? [];
+    return this.#scope.live?.restore(this.#scope.accesses) ?? [];
   }
 
   update<Result>(change: (session: Partial<SessionData>) => Result): Result {
@@ -193,30 +193,30 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
    */
   announce(isRolling: boolean, isRenewing = false): SessionIdUpdate {
     this.#isHeadDecided = true;
-    const { held, live, isDraft, touches } = this.#scope;
+    const { held, live, isDraft, accesses } = this.#scope;
     if (held === null || held.deleted || (isDraft && live?.isEmpty())) {
       const hasEnded = this.#bury !== null || this.#isDestroyed;
       return { kind: hasEnded ? 'take' : 'keep' };
     }
     this.#isAnnounced = true;
     const id = this.idOf(this.#scope);
-    const isRenewed = isRenewing && live?.hasUnpublished(touches) === true;
+    const isRenewed = isRenewing && live?.hasUnpublished(accesses) === true;
     return id !== this.#presented || isRolling || isRenewed ? { kind: 'give', id } : { kind: 'keep' };
   }
 
   /** Throws for a value that cannot be serialized, while the app can still send an error page. */
   assertCommittable(): void {
-    const { held, live, touches } = this.#scope;
-    if (held !== null && live !== null && !held.deleted) live.assertCopyable(touches);
+    const { held, live, accesses } = this.#scope;
+    if (held !== null && live !== null && !held.deleted) live.assertCopyable(accesses);
   }
 
-  /** A commit point. With `isUnheard` the app's head is not sent, so a new id that the client would never learn is not committed. */
-  reach(response: Uint8Array | null, isUnheard = false): PendingVerdict {
+  /** A commit point. With `isHeadDropped` the app's head is not sent, so a new id that the client would never learn is not committed. */
+  reach(response: Uint8Array | null, isHeadDropped = false): PendingVerdict {
     this.#hasReached = true;
     try {
-      const verdict = this.#reach(response, isUnheard);
+      const verdict = this.#reach(response, isHeadDropped);
       // `unwritable` tells the client that nothing was saved, which is untrue after an earlier commit.
-      return verdict === unwritable && (this.#isLogged || this.#scope.touches.isCarried) ? unknown : verdict;
+      return verdict === unwritable && (this.#isLogged || this.#scope.accesses.isCarried) ? unknown : verdict;
     } catch (error) {
       return this.refuse(error);
     }
@@ -224,20 +224,20 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
 
   /** Handles a commit error that the app cannot catch: warns, and returns a verdict that fails the response. */
   refuse(error: unknown): Verdict {
-    const { live, touches } = this.#scope;
+    const { live, accesses } = this.#scope;
     warnFailed(this.#request, error);
     if (!isTooLarge(error)) return unknown;
-    live?.withdraw(touches);
+    live?.withdraw(accesses);
     this.#failure = { kind: 'too-large' };
     return this.#failure;
   }
 
-  #reach(response: Uint8Array | null, isUnheard: boolean): PendingVerdict {
+  #reach(response: Uint8Array | null, isHeadDropped: boolean): PendingVerdict {
     if (this.#failure !== null) return this.#failure;
-    const { touches } = this.#scope;
-    const made = this.#commit(response, isUnheard);
-    const hasTouched = touches.isFresh || touches.some((use) => use.isReferenced);
-    touches.isFresh = false;
+    const { accesses } = this.#scope;
+    const made = this.#commit(response, isHeadDropped);
+    const hasTouched = accesses.isFresh || accesses.some((use) => use.isReferenced);
+    accesses.isFresh = false;
     if (made !== null) return this.#destroying === null ? made : combineVerdicts(this.#destroying, made);
     if (this.#destroying !== null) return this.#destroying;
     return hasTouched ? this.#safe() : safe;
@@ -253,7 +253,7 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
     if (this.#isFinished) return;
     this.commitRest();
     this.#isFinished = true;
-    this.#scope.live?.leave(this.#scope.touches);
+    this.#scope.live?.leave(this.#scope.accesses);
     for (const id of this.#opened) this.#engine.close(id, this.#request);
   }
 
@@ -283,15 +283,15 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
   #enter(scope: SessionScope, held: SessionHandle): void {
     scope.held = held;
     scope.live = SharedAttributes.of(held);
-    scope.live.join(scope.touches);
+    scope.live.join(scope.accesses);
     if (!this.#opened.includes(held.id)) this.#opened.push(held.id);
   }
 
   /** Replaces the scope with an empty one. A committed session is marked for a tombstone. */
-  #leavePart(): void {
+  #leaveScope(): void {
     const former = this.#scope;
     former.isOver = true;
-    former.live?.leave(former.touches);
+    former.live?.leave(former.accesses);
     if (former.held !== null && !former.isDraft) this.#bury = former.held;
     this.#renewing = null;
     this.#scope = newScope(this.#request, this.#keyed, this.#hooks, former.held?.id ?? former.sibling);
@@ -326,25 +326,25 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
 
   /** Commits the attributes that this request has used and that have changed. Returns null if there is nothing to commit. */
   #commit(answer: Uint8Array | null, isEnd: boolean): PendingVerdict | null {
-    const { held, live, isDraft, touches } = this.#scope;
-    if (touches.isAborted) return unwritable;
-    const isUntold = isEnd && !this.#isHeadDecided;
-    if (held === null || live === null) return isUntold ? null : this.#deleteAlone(answer);
-    if (isDraft) return isUntold ? null : this.#commitDraft(held, live, answer);
+    const { held, live, isDraft, accesses } = this.#scope;
+    if (accesses.isAborted) return unwritable;
+    const isIdUnsent = isEnd && !this.#isHeadDecided;
+    if (held === null || live === null) return isIdUnsent ? null : this.#deleteAlone(answer);
+    if (isDraft) return isIdUnsent ? null : this.#commitDraft(held, live, answer);
     if (held.deleted) {
-      const isRefused = touches.hasWritten || live.hasUnpublished(touches) || this.#renewing !== null;
+      const isRefused = accesses.hasWritten || live.hasUnpublished(accesses) || this.#renewing !== null;
       return isRefused ? this.#onceSafe(held, gone) : null;
     }
-    if (this.#renewing !== null && !isUntold) return this.#commitRenewal(held, live, this.#renewing, answer);
-    const collected = live.collect(touches);
+    if (this.#renewing !== null && !isIdUnsent) return this.#commitRenewal(held, live, this.#renewing, answer);
+    const collected = live.collect(accesses);
     const log = { isKeyed: this.#keyed !== null, isLogged: this.#isLogged, isEnd, hasResponse: answer !== null };
-    if (isEmpty(collected.change) && !needsLogEntry(touches, log)) return null;
+    if (isEmpty(collected.change) && !needsLogEntry(accesses, log)) return null;
     return this.#make(held, collected, { answer, bury: null }, () => live.published(collected));
   }
 
   #commitDraft(held: SessionHandle, live: SharedAttributes, answer: Uint8Array | null): PendingVerdict | null {
     if (live.isEmpty() && !this.#isAnnounced) return this.#deleteAlone(answer);
-    const collected = live.collectAll(this.#scope.touches);
+    const collected = live.collectAll(this.#scope.accesses);
     const bury = this.#bury?.id ?? null;
     return this.#make(held, collected, { answer, bury }, () => {
       live.published(collected);
@@ -375,12 +375,12 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
     id: SessionId,
     answer: Uint8Array | null,
   ): PendingVerdict {
-    const collected = live.collectAll(this.#scope.touches);
+    const collected = live.collectAll(this.#scope.accesses);
     const next = this.#engine.create(id, this.#request);
     if (!this.#opened.includes(id)) this.#opened.push(id);
     return this.#make(next, collected, { answer, bury: held.id }, () => {
       live.published(collected);
-      live.leave(this.#scope.touches);
+      live.leave(this.#scope.accesses);
       this.#enter(this.#scope, next);
       this.#scope.live?.adopt(live);
       this.#renewing = null;
@@ -400,7 +400,7 @@ export class RequestSession implements Omit<Participant, 'end'>, FacadeOwner {
     const isRefused = !(verdict instanceof Promise) && verdict.kind !== 'safe';
     if (!isRefused) {
       this.#isLogged = true;
-      this.#scope.touches.noteCommit();
+      this.#scope.accesses.noteCommit();
       onMade?.();
     }
     if (isRefused && verdict.kind === 'unwritable') {
@@ -442,9 +442,9 @@ interface RequestLogState {
 }
 
 /** Whether a commit without changes is still needed, to record the request's id or response for a retry. */
-function needsLogEntry(touches: AccessTracker, { isKeyed, isLogged, isEnd, hasResponse }: RequestLogState): boolean {
+function needsLogEntry(accesses: AccessTracker, { isKeyed, isLogged, isEnd, hasResponse }: RequestLogState): boolean {
   // The key is committed before the first byte of the response, so that a repeated request does not run again.
   if (isKeyed && !isLogged) return true;
-  const belongsThere = touches.hasWritten || isLogged || touches.isCarried;
+  const belongsThere = accesses.hasWritten || isLogged || accesses.isCarried;
   return belongsThere && (hasResponse || (isEnd && !isLogged));
 }

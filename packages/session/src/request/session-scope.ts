@@ -6,7 +6,7 @@ import type { SharedAttributes } from './shared-attributes.ts';
 
 /** One session as one request sees it. `regenerate` and `destroy` start a new scope. */
 export interface SessionScope {
-  readonly touches: AccessTracker;
+  readonly accesses: AccessTracker;
   /** Null until the first write to a new session: empty sessions are not created. */
   held: SessionHandle | null;
   live: SharedAttributes | null;
@@ -30,9 +30,9 @@ export function newScope(
   hooks: ResponseHooks,
   sibling: SessionId | null,
 ): SessionScope {
-  const touches = new AccessTracker(request, keyed, hooks);
+  const accesses = new AccessTracker(request, keyed, hooks);
   return {
-    touches,
+    accesses,
     sibling,
     refuse: hooks.refuse,
     held: null,
@@ -47,16 +47,16 @@ export function newScope(
 /** Drops the request's uncommitted changes, also those in a session that it wanted to end and that now goes on. */
 export function abortScope(last: SessionScope): void {
   for (let scope: SessionScope | null = last; scope !== null; scope = scope.former) {
-    scope.touches.isAborted = true;
-    scope.live?.abort(scope.touches);
+    scope.accesses.isAborted = true;
+    scope.live?.abort(scope.accesses);
   }
 }
 
 /** Throws when no change to the attribute could be committed any more. */
-export function assertChangeable({ isOver, held, touches }: SessionScope, attribute: string): void {
+export function assertChangeable({ isOver, held, accesses }: SessionScope, attribute: string): void {
   if (isOver || held?.deleted) {
-    touches.hasWritten = true;
+    accesses.hasWritten = true;
     throw new LimpetError('LIMPET_SESSION_GONE', { attribute });
   }
-  if (touches.isAborted) throw new LimpetError('LIMPET_SESSION_LOG_FULL');
+  if (accesses.isAborted) throw new LimpetError('LIMPET_SESSION_LOG_FULL');
 }

@@ -60,31 +60,31 @@ export class SharedAttributes {
     return live;
   }
 
-  join(touches: AccessTracker): void {
-    const at = this.#running.findIndex(({ request }) => request === touches.request);
-    if (at === -1) this.#running.push(touches);
-    else this.#running[at] = touches;
+  join(accesses: AccessTracker): void {
+    const at = this.#running.findIndex(({ request }) => request === accesses.request);
+    if (at === -1) this.#running.push(accesses);
+    else this.#running[at] = accesses;
   }
 
-  leave(touches: AccessTracker): void {
-    watchSize(this.#held, touches.sizeLimits);
+  leave(accesses: AccessTracker): void {
+    watchSize(this.#held, accesses.sizeLimits);
     warnOfCappedTimeout(this.#held);
     // It may have changed a shared object after its commit was refused.
-    if (touches.isAborted) this.abort(touches);
-    this.#running = this.#running.filter((other) => other !== touches);
+    if (accesses.isAborted) this.abort(accesses);
+    this.#running = this.#running.filter((other) => other !== accesses);
     if (this.#running.length === 0 && this.#held.live === this) this.#held.live = null;
   }
 
-  get(touches: AccessTracker, name: string): unknown {
-    const use = touches.note(name);
+  get(accesses: AccessTracker, name: string): unknown {
+    const use = accesses.note(name);
     const slot = this.#current(name);
     if (slot === undefined || !slot.isPresent) return undefined;
     if (isObject(slot.value)) use.isReferenced = true;
     return slot.value;
   }
 
-  has(touches: AccessTracker, name: string): boolean {
-    touches.note(name);
+  has(accesses: AccessTracker, name: string): boolean {
+    accesses.note(name);
     return this.#current(name)?.isPresent ?? false;
   }
 
@@ -92,9 +92,9 @@ export class SharedAttributes {
    * `mostBytes` is an upper bound of the value's encoded size. Throws LIMPET_SESSION_TOO_LARGE, and keeps the old value, if the value alone
    * exceeds the limit. Growth in place and the session's total size are checked at the commit.
    */
-  set(touches: AccessTracker, name: string, value: unknown, mostBytes: number): void {
-    assertAttributeFits(name, value, mostBytes, touches.sizeLimits);
-    const use = touches.noteWrite(name);
+  set(accesses: AccessTracker, name: string, value: unknown, mostBytes: number): void {
+    assertAttributeFits(name, value, mostBytes, accesses.sizeLimits);
+    const use = accesses.noteWrite(name);
     if (isObject(value)) use.isReferenced = true;
     const slot = this.#current(name);
     if (slot === undefined)
@@ -109,21 +109,21 @@ export class SharedAttributes {
     else assign(slot, value, true);
   }
 
-  delete(touches: AccessTracker, name: string): void {
+  delete(accesses: AccessTracker, name: string): void {
     const slot = this.#current(name);
     if (!slot?.isPresent) {
-      touches.note(name);
+      accesses.note(name);
       return;
     }
-    touches.noteWrite(name);
+    accesses.noteWrite(name);
     assign(slot, undefined, false);
   }
 
   /** Listing counts as a read of every attribute, including those with an uncommitted deletion. */
-  list(touches: AccessTracker): string[] {
+  list(accesses: AccessTracker): string[] {
     const names = this.#allNames();
-    for (const name of names) touches.note(name);
-    touches.isFresh = true;
+    for (const name of names) accesses.note(name);
+    accesses.isFresh = true;
     return names.filter((name) => this.#slots.get(name)?.isPresent ?? true);
   }
 
@@ -140,23 +140,23 @@ export class SharedAttributes {
    * Collects the attributes that this request has used and that differ from their committed values, whichever request changed them. Throws
    * LIMPET_SESSION_TOO_LARGE, so either all of the changes are saved or none.
    */
-  collect(touches: AccessTracker): CollectedChanges {
+  collect(accesses: AccessTracker): CollectedChanges {
     const set = new Map<string, Encoded>();
     const remove: string[] = [];
-    for (const name of touches.seen.keys()) this.#compare(name, set, remove);
+    for (const name of accesses.seen.keys()) this.#compare(name, set, remove);
     const schema = schemaAfterChange(this.#held);
     const isRaised = schema !== undefined && schema !== this.#held.attributes.get(schemaAttribute);
     if (isRaised && (set.size > 0 || remove.length > 0)) set.set(schemaAttribute, schema);
-    const wanted = touches.wantedLife();
+    const wanted = accesses.wantedLife();
     const life = idleTimeoutAfterChange(this.#held, wanted);
     if (life !== undefined && (wanted?.isOwn || set.size > 0 || remove.length > 0)) set.set(idleTimeoutAttribute, life);
-    return this.#collected(touches, { set, remove });
+    return this.#collected(accesses, { set, remove });
   }
 
   /** Collects every attribute, for the first commit under a new id. */
-  collectAll(touches: AccessTracker): CollectedChanges {
+  collectAll(accesses: AccessTracker): CollectedChanges {
     const set = new Map<string, Encoded>();
-    for (const name of this.list(touches)) {
+    for (const name of this.list(accesses)) {
       const slot = this.#slots.get(name);
       const committed = this.#held.attributes.get(name);
       if (slot === undefined && committed !== undefined) set.set(name, committed);
@@ -166,9 +166,9 @@ export class SharedAttributes {
     const schema = schemaAfterChange(this.#held);
     if (schema !== undefined) set.set(schemaAttribute, schema);
     const life =
-      idleTimeoutAfterChange(this.#held, touches.wantedLife()) ?? this.#held.attributes.get(idleTimeoutAttribute);
+      idleTimeoutAfterChange(this.#held, accesses.wantedLife()) ?? this.#held.attributes.get(idleTimeoutAttribute);
     if (life !== undefined) set.set(idleTimeoutAttribute, life);
-    return this.#collected(touches, { set, remove: [] });
+    return this.#collected(accesses, { set, remove: [] });
   }
 
   /** Marks the collected values as committed. */
@@ -212,8 +212,8 @@ export class SharedAttributes {
    * Throws LIMPET_NOT_COPYABLE, and drops the change, if an object that this request refers to can no longer be serialized. It does not
    * encode, so the commit may still refuse the few values that only V8 detects.
    */
-  assertCopyable(touches: AccessTracker): void {
-    for (const { name, isReferenced } of touches.seen.values()) {
+  assertCopyable(accesses: AccessTracker): void {
+    for (const { name, isReferenced } of accesses.seen.values()) {
       const slot = isReferenced ? this.#slots.get(name) : undefined;
       if (!slot?.isPresent) continue;
       try {
@@ -226,17 +226,17 @@ export class SharedAttributes {
   }
 
   /** Whether an attribute that this request has written or refers to differs from its committed value. */
-  hasUnpublished(touches: AccessTracker): boolean {
-    return touches.some((use) => mayHaveChanged(use) && this.#isUnpublished(use.name));
+  hasUnpublished(accesses: AccessTracker): boolean {
+    return accesses.some((use) => mayHaveChanged(use) && this.#isUnpublished(use.name));
   }
 
   /** Rolls back the attributes that no other request has used. Returns the names of those that may still hold a change. */
-  restore(touches: AccessTracker): readonly string[] {
+  restore(accesses: AccessTracker): readonly string[] {
     const left = new Set<string>();
-    for (const [name, use] of touches.seen) {
+    for (const [name, use] of accesses.seen) {
       if (use.isCarried) left.add(name);
       if (!mayHaveChanged(use)) continue;
-      if (this.#isUsedByAnother(touches, name)) {
+      if (this.#isUsedByAnother(accesses, name)) {
         if (this.#isUnpublished(name)) left.add(name);
         continue;
       }
@@ -251,9 +251,9 @@ export class SharedAttributes {
    * Rolls back a refused request's changes and stops tracking them. Attributes that another running request has used stay changed, because
    * that request must commit the values that it saw, or be refused too.
    */
-  withdraw(touches: AccessTracker): void {
-    this.restore(touches);
-    touches.seen.clear();
+  withdraw(accesses: AccessTracker): void {
+    this.restore(accesses);
+    accesses.seen.clear();
   }
 
   /**
@@ -262,11 +262,11 @@ export class SharedAttributes {
    */
   abort(first: AccessTracker): void {
     const aborted = new Set([first]);
-    for (const touches of aborted) {
-      touches.isAborted = true;
-      for (const [name, use] of touches.seen) {
+    for (const accesses of aborted) {
+      accesses.isAborted = true;
+      for (const [name, use] of accesses.seen) {
         if (!mayHaveChanged(use)) continue;
-        const others = this.#running.filter((other) => other !== touches && other.seen.has(name));
+        const others = this.#running.filter((other) => other !== accesses && other.seen.has(name));
         use.isWritten = false;
         if (others.length > 0 && !this.#differs(name)) continue;
         use.isReferenced = false;
@@ -372,22 +372,22 @@ export class SharedAttributes {
     return (slot.isDirty || isObject(slot.value)) && this.#changed(name, slot) !== null;
   }
 
-  #collected(touches: AccessTracker, change: Change): CollectedChanges {
-    assertSessionFits(this.#held, change, touches.sizeLimits);
-    return { change, carries: this.#unfinished(touches, change) };
+  #collected(accesses: AccessTracker, change: Change): CollectedChanges {
+    assertSessionFits(this.#held, change, accesses.sizeLimits);
+    return { change, carries: this.#unfinished(accesses, change) };
   }
 
-  #unfinished(touches: AccessTracker, { set, remove }: Change): CarriedRequest[] {
+  #unfinished(accesses: AccessTracker, { set, remove }: Change): CarriedRequest[] {
     const found: CarriedRequest[] = [];
     for (const other of this.#running) {
-      if (other.request === touches.request) continue;
+      if (other.request === accesses.request) continue;
       if ([...set.keys(), ...remove].some((name) => mayHaveChanged(other.seen.get(name))))
         found.push({ request: other.request, keyed: other.keyed });
     }
     return found;
   }
 
-  #isUsedByAnother(touches: AccessTracker, name: string): boolean {
-    return this.#running.some((other) => other !== touches && other.seen.has(name));
+  #isUsedByAnother(accesses: AccessTracker, name: string): boolean {
+    return this.#running.some((other) => other !== accesses && other.seen.has(name));
   }
 }

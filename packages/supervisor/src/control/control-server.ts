@@ -63,7 +63,7 @@ export class ControlServer {
 
   #greet(link: Link<ToSupervisor, FromSupervisor>): LinkHandlers<ToSupervisor> {
     const verifier = new Verifier(this.#proofKey);
-    let greeting: Hello | null = null;
+    let hello: Hello | null = null;
     let peer: ControlPeer | null = null;
     const timer = setTimeout(() => link.close(), helloMs);
     const admit = (hello: Hello, isProven: boolean): void => {
@@ -85,14 +85,14 @@ export class ControlServer {
     return {
       message: (message) => {
         if (message.kind === 'hello') {
-          if (greeting !== null) return link.close();
-          greeting = message;
+          if (hello !== null) return link.close();
+          hello = message;
           if (message.nonce === null) admit(message, false);
           else link.send({ kind: 'challenge', ...verifier.challenge(message, message.nonce) });
-        } else if (greeting === null) link.close();
+        } else if (hello === null) link.close();
         else if (message.kind === 'proof') {
-          if (verifier.accepts(message.proof)) return admit(greeting, true);
-          this.#hooks?.refused(greeting);
+          if (verifier.accepts(message.proof)) return admit(hello, true);
+          this.#hooks?.refused(hello);
           link.close();
         } else if (peer !== null) this.#hooks?.message(peer, message);
         // Messages before the proof are dropped. The peer repeats the important ones after its welcome.

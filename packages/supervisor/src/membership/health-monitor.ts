@@ -96,20 +96,23 @@ export class HealthMonitor {
     const { node, incarnation } = effect;
     switch (effect.kind) {
       case 'suspect':
-        this.#say(effect, `${node} is suspect, it gets no new sessions: ${silence(effect.clock, effect.silentMs)}`);
+        this.#report(effect, `${node} is suspect, it gets no new sessions: ${silence(effect.clock, effect.silentMs)}`);
         return;
       case 'cleared':
-        this.#say(effect, `${node} is healthy again`);
+        this.#report(effect, `${node} is healthy again`);
         return;
       case 'spared':
-        this.#say(effect, `${node} is not killed, ${guards[effect.guard]}: ${silence(effect.clock, effect.silentMs)}`);
+        this.#report(
+          effect,
+          `${node} is not killed, ${guards[effect.guard]}: ${silence(effect.clock, effect.silentMs)}`,
+        );
         return;
       case 'kill': {
         const found = this.#parts.workers.lifeOf(node, incarnation);
         if (found === null) return;
         const why = silence(effect.clock, effect.silentMs);
         found.life.hung = { clock: effect.clock, why };
-        this.#say(effect, `${node} is killed for hanging: ${why}`);
+        this.#report(effect, `${node} is killed for hanging: ${why}`);
         found.life.running.kill('SIGKILL');
         return;
       }
@@ -118,7 +121,7 @@ export class HealthMonitor {
     }
   }
 
-  #say(effect: HealthEffect, message: string): void {
+  #report(effect: HealthEffect, message: string): void {
     const { kind: change, node, incarnation } = effect;
     const clock = effect.kind === 'cleared' ? null : effect.clock;
     const silentMs = effect.kind === 'cleared' ? null : Math.round(effect.silentMs);

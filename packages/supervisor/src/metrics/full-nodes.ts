@@ -15,14 +15,14 @@ interface Refusals {
 /** Detects nodes that refuse new sessions with a 503 because they are full. Warns once, not for each node and request. */
 export class FullNodes {
   readonly #options: Pick<ClusterOptions, 'sessionLimits' | 'store'>;
-  readonly #tell: (message: string) => void;
+  readonly #report: (message: string) => void;
   readonly #nodes = new Map<string, Refusals>();
-  #toldAtMs = Number.NEGATIVE_INFINITY;
+  #reportedAtMs = Number.NEGATIVE_INFINITY;
 
   /** `options` is read on each use, because a reload changes it. */
-  constructor(options: Pick<ClusterOptions, 'sessionLimits' | 'store'>, tell: (message: string) => void) {
+  constructor(options: Pick<ClusterOptions, 'sessionLimits' | 'store'>, report: (message: string) => void) {
     this.#options = options;
-    this.#tell = tell;
+    this.#report = report;
   }
 
   note(node: string, incarnation: number, { work, primary }: WorkerStats, nowMs: number): void {
@@ -32,9 +32,9 @@ export class FullNodes {
     if (count <= known) return;
     const why = `it has refused new sessions: ${this.#whyFull(primary)}`;
     this.#nodes.set(node, { incarnation, count, atMs: nowMs, why });
-    const isNews = nowMs - this.#toldAtMs >= quietMs;
-    this.#toldAtMs = nowMs;
-    if (isNews) this.#tell(`${node} is full, new users get 503; ${why}`);
+    const isNews = nowMs - this.#reportedAtMs >= quietMs;
+    this.#reportedAtMs = nowMs;
+    if (isNews) this.#report(`${node} is full, new users get 503; ${why}`);
   }
 
   /** Null: it has room, as far as is known. */

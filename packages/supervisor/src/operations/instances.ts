@@ -29,7 +29,7 @@ interface InstancesParts {
 /** Tells each node its number, before its app's code runs and whenever it changes. */
 export class Instances {
   readonly #parts: InstancesParts;
-  readonly #told = new WeakMap<WorkerProcess, number>();
+  readonly #reported = new WeakMap<WorkerProcess, number>();
   readonly close: () => void;
 
   constructor(parts: InstancesParts) {
@@ -50,12 +50,12 @@ export class Instances {
     );
     const changed = workers.slots.flatMap(({ id, life }) => {
       const number = order.indexOf(id);
-      if (life === null || number < 0 || !life.isConnected || this.#told.get(life) === number) return [];
+      if (life === null || number < 0 || !life.isConnected || this.#reported.get(life) === number) return [];
       return [{ id, life, number }];
     });
     // The node that loses the 0 is told before the node that gets it.
     for (const { id, life, number } of changed.sort((one, other) => other.number - one.number)) {
-      this.#told.set(life, number);
+      this.#reported.set(life, number);
       control.tellApp(id, life.incarnation, { kind: 'instance', number });
     }
   }

@@ -92,7 +92,7 @@ export class Operations {
     this.#parts.desiredState.change({ drained: [...this.#desiredState.drained, slot.id], restarts });
     if (this.#restarting === slot.id) this.#restarting = null;
     this.#dismiss(slot);
-    this.#say(slot.id, 'drain', `${slot.id} is being drained`);
+    this.#report(slot.id, 'drain', `${slot.id} is being drained`);
     this.advance();
   }
 
@@ -101,7 +101,7 @@ export class Operations {
     if (this.modeOf(slot.id) === 'ready') return;
     this.#parts.desiredState.change({ drained: this.#desiredState.drained.filter((node) => node !== slot.id) });
     this.#parts.loop.step({ kind: 'undrain', node: slot.id });
-    this.#say(slot.id, 'undrain', `${slot.id} is back in service`);
+    this.#report(slot.id, 'undrain', `${slot.id} is back in service`);
     this.#parts.workers.revive(slot);
   }
 
@@ -137,7 +137,7 @@ export class Operations {
     const ending = this.#parts.workers.slots.filter(({ version }) => version.name !== main.name).map(({ id }) => id);
     const fresh = freeNodes([...all, ...ending], Math.max(0, count - main.nodes.length));
     this.arrange([{ ...main, nodes: [...main.nodes.slice(0, count), ...fresh] }, ...others]);
-    this.#say(null, 'scale', `scaling from ${main.nodes.length} to ${count} nodes`);
+    this.#report(null, 'scale', `scaling from ${main.nodes.length} to ${count} nodes`);
   }
 
   /**
@@ -176,7 +176,7 @@ export class Operations {
     life.running.kill(paused ? 'SIGSTOP' : 'SIGCONT');
     if (life.paused === paused) return;
     life.paused = paused;
-    this.#say(id, paused ? 'pause' : 'resume', paused ? `${id} is paused (SIGSTOP)` : `${id} is resumed (SIGCONT)`);
+    this.#report(id, paused ? 'pause' : 'resume', paused ? `${id} is paused (SIGSTOP)` : `${id} is resumed (SIGCONT)`);
   }
 
   /** Throws if the cluster runs no app. */
@@ -243,7 +243,7 @@ export class Operations {
   drained(node: NodeId, incarnation: number): void {
     const found = this.#parts.workers.lifeOf(node, incarnation);
     if (found === null || found.life.leaving) return;
-    this.#say(node, 'drained', `${node} has handed its sessions over`);
+    this.#report(node, 'drained', `${node} has handed its sessions over`);
     void this.#end(found.slot, found.life, this.#parts.times.drainMs);
   }
 
@@ -273,7 +273,7 @@ export class Operations {
       this.#parts.loop.step({ kind: 'undrain', node: slot.id });
     }
     if (!this.#isAsked(slot.id)) this.#parts.workers.remove(slot);
-    if (!this.wants(slot.id)) this.#say(slot.id, 'down', `${slot.id} is down, as requested`);
+    if (!this.wants(slot.id)) this.#report(slot.id, 'down', `${slot.id} is down, as requested`);
     this.advance();
   }
 
@@ -299,7 +299,7 @@ export class Operations {
       const isBack = view?.ring.includes(node) === true && view.members[node]?.incarnation === slot.incarnation;
       if (!isBack || !settled) return;
       this.#dropRestart(node);
-      this.#say(node, 'restarted', `${node} was restarted (incarnation ${slot.incarnation})`);
+      this.#report(node, 'restarted', `${node} was restarted (incarnation ${slot.incarnation})`);
     }
   }
 
@@ -309,7 +309,11 @@ export class Operations {
     });
   }
 
-  #say(node: NodeId | null, change: (ClusterEvent & { readonly kind: 'operation' })['change'], message: string): void {
+  #report(
+    node: NodeId | null,
+    change: (ClusterEvent & { readonly kind: 'operation' })['change'],
+    message: string,
+  ): void {
     this.#parts.emit({ kind: 'operation', node, change, message });
   }
 }

@@ -45,7 +45,7 @@ export interface VersionsParts {
   readonly options: Pick<ClusterOptions, 'absoluteMs' | 'versionHeader' | 'versionCookie'>;
   readonly emit: (event: ClusterEvent) => void;
   /** Called when the assignment of new users to versions has changed. */
-  readonly told: () => void;
+  readonly onChange: () => void;
 }
 
 /** A version that was rolled back, and why. */
@@ -110,8 +110,8 @@ export class Versions {
   start(fresh: NewVersion, share: number, errorsMax: number | null): AppVersion {
     const version = this.#plan(fresh, share, errorsMax);
     this.#parts.operations.arrange([...this.all, version], { lastArm: version.arm });
-    this.#say(`${version.name} starts on ${version.nodes.join(' ')} and gets ${share} % of the new users`);
-    this.#parts.told();
+    this.#report(`${version.name} starts on ${version.nodes.join(' ')} and gets ${share} % of the new users`);
+    this.#parts.onChange();
     return version;
   }
 
@@ -122,7 +122,7 @@ export class Versions {
     const [{ name: from }] = this.all;
     this.#parts.operations.arrange([...this.all, version], { lastArm: version.arm });
     this.#begin({ from, to: version.name, overMs, sinceMs: null, part: 0 });
-    this.#say(`${version.name} starts on ${version.nodes.join(' ')} and will replace ${from}`);
+    this.#report(`${version.name} starts on ${version.nodes.join(' ')} and will replace ${from}`);
     return version;
   }
 
@@ -131,7 +131,7 @@ export class Versions {
     const version = this.#find(name);
     this.#checkShare(share, name);
     this.#change({ ...version, share });
-    this.#say(`${name} gets ${share} % of the new users`);
+    this.#report(`${name} gets ${share} % of the new users`);
   }
 
   /** Sends all users of a version back to the main one; then its nodes end. */
@@ -250,7 +250,7 @@ export class Versions {
     const [main, ...others] = this.all;
     const put = (one: AppVersion) => (one.name === version.name ? version : one);
     this.#parts.desiredState.change({ versions: [put(main), ...others.map(put)] });
-    this.#parts.told();
+    this.#parts.onChange();
   }
 
   #recall(version: AppVersion, why: Reason): void {
@@ -262,7 +262,7 @@ export class Versions {
     this.#begin({ from: version.name, to: this.all[0].name, overMs: 0, sinceMs: null, part: 0 });
     const messageOf = (words: string) =>
       `${version.name} is rolled back, ${words}: its users go to ${this.all[0].name}`;
-    this.#say(messageOf(why.text), messageOf(why.open));
+    this.#report(messageOf(why.text), messageOf(why.open));
   }
 
   #begin(rollout: Rollout): void {
@@ -356,14 +356,14 @@ export class Versions {
     if (from !== this.all[0]) return;
     const others = this.all.filter((one) => one !== from && one !== to);
     this.#parts.desiredState.change({ versions: [{ ...to, share: 0 }, from, ...others] });
-    this.#parts.told();
+    this.#parts.onChange();
   }
 
   #leave(from: AppVersion): void {
     const [main, ...others] = this.all;
     const emptied = (one: AppVersion): AppVersion => (one.name === from.name ? { ...one, nodes: [] } : one);
     this.#parts.operations.arrange([emptied(main), ...others.map(emptied)]);
-    this.#say(`all users of ${from.name} have moved: its nodes are stopping`);
+    this.#report(`all users of ${from.name} have moved: its nodes are stopping`);
   }
 
   #end(from: string, to: string): void {
@@ -372,11 +372,11 @@ export class Versions {
     this.#parts.desiredState.change({ versions: [main, ...others], rollout: null });
     this.#parts.totals.forget(from);
     this.#settle();
-    this.#parts.told();
-    this.#say(`${from} is removed, and ${to} serves its users`);
+    this.#parts.onChange();
+    this.#report(`${from} is removed, and ${to} serves its users`);
   }
 
-  #say(message: string, openMessage: string = message): void {
+  #report(message: string, openMessage: string = message): void {
     const open = openMessage === message ? {} : { openMessage };
     this.#parts.emit({ kind: 'operation', node: null, change: 'version', message, ...open });
   }

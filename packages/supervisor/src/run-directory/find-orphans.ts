@@ -28,15 +28,15 @@ export function findOrphans(run: RunDirectory): OrphanedCluster {
   const starts = new Map(table.starts);
   for (const { name, incarnation } of found) starts.set(name, Math.max(starts.get(name) ?? 0, incarnation));
   const living = [...table.living, ...found];
-  const [told] = living.flatMap(({ pid }) => identityOf(pid) ?? []);
+  const [reported] = living.flatMap(({ pid }) => identityOf(pid) ?? []);
   return {
     living,
     starts,
     // Without a living process a new cluster begins, and its nodes have no restarts.
     retired: living.length === 0 ? starts : new Map(table.retired),
-    sockets: folder ?? told?.sockets ?? null,
-    sessionLog: told?.sessionLog ?? null,
-    release: told?.release,
+    sockets: folder ?? reported?.sockets ?? null,
+    sessionLog: reported?.sessionLog ?? null,
+    release: reported?.release,
   };
 }
 
@@ -49,10 +49,10 @@ function scanProcesses(sockets: readonly string[]): readonly ProcessEntry[] {
   const found: ProcessEntry[] = [];
   for (const name of pidsOfAll()) {
     const pid = Number(name);
-    const told = identityOf(pid);
-    if (told === null || !sockets.includes(told.sockets)) continue;
+    const reported = identityOf(pid);
+    if (reported === null || !sockets.includes(reported.sockets)) continue;
     const stat = parseProcStat(read(`/proc/${pid}/stat`));
-    if (stat !== null && !isDead(stat)) found.push({ ...told.entry, pid, startTime: stat.startTime });
+    if (stat !== null && !isDead(stat)) found.push({ ...reported.entry, pid, startTime: stat.startTime });
   }
   return found;
 }
@@ -77,7 +77,7 @@ export function identityOf(pid: number): RunVariable | null {
     .find((text) => text.startsWith(`${runVariableName}=`));
   if (variable === undefined) return null;
   try {
-    const told: unknown = JSON.parse(variable.slice(runVariableName.length + 1));
+    const reported: unknown = JSON.parse(variable.slice(runVariableName.length + 1));
     const {
       role,
       name,
@@ -85,7 +85,7 @@ export function identityOf(pid: number): RunVariable | null {
       sockets,
       sessionLog: log,
       release,
-    } = Object(told) as { readonly [key: string]: unknown };
+    } = Object(reported) as { readonly [key: string]: unknown };
     const isRole = role === 'worker' || role === 'balancer' || role === 'holder';
     if (!isRole || typeof name !== 'string' || typeof incarnation !== 'number') return null;
     const sessionLog = typeof log === 'string' ? log : null;

@@ -11,7 +11,7 @@ export class LineReader {
   readonly #buffer = Buffer.allocUnsafe(16 * 1024);
   #decoder = new StringDecoder('utf8');
   /** The unfinished line, up to `lineCharactersMax`. */
-  #pieces: string[] = [];
+  #chunks: string[] = [];
   /** Length of the unfinished line before truncation. */
   #characters = 0;
   /** Offset of the next byte to read. */
@@ -57,14 +57,14 @@ export class LineReader {
 
   #add(text: string): void {
     const room = lineCharactersMax - this.#characters;
-    if (text !== '' && room > 0) this.#pieces.push(text.slice(0, room));
+    if (text !== '' && room > 0) this.#chunks.push(text.slice(0, room));
     this.#characters += text.length;
   }
 
   #end(): void {
     const characters = this.#characters;
-    const line = this.#pieces.join('');
-    this.#pieces = [];
+    const line = this.#chunks.join('');
+    this.#chunks = [];
     this.#characters = 0;
     if (characters > lineCharactersMax) this.#onLine(markCut(line, characters));
     else this.#onLine(line.endsWith('\r') ? line.slice(0, -1) : line);

@@ -5,7 +5,7 @@ import { readOutputTimes } from './output-times.ts';
 import { findRunDirectory, runDirectoryAt } from './run-directory.ts';
 
 /** The last lines of a file are looked for from its end, in pieces of this size. */
-const pieceBytes = 1024 * 1024;
+const chunkBytes = 1024 * 1024;
 const lineEnd = 0x0a;
 
 /** The names of the logs in a run directory: `n1`, `b1`, `access`, … Throws LIMPET_OTHER_USER if this user may not read it. */
@@ -67,12 +67,12 @@ export class OutputLogReader {
 function startOfLast(fd: number, lines: number): number {
   const { size } = fstatSync(fd);
   if (lines === 0) return size;
-  const piece = Buffer.alloc(Math.min(size, pieceBytes));
+  const chunk = Buffer.alloc(Math.min(size, chunkBytes));
   let left = lines;
   // The last character ends the last line.
-  for (let end = size - 1; end > 0; end -= piece.length) {
-    const start = Math.max(0, end - piece.length);
-    const read = piece.subarray(0, readSync(fd, piece, 0, end - start, start));
+  for (let end = size - 1; end > 0; end -= chunk.length) {
+    const start = Math.max(0, end - chunk.length);
+    const read = chunk.subarray(0, readSync(fd, chunk, 0, end - start, start));
     for (let at = read.lastIndexOf(lineEnd); at >= 0; at = at === 0 ? -1 : read.lastIndexOf(lineEnd, at - 1)) {
       left -= 1;
       if (left === 0) return start + at + 1;

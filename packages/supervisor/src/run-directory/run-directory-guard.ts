@@ -87,7 +87,7 @@ export class RunDirectoryGuard {
   }
 
   #failed(why: string): void {
-    if (why !== this.#failure) this.#tell(`cannot be recreated: ${why}`);
+    if (why !== this.#failure) this.#report(`cannot be recreated: ${why}`);
     this.#failure = why;
   }
 
@@ -124,7 +124,7 @@ export class RunDirectoryGuard {
       const text = this.#copies.get(path)?.text;
       if (text !== undefined && !existsSync(path)) replaceFile(path, text, false);
     }
-    this.#tell('was deleted, wholly or in part, and has been recreated');
+    this.#report('was deleted, wholly or in part, and has been recreated');
   }
 
   /** Rejects if another cluster has been started in the new folder. */
@@ -139,7 +139,7 @@ export class RunDirectoryGuard {
     this.#folder = folder;
   }
 
-  #tell(what: string): void {
+  #report(what: string): void {
     this.#environment.warn(`the run directory ${this.#environment.run.path} ${what}`);
   }
 }

@@ -15,15 +15,15 @@ export class PinExchange {
 
   /** Sends all pins to a balancer that has just connected. */
   greet(balancer: ControlPeer): void {
-    tell(balancer, this.#table.all(Date.now()));
+    report(balancer, this.#table.all(Date.now()));
   }
 
   take(from: ControlPeer, pins: readonly Pin[]): void {
     const news = this.#table.learn(pins, Date.now());
-    for (const balancer of this.#control.of('balancer')) if (balancer !== from) tell(balancer, news);
+    for (const balancer of this.#control.of('balancer')) if (balancer !== from) report(balancer, news);
   }
 }
 
-function tell(balancer: ControlPeer, pins: readonly Pin[]): void {
+function report(balancer: ControlPeer, pins: readonly Pin[]): void {
   for (const batch of packPins(pins)) balancer.send({ kind: 'pins', pins: batch });
 }

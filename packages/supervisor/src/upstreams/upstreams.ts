@@ -54,7 +54,7 @@ export class Upstreams {
   #timer: NodeJS.Timeout | null = null;
   #followedAtMs = performance.now();
   #tickedAtMs = performance.now();
-  #told = '';
+  #reported = '';
 
   constructor(parts: UpstreamsParts) {
     this.#parts = parts;
@@ -117,7 +117,7 @@ export class Upstreams {
     if (this.isNone || !this.#isKnown) return;
     const balancers = this.#parts.control.of('balancer');
     const states = this.#states();
-    this.#told = JSON.stringify(states);
+    this.#reported = JSON.stringify(states);
     const shares = this.#all.map(({ requestsMax }) => requestsMax && splitRequestLimit(requestsMax, balancers.length));
     for (const [index, balancer] of balancers.entries()) {
       const placesAt = (at: number): number | null => (shares[at] ? (shares[at][index] ?? null) : null);
@@ -131,7 +131,7 @@ export class Upstreams {
       upstream?.ledger.take(balancer, report);
       upstream?.watch.step({ kind: 'observed', upstream: report.name, seen: report });
     }
-    this.#tellNews();
+    this.#reportNews();
   }
 
   ended(balancer: string): void {
@@ -164,7 +164,7 @@ export class Upstreams {
     if (weight === 0) this.#checkOthers(upstream, [upstream.name]);
     this.#weights.set(upstream.pool, upstream.name, weight);
     this.follow();
-    this.#tellNews();
+    this.#reportNews();
   }
 
   /** Cancels the drain. Throws as `drain` does, but never for being the last. */
@@ -194,7 +194,7 @@ export class Upstreams {
     }
     const message = `${place} is taken back: its users go to others, nobody is sent to ${names.join(' ')}`;
     this.#parts.emit({ kind: 'operation', node: null, change: 'version', message });
-    this.#tellNews();
+    this.#reportNews();
     return names;
   }
 
@@ -235,7 +235,7 @@ export class Upstreams {
   #operate(upstream: Upstream, change: 'drain' | 'undrain' | 'drained', message: string): void {
     this.#want(upstream);
     this.#parts.emit({ kind: 'operation', node: upstream.name, change, message });
-    this.#tellNews();
+    this.#reportNews();
   }
 
   #want(upstream: Upstream): void {
@@ -254,7 +254,7 @@ export class Upstreams {
     this.#tickedAtMs = nowMs;
     for (const watch of this.#watches) watch.tick(lagMs);
     for (const upstream of this.#all) this.#followDrain(upstream);
-    this.#tellNews();
+    this.#reportNews();
   }
 
   /** A drain ends when its last user has left, or at its deadline. */
@@ -291,8 +291,8 @@ export class Upstreams {
       });
   }
 
-  #tellNews(): void {
-    if (JSON.stringify(this.#states()) !== this.#told) this.tell();
+  #reportNews(): void {
+    if (JSON.stringify(this.#states()) !== this.#reported) this.tell();
   }
 }
 

@@ -144,8 +144,8 @@ export class PublicPort {
 
   /** Null if the pid does not belong to the requested process, or that has ended. */
   #adopt({ name, role, incarnation }: LaunchSpec, pid: number): AdoptedProcess | null {
-    const told = identityOf(pid)?.entry;
-    if (told?.name !== name || told.incarnation !== incarnation || told.role !== role) return null;
+    const reported = identityOf(pid)?.entry;
+    if (reported?.name !== name || reported.incarnation !== incarnation || reported.role !== role) return null;
     return adoptProcess(
       { name, role, incarnation, pid, startTime: null },
       this.#environment.watch,

@@ -2,27 +2,27 @@ import { describe, expect, test } from 'vitest';
 import { type HandshakeTranscript, isProof, Prover, peerNameOf, prove, randomNonce, Verifier } from './proof.ts';
 
 const key = new Uint8Array(16).fill(7);
-const greeting: HandshakeTranscript = { who: 'app n1.1', nonce: randomNonce(), challenge: randomNonce() };
+const transcript: HandshakeTranscript = { who: 'app n1.1', nonce: randomNonce(), challenge: randomNonce() };
 
 describe('proof of the cluster key', () => {
   test('the same key and greeting: accepted', () => {
-    expect(isProof(key, 'process', greeting, prove(key, 'process', greeting))).toBe(true);
-    expect(isProof(key, 'supervisor', greeting, prove(key, 'supervisor', greeting))).toBe(true);
+    expect(isProof(key, 'process', transcript, prove(key, 'process', transcript))).toBe(true);
+    expect(isProof(key, 'supervisor', transcript, prove(key, 'supervisor', transcript))).toBe(true);
   });
 
   test("another key, the other end's proof, another name, a proof of an earlier greeting: refused", () => {
     const other = new Uint8Array(16).fill(8);
-    expect(isProof(key, 'process', greeting, prove(other, 'process', greeting))).toBe(false);
-    expect(isProof(key, 'process', greeting, prove(key, 'supervisor', greeting))).toBe(false);
-    expect(isProof(key, 'process', greeting, prove(key, 'process', { ...greeting, who: 'app n1.2' }))).toBe(false);
-    expect(isProof(key, 'process', greeting, prove(key, 'process', { ...greeting, challenge: randomNonce() }))).toBe(
-      false,
-    );
+    expect(isProof(key, 'process', transcript, prove(other, 'process', transcript))).toBe(false);
+    expect(isProof(key, 'process', transcript, prove(key, 'supervisor', transcript))).toBe(false);
+    expect(isProof(key, 'process', transcript, prove(key, 'process', { ...transcript, who: 'app n1.2' }))).toBe(false);
+    expect(
+      isProof(key, 'process', transcript, prove(key, 'process', { ...transcript, challenge: randomNonce() })),
+    ).toBe(false);
   });
 
   test('something that is no proof at all: refused', () => {
-    expect(isProof(key, 'process', greeting, new Uint8Array(0))).toBe(false);
-    expect(isProof(key, 'process', greeting, undefined as unknown as Uint8Array)).toBe(false);
+    expect(isProof(key, 'process', transcript, new Uint8Array(0))).toBe(false);
+    expect(isProof(key, 'process', transcript, undefined as unknown as Uint8Array)).toBe(false);
   });
 });
 

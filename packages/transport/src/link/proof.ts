@@ -28,8 +28,8 @@ export function prove(key: Uint8Array, end: ProvingEnd, { who, nonce, challenge 
 }
 
 /** Compares in constant time. */
-export function isProof(key: Uint8Array, end: ProvingEnd, greeting: HandshakeTranscript, proof: Uint8Array): boolean {
-  const expected = prove(key, end, greeting);
+export function isProof(key: Uint8Array, end: ProvingEnd, transcript: HandshakeTranscript, proof: Uint8Array): boolean {
+  const expected = prove(key, end, transcript);
   return proof instanceof Uint8Array && proof.length === expected.length && timingSafeEqual(proof, expected);
 }
 
@@ -72,9 +72,9 @@ export class Prover {
     const key = this.#key();
     const nonce = this.#nonce;
     if (key === null || nonce === null) return null;
-    const greeting: HandshakeTranscript = { who: this.#who, nonce, challenge: challenge.nonce };
-    this.#isProven = isProof(key, 'supervisor', greeting, challenge.proof);
-    return this.#isProven ? prove(key, 'process', greeting) : null;
+    const transcript: HandshakeTranscript = { who: this.#who, nonce, challenge: challenge.nonce };
+    this.#isProven = isProof(key, 'supervisor', transcript, challenge.proof);
+    return this.#isProven ? prove(key, 'process', transcript) : null;
   }
 }
 
@@ -88,21 +88,21 @@ export const peerNameOf = (from: {
 /** The supervisor's side of one handshake. */
 export class Verifier {
   readonly #key: Uint8Array;
-  #greeting: HandshakeTranscript | null = null;
+  #transcript: HandshakeTranscript | null = null;
 
   constructor(key: Uint8Array) {
     this.#key = key;
   }
 
   challenge(from: Parameters<typeof peerNameOf>[0], nonce: Uint8Array): Challenge {
-    this.#greeting = { who: peerNameOf(from), nonce, challenge: randomNonce() };
-    return { nonce: this.#greeting.challenge, proof: prove(this.#key, 'supervisor', this.#greeting) };
+    this.#transcript = { who: peerNameOf(from), nonce, challenge: randomNonce() };
+    return { nonce: this.#transcript.challenge, proof: prove(this.#key, 'supervisor', this.#transcript) };
   }
 
   /** Each challenge allows only one try. */
   accepts(proof: Uint8Array | null): boolean {
-    const greeting = this.#greeting;
-    this.#greeting = null;
-    return greeting !== null && proof !== null && isProof(this.#key, 'process', greeting, proof);
+    const transcript = this.#transcript;
+    this.#transcript = null;
+    return transcript !== null && proof !== null && isProof(this.#key, 'process', transcript, proof);
   }
 }

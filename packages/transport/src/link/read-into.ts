@@ -19,18 +19,18 @@ export const readInto = (take: (bytes: Buffer) => void): OnReadOpts => ({
 });
 
 /** Like `readInto`, but `take` may keep the chunks. */
-export function readPieces(take: (piece: Buffer) => void): OnReadOpts {
+export function readChunks(take: (chunk: Buffer) => void): OnReadOpts {
   let into = received;
   return {
     buffer: () => into,
     callback(bytes) {
-      const piece = into.subarray(0, bytes);
-      if (bytes <= copiedBytes) take(Buffer.from(piece));
+      const chunk = into.subarray(0, bytes);
+      if (bytes <= copiedBytes) take(Buffer.from(chunk));
       else {
         // More large chunks are likely, so the next read gets its own buffer. The shared buffer must never be handed over.
         const isShared = into === received;
         into = Buffer.allocUnsafeSlow(readBytes);
-        take(isShared ? Buffer.from(piece) : piece);
+        take(isShared ? Buffer.from(chunk) : chunk);
       }
       return true;
     },

@@ -17,7 +17,7 @@ export interface ReceivedNote {
 export interface FollowResult {
   /** Every log that existed at the start of the pass has been read to its end. */
   readonly isAtEnd: boolean;
-  readonly news: readonly ReceivedNote[];
+  readonly received: readonly ReceivedNote[];
   /** By name, of the logs that were read to their ends. */
   readonly states: ReadonlyMap<string, LogState>;
 }
@@ -84,7 +84,7 @@ export class LogSet {
 
   /** Reads about `bytesMax` of each log. `learn` is given all records but notes. */
   follow(bytesMax: number, isQuick: boolean, learn: RecordHandler): FollowResult {
-    const followed = { isAtEnd: true, news: [] as ReceivedNote[], states: new Map<string, LogState>() };
+    const followed = { isAtEnd: true, received: [] as ReceivedNote[], states: new Map<string, LogState>() };
     const attempt = (act: () => boolean): void => {
       try {
         if (act()) return;
@@ -99,7 +99,7 @@ export class LogSet {
       if (reader === null) continue;
       const each = (record: Buffer, segment: number, offset: number): void => {
         if (kindOf(record) !== recordKinds.note) learn(log, record, segment, offset);
-        else if (!isRetiredLog(name)) this.#readNote(name, record, followed.news);
+        else if (!isRetiredLog(name)) this.#readNote(name, record, followed.received);
       };
       attempt(() => {
         const state = isQuick || isRetiredLog(name) ? null : readState(this.#files, segments.folder);
@@ -127,9 +127,9 @@ export class LogSet {
     for (const { segments } of this.#logs.values()) segments.closeBelow(Number.POSITIVE_INFINITY);
   }
 
-  #readNote(log: string, record: Buffer, news: ReceivedNote[]): void {
+  #readNote(log: string, record: Buffer, received: ReceivedNote[]): void {
     try {
-      news.push({ log, note: readNote(new ByteReader(record, recordHeadBytes)) });
+      received.push({ log, note: readNote(new ByteReader(record, recordHeadBytes)) });
     } catch {
       this.#damaged += 1;
     }

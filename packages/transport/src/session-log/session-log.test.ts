@@ -49,9 +49,9 @@ describe('session log: what a member has written', () => {
       ...notes.map((note) => ({ kind: 'note', note }) as const),
       { kind: 'touches', sessions: [[id, 9_000]] },
     ]);
-    const { news, isAtEnd } = reader.log.follow(1024 ** 2);
+    const { received, isAtEnd } = reader.log.follow(1024 ** 2);
     expect(isAtEnd).toBe(true);
-    expect(news).toEqual(notes.map((note) => ({ log: 'n1.1', note })));
+    expect(received).toEqual(notes.map((note) => ({ log: 'n1.1', note })));
     expect(reader.log.load(id)?.touchedAt).toBe(9_000);
   });
 

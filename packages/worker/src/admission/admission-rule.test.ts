@@ -20,7 +20,7 @@ const view = (change: Partial<View> = {}): View => ({
   hashVersion: 1,
   ...change,
 });
-const ask = (change: { node?: NodeId; incarnation?: number; view?: View | null; asked?: number; session?: null }) =>
+const commit = (change: { node?: NodeId; incarnation?: number; view?: View | null; asked?: number; session?: null }) =>
   decideAdmission({
     node: change.node ?? n1,
     incarnation: change.incarnation ?? 2,
@@ -45,5 +45,5 @@ test.each([
     { kind: 'elsewhere', why: 'not-in-ring' },
   ],
 ] as const)('admission rule: %s: %o', (_name, change, expected) => {
-  expect(ask(change)).toEqual(expected);
+  expect(commit(change)).toEqual(expected);
 });

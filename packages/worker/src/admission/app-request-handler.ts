@@ -134,7 +134,7 @@ export class AppRequestHandler implements ServerInterceptor {
       lines: () =>
         internalLines(head.request, views.current) + (hasSessions?.() === false ? noSessionsLine : '') + lastLine(),
       cookieLine: lastLine,
-      pieceWaitMs: waitMs,
+      chunkWaitMs: waitMs,
       upgrade: res === null ? this.#followUpgrade(socket, leave) : undefined,
     };
     (req as RequestWithContext)[met] = context;
@@ -190,13 +190,13 @@ export class AppRequestHandler implements ServerInterceptor {
 /** The time limit for the response to an upgrade, a little longer than the balancer's. */
 const upgradeResponseMs = 12_000;
 
-let hasToldShort = false;
+let hasReportedShort = false;
 
 /** Closing the connection is the only way to tell the balancer that the rest of the body will not come. */
 function endShort(request: RequestId, missing: number, socket: Socket): void {
   socket.destroySoon();
-  if (hasToldShort) return;
-  hasToldShort = true;
+  if (hasReportedShort) return;
+  hasReportedShort = true;
   process.emitWarning(
     `request ${request}: the app has ended its response ${missing} bytes before its Content-Length: the connection is closed, and the client gets an error. Further cases are not reported`,
   );

@@ -48,19 +48,19 @@ afterEach(() => {
 });
 
 /** A server with a gate on every connection, as admission puts it there. */
-async function serve(app: App, participant: Participant | null, pieceWaitMs = 5_000): Promise<number> {
+async function serve(app: App, participant: Participant | null, chunkWaitMs = 5_000): Promise<number> {
   const http = createServer((req, res) => {
     const context: WorkerRequestContext = {
       request: id as NonNullable<typeof id>,
       session: null,
       keyed: null,
-      waitLeftMs: pieceWaitMs,
+      waitLeftMs: chunkWaitMs,
       participant,
       isOver: false,
       refuse: (refusal) => gates.get(req.socket)?.refuse(exchange, refusal),
     };
     const lines = () => `limpet-request: ${id}\r\nlimpet-view: 1.7\r\n`;
-    const exchange: GatedExchange = { context, response: res, lines, pieceWaitMs };
+    const exchange: GatedExchange = { context, response: res, lines, chunkWaitMs };
     gates.get(req.socket)?.begin(exchange);
     res.once('finish', () => {
       participant?.delivered();
@@ -181,10 +181,10 @@ describe('gate: every kind of response is held and comes complete', () => {
     expect(missing).toEqual([0]);
   });
 
-  function writes(pieces: readonly string[], pauseMs = 0): App {
+  function writes(chunks: readonly string[], pauseMs = 0): App {
     return async (_, res) => {
-      for (const piece of pieces) {
-        if (piece === pieces.at(-1)) {
+      for (const piece of chunks) {
+        if (piece === chunks.at(-1)) {
           res.end(piece);
           return;
         }
@@ -382,7 +382,7 @@ test('gate: an upgrade is refused, and its connection closed in the same breath:
     const context: WorkerRequestContext = {
       ...{ request, session: null, keyed: null, waitLeftMs: 1_000, participant, isOver: false },
     };
-    gates.get(req.socket)?.begin({ context, response: null, lines: () => '', pieceWaitMs: 1_000 });
+    gates.get(req.socket)?.begin({ context, response: null, lines: () => '', chunkWaitMs: 1_000 });
     req.socket.write('HTTP/1.1 401 Unauthorized\r\nContent-Length: 0\r\n\r\n');
     req.socket.destroy();
   });

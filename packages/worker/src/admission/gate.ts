@@ -50,7 +50,7 @@ export interface GatedExchange {
   /** The Set-Cookie line among them, or an empty string. */
   readonly cookieLine?: () => string;
   /** How long Limpet may hold each chunk after the head is sent. */
-  readonly pieceWaitMs: number;
+  readonly chunkWaitMs: number;
   readonly upgrade?: UpgradeObserver | undefined;
 }
 
@@ -89,7 +89,7 @@ export class Gate {
     this.#socket = socket;
     socket._write = (chunk, encoding, done) => this.#take([{ chunk, encoding }], done);
     // Node ends a response with an empty chunk. Without it most responses are one string, which is cheaper to write than a list.
-    socket._writev = (pieces, done) => this.#take(pieces.filter(hasBytes), done);
+    socket._writev = (chunks, done) => this.#take(chunks.filter(hasBytes), done);
   }
 
   /** The next bytes written are the response to this request. */
@@ -155,16 +155,16 @@ export class Gate {
       return;
     }
     const due = deadlines.add(Math.max(0, exchange.context.waitLeftMs), () =>
-      told({ kind: 'unknown', why: 'deadline' }),
+      settle({ kind: 'unknown', why: 'deadline' }),
     );
-    let isTold = false;
-    const told = (found: SessionRefusal): void => {
-      if (isTold) return;
-      isTold = true;
+    let isSettled = false;
+    const settle = (found: SessionRefusal): void => {
+      if (isSettled) return;
+      isSettled = true;
       deadlines.takeBack(due);
       decide(found);
     };
-    refusal.then(told, (error: unknown) => told(refused(exchange.context.request, error)));
+    refusal.then(settle, (error: unknown) => settle(refused(exchange.context.request, error)));
   }
 
   /** Closing with part of the request unread resets the connection, and the balancer might never read the response. */
@@ -188,39 +188,39 @@ export class Gate {
       chunk: Buffer.from(response.buffer, response.byteOffset, response.length),
       encoding: 'latin1',
     };
-    this.respond(joinChunks(injectLines([stored], `${exchange.lines()}connection: close\r\n`).pieces), done);
+    this.respond(joinChunks(injectLines([stored], `${exchange.lines()}connection: close\r\n`).chunks), done);
   }
 
-  #take(pieces: readonly WriteChunk[], done: WriteCallback): void {
+  #take(chunks: readonly WriteChunk[], done: WriteCallback): void {
     const exchange = this.#exchange;
     if (this.#cut) done();
-    else if (exchange === null) this.#native(pieces, done);
-    else if (exchange.context.participant === null || (!this.#headOut && isInterim(pieces)))
-      this.#release(exchange, pieces, done);
+    else if (exchange === null) this.#native(chunks, done);
+    else if (exchange.context.participant === null || (!this.#headOut && isInterim(chunks)))
+      this.#release(exchange, chunks, done);
     // An app that refuses an upgrade may close the socket in this tick. One that accepts it may still change the session in this tick.
-    else if (exchange.response === null && !isSwitching(pieces)) this.#ask(exchange, pieces, done);
+    else if (exchange.response === null && !isSwitching(chunks)) this.#commit(exchange, chunks, done);
     // `end()` writes before it sets `writableEnded`, so only the next tick shows whether the response is complete.
-    else process.nextTick(() => this.#ask(exchange, pieces, done));
+    else process.nextTick(() => this.#commit(exchange, chunks, done));
   }
 
   /** A commit point: commits everything that the request has used so far. */
-  #ask(exchange: GatedExchange, written: readonly WriteChunk[], done: WriteCallback): void {
+  #commit(exchange: GatedExchange, written: readonly WriteChunk[], done: WriteCallback): void {
     const participant = exchange.context.participant;
     if (participant === null || this.#socket.destroyed) {
       this.#release(exchange, written, done);
       return;
     }
     const isWhole = this.#isWhole(exchange, written);
-    const pieces = this.#headOut
+    const chunks = this.#headOut
       ? written
       : markPrivate(written, participant.cookieName, exchange.cookieLine?.() ?? '');
-    if (!this.#headOut) this.#headGrowth = (pieces[0]?.chunk.length ?? 0) - (written[0]?.chunk.length ?? 0);
-    const verdict = reach(participant, exchange.context.request, isWhole ? smallResponse(pieces) : null);
-    if (verdict instanceof Promise) this.#await(exchange, verdict, pieces, done);
-    else this.#obey(exchange, verdict, pieces, done);
+    if (!this.#headOut) this.#headGrowth = (chunks[0]?.chunk.length ?? 0) - (written[0]?.chunk.length ?? 0);
+    const verdict = reach(participant, exchange.context.request, isWhole ? smallResponse(chunks) : null);
+    if (verdict instanceof Promise) this.#await(exchange, verdict, chunks, done);
+    else this.#applyVerdict(exchange, verdict, chunks, done);
   }
 
-  #await(exchange: GatedExchange, verdict: Promise<Verdict>, pieces: readonly WriteChunk[], done: WriteCallback): void {
+  #await(exchange: GatedExchange, verdict: Promise<Verdict>, chunks: readonly WriteChunk[], done: WriteCallback): void {
     const { context } = exchange;
     const isHead = !this.#headOut;
     const from = performance.now();
@@ -230,15 +230,15 @@ export class Gate {
       open = false;
       deadlines.takeBack(due);
       if (isHead) context.waitLeftMs -= performance.now() - from;
-      this.#obey(exchange, found, pieces, done);
+      this.#applyVerdict(exchange, found, chunks, done);
     };
     // Only waiting counts towards the deadline, not the app's own work. After the head, each chunk has its own deadline.
-    const waitMs = isHead ? Math.max(0, context.waitLeftMs) : exchange.pieceWaitMs;
+    const waitMs = isHead ? Math.max(0, context.waitLeftMs) : exchange.chunkWaitMs;
     const due = deadlines.add(waitMs, () => decide({ kind: 'unknown', why: 'deadline' }));
     verdict.then(decide, (error: unknown) => decide(refused(context.request, error)));
   }
 
-  #obey(exchange: GatedExchange, verdict: Verdict, pieces: readonly WriteChunk[], done: WriteCallback): void {
+  #applyVerdict(exchange: GatedExchange, verdict: Verdict, chunks: readonly WriteChunk[], done: WriteCallback): void {
     if (this.#cut) {
       done();
       return;
@@ -246,7 +246,7 @@ export class Gate {
     const release = decideRelease(verdict, this.#released || this.#rest !== null);
     switch (release.kind) {
       case 'release':
-        this.#release(exchange, pieces, done);
+        this.#release(exchange, chunks, done);
         return;
       case 'cut':
         this.#cut = true;
@@ -264,12 +264,12 @@ export class Gate {
     }
   }
 
-  #release(exchange: GatedExchange, pieces: readonly WriteChunk[], done: WriteCallback): void {
+  #release(exchange: GatedExchange, chunks: readonly WriteChunk[], done: WriteCallback): void {
     if (this.#headOut) {
-      this.#native(pieces, done);
+      this.#native(chunks, done);
       return;
     }
-    const whole = this.#rest === null ? pieces : [{ chunk: this.#rest, encoding: 'latin1' } as const, ...pieces];
+    const whole = this.#rest === null ? chunks : [{ chunk: this.#rest, encoding: 'latin1' } as const, ...chunks];
     const lines = exchange.lines();
     const injected = injectLines(whole, lines);
     if (injected.head)
@@ -279,22 +279,22 @@ export class Gate {
     this.#released = injected.head;
     const upgrade = injected.head ? exchange.upgrade : undefined;
     if (upgrade === undefined) {
-      this.#native(injected.pieces, done);
+      this.#native(injected.chunks, done);
       return;
     }
     this.#stepAside();
-    upgrade.upgraded(joinChunks(injected.pieces));
-    this.#native(injected.pieces, (error) => {
+    upgrade.upgraded(joinChunks(injected.chunks));
+    this.#native(injected.chunks, (error) => {
       upgrade.headPassed();
       done(error);
     });
   }
 
   /** Whether the response is complete, small and still unsent, so that it can be stored for a retry. */
-  #isWhole({ response }: GatedExchange, pieces: readonly WriteChunk[]): boolean {
+  #isWhole({ response }: GatedExchange, chunks: readonly WriteChunk[]): boolean {
     if (response === null || !response.writableEnded || this.#released || this.#rest !== null) return false;
     let units = 0;
-    for (const { chunk } of pieces) units += chunk.length;
+    for (const { chunk } of chunks) units += chunk.length;
     // A larger `writableLength` means that more chunks are queued behind these.
     return units <= responseBytesMax && this.#socket.writableLength === units;
   }
@@ -306,23 +306,23 @@ export class Gate {
     this.#socket._writev = nativeWritev;
   }
 
-  #native(pieces: readonly WriteChunk[], done: WriteCallback): void {
-    const first = pieces[0];
+  #native(chunks: readonly WriteChunk[], done: WriteCallback): void {
+    const first = chunks[0];
     if (first === undefined) {
       done();
       return;
     }
     // Node aborts the process if a Buffer is written with a string encoding.
     const encoding = typeof first.chunk === 'string' ? first.encoding : ('buffer' as BufferEncoding);
-    if (pieces.length === 1) Socket.prototype._write.call(this.#socket, first.chunk, encoding, done);
-    else nativeWritev.call(this.#socket, [...pieces], done);
+    if (chunks.length === 1) Socket.prototype._write.call(this.#socket, first.chunk, encoding, done);
+    else nativeWritev.call(this.#socket, [...chunks], done);
   }
 }
 
 const hasBytes = ({ chunk }: WriteChunk): boolean => chunk.length > 0;
 
-function smallResponse(pieces: readonly WriteChunk[]): Buffer | null {
-  const bytes = joinChunks(pieces);
+function smallResponse(chunks: readonly WriteChunk[]): Buffer | null {
+  const bytes = joinChunks(chunks);
   return bytes.length > responseBytesMax ? null : bytes;
 }
 
@@ -340,5 +340,5 @@ function reach(participant: Participant, request: RequestId, response: Buffer | 
   }
 }
 
-type Writev = (this: Socket, pieces: WriteChunk[], done: WriteCallback) => void;
+type Writev = (this: Socket, chunks: WriteChunk[], done: WriteCallback) => void;
 const nativeWritev = Socket.prototype._writev as Writev;

@@ -134,62 +134,62 @@ export class RequestAdmission {
     };
   }
 
-  admit(visit: AdmissionRequest): void {
+  admit(admission: AdmissionRequest): void {
     const { node, incarnation, views, rank } = this.#options;
-    const { session } = visit.context;
-    const rule = decideAdmission({ node, incarnation, view: views.current, asked: visit.view, session, rank });
+    const { session } = admission.context;
+    const rule = decideAdmission({ node, incarnation, view: views.current, asked: admission.view, session, rank });
     if (this.#stopping || rule.kind === 'elsewhere') {
-      visit.respond(refused);
+      admission.respond(refused);
       return;
     }
     if (rule.kind === 'wait') {
-      this.#wait(visit);
+      this.#wait(admission);
       return;
     }
-    if (visit.isProbe) {
-      this.#probe(visit);
+    if (admission.isProbe) {
+      this.#probe(admission);
       return;
     }
     // Not for a retry: an earlier attempt may itself have ended the session, which the request log shows.
-    if (visit.hasOthers && visit.attempt === 1 && session !== null) this.#preferLiving(visit, session);
-    else this.#begin(visit);
+    if (admission.hasOthers && admission.attempt === 1 && session !== null) this.#preferLiving(admission, session);
+    else this.#begin(admission);
   }
 
   /** The balancer tries the client's next session when this one has ended. Nothing of the request has run. */
-  #preferLiving(visit: AdmissionRequest, session: SessionId): void {
+  #preferLiving(admission: AdmissionRequest, session: SessionId): void {
     const { engine } = this.#options;
-    const { request, waitLeftMs } = visit.context;
+    const { request, waitLeftMs } = admission.context;
     Promise.resolve(engine.open(session, request, waitLeftMs)).then(
       (held) => {
         engine.close(session, request);
-        if (visit.isGone()) return;
-        if (held === null) this.#passOn(visit);
-        else this.#begin(visit);
+        if (admission.isGone()) return;
+        if (held === null) this.#passOn(admission);
+        else this.#begin(admission);
       },
       (error: unknown) => {
-        if (!visit.isGone()) giveUp(visit, error);
+        if (!admission.isGone()) giveUp(admission, error);
       },
     );
   }
 
   /** Asks the balancer to try the next session, unless a request with the same key ended this one and would thus run twice. */
-  #passOn(visit: AdmissionRequest): void {
+  #passOn(admission: AdmissionRequest): void {
     this.#recall(
-      visit,
+      admission,
       ({ kept }) => {
-        if (kept === null) visit.respond({ status: 421, verdict: 'ended' });
-        else this.#begin(visit);
+        if (kept === null) admission.respond({ status: 421, verdict: 'ended' });
+        else this.#begin(admission);
       },
-      (error) => giveUp(visit, error),
+      (error) => giveUp(admission, error),
     );
   }
 
-  #begin(visit: AdmissionRequest): void {
-    const turn = this.#takeTurn(visit.context);
-    if (turn === 'running') visit.respond({ status: 409, verdict: turn });
-    else if (turn === 'reused') visit.respond({ status: 422, verdict: turn });
-    else if (visit.attempt > 1 || turn === 'taken') this.#askFirst(visit);
-    else this.#proceed(visit);
+  #begin(admission: AdmissionRequest): void {
+    const turn = this.#takeTurn(admission.context);
+    if (turn === 'running') admission.respond({ status: 409, verdict: turn });
+    else if (turn === 'reused') admission.respond({ status: 422, verdict: turn });
+    else if (admission.attempt > 1 || turn === 'taken') this.#askFirst(admission);
+    else this.#proceed(admission);
   }
 
   /** Only one request at a time runs per session and Idempotency-Key. Returns `free` if the request lacks either. */
@@ -203,58 +203,58 @@ export class RequestAdmission {
     if (session !== null && keyed !== null) this.#turns.give(session, keyed, context);
   }
 
-  #wait(visit: AdmissionRequest): void {
-    const { context } = visit;
+  #wait(admission: AdmissionRequest): void {
+    const { context } = admission;
     const from = performance.now();
-    void this.#options.views.reach(visit.view, Math.max(0, context.waitLeftMs)).then((reached) => {
+    void this.#options.views.reach(admission.view, Math.max(0, context.waitLeftMs)).then((reached) => {
       context.waitLeftMs -= performance.now() - from;
-      if (visit.isGone()) return;
-      if (reached) this.admit(visit);
-      else visit.respond(refused);
+      if (admission.isGone()) return;
+      if (reached) this.admit(admission);
+      else admission.respond(refused);
     });
   }
 
   /** Shows that a session is served again after its primary died: the probe waits for the same things as a user's request. */
-  #probe(visit: AdmissionRequest): void {
+  #probe(admission: AdmissionRequest): void {
     this.#recall(
-      visit,
-      () => visit.respond({ status: 204, verdict: null }),
-      () => visit.respond({ status: 503, verdict: 'not-executed' }),
+      admission,
+      () => admission.respond({ status: 204, verdict: null }),
+      () => admission.respond({ status: 503, verdict: 'not-executed' }),
     );
   }
 
   /** Looks for the result of an earlier attempt, or of a request with the same key, before the handler runs. */
-  #askFirst(visit: AdmissionRequest): void {
-    if (visit.prior !== null && this.#options.running.overlaps(visit.context.request)) {
+  #askFirst(admission: AdmissionRequest): void {
+    if (admission.prior !== null && this.#options.running.overlaps(admission.context.request)) {
       // The handler of an earlier attempt is still running, so its result is not in the request log yet.
-      visit.respond({ status: 502, verdict: 'unknown' });
+      admission.respond({ status: 502, verdict: 'unknown' });
       return;
     }
     this.#recall(
-      visit,
-      (recalled) => this.#obey(visit, recalled),
-      (error) => giveUp(visit, error),
+      admission,
+      (recalled) => this.#applyVerdict(admission, recalled),
+      (error) => giveUp(admission, error),
     );
   }
 
-  #obey(visit: AdmissionRequest, recalled: RecordedRequest): void {
-    const decision = this.#decide(visit, recalled);
+  #applyVerdict(admission: AdmissionRequest, recalled: RecordedRequest): void {
+    const decision = this.#decide(admission, recalled);
     switch (decision) {
       case 'run':
-        this.#proceed(visit);
+        this.#proceed(admission);
         return;
       case 'respond': {
         const response = recalled.kept?.answer ?? recalled.entry?.answer;
-        if (response) visit.replay(response);
-        else visit.respond({ status: 502, verdict: 'executed' });
+        if (response) admission.replay(response);
+        else admission.respond({ status: 502, verdict: 'executed' });
         return;
       }
       case 'reused':
-        visit.respond({ status: 422, verdict: decision });
+        admission.respond({ status: 422, verdict: decision });
         return;
       case 'executed':
       case 'unknown':
-        visit.respond({ status: 502, verdict: decision });
+        admission.respond({ status: 502, verdict: decision });
         return;
       default:
         unreachable(decision);
@@ -293,27 +293,27 @@ export class RequestAdmission {
     );
   }
 
-  #proceed(visit: AdmissionRequest): void {
-    const { context } = visit;
+  #proceed(admission: AdmissionRequest): void {
+    const { context } = admission;
     const { session, request, keyed } = context;
     if (keyed === null || session === null) {
-      visit.proceed();
+      admission.proceed();
       return;
     }
     const { engine } = this.#options;
     Promise.resolve(engine.open(session, request)).then(
       (held) => {
-        if (visit.isGone()) {
+        if (admission.isGone()) {
           // The request may have ended before the session was opened, and then nothing else closes it.
           engine.close(session, request);
           return;
         }
         // `session()` replaces this participant if it runs for the request.
         if (held !== null) context.participant = new ResponseRecorder(engine, held, request, keyed);
-        visit.proceed();
+        admission.proceed();
       },
       (error: unknown) => {
-        if (!visit.isGone()) giveUp(visit, error);
+        if (!admission.isGone()) giveUp(admission, error);
       },
     );
   }
@@ -322,8 +322,8 @@ export class RequestAdmission {
 const refused: LimpetResponse = { status: 421, verdict: 'not-executed' };
 
 /** Responds when the session could not be loaded: it has moved, or the load failed and the result of any earlier attempt is unknown. */
-function giveUp(visit: AdmissionRequest, error: unknown): void {
-  if (error instanceof LimpetError && error.code === 'LIMPET_MOVED') visit.respond(refused);
-  else if (visit.prior === null) visit.respond({ status: 503, verdict: 'not-executed' });
-  else visit.respond({ status: 504, verdict: 'unknown' });
+function giveUp(admission: AdmissionRequest, error: unknown): void {
+  if (error instanceof LimpetError && error.code === 'LIMPET_MOVED') admission.respond(refused);
+  else if (admission.prior === null) admission.respond({ status: 503, verdict: 'not-executed' });
+  else admission.respond({ status: 504, verdict: 'unknown' });
 }

@@ -16,16 +16,17 @@ const balancer = '127.0.0.1';
 const nobody = `${balancer} 0 http`;
 
 type PeerProperty = 'remoteAddress' | 'remoteFamily' | 'remotePort' | 'encrypted';
-type PeerPropertyReader = (told: string) => string | number | true | undefined;
+type PeerPropertyReader = (reported: string) => string | number | true | undefined;
 
-const addressIn = (told: string): string => (isJudgingProxy() ? balancer : told.slice(0, told.indexOf(' ')));
+const addressIn = (reported: string): string =>
+  isJudgingProxy() ? balancer : reported.slice(0, reported.indexOf(' '));
 
 const shown: { readonly [name in PeerProperty]: PeerPropertyReader } = {
   remoteAddress: addressIn,
-  remoteFamily: (told) => (addressIn(told).includes(':') ? 'IPv6' : 'IPv4'),
-  remotePort: (told) => Number(told.split(' ', 2)[1]),
+  remoteFamily: (reported) => (addressIn(reported).includes(':') ? 'IPv6' : 'IPv4'),
+  remotePort: (reported) => Number(reported.split(' ', 2)[1]),
   // As on a TLS socket; a plain one has no such property.
-  encrypted: (told) => told.endsWith(' https') || undefined,
+  encrypted: (reported) => reported.endsWith(' https') || undefined,
 };
 
 const peer: PropertyDescriptorMap = Object.fromEntries(
@@ -61,27 +62,27 @@ export function presentPeer(socket: Socket, localPort: number): void {
 }
 
 /** Makes the socket show this client's address. */
-export function presentClient(socket: Socket, told: string): void {
-  (socket as ClientSocket)[client] = told;
+export function presentClient(socket: Socket, reported: string): void {
+  (socket as ClientSocket)[client] = reported;
 }
 
 /** Keeps the client address of a finished request, so that late readers of `req.socket` do not see the next client's. */
 class FinishedRequest implements ProxyHandler<ClientSocket> {
-  readonly #told: string;
+  readonly #reported: string;
 
-  constructor(told: string) {
-    this.#told = told;
+  constructor(reported: string) {
+    this.#reported = reported;
   }
 
   get(socket: ClientSocket, name: string | symbol): unknown {
-    if (typeof name === 'string' && Object.hasOwn(shown, name)) return shown[name as PeerProperty](this.#told);
+    if (typeof name === 'string' && Object.hasOwn(shown, name)) return shown[name as PeerProperty](this.#reported);
     return Reflect.get(socket, name);
   }
 }
 
 /** Call when the response is complete and the connection may be reused for another client. */
-export function keepClient(req: IncomingMessage & { client?: Socket }, told: string): void {
-  req.socket = new Proxy(req.socket, new FinishedRequest(told));
+export function keepClient(req: IncomingMessage & { client?: Socket }, reported: string): void {
+  req.socket = new Proxy(req.socket, new FinishedRequest(reported));
   // Node's alias of `req.socket`.
   req.client = req.socket;
 }

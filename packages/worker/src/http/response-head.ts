@@ -43,9 +43,9 @@ export function limpetResponse(
   verdict: WorkerVerdict | 'ended' | null,
   keep = false,
 ): string {
-  const told = verdict === null ? '' : `${internalHeaders.verdict}: ${verdict}\r\n`;
+  const reported = verdict === null ? '' : `${internalHeaders.verdict}: ${verdict}\r\n`;
   const length = status === 204 ? '' : 'content-length: 0\r\n';
-  return `HTTP/1.1 ${status} ${reasons[status]}\r\n${lines}${told}${length}${keep ? '' : 'connection: close\r\n'}\r\n`;
+  return `HTTP/1.1 ${status} ${reasons[status]}\r\n${lines}${reported}${length}${keep ? '' : 'connection: close\r\n'}\r\n`;
 }
 
 const crlf = '\r\n';
@@ -54,7 +54,7 @@ const unbrokenMax = 16_384;
 
 /** The result of `injectLines`. `head` is true if the chunks contain the final status line. */
 export interface Injected {
-  readonly pieces: readonly WriteChunk[];
+  readonly chunks: readonly WriteChunk[];
   readonly head: boolean;
   /** An incomplete status line, to be prepended to the next write. */
   readonly rest: Buffer | null;
@@ -65,24 +65,24 @@ export interface Injected {
  * balancer has sent its own and would treat this one as an invalid response. Works on bytes, so the app's ServerResponse never shows a
  * header that the app did not set.
  */
-export function injectLines(pieces: readonly WriteChunk[], lines: string): Injected {
+export function injectLines(chunks: readonly WriteChunk[], lines: string): Injected {
   const out: WriteChunk[] = [];
-  for (let at = 0; at < pieces.length; at++) {
-    const piece = withoutContinue(pieces[at]);
-    if (piece === undefined || piece.chunk.length === 0) continue;
-    const headAt = skipInterim(piece);
-    if (headAt === piece.chunk.length) {
-      out.push(piece);
+  for (let at = 0; at < chunks.length; at++) {
+    const chunk = withoutContinue(chunks[at]);
+    if (chunk === undefined || chunk.chunk.length === 0) continue;
+    const headAt = skipInterim(chunk);
+    if (headAt === chunk.chunk.length) {
+      out.push(chunk);
       continue;
     }
-    const lineEnd = piece.chunk.indexOf(crlf, headAt);
-    if (lineEnd < 0) return injectBroken([...out], [piece, ...pieces.slice(at + 1)], lines);
-    const spliced = splice(piece, lineEnd + crlf.length, lines);
+    const lineEnd = chunk.chunk.indexOf(crlf, headAt);
+    if (lineEnd < 0) return injectBroken([...out], [chunk, ...chunks.slice(at + 1)], lines);
+    const spliced = splice(chunk, lineEnd + crlf.length, lines);
     for (const one of spliced) out.push(one);
-    for (at += 1; at < pieces.length; at++) out.push(pieces[at] as WriteChunk);
-    return { pieces: out, head: true, rest: null };
+    for (at += 1; at < chunks.length; at++) out.push(chunks[at] as WriteChunk);
+    return { chunks: out, head: true, rest: null };
   }
-  return { pieces: out, head: false, rest: null };
+  return { chunks: out, head: false, rest: null };
 }
 
 const cacheLine = new RegExp(`^(?:cache-control|${sharedCacheHeaders.join('|')}):`, 'i');
@@ -97,24 +97,24 @@ const setsCookie = (head: string, name: string): boolean =>
  * headers that Limpet is going to add.
  */
 export function markPrivate(
-  pieces: readonly WriteChunk[],
+  chunks: readonly WriteChunk[],
   cookieName: string | undefined,
   lines: string,
 ): readonly WriteChunk[] {
-  const first = pieces[0];
-  if (cookieName === undefined || typeof first?.chunk !== 'string') return pieces;
+  const first = chunks[0];
+  if (cookieName === undefined || typeof first?.chunk !== 'string') return chunks;
   const end = first.chunk.indexOf(crlf + crlf, skipInterim(first));
-  if (end < 0 || !(setsCookie(first.chunk.slice(0, end), cookieName) || setsCookie(lines, cookieName))) return pieces;
+  if (end < 0 || !(setsCookie(first.chunk.slice(0, end), cookieName) || setsCookie(lines, cookieName))) return chunks;
   const head = first.chunk.slice(0, end).split(crlf);
   const control = head.filter((line) => /^cache-control:/i.test(line)).map((line) => line.slice(line.indexOf(':') + 1));
   const kept = head.filter((line) => !cacheLine.test(line));
   const chunk = [...kept, `Cache-Control: ${forOneUser(control.join())}`].join(crlf) + first.chunk.slice(end);
-  return [{ chunk, encoding: first.encoding }, ...pieces.slice(1)];
+  return [{ chunk, encoding: first.encoding }, ...chunks.slice(1)];
 }
 
 /** Whether the chunks contain only interim (1xx) responses. */
-export function isInterim(pieces: readonly WriteChunk[]): boolean {
-  return pieces.every((piece) => skipInterim(piece) === piece.chunk.length);
+export function isInterim(chunks: readonly WriteChunk[]): boolean {
+  return chunks.every((chunk) => skipInterim(chunk) === chunk.chunk.length);
 }
 
 /** Whether an upgrade is accepted. */
@@ -131,10 +131,10 @@ function withoutContinue(piece: WriteChunk | undefined): WriteChunk | undefined 
   return withoutContinue({ chunk: typeof chunk === 'string' ? chunk.slice(at) : chunk.subarray(at), encoding });
 }
 
-function skipInterim(piece: WriteChunk): number {
+function skipInterim(chunk: WriteChunk): number {
   let at = 0;
-  while (startsInterim(piece, at)) {
-    const end = piece.chunk.indexOf(crlf + crlf, at);
+  while (startsInterim(chunk, at)) {
+    const end = chunk.chunk.indexOf(crlf + crlf, at);
     if (end < 0) return at;
     at = end + 2 * crlf.length;
   }
@@ -167,15 +167,15 @@ function injectBroken(before: readonly WriteChunk[], broken: readonly WriteChunk
   const joined: WriteChunk = { chunk: joinChunks(broken), encoding: 'latin1' };
   const lineEnd = joined.chunk.indexOf(crlf);
   if (lineEnd >= 0)
-    return { pieces: [...before, ...splice(joined, lineEnd + crlf.length, lines)], head: true, rest: null };
+    return { chunks: [...before, ...splice(joined, lineEnd + crlf.length, lines)], head: true, rest: null };
   if (joined.chunk.length > unbrokenMax) throw new Error('a response head without a line end');
-  return { pieces: before, head: false, rest: joined.chunk as Buffer };
+  return { chunks: before, head: false, rest: joined.chunk as Buffer };
 }
 
-export function joinChunks(pieces: readonly WriteChunk[]): Buffer {
-  const first = pieces[0];
-  if (pieces.length === 1 && typeof first?.chunk === 'string') return Buffer.from(first.chunk, first.encoding);
+export function joinChunks(chunks: readonly WriteChunk[]): Buffer {
+  const first = chunks[0];
+  if (chunks.length === 1 && typeof first?.chunk === 'string') return Buffer.from(first.chunk, first.encoding);
   return Buffer.concat(
-    pieces.map(({ chunk, encoding }) => (typeof chunk === 'string' ? Buffer.from(chunk, encoding) : chunk)),
+    chunks.map(({ chunk, encoding }) => (typeof chunk === 'string' ? Buffer.from(chunk, encoding) : chunk)),
   );
 }

@@ -23,7 +23,7 @@ async function serve(onConnection: (socket: WebSocket) => void): Promise<{ url: 
       context: { participant: null } as never,
       response: null,
       lines: () => '',
-      pieceWaitMs: 1_000,
+      chunkWaitMs: 1_000,
       upgrade: {
         headPassed: () => {},
         upgraded: (head) => webSockets.follow(socket, head),

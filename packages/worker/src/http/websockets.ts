@@ -8,7 +8,7 @@ const goingAway = Buffer.from([0x88, 0x02, 0x03, 0xe9]);
 const closeMs = 2_000;
 
 type WriteCallback = (error?: Error | null) => void;
-type Writev = (this: Socket, pieces: WriteChunk[], done: WriteCallback) => void;
+type Writev = (this: Socket, chunks: WriteChunk[], done: WriteCallback) => void;
 const { _write: nativeWrite } = Socket.prototype;
 const nativeWritev = Socket.prototype._writev as Writev;
 
@@ -60,7 +60,7 @@ class WebSocketEnd {
     this.#socket = socket;
     this.#frames.feed(head);
     socket._write = (chunk, encoding, done) => this.#take([{ chunk, encoding }], done);
-    socket._writev = (pieces, done) => this.#take(pieces as WriteChunk[], done);
+    socket._writev = (chunks, done) => this.#take(chunks as WriteChunk[], done);
   }
 
   goAway(): void {
@@ -70,22 +70,22 @@ class WebSocketEnd {
     this.#tryClose();
   }
 
-  #take(pieces: WriteChunk[], done: WriteCallback): void {
+  #take(chunks: WriteChunk[], done: WriteCallback): void {
     if (this.#isOver) {
       done();
       return;
     }
-    this.#frames.feed(joinChunks(pieces));
-    const [first] = pieces;
+    this.#frames.feed(joinChunks(chunks));
+    const [first] = chunks;
     const written: WriteCallback = (error) => {
       done(error);
       if (this.#isLeaving) this.#tryClose();
     };
-    if (pieces.length === 1 && first !== undefined) {
+    if (chunks.length === 1 && first !== undefined) {
       // Node aborts the process if a Buffer is written with a string encoding.
       const encoding = typeof first.chunk === 'string' ? first.encoding : ('buffer' as BufferEncoding);
       nativeWrite.call(this.#socket, first.chunk, encoding, written);
-    } else nativeWritev.call(this.#socket, pieces, written);
+    } else nativeWritev.call(this.#socket, chunks, written);
   }
 
   /** Sends the close frame only at a frame boundary, and after the app's queued writes. */

@@ -16,7 +16,7 @@ let sockets = '';
 let appSocket: AppSocketPath;
 let chosen: Server[] = [];
 let notes: string[] = [];
-let fronted = 0;
+let intercepted = 0;
 const servers: ByteServer[] = [];
 
 beforeEach(() => {
@@ -24,17 +24,17 @@ beforeEach(() => {
   appSocket = new AppSocketPath({ node: nodeIdAt(2), incarnation: 3, sockets });
   chosen = [];
   notes = [];
-  fronted = 0;
+  intercepted = 0;
 });
 afterEach(() => {
   for (const server of servers.splice(0)) server.close();
   rmSync(sockets, { recursive: true });
 });
 
-const front: ServerInterceptor = {
+const interceptor: ServerInterceptor = {
   connection: (socket, port) => presentPeer(socket, port),
   request(_req, _res, proceed) {
-    fronted++;
+    intercepted++;
     proceed();
   },
   upgrade: (_req, _socket, proceed) => proceed(),
@@ -44,7 +44,7 @@ const waiting: (() => void)[] = [];
 function listenerFor(port: number | null, graceMs = 20): AppListener {
   return new AppListener({
     appSocket,
-    front,
+    interceptor,
     port,
     graceMs,
     chosen: (server) => {
@@ -86,7 +86,7 @@ test('listen: the public port: the node socket, at once, with the address asked 
   expect(statSync(appSocket.path).mode & 0o777).toBe(0o600);
   expect(await get({ socketPath: appSocket.path })).toBe('app 127.0.0.1 3000');
   expect(chosen).toEqual([server]);
-  expect(fronted).toBe(1);
+  expect(intercepted).toBe(1);
 });
 
 test('listen: metrics first, then the public port: metrics move to loopback', async () => {
@@ -143,7 +143,7 @@ test('listen: only port 0: fed from the node socket, its own port is no way in',
   const { port } = server.address() as AddressInfo;
   expect(await get({ socketPath: appSocket.path })).toBe(`zero 127.0.0.1 ${port}`);
   await expect(get({ port })).rejects.toThrow();
-  expect(fronted).toBe(1);
+  expect(intercepted).toBe(1);
 });
 
 test('listen: port 0 beside the app: untouched', async () => {
@@ -153,7 +153,7 @@ test('listen: port 0 beside the app: untouched', async () => {
   await Promise.all([untilChosen(), once(own, 'listening')]);
   expect(chosen).toEqual([app]);
   expect(await get({ port: (own.address() as AddressInfo).port, host: '127.0.0.1' })).toMatch(/^own /);
-  expect(fronted).toBe(0);
+  expect(intercepted).toBe(0);
 });
 
 test('listen: a server of bytes: moves to a free loopback port', async () => {
@@ -194,7 +194,7 @@ test('listen: a server is closed and opens its port again itself: it serves as b
     await once(server, 'listening');
     expect(await get({ socketPath: appSocket.path })).toMatch(/^first /);
     // Admission removes the internal headers, so a second interceptor would reject the request.
-    expect(fronted).toBe(time + 1);
+    expect(intercepted).toBe(time + 1);
     server.close();
     await once(server, 'close');
   }

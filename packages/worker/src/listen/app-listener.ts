@@ -30,7 +30,7 @@ interface InterceptedServer {
 
 export interface AppListenerOptions {
   readonly appSocket: AppSocketPath;
-  readonly front: ServerInterceptor;
+  readonly interceptor: ServerInterceptor;
   /** The public port, null when the environment names none. */
   readonly port: number | null;
   /** How long the choice waits for another server that asks for the public port. */
@@ -58,7 +58,7 @@ export class AppListener {
   readonly #direct = new WeakSet<Socket>();
   readonly #fed = new WeakSet<Socket>();
   /** A server stays intercepted when it is closed and reopened. */
-  readonly #fronts = new WeakMap<Server, InterceptedServer>();
+  readonly #interceptors = new WeakMap<Server, InterceptedServer>();
   #app: ServerCandidate | null = null;
 
   constructor(options: AppListenerOptions) {
@@ -114,24 +114,24 @@ export class AppListener {
   }
 
   #intercept(server: HttpServer, port: number, originOf: (socket: Socket) => ConnectionOrigin): void {
-    const known = this.#fronts.get(server);
+    const known = this.#interceptors.get(server);
     if (known !== undefined) {
       Object.assign(known, { port, originOf });
       return;
     }
-    const fronted: InterceptedServer = { port, originOf };
-    this.#fronts.set(server, fronted);
+    const intercepted: InterceptedServer = { port, originOf };
+    this.#interceptors.set(server, intercepted);
     interceptServer(
       server,
-      this.#options.front,
-      () => fronted.port,
-      (socket) => fronted.originOf(socket),
+      this.#options.interceptor,
+      () => intercepted.port,
+      (socket) => intercepted.originOf(socket),
     );
   }
 
   /** Lets the connections of a former candidate bypass admission. */
   #standAside(server: Server): void {
-    const known = this.#fronts.get(server);
+    const known = this.#interceptors.get(server);
     if (known !== undefined) known.originOf = () => 'direct';
   }
 

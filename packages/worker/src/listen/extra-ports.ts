@@ -127,12 +127,12 @@ class ExtraPort {
     const isTaken = code === 'EADDRINUSE';
     // Not on the first try: another node may have the port and not have written its marker yet.
     if ((!isTaken || this.#tries === 2) && !this.#mark.isThere) {
-      this.#tell(isTaken ? 'another program has it' : code);
+      this.#report(isTaken ? 'another program has it' : code);
     }
     if (isTaken) setTimeout(() => this.#try(), retryMs).unref();
   }
 
-  #tell(why: string): void {
+  #report(why: string): void {
     this.#mark.make();
     this.#options.note(`port ${this.#address.port} of the app cannot be opened: ${why}`);
   }

@@ -7,13 +7,13 @@ const word = 'ready';
  * that a parent is listening.
  */
 export class Readiness {
-  readonly #tell: () => void;
+  readonly #report: () => void;
   #isListening = false;
   #isSaid: boolean;
-  #isTold = false;
+  #isReported = false;
 
-  constructor(waitsForWord: boolean, tell: () => void) {
-    this.#tell = tell;
+  constructor(waitsForWord: boolean, report: () => void) {
+    this.#report = report;
     this.#isSaid = !waitsForWord;
     if (waitsForWord) process.send = this.#send;
   }
@@ -25,13 +25,13 @@ export class Readiness {
 
   /** Reports readiness again, for example to a new supervisor. */
   repeat(): void {
-    if (this.#isTold) this.#tell();
+    if (this.#isReported) this.#report();
   }
 
   #check(): void {
-    if (this.#isTold || !this.#isListening || !this.#isSaid) return;
-    this.#isTold = true;
-    this.#tell();
+    if (this.#isReported || !this.#isListening || !this.#isSaid) return;
+    this.#isReported = true;
+    this.#report();
   }
 
   /** As in Node, the callback may be the second, third or fourth argument. Other messages are discarded. */

@@ -8,7 +8,7 @@ import { DialledLinks } from './dialled-links.ts';
 /** The queue limit for a member that reads slowly. Above it, messages to that member are dropped. */
 const waitingBytesMax = 8 * 1024 * 1024;
 /** The shortest interval between warnings about dropped messages. */
-const toldEveryMs = 10_000;
+const reportedEveryMs = 10_000;
 
 interface Envelope {
   readonly topic: string;
@@ -23,7 +23,7 @@ export class AppPeers implements Peers {
   readonly #links: DialledLinks<Link<never, Envelope>>;
   #isOpen = false;
   #listener: LinkListener | null = null;
-  #toldAtMs = Number.NEGATIVE_INFINITY;
+  #reportedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(run: WorkerIdentity, views: ViewFeed) {
     this.#run = run;
@@ -65,15 +65,15 @@ export class AppPeers implements Peers {
   send(topic: string, message: unknown): void {
     for (const [node, link] of this.#links.byNode) {
       if (!link.connected) continue;
-      if (link.queuedBytes > waitingBytesMax) this.#tellDropped(node);
+      if (link.queuedBytes > waitingBytesMax) this.#reportDropped(node);
       else link.send({ topic, message });
     }
   }
 
-  #tellDropped(node: NodeId): void {
+  #reportDropped(node: NodeId): void {
     const now = performance.now();
-    if (now - this.#toldAtMs < toldEveryMs) return;
-    this.#toldAtMs = now;
+    if (now - this.#reportedAtMs < reportedEveryMs) return;
+    this.#reportedAtMs = now;
     process.stderr.write(`limpet: ${node} reads its messages too slowly and misses some\n`);
   }
 }

@@ -34,9 +34,9 @@ export function tolerateFullDisk(): void {
     },
     write(fd: number, data: string | NodeJS.ArrayBufferView, ...rest: unknown[]): void {
       const callback = rest.pop() as FsWriteCallback;
-      const told: FsWriteCallback = (error, written, same) =>
+      const reported: FsWriteCallback = (error, written, same) =>
         isLost(fd, error) ? callback(null, sizeOf(data, rest), data) : callback(error, written, same);
-      Reflect.apply(write, fs, [fd, data, ...rest, typeof callback === 'function' ? told : callback]);
+      Reflect.apply(write, fs, [fd, data, ...rest, typeof callback === 'function' ? reported : callback]);
     },
   };
   // `util.promisify` takes the shape of its result from a property of `write`.

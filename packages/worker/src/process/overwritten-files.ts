@@ -100,11 +100,11 @@ export function followFiles(files: OverwrittenFiles): void {
       const callback = args.at(-1);
       const done = typeof callback === 'function' ? begin(args) : null;
       if (done === null) return call(args);
-      const told = function (this: unknown, ...results: unknown[]): unknown {
+      const reported = function (this: unknown, ...results: unknown[]): unknown {
         if (!results[0]) done();
         return Reflect.apply(callback as FsFunction, this, results);
       };
-      return call([...args.slice(0, -1), told]);
+      return call([...args.slice(0, -1), reported]);
     });
   }
 }

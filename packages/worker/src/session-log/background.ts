@@ -24,11 +24,11 @@ import type { NoteExchange } from './note-exchange.ts';
 export interface BackgroundParts {
   readonly ownership: Ownership;
   readonly sessions: HomeSessions;
-  readonly formers: HandedOverSessions;
+  readonly handedOver: HandedOverSessions;
   readonly handovers: Handovers;
   readonly housekeeping: Housekeeping;
   readonly notes: NoteExchange;
-  readonly waits: LogWaiters;
+  readonly waiters: LogWaiters;
   readonly endAll: EndAll;
 }
 
@@ -89,15 +89,15 @@ export class Background {
   }
 
   get #isAwaited(): boolean {
-    const { waits, formers, handovers, notes, endAll, ownership } = this.#parts;
+    const { waiters, handedOver, handovers, notes, endAll, ownership } = this.#parts;
     if (handovers.some((id) => ownership.may(id) !== 'no')) return true;
-    return waits.size > 0 || formers.isWaiting || notes.isBusy || endAll.isWaiting;
+    return waiters.size > 0 || handedOver.isWaiting || notes.isBusy || endAll.isWaiting;
   }
 
   #turn(kind: 'regular' | 'view' | 'extra'): void {
     const { log, now } = this.#options;
-    const { ownership, formers, waits } = this.#parts;
-    const maintains = kind === 'regular' || (kind === 'extra' && waits.size === 0);
+    const { ownership, handedOver, waiters } = this.#parts;
+    const maintains = kind === 'regular' || (kind === 'extra' && waiters.size === 0);
     let [isBehind, isBusy] = [false, false];
     try {
       const isAtEnd = this.#follow(kind === 'extra');
@@ -109,8 +109,8 @@ export class Background {
       if (!(error instanceof Error && 'syscall' in error)) throw error;
       this.why = error.message;
     }
-    formers.endLate();
-    waits.look();
+    handedOver.endLate();
+    waiters.look();
     const backOffMs = Math.floor(backOffShare * (now() - this.#waitingSinceMs));
     if (isBehind) this.#turnWithin(turnSoonMs);
     if (this.#isAwaited) this.#turnWithin(Math.max(turnSoonMs, backOffMs));
@@ -121,21 +121,21 @@ export class Background {
   /** True when all logs have been read to their ends. */
   #follow(isExtra: boolean): boolean {
     const { log, now } = this.#options;
-    const { ownership, notes, sessions, formers, handovers, endAll } = this.#parts;
+    const { ownership, notes, sessions, handedOver, handovers, endAll } = this.#parts;
     const isTidyDue = now() - this.#tidiedAtMs >= tidyEveryMs;
     const isQuick = !isTidyDue && ownership.isClear && ownership.isSharedView && (isExtra || !this.#isAwaited);
     if (isTidyDue) log.check();
-    notes.sayAll();
-    const { isAtEnd, news, states } = log.follow(followBytes, isQuick);
-    for (const one of news) notes.hear(one);
+    notes.flush();
+    const { isAtEnd, received, states } = log.follow(followBytes, isQuick);
+    for (const one of received) notes.receive(one);
     // The request of a forwarded change usually ends right after it.
-    if (news.some(({ note }) => note.kind === 'forward' && ownership.may(note.id) !== 'no'))
+    if (received.some(({ note }) => note.kind === 'forward' && ownership.may(note.id) !== 'no'))
       this.#waitingSinceMs = now();
     if (!isQuick) ownership.read(states, isAtEnd);
     // Forwarded changes are committed before any waiting request gets their session.
-    notes.settle(sessions, formers);
+    notes.settle(sessions, handedOver);
     handovers.sweep((name) => isAtEnd && !isQuick && ownership.hasEnded(name), now());
-    for (const one of news) endAll.hear(one);
+    for (const one of received) endAll.receive(one);
     if (isTidyDue && isAtEnd) this.#tidy();
     return isAtEnd;
   }
@@ -151,7 +151,7 @@ export class Background {
     const isKeeping = isAtEnd && housekeeping.step(view, ownership.isClear);
     this.#report(view);
     // Compaction drops notes, which the new primary may not have read yet.
-    if (this.#parts.formers.isFresh) return isKeeping;
+    if (this.#parts.handedOver.isFresh) return isKeeping;
     // Compaction has to keep up with the requests, however much they write between two turns.
     const backlog = this.#compactBacklog + 2 * Math.max(0, log.sizes.log - this.#logBytes);
     const bytes = compactBytes + compactBacklogShare * backlog;

@@ -20,7 +20,7 @@ export interface EndAllOptions {
   readonly engine: Engine;
   readonly survey: SessionSource;
   readonly ownership: Ownership;
-  readonly say: (note: Note) => void;
+  readonly send: (note: Note) => void;
   readonly deadlineMs: number;
   readonly now: () => number;
 }
@@ -59,11 +59,11 @@ export class EndAll {
     for (const ids of this.#renewed) ids.push(id);
   }
 
-  hear({ log, note }: ReceivedNote): void {
-    const { address, ownership, say } = this.#options;
+  receive({ log, note }: ReceivedNote): void {
+    const { address, ownership, send } = this.#options;
     if (note.kind === 'ended-all' && note.to === address) this.#asked.get(`${note.sequence} ${log}`)?.(note);
     if (note.kind !== 'end-all' || !ownership.isMember) return;
-    void this.#endHere(note).then((ended) => say({ kind: 'ended-all', to: log, sequence: note.sequence, ...ended }));
+    void this.#endHere(note).then((ended) => send({ kind: 'ended-all', to: log, sequence: note.sequence, ...ended }));
   }
 
   /**
@@ -71,7 +71,7 @@ export class EndAll {
    * LIMPET_DEADLINE when that takes too long; some may have ended then, and the call may be repeated.
    */
   async everywhere(attribute: string, value: Encoded): Promise<number> {
-    const { ownership, deadlineMs, now, say } = this.#options;
+    const { ownership, deadlineMs, now, send } = this.#options;
     const untilMs = now() + deadlineMs;
     let sessions = 0;
     while (now() < untilMs) {
@@ -81,7 +81,7 @@ export class EndAll {
         const question = { kind: 'end-all', view: numberOf(view), sequence: this.#sequence, attribute, value } as const;
         const homes = Object.values(view.members).filter(({ id }) => view.ring.includes(id));
         const answers = homes.map((member) => this.#answerOf(formatAddress(member), question, untilMs));
-        say(question);
+        send(question);
         const ended = await Promise.all(answers);
         for (const one of ended) sessions += one.sessions;
         if (ended.every(({ isWhole }) => isWhole)) return sessions;

@@ -43,7 +43,7 @@ export interface HandedOverSessionsOptions {
   /** The address of the session's primary in the current view. */
   readonly homeOf: (id: SessionId) => string | null;
   /** Writes a note to this worker's log, or delivers it directly if this worker is the primary again. */
-  readonly say: (note: Note, home: string | null) => void;
+  readonly send: (note: Note, home: string | null) => void;
   readonly view: () => ViewNumber;
   readonly bounds: RequestLogBounds;
   readonly deadlineMs: number;
@@ -99,7 +99,7 @@ export class HandedOverSessions {
       tombstoneVerdict: null,
       isCut: false,
     });
-    this.#options.say({ kind: 'running', id, requests: [...running] }, home);
+    this.#options.send({ kind: 'running', id, requests: [...running] }, home);
   }
 
   has(id: SessionId, request: RequestId): boolean {
@@ -173,7 +173,7 @@ export class HandedOverSessions {
       const home = this.#options.homeOf(id);
       if (home === former.home) continue;
       former.home = home;
-      if (former.running.size > 0) this.#options.say({ kind: 'running', id, requests: [...former.running] }, home);
+      if (former.running.size > 0) this.#options.send({ kind: 'running', id, requests: [...former.running] }, home);
       for (const sequence of former.pending.keys()) this.#send(id, former, sequence);
     }
   }
@@ -181,7 +181,7 @@ export class HandedOverSessions {
   close(id: SessionId, request: RequestId): void {
     const former = this.#sessions.get(id);
     if (former?.running.delete(request) !== true) return;
-    this.#options.say({ kind: 'finished', id, request }, former.home);
+    this.#options.send({ kind: 'finished', id, request }, former.home);
     this.#forget(id, former);
   }
 
@@ -204,7 +204,7 @@ export class HandedOverSessions {
     const { commit, follows, replacedBase } = pending;
     former.sentAtMs = this.#options.now();
     const view = this.#options.view();
-    this.#options.say(
+    this.#options.send(
       { kind: 'forward', id, view, sequence, commit, follows, base: former.base, replacedBase },
       former.home,
     );

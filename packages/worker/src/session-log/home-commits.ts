@@ -60,8 +60,8 @@ export class HomeCommits {
     const mark = this.#next(record, view);
     const keptFrom = logKeptFrom(record, running, made.at, this.#logKeptMs);
     const replaced = old === null ? null : this.#next(old.record, view);
-    const grave = old === null || replaced === null ? null : workingRecord(snapshot(old.record));
-    if (grave !== null && replaced !== null) markReplaced(grave, replaced, made, keptFrom, this.#bounds);
+    const tombstone = old === null || replaced === null ? null : workingRecord(snapshot(old.record));
+    if (tombstone !== null && replaced !== null) markReplaced(tombstone, replaced, made, keptFrom, this.#bounds);
     if (!made.destroy && !this.adopt(session)) return { kind: 'unwritable' };
     const bytes = record.bytes + bytesAdded(record.attributes, made.change);
     // A log-out does not copy its session first: that could use up the reserve of a full log.
@@ -69,7 +69,7 @@ export class HomeCommits {
       ? ({ kind: 'change', id: record.id, change: { mark, commit: made, keptFrom }, bytes } as const)
       : ({ kind: 'whole', record: this.#resultOf(record, mark, made, keptFrom) } as const);
     // One append, so that a crash leaves exactly one of the two ids valid.
-    const entries = grave === null ? [change] : [change, { kind: 'whole', record: snapshot(grave) } as const];
+    const entries = tombstone === null ? [change] : [change, { kind: 'whole', record: snapshot(tombstone) } as const];
     if (!this.#log.write(entries, made.destroy)) return { kind: 'unwritable' };
     applyCommit(record, mark, made, keptFrom, this.#bounds);
     session.isAdopted = true;

@@ -69,9 +69,9 @@ export class LogEngine implements Engine {
   readonly #log: SessionLog;
   readonly #ownership: Ownership;
   readonly #sessions: HomeSessions;
-  readonly #formers: HandedOverSessions;
+  readonly #handedOver: HandedOverSessions;
   readonly #housekeeping: Housekeeping;
-  readonly #waits: LogWaiters;
+  readonly #waiters: LogWaiters;
   readonly #unheld = new MissingSessionCounter();
   readonly #work = new EngineCounters();
   /** Commits made so far by each request that runs here. */
@@ -90,15 +90,15 @@ export class LogEngine implements Engine {
     this.#options = options;
     this.#address = formatAddress(self);
     this.#log = log;
-    this.#waits = new LogWaiters(now, deadlineMs);
+    this.#waiters = new LogWaiters(now, deadlineMs);
     const [address, ownership, handovers] = [this.#address, new Ownership({ self, rank }), new Handovers()];
     const notes = new NoteExchange({ address, log, handovers, now });
-    const say: NoteExchange['say'] = (note, to) => {
-      notes.say(note, to);
+    const send: NoteExchange['send'] = (note, to) => {
+      notes.send(note, to);
       this.#background.soon();
     };
     const homeOf = (session: SessionId) => ownership.homeOf(session);
-    const formers = new HandedOverSessions({ homeOf, say, view: () => numberOf(this.#view), bounds, deadlineMs, now });
+    const formers = new HandedOverSessions({ homeOf, send, view: () => numberOf(this.#view), bounds, deadlineMs, now });
     const adopted = (name: string) => this.#countTaken(name);
     const sessions = new HomeSessions({
       ...{ idleMs, deadlineMs, ownership, log, now },
@@ -109,15 +109,15 @@ export class LogEngine implements Engine {
     });
     const housekeeping = new Housekeeping({ idleMs, deadlineMs, self: id, rank, log, sessions, now });
     const survey = new SessionScanner({ log, rank, ownership, sessions });
-    const endAll = new EndAll({ address, engine: this, survey, ownership, say, deadlineMs, now });
+    const endAll = new EndAll({ address, engine: this, survey, ownership, send, deadlineMs, now });
     this.#ownership = ownership;
     this.#sessions = sessions;
-    this.#formers = formers;
+    this.#handedOver = formers;
     this.#housekeeping = housekeeping;
     this.#endAll = endAll;
     this.survey = survey;
-    const parts = { ownership, sessions, formers, handovers, housekeeping, notes, endAll };
-    this.#background = new Background(options, { ...parts, waits: this.#waits });
+    const parts = { ownership, sessions, handedOver: formers, handovers, housekeeping, notes, endAll };
+    this.#background = new Background(options, { ...parts, waiters: this.#waiters });
   }
 
   // ——— Called by the worker ———
@@ -164,8 +164,8 @@ export class LogEngine implements Engine {
   enter(view: View): void {
     if (!this.#ownership.enter(view)) return;
     if (this.#ownership.isMember) {
-      for (const { record, running } of this.#sessions.enter(view)) this.#formers.add(record, running);
-      this.#formers.entered();
+      for (const { record, running } of this.#sessions.enter(view)) this.#handedOver.add(record, running);
+      this.#handedOver.entered();
       this.#log.publish({ released: numberOf(view) });
     }
     this.#endAll.entered();
@@ -190,7 +190,7 @@ export class LogEngine implements Engine {
 
   mint(sibling: SessionId | null): SessionId {
     // The new id keeps the placement of an ended session only while this worker is its primary.
-    if (sibling !== null && (this.isPrimary(sibling) || this.#formers.isLive(sibling)))
+    if (sibling !== null && (this.isPrimary(sibling) || this.#handedOver.isLive(sibling)))
       return this.#options.mint(sibling);
     for (let attempts = 1; ; attempts += 1) {
       const id = this.#options.mint(null);
@@ -220,14 +220,14 @@ export class LogEngine implements Engine {
     if (this.#ownership.may(id) === 'yes') return session.record;
     // Another worker is the primary, or still acts as the primary in an earlier view and would deny that the session exists.
     this.#sessions.unborn.delete(id);
-    this.#formers.add(session.record, [request]);
+    this.#handedOver.add(session.record, [request]);
     return session.record;
   }
 
   commit(held: SessionHandle, request: RequestId, input: CommitInput): Verdict | Promise<Verdict> {
     const record = held as WorkingRecord;
     const commit = this.#commitOf(record, request, input);
-    if (this.#formers.has(record.id, request)) return this.#forward(record.id, commit);
+    if (this.#handedOver.has(record.id, request)) return this.#forward(record.id, commit);
     const session = this.#sessions.of(record);
     if (session === null) return handedOver;
     const isNew = commit.create !== null && input.bury === null;
@@ -242,7 +242,7 @@ export class LogEngine implements Engine {
 
   safe(held: SessionHandle, request: RequestId): Verdict | Promise<Verdict> {
     // At the primary, every commit is already in the log.
-    return this.#formers.has(held.id, request) ? this.#formers.safe(held.id) : safe;
+    return this.#handedOver.has(held.id, request) ? this.#handedOver.safe(held.id) : safe;
   }
 
   logged(held: SessionHandle, request: RequestId): RequestLogEntry | null {
@@ -273,7 +273,7 @@ export class LogEngine implements Engine {
     const { live, unborn } = this.#sessions;
     const session = live.peek(id) ?? unborn.get(id);
     if (session !== undefined && endRequest(session, request) && session.record.mark.version === 0) unborn.delete(id);
-    this.#formers.close(id, request);
+    this.#handedOver.close(id, request);
   }
 
   // ——— Sessions ———
@@ -287,14 +287,14 @@ export class LogEngine implements Engine {
       const session = this.#sessions.take(id);
       return session === undefined ? undefined : use(session);
     };
-    const found = this.#waits.for(find, waitMs);
+    const found = this.#waiters.for(find, waitMs);
     if (found instanceof Promise) this.#background.soon();
     return found;
   }
 
   #forward(id: SessionId, commit: Commit): Verdict | Promise<Verdict> {
     const { now } = this.#options;
-    const [sinceMs, verdict] = [now(), this.#formers.commit(id, commit)];
+    const [sinceMs, verdict] = [now(), this.#handedOver.commit(id, commit)];
     if (verdict instanceof Promise) void verdict.then(() => this.#work.waited(now() - sinceMs));
     return verdict;
   }

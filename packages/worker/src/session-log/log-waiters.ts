@@ -9,7 +9,7 @@ interface LogWaiter {
 
 /** Requests that wait for records in other workers' logs. `look` is called after each read of the logs. */
 export class LogWaiters {
-  readonly #waits = new Set<LogWaiter>();
+  readonly #waiters = new Set<LogWaiter>();
   readonly #now: () => number;
   readonly #deadlineMs: number;
 
@@ -19,7 +19,7 @@ export class LogWaiters {
   }
 
   get size(): number {
-    return this.#waits.size;
+    return this.#waiters.size;
   }
 
   /**
@@ -46,16 +46,16 @@ export class LogWaiters {
       };
       const late = () =>
         reject(new LimpetError('LIMPET_DEADLINE', { ms: this.#deadlineMs, what: 'the session could not be loaded' }));
-      this.#waits.add({ untilMs: this.#now() + waitMs, look, late });
+      this.#waiters.add({ untilMs: this.#now() + waitMs, look, late });
     });
   }
 
   look(): void {
     const now = this.#now();
-    for (const wait of this.#waits) {
+    for (const wait of this.#waiters) {
       const isOver = wait.look();
       if (!isOver && now < wait.untilMs) continue;
-      this.#waits.delete(wait);
+      this.#waiters.delete(wait);
       if (!isOver) wait.late();
     }
   }

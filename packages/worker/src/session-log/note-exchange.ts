@@ -11,13 +11,13 @@ export interface NoteExchangeOptions {
 }
 
 /** A note that is dropped costs its request a wait or a timeout, never a change that was acknowledged. */
-const unsaidMax = 256;
+const unsentMax = 256;
 
 /** Messages (notes) between members: each writes them to its own log and reads those in the other logs. */
 export class NoteExchange {
   readonly #options: NoteExchangeOptions;
   /** Notes that the log had no room for yet, in their order. */
-  #unsaid: readonly Note[] = [];
+  #unsent: readonly Note[] = [];
   /** Forwarded changes and their results, in order. This member may have sent some itself. */
   #forwards: readonly ReceivedNote[] = [];
 
@@ -31,23 +31,23 @@ export class NoteExchange {
   }
 
   /** `to` is the recipient's address, if known. It may be this member's. */
-  say(note: Note, to: string | null = null): void {
-    if (to === this.#options.address) this.hear({ log: to, note });
-    else this.#unsaid = [...this.#unsaid, note];
-    this.sayAll();
+  send(note: Note, to: string | null = null): void {
+    if (to === this.#options.address) this.receive({ log: to, note });
+    else this.#unsent = [...this.#unsent, note];
+    this.flush();
   }
 
-  sayAll(): void {
-    if (this.#unsaid.length === 0) return;
-    const entries = this.#unsaid.map((note) => ({ kind: 'note', note }) as const);
-    this.#unsaid = this.#options.log.write(entries, true) ? [] : this.#unsaid.slice(-unsaidMax);
+  flush(): void {
+    if (this.#unsent.length === 0) return;
+    const entries = this.#unsent.map((note) => ({ kind: 'note', note }) as const);
+    this.#unsent = this.#options.log.write(entries, true) ? [] : this.#unsent.slice(-unsentMax);
   }
 
-  hear(news: ReceivedNote): void {
+  receive(received: ReceivedNote): void {
     const { handovers, address, now } = this.#options;
-    const { log, note } = news;
+    const { log, note } = received;
     if (note.kind === 'forward' || (note.kind === 'settled' && note.to === address)) {
-      this.#forwards = [...this.#forwards, news];
+      this.#forwards = [...this.#forwards, received];
     }
     // `HandedOverSessions` already tracks this worker's own requests.
     if (log === address) return;
@@ -56,17 +56,17 @@ export class NoteExchange {
   }
 
   /** Commits the changes that former primaries have forwarded, and delivers the results of those that this worker has forwarded. */
-  settle(sessions: HomeSessions, formers: HandedOverSessions): void {
+  settle(sessions: HomeSessions, handedOver: HandedOverSessions): void {
     const waiting = this.#forwards;
     this.#forwards = [];
     const early: ReceivedNote[] = [];
-    for (const news of waiting) {
-      const { log, note } = news;
-      if (note.kind === 'settled') formers.settled(note);
+    for (const received of waiting) {
+      const { log, note } = received;
+      if (note.kind === 'settled') handedOver.settled(note);
       if (note.kind !== 'forward') continue;
       const settled = sessions.forwarded(log, note);
-      if (settled === undefined) early.push(news);
-      else if (settled !== null) this.say(settled, log);
+      if (settled === undefined) early.push(received);
+      else if (settled !== null) this.send(settled, log);
     }
     this.#forwards = [...early, ...this.#forwards];
   }

@@ -11,7 +11,7 @@ import { reportAgainMs } from '../session-log/background-limits.ts';
 import type { StoreOptions, WorkerStore } from './store.ts';
 
 /** The shortest interval between identical error messages. */
-const tellEveryMs = 10_000;
+const reportEveryMs = 10_000;
 /** Limits of a node's LRU cache of the repository. A session takes about 3 KB in addition to its data. */
 const nearSessions = 50_000;
 const nearBytes = 256 * 1024 ** 2;
@@ -48,9 +48,9 @@ async function openRepositoryStore(
     mint,
     parse,
     ...{ deadlineMs, idleMs, absoluteMs, ...(keyLifeMs !== undefined && { keyLifeMs }) },
-    near: { sessions: Math.min(nodeSessions, nearSessions), bytes: Math.min(nodeBytes, nearBytes) },
+    cache: { sessions: Math.min(nodeSessions, nearSessions), bytes: Math.min(nodeBytes, nearBytes) },
     trouble: storeTrouble ?? 'fail',
-    tell: teller(String(repository)),
+    report: teller(String(repository)),
   };
   const { openRepository } = await loadStores();
   const engine = await openRepository(repository.place, options);
@@ -108,12 +108,12 @@ async function openSealed({ welcome, mint }: StoreOptions): Promise<WorkerStore>
 
 /** Logs to stderr, with a rate limit for each text. */
 function teller(repository: string): (text: string) => void {
-  const toldAt = new Map<string, number>();
+  const reportedAt = new Map<string, number>();
   return (text) => {
     const now = performance.now();
-    if (now - (toldAt.get(text) ?? Number.NEGATIVE_INFINITY) < tellEveryMs) return;
-    if (toldAt.size > 100) toldAt.clear();
-    toldAt.set(text, now);
+    if (now - (reportedAt.get(text) ?? Number.NEGATIVE_INFINITY) < reportEveryMs) return;
+    if (reportedAt.size > 100) reportedAt.clear();
+    reportedAt.set(text, now);
     process.stderr.write(`limpet: ${repository}: ${text}\n`);
   };
 }
