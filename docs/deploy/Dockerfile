@@ -5,7 +5,7 @@
 # Limpet ends in good order as the first process, too; --init reaps what programs leave behind that the app has started.
 FROM node:22-bookworm-slim AS packages
 WORKDIR /srv/shop
-# Only a change of the packages installs them anew. A tarball of limpet beside package.json is copied, too.
+# Only a change of the packages installs them again. A tarball of limpet beside package.json is copied, too.
 COPY package.json package-lock.json *.tgz ./
 RUN npm ci --omit=dev --no-audit --no-fund
 

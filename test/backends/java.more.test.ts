@@ -18,7 +18,7 @@ async function seen(
 }
 
 describe.skipIf(!hasTomcat)('tomcat', () => {
-  test('tomcat: jvmRoute, by cookie and by URL: users stay at one node, and begin anew after its death', async () => {
+  test('tomcat: jvmRoute, by cookie and by URL: users stay at one node, and get a new session after its death', async () => {
     expect(await seen(startTomcats(names), ['--preset', 'tomcat'])).toEqual([lost, lost]);
   });
 
@@ -28,7 +28,7 @@ describe.skipIf(!hasTomcat)('tomcat', () => {
 });
 
 describe.skipIf(!hasJetty)('jetty', () => {
-  test('jetty: workerName, by cookie and by URL: users stay at one node, and begin anew after its death', async () => {
+  test('jetty: workerName, by cookie and by URL: users stay at one node, and get a new session after its death', async () => {
     expect(await seen(startJetties(names), ['--preset', 'jetty'])).toEqual([lost, lost]);
   });
 });

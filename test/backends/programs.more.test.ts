@@ -74,7 +74,7 @@ afterAll(async () => {
   await endBackends();
 });
 
-test('express: sessions in the memory of each process: a user stays at one, and begins anew after its death', () => {
+test('express: sessions in the memory of each process: a user stays at one, and gets a new session after its death', () => {
   expect(seen.get('express')).toEqual(lost);
 });
 
@@ -84,12 +84,12 @@ test('stickiness: insert, hash, ip: a user stays at one node, finds the other af
   expect(seen.get('ip')).toEqual(lost);
 });
 
-test('asp.net, as recorded: sessions in each process: a user stays at one, and begins anew after its death', () => {
+test('asp.net, as recorded: sessions in each process: a user stays at one, and gets a new session after its death', () => {
   expect(seen.get('aspnet')).toEqual(lost);
 });
 
 describe.skipIf(!hasPhp)('php', () => {
-  test('php: session files of each node: a user stays at one, and begins anew after its death', () => {
+  test('php: session files of each node: a user stays at one, and gets a new session after its death', () => {
     expect(seen.get('php')).toEqual(lost);
   });
 
@@ -103,7 +103,7 @@ describe.skipIf(!hasDjango)('django', () => {
     expect(seen.get('django')).toEqual(kept);
   });
 
-  test('django: sessions in the memory of each process, JSESSIONID as the name: a user stays at one, and begins anew after its death', () => {
+  test('django: sessions in the memory of each process, JSESSIONID as the name: a user stays at one, and gets a new session after its death', () => {
     expect(seen.get('django-memory')).toEqual(lost);
   });
 });

@@ -12,7 +12,7 @@ test('backends: every program of the table has the test that shows what it says'
   const ends: { readonly [said: string]: string } = {
     lost: 'anew after its death',
     kept: 'on after its death',
-    'connected anew': 'finds the other after its death',
+    reconnects: 'finds the other after its death',
   };
   const titles = new Map(shown.map(([program, , title = '']) => [program, title.slice(1, -1)]));
   const unshown = programs.filter(([program, , , said = '']) => !titles.get(program)?.endsWith(ends[said] ?? '?'));

@@ -35,7 +35,7 @@ test('deploy under load: users move with their sessions, the old nodes end; a pr
   expect(load.otherFailures).toBe(0);
 });
 
-test('a canary that fails too many requests is taken back by itself, and its users go on with what they had', async () => {
+test('a canary that fails too many requests is recalled by itself, and its users go on with what they had', async () => {
   const cluster = await startCluster({ nodes: 2 });
   const app = join(cluster.folder, 'failing.mjs');
   // The counter app, but for one page.

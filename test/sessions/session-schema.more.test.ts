@@ -38,7 +38,7 @@ async function changeVersions(store: string): Promise<void> {
   fresh.close();
 }
 
-describe('schema: a version is taken back', () => {
+describe('schema: a version is recalled', () => {
   const outcome = 'the older app gets none of its sessions, and the next version has them whole';
 
   test.each(['buddy', 'memory', 'sealed'])(`schema: a version is rolled back, store %s: ${outcome}`, changeVersions);

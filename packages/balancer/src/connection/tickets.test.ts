@@ -39,7 +39,7 @@ interface Client {
 }
 
 /** One connection with one request, and the ticket that came with it. */
-function affinityRequest(
+function visit(
   port: number,
   { version = 'TLSv1.3', servername = 'one.example' }: Client,
   session?: Buffer,
@@ -73,25 +73,25 @@ describe.each<Client>([
   test('of one balancer: resumed at another with the same key, not at one with another key', async () => {
     const key = randomBytes(48);
     const [one, two, stranger] = [await start(key), await start(key), await start(randomBytes(48))];
-    const { session, isReused } = await affinityRequest(one.port, client);
+    const { session, isReused } = await visit(one.port, client);
     expect(isReused).toBe(false);
-    expect((await affinityRequest(one.port, client, session)).isReused).toBe(true);
-    expect((await affinityRequest(two.port, client, session)).isReused).toBe(true);
-    expect((await affinityRequest(stranger.port, client, session)).isReused).toBe(false);
+    expect((await visit(one.port, client, session)).isReused).toBe(true);
+    expect((await visit(two.port, client, session)).isReused).toBe(true);
+    expect((await visit(stranger.port, client, session)).isReused).toBe(false);
   });
 
   test('the key is replaced: older ones mean a full handshake, new ones are resumed everywhere', async () => {
     const key = randomBytes(48);
     const [one, two] = [await start(key), await start(key)];
-    const before = await affinityRequest(one.port, client);
+    const before = await visit(one.port, client);
     const fresh = randomBytes(48);
     for (const cluster of [one, two]) cluster.tell({ kind: 'ticket-key', key: fresh });
-    let after = await affinityRequest(one.port, client, before.session);
-    while (after.isReused) after = await affinityRequest(one.port, client, before.session);
+    let after = await visit(one.port, client, before.session);
+    while (after.isReused) after = await visit(one.port, client, before.session);
     // The other balancer may get the new key a moment later.
-    let again = await affinityRequest(two.port, client, after.session);
-    while (!again.isReused) again = await affinityRequest(two.port, client, after.session);
-    expect((await affinityRequest(two.port, client, before.session)).isReused).toBe(false);
+    let again = await visit(two.port, client, after.session);
+    while (!again.isReused) again = await visit(two.port, client, after.session);
+    expect((await visit(two.port, client, before.session)).isReused).toBe(false);
   });
 });
 
@@ -111,10 +111,10 @@ test('tickets: the certificate is renewed: those from before are resumed', async
   });
   clusters = [...clusters, cluster];
   const port = await cluster.start();
-  const { session } = await affinityRequest(port, {});
+  const { session } = await visit(port, {});
   use('renewed');
   await until(() => warnings.includes('new certificates are in use'));
-  expect((await affinityRequest(port, {}, session)).isReused).toBe(true);
+  expect((await visit(port, {}, session)).isReused).toBe(true);
 });
 
 test.each([

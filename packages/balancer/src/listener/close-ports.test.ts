@@ -8,12 +8,11 @@ test('a port closes: whoever the kernel has queued before is served, whoever com
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
   const { port } = server.address() as AddressInfo;
-  const affinityRequest = (): Promise<string> =>
-    once(connect(port, '127.0.0.1'), 'data').then(String, ({ code }) => code);
-  const visits = Array.from({ length: 40 }, affinityRequest);
+  const visit = (): Promise<string> => once(connect(port, '127.0.0.1'), 'data').then(String, ({ code }) => code);
+  const visits = Array.from({ length: 40 }, visit);
   // All clients have called connect, and none is accepted yet.
   await new Promise<void>((resolve) => closePorts([server], resolve));
-  const late = affinityRequest();
+  const late = visit();
   expect(await Promise.all(visits)).toEqual(visits.map(() => 'served'));
   expect(await late).toBe('ECONNREFUSED');
 });

@@ -46,7 +46,7 @@ const ways: readonly (readonly [string, readonly Stickiness[], App])[] = [
 ];
 
 describe.each(ways)('pins by %s', (_, stickiness, app) => {
-  test('whatever happens to upstreams: nobody is sent to one that does not take him, nor away from one that does', () => {
+  test('whatever happens to upstreams: no requests go to one that does not take him, nor away from one that does', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const site = new Site(stickiness, { app });

@@ -72,7 +72,7 @@ describe('AWS', () => {
     expect(site.send(browser).choice).toMatchObject({ by: 'load' });
   });
 
-  test('Application Load Balancer, duration-based: every answer begins the time anew', () => {
+  test('Application Load Balancer, duration-based: every response restarts the time', () => {
     const site = new Site([insert({ lifeMs: 60 * seconds, isSliding: true })]);
     const browser = new Browser();
     const home = site.visit(browser);

@@ -75,7 +75,7 @@ describe.each([
     expect(browsers(200).filter((user) => versionAt(site.visit(user)) === 'v2')).toEqual([]);
   });
 
-  test('recall: nobody is sent to the version any more, and nobody goes back when it is open again', () => {
+  test('recall: no requests go to the version any more, and nobody goes back when it is open again', () => {
     const site = open(ways, { versions: sharing(50) });
     const users = browsers(100);
     for (const user of users) site.visit(user);

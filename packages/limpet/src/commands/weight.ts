@@ -23,7 +23,9 @@ export const weight: Command = {
     const [, written = ''] = call.words;
     const value = /^\d{1,3}(\.\d{1,3})?$/.test(written) ? Number(written) : null;
     if (value === null)
-      throw new LimpetError('LIMPET_USAGE', { problem: `"${written}" is no weight: a number such as 2 or 0.5` });
+      throw new LimpetError('LIMPET_USAGE', {
+        problem: `"${written}" is not a weight: give a number such as 2 or 0.5`,
+      });
     return runToCompletion(call, {
       question: 'weigh',
       body: { node, weight: value },

@@ -49,7 +49,7 @@ n5        up      off    2       40     3          123       3       127.0.0.1:8
 n2 is down: connection refused
 n3 gets no new users for now: 5 of the last 6 requests failed
 n4: 40 of 300 users left, about 12 min, 25 min at most
-n5 is drained: nobody is sent there until limpet undrain n5`);
+n5 is drained: it gets no requests until limpet undrain n5`);
 });
 
 test('status: versions of a pool: who is new sees them by their shares, the main one has the rest', () => {

@@ -65,7 +65,7 @@ function formatFailure({ name, reason, lastFailure }: UpstreamStatus): readonly 
 
 function formatDrain({ name, mode, users, drain }: UpstreamStatus): readonly string[] {
   if (drain === null) return [];
-  if (mode === 'off') return [`${name} is drained: nobody is sent there until limpet undrain ${name}`];
+  if (mode === 'off') return [`${name} is drained: it gets no requests until limpet undrain ${name}`];
   return [describeDrain(name, users, drain)];
 }
 

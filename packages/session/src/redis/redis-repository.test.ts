@@ -302,7 +302,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
       expect([await read(b, id), await read(b, fresh)]).toEqual([{ n: 20 }, { n: 1 }]);
     });
 
-    test('lost data: Redis starts anew and empty: what nodes have in memory is written again, what has ended stays so', async () => {
+    test('lost data: Redis restarts empty: what nodes have in memory is written again, what has ended stays so', async () => {
       const a = await openAnother();
       const [id, ended] = [await begin(a, { n: 1 }), await begin(a, { n: 1 })];
       await write(a, id, { n: 2 });

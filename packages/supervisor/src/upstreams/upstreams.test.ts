@@ -133,7 +133,7 @@ describe('upstreams', () => {
     expect(said).toEqual([
       'n1 gets no new users, 2 users stay for 1 s at most',
       'n1 is drained: its time is over, and 2 of its users go elsewhere',
-      'n1 takes part again',
+      'n1 gets requests again',
     ]);
   });
 
@@ -216,7 +216,7 @@ describe('upstreams', () => {
     expect(upstreams.status(counted)[0]?.versions).toEqual([main, { ...canary, share: 0 }]);
   });
 
-  test('recall of a version: nobody is sent to any of its upstreams, at once and until undrain; refused where nobody else would serve', async () => {
+  test('recall of a version: no requests go to any of its upstreams, at once and until undrain; refused where nobody else would serve', async () => {
     const { look, said, upstreams } = open([await planVersions()]);
     await until(look, 'n1 up serve, n2 up serve, n3 up serve');
     for (const [name, why] of [
@@ -228,7 +228,7 @@ describe('upstreams', () => {
     }
     expect(upstreams.recall('v2')).toEqual(['n2', 'n3']);
     expect(look()).toBe('n1 up serve, n2 up off, n3 up off');
-    expect(said).toEqual(['default/v2 is taken back: its users go to others, nobody is sent to n2 n3']);
+    expect(said).toEqual(['default/v2 is recalled: its users go to others, no requests go to n2 n3']);
     upstreams.undrain('n2');
     upstreams.undrain('n3');
     upstreams.drain('n1', 0);

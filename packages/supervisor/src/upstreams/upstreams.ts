@@ -172,7 +172,7 @@ export class Upstreams {
     const upstream = this.#find(name);
     if (this.#drains.find(upstream) === null) return;
     this.#drains.end(upstream);
-    this.#operate(upstream, 'undrain', `${upstream.name} takes part again`);
+    this.#operate(upstream, 'undrain', `${upstream.name} gets requests again`);
   }
 
   /**
@@ -192,7 +192,7 @@ export class Upstreams {
       this.#drains.begin(upstream, 0, upstream.ledger.users.count(performance.now()));
       this.#want(upstream);
     }
-    const message = `${place} is taken back: its users go to others, nobody is sent to ${names.join(' ')}`;
+    const message = `${place} is recalled: its users go to others, no requests go to ${names.join(' ')}`;
     this.#parts.emit({ kind: 'operation', node: null, change: 'version', message });
     this.#reportNews();
     return names;
