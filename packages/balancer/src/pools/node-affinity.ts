@@ -47,7 +47,7 @@ export class NodeAffinity {
   readonly #log: Pick<Logger, 'warn'>;
   readonly #broken: AffinityMissLog;
   /** Called when a response may have made new pins, before it is sent to its client. */
-  readonly #reported: () => void;
+  readonly #sharePins: () => void;
   #policy: NodeStickiness = { stickiness: null, failback: false };
   #common: AffinitySettings | null = null;
   #pins: PoolPins | null = null;
@@ -65,11 +65,11 @@ export class NodeAffinity {
   /** The warning about the app's own sessions has been logged. */
   #isReported = false;
 
-  constructor(table: PinTable, log: Pick<Logger, 'warn'>, broken: AffinityMissLog, reported: () => void) {
+  constructor(table: PinTable, log: Pick<Logger, 'warn'>, broken: AffinityMissLog, sharePins: () => void) {
     this.#table = table;
     this.#log = log;
     this.#broken = broken;
-    this.#reported = reported;
+    this.#sharePins = sharePins;
   }
 
   follow(policy: NodeStickiness, common: AffinitySettings): void {
@@ -172,11 +172,11 @@ export class NodeAffinity {
         this.#isReported = true;
       }
     }
-    this.#reported();
+    this.#sharePins();
   }
 
-  tell(): void {
-    this.#reported();
+  sharePins(): void {
+    this.#sharePins();
   }
 }
 
@@ -274,7 +274,7 @@ export class NodeAffinityRequest {
   readBody(first: BodyChunk | undefined): void {
     if (this.#resolver === null || first === undefined || !opensConnection(this.#request.head.path)) return;
     this.#resolver.opened(bufferOf(first).toString('latin1', 0, openingBytes), Date.now());
-    this.#affinity.tell();
+    this.#affinity.sharePins();
   }
 
   #resolverIn(routes: RoutingTable): AffinityResolver | null {

@@ -10,6 +10,7 @@ import {
   noMark,
   numberOf,
   type Ownership,
+  type RequestId,
   type SessionId,
   takenBy,
   touch,
@@ -21,7 +22,7 @@ import {
 } from '@limpet/core';
 import { type IndexEntry, isRetiredLog, type Note, type SessionLog } from '@limpet/transport';
 import { type CommitOutcome, type HomeCommits, lostBy } from './home-commits.ts';
-import { type LiveSession, LiveSessions } from './live-sessions.ts';
+import { endRequest, type LiveSession, LiveSessions } from './live-sessions.ts';
 
 type Forward = Note & { readonly kind: 'forward' };
 type Settled = Note & { readonly kind: 'settled' };
@@ -41,6 +42,8 @@ export interface HomeSessionsOptions extends Lifetimes {
 
 /** An unused session is evicted from the cache after one to two of these intervals. */
 const rotateEveryMs = 30_000;
+/** Sessions that the cache admits in one turn. A flood of sessions that are used once would otherwise cause long garbage collections. */
+const admissionsMax = 50;
 
 /** The sessions whose primary (home) this worker is. */
 export class HomeSessions {
@@ -50,6 +53,7 @@ export class HomeSessions {
   readonly #options: HomeSessionsOptions;
   #usesLoggedAtMs = 0;
   #rotatedAtMs = 0;
+  #admissions = 0;
   /** The first view with this member. Changes forwarded in earlier views were meant for another. */
   #since: ViewNumber | null = null;
 
@@ -94,7 +98,24 @@ export class HomeSessions {
     const session = this.#load(id);
     if (session === null) return null;
     if (!session.isAdopted) claimed();
+    return session === known ? session : this.#admit(session);
+  }
+
+  #admit(session: LiveSession): LiveSession {
+    this.#admissions += 1;
+    session.isTransient = this.#admissions > admissionsMax;
     return this.live.add(session);
+  }
+
+  /** Ends a request's use of a session. */
+  close(id: SessionId, request: RequestId): void {
+    const session = this.live.peek(id) ?? this.unborn.get(id);
+    if (session === undefined || !endRequest(session, request)) return;
+    if (session.record.mark.version === 0) this.unborn.delete(id);
+    else if (session.isTransient && session.isAdopted && session.taken === null) {
+      this.logUses([session]);
+      this.live.delete(id);
+    }
   }
 
   /** The session if it is in memory, and is the version that the index has. */
@@ -140,7 +161,7 @@ export class HomeSessions {
     const { id, bytes, mark } = session.record;
     const outcome = this.#options.commits.make(session, old, commit, this.#view);
     if (outcome.kind !== 'new') return outcome;
-    if (mark.version === 0 && this.unborn.delete(id)) this.live.add(session);
+    if (mark.version === 0 && this.unborn.delete(id)) this.#admit(session);
     else this.live.grown(session.record.bytes - bytes + commit.kept.length * (commit.answer?.length ?? 0));
     if (old !== null) this.#options.renewed(id);
     return outcome;
@@ -176,6 +197,7 @@ export class HomeSessions {
   /** In every turn: logs uses and shrinks the cache when that is due. */
   tick(): void {
     const now = this.#options.now();
+    this.#admissions = 0;
     if (this.live.isFull || now - this.#rotatedAtMs >= rotateEveryMs) {
       this.#rotatedAtMs = now;
       this.logUses(this.live.rotate());
@@ -266,6 +288,15 @@ export class HomeSessions {
 
   #liveOf(record: WorkingRecord, isAdopted: boolean): LiveSession {
     const { view: seen } = this.#options.ownership;
-    return { record, running: [], seen, isAdopted, taken: null, loggedUseAt: record.touchedAt, graceMs: 0 };
+    return {
+      record,
+      running: [],
+      seen,
+      isAdopted,
+      taken: null,
+      loggedUseAt: record.touchedAt,
+      graceMs: 0,
+      isTransient: false,
+    };
   }
 }

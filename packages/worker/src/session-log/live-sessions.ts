@@ -13,6 +13,8 @@ export interface LiveSession {
   loggedUseAt: number;
   /** Added to the idle timeout, because a former primary may have died before it logged the last use. */
   graceMs: number;
+  /** Evicted when its last request ends, because too many sessions entered the cache in the same turn. */
+  isTransient: boolean;
 }
 
 const generationSessionsMax = 5_000;

@@ -38,7 +38,7 @@ import { Handovers } from './handovers.ts';
 import { type CommitOutcome, HomeCommits, lostBy } from './home-commits.ts';
 import { HomeSessions } from './home-sessions.ts';
 import { Housekeeping } from './housekeeping.ts';
-import { beginRequest, endRequest, type LiveSession } from './live-sessions.ts';
+import { beginRequest, type LiveSession } from './live-sessions.ts';
 import type { LogEngineOptions } from './log-engine-options.ts';
 import { LogWaiters } from './log-waiters.ts';
 import { NoteExchange } from './note-exchange.ts';
@@ -270,9 +270,7 @@ export class LogEngine implements Engine {
     this.#ordinals.delete(request);
     const opening = this.#openings.size === 0 ? undefined : this.#openings.get(request);
     if (opening?.id === id) opening.isClosed = true;
-    const { live, unborn } = this.#sessions;
-    const session = live.peek(id) ?? unborn.get(id);
-    if (session !== undefined && endRequest(session, request) && session.record.mark.version === 0) unborn.delete(id);
+    this.#sessions.close(id, request);
     this.#handedOver.close(id, request);
   }
 
