@@ -10,7 +10,7 @@ const [, , ...shown] = tableUnder(page, '### Which test shows it');
 test('backends: every program of the table has the test that shows what it says', () => {
   expect(programs.length).toBeGreaterThan(5);
   const ends: { readonly [said: string]: string } = {
-    lost: 'anew after its death',
+    lost: 'a new session after its death',
     kept: 'on after its death',
     reconnects: 'finds the other after its death',
   };

@@ -76,7 +76,7 @@ export class HistoryChecker {
     const last = bodies.at(-1);
     if (last !== undefined) this.#told(operation, last, outcome.kind === 'answered');
     const known = operation.presented === null ? undefined : this.#ids.get(operation.presented);
-    if (known !== undefined) known.lastUseUntilMs = this.#world.scheduler.nowMs;
+    this.usedUntil(operation.presented, this.#world.scheduler.nowMs);
     if (operation.known !== null) operation.known.underWay -= 1;
     if (known !== undefined && bodies.some(({ found }) => found === known.birth))
       known.lastUseFromMs = Math.max(known.lastUseFromMs, operation.startMs);
@@ -161,6 +161,12 @@ export class HistoryChecker {
       line[name] = seen;
       this.#checkRefuted(seen.slice(shown.length));
     }
+  }
+
+  /** A handler uses its session for as long as it runs, even after its client has given up. */
+  usedUntil(id: SessionId | null, atMs: number): void {
+    const known = id === null ? undefined : this.#ids.get(id);
+    if (known !== undefined) known.lastUseUntilMs = Math.max(known.lastUseUntilMs, atMs);
   }
 
   /** A session that must be there is there, and one that has ended is not. */

@@ -115,6 +115,9 @@ export class SimExchange {
     world.log.line(this.worker.address, `runs ${this.wire.ask.tag}`);
     world.watch.runs(this.worker, this.wire, held !== null);
     this.#holding.handlers += 1;
+    const used = held?.id ?? null;
+    // Recorded in advance, because the handler of a killed worker never ends.
+    world.history.usedUntil(used, world.scheduler.nowMs + this.wire.ask.workMs);
     try {
       await handle(this, world.scheduler);
     } catch (error) {
@@ -123,6 +126,7 @@ export class SimExchange {
       await this.#respondAsApp(500);
     } finally {
       this.#holding.handlers -= 1;
+      world.history.usedUntil(used, world.scheduler.nowMs);
     }
   }
 
