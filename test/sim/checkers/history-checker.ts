@@ -23,6 +23,8 @@ interface KnownSession {
   readonly givenAtMs: number;
   lastUseFromMs: number;
   lastUseUntilMs: number;
+  /** When each request's handler ends, by the request's tag. */
+  readonly handlerEnds: Map<string, number>;
   /** Requests that present it and are not answered yet: they keep it in use. */
   underWay: number;
 }
@@ -76,7 +78,7 @@ export class HistoryChecker {
     const last = bodies.at(-1);
     if (last !== undefined) this.#told(operation, last, outcome.kind === 'answered');
     const known = operation.presented === null ? undefined : this.#ids.get(operation.presented);
-    this.usedUntil(operation.presented, this.#world.scheduler.nowMs);
+    if (known !== undefined) known.lastUseUntilMs = this.#world.scheduler.nowMs;
     if (operation.known !== null) operation.known.underWay -= 1;
     if (known !== undefined && bodies.some(({ found }) => found === known.birth))
       known.lastUseFromMs = Math.max(known.lastUseFromMs, operation.startMs);
@@ -164,9 +166,8 @@ export class HistoryChecker {
   }
 
   /** A handler uses its session for as long as it runs, even after its client has given up. */
-  usedUntil(id: SessionId | null, atMs: number): void {
-    const known = id === null ? undefined : this.#ids.get(id);
-    if (known !== undefined) known.lastUseUntilMs = Math.max(known.lastUseUntilMs, atMs);
+  usedUntil(id: SessionId | null, { tag }: AppRequest, atMs: number): void {
+    if (id !== null) this.#ids.get(id)?.handlerEnds.set(tag, atMs);
   }
 
   /** A session that must be there is there, and one that has ended is not. */
@@ -187,7 +188,11 @@ export class HistoryChecker {
     }
     if (known.endedAtMs < startMs && body.found === known.birth)
       this.#world.fail('ended', `${ask.tag} at ${body.at} finds ${known.birth} under ${presented}, which had ended`);
-    const isIdle = known.underWay <= 1 && startMs > known.lastUseUntilMs + idleMs * 1.5 + 500;
+    const isLongAgo = (atMs: number): boolean => startMs > atMs + idleMs * 1.5 + 500;
+    const isIdle =
+      known.underWay <= 1 &&
+      isLongAgo(known.lastUseUntilMs) &&
+      [...known.handlerEnds].every(([tag, atMs]) => tag === ask.tag || isLongAgo(atMs));
     const isOver = isIdle || startMs > known.givenAtMs + absoluteMs + 1;
     if (isOver && body.found === known.birth)
       this.#world.fail('lifetime', `${ask.tag} at ${body.at} finds ${known.birth}, which must have expired`);
@@ -219,6 +224,7 @@ export class HistoryChecker {
           givenAtMs: nowMs,
           lastUseFromMs: startMs,
           lastUseUntilMs: nowMs,
+          handlerEnds: new Map(),
           underWay: 0,
         };
         this.#ids.set(cookie.id, given);

@@ -117,7 +117,7 @@ export class SimExchange {
     this.#holding.handlers += 1;
     const used = held?.id ?? null;
     // Recorded in advance, because the handler of a killed worker never ends.
-    world.history.usedUntil(used, world.scheduler.nowMs + this.wire.ask.workMs);
+    world.history.usedUntil(used, this.wire.ask, world.scheduler.nowMs + this.wire.ask.workMs);
     try {
       await handle(this, world.scheduler);
     } catch (error) {
@@ -126,7 +126,7 @@ export class SimExchange {
       await this.#respondAsApp(500);
     } finally {
       this.#holding.handlers -= 1;
-      world.history.usedUntil(used, world.scheduler.nowMs);
+      world.history.usedUntil(used, this.wire.ask, world.scheduler.nowMs);
     }
   }
 
