@@ -13,6 +13,7 @@ export * from './base/printable.ts';
 export * from './base/siphash.ts';
 export * from './base/suggest.ts';
 export * from './base/swap-remove-set.ts';
+export * from './base/transient-map.ts';
 export * from './base/unreachable.ts';
 export * from './errors/errors.ts';
 export * from './http/client-limits.ts';

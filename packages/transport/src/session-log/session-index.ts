@@ -73,7 +73,7 @@ export class SessionIndex {
     const size = this.#sizes[number] ?? 0;
     const before = this.#shards[number];
     let shard = before ?? makeShard(capacityMin);
-    if (size + 1 > shard.capacity * 0.85) shard = this.#resized(shard, Math.ceil(shard.capacity * 1.5));
+    if (size + 1 > shard.capacity * 0.85) shard = this.#resized(shard, Math.ceil(shard.capacity * growthOf(number)));
     this.#shards[number] = shard;
     this.#places += shard.capacity - (before?.capacity ?? 0);
     const place = this.#find(shard);
@@ -201,6 +201,9 @@ export class SessionIndex {
     return resized;
   }
 }
+
+/** 1.25 to 1.75. The tables fill up at the same pace, and with one factor all would be resized in the same moment. */
+const growthOf = (number: number): number => 1.25 + number / shardCount / 2;
 
 function makeShard(capacity: number): Shard {
   const buffer = new ArrayBuffer(capacity * entryWords * 4);

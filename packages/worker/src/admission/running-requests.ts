@@ -41,8 +41,8 @@ export class RunningRequests {
     run.isLingering = true;
     this.#size--;
     if (this.#size > 0) return;
-    for (const resolve of this.#waiting) resolve();
-    this.#waiting.clear();
+    // Each removes itself: `clear` would allocate a table for every request.
+    for (const end of this.#waiting) end();
   }
 
   end(run: RunningRequest): void {

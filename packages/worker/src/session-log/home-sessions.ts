@@ -12,6 +12,7 @@ import {
   type Ownership,
   type RequestId,
   type SessionId,
+  TransientMap,
   takenBy,
   touch,
   touchEveryMs,
@@ -49,7 +50,7 @@ const admissionsMax = 50;
 export class HomeSessions {
   readonly live = new LiveSessions();
   /** New sessions before their first commit, which other requests cannot open. */
-  readonly unborn = new Map<SessionId, LiveSession>();
+  readonly unborn = new TransientMap<SessionId, LiveSession>();
   readonly #options: HomeSessionsOptions;
   #usesLoggedAtMs = 0;
   #rotatedAtMs = 0;

@@ -17,6 +17,7 @@ import {
   type SessionId,
   sessionLimitsDefault,
   storedResponsesOf,
+  TransientMap,
   type View,
   type WorkerCounters,
   type WorkingRecord,
@@ -75,7 +76,7 @@ export class LogEngine implements Engine {
   readonly #unheld = new MissingSessionCounter();
   readonly #work = new EngineCounters();
   /** Commits made so far by each request that runs here. */
-  readonly #ordinals = new Map<RequestId, number>();
+  readonly #ordinals = new TransientMap<RequestId, number>();
   /** Requests that wait for their session. */
   readonly #openings = new Map<RequestId, PendingOpen>();
   readonly #endAll: EndAll;

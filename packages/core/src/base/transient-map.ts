@@ -1,0 +1,45 @@
+/** Deletions after which the entries are copied, on top of one for each entry. */
+const deletionsMin = 64;
+
+/**
+ * A long-lived map of short-lived entries. V8 rebuilds a Map's table after a few deletions, and in the old generation once the table has
+ * reached it. Only a full collection frees those tables and what they refer to. So this class moves on to a new, young Map.
+ */
+export class TransientMap<Key, Value> {
+  #entries = new Map<Key, Value>();
+  #deletions = 0;
+
+  get(key: Key): Value | undefined {
+    return this.#entries.get(key);
+  }
+
+  has(key: Key): boolean {
+    return this.#entries.has(key);
+  }
+
+  set(key: Key, value: Value): void {
+    this.#entries.set(key, value);
+  }
+
+  /** A copy, in the order of insertion. */
+  values(): Value[] {
+    return [...this.#entries.values()];
+  }
+
+  delete(key: Key): boolean {
+    const entries = this.#entries;
+    if (!entries.has(key)) return false;
+    if (entries.size === 1) this.#replace(new Map());
+    else {
+      entries.delete(key);
+      this.#deletions += 1;
+      if (this.#deletions > deletionsMin + entries.size) this.#replace(new Map(entries));
+    }
+    return true;
+  }
+
+  #replace(entries: Map<Key, Value>): void {
+    this.#entries = entries;
+    this.#deletions = 0;
+  }
+}
