@@ -3,6 +3,7 @@ import { TLSSocket } from 'node:tls';
 import { assert } from '@limpet/core';
 import { serveHalfClosed } from '../connection/half-closed.ts';
 import { lingeringClose } from '../connection/lingering-close.ts';
+import { readDirectly, stopReadingDirectly } from '../connection/read-directly.ts';
 import { addressOf } from '../http/addresses.ts';
 import { ConnectionCache } from '../http/connection-cache.ts';
 import { emptyBody, type RequestBody } from '../http/upload.ts';
@@ -69,7 +70,8 @@ export class ClientConnection implements RequestListener {
       port: socket.remotePort,
       isSecure: socket instanceof TLSSocket,
     });
-    socket.on('data', this.#onData).on('end', this.#onEnd).on('close', this.#onClose);
+    readDirectly(socket, this.#onData);
+    socket.on('end', this.#onEnd).on('close', this.#onClose);
     socket.on('error', this.#onError).on('drain', this.#onDrain);
   }
 
@@ -98,7 +100,8 @@ export class ClientConnection implements RequestListener {
 
   #detach(): void {
     this.#stopBodyTimer();
-    this.#socket.off('data', this.#onData).off('end', this.#onEnd).off('close', this.#onClose);
+    stopReadingDirectly(this.#socket, this.#onData);
+    this.#socket.off('end', this.#onEnd).off('close', this.#onClose);
     this.#socket.off('error', this.#onError).off('drain', this.#onDrain);
   }
 
@@ -244,7 +247,7 @@ export class ClientConnection implements RequestListener {
     const { isLast } = response;
     const isSilent = plain.head.isLast && plain.bodyBytes === 0;
     if (socket.writableLength === 0 || socket.destroyed) this.#taken(isLast, isSilent);
-    else socket.write('', () => this.#taken(isLast, isSilent));
+    else response.whenSent(() => this.#taken(isLast, isSilent));
     if (!isLast) this.#next(nowMs);
   }
 

@@ -1,5 +1,6 @@
 import { STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
+import { TLSSocket } from 'node:tls';
 import { type BodyChunk, bufferOf, textBytesMax } from '../http/body-chunk.ts';
 import type { Downstream } from '../http/downstream.ts';
 import { formatLines, HeaderLines } from '../http/header-lines.ts';
@@ -29,6 +30,9 @@ export class ResponseWriter implements Downstream {
   /** The head, buffered so that it is written together with the body. */
   #waiting = '';
   #isChunked = false;
+  /** Writes to a TLS socket that have not completed. */
+  #tlsWrites = 0;
+  #onSent: (() => void) | null = null;
 
   constructor(
     socket: Socket,
@@ -46,7 +50,7 @@ export class ResponseWriter implements Downstream {
   }
 
   interim(status: number, lines: readonly string[]): void {
-    this.#socket.write(`${statusLine(status, '')}${formatLines(lines)}\r\n`, 'latin1');
+    this.#send(`${statusLine(status, '')}${formatLines(lines)}\r\n`);
   }
 
   head(status: number, statusText: string, lines: readonly string[], isUntilClose = false): void {
@@ -91,10 +95,10 @@ export class ResponseWriter implements Downstream {
     if (chunk.length < textBytesMax) {
       const text = `${this.#waiting}${chunk.toString('latin1')}\r\n`;
       this.#waiting = '';
-      return this.#socket.write(text, 'latin1');
+      return this.#send(text);
     }
     this.#join(chunk);
-    return this.#socket.write('\r\n', 'latin1');
+    return this.#send('\r\n');
   }
 
   end(): void {
@@ -107,9 +111,25 @@ export class ResponseWriter implements Downstream {
     this.#socket.destroy();
   }
 
+  /** Calls back when the kernel has all that was written, or the socket has failed. */
+  whenSent(sent: () => void): void {
+    if (this.#tlsWrites > 0) this.#onSent = sent;
+    else this.#socket.write('', sent);
+  }
+
+  /** A plain write usually completes at once, and a callback would cost a tick. A TLS write never does, and an empty one costs a system call. */
+  #send(data: string | Buffer): boolean {
+    if (!(this.#socket instanceof TLSSocket)) return this.#socket.write(data, 'latin1');
+    this.#tlsWrites += 1;
+    return this.#socket.write(data, 'latin1', () => {
+      this.#tlsWrites -= 1;
+      if (this.#tlsWrites === 0) this.#onSent?.();
+    });
+  }
+
   #writeHead(): void {
     if (this.#waiting === '' || this.isGone) return;
-    this.#socket.write(this.#waiting, 'latin1');
+    this.#send(this.#waiting);
     this.#waiting = '';
   }
 
@@ -117,15 +137,15 @@ export class ResponseWriter implements Downstream {
   #join(chunk: Buffer): boolean {
     const head = this.#waiting;
     this.#waiting = '';
-    if (head === '') return this.#socket.write(chunk);
+    if (head === '') return this.#send(chunk);
     if (chunk.length > joinedBytesMax) {
-      this.#socket.write(head, 'latin1');
-      return this.#socket.write(chunk);
+      this.#send(head);
+      return this.#send(chunk);
     }
     const bytes = Buffer.allocUnsafe(head.length + chunk.length);
     bytes.write(head, 'latin1');
     chunk.copy(bytes, head.length);
-    return this.#socket.write(bytes);
+    return this.#send(bytes);
   }
 }
 

@@ -1,6 +1,7 @@
 import type { Server, Socket } from 'node:net';
 import { Server as TlsServer } from 'node:tls';
 import type { ClientLimits } from '@limpet/core';
+import { SocketMark } from '../connection/socket-mark.ts';
 import { addressOf } from '../http/addresses.ts';
 import { refuseBytes } from '../http1/refusal.ts';
 import type { ConnectionCounter } from '../limits/connection-counter.ts';
@@ -35,7 +36,7 @@ export function limitConnections(
 ): void {
   const [serve] = server.listeners('connection');
   server.removeAllListeners('connection');
-  const inside = new WeakSet<Socket>();
+  const inside = new SocketMark();
   let refused = 0;
   const refuse = (socket: Socket, kind: 'address-busy' | 'full'): void => {
     socket.on('error', () => {});

@@ -2,6 +2,7 @@ import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { type ClientLimits, type SetEntry, SwapRemoveSet } from '@limpet/core';
 import { ReadProgress, type SendQueues } from '../connection/send-queues.ts';
+import { SocketMark } from '../connection/socket-mark.ts';
 import { bytesOf } from '../http/addresses.ts';
 import type { BodySource } from '../http/upload.ts';
 import { lastPipelined } from '../http1/pipelining.ts';
@@ -29,7 +30,7 @@ interface WatchedClient extends SetEntry {
  */
 export class SlowClients {
   readonly #watched = new SwapRemoveSet<WatchedClient>();
-  readonly #known = new WeakSet<Socket>();
+  readonly #known = new SocketMark();
   readonly #queues: SendQueues;
   readonly #slowBody: () => void;
   #lookedAtMs = Number.NaN;
