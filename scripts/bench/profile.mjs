@@ -1,7 +1,8 @@
-// The ten largest costs of a proxied request (in the balancer) and of a session write (in the worker's app loop), from V8's
+// The ten largest costs of a proxied request, also on a new connection and over TLS, and of a session write, from V8's
 // profiler: each sample counts for the file of Limpet's that it was taken in or on behalf of.
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { Agent } from 'node:http';
+import { Agent as TlsAgent } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -9,6 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { cpuOf, exchange, printTable, startCluster } from './cluster.mjs';
 
 const app = fileURLToPath(new URL('session-app.mjs', import.meta.url));
+const pem = (kind) => fileURLToPath(new URL(`../../test/fixtures/tls/one.${kind}.pem`, import.meta.url));
 const users = 64;
 const requests = Number(process.env.REQUESTS ?? 20_000);
 const shown = 10;
@@ -37,7 +39,8 @@ function moduleOf({ url, lineNumber }) {
 function costOf(stack) {
   const [{ functionName: leaf }] = stack;
   if (leaf === '(garbage collector)') return 'collecting garbage';
-  if (leaf === '(program)') return 'outside JavaScript: reading sockets, timers';
+  if (leaf === '(program)') return 'outside JavaScript: accepting, reading, decrypting';
+  if (leaf === 'close' && stack[0].url === '') return 'closing sockets';
   if (writes.test(leaf)) return 'writing to sockets';
   for (const frame of stack) {
     const own = moduleOf(frame);
@@ -77,12 +80,13 @@ async function readProfile(folder, pid) {
   throw new Error('no profile was written');
 }
 
-async function profile(sessions, role, title) {
+async function profile(role, title, { keepAlive = true, tls = false } = {}) {
   const folder = mkdtempSync(join(tmpdir(), 'limpet-profiles-'));
   const loader = new URL('profiler.mjs', import.meta.url).href;
-  const env = { SESSIONS: sessions, APP: 'plain', PROFILES: folder, NODE_OPTIONS: `--import ${loader}` };
-  const cluster = await startCluster(env, ['--nodes', '2'], null, app);
-  const agent = new Agent({ keepAlive: true, maxSockets: users });
+  const env = { SESSIONS: 'limpet', APP: 'plain', PROFILES: folder, NODE_OPTIONS: `--import ${loader}` };
+  const tlsFlags = tls ? ['--tls-cert', pem('cert'), '--tls-key', pem('key')] : [];
+  const cluster = await startCluster(env, ['--nodes', '2', ...tlsFlags], null, app);
+  const agent = tls ? new TlsAgent({ keepAlive, rejectUnauthorized: false }) : new Agent({ keepAlive });
   const make = () => exchange(new URL(cluster.url), { method: 'POST', agent });
   const cookies = (await Promise.all(Array.from({ length: users }, make))).map(({ set }) => set?.split(';')[0]);
   const run = async (count) => {
@@ -115,6 +119,8 @@ async function profile(sessions, role, title) {
 }
 
 export async function benchProfile() {
-  await profile('none', 'balancer', 'a proxied request, in the balancer');
-  await profile('limpet', 'worker', 'a session write, in the workers');
+  await profile('balancer', 'a proxied request, in the balancer');
+  await profile('balancer', 'the same on a new connection', { keepAlive: false });
+  await profile('balancer', 'the same on an open TLS connection', { tls: true });
+  await profile('worker', 'a session write, in the workers');
 }

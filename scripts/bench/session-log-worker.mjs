@@ -2,11 +2,13 @@
 import { openSync, readSync } from 'node:fs';
 import { setTimeout as sleep, setImmediate as turn } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
+import { lowerHelperPriority } from '../../packages/worker/dist/process/helper-threads.js';
 import { startEngine, viewOf, write } from './engine.mjs';
 
 // As in a worker (packages/worker/src/preload.ts).
 setFlagsFromString('--no-allocation-site-pretenuring');
 setFlagsFromString('--no-concurrent-array-buffer-sweeping');
+lowerHelperPriority();
 
 const [folder, node] = process.argv.slice(2);
 let doneView = 0;

@@ -55,10 +55,17 @@ export async function benchSessionLog() {
   try {
     await askAll(both, 'ready');
     const empty = await askAll(both, 'memory');
-    await measurePauses(`n1 creates ${sessions} sessions of ${bytes} bytes`, both, async () => {
-      await n1.ask('fill', sessions, bytes);
-      await n2.ask('follow', sessions);
-    });
+    // The first sessions meet code that is not compiled yet.
+    const cold = Math.ceil(sessions / 20);
+    for (const [from, to] of [
+      [0, cold],
+      [cold, sessions],
+    ]) {
+      await measurePauses(`n1 creates sessions ${from + 1} to ${to}, of ${bytes} bytes`, both, async () => {
+        await n1.ask('fill', to - from, bytes);
+        await n2.ask('follow', to);
+      });
+    }
     await measurePauses('idle', both, () => sleep(5_000));
     const rows = [await memoryRow('primary', n1, empty[0]), await memoryRow('buddy', n2, empty[1])];
     const largest = await measurePauses('n1 compacts its whole log under writes', both, () => n1.ask('compact'));
