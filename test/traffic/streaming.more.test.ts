@@ -7,7 +7,8 @@ import { drain, openStream, upload } from '../support/streams.ts';
 test('large bodies: 200 MB up and 200 MB down: no process grows by more than 50 MB', async () => {
   const cluster = await startCluster();
   const at = (path: string): URL => new URL(path, cluster.url);
-  await upload(at('/upload'), 8);
+  // V8 frees dropped buffers only after 32 MB of them, which is no part of the growth that buffering would cause.
+  await upload(at('/upload'), 40);
   await drain(await openStream(at('/stream?mb=8')));
   const memory = watchMemory(cluster.pids());
   expect(await upload(at('/upload'), 200)).toEqual({ bytes: 200 * 2 ** 20 });
