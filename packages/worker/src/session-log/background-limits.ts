@@ -10,6 +10,12 @@ export const compactBacklogShare = 1 / 64;
 export const manySessions = 100_000;
 /** Index entries that housekeeping looks at in one turn. */
 export const looksPerTurn = 250;
+/**
+ * After a view change, housekeeping also ends its turn after this many milliseconds and at least `looksPerTurnMin` entries. Its code is
+ * then not compiled yet and many times slower, and all workers run it at once.
+ */
+export const takeoverTurnMs = 1;
+export const looksPerTurnMin = 25;
 /** Between two turns, in milliseconds. */
 export const turnMs = 50;
 /** The same while there is a backlog of background work. */

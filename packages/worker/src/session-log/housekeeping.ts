@@ -9,7 +9,7 @@ import {
   type View,
 } from '@limpet/core';
 import type { IndexEntry, SessionLog } from '@limpet/transport';
-import { looksPerTurn } from './background-limits.ts';
+import { looksPerTurn, looksPerTurnMin, takeoverTurnMs } from './background-limits.ts';
 import type { HomeSessions } from './home-sessions.ts';
 
 export interface HousekeepingOptions extends Lifetimes {
@@ -26,6 +26,8 @@ interface SweepCounts {
   /** The round began when this worker knew all its sessions, so it misses none. */
   readonly isComplete: boolean;
   readonly adopts: boolean;
+  /** The delay of adoption comes before this round, and not after it. */
+  readonly isDelayed: boolean;
   primary: number;
   buddy: number;
   /** This worker's sessions and tombstones that are still in another log. */
@@ -40,6 +42,8 @@ const [looksPerWrite, bytesPerLook] = [5, 256];
 const restMs = 200;
 /** The longest delay of adoption after a view change. A crashed node is usually back by then, and adopts its sessions itself. */
 const adoptAfterMsMax = 1_000;
+/** From this many sessions on, the count is delayed too: it would take the processors from a node that starts, and from its first users. */
+const delayedCountFrom = 5_000;
 
 /** The prefix of an id that determines its primary. */
 export const placementOfKey = (key: Uint8Array): SessionId => Buffer.from(key).toString('base64url', 0, 6) as SessionId;
@@ -77,13 +81,14 @@ export class Housekeeping {
   /** Does one slice; true when the next should follow soon. `isClear`: this worker knows all its sessions. */
   step(view: View, isClear: boolean): boolean {
     const round = this.#roundOf(view, isClear);
-    if (round === null) return false;
-    const { log } = this.#options;
+    const { log, now } = this.#options;
+    if (round === null || (round.isDelayed && now() < this.#restUntilMs)) return false;
     const [size, sessions] = [log.size, log.own.sessions];
-    for (let left = looksPerTurn; left > 0; ) {
+    const untilMs = this.done === view ? Number.POSITIVE_INFINITY : now() + takeoverTurnMs;
+    for (let looks = 0; looks < looksPerTurnMin || (looks < looksPerTurn && now() < untilMs); ) {
       const key = this.#keys.at(-1);
       if (key !== undefined) {
-        left -= this.#look(round, key);
+        looks += this.#look(round, key);
         // Popped last, so that a session whose read throws does not count as adopted.
         this.#keys.pop();
       } else if (this.#table !== null) this.#table = log.visit(this.#table, (one) => this.#keys.push(one)) || null;
@@ -101,7 +106,9 @@ export class Housekeeping {
     this.#table = 0;
     this.#keys.length = 0;
     const counts = { primary: 0, buddy: 0, unadopted: 0, departed: 0 };
-    this.#round = { view, isComplete: isClear, adopts: isClear && isCounted, ...counts };
+    const isDelayed = !isCounted && this.#options.log.size >= delayedCountFrom;
+    if (isDelayed) this.#restUntilMs = this.#options.now() + adoptAfterMsMax;
+    this.#round = { view, isComplete: isClear, adopts: isClear && isCounted, isDelayed, ...counts };
     return this.#round;
   }
 
@@ -115,7 +122,7 @@ export class Housekeeping {
     const mayLeaveRest = view.copies > 1 || view.leaving.length === 0;
     if (this.adopted === view || (adopts && mayLeaveRest)) this.done = view;
     const pauseMs = isComplete && !adopts && this.done !== view ? Math.min(adoptAfterMsMax, unadopted / 2) : restMs;
-    this.#restUntilMs = this.#options.now() + pauseMs;
+    this.#restUntilMs = this.#options.now() + (round.isDelayed ? 0 : pauseMs);
     return false;
   }
 
