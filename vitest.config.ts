@@ -7,20 +7,34 @@ const withProcesses = {
   hookTimeout: 60_000,
 } as const;
 
+/** These files share their processes, which saves half of their time. They must leave no global state behind. */
+const stateless = ['packages/{core,dashboard,demo,limpet}/src/**/*.test.ts'];
+
 /**
- * `npm test` runs `unit`, `house` and `cluster`, which take at most five minutes on two processors. `npm run test:long` runs the
+ * `npm test` runs `stateless`, `unit`, `house` and `cluster`, which take at most five minutes on two processors. `npm run test:long` runs the
  * rest: further cluster tests (`more`), then slow tests and measurements, one file at a time (`long`).
  */
 export default defineConfig({
   test: {
-    // One bound for all projects: two cores, and every cluster test runs six processes of its own.
+    // Two cores, and every cluster test runs six processes of its own.
     maxWorkers: 2,
     teardownTimeout: 20_000,
     projects: [
       {
         test: {
+          name: 'stateless',
+          include: stateless,
+          pool: 'forks',
+          isolate: false,
+          testTimeout: 120_000,
+          hookTimeout: 60_000,
+        },
+      },
+      {
+        test: {
           name: 'unit',
           include: ['packages/*/src/**/*.test.ts', 'test/transcripts/*.test.ts', 'test/sim/**/*.test.ts'],
+          exclude: stateless,
           pool: 'forks',
           // Generous, so that a busy machine does not fail a test.
           testTimeout: 120_000,
@@ -32,6 +46,7 @@ export default defineConfig({
           name: 'house',
           include: ['test/house/**/*.test.ts'],
           pool: 'forks',
+          isolate: false,
           testTimeout: 60_000,
           hookTimeout: 30_000,
         },
@@ -50,14 +65,24 @@ export default defineConfig({
           ],
         },
       },
-      { test: { ...withProcesses, name: 'more', include: ['test/**/*.more.test.ts'], testTimeout: 300_000 } },
+      {
+        test: {
+          ...withProcesses,
+          name: 'more',
+          include: ['test/**/*.more.test.ts'],
+          // Many of these wait for timeouts, which would leave a core idle.
+          maxWorkers: 3,
+          sequence: { groupOrder: 1 },
+          testTimeout: 300_000,
+        },
+      },
       {
         test: {
           ...withProcesses,
           name: 'long',
           include: ['test/**/*.long.test.ts'],
           maxWorkers: 1,
-          sequence: { groupOrder: 1 },
+          sequence: { groupOrder: 2 },
           testTimeout: 600_000,
           hookTimeout: 120_000,
         },

@@ -7,6 +7,9 @@ import { Oracle } from './oracle.ts';
 /** A balancer that has got this many is replaced, so that what the test remembers stays small. */
 const perRig = 2_500;
 
+/** Of the messages that are cut into pieces, one in this many is sent. Each spelling has six or more, so 5 still reaches all spellings. */
+const stride = Number(process.env['LIMPET_SPELLINGS_STRIDE'] ?? 1);
+
 const sets = [
   ['usual', usual],
   ['doubles', doubles],
@@ -15,7 +18,7 @@ const sets = [
 
 describe.each(segmentations)('%s', (_, cut) => {
   test.each(sets)('every spelling of %s: refused, or read as the strict reader reads it', async (_, spellings) => {
-    const messages = spelledMessages(spellings);
+    const messages = spelledMessages(spellings).filter(([, text], at) => at % stride === 0 || cut(text).length === 1);
     const tally = { served: 0, refused: 0 };
     for (let from = 0; from < messages.length; from += perRig) {
       const rig = await Rig.start();
