@@ -1,13 +1,14 @@
 import { describe, expect, test } from 'vitest';
 import { Rig } from '../rig/rig.ts';
 import { segmentations } from '../rig/segmentations.ts';
+import { readRequests } from '../rig/strict-reader.ts';
 import { doubles, exhaustive, spelledMessages, usual } from './coding-spellings.ts';
 import { Oracle } from './oracle.ts';
 
 /** A balancer that has got this many is replaced, so that what the test remembers stays small. */
 const perRig = 2_500;
 
-/** Of the messages that are cut into pieces, one in this many is sent. Each spelling has six or more, so 5 still reaches all spellings. */
+/** Of the invalid messages that are cut into pieces, one in this many is sent. Each spelling has six or more, so 5 still reaches all spellings. */
 const stride = Number(process.env['LIMPET_SPELLINGS_STRIDE'] ?? 1);
 
 const sets = [
@@ -18,7 +19,9 @@ const sets = [
 
 describe.each(segmentations)('%s', (_, cut) => {
   test.each(sets)('every spelling of %s: refused, or read as the strict reader reads it', async (_, spellings) => {
-    const messages = spelledMessages(spellings).filter(([, text], at) => at % stride === 0 || cut(text).length === 1);
+    const messages = spelledMessages(spellings).filter(
+      ([, text], at) => at % stride === 0 || cut(text).length === 1 || readRequests(text).rest !== 'invalid',
+    );
     const tally = { served: 0, refused: 0 };
     for (let from = 0; from < messages.length; from += perRig) {
       const rig = await Rig.start();
