@@ -91,16 +91,14 @@ export class ClusterChecker {
     runs.push(worker.address);
   }
 
-  /** Nobody serves a session that was put elsewhere, or whose version somebody else runs. */
-  #livesWhereItShould({ address, node }: Worker, id: SessionId, view: View): void {
-    const { arm, node: place } = expectedPlacement(view, id);
-    if (place !== null && view.ring.includes(place)) {
-      if (place !== node) this.#world.fail('placement', `${address} serves ${id}, which was put on ${place}`);
-      return;
-    }
-    const isOfArm = (member: NodeId): boolean => (view.members[member]?.arm ?? 0) === arm;
-    if (!isOfArm(node) && view.ring.some(isOfArm))
-      this.#world.fail('placement', `${address} serves ${id} of version ${arm}`);
+  /**
+   * A waiting request can get its session in one view and begin in the next, if both arrive in one message. It is then handed over like
+   * any running request.
+   */
+  #livesWhereItShould({ address, node, entered }: Worker, id: SessionId, view: View): void {
+    const views = entered.atMs === this.#world.scheduler.nowMs ? entered.views : [view];
+    const faults = views.map((one) => explainMisplaced(node, id, one));
+    if (!faults.includes(null)) this.#world.fail('placement', `${address} serves ${faults.at(-1)}`);
   }
 
   /** Its request ends the worker. */
@@ -156,4 +154,12 @@ export class ClusterChecker {
         this.#world.fail('placement', `${id} moves from ${was} to ${is} in ${formatViewNumber(view)}`);
     }
   }
+}
+
+/** Null unless the session was put on another node, or belongs to a version that only other nodes run. */
+function explainMisplaced(node: NodeId, id: SessionId, view: View): string | null {
+  const { arm, node: place } = expectedPlacement(view, id);
+  if (place !== null && view.ring.includes(place)) return place === node ? null : `${id}, which was put on ${place}`;
+  const isOfArm = (member: NodeId): boolean => (view.members[member]?.arm ?? 0) === arm;
+  return !isOfArm(node) && view.ring.some(isOfArm) ? `${id} of version ${arm}` : null;
 }

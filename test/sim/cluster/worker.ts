@@ -6,6 +6,7 @@ import {
   type NodeId,
   parseSessionId,
   type ToSupervisor,
+  type View,
 } from '@limpet/core';
 import { SessionLog } from '@limpet/transport';
 import { createSessionIdGenerator, LogEngine, RequestAdmission, RunningRequests, ViewFeed } from '@limpet/worker';
@@ -74,6 +75,8 @@ export class Worker {
   readonly files: ProcessFiles;
   readonly log: SessionLog;
   readonly engine: LogEngine;
+  /** The new views of the last message, and when it arrived. */
+  entered: { readonly views: readonly View[]; readonly atMs: number } = { views: [], atMs: -1 };
   readonly views = new ViewFeed();
   readonly running = new RunningRequests();
   readonly admission: RequestAdmission;
@@ -102,6 +105,7 @@ export class Worker {
     this.engine = world.as(this.thread, () => this.#makeEngine());
     const { running, views, engine } = this;
     views.subscribe((fresh) => {
+      this.entered = { views: fresh, atMs: world.scheduler.nowMs };
       for (const view of fresh) engine.enter(view);
     });
     this.admission = new RequestAdmission({ node, incarnation, views, engine, rank, running, replayable });
