@@ -96,8 +96,11 @@ test('little shared memory: the log is in the run directory, which is told once'
 });
 
 test('the session log is full: changes are refused, told once and counted; acknowledged ones stay; with room it goes on', async () => {
-  const cluster = await startWithLittleMemory(['--session-log', '/dev/shm']);
-  const filler = `/proc/${cluster.supervisor.pid}/root/dev/shm/filler`;
+  const folder = '/dev/shm';
+  const cluster = await startWithLittleMemory(['--session-log', folder]);
+  // The cluster has its own mounts, which this link of proc(5) shows to other processes.
+  const clusterRoot = `/proc/${cluster.supervisor.pid}/root`;
+  const filler = `${clusterRoot}${folder}/filler`;
   const client = new Client(cluster.url);
   const isWritten = async () => (await client.post('/api/counter')).status === 200;
   expect(await isWritten()).toBe(true);

@@ -117,7 +117,7 @@ export class ResponseWriter implements Downstream {
     else this.#socket.write('', sent);
   }
 
-  /** A plain write usually completes at once, and a callback would cost a tick. A TLS write never does, and an empty one costs a system call. */
+  /** A plain write usually completes at once, and a callback would cost a tick. A TLS write completes later, so it gets one. */
   #send(data: string | Buffer): boolean {
     if (!(this.#socket instanceof TLSSocket)) return this.#socket.write(data, 'latin1');
     this.#tlsWrites += 1;
