@@ -9,6 +9,11 @@ import { PortHolder } from './port-holder.ts';
 setFlagsFromString('--no-allocation-site-pretenuring');
 // Frees buffers on the main thread: on busy processors the helper thread runs late, and they pile up.
 setFlagsFromString('--no-concurrent-array-buffer-sweeping');
+// Node defines these globals with getters, which V8 calls at every use.
+Object.defineProperties(globalThis, {
+  performance: { value: performance, writable: true },
+  Buffer: { value: Buffer, writable: true },
+});
 
 const run = parseIdentity(process.env.LIMPET_RUN);
 delete process.env.LIMPET_RUN;

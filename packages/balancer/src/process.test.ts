@@ -2,11 +2,11 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
 import { request as httpRequest } from 'node:http';
-import { type AddressInfo, connect, createServer } from 'node:net';
+import { connect } from 'node:net';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { type NodeId, nodeIdAt } from '@limpet/core';
 import { afterEach, describe, expect, test } from 'vitest';
+import { balancerEntry, spawnBalancer } from '../testing/balancer-process.ts';
 import { get, raw, TestCluster, until, type WorkerHandler } from '../testing/harness.ts';
 
 const n1 = nodeIdAt(1);
@@ -18,27 +18,10 @@ afterEach(async () => {
   await cluster.close();
 });
 
-const entry = fileURLToPath(new URL('../dist/balancer-main.js', import.meta.url));
-
-/** The built entry as the supervisor spawns it: the bound socket as descriptor 3, detached, named in LIMPET_RUN. */
-async function startProcess(handler?: WorkerHandler): Promise<{ readonly port: number; readonly child: ChildProcess }> {
+async function startProcess(handler?: WorkerHandler): ReturnType<typeof spawnBalancer> {
   cluster = new TestCluster({ nodes: 2 });
   await cluster.prepare(handler);
-  const bound = createServer();
-  bound.listen(0, '127.0.0.1');
-  await once(bound, 'listening');
-  const { port } = bound.address() as AddressInfo;
-  const { fd } = (bound as unknown as { readonly _handle: { readonly fd: number } })._handle;
-  const run = { role: 'balancer', name: 'b1', incarnation: 1, sockets: cluster.folder };
-  const child = spawn(process.execPath, [entry], {
-    env: { ...process.env, LIMPET_RUN: JSON.stringify(run) },
-    stdio: ['ignore', 'inherit', 'inherit', fd],
-    detached: true,
-  });
-  children.push(child);
-  await cluster.until('ready');
-  bound.close();
-  return { port, child };
+  return spawnBalancer(cluster);
 }
 
 /** Memory of a process in MB. */
@@ -201,7 +184,7 @@ describe('balancer process', () => {
     const env = { ...process.env, LIMPET_RUN: JSON.stringify(run) } as { readonly [name: string]: string };
     const program = {
       file: process.execPath,
-      argv: [entry],
+      argv: [balancerEntry],
       cwd: cluster.folder,
       env,
       log: `${cluster.folder}/b2.log`,

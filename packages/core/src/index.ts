@@ -2,7 +2,7 @@ export * from './affinity/affinity-request.ts';
 export * from './affinity/affinity-resolver.ts';
 export { openOf } from './affinity/choose-by-load.ts';
 export { type DetectedId, isSessionName } from './affinity/detected-ids.ts';
-export { openingBytes, opensConnection } from './affinity/engine-io.ts';
+export { engineIoMark, openingBytes, opensConnection } from './affinity/engine-io.ts';
 export * from './affinity/follow-link.ts';
 export { Memo } from './affinity/memo.ts';
 export * from './affinity/node-pool.ts';

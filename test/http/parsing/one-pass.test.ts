@@ -1,8 +1,16 @@
+import { Writable } from 'node:stream';
 import { expect, test } from 'vitest';
+import { ByteRange, ByteSource } from '../../../packages/balancer/src/bytes/byte-range.ts';
+import { MessageBuffer } from '../../../packages/balancer/src/bytes/message-buffer.ts';
 import { RequestReader } from '../../../packages/balancer/src/fast-lane/request-reader.ts';
 import { createTrustedProxies } from '../../../packages/balancer/src/http/addresses.ts';
 import type { HeaderLines } from '../../../packages/balancer/src/http/header-lines.ts';
-import { buildRequestHead, type HeadOptions } from '../../../packages/balancer/src/http/request-head.ts';
+import {
+  buildRequestHead,
+  type HeadOptions,
+  type RequestHead,
+} from '../../../packages/balancer/src/http/request-head.ts';
+import { routeHashOf } from '../../../packages/balancer/src/http/request-path.ts';
 import { type ReceivedHead, readPlainResponse } from '../../../packages/balancer/src/upstream/plain-response.ts';
 import { readAnyResponse } from '../../../packages/balancer/src/upstream/response-reader.ts';
 import { Rng } from '../../sim/machine/rng.ts';
@@ -17,11 +25,34 @@ function drawLines(rng: Rng, first: string, others: readonly string[]): readonly
   return lines;
 }
 
-/** Both forms, and what a lookup finds for each name. */
+const message = new MessageBuffer();
+
+function bytesOf(lines: HeaderLines): string {
+  let text = '';
+  const sink = new Writable({
+    write(chunk: Buffer, _, done) {
+      text += chunk.toString('latin1');
+      done();
+    },
+  });
+  lines.writeTo(message.begin());
+  message.writeTo(sink);
+  return text;
+}
+
+/** All forms, and what a lookup finds for each name. */
 const formsOf = (lines: HeaderLines): unknown => [
+  bytesOf(lines),
   lines.text,
   lines.list.map((part, at) => (at % 2 === 0 ? lines.all(part.toLowerCase()) : part)),
 ];
+
+/** Every property, also those that a scanned head makes on demand. */
+function describeRequest(head: RequestHead): string {
+  const { pathBytes = null, ...all } = { ...head, path: head.path, accept: head.accept, lines: formsOf(head.lines) };
+  const sorted = Object.entries(all).sort(([a], [b]) => a.localeCompare(b));
+  return JSON.stringify([sorted, pathBytes?.text ?? head.path, routeHashOf(head)]);
+}
 
 const requestLines = [
   ...['Accept: a', 'accept: b', 'Cookie: a=1', 'Cookie: a=2', `Cookie: ${'c'.repeat(31)}`, 'X-Id: 1', 'x-id: 2'],
@@ -68,9 +99,8 @@ test('request heads on one connection: each is what the head builder makes of it
       options,
     );
     const read = reader.read(Buffer.from(text), text.length, options);
-    const got = typeof read === 'string' ? read : { ...read.head, lines: formsOf(read.head.lines) };
-    const wanted = built.kind === 'head' ? { ...built, lines: formsOf(built.lines) } : 'careful';
-    expect(JSON.stringify(got), text).toBe(JSON.stringify(wanted));
+    const got = typeof read === 'string' ? read : describeRequest(read.head);
+    expect(got, text).toBe(built.kind === 'head' ? describeRequest(built) : 'careful');
     if (built.kind === 'head') served += 1;
   }
   expect(served).toBeGreaterThan(cases / 4);
@@ -88,6 +118,7 @@ const statuses = ['200 OK', '200 OK', '200 ', '200', '204 No', '304 Same', '401 
 const describeHead = (received: ReceivedHead | string | null): string =>
   JSON.stringify(
     typeof received === 'string' || received === null ? received : [received, formsOf(received.head.fields)],
+    (key, value: unknown) => (value instanceof ByteRange ? value.text : key === 'source' ? undefined : value),
   );
 
 test('response heads, some with a wrong byte or cut short: read as the general parser reads them, or left to it', () => {
@@ -100,7 +131,7 @@ test('response heads, some with a wrong byte or cut short: read as the general p
     // The bytes after `length` are those of an earlier read.
     const length = rng.chance(0.2) ? bytes.length - rng.int(10) : bytes.length;
     const method = rng.pick(['GET', 'HEAD']);
-    const plain = readPlainResponse(method, bytes, length, null);
+    const plain = readPlainResponse(method, new ByteSource(bytes), length);
     if (plain === null) continue;
     read += 1;
     expect(describeHead(plain), bytes.toString('latin1')).toBe(

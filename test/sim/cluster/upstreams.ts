@@ -20,9 +20,7 @@ export class SimUpstreams {
     return made;
   }
 
-  inFlight(member: Member): number {
-    return this.#upstreams.get(formatAddress(member))?.inFlight ?? 0;
-  }
+  readonly inFlight = (member: Member): number => this.#upstreams.get(formatAddress(member))?.inFlight ?? 0;
 
   /** How many requests a member had when its death became known is kept (P21). */
   keepOnly(view: View): void {

@@ -4,6 +4,7 @@ import { assert } from '@limpet/core';
 import { serveHalfClosed } from '../connection/half-closed.ts';
 import { lingeringClose } from '../connection/lingering-close.ts';
 import { readDirectly, stopReadingDirectly } from '../connection/read-directly.ts';
+import { type SentListener, SocketWriter } from '../connection/socket-writer.ts';
 import { addressOf } from '../http/addresses.ts';
 import { ConnectionCache } from '../http/connection-cache.ts';
 import { emptyBody, type RequestBody } from '../http/upload.ts';
@@ -37,11 +38,12 @@ export interface FastLaneHooks {
 }
 
 /** A client in the fast lane: reads plain requests, one after the other, and gives the rest to the careful lane. */
-export class ClientConnection implements RequestListener {
+export class ClientConnection implements RequestListener, SentListener {
   /** Index in the lane's set of connections. */
   at = 0;
   readonly #lane: FastLaneHooks;
   readonly #socket: Socket;
+  readonly #writer: SocketWriter;
   readonly #reader: RequestReader;
   readonly #cache = new ConnectionCache();
   /** Received, and not served yet. */
@@ -53,6 +55,10 @@ export class ClientConnection implements RequestListener {
   #wanted = 1;
   #response: ResponseWriter | null = null;
   #hasEnded = false;
+  /** Responses that are written, and that the kernel has not taken completely. */
+  #unsent = 0;
+  /** What follows when it has. `close`: the client has said that it sends nothing more (RFC 9112 §9.6). */
+  #afterSent: 'stay' | 'linger' | 'close' = 'stay';
   /** Of the request that is being served. */
   #plain: PlainHead | null = null;
   #beganMs = 0;
@@ -65,6 +71,7 @@ export class ClientConnection implements RequestListener {
   constructor(lane: FastLaneHooks, socket: Socket) {
     this.#lane = lane;
     this.#socket = socket;
+    this.#writer = new SocketWriter(socket);
     this.#reader = new RequestReader({
       address: addressOf(socket),
       port: socket.remotePort,
@@ -121,12 +128,17 @@ export class ClientConnection implements RequestListener {
 
   readonly #onEnd = (): void => {
     this.#hasEnded = true;
+    // `serveHalfClosed` watches the socket's count of bytes.
+    this.#writer.useStreamOnly();
     const response = this.#response;
     if (response !== null) {
       // The response is written, and waits only for the client to take it.
-      if (this.#plain === null && !response.isLast) this.#socket.write('', () => this.#leave(false));
+      const isWaiting = this.#plain === null && !response.isLast;
       response.isLast = true;
       serveHalfClosed(this.#socket);
+      if (!isWaiting) return;
+      this.#afterSent = 'linger';
+      this.#writer.whenSent(this);
     } else if (this.#bytes > 0) abortConnection(this.#socket, 'LIMPET_BAD_REQUEST');
     else this.#socket.end();
   };
@@ -142,7 +154,7 @@ export class ClientConnection implements RequestListener {
     const response = this.#response;
     if (response === null || response.isWritten) return;
     response.isGone = true;
-    response.onGone?.();
+    response.listener?.clientLeft();
   };
 
   /** The 'close' event follows and cleans up. */
@@ -151,7 +163,7 @@ export class ClientConnection implements RequestListener {
   readonly #onDrain = (): void => {
     const response = this.#response;
     if (response === null) return;
-    if (this.#plain !== null) response.onDrain?.();
+    if (this.#plain !== null) response.listener?.drained?.();
     else if (!response.isLast) this.#next(performance.now());
   };
 
@@ -188,11 +200,11 @@ export class ClientConnection implements RequestListener {
       this.#keep(bytes);
       this.handOver();
     } else {
-      const bodyAt = plain.text.length;
+      const bodyAt = plain.received.length;
       const end = bodyAt + plain.bodyBytes;
       if (end > bytes.length) {
         // A slow body is forwarded as it arrives, by the careful lane.
-        this.#bodyTimer ??= setTimeout(() => this.handOver(), liveBodyMs);
+        this.#bodyTimer ??= setTimeout(handOver, liveBodyMs, this);
         this.#awaitMore(bytes, end);
         return;
       }
@@ -215,7 +227,7 @@ export class ClientConnection implements RequestListener {
 
   #serve(plain: PlainHead, body: RequestBody, settings: BalancerSettings): void {
     const { context } = this.#lane;
-    const response = new ResponseWriter(this.#socket, plain.head, settings.keepAliveMs);
+    const response = new ResponseWriter(this.#writer, plain.head, settings.keepAliveMs);
     this.#stopBodyTimer();
     this.#beganMs = performance.now();
     this.#plain = plain;
@@ -224,15 +236,14 @@ export class ClientConnection implements RequestListener {
     this.#wanted = 1;
     context.responses.add(1);
     this.#lane.request();
-    // A cache holds slices of the head, which keep all of it in memory.
-    const cache = plain.text.length <= cachedHeadBytesMax ? this.#cache : new ConnectionCache();
+    // The cache keeps the cookies while the connection is idle.
+    const cache = plain.received.length <= cachedHeadBytesMax ? this.#cache : new ConnectionCache();
     const waitBudget = new WaitBudget(context.cluster, settings.deadlineMs);
     routeRequest(context, new RequestContext(settings, plain.head, body, response, waitBudget, cache), this);
   }
 
   requestEnded(request: RequestContext, end: FinalResult): void {
     const { traffic, accessLog } = this.#lane.context;
-    const socket = this.#socket;
     const response = this.#response;
     const plain = this.#plain;
     assert(response !== null && plain !== null, 'a request ends once');
@@ -241,20 +252,21 @@ export class ClientConnection implements RequestListener {
     const nowMs = end.kind === 'held' ? response.sinceMs : performance.now();
     traffic.note('fast', response, request, this.#beganMs);
     if (accessLog.wants(response.status))
-      accessLog.write(this.#reader.rawHeadOf(plain.text), 'fast', response, request, nowMs - this.#beganMs);
+      accessLog.write(this.#reader.rawHeadOf(plain.received.text), 'fast', response, request, nowMs - this.#beganMs);
     if (!response.isWritten) response.cut();
     response.isLast ||= this.#hasEnded;
     const { isLast } = response;
-    const isSilent = plain.head.isLast && plain.bodyBytes === 0;
-    if (socket.writableLength === 0 || socket.destroyed) this.#taken(isLast, isSilent);
-    else response.whenSent(() => this.#taken(isLast, isSilent));
+    if (isLast) this.#afterSent = plain.head.isLast && plain.bodyBytes === 0 ? 'close' : 'linger';
+    this.#unsent += 1;
+    this.#writer.whenSent(this);
     if (!isLast) this.#next(nowMs);
   }
 
-  /** Called when the kernel has the whole response. The lingering close starts only now, because a large download may take long. */
-  #taken(isLast: boolean, isSilent: boolean): void {
-    this.#lane.context.responses.add(-1);
-    if (isLast) this.#leave(isSilent);
+  /** The lingering close starts only now, because a large download may take long. */
+  allSent(): void {
+    this.#lane.context.responses.add(-this.#unsent);
+    this.#unsent = 0;
+    if (this.#afterSent !== 'stay') this.#leave(this.#afterSent === 'close');
   }
 
   /** Continues with pipelined requests, once the client has read most of the last response. */
@@ -268,7 +280,7 @@ export class ClientConnection implements RequestListener {
     this.#readPending();
   }
 
-  /** `isSilent`: the client has said that it sends nothing more (RFC 9112 §9.6). If it has kept to that, no lingering close is needed. */
+  /** A client that has said that it sends nothing more, and has kept to that, needs no lingering close. */
   #leave(isSilent: boolean): void {
     const socket = this.#socket;
     // TLS ends with an alert of its own.
@@ -282,8 +294,10 @@ export class ClientConnection implements RequestListener {
   }
 }
 
+const handOver = (connection: ClientConnection): void => connection.handOver();
+
 /** False: the balancer responds itself, which only the careful lane does. */
 function isForwarded({ head, bodyBytes }: PlainHead, { healthPath, clientLimits }: BalancerSettings): boolean {
-  if (isHealthRequest(head.path, healthPath) || isPinLinkRequest(head.path)) return false;
+  if (isHealthRequest(head, healthPath) || isPinLinkRequest(head)) return false;
   return clientLimits.bodyBytes === 0 || bodyBytes <= clientLimits.bodyBytes;
 }

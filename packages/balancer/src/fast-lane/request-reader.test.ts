@@ -1,5 +1,6 @@
-import { clientLimitsDefault } from '@limpet/core';
+import { clientLimitsDefault, type SessionId } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
+import { withoutCookie } from '../http/other-sessions.ts';
 import { type PlainHead, RequestReader } from './request-reader.ts';
 
 const options = { headerName: null, trust: () => false, pseudonym: 'here', clientLimits: clientLimitsDefault };
@@ -12,7 +13,7 @@ describe('fast lane: a request', () => {
     const text = 'POST /a?b=%2e HTTP/1.1\r\nHost: a\r\nX-A:  1 2 \r\ncontent-length: 3\r\n\r\n';
     expect(read(`${text}abcGET / HTTP/1.1\r\n`)).toMatchObject({
       head: { method: 'POST', path: '/a?b=%2e', isLast: false },
-      text,
+      received: { text },
       bodyBytes: 3,
     });
     expect(connect().rawHeadOf(text).rawHeaders).toEqual(['Host', 'a', 'X-A', '1 2', 'content-length', '3']);
@@ -31,7 +32,7 @@ describe('fast lane: a request', () => {
     const reader = connect();
     for (const round of ['new', 'repeated']) {
       for (let at = 1; at < text.length; at++) expect(read(text, reader, at), `${round} ${at}`).toBe('more');
-      expect(read(text, reader)).toMatchObject({ text });
+      expect(read(text, reader)).toMatchObject({ received: { text } });
     }
   });
 
@@ -42,6 +43,25 @@ describe('fast lane: a request', () => {
     expect(linesOf('/', '1')).toBe(linesOf('/other', '1'));
     expect(linesOf('/', '2').first('x')).toBe('2');
     expect(linesOf('/', 'x'.repeat(5_000))).not.toBe(linesOf('/', 'x'.repeat(5_000)));
+  });
+
+  test('every byte at every place of a known name and of its value: accepted only if the grammar allows it', () => {
+    const line = 'X-Known: 0123456789';
+    for (let at = 0; at < line.length; at++) {
+      for (let code = 0; code < 256; code++) {
+        const changed = line.slice(0, at) + String.fromCharCode(code) + line.slice(at + 1);
+        read(`GET / HTTP/1.1\r\nHost: a\r\n${line}\r\n\r\n`);
+        const result = read(`GET / HTTP/1.1\r\nHost: a\r\n${changed}\r\n\r\n`);
+        const [, name, value] = /^([!#$%&'*+.^_`|~\w-]+): *([!-~](?:[\t -~]*[!-~])?) *$/.exec(changed) ?? [];
+        const got = typeof result === 'string' ? result : result.head.lines.list.slice(0, 2);
+        expect(got, `${code} at ${at}`).toEqual(name === undefined ? 'careful' : [name, value]);
+      }
+    }
+  });
+
+  test('a head without one of its cookies keeps what is made on demand', () => {
+    const { head } = read('GET /a HTTP/1.1\r\nHost: a\r\nAccept: b\r\nCookie: s=1; t=2\r\n\r\n') as PlainHead;
+    expect(withoutCookie(head, '1' as SessionId)).toMatchObject({ path: '/a', accept: 'b', cookie: 't=2' });
   });
 
   test.each([

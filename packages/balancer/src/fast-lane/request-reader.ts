@@ -1,37 +1,30 @@
-import { spells } from '../http/field-names.ts';
+import { ByteRange, ByteSource } from '../bytes/byte-range.ts';
 import type { RemotePeer } from '../http/forwarded.ts';
 import { splitLines } from '../http/header-lines.ts';
 import { expectText, incomplete, inTarget, LineScanner, skip, unusual } from '../http/line-scanner.ts';
-import {
-  buildRequestHead,
-  type Framing,
-  type HeadOptions,
-  type RawHead,
-  type RequestHead,
-} from '../http/request-head.ts';
+import { buildRequestHead, type HeadOptions, type RawHead, type RequestHead } from '../http/request-head.ts';
 import { cachedHeadBytesMax } from '../limits/limits.ts';
 import { type RequestFields, readBodyLength, readFields } from './request-fields.ts';
+import { ScannedHead } from './scanned-head.ts';
 
 /** The head of a request of the fast lane's grammar (docs/http.md), which no two servers could read in two ways. */
 export interface PlainHead {
   readonly head: RequestHead;
-  /** As it was received, one character for each byte. */
-  readonly text: string;
+  /** As it was received. */
+  readonly received: ByteRange;
   readonly bodyBytes: number;
 }
 
 /** The header lines of an earlier request, and what they meant. */
 interface CachedHead {
   /** With the empty line. */
-  readonly block: string;
+  readonly block: ByteRange;
   readonly options: HeadOptions;
   readonly fields: RequestFields;
   readonly bodyBytes: number;
 }
 
 const methods = ['GET', 'POST', 'HEAD', 'PUT', 'PATCH', 'DELETE', 'OPTIONS'];
-const noBody: Framing = { kind: 'none' };
-const noUpgrade: readonly string[] = [];
 const scanner = new LineScanner();
 
 /** Reads the request heads of one connection. Lines that are byte for byte those of the last request are compared, not scanned. */
@@ -54,19 +47,21 @@ export class RequestReader {
     if (linesAt < 0) return linesAt === incomplete ? 'more' : 'careful';
 
     const last = this.#last?.options === options ? this.#last : null;
-    const repeated = last && readRepeated(bytes, linesAt, end, last.block);
-    if (last !== null && repeated !== null)
-      return this.#build(method, targetEnd, repeated, last.fields, last.bodyBytes, options);
+    if (last !== null && linesAt + last.block.length <= end && last.block.isAt(bytes, linesAt)) {
+      const received = new ByteRange(new ByteSource(bytes), 0, linesAt + last.block.length);
+      return this.#build(method, targetEnd, received, last.fields, last.bodyBytes, options);
+    }
 
     const headEnd = scanner.scan(bytes, linesAt, end);
     const bodyBytes = headEnd === unusual ? unusual : readBodyLength(scanner, bytes);
     if (bodyBytes === unusual) return 'careful';
     if (headEnd === incomplete) return 'more';
-    const text = bytes.toString('latin1', 0, headEnd);
-    const fields = readFields(scanner, text, this.#peer, options, last?.fields.added);
-    if (fields !== null && headEnd <= cachedHeadBytesMax)
-      this.#last = { block: text.slice(linesAt), options, fields, bodyBytes };
-    return this.#build(method, targetEnd, text, fields, bodyBytes, options);
+    const isCached = headEnd <= cachedHeadBytesMax;
+    const source = new ByteSource(isCached ? headAlone(bytes, headEnd) : bytes);
+    const fields = readFields(scanner, source, bodyBytes, this.#peer, options, last?.fields);
+    if (fields !== null && isCached)
+      this.#last = { block: new ByteRange(source, linesAt, headEnd), options, fields, bodyBytes };
+    return this.#build(method, targetEnd, new ByteRange(source, 0, headEnd), fields, bodyBytes, options);
   }
 
   /** The text of a plain head as Node's parser would report it. */
@@ -80,35 +75,18 @@ export class RequestReader {
   #build(
     method: string,
     targetEnd: number,
-    text: string,
+    received: ByteRange,
     fields: RequestFields | null,
     bodyBytes: number,
     options: HeadOptions,
   ): PlainHead | 'careful' {
-    const path = text.slice(method.length + 1, targetEnd);
+    const path = new ByteRange(received.source, method.length + 1, targetEnd);
     const { headBytes, targetBytes } = options.clientLimits;
-    if (fields === null || text.length > headBytes || path.length > targetBytes) {
-      const built = buildRequestHead(this.rawHeadOf(text), options);
-      return built.kind === 'head' ? { head: built, text, bodyBytes } : 'careful';
-    }
-    // In the order of `buildRequestHead`, so that V8 gives the heads of both lanes one hidden class.
-    const head: RequestHead = {
-      kind: 'head',
-      method,
-      path,
-      host: fields.added.host,
-      forwardedHost: fields.added.forwardedHost,
-      lines: fields.lines,
-      framing: bodyBytes === 0 ? noBody : { kind: 'length', bytes: bodyBytes },
-      client: fields.added.client,
-      cookie: fields.cookie,
-      sessionHeader: fields.sessionHeader,
-      accept: fields.accept,
-      key: null,
-      upgrade: noUpgrade,
-      isLast: fields.isLast,
-    };
-    return { head, text, bodyBytes };
+    const head =
+      fields === null || received.length > headBytes || path.length > targetBytes
+        ? buildRequestHead(this.rawHeadOf(received.text), options)
+        : new ScannedHead(method, path, fields);
+    return head.kind === 'head' ? { head, received, bodyBytes } : 'careful';
   }
 }
 
@@ -118,10 +96,10 @@ function methodOf(bytes: Buffer, end: number): string | null {
   return null;
 }
 
-/** The whole head as text, if its lines are `block`. */
-function readRepeated(bytes: Buffer, linesAt: number, end: number, block: string): string | null {
-  const headEnd = linesAt + block.length;
-  if (headEnd > end || !spells(bytes, headEnd - 4, '\r\n\r\n')) return null;
-  const text = bytes.toString('latin1', 0, headEnd);
-  return text.slice(linesAt) === block ? text : null;
+/** The head in memory of its own, so that an idle connection keeps no body and no other request. */
+function headAlone(bytes: Buffer, headEnd: number): Buffer {
+  if (bytes.byteOffset === 0 && bytes.length === headEnd) return bytes;
+  const head = Buffer.allocUnsafeSlow(headEnd);
+  bytes.copy(head, 0, 0, headEnd);
+  return head;
 }

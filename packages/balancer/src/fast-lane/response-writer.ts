@@ -1,13 +1,16 @@
 import { STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
-import { TLSSocket } from 'node:tls';
-import { type BodyChunk, bufferOf, textBytesMax } from '../http/body-chunk.ts';
-import type { Downstream } from '../http/downstream.ts';
-import { formatLines, HeaderLines } from '../http/header-lines.ts';
+import { ByteRange } from '../bytes/byte-range.ts';
+import { encode, joinedBytesMax, type MessageBuffer, messageBuffer } from '../bytes/message-buffer.ts';
+import type { SocketWriter } from '../connection/socket-writer.ts';
+import type { BodyChunk } from '../http/body-chunk.ts';
+import type { Downstream, DownstreamListener } from '../http/downstream.ts';
+import { HeaderLines } from '../http/header-lines.ts';
 import type { ResponseHead } from '../http/response-head.ts';
 
-/** Joined with their head into one write; larger pieces are not worth the copy. */
-const joinedBytesMax = 64 * 1024;
+/** So much of a streamed body waits with the head for the end of the turn. A short response in chunks then takes one write. */
+const waitingBytesMax = 16 * 1024;
+const noChunks: readonly BodyChunk[] = [];
 
 /**
  * The response to one request, written as node:http would write it: the same lines in the same order, for a client that speaks HTTP/1.1 and
@@ -15,8 +18,7 @@ const joinedBytesMax = 64 * 1024;
  */
 export class ResponseWriter implements Downstream {
   isGone = false;
-  onGone: (() => void) | null = null;
-  onDrain: (() => void) | null = null;
+  listener: DownstreamListener | null = null;
   /** The connection ends with this response. */
   isLast: boolean;
   /** The whole response has been written to the socket. */
@@ -24,145 +26,157 @@ export class ResponseWriter implements Downstream {
   status = 0;
   sinceMs = 0;
   bytes = 0;
-  readonly #socket: Socket;
+  readonly #writer: SocketWriter;
   readonly #isHead: boolean;
   readonly #keptMs: number;
-  /** The head, buffered so that it is written together with the body. */
-  #waiting = '';
+  #statusText = '';
+  /** Of the head, until it is written together with the body. */
+  #lines: HeaderLines | null = null;
+  /** The pieces of the body that wait with the head. */
+  #waiting: BodyChunk[] | null = null;
   #isChunked = false;
-  /** Writes to a TLS socket that have not completed. */
-  #tlsWrites = 0;
-  #onSent: (() => void) | null = null;
 
   constructor(
-    socket: Socket,
+    writer: SocketWriter,
     { method, isLast }: { readonly method: string; readonly isLast: boolean },
     keptMs: number,
   ) {
-    this.#socket = socket;
+    this.#writer = writer;
     this.#isHead = method === 'HEAD';
     this.isLast = isLast;
     this.#keptMs = keptMs;
   }
 
   get connection(): Socket {
-    return this.#socket;
+    return this.#writer.socket;
   }
 
   interim(status: number, lines: readonly string[]): void {
-    this.#send(`${statusLine(status, '')}${formatLines(lines)}\r\n`);
+    const message = messageBuffer.begin();
+    writeStatusLine(message, status, '');
+    HeaderLines.ofList(lines).writeTo(message);
+    this.#writer.send(message.text('\r\n'));
   }
 
   head(status: number, statusText: string, lines: readonly string[], isUntilClose = false): void {
     this.#begin(status, statusText, HeaderLines.ofList(lines), isUntilClose);
   }
 
-  whole({ status, statusText, fields }: ResponseHead, body: readonly BodyChunk[]): void {
+  relay({ status, statusText, fields, isUntilClose }: ResponseHead): void {
+    this.#begin(status, statusText, fields, isUntilClose);
+  }
+
+  whole({ status, statusText, fields, source }: ResponseHead, body: readonly BodyChunk[]): void {
     this.#begin(status, statusText, fields, false);
-    for (const chunk of body) {
-      if (typeof chunk !== 'string' || this.#isChunked) this.write(bufferOf(chunk));
-      else if (!this.isGone) {
-        this.bytes += chunk.length;
-        this.#waiting += chunk;
-      }
-    }
-    this.end();
+    if (!this.isGone) for (const chunk of body) this.bytes += chunk.length;
+    this.#finish(body);
+    source?.release();
   }
 
   #begin(status: number, statusText: string, lines: HeaderLines, isUntilClose: boolean): void {
     this.status = status;
     this.sinceMs = performance.now();
+    lines.check();
     const hasBody = !this.#isHead && status !== 204 && status !== 304;
     this.isLast ||= isUntilClose;
     this.#isChunked = hasBody && !isUntilClose && !lines.has('content-length');
-    const date = lines.has('date') ? '' : `Date: ${new Date().toUTCString()}\r\n`;
-    const coding = this.#isChunked ? 'Transfer-Encoding: chunked\r\n' : '';
-    const end = this.isLast ? 'Connection: close\r\n' : keptLines(this.#keptMs);
-    this.#waiting = `${statusLine(status, statusText)}${lines.text}${end}${date}${coding}\r\n`;
+    this.#statusText = statusText;
+    this.#lines = lines;
   }
 
   flush(): void {
     // A turn later: a body that came with the head goes out in one piece with it.
-    setImmediate(() => this.#writeHead());
+    setImmediate(ResponseWriter.#sendWaiting, this);
+  }
+
+  static #sendWaiting(response: ResponseWriter): void {
+    if (response.#lines !== null && !response.isGone) response.#writer.send(response.#takeWaiting());
   }
 
   write(chunk: Buffer): boolean {
     if (this.isGone || chunk.length === 0) return true;
     this.bytes += chunk.length;
-    if (!this.#isChunked) return this.#join(chunk);
-    const size = `${chunk.length.toString(16)}\r\n`;
-    this.#waiting += size;
-    if (chunk.length < textBytesMax) {
-      const text = `${this.#waiting}${chunk.toString('latin1')}\r\n`;
-      this.#waiting = '';
-      return this.#send(text);
+    if (this.#lines !== null && this.bytes <= waitingBytesMax) {
+      this.#waiting ??= [];
+      this.#waiting.push(chunk);
+      return true;
     }
-    this.#join(chunk);
-    return this.#send('\r\n');
+    const message = this.#takeWaiting();
+    const isJoined = chunk.length <= joinedBytesMax && (this.#isChunked || message.length > 0);
+    if (isJoined) return this.#writer.send(this.#addChunk(message, chunk));
+    if (this.#isChunked) message.number(chunk.length, 16).text('\r\n');
+    if (message.length > 0) this.#writer.send(message);
+    const hasRoom = this.#writer.write(chunk);
+    return this.#isChunked ? this.#writer.send(messageBuffer.begin().text('\r\n')) : hasRoom;
   }
 
   end(): void {
-    if (this.#isChunked) this.#waiting += '0\r\n\r\n';
-    this.#writeHead();
+    this.#finish(noChunks);
+  }
+
+  #finish(rest: readonly BodyChunk[]): void {
+    const message = this.#takeWaiting();
+    for (const chunk of rest) if (chunk.length > 0) this.#addChunk(message, chunk);
+    if (this.#isChunked) message.text('0\r\n\r\n');
+    if (message.length > 0 && !this.isGone) this.#writer.send(message);
     this.isWritten = true;
   }
 
   cut(): void {
-    this.#socket.destroy();
+    if (this.#waiting !== null) ResponseWriter.#sendWaiting(this);
+    this.#writer.socket.destroy();
   }
 
-  /** Calls back when the kernel has all that was written, or the socket has failed. */
-  whenSent(sent: () => void): void {
-    if (this.#tlsWrites > 0) this.#onSent = sent;
-    else this.#socket.write('', sent);
+  /** Begins a message with the head and the pieces that wait, if any. */
+  #takeWaiting(): MessageBuffer {
+    const message = messageBuffer.begin();
+    const lines = this.#lines;
+    const waiting = this.#waiting;
+    if (lines === null) return message;
+    this.#lines = null;
+    this.#waiting = null;
+    writeStatusLine(message, this.status, this.#statusText);
+    lines.writeTo(message);
+    message.bytes(this.isLast ? closeLine : keptLines(this.#keptMs));
+    if (!lines.has('date')) message.bytes(dateLine(Date.now()));
+    if (this.#isChunked) message.bytes(chunkedLine);
+    message.text('\r\n');
+    if (waiting !== null) for (const chunk of waiting) this.#addChunk(message, chunk);
+    return message;
   }
 
-  /** A plain write usually completes at once, and a callback would cost a tick. A TLS write completes later, so it gets one. */
-  #send(data: string | Buffer): boolean {
-    if (!(this.#socket instanceof TLSSocket)) return this.#socket.write(data, 'latin1');
-    this.#tlsWrites += 1;
-    return this.#socket.write(data, 'latin1', () => {
-      this.#tlsWrites -= 1;
-      if (this.#tlsWrites === 0) this.#onSent?.();
-    });
-  }
-
-  #writeHead(): void {
-    if (this.#waiting === '' || this.isGone) return;
-    this.#send(this.#waiting);
-    this.#waiting = '';
-  }
-
-  /** Writes the buffered head and the chunk, in one piece where that is cheaper. */
-  #join(chunk: Buffer): boolean {
-    const head = this.#waiting;
-    this.#waiting = '';
-    if (head === '') return this.#send(chunk);
-    if (chunk.length > joinedBytesMax) {
-      this.#send(head);
-      return this.#send(chunk);
-    }
-    const bytes = Buffer.allocUnsafe(head.length + chunk.length);
-    bytes.write(head, 'latin1');
-    chunk.copy(bytes, head.length);
-    return this.#send(bytes);
+  #addChunk(message: MessageBuffer, chunk: BodyChunk): MessageBuffer {
+    if (this.#isChunked) message.number(chunk.length, 16).text('\r\n');
+    if (chunk instanceof ByteRange) message.range(chunk);
+    else message.bytes(chunk);
+    return this.#isChunked ? message.text('\r\n') : message;
   }
 }
 
-function statusLine(status: number, text: string): string {
-  if (status === 200 && text === 'OK') return 'HTTP/1.1 200 OK\r\n';
-  return `HTTP/1.1 ${status} ${text === '' ? (STATUS_CODES[status] ?? 'unknown') : text}\r\n`;
+const okLine = encode('HTTP/1.1 200 OK\r\n');
+const closeLine = encode('Connection: close\r\n');
+const chunkedLine = encode('Transfer-Encoding: chunked\r\n');
+
+function writeStatusLine(message: MessageBuffer, status: number, text: string): void {
+  const reason = text === '' ? (STATUS_CODES[status] ?? 'unknown') : text;
+  if (status === 200 && reason === 'OK') message.bytes(okLine);
+  else message.text('HTTP/1.1 ').number(status).text(' ').text(reason).text('\r\n');
 }
 
-let kept = { ms: -1, lines: '' };
+let kept = { ms: -1, lines: encode('') };
 
 /** The lines that tell a client how long its connection stays open. */
-function keptLines(ms: number): string {
+function keptLines(ms: number): Uint8Array {
   if (ms === kept.ms) return kept.lines;
   const seconds = Math.floor(ms / 1000);
-  kept = {
-    ms,
-    lines: ['Connection: keep-alive\r\n', seconds > 0 ? `Keep-Alive: timeout=${seconds}\r\n` : ''].join(''),
-  };
+  kept = { ms, lines: encode(`Connection: keep-alive\r\n${seconds > 0 ? `Keep-Alive: timeout=${seconds}\r\n` : ''}`) };
   return kept.lines;
+}
+
+let date = { second: -1, line: encode('') };
+
+function dateLine(nowMs: number): Uint8Array {
+  const second = Math.floor(nowMs / 1000);
+  if (second !== date.second) date = { second, line: encode(`Date: ${new Date(nowMs).toUTCString()}\r\n`) };
+  return date.line;
 }

@@ -1,11 +1,6 @@
-/**
- * A piece of a response's body. A small body that arrives with its head is a string with one character for each byte: V8 makes that in its young
- * generation, while a Buffer needs memory outside the heap.
- */
-export type BodyChunk = Buffer | string;
+import { ByteRange } from '../bytes/byte-range.ts';
 
-/** Node writes a string of up to this length from the stack. */
-export const textBytesMax = 16 * 1024;
+/** A piece of a response's body. A body that arrives whole with its head is a range of that read, and is copied only to be forwarded. */
+export type BodyChunk = Buffer | ByteRange;
 
-export const bufferOf = (chunk: BodyChunk): Buffer =>
-  typeof chunk === 'string' ? Buffer.from(chunk, 'latin1') : chunk;
+export const bufferOf = (chunk: BodyChunk): Buffer => (chunk instanceof ByteRange ? chunk.toBuffer() : chunk);

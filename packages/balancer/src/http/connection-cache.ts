@@ -1,6 +1,7 @@
 import {
   decideRoute,
   findSessions,
+  internalHeaders,
   type Member,
   Memo,
   type RoutingTable,
@@ -10,6 +11,14 @@ import {
 import type { RequestHead } from './request-head.ts';
 
 const noSessions: readonly SessionId[] = [];
+const noLoad = (): number => 0;
+
+interface InternalLines {
+  readonly first: string;
+  readonly client: string;
+  readonly session: SessionId | null;
+  readonly text: string;
+}
 
 /**
  * What was computed from the last request of a client's connection. Each result is stored with all of its inputs and used only while they
@@ -25,6 +34,7 @@ export class ConnectionCache {
   #table: RoutingTable | null = null;
   #routed: SessionId | null = null;
   #primary: Member | null = null;
+  #internal: InternalLines | null = null;
 
   /** The session ids in the request whose signature is valid. */
   sessionsOf(
@@ -44,11 +54,21 @@ export class ConnectionCache {
   /** The node that serves the session; null: the view has none. */
   primaryOf(session: SessionId, table: RoutingTable): Member | null {
     if (table !== this.#table || session !== this.#routed) {
-      const route = decideRoute(table, session, () => 0, [0, 0]);
+      const route = decideRoute(table, session, noLoad, [0, 0]);
       this.#primary = route.kind === 'none' ? null : route.member;
       this.#table = table;
       this.#routed = session;
     }
     return this.#primary;
+  }
+
+  /** The lines of `first`, and those that tell a worker the client and its session. */
+  internalLinesOf(first: string, client: string, session: SessionId | null): string {
+    const last = this.#internal;
+    if (last?.first === first && last.client === client && last.session === session) return last.text;
+    const parts = [first, internalHeaders.client, ': ', client, '\r\n'];
+    if (session !== null) parts.push(internalHeaders.session, ': ', session, '\r\n');
+    this.#internal = { first, client, session, text: parts.join('') };
+    return this.#internal.text;
   }
 }

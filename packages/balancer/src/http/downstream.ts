@@ -5,6 +5,13 @@ import { type BodyChunk, bufferOf } from './body-chunk.ts';
 import type { Page } from './page.ts';
 import type { ResponseHead } from './response-head.ts';
 
+export interface DownstreamListener {
+  /** Called once when the client leaves before its response is complete. */
+  clientLeft(): void;
+  /** Called when writing may resume after `write` has returned false. */
+  drained?(): void;
+}
+
 /** Where a response goes: a client, or the balancer's own probe. */
 export interface Downstream {
   /** 0 until the response has begun. */
@@ -16,18 +23,17 @@ export interface Downstream {
   readonly isGone: boolean;
   /** The client's connection, for NTLM and Negotiate authentication. Internal requests have none. */
   readonly connection?: EventEmitter;
-  /** Called once when the client leaves before its response is complete. */
-  onGone: (() => void) | null;
-  /** Called when writing may resume after `write` has returned false. */
-  onDrain: (() => void) | null;
+  listener: DownstreamListener | null;
   interim(status: number, lines: readonly string[]): void;
   /** `isUntilClose`: closing the connection ends the body, so no other framing may be added. */
   head(status: number, statusText: string, lines: readonly string[], isUntilClose?: boolean): void;
   /** The head goes out although no body has come yet: it may take a while (event streams, long polls). */
   flush(): void;
-  /** False: wait for `onDrain`. */
+  /** False: wait for `drained`. */
   write(chunk: Buffer): boolean;
   end(): void;
+  /** `head` for a received one, where that is cheaper. */
+  relay?(head: ResponseHead): void;
   /** `head`, `write` and `end` at once, where that is cheaper. */
   whole?(head: ResponseHead, body: readonly BodyChunk[]): void;
   /** Ends a response that has begun so that the client sees that it is incomplete. */
@@ -36,8 +42,7 @@ export interface Downstream {
 
 /** A client's connection as node:http shows it. */
 export class ClientDownstream implements Downstream {
-  onGone: (() => void) | null = null;
-  onDrain: (() => void) | null = null;
+  listener: DownstreamListener | null = null;
   isGone = false;
   /** The connection ends with this response, and nothing that comes after its request is served. */
   isLast = false;
@@ -56,11 +61,11 @@ export class ClientDownstream implements Downstream {
     this.connection = request.socket;
     this.#request = request;
     this.#response = response;
-    response.on('drain', () => this.onDrain?.());
+    response.on('drain', () => this.listener?.drained?.());
     response.on('close', () => {
       if (response.writableFinished) return;
       this.isGone = true;
-      this.onGone?.();
+      this.listener?.clientLeft();
     });
     // A write after the client's reset fails. The 'close' handler deals with it.
     response.on('error', () => {});
@@ -141,6 +146,13 @@ export class ClientDownstream implements Downstream {
     this.#response.socket?.destroy();
     this.#response.destroy();
   }
+}
+
+/** Begins a response whose body is streamed. */
+export function sendHead(downstream: Downstream, head: ResponseHead): void {
+  if (downstream.relay !== undefined) downstream.relay(head);
+  else downstream.head(head.status, head.statusText, head.lines, head.isUntilClose);
+  downstream.flush();
 }
 
 /** Sends a response that has been received completely. */

@@ -1,4 +1,5 @@
 import { idempotencyKeyHeader, internalHeaders } from '@limpet/core';
+import { spells } from '../bytes/byte-range.ts';
 import { isForwarded, isHopByHop, isInternal, isRelayedFromProxy, isUnderscoreAlias } from './fields.ts';
 
 /**
@@ -15,7 +16,6 @@ export type RequestRole =
   | 'from-proxy'
   | 'host'
   | 'cookie'
-  | 'accept'
   | 'length'
   | 'connection';
 
@@ -37,12 +37,15 @@ export interface FieldName {
   readonly lower: string;
   readonly inRequest: RequestRole;
   readonly inResponse: ResponseRole;
+  /** The name and its colon as words of four bytes, of which the last overlaps the one before. Empty if it is too short or too long. */
+  readonly words: readonly number[];
+  /** The slot of the name that followed it last time. */
+  nextSlot: number;
 }
 
 const requestRoles = new Map<string, RequestRole>([
   ['host', 'host'],
   ['cookie', 'cookie'],
-  ['accept', 'accept'],
   ['content-length', 'length'],
   ['connection', 'connection'],
   ['via', 'claim'],
@@ -75,6 +78,16 @@ function otherRequestRole(name: string): RequestRole {
   return isForwarded(name) ? 'drop' : 'pass';
 }
 
+/** A longer name is not kept. */
+const cachedBytesMax = 64;
+
+function wordsOf(text: string): readonly number[] {
+  const bytes = Buffer.from(text, 'latin1');
+  const words: number[] = [];
+  for (let at = 0; at < bytes.length; at += 4) words.push(bytes.readInt32LE(Math.min(at, bytes.length - 4)));
+  return words;
+}
+
 function classify(spelled: string): FieldName {
   const lower = spelled.toLowerCase();
   return {
@@ -82,28 +95,36 @@ function classify(spelled: string): FieldName {
     lower,
     inRequest: requestRoles.get(lower) ?? otherRequestRole(lower),
     inResponse: responseRoles.get(lower) ?? (isInternal(lower) || isHopByHop(lower) ? 'drop' : 'pass'),
+    words: spelled.length < 3 || spelled.length > cachedBytesMax ? [] : wordsOf(`${spelled}:`),
+    nextSlot: 0,
   };
 }
 
-export const noName = classify('');
+/** Stands before the first line of a head. */
+export const startOfHead = (): FieldName => classify('');
 
 /** A power of two. A new name replaces the one in its slot, so invented names cannot make the table grow or a lookup longer. */
 const slots = 4_096;
-const cachedBytesMax = 64;
-const known = new Array<FieldName>(slots).fill(noName);
+const known = new Array<FieldName>(slots).fill(classify('Host'));
 
-/** The name that these bytes spell. `hash`: any function of them; it only selects the slot. */
-export function fieldNameAt(bytes: Buffer, from: number, to: number, hash: number): FieldName {
+/** The name that followed `previous` last time, if it stands at `from` with its colon. Most heads repeat the order of their lines. */
+export function expectedNameAt(view: DataView, from: number, end: number, previous: FieldName): FieldName | null {
+  const name = known[previous.nextSlot] as FieldName;
+  const { words } = name;
+  const lastAt = from + name.spelled.length + 1 - 4;
+  if (words.length === 0 || lastAt + 4 > end) return null;
+  for (let index = 0; index < words.length; index++)
+    if (view.getInt32(Math.min(from + 4 * index, lastAt), true) !== words[index]) return null;
+  return name;
+}
+
+/** The name between `from` and the colon at `to`. `hash`: any function of its bytes; it only selects the slot. */
+export function fieldNameAt(bytes: Buffer, from: number, to: number, hash: number, previous: FieldName): FieldName {
   const slot = hash & (slots - 1);
-  const cached = known[slot] ?? noName;
+  const cached = known[slot] as FieldName;
+  previous.nextSlot = slot;
   if (cached.spelled.length === to - from && spells(bytes, from, cached.spelled)) return cached;
   const name = classify(bytes.toString('latin1', from, to));
   if (to - from <= cachedBytesMax) known[slot] = name;
   return name;
-}
-
-/** Whether the bytes from `from` on begin with the text, or with its first `length` characters. */
-export function spells(bytes: Buffer, from: number, text: string, length = text.length): boolean {
-  for (let at = 0; at < length; at++) if (bytes[from + at] !== text.charCodeAt(at)) return false;
-  return true;
 }

@@ -1,4 +1,6 @@
 import { assert } from '@limpet/core';
+import type { ByteSource } from '../bytes/byte-range.ts';
+import type { MessageBuffer } from '../bytes/message-buffer.ts';
 import { withoutSpace } from './fields.ts';
 
 const oddInName = /[^!#$%&'*+.^_`|~0-9A-Za-z-]/;
@@ -8,25 +10,34 @@ const noValues: readonly string[] = [];
 export const notWritableError = (): Error =>
   Object.assign(new Error('the head cannot be written'), { code: 'LIMPET_NOT_WRITABLE' });
 
+/** Checked lines, each exactly `name: value` and CRLF: runs of received bytes, then those that the balancer adds. */
+export interface ScannedLines {
+  readonly source: ByteSource;
+  /** Alternating start and end. */
+  readonly runs: readonly number[];
+  readonly added: string;
+}
+
 /**
- * Header lines that are to be forwarded. The fast lane has them as text and writes them as text; Node's server and undici work with lists. Each
- * form is made from the other only on demand.
+ * Header lines that are to be forwarded. The fast lane has them as bytes and writes them as bytes; Node's server and undici work with lists.
+ * Other forms are made only on demand.
  */
 export class HeaderLines {
   /** In lower case, one for each line. */
   readonly #names: readonly string[];
-  #text: string | null;
+  readonly #scanned: ScannedLines | null;
+  #text: string | null = null;
   #list: readonly string[] | null;
 
-  private constructor(names: readonly string[], text: string | null, list: readonly string[] | null) {
+  private constructor(names: readonly string[], scanned: ScannedLines | null, list: readonly string[] | null) {
     this.#names = names;
-    this.#text = text;
+    this.#scanned = scanned;
     this.#list = list;
   }
 
-  /** `text`: checked lines, each exactly `name: value` and CRLF. `names`: theirs, in lower case. */
-  static ofText(text: string, names: readonly string[]): HeaderLines {
-    return new HeaderLines(names, text, null);
+  /** `names`: those of the lines, in lower case. */
+  static ofScanned(scanned: ScannedLines, names: readonly string[]): HeaderLines {
+    return new HeaderLines(names, scanned, null);
   }
 
   /** `list`: alternating name and value. */
@@ -38,8 +49,23 @@ export class HeaderLines {
 
   /** Throws like `formatLines`. */
   get text(): string {
-    this.#text ??= formatLines(this.list);
+    this.#text ??= this.#scanned === null ? formatLines(this.list) : textOf(this.#scanned);
     return this.#text;
+  }
+
+  /** Throws like `formatLines`. Afterwards `writeTo` does not. */
+  check(): void {
+    if (this.#scanned === null) this.#text ??= formatLines(this.list);
+  }
+
+  writeTo(message: MessageBuffer): void {
+    if (this.#scanned === null) {
+      message.text(this.text);
+      return;
+    }
+    const { source, runs, added } = this.#scanned;
+    for (let at = 0; at < runs.length; at += 2) message.slice(source.bytes, runs[at] ?? 0, runs[at + 1] ?? 0);
+    message.text(added);
   }
 
   /** Alternating name and value. */
@@ -59,8 +85,24 @@ export class HeaderLines {
   }
 
   all(name: string): readonly string[] {
-    return this.has(name) ? this.list.filter((_, at) => at % 2 === 1 && this.#names[at >> 1] === name) : noValues;
+    let line = this.#names.indexOf(name);
+    if (line === -1) return noValues;
+    const values: string[] = [];
+    for (; line !== -1; line = this.#names.indexOf(name, line + 1)) values.push(this.list[2 * line + 1] ?? '');
+    return values;
   }
+}
+
+/** Adds a line to runs of lines. */
+export function addToRuns(runs: number[], at: number, end: number): void {
+  if (runs.length > 0 && runs[runs.length - 1] === at) runs[runs.length - 1] = end;
+  else runs.push(at, end);
+}
+
+function textOf({ source, runs, added }: ScannedLines): string {
+  let text = '';
+  for (let at = 0; at < runs.length; at += 2) text += source.bytes.toString('latin1', runs[at], runs[at + 1]);
+  return text + added;
 }
 
 /**

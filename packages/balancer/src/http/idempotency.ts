@@ -13,8 +13,9 @@ const shorten = (digest: Buffer): string => digest.subarray(0, digestBytes).toSt
  * The digests of a request's Idempotency-Key and of the request itself (method, target, body), null without a key. Of a body above
  * 64 KiB, which is still with the client, only its first 64 KiB and its length count.
  */
-export function idempotencyDigestsOf({ method, path, key }: RequestHead, body: RequestBody): IdempotencyDigests | null {
-  if (key === null) return null;
+export function idempotencyDigestsOf(head: RequestHead, body: RequestBody): IdempotencyDigests | null {
+  if (head.key === null) return null;
+  const { method, path, key } = head;
   const name = shorten(createHash('sha256').update(key).digest());
   const hash = createHash('sha256').update(`${method} ${path}\n`);
   if (body.kind === 'whole') hash.update(body.bytes);

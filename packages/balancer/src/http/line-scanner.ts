@@ -1,4 +1,5 @@
-import { type FieldName, fieldNameAt, noName, spells } from './field-names.ts';
+import { ByteRange, type ByteSource, spells } from '../bytes/byte-range.ts';
+import { expectedNameAt, type FieldName, fieldNameAt, startOfHead } from './field-names.ts';
 
 /** Results of a scan that are no position: the bytes end too early, or are not of the fast lane's grammar. */
 export const incomplete = -1;
@@ -29,6 +30,22 @@ export function skip(bytes: Buffer, from: number, end: number, wanted: number): 
   return at;
 }
 
+/** Skips whole words of four bytes that may all stand in a value. */
+function skipWords(view: DataView, from: number, end: number): number {
+  const table = classes;
+  let at = from;
+  for (; at + 4 <= end; at += 4) {
+    const word = view.getInt32(at, true);
+    const common =
+      (table[word & 0xff] ?? 0) &
+      (table[(word >> 8) & 0xff] ?? 0) &
+      (table[(word >> 16) & 0xff] ?? 0) &
+      (table[word >>> 24] ?? 0);
+    if ((common & inValue) === 0) break;
+  }
+  return at;
+}
+
 /** The position after `text`, if that is what stands at `from`. */
 export function expectText(bytes: Buffer, from: number, end: number, text: string): number {
   const length = Math.min(text.length, end - from);
@@ -49,21 +66,25 @@ export function readNumber(bytes: Buffer, from: number, to: number): number {
 
 /** Where a header line is. Its value is without the spaces around it. */
 export class ScannedLine {
-  name: FieldName = noName;
+  name: FieldName;
   at = 0;
   valueAt = 0;
   valueEnd = 0;
   /** After its CRLF. */
   end = 0;
 
+  constructor(name: FieldName) {
+    this.name = name;
+  }
+
   /** Exactly `name: value`, as the balancer would write it. */
   get isCanonical(): boolean {
     return this.valueAt === this.at + this.name.spelled.length + 2 && this.valueEnd === this.end - 2;
   }
 
-  /** `head`: the scanned bytes as text. */
-  valueIn(head: string): string {
-    return head.slice(this.valueAt, this.valueEnd);
+  /** `source`: the scanned bytes, or a copy. */
+  valueIn(source: ByteSource): ByteRange {
+    return new ByteRange(source, this.valueAt, this.valueEnd);
   }
 
   /** Whether the value is this word of small letters and hyphens, in any case. */
@@ -84,9 +105,13 @@ export class ScannedLine {
 
 /** Checks every character of a head's lines, finds their end and notes where each is, in one pass. The next scan overwrites the notes. */
 export class LineScanner {
-  readonly #lines = Array.from({ length: linesMax }, () => new ScannedLine());
+  readonly #start = startOfHead();
+  readonly #lines = Array.from({ length: linesMax }, () => new ScannedLine(this.#start));
   /** Complete lines that the last scan has found. */
   count = 0;
+  /** The bytes of the last scan, and the same for reading words. */
+  #bytes: Buffer | null = null;
+  #view = new DataView<ArrayBufferLike>(new ArrayBuffer(0));
 
   line(index: number): ScannedLine {
     return this.#lines[index] as ScannedLine;
@@ -95,17 +120,38 @@ export class LineScanner {
   /** Returns the position after the empty line, `incomplete` or `unusual`. Reads nothing from `end` on. */
   scan(bytes: Buffer, from: number, end: number): number {
     this.count = 0;
+    if (bytes !== this.#bytes) this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+    this.#bytes = bytes;
+    const view = this.#view;
+    let previous = this.#start;
     for (let at = from; at < end; this.count += 1) {
       if (bytes[at] === cr) return skipLineEnd(bytes, at, end);
       if (this.count === linesMax) return unusual;
-      at = scanLine(bytes, at, end, this.line(this.count));
+      const line = this.line(this.count);
+      at = scanName(bytes, view, at, end, line, previous);
+      if (at >= 0) at = scanValue(bytes, view, at, end, line);
       if (at < 0) return at;
+      previous = line.name;
     }
     return incomplete;
   }
 }
 
-function scanLine(bytes: Buffer, from: number, end: number, line: ScannedLine): number {
+/** Returns the position after the colon. */
+function scanName(
+  bytes: Buffer,
+  view: DataView,
+  from: number,
+  end: number,
+  line: ScannedLine,
+  previous: FieldName,
+): number {
+  line.at = from;
+  const expected = expectedNameAt(view, from, end, previous);
+  if (expected !== null) {
+    line.name = expected;
+    return from + expected.spelled.length + 1;
+  }
   let at = from;
   let hash = 0;
   for (; at < end; at++) {
@@ -115,16 +161,20 @@ function scanLine(bytes: Buffer, from: number, end: number, line: ScannedLine): 
   }
   if (at === end) return incomplete;
   if (at === from || bytes[at] !== colon) return unusual;
-  let valueAt = at + 1;
+  line.name = fieldNameAt(bytes, from, at, hash, previous);
+  return at + 1;
+}
+
+/** Returns the position after the line. */
+function scanValue(bytes: Buffer, view: DataView, from: number, end: number, line: ScannedLine): number {
+  let valueAt = from;
   while (valueAt < end && bytes[valueAt] === space) valueAt++;
-  let valueEnd = skip(bytes, valueAt, end, inValue);
+  let valueEnd = skip(bytes, skipWords(view, valueAt, end), end, inValue);
   const next = skipLineEnd(bytes, valueEnd, end);
   if (next < 0) return next;
   while (valueEnd > valueAt && bytes[valueEnd - 1] === space) valueEnd--;
   // A tab around a value is allowed, but Node's parser takes it for a part of some values.
   if (bytes[valueAt] === tab || bytes[valueEnd - 1] === tab) return unusual;
-  line.name = fieldNameAt(bytes, from, at, hash);
-  line.at = from;
   line.valueAt = valueAt;
   line.valueEnd = valueEnd;
   line.end = next;

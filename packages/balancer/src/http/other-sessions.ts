@@ -15,6 +15,9 @@ export function withoutCookie(head: RequestHead, id: SessionId): RequestHead {
   );
   return {
     ...head,
+    // The fast lane's heads have getters for these, which are not spread.
+    path: head.path,
+    accept: head.accept,
     lines: HeaderLines.ofList(lines),
     cookie: head.cookie === undefined ? undefined : without(head.cookie),
   };

@@ -1,5 +1,6 @@
 import { METHODS } from 'node:http';
 import { type ClientLimits, type ErrorCode, idempotencyKeyHeader, isSafe, parseKeyHeader } from '@limpet/core';
+import type { ByteRange } from '../bytes/byte-range.ts';
 import type { ReportedLimit } from '../log/limit-warnings.ts';
 import type { TrustedProxies } from './addresses.ts';
 import {
@@ -43,6 +44,8 @@ export interface RequestHead {
   readonly kind: 'head';
   readonly method: string;
   readonly path: string;
+  /** The same as the fast lane has received and checked it. Reading `path` then makes a string. */
+  readonly pathBytes?: ByteRange;
   readonly host: string;
   /** The value of X-Forwarded-Host: the host in the client's URL. */
   readonly forwardedHost: string;
@@ -63,7 +66,7 @@ export interface RequestHead {
 }
 
 /** The parts of a head that are written to an upstream. */
-export type OutgoingHead = Pick<RequestHead, 'method' | 'path' | 'host' | 'lines'>;
+export type OutgoingHead = Pick<RequestHead, 'method' | 'path' | 'pathBytes' | 'host' | 'lines'>;
 
 /** A request that is not forwarded. `options`: `OPTIONS *` or `Max-Forwards: 0`, to which the balancer responds itself. */
 export type RefusedRequest =

@@ -1,19 +1,19 @@
 import { randomBytes } from 'node:crypto';
-import type { RequestId } from '@limpet/core';
+import { ByteRange, ByteSource } from '../bytes/byte-range.ts';
 
 const idDigits = 32;
-/** One call to the random source costs about as much as slicing a hundred ids. */
+/** One call to the random source costs about as much as a hundred ids. */
 const idsPerDraw = 256;
 
-let digits = '';
+let digits = new ByteSource(Buffer.alloc(0));
 let used = 0;
 
 /** A new request id: 128 random bits in hex. */
-export function newRequestId(): RequestId {
-  if (used === digits.length) {
-    digits = randomBytes((idsPerDraw * idDigits) / 2).toString('hex');
+export function newRequestId(): ByteRange {
+  if (used === digits.bytes.length) {
+    digits = new ByteSource(Buffer.from(randomBytes((idsPerDraw * idDigits) / 2).toString('hex'), 'latin1'));
     used = 0;
   }
   used += idDigits;
-  return digits.slice(used - idDigits, used) as RequestId;
+  return new ByteRange(digits, used - idDigits, used);
 }

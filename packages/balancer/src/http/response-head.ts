@@ -1,4 +1,5 @@
 import { internalHeaders, parseViewNumber, type ViewNumber } from '@limpet/core';
+import { ByteRange, type ByteSource } from '../bytes/byte-range.ts';
 import { connectionTokens, isHopByHop, isInternal, noValues, withoutSpace, withValue } from './fields.ts';
 import { HeaderLines } from './header-lines.ts';
 import { commonLength, frameResponse } from './response-framing.ts';
@@ -20,7 +21,9 @@ export class ResponseHead {
   /** It had a repeated Content-Length, or one beside Transfer-Encoding. */
   isRepaired = false;
   /** The request id it echoes. */
-  echo: string | undefined;
+  echo: ByteRange | undefined;
+  /** The read that its lines are a part of; null if they are strings. */
+  source: ByteSource | null = null;
   verdict: string | undefined;
   /** The view in which the worker gave its verdict. */
   view: ViewNumber | null = null;
@@ -130,7 +133,7 @@ export function readResponseHead(
     bytes,
   );
   // Conflicting request ids count as a missing one.
-  head.echo = isOneEcho ? echo : undefined;
+  head.echo = isOneEcho && echo !== undefined ? ByteRange.of(echo) : undefined;
   head.verdict = verdict;
   head.view = verdict === undefined ? null : view;
   head.hasSessions = hasSessions;

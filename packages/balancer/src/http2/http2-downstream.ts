@@ -1,6 +1,6 @@
 import type { EventEmitter } from 'node:events';
 import { constants, type OutgoingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
-import { type Downstream, sendPage } from '../http/downstream.ts';
+import { type Downstream, type DownstreamListener, sendPage } from '../http/downstream.ts';
 import type { Page } from '../http/page.ts';
 import type { BodySource } from '../http/upload.ts';
 
@@ -14,8 +14,7 @@ const unknownStatus = 500;
 
 /** A client's stream of an HTTP/2 connection. An error ends only this stream. */
 export class Http2Downstream implements Downstream {
-  onGone: (() => void) | null = null;
-  onDrain: (() => void) | null = null;
+  listener: DownstreamListener | null = null;
   isGone = false;
   /** The balancer reset the stream because the response cannot be completed. This does not count against the client. */
   isCut = false;
@@ -34,7 +33,7 @@ export class Http2Downstream implements Downstream {
     if (stream.session) this.connection = stream.session;
     // Node would merge all buffered writes, and report progress only when all are sent.
     Object.assign(stream, { _writev: null });
-    stream.on('drain', () => this.onDrain?.());
+    stream.on('drain', () => this.listener?.drained?.());
     stream.on('finish', () => {
       this.#waitsSinceMs = null;
       // An early response: once it is out, the client is told that the rest of its request is not wanted (RFC 9113 §8.1). Not before: on a
@@ -45,7 +44,7 @@ export class Http2Downstream implements Downstream {
     const leave = (): void => {
       if (this.isGone || this.#isEnded) return;
       this.isGone = true;
-      this.onGone?.();
+      this.listener?.clientLeft();
     };
     // A reset without an error code closes the stream only when its request has been read.
     stream.on('aborted', leave);
@@ -73,7 +72,7 @@ export class Http2Downstream implements Downstream {
     if (this.#stream.headersSent) this.cut();
     else sendPage(this, page, false);
     this.isGone = true;
-    this.onGone?.();
+    this.listener?.clientLeft();
   }
 
   interim(status: number, lines: readonly string[]): void {

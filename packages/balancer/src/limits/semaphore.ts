@@ -6,7 +6,7 @@ export class OpenCounter {
   }
 
   /** For a caller that pairs its calls itself. */
-  add(change: 1 | -1): void {
+  add(change: number): void {
     this.#count += change;
   }
 

@@ -22,9 +22,10 @@ import {
   type UpstreamCandidate,
 } from '@limpet/core';
 import { type BodyChunk, bufferOf } from '../http/body-chunk.ts';
+import { mayBeEngineIo } from '../http/request-path.ts';
 import type { ResponseHead } from '../http/response-head.ts';
 import type { Logger } from '../log/log.ts';
-import { affinityResponseOf, choiceInputsNow } from '../state/affinity-request.ts';
+import { choiceInputsNow, ResponseForAffinity } from '../state/affinity-request.ts';
 import type { ClusterState } from '../state/cluster-state.ts';
 import type { RequestContext } from '../state/request-context.ts';
 import type { AffinityMissLog } from './affinity-miss-log.ts';
@@ -103,7 +104,7 @@ export class NodeAffinity {
   /** Most apps have Limpet's sessions alone, and their requests are not looked at any further. */
   #concerns({ session, head }: RequestContext): boolean {
     if (session !== null) return false;
-    if (head.path.includes('EIO=')) return true;
+    if (mayBeEngineIo(head)) return true;
     const { stickiness } = this.#policy;
     if (stickiness !== null) return stickiness.length > 0;
     return this.#isNeeded !== false || this.#hasIds || head.cookie?.includes('limpet-node=') === true;
@@ -251,12 +252,12 @@ export class NodeAffinityRequest {
     // Each view has objects of its own for its members.
     if (this.#member?.id !== member.id || this.#member.incarnation !== member.incarnation)
       resolver.served(member.id, nodeTag(member));
-    const response = affinityResponseOf(head);
-    const setCookies = own === null ? response.setCookies : response.setCookies.filter((line) => !line.startsWith(own));
-    const hasSession = this.#request.session !== null || setCookies.length < response.setCookies.length;
+    const all = head.fields.all('set-cookie');
+    const setCookies = own === null || all.length === 0 ? all : all.filter((line) => !line.startsWith(own));
+    const hasSession = this.#request.session !== null || setCookies.length < all.length;
     const isNeedless = this.#affinity.isDefault && (hasSessions || !this.#affinity.isSpread);
     const lines = resolver.answered(
-      { setCookies, header: response.header },
+      new ResponseForAffinity(head, setCookies),
       choiceInputsNow(),
       hasSession || isNeedless,
     );
@@ -272,7 +273,7 @@ export class NodeAffinityRequest {
 
   /** Learns the connection id from the buffered body of an Engine.IO handshake. */
   readBody(first: BodyChunk | undefined): void {
-    if (this.#resolver === null || first === undefined || !opensConnection(this.#request.head.path)) return;
+    if (this.#resolver === null || first === undefined || !opensConnection(this.#request.visit)) return;
     this.#resolver.opened(bufferOf(first).toString('latin1', 0, openingBytes), Date.now());
     this.#affinity.sharePins();
   }

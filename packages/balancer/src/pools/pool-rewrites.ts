@@ -70,8 +70,8 @@ export class PoolRewrites {
   }
 
   /** Whether the request could reach a path outside `upstreamPath`. */
-  escapes({ path }: RequestHead): boolean {
-    return this.#plan.upstreamPath !== undefined && hasParentSegment(path);
+  escapes(head: RequestHead): boolean {
+    return this.#plan.upstreamPath !== undefined && hasParentSegment(head.path);
   }
 
   /** The X-Forwarded-Port line, with the port in the client's URL. Empty if a trusted proxy or the configuration sets it. */
@@ -93,16 +93,16 @@ export class PoolRewrites {
 
   /** Changes the response in place. */
   response(response: ResponseHead, head: RequestHead, address: UpstreamAddress): void {
-    if (this.#isMapped || (response.status !== 200 && response.fields.has('location'))) {
-      const mapping = this.#mapping(head, address);
-      response.fields = HeaderLines.ofList(
-        response.lines.map((part, at, list) =>
-          at % 2 === 0 ? part : this.#reverse(list[at - 1] ?? '', part, mapping),
-        ),
-      );
-    }
+    if (this.#isMapped || (response.status !== 200 && response.fields.has('location')))
+      response.fields = this.#reverseAll(response.lines, this.#mapping(head, address));
     if (this.#plan.responseHeaders === undefined) return;
     response.fields = (usesTls(head) ? this.#secureResponse : this.#plainResponse).apply(response.fields);
+  }
+
+  #reverseAll(lines: readonly string[], mapping: UrlMapping): HeaderLines {
+    return HeaderLines.ofList(
+      lines.map((part, at) => (at % 2 === 0 ? part : this.#reverse(lines[at - 1] ?? '', part, mapping))),
+    );
   }
 
   #reverse(spelled: string, value: string, mapping: UrlMapping): string {

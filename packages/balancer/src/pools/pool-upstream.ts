@@ -12,6 +12,8 @@ import type { TlsVerification } from '../upstream/upstream-target.ts';
 import { UpstreamAddress, type UpstreamConnectOptions } from './upstream-address.ts';
 import { UpstreamStats } from './upstream-stats.ts';
 
+const isFull = (address: UpstreamAddress): boolean => address.isFull;
+
 /** An upstream of a pool, as this balancer sees it. */
 export class PoolUpstream implements UpstreamCandidate {
   readonly name: string;
@@ -79,7 +81,7 @@ export class PoolUpstream implements UpstreamCandidate {
 
   get isFull(): boolean {
     const places = this.#state?.places ?? Number.POSITIVE_INFINITY;
-    return this.inFlight >= places || this.addresses.every(({ isFull }) => isFull);
+    return this.inFlight >= places || this.addresses.every(isFull);
   }
 
   follow(state: UpstreamState): void {

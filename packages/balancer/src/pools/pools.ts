@@ -95,8 +95,8 @@ export class Pools {
   }
 
   /** The pool of a request; null: it has none. */
-  choose({ host, path }: Pick<RequestHead, 'host' | 'path'>): ServedPool | null {
-    return choosePool(this.#served, host, path);
+  choose(head: Pick<RequestHead, 'host' | 'path'>): ServedPool | null {
+    return choosePool(this.#served, head);
   }
 
   /**

@@ -14,10 +14,11 @@ import {
 } from '../limits/limits.ts';
 import type { RequestContext } from '../state/request-context.ts';
 import { connectWithinBudget } from '../upstream/connect-within-budget.ts';
-import { ConnectionPool, expectsBody } from '../upstream/connection-pool.ts';
+import { ConnectionPool } from '../upstream/connection-pool.ts';
 import { type DedicatedConnections, dedicatedPool, dedicatedPoolOptions } from '../upstream/dedicated-connections.ts';
 import type { RequestDispatcher, WireRequest } from '../upstream/dispatch.ts';
 import { connectNormalizing } from '../upstream/normalize-head.ts';
+import { expectsBody } from '../upstream/outgoing-request.ts';
 import type { TlsVerification, UpgradeTarget } from '../upstream/upstream-target.ts';
 
 /** What all connections to an upstream have in common. */

@@ -14,7 +14,8 @@ import type { SessionRequests } from './session-requests.ts';
 /** The state that all requests of one balancer share. `To`: the connections to a node; the simulator has its own. */
 export interface BalancerContext<To = NodeConnections> {
   readonly cluster: ClusterState;
-  readonly upstreams: { get(member: Member): To; inFlight(member: Member): number };
+  /** `inFlight` is called without its object. */
+  readonly upstreams: { get(member: Member): To; readonly inFlight: (member: Member) => number };
   readonly pools: Pools;
   readonly suspects: CrashSuspects;
   readonly lane: CrashQuarantine;

@@ -1,6 +1,6 @@
 import { assert, isSafe, type WorkerVerdict } from '@limpet/core';
 import { type BodyChunk, bufferOf } from '../http/body-chunk.ts';
-import type { Downstream } from '../http/downstream.ts';
+import { type Downstream, type DownstreamListener, sendHead } from '../http/downstream.ts';
 import { splitLines } from '../http/header-lines.ts';
 import type { ResponseHead } from '../http/response-head.ts';
 import { Upload } from '../http/upload.ts';
@@ -15,6 +15,7 @@ import {
   type RequestDispatcher,
   type ResponseHandler,
 } from '../upstream/dispatch.ts';
+import { formatLastLines } from '../upstream/outgoing-request.ts';
 import type { PendingAttempt, UpstreamTarget } from '../upstream/upstream-target.ts';
 
 const verdicts: ReadonlySet<string> = new Set<WorkerVerdict>([
@@ -40,7 +41,7 @@ export function exchange(request: RequestContext, side: UpstreamTarget, listener
   else request.upgrade(side, listener);
 }
 
-class Attempt implements ResponseHandler, PendingAttempt {
+class Attempt implements ResponseHandler, PendingAttempt, DownstreamListener {
   at = 0;
   readonly #request: RequestContext;
   readonly #side: UpstreamTarget;
@@ -73,14 +74,14 @@ class Attempt implements ResponseHandler, PendingAttempt {
     const { head, body, settings } = this.#request;
     const side = this.#side;
     const answerMs = side.timeoutMs ?? settings.clientLimits.answerTimeMs;
-    this.#down.onGone = () => this.#leave();
+    this.#down.listener = this;
     side.attempts?.enter(this);
     try {
       const connections =
         dedicatedConnections(this.#down.connection, head.client, side.place, head.lines) ?? side.connections;
       if (connections instanceof ConnectionPool) {
         assert(body.kind === 'whole', 'a long body is sent by undici');
-        connections.send(side.head ?? head, side.lines, body.bytes, answerMs, this);
+        connections.send(side.head ?? head, side, body.bytes, answerMs, this);
       } else this.#dispatch(connections, answerMs);
     } catch (error) {
       // The head is not safe to write: nothing was sent.
@@ -97,7 +98,7 @@ class Attempt implements ResponseHandler, PendingAttempt {
     this.#isAdmitAwaited = isLong;
     const headers = ['Host', head.host, ...head.lines.list];
     if (isLong && body.length !== null) headers.push('Content-Length', String(body.length));
-    headers.push(...splitLines(this.#side.lines));
+    headers.push(...splitLines(formatLastLines(this.#side)));
     if (isLong) {
       // undici's own timeout counts from the head; an upload may take longer than that, so this one counts from its progress.
       this.#upload = new Upload(
@@ -213,13 +214,15 @@ class Attempt implements ResponseHandler, PendingAttempt {
 
   #sendHead(head: ResponseHead): void {
     this.#isOut = true;
-    this.#down.onDrain = () => this.#controller?.resume();
-    this.#down.head(head.status, head.statusText, head.lines, head.isUntilClose);
-    this.#down.flush();
+    sendHead(this.#down, head);
   }
 
-  /** The client left. A safe method's work is of no use any more; any other runs to its end and commits. */
-  #leave(): void {
+  drained(): void {
+    this.#controller?.resume();
+  }
+
+  /** A safe method's work is of no use any more; any other runs to its end and commits. */
+  clientLeft(): void {
     const isUploading = this.#upload !== null && !this.#upload.readableEnded;
     if (isSafe(this.#request.head.method) || isUploading) {
       this.#abandon();
@@ -258,11 +261,14 @@ class Attempt implements ResponseHandler, PendingAttempt {
     this.#isDone = true;
     this.#side.attempts?.leave(this);
     this.#stopClock();
-    this.#down.onGone = null;
-    this.#down.onDrain = null;
+    this.#down.listener = null;
     // undici is still reading, and a pool that reports a failure is still changing: neither is ready for the next request.
-    if (result.kind === 'held' && !this.#isByUndici) this.#listener.attemptEnded(result);
-    else queueMicrotask(() => this.#listener.attemptEnded(result));
+    if ((result.kind === 'held' || result.kind === 'relayed') && !this.#isByUndici) this.#listener.attemptEnded(result);
+    else this.#endLater(result);
+  }
+
+  #endLater(result: AttemptResult): void {
+    queueMicrotask(() => this.#listener.attemptEnded(result));
   }
 }
 

@@ -6,7 +6,7 @@ import type { PoolRewrites } from '../pools/pool-rewrites.ts';
 import type { PoolUpstream } from '../pools/pool-upstream.ts';
 import type { ServedPool } from '../pools/served-pool.ts';
 import type { UpstreamAddress } from '../pools/upstream-address.ts';
-import { affinityResponseOf, choiceInputsNow } from '../state/affinity-request.ts';
+import { choiceInputsNow, ResponseForAffinity } from '../state/affinity-request.ts';
 import type { UpgradeTarget, UpstreamTarget } from '../upstream/upstream-target.ts';
 import type { BalancerContext } from './context.ts';
 
@@ -27,6 +27,7 @@ export class ExternalTarget implements UpstreamTarget {
   readonly head: OutgoingHead;
   readonly lines: string;
   readonly timeoutMs: number | undefined;
+  readonly requestId = null;
   readonly attempts = null;
   readonly admits = false;
 
@@ -66,7 +67,7 @@ export class ExternalTarget implements UpstreamTarget {
     if (head.isRepaired) this.#warnOfRepair();
     // First, because a configured Cache-Control decides whether the affinity cookie may be added.
     this.#rewrites.response(head, this.#received, this.#address);
-    const cookies = this.#resolver.answered(affinityResponseOf(head), choiceInputsNow());
+    const cookies = this.#resolver.answered(new ResponseForAffinity(head), choiceInputsNow());
     // Before the client has the response: its next request may reach another balancer.
     this.#context.pools.tellPins();
     head.addCookies(cookies);

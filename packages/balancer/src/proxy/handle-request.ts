@@ -69,8 +69,8 @@ async function pass(context: BalancerContext, arrival: IncomingRequest): Promise
     return null;
   }
   if (head.isLast) arrival.beLast();
-  const isHealth = isHealthRequest(head.path, settings.healthPath);
-  const isPinLink = isPinLinkRequest(head.path);
+  const isHealth = isHealthRequest(head, settings.healthPath);
+  const isPinLink = isPinLinkRequest(head);
   if (isHealth || isPinLink || arrival.redirectsTo !== null) {
     // Consumes the empty body, so that the connection can be kept alive.
     if (head.framing.kind === 'none') await readBody(arrival.body, head.framing, 0, context.bodies);

@@ -1,9 +1,12 @@
 import type { Downstream } from '../http/downstream.ts';
 import type { RequestHead } from '../http/request-head.ts';
+import { pathStartsWith, type RequestPath } from '../http/request-path.ts';
 
 /** Ignores the query string. */
-export const isHealthRequest = (path: string, healthPath: string | null): boolean =>
-  healthPath !== null && (path === healthPath || path.startsWith(`${healthPath}?`));
+export function isHealthRequest(head: RequestPath, healthPath: string | null): boolean {
+  if (healthPath === null || !pathStartsWith(head, healthPath)) return false;
+  return head.path.length === healthPath.length || head.path[healthPath.length] === '?';
+}
 
 /** The health check for an outer load balancer. It is public, so it reveals nothing but readiness. */
 export function serveHealth({ method }: RequestHead, isServing: boolean, down: Downstream): void {

@@ -1,5 +1,6 @@
 import { assert, type RequestId, type SessionId } from '@limpet/core';
-import type { Downstream } from '../http/downstream.ts';
+import { ByteRange } from '../bytes/byte-range.ts';
+import type { Downstream, DownstreamListener } from '../http/downstream.ts';
 import { HeaderLines } from '../http/header-lines.ts';
 import type { RequestHead } from '../http/request-head.ts';
 import { emptyBody } from '../http/upload.ts';
@@ -32,7 +33,7 @@ export function forwardInternalRequest<To extends NodeEndpoint>(
   assert(settings !== null, 'requests come after the welcome');
   const waitBudget = new WaitBudget(cluster, settings.deadlineMs);
   const request = new RequestContext(settings, headOf(own), emptyBody, down, waitBudget);
-  request.id = own.id;
+  request.idBytes = ByteRange.of(own.id);
   request.session = own.session;
   request.declared = own.declared;
   return new Promise((resolve, reject) => {
@@ -63,8 +64,7 @@ const headOf = ({ method, path, lines = [] }: InternalRequest): RequestHead => (
 /** Discards the response. */
 export class NullDownstream implements Downstream {
   isGone = false;
-  onGone: (() => void) | null = null;
-  onDrain: (() => void) | null = null;
+  listener: DownstreamListener | null = null;
   readonly sinceMs = 0;
   readonly bytes = 0;
   readonly status = 0;

@@ -17,6 +17,7 @@ import {
   type ViewNumber,
 } from '@limpet/core';
 import type { BodyChunk } from '../http/body-chunk.ts';
+import { routeHashOf } from '../http/request-path.ts';
 import { holdPermit } from '../limits/concurrency-queue.ts';
 import { deathProofMs, quarantineHoldMs } from '../limits/limits.ts';
 import { warnOfLimit } from '../log/limit-warnings.ts';
@@ -69,7 +70,6 @@ export class NodeRouter<To extends NodeEndpoint> implements Router {
   readonly #send: SendToNode<To>;
   /** Session affinity for a user without a session of Limpet; null: the request is the balancer's own. */
   readonly #affinityRequest: NodeAffinityRequest | null;
-  readonly #route: string;
   /** The node of the present attempt, and the view by which it was chosen. */
   #upstream: To | null = null;
   #view: View | null = null;
@@ -95,14 +95,13 @@ export class NodeRouter<To extends NodeEndpoint> implements Router {
     this.#request = request;
     this.#send = send;
     this.#affinityRequest = affinityRequest;
-    this.#route = CrashSuspects.route(request.head.method, request.head.path);
   }
 
   admit(): ForwardStep {
     const { session, settings } = this.#request;
     if (session !== null) {
-      this.#request.leaveSession = this.#context.sessions.enter(session, settings.clientLimits.sessionRequests);
-      if (this.#request.leaveSession === null) return this.#awaitSession(session);
+      this.#request.sessionPermit = this.#context.sessions.enter(session, settings.clientLimits.sessionRequests);
+      if (this.#request.sessionPermit === null) return this.#awaitSession(session);
     }
     return this.#context.suspects.isEmpty ? null : this.#checkSuspicion();
   }
@@ -122,7 +121,9 @@ export class NodeRouter<To extends NodeEndpoint> implements Router {
 
   served(body: BodyChunk | undefined): void {
     this.#affinityRequest?.readBody(body);
-    this.#context.suspects.served(this.#route, this.#request.session);
+    const { suspects } = this.#context;
+    if (suspects.isEmpty) suspects.noteAnswered(routeHashOf(this.#request.head));
+    else suspects.served(this.#route, this.#request.session);
   }
 
   release(): void {
@@ -132,7 +133,7 @@ export class NodeRouter<To extends NodeEndpoint> implements Router {
 
   close(): void {
     this.#releaseLane?.();
-    this.#request.leaveSession?.();
+    this.#request.sessionPermit?.leave();
   }
 
   /** The session has as many concurrent requests as it may. */
@@ -144,8 +145,8 @@ export class NodeRouter<To extends NodeEndpoint> implements Router {
       waitBudget.leftMs,
       down,
     );
-    this.#request.leaveSession = await waitBudget.charge(waiting);
-    if (this.#request.leaveSession !== null) return this.#checkSuspicion();
+    this.#request.sessionPermit = await waitBudget.charge(waiting);
+    if (this.#request.sessionPermit !== null) return this.#checkSuspicion();
     warnOfLimit(this.#context.log, 'sessionRequests');
     return down.isGone ? { kind: 'done' } : giveUp(this.#request, 'LIMPET_SESSION_BUSY');
   }
@@ -157,6 +158,10 @@ export class NodeRouter<To extends NodeEndpoint> implements Router {
       return this.#enterLane().then((isIn) => (isIn ? null : giveUp(this.#request, 'LIMPET_NOT_EXECUTED')));
     const seconds = Math.ceil(standing.forMs / 1000);
     return { kind: 'page', code: 'LIMPET_REFUSED', outcome: 'not-executed', retryAfter: seconds };
+  }
+
+  get #route(): string {
+    return CrashSuspects.route(this.#request.head.method, this.#request.head.path);
   }
 
   /** Only one node has this user's state. */
@@ -195,9 +200,8 @@ export class NodeRouter<To extends NodeEndpoint> implements Router {
     const known = this.#affinityRequest?.place(table, this.#avoid, signedIn) ?? signedIn[0] ?? null;
     if (known !== null) return known;
     const draws: [number, number] = [Math.random(), Math.random()];
-    const inFlight = (member: Member) => this.#context.upstreams.inFlight(member);
     const newClient = { arm: this.#request.assignment?.arm ?? null, avoid: this.#avoid };
-    const route = decideRoute(table, null, inFlight, draws, newClient);
+    const route = decideRoute(table, null, this.#context.upstreams.inFlight, draws, newClient);
     return route.kind === 'none' ? null : route.member;
   }
 

@@ -4,9 +4,9 @@ import {
   internalHeaders,
   isForSharedCaches,
   type PriorResponse,
-  type RequestId,
   type View,
 } from '@limpet/core';
+import type { ByteRange } from '../bytes/byte-range.ts';
 import type { ResponseHead } from '../http/response-head.ts';
 import type { NodeAffinityRequest } from '../pools/node-affinity.ts';
 import type { RequestContext } from '../state/request-context.ts';
@@ -54,6 +54,10 @@ export class NodeTarget implements UpstreamTarget {
     return { protocol: 'http:', host: 'worker', socketPath: this.#upstream.path, tls: null };
   }
 
+  get requestId(): ByteRange {
+    return this.#request.idBytes;
+  }
+
   get lines(): string {
     return internalLines(this.#request, this.#note);
   }
@@ -68,7 +72,7 @@ export class NodeTarget implements UpstreamTarget {
   }
 
   explain(head: ResponseHead): string | null {
-    return explainForeign(head, this.#request.id);
+    return explainForeign(head, this.#request.idBytes);
   }
 
   get attempts(): UpstreamTarget['attempts'] {
@@ -103,20 +107,19 @@ function noteLines(note: AttemptInfo): string {
 
 /** The balancer has made or verified each of these values, so none can end a line. */
 function internalLines(
-  { id, head, session, hasOtherSessions, keyed, body }: RequestContext,
+  { head, session, hasOtherSessions, keyed, body, cache }: RequestContext,
   note: AttemptInfo,
 ): string {
-  let lines = line(internalHeaders.request, id) + noteLines(note) + line(internalHeaders.client, head.client);
-  if (note.prior !== null) lines += line(internalHeaders.prior, note.prior);
-  if (session !== null) lines += line(internalHeaders.session, session);
+  const first = note.prior === null ? noteLines(note) : noteLines(note) + line(internalHeaders.prior, note.prior);
+  let lines = cache.internalLinesOf(first, head.client, session);
   if (hasOtherSessions) lines += line(internalHeaders.others, 1);
   if (keyed !== null) lines += line(internalHeaders.key, formatIdempotencyDigests(keyed));
   if (body.kind === 'long') lines += line(internalHeaders.admit, 1);
   return lines;
 }
 
-function explainForeign({ fault, echo }: ResponseHead, id: RequestId): string | null {
+function explainForeign({ fault, echo }: ResponseHead, id: ByteRange): string | null {
   if (fault !== null) return fault;
-  if (echo === id) return null;
+  if (echo?.equals(id)) return null;
   return echo === undefined ? 'no request id' : 'another request id';
 }

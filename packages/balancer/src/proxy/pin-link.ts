@@ -2,12 +2,13 @@ import { familyOf, findSession, type PinTarget, parsePinLink, pinLinkPath, type 
 import { type Downstream, sendPage } from '../http/downstream.ts';
 import { renderPage } from '../http/page.ts';
 import type { RequestHead } from '../http/request-head.ts';
+import { pathStartsWith, type RequestPath } from '../http/request-path.ts';
 import { affinityRequestOf, choiceInputsNow } from '../state/affinity-request.ts';
 import { type ClusterState, WaitBudget } from '../state/cluster-state.ts';
 import type { BalancerContext } from './context.ts';
 
 /** Checks only the path's prefix, not the signature. */
-export const isPinLinkRequest = (path: string): boolean => path.startsWith(pinLinkPath);
+export const isPinLinkRequest = (head: RequestPath): boolean => pathStartsWith(head, pinLinkPath);
 
 /**
  * Moves the user's session to the target of a signed pin link, and responds when the move is done. A user without a session can be pinned

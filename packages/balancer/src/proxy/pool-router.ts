@@ -91,7 +91,7 @@ export class PoolRouter implements Router {
 
   /** The response may open a connection by long polling, whose other requests go to the same upstream. */
   served(body: BodyChunk | undefined): void {
-    if (body === undefined || !opensConnection(this.#request.head.path)) return;
+    if (body === undefined || !opensConnection(this.#request.visit)) return;
     this.#resolver.opened(bufferOf(body).toString('latin1', 0, openingBytes), Date.now());
     this.#context.pools.tellPins();
   }
@@ -129,9 +129,11 @@ export class PoolRouter implements Router {
   }
 
   #find({ name, address: chosen }: UpstreamChoice & { readonly kind: 'upstream' }): PoolEndpoint | null {
-    const upstream = this.#pool.upstreams.find((one) => one.name === name);
-    const address = upstream?.addresses.find((one) => one === chosen);
-    return upstream && address ? { upstream, address } : null;
+    for (const upstream of this.#pool.upstreams) {
+      if (upstream.name !== name) continue;
+      for (const address of upstream.addresses) if (address === chosen) return { upstream, address };
+    }
+    return null;
   }
 
   /** Logs an affinity miss, or that the user is sent to another version than the assigned one. */

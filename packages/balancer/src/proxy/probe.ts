@@ -5,6 +5,7 @@ import {
   internalHeaders,
   type NodeId,
   placementBytes,
+  type RequestId,
   type SessionId,
 } from '@limpet/core';
 import { newRequestId } from '../http/request-id.ts';
@@ -24,7 +25,7 @@ export async function probe(context: BalancerContext, node: NodeId): Promise<boo
   const { settings } = context.cluster;
   const session = drawSession(context.cluster, node);
   if (settings === null || session === null) return false;
-  const own = { id: newRequestId(), session, method: 'GET', path: '/', declared: false };
+  const own = { id: newRequestId().text as RequestId, session, method: 'GET', path: '/', declared: false };
   const end = await forwardInternalRequest(context, { ...own, lines: [internalHeaders.probe, '1'] }, sendToNode);
   return end.kind === 'held' && end.head.status === 204;
 }

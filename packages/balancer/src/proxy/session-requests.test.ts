@@ -1,17 +1,18 @@
 import type { SessionId } from '@limpet/core';
 import { expect, test } from 'vitest';
+import type { Downstream } from '../http/downstream.ts';
 import { SessionRequests } from './session-requests.ts';
 
 const idAt = (index: number): SessionId => `${index}`.padStart(40, 'A') as SessionId;
-const nobody = { onGone: null };
+const nobody = { listener: null };
 
 test('a session has as many requests as it may, and room for another when one is over, however often that is said', () => {
   const sessions = new SessionRequests();
   const leave = sessions.enter(idAt(1), 2);
   expect(sessions.enter(idAt(1), 2)).not.toBeNull();
   expect(sessions.enter(idAt(1), 2)).toBeNull();
-  leave?.();
-  leave?.();
+  leave?.leave();
+  leave?.leave();
   expect([...sessions.running]).toEqual([[idAt(1), 1]]);
   expect(sessions.enter(idAt(1), 2)).not.toBeNull();
   expect(sessions.enter(idAt(1), 2)).toBeNull();
@@ -24,11 +25,11 @@ test('more requests of a session than it may have: they wait, and come in order 
   const waits = ['second', 'third'].map(async (name) => {
     const done = await sessions.wait(idAt(1), 1, 60_000, nobody);
     came.push(name);
-    done?.();
+    done?.leave();
   });
   expect(await sessions.wait(idAt(1), 1, 5, nobody)).toBeNull();
   expect(came).toEqual([]);
-  leave?.();
+  leave?.leave();
   // A new request must not overtake waiting ones.
   expect(sessions.enter(idAt(1), 1)).toBeNull();
   await Promise.all(waits);
@@ -38,12 +39,12 @@ test('more requests of a session than it may have: they wait, and come in order 
 test('a client that leaves while its request waits: it waits no more, and the next one comes', async () => {
   const sessions = new SessionRequests();
   const leave = sessions.enter(idAt(1), 1);
-  const client: { onGone: (() => void) | null } = { onGone: null };
+  const client: Pick<Downstream, 'listener'> = { listener: null };
   const gone = sessions.wait(idAt(1), 1, 60_000, client);
   const next = sessions.wait(idAt(1), 1, 60_000, nobody);
-  client.onGone?.();
-  expect([await gone, client.onGone]).toEqual([null, null]);
-  leave?.();
+  client.listener?.clientLeft();
+  expect([await gone, client.listener]).toEqual([null, null]);
+  leave?.leave();
   expect(await next).not.toBeNull();
 });
 
@@ -55,7 +56,7 @@ test('event streams of a session: they make room for its other requests after tw
   expect(sessions.enter(idAt(1), 2)).toBeNull();
   sessions.look();
   expect(await page).not.toBeNull();
-  for (const leave of streams) leave?.();
+  for (const leave of streams) leave?.leave();
   expect([...sessions.running]).toEqual([[idAt(1), 1]]);
   for (let at = 0; at < 20; at += 1) {
     sessions.enter(idAt(1), 2);
@@ -69,9 +70,9 @@ test('sessions that come and go by the thousand: counted as long as they have re
   const sessions = new SessionRequests();
   const stays = sessions.enter(idAt(0), 9);
   for (let round = 0; round < 3; round++)
-    for (let index = 1; index <= 2_000; index++) sessions.enter(idAt(index), 1)?.();
+    for (let index = 1; index <= 2_000; index++) sessions.enter(idAt(index), 1)?.leave();
   expect([...sessions.running]).toEqual([[idAt(0), 1]]);
-  stays?.();
+  stays?.leave();
   expect([...sessions.running]).toEqual([]);
   expect(sessions.enter(idAt(7), 1)).not.toBeNull();
 });

@@ -11,8 +11,31 @@ interface InFlightRequests {
   running: number;
   /** Running requests that began in the current and the previous interval of `look`, indexed by the interval's number modulo 2. */
   readonly recent: [number, number];
-  /** In order. */
-  readonly waiting: Set<() => void>;
+  /** In order. Null until a request has to wait. */
+  waiting: Set<() => void> | null;
+}
+
+type Leave = (requests: InFlightRequests, look: number) => void;
+
+/** Counts one request among those of its session. */
+export class SessionPermit {
+  #requests: InFlightRequests | null;
+  /** The interval in which the request began. */
+  readonly #look: number;
+  readonly #leave: Leave;
+
+  constructor(requests: InFlightRequests, look: number, leave: Leave) {
+    this.#requests = requests;
+    this.#look = look;
+    this.#leave = leave;
+  }
+
+  /** Further calls do nothing. */
+  leave(): void {
+    const requests = this.#requests;
+    this.#requests = null;
+    if (requests !== null) this.#leave(requests, this.#look);
+  }
 }
 
 /**
@@ -31,36 +54,43 @@ export class SessionRequests {
     return [...this.#sessions].flatMap(([session, { running }]) => (running > 0 ? [[session, running] as const] : []));
   }
 
-  /** Counts a request until the result is called, however often. Null: the session has `max` already, or others wait. */
-  enter(session: SessionId, max: number): (() => void) | null {
+  /** Counts a request until it leaves. Null: the session has `max` already, or others wait. */
+  enter(session: SessionId, max: number): SessionPermit | null {
     let requests = this.#sessions.get(session);
     if (requests === undefined) {
-      requests = { running: 0, recent: [0, 0], waiting: new Set() };
+      requests = { running: 0, recent: [0, 0], waiting: null };
       this.#sessions.set(session, requests);
       this.#idle += 1;
     }
-    return requests.waiting.size > 0 || isFull(requests, max) ? null : this.#begin(requests);
+    return countWaiting(requests) > 0 || isFull(requests, max) ? null : this.#begin(requests);
   }
 
   /** Like `enter`, but waits in a queue. Null: its turn has not come within `ms`, its client has left, or too many wait. */
-  wait(session: SessionId, max: number, ms: number, client: Pick<Downstream, 'onGone'>): Promise<(() => void) | null> {
+  wait(
+    session: SessionId,
+    max: number,
+    ms: number,
+    client: Pick<Downstream, 'listener'>,
+  ): Promise<SessionPermit | null> {
     const entered = this.enter(session, max);
     const requests = this.#sessions.get(session);
-    if (entered !== null || requests === undefined || requests.waiting.size >= longFactor * max)
+    if (entered !== null || requests === undefined || countWaiting(requests) >= longFactor * max)
       return Promise.resolve(entered);
+    requests.waiting ??= new Set();
+    const { waiting } = requests;
     return new Promise((resolve) => {
-      const end = (result: (() => void) | null): void => {
+      const end = (result: SessionPermit | null): void => {
         clearTimeout(timer);
-        client.onGone = null;
-        requests.waiting.delete(look);
+        client.listener = null;
+        waiting.delete(look);
         resolve(result);
       };
       const look = (): void => {
         if (!isFull(requests, max)) end(this.#begin(requests));
       };
       const timer = setTimeout(() => end(null), ms);
-      client.onGone = () => end(null);
-      requests.waiting.add(look);
+      client.listener = { clientLeft: () => end(null) };
+      waiting.add(look);
     });
   }
 
@@ -73,32 +103,25 @@ export class SessionRequests {
     }
   }
 
-  #begin(requests: InFlightRequests): () => void {
+  #begin(requests: InFlightRequests): SessionPermit {
     if (requests.running === 0) this.#idle -= 1;
     requests.running += 1;
-    const look = this.#looks;
-    const at = look % 2 === 0 ? 0 : 1;
-    requests.recent[at] += 1;
-    let isIn = true;
-    return () => {
-      if (!isIn) return;
-      isIn = false;
-      if (this.#looks - look < 2) requests.recent[at] -= 1;
-      this.#leave(requests);
-    };
+    requests.recent[this.#looks % 2 === 0 ? 0 : 1] += 1;
+    return new SessionPermit(requests, this.#looks, this.#leave);
   }
 
-  #leave(requests: InFlightRequests): void {
+  readonly #leave: Leave = (requests, look) => {
+    if (this.#looks - look < 2) requests.recent[look % 2 === 0 ? 0 : 1] -= 1;
     requests.running -= 1;
     admitWaiting(requests);
     if (requests.running > 0) return;
     this.#idle += 1;
     if (this.#idle > idleMax && 2 * this.#idle > this.#sessions.size) this.#forgetIdle();
-  }
+  };
 
   #forgetIdle(): void {
-    for (const [session, { running, waiting }] of this.#sessions)
-      if (running === 0 && waiting.size === 0) this.#sessions.delete(session);
+    for (const [session, requests] of this.#sessions)
+      if (requests.running === 0 && countWaiting(requests) === 0) this.#sessions.delete(session);
     this.#idle = 0;
   }
 }
@@ -106,7 +129,10 @@ export class SessionRequests {
 const isFull = ({ running, recent }: InFlightRequests, max: number): boolean =>
   recent[0] + recent[1] >= max || running >= longFactor * max;
 
+const countWaiting = ({ waiting }: InFlightRequests): number => waiting?.size ?? 0;
+
 function admitWaiting({ waiting }: InFlightRequests): void {
+  if (waiting === null) return;
   for (const look of waiting) {
     const before = waiting.size;
     look();

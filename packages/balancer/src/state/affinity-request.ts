@@ -1,17 +1,41 @@
 import type { AffinityRequest, AffinityResponse, ChoiceInputs, Memo } from '@limpet/core';
+import type { HeaderLines } from '../http/header-lines.ts';
 import type { RequestHead } from '../http/request-head.ts';
+import { mayBeEngineIo } from '../http/request-path.ts';
 import type { ResponseHead } from '../http/response-head.ts';
 
 /** The request as session affinity reads it. It is based on the upstream head, from which untrusted headers are removed. */
-export function affinityRequestOf({ path, host, cookie, lines, client }: RequestHead, memo?: Memo): AffinityRequest {
-  return {
-    target: path,
-    address: client.slice(0, client.indexOf(' ')),
-    isSecure: client.endsWith('https'),
-    header: (name) => (name === 'cookie' ? cookie : name === 'host' ? host : lines.first(name)),
-    memo,
-  };
+class HeadForAffinity implements AffinityRequest {
+  readonly #head: RequestHead;
+  readonly memo: Memo | undefined;
+  readonly isSecure: boolean;
+
+  constructor(head: RequestHead, memo: Memo | undefined) {
+    this.#head = head;
+    this.memo = memo;
+    this.isSecure = head.client.endsWith('https');
+  }
+
+  get target(): string {
+    return this.#head.path;
+  }
+
+  get mayBeEngineIo(): boolean {
+    return mayBeEngineIo(this.#head);
+  }
+
+  get address(): string {
+    const { client } = this.#head;
+    return client.slice(0, client.indexOf(' '));
+  }
+
+  header(name: string): string | undefined {
+    const head = this.#head;
+    return name === 'cookie' ? head.cookie : name === 'host' ? head.host : head.lines.first(name);
+  }
 }
+
+export const affinityRequestOf = (head: RequestHead, memo?: Memo): AffinityRequest => new HeadForAffinity(head, memo);
 
 export const choiceInputsNow = (): ChoiceInputs => ({
   nowMs: Date.now(),
@@ -19,7 +43,16 @@ export const choiceInputsNow = (): ChoiceInputs => ({
 });
 
 /** The response as session affinity reads it. */
-export const affinityResponseOf = ({ fields }: ResponseHead): AffinityResponse => ({
-  setCookies: fields.all('set-cookie'),
-  header: (name) => fields.first(name),
-});
+export class ResponseForAffinity implements AffinityResponse {
+  readonly #fields: HeaderLines;
+  readonly setCookies: readonly string[];
+
+  constructor({ fields }: ResponseHead, setCookies = fields.all('set-cookie')) {
+    this.#fields = fields;
+    this.setCookies = setCookies;
+  }
+
+  header(name: string): string | undefined {
+    return this.#fields.first(name);
+  }
+}

@@ -21,7 +21,7 @@ import type { BalancerSettings, WaitBudget } from './cluster-state.ts';
 
 /** One request from its parsed head to its response, over all attempts, in either lane and to any kind of upstream. */
 export class RequestContext {
-  id: RequestId = newRequestId();
+  idBytes = newRequestId();
   head: RequestHead;
   readonly body: RequestBody;
   readonly down: Downstream;
@@ -41,8 +41,8 @@ export class RequestContext {
   replayable = true;
   /** Makes an attempt at an upgrade; null: an ordinary request. */
   upgrade: ((side: UpstreamTarget, listener: AttemptListener) => void) | null = null;
-  /** Stops counting it among the concurrent requests of its session. */
-  leaveSession: (() => void) | null = null;
+  /** Counts it among the concurrent requests of its session. */
+  sessionPermit: { leave(): void } | null = null;
 
   /** The node or external upstream of the last attempt; null: none. */
   node: string | null = null;
@@ -79,9 +79,14 @@ export class RequestContext {
     this.#sessions = cache.sessionsOf(head, settings);
     this.session = this.#sessions[0] ?? null;
     this.keyed = idempotencyDigestsOf(head, body);
-    this.declared = this.keyed !== null || isReplayable(settings.replayable, head.method, head.path);
+    const routes = settings.replayable;
+    this.declared = this.keyed !== null || (routes.length > 0 && isReplayable(routes, head.method, head.path));
     const hasChoice = this.session === null && settings.versions.isOpen;
     this.assignment = hasChoice ? settings.versions.greet(this.visit, choiceInputsNow(), Math.random()) : null;
+  }
+
+  get id(): RequestId {
+    return this.idBytes.text as RequestId;
   }
 
   /** The request as the rules of session affinity read it. */

@@ -12,7 +12,13 @@ function send(budget: ConnectionBudget, path: string, [, host = '', ...lines]: r
     budget,
   );
   const handler = { started() {}, head() {}, data() {}, end() {}, failed: (error: Error) => errors.push(error) };
-  pool.send({ method: 'GET', path, host, lines: HeaderLines.ofList(lines) }, '', Buffer.alloc(0), 0, handler);
+  pool.send(
+    { method: 'GET', path, host, lines: HeaderLines.ofList(lines) },
+    { requestId: null, lines: '' },
+    Buffer.alloc(0),
+    0,
+    handler,
+  );
   return errors;
 }
 

@@ -1,15 +1,10 @@
-import { notWritableError } from '../http/header-lines.ts';
 import type { OutgoingHead } from '../http/request-head.ts';
 import type { BudgetConsumer, ConnectionBudget } from '../limits/connection-budget.ts';
 import { connectionWaitMs, lookMs } from '../limits/limits.ts';
 import { poolExhaustedError } from './connect-within-budget.ts';
 import type { ResponseHandler } from './dispatch.ts';
-import { type Endpoint, type OutgoingRequest, UpstreamConnection } from './upstream-connection.ts';
-
-/** A POST without a body says so; other methods need not (RFC 9110 §8.6). */
-export const expectsBody = (method: string): boolean => method === 'POST' || method === 'PUT' || method === 'PATCH';
-
-const oddInPath = /[^!-~\x80-\xff]/;
+import { checkWritable, type LastLines, type OutgoingRequest } from './outgoing-request.ts';
+import { type Endpoint, UpstreamConnection } from './upstream-connection.ts';
 
 /**
  * The connections to one worker, or to one address of an external upstream, for requests whose body has been read completely. Routers bound how
@@ -22,7 +17,7 @@ export class ConnectionPool implements BudgetConsumer {
   /** Idle connections, the one that has been idle longest first. */
   #free: UpstreamConnection[] = [];
   /** Not reused until the end of this turn, because a worker may send extra bytes or close right after its response. */
-  readonly #resting: UpstreamConnection[] = [];
+  #resting: UpstreamConnection[] = [];
   readonly #all = new Set<UpstreamConnection>();
   readonly #waiting: OutgoingRequest[] = [];
   #isClosing = false;
@@ -36,19 +31,10 @@ export class ConnectionPool implements BudgetConsumer {
     this.#leaveBudget = budget.join(this);
   }
 
-  /** `lastLines`: follow those of the head. Throws LIMPET_NOT_WRITABLE for a head with a character that could end a line early. */
-  send(
-    { method, path, host, lines }: OutgoingHead,
-    lastLines: string,
-    body: Buffer,
-    answerMs: number,
-    handler: ResponseHandler,
-  ): void {
-    if (oddInPath.test(path) || oddInPath.test(host)) throw notWritableError();
-    const end = body.length > 0 || expectsBody(method) ? `content-length: ${body.length}\r\n\r\n` : '\r\n';
-    // Byte for byte what undici writes: an upstream cannot tell the lanes apart, and a test compares them.
-    const head = `${method} ${path} HTTP/1.1\r\nhost: ${host}\r\nconnection: keep-alive\r\n${lines.text}${lastLines}${end}`;
-    const sending = { method, head, body, handler, answerMs, since: this.#looks };
+  /** Throws like `checkWritable`. */
+  send(head: OutgoingHead, last: LastLines, body: Buffer, answerMs: number, handler: ResponseHandler): void {
+    checkWritable(head);
+    const sending = { head, last, body, handler, answerMs, since: this.#looks };
     const connection = this.#takeFree();
     if (connection !== null) connection.send(sending);
     else {
@@ -130,13 +116,15 @@ export class ConnectionPool implements BudgetConsumer {
   }
 
   #rest(connection: UpstreamConnection): void {
-    if (this.#resting.length === 0) setImmediate(() => this.#release());
+    if (this.#resting.length === 0) setImmediate(this.#release);
     this.#resting.push(connection);
   }
 
-  #release(): void {
+  readonly #release = (): void => {
     const nowMs = performance.now();
-    for (const connection of this.#resting.splice(0)) {
+    const resting = this.#resting;
+    this.#resting = [];
+    for (const connection of resting) {
       if (connection.isClosed) continue;
       const next = this.#waiting.shift();
       if (next !== undefined) connection.send(next);
@@ -147,7 +135,7 @@ export class ConnectionPool implements BudgetConsumer {
       }
     }
     if (this.#waiting.length > 0 || this.#budget.isAwaited) this.serve();
-  }
+  };
 
   /** Enforces the idle, response and queue timeouts. */
   #look(): void {

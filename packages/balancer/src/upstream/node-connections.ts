@@ -190,9 +190,8 @@ export class NodeConnectionTable {
     return upstream;
   }
 
-  inFlight(member: Member): number {
-    return (this.#byMember.get(member) ?? this.#byAddress.get(formatAddress(member)))?.inFlight ?? 0;
-  }
+  readonly inFlight = (member: Member): number =>
+    (this.#byMember.get(member) ?? this.#byAddress.get(formatAddress(member)))?.inFlight ?? 0;
 
   get isCrowded(): boolean {
     return [...this.#byAddress.values()].some((upstream) => upstream.isCrowded);

@@ -1,4 +1,6 @@
-import { HeaderLines } from '../http/header-lines.ts';
+import { STATUS_CODES } from 'node:http';
+import { ByteRange, type ByteSource, spells } from '../bytes/byte-range.ts';
+import { addToRuns, HeaderLines } from '../http/header-lines.ts';
 import { expectText, inValue, LineScanner, readNumber, skip, skipLineEnd, unusual } from '../http/line-scanner.ts';
 import { isBodiless } from '../http/response-framing.ts';
 import { ResponseHead } from '../http/response-head.ts';
@@ -11,7 +13,7 @@ export interface ReceivedHead {
   /** The connection must not be used again. */
   readonly isLast: boolean;
   /** The value of Keep-Alive; empty without one. */
-  readonly keepAlive: string;
+  readonly keepAlive: ByteRange;
   /** Its fields announce a body, whether or not its status allows one. */
   readonly namesBody: boolean;
 }
@@ -19,17 +21,14 @@ export interface ReceivedHead {
 const statusAt = 'HTTP/1.1 '.length;
 const reasonAt = 'HTTP/1.1 200 '.length;
 const scanner = new LineScanner();
+const noValue = ByteRange.of('');
 
 /**
- * Reads a usual final head in one pass, with the result of `readResponseHead`; runs of unchanged lines stay slices of the received text. Null: it is
- * incomplete or unusual, and the general parser decides. `whole`: the bytes as text, if the caller has that.
+ * Reads a usual final head in one pass, with the result of `readResponseHead`; unchanged lines stay ranges of `source`. Null: it is incomplete or
+ * unusual, and the general parser decides.
  */
-export function readPlainResponse(
-  method: string,
-  bytes: Buffer,
-  length: number,
-  whole: string | null,
-): ReceivedHead | null {
+export function readPlainResponse(method: string, source: ByteSource, length: number): ReceivedHead | null {
+  const { bytes } = source;
   const status = readStatus(bytes, length);
   // A challenge may begin a sign-in of the connection.
   if (status < 200 || status === 401 || status === 407) return null;
@@ -37,16 +36,14 @@ export function readPlainResponse(
   const end = linesAt < 0 ? linesAt : scanner.scan(bytes, linesAt, length);
   if (end < 0) return null;
 
-  const text = whole ?? bytes.toString('latin1', 0, end);
+  const runs: number[] = [];
   const names: string[] = [];
   let framings = 0;
   let bodyBytes: number | null = 0;
-  let echo: string | undefined;
+  let echo: ByteRange | undefined;
   let hasSessions = true;
   let isLast = false;
-  let keepAlive = '';
-  let kept = '';
-  let runAt = linesAt;
+  let keepAlive = noValue;
   for (let index = 0; index < scanner.count; index++) {
     const line = scanner.line(index);
     const { lower, inResponse: role } = line.name;
@@ -65,28 +62,33 @@ export function readPlainResponse(
       else if (!line.isWord(bytes, 'keep-alive')) return null;
     } else if (role === 'echo') {
       if (echo !== undefined) return null;
-      echo = line.valueIn(text);
-    } else if (role === 'keep-alive') keepAlive = line.valueIn(text);
+      echo = line.valueIn(source);
+    } else if (role === 'keep-alive') keepAlive = line.valueIn(source);
     else if (role === 'no-sessions') hasSessions = false;
-    if (role === 'pass' || role === 'length') names.push(lower);
-    else {
-      kept += text.slice(runAt, line.at);
-      runAt = line.end;
-    }
+    if (role !== 'pass' && role !== 'length') continue;
+    names.push(lower);
+    addToRuns(runs, line.at, line.end);
   }
   const hasBody = !isBodiless(method, status);
   if (framings > 1 || (hasBody && framings === 0)) return null;
-  const fields = HeaderLines.ofText(kept + text.slice(runAt, end - 2), names);
+  const fields = HeaderLines.ofScanned({ source, runs, added: '' }, names);
   const head = new ResponseHead(
     status,
-    text.slice(reasonAt, linesAt - 2),
+    readReason(status, bytes, linesAt - 2),
     fields,
     end - 2 - linesAt,
     hasBody ? bodyBytes : 0,
   );
+  head.source = source;
   head.echo = echo;
   head.hasSessions = hasSessions;
   return { head, end, isLast, keepAlive, namesBody: bodyBytes !== 0 };
+}
+
+function readReason(status: number, bytes: Buffer, end: number): string {
+  const usual = STATUS_CODES[status] ?? '';
+  const isUsual = end - reasonAt === usual.length && spells(bytes, reasonAt, usual);
+  return isUsual ? usual : bytes.toString('latin1', reasonAt, end);
 }
 
 function readStatus(bytes: Buffer, length: number): number {

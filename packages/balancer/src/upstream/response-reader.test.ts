@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { bufferOf } from '../http/body-chunk.ts';
+import { type BodyChunk, bufferOf } from '../http/body-chunk.ts';
+import type { ResponseHead } from '../http/response-head.ts';
 import { ResponseReader } from './response-reader.ts';
 
 /** Parses a response from these pieces. Returns one line for each event, and the error if there is one. */
@@ -44,6 +45,27 @@ describe('fast lane: an answer', () => {
     expect(read([...text])).toBe(expected);
   });
 
+  test.each([
+    ['kept', 2, ['X-User', 'a', 'Content-Length', '2'], 'aa'],
+    ['kept, and incomplete', 3, ['X-User', 'a', 'Content-Length', '3'], 'aa'],
+    ['released', 2, [], ''],
+  ])('%s: it never shows the bytes of the next read', (how, length, lines, body) => {
+    const heads: ResponseHead[] = [];
+    const chunks: BodyChunk[] = [];
+    const reader = new ResponseReader({
+      head: ({ head }) => heads.push(head),
+      data: (chunk) => chunks.push(chunk),
+      end: () => how === 'released' && heads[0]?.source?.release(),
+    });
+    const responseOf = (user: string) =>
+      `HTTP/1.1 200 OK\r\nX-User: ${user}\r\nContent-Length: ${length}\r\n\r\n${user}${user}`;
+    const buffer = Buffer.alloc(256);
+    reader.begin('GET');
+    reader.readBorrowed(buffer, buffer.write(responseOf('a')));
+    buffer.write(responseOf('b'));
+    expect([heads[0]?.lines, Buffer.concat(chunks.map(bufferOf)).toString()]).toEqual([lines, body]);
+  });
+
   test('to HEAD: no body, whatever it says', () => {
     expect(read(['HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n'], { method: 'HEAD' })).toBe(
       '200 OK Content-Length=9 | end',
@@ -65,6 +87,10 @@ describe('fast lane: an answer', () => {
     'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2 \r\nok\r\n',
     'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nokk\r\n',
     'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\nok\r\n',
+    'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n\r\n',
+    'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n;a\r\n',
+    'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\ng\r\n',
+    'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n0000000000002\r\nok\r\n',
     'HTTP/1.1 100 Continue\r\n\r\n',
     'HTTP/2.0 200 OK\r\nContent-Length: 0\r\n\r\n',
     'HTTP/1.1 200 OK\r\nX : 1\r\n\r\n',

@@ -1,4 +1,5 @@
-import { type BodyChunk, textBytesMax } from '../http/body-chunk.ts';
+import { ByteRange, ByteSource } from '../bytes/byte-range.ts';
+import type { BodyChunk } from '../http/body-chunk.ts';
 import { connectionTokens } from '../http/fields.ts';
 import { frameResponse } from '../http/response-framing.ts';
 import { readResponseHead } from '../http/response-head.ts';
@@ -14,8 +15,8 @@ export interface ResponseSink {
   end(): void;
 }
 
-const sizeLine =
-  /^([0-9A-Fa-f]{1,12})(?:;[!#$%&'*+.^_`|~0-9A-Za-z-]+(?:=(?:[!#$%&'*+.^_`|~0-9A-Za-z-]+|"[\t !#-[\]-~]*"))?)*$/;
+const sizeDigitsMax = 12;
+const extensions = /^(?:;[!#$%&'*+.^_`|~0-9A-Za-z-]+(?:=(?:[!#$%&'*+.^_`|~0-9A-Za-z-]+|"[\t !#-[\]-~]*"))?)*$/;
 const sizeLineMax = 1_024;
 
 type ParserState = 'head' | 'length' | 'until-close' | 'size' | 'chunk' | 'chunk-end' | 'trailers' | 'over';
@@ -48,17 +49,23 @@ export class ResponseReader {
 
   /** The same as `read` for the first `length` bytes of a buffer that its caller will overwrite. */
   readBorrowed(bytes: Buffer, length: number): string | null {
-    const isSmall = this.#part === 'head' && this.#partial === null && length <= textBytesMax;
-    const text = isSmall ? bytes.toString('latin1', 0, length) : null;
-    const received = text === null ? null : readPlainResponse(this.#method, bytes, length, text);
-    if (text === null || received === null) return this.read(Buffer.from(bytes.subarray(0, length)));
-    const { head, end } = received;
-    this.#takeHead(received);
-    if (end === length) return null;
-    if (head.bytes !== length - end) return this.read(Buffer.from(bytes.subarray(end, length)));
-    this.#sink.data(text.slice(end));
-    this.#finish();
-    return null;
+    const source = new ByteSource(bytes);
+    const received = this.#part === 'head' && this.#partial === null ? this.#readPlain(source, length) : null;
+    if (received === null || received.head.bytes !== length - received.end) {
+      source.detach(length);
+      if (received !== null) this.#takeHead(received);
+      return this.read(source.bytes.subarray(received?.end));
+    }
+    // The whole response is in this read, and is usually forwarded before the next one.
+    try {
+      this.#takeHead(received);
+      if (received.end === length) return null;
+      this.#sink.data(new ByteRange(source, received.end, length));
+      this.#finish();
+      return null;
+    } finally {
+      source.detach(length);
+    }
   }
 
   /** Parses the next piece. Returns why the response is invalid, or null. */
@@ -105,13 +112,15 @@ export class ResponseReader {
   }
 
   #readHead(bytes: Buffer): number | string {
-    const received =
-      readPlainResponse(this.#method, bytes, Math.min(bytes.length, responseHeadBytesMax), null) ??
-      readAnyResponse(this.#method, bytes);
+    const received = this.#readPlain(new ByteSource(bytes), bytes.length) ?? readAnyResponse(this.#method, bytes);
     if (received === null) return 0;
     if (typeof received === 'string') return received;
     this.#takeHead(received);
     return received.end;
+  }
+
+  #readPlain(source: ByteSource, length: number): ReceivedHead | null {
+    return readPlainResponse(this.#method, source, Math.min(length, responseHeadBytesMax));
   }
 
   #takeHead(received: ReceivedHead): void {
@@ -133,12 +142,15 @@ export class ResponseReader {
   }
 
   #readSize(bytes: Buffer): number | string {
-    const end = bytes.indexOf('\r\n');
+    let size = 0;
+    let digits = 0;
+    for (; digits < sizeDigitsMax && hexValue(bytes[digits]) >= 0; digits++) size = 16 * size + hexValue(bytes[digits]);
+    const end = bytes[digits] === 0x0d && bytes[digits + 1] === 0x0a ? digits : bytes.indexOf('\r\n');
     if (end === -1) return bytes.length > sizeLineMax || bytes.includes('\n') ? 'the size of a chunk' : 0;
-    const size = sizeLine.exec(bytes.toString('latin1', 0, end))?.[1];
-    if (size === undefined) return 'the size of a chunk';
-    this.#left = Number.parseInt(size, 16);
-    this.#part = this.#left === 0 ? 'trailers' : 'chunk';
+    if (digits === 0 || (end > digits && !extensions.test(bytes.toString('latin1', digits, end))))
+      return 'the size of a chunk';
+    this.#left = size;
+    this.#part = size === 0 ? 'trailers' : 'chunk';
     return end + 2;
   }
 
@@ -193,9 +205,16 @@ export function readAnyResponse(method: string, bytes: Buffer): ReceivedHead | s
     head: readResponseHead(method, status, line[2] ?? '', lines),
     end: end + headEnd.length,
     isLast: !isKept || options.includes('close') || isConnectionAuthChallenge(status, lines),
-    keepAlive: valuesOf(lines, 'keep-alive').at(-1) ?? '',
+    keepAlive: ByteRange.of(valuesOf(lines, 'keep-alive').at(-1) ?? ''),
     namesBody: codings.length > 0 || lengths.some((length) => length !== '0'),
   };
+}
+
+/** Negative: the byte is no hexadecimal digit. */
+function hexValue(byte = 0): number {
+  if (byte >= 0x30 && byte <= 0x39) return byte - 0x30;
+  const lower = byte | 0x20;
+  return lower >= 0x61 && lower <= 0x66 ? lower - 0x57 : -1;
 }
 
 /** The values of all lines of this name, which is in lower case. */

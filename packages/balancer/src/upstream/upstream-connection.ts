@@ -1,7 +1,10 @@
 import { connect, type NetConnectOpts, type Socket } from 'node:net';
-import { type BodyChunk, textBytesMax } from '../http/body-chunk.ts';
+import { messageBuffer } from '../bytes/message-buffer.ts';
+import { SocketWriter } from '../connection/socket-writer.ts';
+import type { BodyChunk } from '../http/body-chunk.ts';
 import { announcedIdleMarginMs, announcedIdleMsMax } from '../limits/limits.ts';
 import type { ExchangeController, ResponseHandler } from './dispatch.ts';
+import { type OutgoingRequest, writeRequestHead } from './outgoing-request.ts';
 import type { ReceivedHead } from './plain-response.ts';
 import { ResponseReader, type ResponseSink } from './response-reader.ts';
 
@@ -13,18 +16,6 @@ export interface Endpoint {
   readonly idleMs: number;
   /** It closes idle connections by itself, and its responses do not name their request. */
   readonly isExternal: boolean;
-}
-
-/** A request as it is written, and the handler of its response. */
-export interface OutgoingRequest {
-  readonly method: string;
-  readonly head: string;
-  readonly body: Buffer;
-  readonly handler: ResponseHandler;
-  /** Timeout for the response head; 0: none. */
-  readonly answerMs: number;
-  /** The pool's count of checks when it was queued. */
-  readonly since: number;
 }
 
 const readBytes = 64 * 1024;
@@ -67,7 +58,8 @@ export class UpstreamConnection implements ResponseSink {
   #control: ExchangeControl | null = null;
   /** Waits for the connection. */
   #sending: OutgoingRequest | null = null;
-  #isConnected = false;
+  /** Null until it is connected. */
+  #writer: SocketWriter | null = null;
   /** It is closed after this response. */
   #isLast = false;
   #keepAlive = '';
@@ -89,15 +81,15 @@ export class UpstreamConnection implements ResponseSink {
     this.socket = socket;
     // A turn later: the connection may have been made while this process was busy.
     const timer = setTimeout(
-      () => setImmediate(() => this.#isConnected || this.fail(notConnected)),
+      () => setImmediate(() => this.#writer !== null || this.fail(notConnected)),
       endpoint.connectMs,
     ).unref();
     socket.on('connect', () => {
-      this.#isConnected = true;
+      this.#writer = new SocketWriter(socket);
       clearTimeout(timer);
       const sending = this.#sending;
       this.#sending = null;
-      if (sending !== null) this.#write(sending);
+      if (sending !== null) this.#write(this.#writer, sending);
     });
     socket.on('end', () => this.#end());
     socket.on('error', (error: NodeJS.ErrnoException) => {
@@ -118,7 +110,7 @@ export class UpstreamConnection implements ResponseSink {
 
   send(sending: OutgoingRequest): void {
     this.#handler = sending.handler;
-    if (this.#isConnected) this.#write(sending);
+    if (this.#writer !== null) this.#write(this.#writer, sending);
     else this.#sending = sending;
   }
 
@@ -134,7 +126,8 @@ export class UpstreamConnection implements ResponseSink {
       this.answerMs = 0;
       this.#isLast = isLast;
       if (this.#endpoint.isExternal) {
-        if (keepAlive !== this.#keepAlive) this.#followKeepAlive(keepAlive);
+        if (keepAlive.length !== this.#keepAlive.length || !keepAlive.startsWith(this.#keepAlive))
+          this.#followKeepAlive(keepAlive.text);
         // A body that follows a 204 or 304 after all would be taken for the next client's response.
         this.#isLast ||= this.idleMs <= 0 || (namesBody && head.bytes === 0);
       }
@@ -160,22 +153,17 @@ export class UpstreamConnection implements ResponseSink {
         : Math.min(1000 * Number(seconds) - announcedIdleMarginMs, announcedIdleMsMax);
   }
 
-  #write({ method, head, body, handler, answerMs }: OutgoingRequest): void {
-    const { socket } = this;
+  #write(writer: SocketWriter, request: OutgoingRequest): void {
+    const { head, body, handler, answerMs } = request;
     this.looks = 0;
     this.answerMs = answerMs;
     this.#control = new ExchangeControl(this);
-    this.#reader.begin(method);
+    this.#reader.begin(head.method);
     handler.started(this.#control);
     if (this.#handler === null) return;
-    if (body.length === 0) socket.write(head, 'latin1');
-    else if (head.length + body.length <= textBytesMax) socket.write(head + body.toString('latin1'), 'latin1');
-    else {
-      socket.cork();
-      socket.write(head, 'latin1');
-      socket.write(body);
-      socket.uncork();
-    }
+    writeRequestHead(messageBuffer.begin(), request);
+    if (body.length > 0) messageBuffer.bytes(body);
+    writer.send(messageBuffer);
   }
 
   /** True, for Node: go on reading. */

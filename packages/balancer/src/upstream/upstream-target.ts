@@ -5,6 +5,7 @@ import type { ResponseHead } from '../http/response-head.ts';
 import type { ConnectionPool } from './connection-pool.ts';
 import type { AuthTarget } from './dedicated-connections.ts';
 import type { RequestDispatcher } from './dispatch.ts';
+import type { LastLines } from './outgoing-request.ts';
 
 /** How the certificate of an upstream is verified: options of `tls.connect`. */
 export interface TlsVerification {
@@ -32,7 +33,7 @@ export interface UpgradeTarget {
  * The destination of an attempt: a worker, which speaks Limpet's internal headers, or an external upstream, which speaks plain HTTP. Their
  * differences are confined to this interface, so both use the same code to forward a response.
  */
-export interface UpstreamTarget {
+export interface UpstreamTarget extends LastLines {
   readonly connections: RequestDispatcher | ConnectionPool;
   /** Provides dedicated connections for a client that uses NTLM or Negotiate. */
   readonly place: AuthTarget;
@@ -41,8 +42,6 @@ export interface UpstreamTarget {
   readonly head?: OutgoingHead;
   /** Replaces `--answer-time`; 0: no limit. */
   readonly timeoutMs?: number | undefined;
-  /** The last lines of the head, each with its CRLF, after everything a client sent. */
-  readonly lines: string;
   /** The rest of a long body stays with the client until the worker has said, by a 102, that it takes the request. */
   readonly admits: boolean;
   /** Takes note of a response's head, adjusts it for the client, and returns it. */

@@ -3,6 +3,7 @@ import type { ClientRequest, IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import httpProxy from 'http-proxy';
 import { serveHalfClosed } from '../connection/half-closed.ts';
+import { sendHead } from '../http/downstream.ts';
 import { splitLines } from '../http/header-lines.ts';
 import { type ResponseHead, readResponseHead } from '../http/response-head.ts';
 import { handshakeTimeoutMs, heldBytesMax, interimMax } from '../limits/limits.ts';
@@ -11,6 +12,7 @@ import { codeOf, isMalformedResponse, workerVerdictOf } from '../proxy/exchange.
 import type { AttemptResult } from '../state/attempt.ts';
 import type { RequestContext } from '../state/request-context.ts';
 import { readHeadsFirst } from '../upstream/normalize-head.ts';
+import { formatLastLines } from '../upstream/outgoing-request.ts';
 import type { PendingAttempt, UpgradeTarget, UpstreamTarget } from '../upstream/upstream-target.ts';
 import { keepTunnel } from './tunnel.ts';
 import type { UpgradeClient } from './upgrade-client.ts';
@@ -105,7 +107,7 @@ class UpgradeAttempt implements PendingAttempt {
       this.#switch(response, socket, () => open(response, socket, early));
     });
     // http-proxy does not notice a client that leaves before the 101.
-    client.down.onGone = () => request.destroy();
+    client.down.listener = { clientLeft: () => request.destroy() };
     side.attempts?.enter(this);
   }
 
@@ -151,9 +153,8 @@ class UpgradeAttempt implements PendingAttempt {
     const isHeld = head.bytes !== null && head.bytes <= heldBytesMax;
     const body: Buffer[] = [];
     if (!isHeld) {
-      down.head(head.status, head.statusText, head.lines, head.isUntilClose);
-      down.flush();
-      down.onDrain = () => response.resume();
+      sendHead(down, head);
+      if (down.listener !== null) down.listener.drained = () => response.resume();
     }
     response.on('data', (chunk: Buffer) => {
       if (isHeld) body.push(chunk);
@@ -215,8 +216,7 @@ class UpgradeAttempt implements PendingAttempt {
   #release(): void {
     clearTimeout(this.#timer);
     this.#way.side.attempts?.leave(this);
-    this.#way.client.down.onGone = null;
-    this.#way.client.down.onDrain = null;
+    this.#way.client.down.listener = null;
   }
 
   #finish(result: AttemptResult): void {
@@ -265,7 +265,7 @@ function plainRequest(request: RequestContext, { socket }: IncomingMessage, side
     'upgrade',
     'websocket',
     // Internal headers come last, as in every other request.
-    ...splitLines(side.lines),
+    ...splitLines(formatLastLines(side)),
   ];
   const headers = headersOf(lines);
   const plain = { method: 'GET', url: '/', headers, httpVersion: '1.1', httpVersionMajor: 1, socket };

@@ -62,7 +62,7 @@ function decideUpgrade({ cluster, tunnels, log }: BalancerContext, request: Inco
     return { kind: 'page', page: renderPage(head.code, { accept: accepts, detail }) };
   }
   // Answered by this process, with or without the upgrade.
-  if (isHealthRequest(head.path, settings.healthPath) || isPinLinkRequest(head.path)) return { kind: 'plain' };
+  if (isHealthRequest(head, settings.healthPath) || isPinLinkRequest(head)) return { kind: 'plain' };
   // HTTP/1.0 has no upgrades: what looks like one is ignored (RFC 9110 §7.8).
   if (request.httpVersion === '1.0' || head.upgrade.includes('h2c')) return { kind: 'plain' };
   const why = explainRefusal(head);
@@ -104,7 +104,7 @@ async function forwardUpgrade(
   const opened = (): void => {
     isOpen = true;
     // A tunnel does not count against the session's request limit, or thirty open tabs would lock their user out.
-    request.leaveSession?.();
+    request.sessionPermit?.leave();
     noteUpgrade(context, client.request, { status: 101, sinceMs: performance.now(), bytes: 0 }, request, beganMs);
   };
   request.upgrade = (side, listener) =>

@@ -39,8 +39,18 @@ export const movedIdleMs = 3 * 60 * 60 * 1000;
 export const affinityDigest = (rankKey: SipKey, pool: string, by: AffinitySource, shown: string): string =>
   digest(rankKey, `${pool} ${by} ${shown}`);
 
+/** The first 32 bits of a digest. */
+export function hashOf(key: string): number {
+  let hash = 0;
+  for (let at = 0; at < 8; at++) {
+    const code = key.charCodeAt(at);
+    hash = 16 * hash + (code < 0x61 ? code - 0x30 : code - 0x57);
+  }
+  return hash;
+}
+
 /** A number in [0, 1) that is always the same for a digest. */
-export const drawOf = (key: string): number => Number.parseInt(key.slice(0, 8), 16) / 2 ** 32;
+export const drawOf = (key: string): number => hashOf(key) / 2 ** 32;
 
 /** Methods that hash also choose the user's version by hash. The `insert` method is in inserted-cookie.ts. */
 export function createKeyExtractor(

@@ -1,24 +1,28 @@
 import type { Stickiness, UpstreamMode, UpstreamState } from '../upstreams/pool.ts';
 import type { Memo } from './memo.ts';
 
+export interface HeaderLookup {
+  /** Looks up a header by its lower-case name. Several `Cookie` lines are joined. */
+  header(this: HeaderLookup, name: string): string | undefined;
+}
+
 /** The parts of a request that can identify its client. */
-export interface AffinityRequest {
+export interface AffinityRequest extends HeaderLookup {
   /** Path and query as they were received. */
   readonly target: string;
+  /** Whether `target` contains `engineIoMark`, if that is known without reading it. */
+  readonly mayBeEngineIo?: boolean;
   /** The client's IP address, without zone or IPv6 mapping. Behind trusted proxies, the address that they report. */
   readonly address: string;
   /** The client used TLS, to Limpet or to a trusted proxy. */
   readonly isSecure: boolean;
-  /** Looks up a header by its lower-case name. Several `Cookie` lines are joined. */
-  readonly header: (name: string) => string | undefined;
   /** The cache of the request's connection. */
   readonly memo?: Memo | undefined;
 }
 
 /** The parts of a response that can identify its client. */
-export interface AffinityResponse {
+export interface AffinityResponse extends HeaderLookup {
   readonly setCookies: readonly string[];
-  readonly header: (name: string) => string | undefined;
 }
 
 /** One address of an upstream's host name. A name may resolve to many servers, each with its own sessions. */

@@ -1,6 +1,6 @@
 import { assert } from '../base/unreachable.ts';
 import { noUpstream, type PinTable } from '../upstreams/pin-table.ts';
-import { type AffinityKey, affinityDigest, movedIdleMs } from './affinity-keys.ts';
+import { type AffinityKey, affinityDigest, hashOf, movedIdleMs } from './affinity-keys.ts';
 import type {
   AffinityMiss,
   AffinityRequest,
@@ -18,7 +18,7 @@ import { type DetectedId, isSessionName, likelyIdsFromResponse } from './detecte
 import { connectionAffinityKey, connectionOf, openedConnection } from './engine-io.ts';
 import type { PoolPins } from './pool-pins.ts';
 import { routeOf } from './request-ids.ts';
-import { type ChosenEndpoint, resolveAffinityKey } from './resolve-key.ts';
+import { type ChosenEndpoint, candidateNamed, resolveAffinityKey } from './resolve-key.ts';
 import { cookiesSet, sessionIdsFromResponse } from './response-ids.ts';
 
 /**
@@ -52,7 +52,7 @@ export class AffinityResolver {
     // Loops, here and in `answered`: V8 does not optimize flatMap, and every request passes here.
     const own: AffinityKey[] = [];
     for (const find of pool.finders) for (const found of find(request, nowMs)) own.push(found);
-    const connection = connectionOf(request.target);
+    const connection = connectionOf(request);
     const affinityKey = connection === null ? null : connectionAffinityKey(pool.rankKey, pool.plan.name, connection);
     this.#affinityKeys =
       affinityKey === null || pool.table.find(affinityKey.key, nowMs) === null ? own : [affinityKey, ...own];
@@ -67,12 +67,10 @@ export class AffinityResolver {
    */
   get user(): number | null {
     const [first] = this.#affinityKeys;
-    const known = this.#affinityKeys.find(({ by }) => by !== 'connection') ?? first;
+    const known = this.#affinityKeys.find(isOfUser) ?? first;
     const affinityKey = this.#away === null ? known : this.#link;
     const isStray = this.#away === null ? this.#isStray : this.#away.by === 'moved';
-    return affinityKey === undefined || affinityKey === null || isStray
-      ? null
-      : Number.parseInt(affinityKey.key.slice(0, 8), 16);
+    return affinityKey === undefined || affinityKey === null || isStray ? null : hashOf(affinityKey.key);
   }
 
   /**
@@ -136,7 +134,7 @@ export class AffinityResolver {
     // Pin before the response arrives, because the client may have sent more requests.
     this.#pin(unknown, endpoint, moment.nowMs);
     if (this.#clientGroup !== null && by === 'load') clientGroup.lead(this.#clientGroup, endpoint, moment.nowMs);
-    const isSole = candidates.find((candidate) => candidate.name === name)?.addresses.length === 1;
+    const isSole = candidateNamed(candidates, name)?.addresses.length === 1;
     this.#home = { name, address: address.tag, isSole };
     return { kind: 'upstream', name, address, by, broken, strayedFrom: versions.of(name) === version ? null : version };
   }
@@ -180,23 +178,21 @@ export class AffinityResolver {
     // The move is temporary, or the new upstream has not served the user yet: keep the old pins.
     if (this.#isGuest || (away !== null && this.#isStray)) return linkLines;
     this.#pin(this.#lost, home, moment.nowMs);
-    if (isForAll(response)) return [];
     if (isBare || this.#isDetected) return linkLines;
     const lines: string[] = [];
     for (const cookie of inserted) {
       const line = cookie.renew(this.#request, home, moment);
       if (line !== null) lines.push(line);
     }
-    return lines.length === 0 ? linkLines : [...lines, ...linkLines];
+    return lines.length === 0 || isForAll(response) ? linkLines : [...lines, ...linkLines];
   }
 
   /** Whether a detected id identifies the upstream. False if the request has Limpet's cookie, which takes precedence. */
   get #isDetected(): boolean {
-    const isShown = (by: AffinityKey['by']): boolean => this.#affinityKeys.some((affinityKey) => affinityKey.by === by);
     // The user's next request may reach another balancer before that has been told of a new id.
     const isFreshKnown = this.given !== null && this.#pool.balancers === 1 && isSessionName(this.given.name);
-    const isKnown = this.given === null ? isShown('detect') : isFreshKnown;
-    return isKnown && !isShown('insert');
+    const isKnown = this.given === null ? this.#affinityKeys.some(isDetected) : isFreshKnown;
+    return isKnown && !this.#affinityKeys.some(isInserted);
   }
 
   /** Pins the long-polling connection that a response opens, if any. `body`: the start of the response body. */
@@ -290,6 +286,10 @@ export class AffinityResolver {
   }
 }
 
+const isOfUser = ({ by }: AffinityKey): boolean => by !== 'connection';
+const isDetected = ({ by }: AffinityKey): boolean => by === 'detect';
+const isInserted = ({ by }: AffinityKey): boolean => by === 'insert';
+
 interface ResolvedKeys {
   readonly known: ChosenEndpoint | null;
   /** Keys that point to no upstream yet. */
@@ -303,9 +303,9 @@ interface ResolvedKeys {
  * Whether a shared cache may serve this response, and Limpet's cookie with it, to other users. A response that sets its own cookies is
  * treated as private.
  */
-function isForAll({ header, setCookies }: AffinityResponse): boolean {
-  const control = header('cache-control') ?? '';
-  if (setCookies.length > 0 || control === '') return false;
+function isForAll(response: AffinityResponse): boolean {
+  const control = response.header('cache-control') ?? '';
+  if (response.setCookies.length > 0 || control === '') return false;
   if (/\b(?:public|s-maxage)\b/i.test(control)) return true;
   return /\bmax-age="?0*[1-9]/i.test(control) && !/\b(?:private|no-store)\b/i.test(control);
 }

@@ -1,4 +1,4 @@
-import type { AffinityRequest, AffinityResponse } from './affinity-request.ts';
+import type { AffinityRequest, AffinityResponse, HeaderLookup } from './affinity-request.ts';
 import { memoized } from './memo.ts';
 
 /** A session id found in a response. */
@@ -65,10 +65,10 @@ function kindOf(code: number): 0 | 1 | 2 | 3 {
 const none: readonly DetectedId[] = [];
 
 /** For clients that keep no cookies. Runs for every request and rarely finds an id, so that case allocates nothing. */
-export function idsInHeaders({ header }: Pick<AffinityRequest, 'header'>): readonly DetectedId[] {
+export function idsInHeaders(message: HeaderLookup): readonly DetectedId[] {
   let found = none;
   for (const name of headers) {
-    const value = header(name);
+    const value = message.header(name);
     if (value === undefined) continue;
     const id = value.replace(scheme, '');
     if (id.length >= headerIdMin && id.length <= headerIdMax) found = [...found, { name, id }];

@@ -1,5 +1,6 @@
 import type { SipKey } from '../base/siphash.ts';
 import { type AffinityKey, affinityDigest } from './affinity-keys.ts';
+import type { AffinityRequest } from './affinity-request.ts';
 
 /**
  * Affinity for engine.io, the transport of socket.io. With long polling, one connection consists of many requests, and only the process
@@ -19,14 +20,19 @@ const named = /[?&]sid=([\w-]{1,128})(?:&|$)/;
 /** The id is within this many bytes from the start of the body. */
 export const openingBytes = 512;
 
-const isOfEngine = (target: string): boolean => target.includes('EIO=');
+/** Every request of engine.io has this in its target. */
+export const engineIoMark = 'EIO=';
+
+type Target = Pick<AffinityRequest, 'target' | 'mayBeEngineIo'>;
+
+const isOfEngine = (request: Target): boolean => request.mayBeEngineIo ?? request.target.includes(engineIoMark);
 
 /** Whether the request may open a connection, whose id is then in the response. */
-export const opensConnection = (target: string): boolean => isOfEngine(target) && !named.test(target);
+export const opensConnection = (request: Target): boolean => isOfEngine(request) && !named.test(request.target);
 
 /** The connection that a request belongs to; null: none. */
-export const connectionOf = (target: string): string | null =>
-  isOfEngine(target) ? (named.exec(target)?.[1] ?? null) : null;
+export const connectionOf = (request: Target): string | null =>
+  isOfEngine(request) ? (named.exec(request.target)?.[1] ?? null) : null;
 
 /** Reads the connection id from the start of a response body; null if the response opens no connection. */
 export const openedConnection = (body: string): string | null =>

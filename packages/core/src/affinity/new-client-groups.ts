@@ -15,7 +15,7 @@ const groupMs = 10_000;
 const stragglersMs = 300;
 
 /** Other clients omit Accept-Language or send `*`. */
-export const isBrowser = ({ header }: AffinityRequest): boolean => (header('accept-language') ?? '*') !== '*';
+export const isBrowser = (request: AffinityRequest): boolean => (request.header('accept-language') ?? '*') !== '*';
 
 interface NewClientGroup {
   endpoint: EndpointRef;
@@ -39,9 +39,10 @@ export class NewClientGroups {
    * A fingerprint of a client that has no affinity key. Null without User-Agent, as in load tests and probes: each such request counts as a
    * separate client.
    */
-  nameOf({ address, header }: AffinityRequest): string | null {
-    const agent = header('user-agent');
-    return agent === undefined ? null : digest(this.#key, `${address} ${agent} ${header('accept-language')}`);
+  nameOf(request: AffinityRequest): string | null {
+    const agent = request.header('user-agent');
+    if (agent === undefined) return null;
+    return digest(this.#key, `${request.address} ${agent} ${request.header('accept-language')}`);
   }
 
   /** The hash key that all balancers use for a group. It changes over time, because later clients may have the same fingerprint. */

@@ -47,7 +47,7 @@ export interface FreshKey {
  */
 export function freshKeys({ plan, rankKey, balancers }: PoolPins, request: AffinityRequest): readonly FreshKey[] {
   if (balancers === 1) return [];
-  const connection = connectionOf(request.target);
+  const connection = connectionOf(request);
   if (connection !== null)
     return [{ key: connectionAffinityKey(rankKey, plan.name, connection).key, ms: connectionNewsMs }];
   if (!plan.stickiness.some(({ kind }) => kind === 'detect')) return [];

@@ -1,6 +1,6 @@
 import { chooseVersion, noVersionRules, type VersionRules } from '../placement/versions.ts';
 import { mainVersion, type PoolPlan, type UpstreamPlan } from '../upstreams/pool.ts';
-import type { AffinityRequest } from './affinity-request.ts';
+import type { HeaderLookup } from './affinity-request.ts';
 
 interface NamedUpstream {
   readonly name: string;
@@ -32,9 +32,9 @@ export class PoolVersions {
   }
 
   /** `there`: the upstreams configured to get new clients; a version without one is never chosen. `draw`: in [0, 1). */
-  choose({ header }: Pick<AffinityRequest, 'header'>, there: readonly NamedUpstream[], draw: number): WantedVersion {
+  choose(request: HeaderLookup, there: readonly NamedUpstream[], draw: number): WantedVersion {
     const isKnown = (version: string): boolean => there.some(({ name }) => this.of(name) === version);
-    const choice = chooseVersion(this.#rules, header, isKnown, draw);
+    const choice = chooseVersion(this.#rules, (name) => request.header(name), isKnown, draw);
     return choice === null
       ? { version: mainVersion, isNamed: false }
       : { version: choice.version, isNamed: choice.by !== 'share' };

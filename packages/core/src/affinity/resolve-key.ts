@@ -44,13 +44,13 @@ export function resolveAffinityKey(
   const name = pin?.upstream ?? affinityKey.names;
   if (name === null) return { kind: 'unknown' };
   const home = pin?.address ?? affinityKey.address;
-  const candidate = candidates.find((one) => one.name === name);
+  const candidate = candidateNamed(candidates, name);
   if (plan.failback && candidate?.isBackup && by !== 'link' && by !== 'connection') {
     // Users who began at a backup have no upstream to return to, so they are assigned like new ones.
     if (openOf(candidates, tried).some(({ isBackup, warmth }) => !isBackup && warmth > 0)) return { kind: 'unknown' };
   }
   const left = candidate === undefined ? [] : untried(candidate, tried);
-  const address = left.find(({ tag }) => tag === home) ?? addressByHash(left, key, rankKey);
+  const address = addressTagged(left, home) ?? addressByHash(left, key, rankKey);
   const why = refusalOf(candidate, affinityKey.isArithmetic && pin === null);
   if (address === null || why !== null) {
     return { kind: 'lost', to: null, broken: { by, from: name, why: why ?? 'failed' } };
@@ -60,8 +60,18 @@ export function resolveAffinityKey(
   // An upstream with a single address is one server whose address has changed.
   if (candidate?.addresses.length === 1)
     return { kind: 'lost', to, broken: candidate.isOneProcess ? { by, from: name, why: 'restarted' } : null };
-  const isThere = candidate?.addresses.some(({ tag }) => tag === home);
+  const isThere = addressTagged(candidate?.addresses ?? [], home) !== undefined;
   return { kind: 'lost', to, broken: { by, from: name, why: isThere ? 'failed' : 'gone' } };
+}
+
+export function candidateNamed(candidates: readonly UpstreamCandidate[], name: string): UpstreamCandidate | undefined {
+  for (const candidate of candidates) if (candidate.name === name) return candidate;
+  return undefined;
+}
+
+function addressTagged(addresses: readonly CandidateAddress[], tag: number | null): CandidateAddress | undefined {
+  for (const address of addresses) if (address.tag === tag) return address;
+  return undefined;
 }
 
 /** Why the upstream cannot take its pinned clients; null if it can. */

@@ -45,8 +45,9 @@ export class VersionPins {
       .find(request, moment.nowMs)
       .flatMap(({ names }) => names ?? [])
       .find(isKnown);
-    const asked = chooseVersion({ ...this.#plan, shares: {} }, request.header, isKnown, draw);
-    const drawn = chooseVersion({ ...this.#plan, header: null, cookie: null }, request.header, isKnown, draw);
+    const header = (name: string): string | undefined => request.header(name);
+    const asked = chooseVersion({ ...this.#plan, shares: {} }, header, isKnown, draw);
+    const drawn = chooseVersion({ ...this.#plan, header: null, cookie: null }, header, isKnown, draw);
     const version = asked?.version ?? pinned ?? drawn?.version ?? main;
     const isDrawn = asked === null && pinned === undefined;
     return {

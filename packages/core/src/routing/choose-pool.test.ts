@@ -18,7 +18,7 @@ test.each([
     pool('eu', ['*.eu.example.org']),
     pool('exact', ['other.example', 'shop.example.org']),
   ];
-  expect(choosePool(pools, host, '/')?.name).toBe(name);
+  expect(choosePool(pools, { host, path: '/' })?.name).toBe(name);
 });
 
 test.each([
@@ -33,17 +33,17 @@ test.each([
   ['/Shop', 'rest'],
 ])('choose a pool by path: %s: whole segments, the longest decides: %s', (path, name) => {
   const pools = [pool('rest', [], ['/']), pool('shop', [], ['/shop/']), pool('admin', [], ['/x', '/shop/admin'])];
-  expect(choosePool(pools, 'example.org', path)?.name).toBe(name);
+  expect(choosePool(pools, { host: 'example.org', path })?.name).toBe(name);
 });
 
 test('choose a pool: a host that fits better wins over a longer path', () => {
   const pools = [pool('path', [], ['/shop/admin']), pool('host', ['shop.example.org'], ['/shop'])];
-  expect(choosePool(pools, 'shop.example.org', '/shop/admin')?.name).toBe('host');
-  expect(choosePool(pools, 'shop.example.org', '/')).toBeNull();
+  expect(choosePool(pools, { host: 'shop.example.org', path: '/shop/admin' })?.name).toBe('host');
+  expect(choosePool(pools, { host: 'shop.example.org', path: '/' })).toBeNull();
 });
 
 test('choose a pool: of two that fit alike the first one; nothing fits: none', () => {
-  expect(choosePool([pool('one', []), pool('two', [])], 'a', '/')?.name).toBe('one');
-  expect(choosePool([pool('one', ['b'])], 'a', '/')).toBeNull();
-  expect(choosePool([], 'a', '/')).toBeNull();
+  expect(choosePool([pool('one', []), pool('two', [])], { host: 'a', path: '/' })?.name).toBe('one');
+  expect(choosePool([pool('one', ['b'])], { host: 'a', path: '/' })).toBeNull();
+  expect(choosePool([], { host: 'a', path: '/' })).toBeNull();
 });

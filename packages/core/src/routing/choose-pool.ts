@@ -7,13 +7,13 @@ import type { PoolPlan } from '../upstreams/pool.ts';
  */
 export function choosePool<Pool extends Pick<PoolPlan, 'hosts' | 'paths'>>(
   pools: readonly Pool[],
-  host: string,
-  path: string,
+  request: { readonly host: string; readonly path: string },
 ): Pool | null {
   // Fast path: most clusters have no pool, or one for all requests.
   const [first] = pools;
   if (first === undefined) return null;
   if (pools.length === 1 && first.hosts.length === 0 && first.paths.length === 0) return first;
+  const { host, path } = request;
   const name = nameOf(host);
   let best: Pool | null = null;
   let bestFit: MatchScore = { host: 0, path: -1 };

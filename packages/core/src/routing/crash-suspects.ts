@@ -23,6 +23,18 @@ const answersKept = 512;
 /** The weight of a crash for one of several running requests, if its route has responded recently. */
 const doubtfulWeight = 0.5;
 
+const space = 0x20;
+const questionMark = 0x3f;
+
+/** One step of FNV-1a. */
+const mix = (hash: number, code: number): number => Math.imul(hash ^ code, 0x01000193);
+
+function hashText(text: string): number {
+  let hash = 0x811c9dc5 | 0;
+  for (let at = 0; at < text.length; at++) hash = mix(hash, text.charCodeAt(at));
+  return hash;
+}
+
 /** Checked before a request is sent. `watched`: send such requests one at a time, and only while the cluster is settled and whole. */
 export type SuspectStatus =
   | { readonly kind: 'free' }
@@ -60,13 +72,26 @@ export class CrashSuspects {
   readonly #routes = new Map<string, CrashHistory>();
   /** By session and route. */
   readonly #sessionRoutes = new Map<string, CrashHistory>();
-  readonly #answered: string[] = [];
+  /** Hashes of routes. A collision makes a route seem answered, as a harmless request to it would. */
+  readonly #answered = new Int32Array(answersKept);
   #answers = 0;
 
   /** The route of a request: its method and path, without the query, which a client can vary at will. */
   static route(method: string, target: string): string {
     const query = target.indexOf('?');
     return `${method} ${query < 0 ? target : target.slice(0, query)}`;
+  }
+
+  /** Never 0, which marks an unused place among the answered routes. */
+  static hash(route: string): number {
+    return hashText(route) || 1;
+  }
+
+  /** The `hash` of the `route` of a target that is between `from` and `to`. */
+  static hashBytes(method: string, bytes: Uint8Array, from: number, to: number): number {
+    let hash = mix(hashText(method), space);
+    for (let at = from; at < to && bytes[at] !== questionMark; at++) hash = mix(hash, bytes[at] ?? 0);
+    return hash || 1;
   }
 
   /** No request is suspected, so every status is `free`. */
@@ -76,7 +101,7 @@ export class CrashSuspects {
 
   /** Whether requests with this route were answered lately. */
   isAnswered(route: string): boolean {
-    return this.#answered.includes(route);
+    return this.#answered.includes(CrashSuspects.hash(route));
   }
 
   /** Records a crash during this request. If it triggers a new refusal, returns the scope of that refusal. */
@@ -95,10 +120,15 @@ export class CrashSuspects {
     return isRouteRefused ? 'route' : isRefused ? 'session' : null;
   }
 
+  /** Does what `served` does while no request is suspected. `hash`: that of the route. */
+  noteAnswered(hash: number): void {
+    this.#answered[this.#answers] = hash;
+    this.#answers = (this.#answers + 1) % answersKept;
+  }
+
   /** Records a response, which may clear the route and the session. */
   served(route: string, session: SessionId | null): void {
-    this.#answered[this.#answers % answersKept] = route;
-    this.#answers += 1;
+    this.noteAnswered(CrashSuspects.hash(route));
     if (this.#routes.size > 0) acquit(this.#routes, route);
     if (this.#sessionRoutes.size > 0 && session !== null) acquit(this.#sessionRoutes, sessionRouteKey(session, route));
   }

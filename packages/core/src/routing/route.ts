@@ -65,28 +65,36 @@ export function decideRoute(
   const { view, rank } = table;
   if (id !== null) return memberOf(table, homeOf(rank, view, id), 'session');
   const all = openTo(table, arm);
-  const others = avoid === null ? all : all.filter((node) => node !== avoid);
-  const open = others.length > 0 ? others : all;
   const weights = view.homing?.weights ?? evenWeights;
-  const first = drawBy(weights, open, draws[0]);
+  const first = drawBy(weights, all, draws[0], avoid, null) ?? drawBy(weights, all, draws[0], null, null);
   // The second draw is among the others, so that two members are compared whenever there are two.
-  const rest = open.filter((node) => node !== first);
-  const second = rest.length === 0 ? first : drawBy(weights, rest, draws[1]);
+  const second = drawBy(weights, all, draws[1], avoid, first) ?? first;
   const a = memberOf(table, first, 'load');
   const b = memberOf(table, second, 'load');
   if (a.kind === 'none' || b.kind === 'none') return a;
-  const loadOf = ({ member }: typeof a): number => inFlight(member) / (weights[member.id] ?? 1);
-  return loadOf(b) < loadOf(a) ? b : a;
+  const loadA = inFlight(a.member) / (weights[a.member.id] ?? 1);
+  return inFlight(b.member) / (weights[b.member.id] ?? 1) < loadA ? b : a;
 }
 
-/** A weighted random choice; null for an empty list. */
-function drawBy(weights: Weights, nodes: readonly NodeId[], draw: number): NodeId | null {
-  let left = draw * nodes.reduce((sum, node) => sum + (weights[node] ?? 1), 0);
+/** A weighted random choice among the nodes but two; null if none is left. */
+function drawBy(
+  weights: Weights,
+  nodes: readonly NodeId[],
+  draw: number,
+  avoid: NodeId | null,
+  drawn: NodeId | null,
+): NodeId | null {
+  let sum = 0;
+  for (const node of nodes) if (node !== avoid && node !== drawn) sum += weights[node] ?? 1;
+  let left = draw * sum;
+  let chosen: NodeId | null = null;
   for (const node of nodes) {
+    if (node === avoid || node === drawn) continue;
+    chosen = node;
     left -= weights[node] ?? 1;
-    if (left < 0) return node;
+    if (left < 0) break;
   }
-  return nodes.at(-1) ?? null;
+  return chosen;
 }
 
 function memberOf(table: RoutingTable, node: NodeId | null, by: 'session' | 'load'): Route {

@@ -1,0 +1,19 @@
+import { CrashSuspects, engineIoMark } from '@limpet/core';
+import type { RequestHead } from './request-head.ts';
+
+/** What every request is asked about its path. The fast lane's heads answer from their bytes, so that the path need not become a string. */
+
+export type RequestPath = Pick<RequestHead, 'method' | 'path' | 'pathBytes'>;
+
+export const pathStartsWith = (head: RequestPath, text: string): boolean =>
+  (head.pathBytes ?? head.path).startsWith(text);
+
+/** False: the request is not one of socket.io. */
+export const mayBeEngineIo = (head: RequestPath): boolean => (head.pathBytes ?? head.path).includes(engineIoMark);
+
+/** The `CrashSuspects.hash` of the request's route. */
+export function routeHashOf(head: RequestPath): number {
+  const { method, pathBytes } = head;
+  if (pathBytes === undefined) return CrashSuspects.hash(CrashSuspects.route(method, head.path));
+  return CrashSuspects.hashBytes(method, pathBytes.source.bytes, pathBytes.from, pathBytes.to);
+}
