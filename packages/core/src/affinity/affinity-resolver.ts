@@ -178,7 +178,7 @@ export class AffinityResolver {
     // The move is temporary, or the new upstream has not served the user yet: keep the old pins.
     if (this.#isGuest || (away !== null && this.#isStray)) return linkLines;
     this.#pin(this.#lost, home, moment.nowMs);
-    if (isBare || this.#isDetected) return linkLines;
+    if (isBare || this.#isDetected()) return linkLines;
     const lines: string[] = [];
     for (const cookie of inserted) {
       const line = cookie.renew(this.#request, home, moment);
@@ -188,7 +188,7 @@ export class AffinityResolver {
   }
 
   /** Whether a detected id identifies the upstream. False if the request has Limpet's cookie, which takes precedence. */
-  get #isDetected(): boolean {
+  #isDetected(): boolean {
     // The user's next request may reach another balancer before that has been told of a new id.
     const isFreshKnown = this.given !== null && this.#pool.balancers === 1 && isSessionName(this.given.name);
     const isKnown = this.given === null ? this.#affinityKeys.some(isDetected) : isFreshKnown;
