@@ -55,6 +55,8 @@ async function listening(port) {
   throw new Error(`nobody listens on port ${port}`);
 }
 
+const agentFor = (tls) => (tls ? new Agent({ rejectUnauthorized: false }) : undefined);
+
 /** As a configuration file names a backend. `unix`: what stands before the path of a socket there. */
 const placeOf = ({ address }, unix) => (address.startsWith('http:') ? new URL(address).host : `${unix}${address}`);
 
@@ -103,6 +105,8 @@ const startServer =
     writeFileSync(join(folder, 'both.pem'), `${readFileSync(cert)}\n${readFileSync(key)}`, { mode: 0o600 });
     const child = spawn(command, flags, { cwd: folder, stdio: ['ignore', 'ignore', 'inherit'] });
     await listening(port);
+    // nginx listens before it has started the process that serves.
+    await exchange(new URL(`${tls ? 'https' : 'http'}://127.0.0.1:${port}/`), { agent: agentFor(tls) });
     const pids = [child.pid, ...childrenOf(child.pid)];
     return { port, pids, others: backends, version, stop: () => stopAll([child], backends, folder) };
   };
@@ -137,8 +141,8 @@ const startLimpet =
     const flags = [...upstreams, '--lane', lane, ...(tls ? ['--tls-cert', cert, '--tls-key', key] : [])];
     const cluster = await startCluster({}, flags, null, external ? null : backend);
     const { balancers, nodes, supervisor } = await cluster.status();
-    const { port, protocol } = new URL(cluster.url);
-    const agent = protocol === 'https:' ? new Agent({ rejectUnauthorized: false }) : undefined;
+    const { port } = new URL(cluster.url);
+    const agent = agentFor(tls);
     let users = 0;
     const signIn = async () => {
       // Without a name of its own, each would be taken for the same new client and sent to the same upstream.

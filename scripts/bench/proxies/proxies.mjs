@@ -2,17 +2,17 @@
 // while the load and the nodes run on another. Writes the table, the raw figures and a picture when OUT names a folder.
 // ONLY and ROWS are patterns that select contenders and rows.
 import { execFileSync, fork } from 'node:child_process';
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { availableParallelism, cpus, release } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { cpuOf, percentile } from '../cluster.mjs';
+import { percentile } from '../cluster.mjs';
 import { drawCosts } from './chart.mjs';
 import { contenders } from './contenders.mjs';
 import { describe } from './table.mjs';
 
-const seconds = Number(process.env.SECONDS ?? 2);
-const rounds = Number(process.env.ROUNDS ?? 3);
+const seconds = Number(process.env.SECONDS ?? 0.5);
+const rounds = Number(process.env.ROUNDS ?? 11);
 const only = new RegExp(process.env.ONLY ?? '');
 const wantedRows = new RegExp(process.env.ROWS ?? '');
 const small = {
@@ -47,6 +47,13 @@ function pin(pids, processor) {
     return false;
   }
 }
+
+/** Processor time of all threads of a process so far, in microseconds. The ticks of `/proc/…/stat` are too coarse for a short round. */
+const cpuOf = (pid) =>
+  readdirSync(`/proc/${pid}/task`).reduce(
+    (sum, thread) => sum + Number.parseInt(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'latin1'), 10) / 1_000,
+    0,
+  );
 
 const memoryOf = (pids) =>
   pids.reduce(
@@ -105,7 +112,7 @@ const medians = (results) =>
     ]),
   );
 
-/** All contenders run at once and are loaded in turn, so that other work on the machine affects all alike. */
+/** All contenders run at once and are loaded in turn, in many short rounds, so that other work on the machine affects all alike. */
 async function runRows(client, { tls = false, external = false }, report) {
   const jobs = Object.entries(rows).filter(
     ([row, job]) => job.tls === tls && job.external === external && wantedRows.test(row),
@@ -129,6 +136,7 @@ async function runRows(client, { tls = false, external = false }, report) {
       for (let round = 0; round < rounds; round += 1) {
         for (const [name, one] of standing) all.get(name).push(await measure(client, one, job, seconds));
       }
+      await ask(client, 'close');
       report.rows[row] = Object.fromEntries([...all].map(([name, results]) => [name, summarize(results)]));
       process.stderr.write(`${row}: done\n`);
     }

@@ -55,6 +55,7 @@ export function describe({ machine, seconds, rounds, pinned, missing, rows }) {
   return `# Balancers side by side
 
 Processor time per request in µs, of the balancer's own processes: the median of ${rounds} rounds of ${seconds} s, taken in turn after a warm-up for each row.
+Connections stay open from round to round.
 Each sends every user to one of two nodes by the session cookie, keeps connections alive on both sides and adds \`X-Forwarded-For\`.
 _Node, bytes unread_ does none of that: it passes on what it reads, with Node's ordinary streams.
 ${pinned ? 'The balancer has one processor for itself; the load and the nodes share the other.' : 'Nothing was bound to a processor.'}
