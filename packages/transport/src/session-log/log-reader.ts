@@ -2,7 +2,8 @@ import { bytesAfter, isIntact, lengthOfRecord, recordHeadBytes } from './record-
 import { segmentHeadBytes } from './segment.ts';
 import type { Segment, Segments } from './segments.ts';
 
-const chunkBytes = 256 * 1024;
+/** Bytes of one read. Their records are indexed in well under a millisecond. */
+const chunkBytes = 32 * 1024;
 /** Shared by all readers, which is safe because no callback keeps a record. */
 let chunk = Buffer.allocUnsafeSlow(chunkBytes);
 const syncBytes = Buffer.alloc(4);
@@ -37,12 +38,13 @@ export class LogReader {
 
   /**
    * Reads about `bytesMax` bytes at most; true when it has reached the end. `isQuick`: a segment without new records is taken for the
-   * last one, which saves listing the folder of an idle log.
+   * last one, which saves listing the folder of an idle log. `hasTime` is asked after each chunk that is not the last.
    */
-  read(bytesMax: number, each: EachRecord, isQuick = false): boolean {
+  read(bytesMax: number, each: EachRecord, isQuick = false, hasTime = () => true): boolean {
     for (let left = bytesMax; left > 0; ) {
-      const { used, isAtEnd } = this.#readChunk(Math.min(left, chunkBytes), each);
+      const { used, isAtEnd } = this.#readChunk(Math.min(bytesMax, chunkBytes), each);
       left -= used;
+      if (!isAtEnd && !hasTime()) return false;
       if (!isAtEnd) continue;
       if (this.#next === null) {
         if (isQuick && left === bytesMax && this.#segment !== null) return true;

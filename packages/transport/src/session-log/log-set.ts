@@ -82,8 +82,8 @@ export class LogSet {
     return this.#logs.get(number);
   }
 
-  /** Reads about `bytesMax` of each log. `learn` is given all records but notes. */
-  follow(bytesMax: number, isQuick: boolean, learn: RecordHandler): FollowResult {
+  /** Reads about `bytesMax` of each log, and at least one chunk if time is up. `learn` is given all records but notes. */
+  follow(bytesMax: number, isQuick: boolean, hasTime: () => boolean, learn: RecordHandler): FollowResult {
     const followed = { isAtEnd: true, received: [] as ReceivedNote[], states: new Map<string, LogState>() };
     const attempt = (act: () => boolean): void => {
       try {
@@ -103,7 +103,7 @@ export class LogSet {
       };
       attempt(() => {
         const state = isQuick || isRetiredLog(name) ? null : readState(this.#files, segments.folder);
-        if (!reader.read(bytesMax, each, isQuick)) return false;
+        if (!reader.read(bytesMax, each, isQuick, hasTime)) return false;
         if (state !== null) followed.states.set(name, applyState(log, state));
         return true;
       });

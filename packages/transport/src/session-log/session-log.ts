@@ -225,11 +225,11 @@ export class SessionLog {
   }
 
   /**
-   * Reads about `bytesMax` of each other log. A quick pass reads no states and may miss a new file: it keeps the index fresh, and no
-   * takeover may rely on it.
+   * Reads about `bytesMax` of each other log, or less once `hasTime` says no. A quick pass reads no states and may miss a new file: it
+   * keeps the index fresh, and no takeover may rely on it.
    */
-  follow(bytesMax: number, isQuick = false): FollowResult {
-    return this.#logs.follow(bytesMax, isQuick, (log, record, segment, offset) =>
+  follow(bytesMax: number, isQuick = false, hasTime = () => true): FollowResult {
+    return this.#logs.follow(bytesMax, isQuick, hasTime, (log, record, segment, offset) =>
       this.#learn(log, record, parseRecordHead(record), segment, offset),
     );
   }

@@ -1,21 +1,29 @@
-/* The pace of a worker's background work on the session log. Each amount takes about a millisecond. */
+/*
+ * The pace of a worker's background work on the session log. Each kind of work has an amount and a time limit for one turn: code that is
+ * not compiled yet, and memory that is touched for the first time, make the same amount many times slower.
+ */
 
 /** Bytes read of each other log in one turn. */
 export const followBytes = 256 * 1024;
-/** Bytes compacted in one turn. */
+/** The time limit for that in milliseconds, unless a request waits for a log. */
+export const followTurnMs = 2;
+/** A worker that is behind may also read for this share of the time since its last turn, so that a busy one catches up. */
+export const followBacklogShare = 1 / 4;
+/** Bytes compacted in one turn, the bytes between two looks at the clock, and the time limit in milliseconds. */
 export const compactBytes = 96 * 1024;
+export const compactSliceBytes = 12 * 1024;
+export const compactTurnMs = 2;
 /** Compaction that has fallen behind the writes also does this share of its backlog in each turn: longer turns are better than a full log. */
 export const compactBacklogShare = 1 / 64;
 /** From this many sessions on, a backlog is processed with the shortest pauses. Otherwise a takeover would take minutes. */
 export const manySessions = 100_000;
 /** Index entries that housekeeping looks at in one turn. */
 export const looksPerTurn = 250;
-/**
- * After a view change, housekeeping also ends its turn after this many milliseconds and at least `looksPerTurnMin` entries. Its code is
- * then not compiled yet and many times slower, and all workers run it at once.
- */
-export const takeoverTurnMs = 1;
+/** Housekeeping ends its turn after this many milliseconds and at least `looksPerTurnMin` entries. */
+export const sweepTurnMs = 1;
 export const looksPerTurnMin = 25;
+/** Cached sessions that one turn evicts, or checks for a use that is not logged yet. */
+export const cachedPerTurn = 500;
 /** Between two turns, in milliseconds. */
 export const turnMs = 50;
 /** The same while there is a backlog of background work. */

@@ -4,7 +4,11 @@ import {
   backOffShare,
   compactBacklogShare,
   compactBytes,
+  compactSliceBytes,
+  compactTurnMs,
+  followBacklogShare,
   followBytes,
+  followTurnMs,
   manySessions,
   reportAgainMs,
   tidyEveryMs,
@@ -47,6 +51,8 @@ export class Background {
   #reported: View | null = null;
   #adopted: View | null = null;
   #logBytes = 0;
+  /** The end of the last turn if it has left logs unread, else null. */
+  #behindAtMs: number | null = null;
   /** Bytes of work by which compaction is behind the writes. */
   #compactBacklog = 0;
   /** The error of the last turn, or null. */
@@ -100,7 +106,7 @@ export class Background {
     const maintains = kind === 'regular' || (kind === 'extra' && waiters.size === 0);
     let [isBehind, isBusy] = [false, false];
     try {
-      const isAtEnd = this.#follow(kind === 'extra');
+      const isAtEnd = this.#follow(kind === 'extra', kind === 'view' || waiters.size > 0);
       isBehind = !isAtEnd && log.whyUnread === null;
       isBusy = maintains && this.#maintain(isAtEnd);
       this.why = null;
@@ -112,6 +118,7 @@ export class Background {
     handedOver.endLate();
     waiters.look();
     const backOffMs = Math.floor(backOffShare * (now() - this.#waitingSinceMs));
+    this.#behindAtMs = isBehind ? now() : null;
     if (isBehind) this.#turnWithin(turnSoonMs);
     if (this.#isAwaited) this.#turnWithin(Math.max(turnSoonMs, backOffMs));
     if (isBusy) this.#turnWithin(this.#compactBacklog > 0 || log.size >= manySessions ? turnSoonMs : turnBusyMs);
@@ -119,14 +126,16 @@ export class Background {
   }
 
   /** True when all logs have been read to their ends. */
-  #follow(isExtra: boolean): boolean {
+  #follow(isExtra: boolean, isUrgent: boolean): boolean {
     const { log, now } = this.#options;
     const { ownership, notes, sessions, handedOver, handovers, endAll } = this.#parts;
     const isTidyDue = now() - this.#tidiedAtMs >= tidyEveryMs;
     const isQuick = !isTidyDue && ownership.isClear && ownership.isSharedView && (isExtra || !this.#isAwaited);
     if (isTidyDue) log.check();
     notes.flush();
-    const { isAtEnd, received, states } = log.follow(followBytes, isQuick);
+    const fromMs = now();
+    const untilMs = fromMs + Math.max(followTurnMs, followBacklogShare * (fromMs - (this.#behindAtMs ?? fromMs)));
+    const { isAtEnd, received, states } = log.follow(followBytes, isQuick, () => isUrgent || now() < untilMs);
     for (const one of received) notes.receive(one);
     // The request of a forwarded change usually ends right after it.
     if (received.some(({ note }) => note.kind === 'forward' && ownership.may(note.id) !== 'no'))
@@ -142,23 +151,33 @@ export class Background {
 
   /** True when there is a backlog. */
   #maintain(isAtEnd: boolean): boolean {
-    const { log, now } = this.#options;
     const { ownership, sessions, housekeeping } = this.#parts;
     const { view } = ownership;
     if (view === null || !ownership.isMember) return false;
-    sessions.tick();
+    const isSweepingCache = sessions.tick();
     // An index that is behind the logs may lack the last use of a session.
     const isKeeping = isAtEnd && housekeeping.step(view, ownership.isClear);
     this.#report(view);
     // Compaction drops notes, which the new primary may not have read yet.
-    if (this.#parts.handedOver.isFresh) return isKeeping;
+    if (this.#parts.handedOver.isFresh) return isSweepingCache || isKeeping;
+    return this.#compact() || isSweepingCache || isKeeping;
+  }
+
+  /** True when there is more to compact. */
+  #compact(): boolean {
+    const { log, now } = this.#options;
+    const [keptFrom, untilMs] = [now() - logKeptMs(this.#options), now() + compactTurnMs];
+    const compact = (bytes: number) => log.compact(bytes, keptFrom, (id) => this.#parts.sessions.cached(id));
     // Compaction has to keep up with the requests, however much they write between two turns.
     const backlog = this.#compactBacklog + 2 * Math.max(0, log.sizes.log - this.#logBytes);
-    const bytes = compactBytes + compactBacklogShare * backlog;
-    const isCompacting = log.compact(bytes, now() - logKeptMs(this.#options), (id) => sessions.cached(id));
-    this.#compactBacklog = isCompacting ? Math.max(0, backlog - bytes) : 0;
+    const owed = compactBacklogShare * backlog;
+    let hasMore = compact(owed + compactSliceBytes);
+    let bytes = compactSliceBytes;
+    for (; hasMore && bytes < compactBytes && now() < untilMs; bytes += compactSliceBytes)
+      hasMore = compact(compactSliceBytes);
+    this.#compactBacklog = hasMore ? Math.max(0, backlog - owed - bytes) : 0;
     this.#logBytes = log.sizes.log;
-    return isKeeping || isCompacting;
+    return hasMore;
   }
 
   #report(view: View): void {

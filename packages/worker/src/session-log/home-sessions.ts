@@ -22,6 +22,7 @@ import {
   type WorkingRecord,
 } from '@limpet/core';
 import { type IndexEntry, isRetiredLog, type Note, type SessionLog } from '@limpet/transport';
+import { cachedPerTurn, turnMs } from './background-limits.ts';
 import { type CommitOutcome, type HomeCommits, lostBy } from './home-commits.ts';
 import { endRequest, type LiveSession, LiveSessions } from './live-sessions.ts';
 
@@ -43,7 +44,7 @@ export interface HomeSessionsOptions extends Lifetimes {
 
 /** An unused session is evicted from the cache after one to two of these intervals. */
 const rotateEveryMs = 30_000;
-/** Sessions that the cache admits in one turn. A flood of sessions that are used once would otherwise cause long garbage collections. */
+/** Sessions that the cache admits in `turnMs`. A flood of sessions that are used once would otherwise cause long garbage collections. */
 const admissionsMax = 50;
 
 /** The sessions whose primary (home) this worker is. */
@@ -55,6 +56,9 @@ export class HomeSessions {
   #usesLoggedAtMs = 0;
   #rotatedAtMs = 0;
   #admissions = 0;
+  #admissionsSinceMs = 0;
+  /** The cached sessions whose uses the current batch has yet to log. */
+  #unchecked: LiveSession[] = [];
   /** The first view with this member. Changes forwarded in earlier views were meant for another. */
   #since: ViewNumber | null = null;
 
@@ -62,7 +66,8 @@ export class HomeSessions {
     this.#options = options;
   }
 
-  get #view(): View {
+  /** A method, because V8 calls a private getter through its runtime. */
+  #view(): View {
     const { view } = this.#options.ownership;
     if (view === null) throw new Error('broken invariant: a worker with sessions has a view');
     return view;
@@ -160,7 +165,7 @@ export class HomeSessions {
 
   commit(session: LiveSession, old: LiveSession | null, commit: Commit): CommitOutcome {
     const { id, bytes, mark } = session.record;
-    const outcome = this.#options.commits.make(session, old, commit, this.#view);
+    const outcome = this.#options.commits.make(session, old, commit, this.#view());
     if (outcome.kind !== 'new') return outcome;
     if (mark.version === 0 && this.unborn.delete(id)) this.#admit(session);
     else this.live.grown(session.record.bytes - bytes + commit.kept.length * (commit.answer?.length ?? 0));
@@ -175,7 +180,7 @@ export class HomeSessions {
     const { now, idleMs, commits } = this.#options;
     const at = now();
     const isIdle = running.length === 0 && at - record.touchedAt > (record.lifeMs ?? idleMs) + graceMs;
-    if (isIdle || at > record.expiresAt) commits.end(session, this.#view, at);
+    if (isIdle || at > record.expiresAt) commits.end(session, this.#view(), at);
   }
 
   /**
@@ -195,22 +200,42 @@ export class HomeSessions {
     if (unloggedMs > touchGraceMs(this.#options)) this.logUses([session]);
   }
 
-  /** In every turn: logs uses and shrinks the cache when that is due. */
-  tick(): void {
+  /** In every turn: shrinks the cache and logs uses when that is due, a slice at a time. True when the next slice should follow soon. */
+  tick(): boolean {
     const now = this.#options.now();
-    this.#admissions = 0;
-    if (this.live.isFull || now - this.#rotatedAtMs >= rotateEveryMs) {
-      this.#rotatedAtMs = now;
-      this.logUses(this.live.rotate());
+    if (now - this.#admissionsSinceMs >= turnMs) {
+      this.#admissionsSinceMs = now;
+      this.#admissions = 0;
+      this.live.keepIdleTransients();
     }
-    if (now - this.#usesLoggedAtMs < touchEveryMs(this.#options)) return;
-    this.#usesLoggedAtMs = now;
+    const isEvicting = this.#evict(now);
+    return this.#logBatch(now) || isEvicting;
+  }
+
+  #evict(now: number): boolean {
+    if (!this.live.isFull && now - this.#rotatedAtMs < rotateEveryMs) return false;
+    const dropped = this.live.rotate(cachedPerTurn);
+    this.logUses(dropped);
+    if (dropped.length === cachedPerTurn) return true;
+    this.#rotatedAtMs = now;
+    return false;
+  }
+
+  #logBatch(now: number): boolean {
+    if (this.#unchecked.length === 0) {
+      if (now - this.#usesLoggedAtMs < touchEveryMs(this.#options)) return false;
+      this.#usesLoggedAtMs = now;
+      this.#unchecked = [...this.live];
+    }
+    // Some may have been evicted, or have moved away, since the batch began.
+    const slice = this.#unchecked.splice(-cachedPerTurn).filter((one) => this.live.peek(one.record.id) === one);
     // A request that runs for longer than the idle limit uses its session all the time.
-    for (const session of this.live) {
+    for (const session of slice) {
       const { touchedAt, lifeMs } = session.record;
       if (session.running.length > 0 && now - touchedAt > (lifeMs ?? this.#options.idleMs) / 2) this.use(session);
     }
-    this.logUses(this.live);
+    this.logUses(slice);
+    return this.#unchecked.length > 0;
   }
 
   /** Writes the last uses that the log does not have. */
@@ -277,14 +302,14 @@ export class HomeSessions {
     session.seen = ownership.view;
     session.isAdopted = isAdopted;
     if (!isAdopted || (session !== known && entry.formerLifeSeconds > 0)) session.graceMs = touchGraceMs(this.#options);
-    if (!record.deleted && this.#endsWithItsNode(entry)) commits.end(session, this.#view, now(), lostBy);
+    if (!record.deleted && this.#endsWithItsNode(entry)) commits.end(session, this.#view(), now(), lostBy);
     return session;
   }
 
   /** Without a buddy (`--store memory`), a session is not taken over from a worker that has died. */
   #endsWithItsNode(entry: IndexEntry): boolean {
     const { name } = this.#options.log.logOf(entry);
-    return this.#view.copies < 2 && !isRetiredLog(name) && this.#options.ownership.hasEnded(name);
+    return this.#view().copies < 2 && !isRetiredLog(name) && this.#options.ownership.hasEnded(name);
   }
 
   #liveOf(record: WorkingRecord, isAdopted: boolean): LiveSession {

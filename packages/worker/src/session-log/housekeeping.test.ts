@@ -1,49 +1,74 @@
 import type { NodeId, View } from '@limpet/core';
 import { expect, test } from 'vitest';
-import { looksPerTurn, looksPerTurnMin } from './background-limits.ts';
+import { looksPerTurn, looksPerTurnMin, turnMs } from './background-limits.ts';
 import { Housekeeping, type HousekeepingOptions } from './housekeeping.ts';
 
 const viewOf = (number: number) => ({ term: 1, number, copies: 2, leaving: [] as NodeId[] }) as unknown as View;
+const tableSize = 10;
 
 /** An index of so many entries, none of which needs work. To look at one takes `lookMs`. */
 function housekeepingOf(size: number, lookMs: number) {
   const state = { nowMs: 0, looks: 0 };
+  /** How often each entry was looked at. */
+  const seen = new Array<number>(size).fill(0);
   const log = {
     size,
     own: { sessions: 0 },
-    visit(_table: number, visit: (key: Uint8Array) => void) {
-      for (let at = 0; at < size; at += 1) visit(new Uint8Array(0));
-      return 0;
+    visit(table: number, visit: (key: number) => void) {
+      for (let at = 0; at < tableSize; at += 1) visit(table * tableSize + at);
+      return (table + 1) % (size / tableSize);
     },
-    findByKey() {
+    findByKey(key: number) {
+      seen[key] = (seen[key] ?? 0) + 1;
       state.looks += 1;
       state.nowMs += lookMs;
       return null;
     },
   };
   const housekeeping = new Housekeeping({ log, now: () => state.nowMs } as unknown as HousekeepingOptions);
-  /** Returns the number of entries that the turn has looked at. */
-  const turn = (view: View, afterMs: number): number => {
+  /** `looks`: the entries that the turn has looked at. */
+  const turn = (view: View, afterMs: number) => {
     state.nowMs += afterMs;
     state.looks = 0;
-    housekeeping.step(view, true);
-    return state.looks;
+    const isBusy = housekeeping.step(view, true);
+    return { looks: state.looks, isBusy };
   };
-  return { housekeeping, turn };
+  return { housekeeping, turn, seen };
 }
 
-test('a small index is counted at once after a view change, a large one after a second', () => {
+test('after a view change a small index is counted at once, and a large one at the idle pace for a second', () => {
   const [death, join] = [viewOf(1), viewOf(2)];
-  expect(housekeepingOf(1_000, 0).turn(death, 0)).toBe(looksPerTurn);
+  expect(housekeepingOf(1_000, 0).turn(death, 0)).toEqual({ looks: looksPerTurn, isBusy: true });
   const { turn } = housekeepingOf(20_000, 0);
-  expect([turn(death, 0), turn(join, 600), turn(join, 999), turn(join, 1)]).toEqual([0, 0, 0, looksPerTurn]);
+  const turns = [turn(death, 0), turn(join, 600), turn(join, 999), turn(join, 1)];
+  expect(turns.map(({ isBusy }) => isBusy)).toEqual([false, false, false, true]);
 });
 
-test('slow turns are cut short until the takeover is done, and then expiry has its full pace', () => {
+test('views change twice a second: the sweep reaches every entry at its usual pace', () => {
+  const { turn, seen } = housekeepingOf(20_000, 0);
+  for (let number = 1; number <= seen.length / looksPerTurn / 10; number += 1) {
+    const view = viewOf(number);
+    for (let ms = 0; ms < 500; ms += turnMs) turn(view, turnMs);
+  }
+  expect(new Set(seen)).toEqual(new Set([1]));
+});
+
+test('a view comes in the middle of a round: it is adopted when every entry has been looked at once more', () => {
+  const { housekeeping, turn, seen } = housekeepingOf(1_000, 0);
+  const view = viewOf(2);
+  turn(viewOf(1), 0);
+  seen.fill(0);
+  while (housekeeping.adopted !== view) turn(view, 4);
+  expect(new Set(seen)).toEqual(new Set([1]));
+});
+
+test('slow turns are cut short, and expiry keeps its pace by following them up', () => {
   const view = viewOf(1);
   const { housekeeping, turn } = housekeepingOf(1_000, 0.5);
-  for (let left = 1_000; left > 0; left -= looksPerTurnMin) expect(turn(view, 4)).toBe(looksPerTurnMin);
+  for (let left = 1_000; left > 0; left -= looksPerTurnMin) expect(turn(view, 4).looks).toBe(looksPerTurnMin);
   turn(view, 4);
   expect(housekeeping.done).toBe(view);
-  expect(turn(view, 1_000)).toBe(looksPerTurn);
+  const turns = [turn(view, 1_000)];
+  while (turns.at(-1)?.isBusy) turns.push(turn(view, 4));
+  expect(turns.map(({ looks }) => looks)).toEqual(new Array(looksPerTurn / looksPerTurnMin).fill(looksPerTurnMin));
 });

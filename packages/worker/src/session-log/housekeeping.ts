@@ -9,7 +9,7 @@ import {
   type View,
 } from '@limpet/core';
 import type { IndexEntry, SessionLog } from '@limpet/transport';
-import { looksPerTurn, looksPerTurnMin, takeoverTurnMs } from './background-limits.ts';
+import { looksPerTurn, looksPerTurnMin, sweepTurnMs } from './background-limits.ts';
 import type { HomeSessions } from './home-sessions.ts';
 
 export interface HousekeepingOptions extends Lifetimes {
@@ -26,8 +26,9 @@ interface SweepCounts {
   /** The round began when this worker knew all its sessions, so it misses none. */
   readonly isComplete: boolean;
   readonly adopts: boolean;
-  /** The delay of adoption comes before this round, and not after it. */
-  readonly isDelayed: boolean;
+  /** The table of the index at which it began, and how often it has passed the last table since. */
+  readonly firstTable: number;
+  wraps: number;
   primary: number;
   buddy: number;
   /** This worker's sessions and tombstones that are still in another log. */
@@ -42,8 +43,11 @@ const [looksPerWrite, bytesPerLook] = [5, 256];
 const restMs = 200;
 /** The longest delay of adoption after a view change. A crashed node is usually back by then, and adopts its sessions itself. */
 const adoptAfterMsMax = 1_000;
-/** From this many sessions on, the count is delayed too: it would take the processors from a node that starts, and from its first users. */
-const delayedCountFrom = 5_000;
+/**
+ * From this many sessions on, the count keeps the idle pace during that delay: a faster one would take the processors from a node that
+ * starts, and from its first users.
+ */
+const slowCountFrom = 5_000;
 
 /** The prefix of an id that determines its primary. */
 export const placementOfKey = (key: Uint8Array): SessionId => Buffer.from(key).toString('base64url', 0, 6) as SessionId;
@@ -56,10 +60,14 @@ export class Housekeeping {
   readonly #options: HousekeepingOptions;
   #round: SweepCounts | null = null;
   #last: SweepCounts | null = null;
-  /** The next table of the index; null after the last. */
-  #table: number | null = null;
+  /** The next table of the index. A new round continues here, so that frequent views do not keep expiry from the later tables. */
+  #table = 0;
   readonly #keys: Uint8Array[] = [];
   #restUntilMs = 0;
+  /** The end of the slow start of the current view's count; null if the index was small. */
+  #slowUntilMs: number | null = null;
+  /** The rest of `looksPerTurn` after a turn that ran out of time. */
+  #looksLeft = 0;
   #unadopted = 0;
   /** The newest view in which all sessions of this worker were in its log. */
   adopted: View | null = null;
@@ -82,33 +90,44 @@ export class Housekeeping {
   step(view: View, isClear: boolean): boolean {
     const round = this.#roundOf(view, isClear);
     const { log, now } = this.#options;
-    if (round === null || (round.isDelayed && now() < this.#restUntilMs)) return false;
-    const [size, sessions] = [log.size, log.own.sessions];
-    const untilMs = this.done === view ? Number.POSITIVE_INFINITY : now() + takeoverTurnMs;
-    for (let looks = 0; looks < looksPerTurnMin || (looks < looksPerTurn && now() < untilMs); ) {
+    if (round === null) return false;
+    const [size, sessions, untilMs] = [log.size, log.own.sessions, now() + sweepTurnMs];
+    const wanted = this.#looksLeft > 0 ? this.#looksLeft : looksPerTurn;
+    this.#looksLeft = 0;
+    let looks = 0;
+    while (looks < wanted && (looks < looksPerTurnMin || now() < untilMs)) {
       const key = this.#keys.at(-1);
       if (key !== undefined) {
         looks += this.#look(round, key);
         // Popped last, so that a session whose read throws does not count as adopted.
         this.#keys.pop();
-      } else if (this.#table !== null) this.#table = log.visit(this.#table, (one) => this.#keys.push(one)) || null;
-      else return this.#finish(round);
+      } else if (!this.#takeTable(round)) return this.#finish(round);
     }
     const expired = Math.max(size - log.size, sessions - log.own.sessions);
-    return (isClear && this.done !== view) || expired > looksPerTurn / 10;
+    if (expired > looks / 10) return true;
+    if (now() < (this.#slowUntilMs ?? 0)) return false;
+    this.#looksLeft = wanted - looks;
+    return (isClear && this.done !== view) || looks < wanted;
+  }
+
+  /** Queues the keys of the next table. Returns false when the round has seen all tables. */
+  #takeTable(round: SweepCounts): boolean {
+    if (round.wraps > (this.#table < round.firstTable ? 1 : 0)) return false;
+    this.#table = this.#options.log.visit(this.#table, (key) => this.#keys.push(key));
+    if (this.#table === 0) round.wraps += 1;
+    return true;
   }
 
   #roundOf(view: View, isClear: boolean): SweepCounts | null {
-    const isCurrent = (census: SweepCounts | null) => census?.view === view && census.isComplete === isClear;
+    const { log, now } = this.#options;
+    const isCurrent = (round: SweepCounts | null) => round?.view === view && round.isComplete === isClear;
     if (isCurrent(this.#round)) return this.#round;
     const isCounted = isCurrent(this.#last);
-    if (isCounted && this.#options.now() < this.#restUntilMs) return null;
-    this.#table = 0;
+    if (isCounted && now() < this.#restUntilMs) return null;
     this.#keys.length = 0;
-    const counts = { primary: 0, buddy: 0, unadopted: 0, departed: 0 };
-    const isDelayed = !isCounted && this.#options.log.size >= delayedCountFrom;
-    if (isDelayed) this.#restUntilMs = this.#options.now() + adoptAfterMsMax;
-    this.#round = { view, isComplete: isClear, adopts: isClear && isCounted, isDelayed, ...counts };
+    this.#slowUntilMs = !isCounted && log.size >= slowCountFrom ? now() + adoptAfterMsMax : null;
+    const counts = { wraps: 0, primary: 0, buddy: 0, unadopted: 0, departed: 0 };
+    this.#round = { view, isComplete: isClear, adopts: isClear && isCounted, firstTable: this.#table, ...counts };
     return this.#round;
   }
 
@@ -122,7 +141,8 @@ export class Housekeeping {
     const mayLeaveRest = view.copies > 1 || view.leaving.length === 0;
     if (this.adopted === view || (adopts && mayLeaveRest)) this.done = view;
     const pauseMs = isComplete && !adopts && this.done !== view ? Math.min(adoptAfterMsMax, unadopted / 2) : restMs;
-    this.#restUntilMs = this.#options.now() + (round.isDelayed ? 0 : pauseMs);
+    this.#restUntilMs = this.#slowUntilMs ?? this.#options.now() + pauseMs;
+    this.#slowUntilMs = null;
     return false;
   }
 

@@ -1,4 +1,11 @@
-import type { ForwardedVersions, RequestId, SessionId, View, WorkingRecord } from '@limpet/core';
+import {
+  type ForwardedVersions,
+  type RequestId,
+  type SessionId,
+  TransientMap,
+  type View,
+  type WorkingRecord,
+} from '@limpet/core';
 
 /** A session in use: one object for all requests on it. */
 export interface LiveSession {
@@ -13,7 +20,7 @@ export interface LiveSession {
   loggedUseAt: number;
   /** Added to the idle timeout, because a former primary may have died before it logged the last use. */
   graceMs: number;
-  /** Evicted when its last request ends, because too many sessions entered the cache in the same turn. */
+  /** Evicted when its last request ends, because too many sessions entered the cache at the same time. */
   isTransient: boolean;
 }
 
@@ -28,6 +35,8 @@ export class LiveSessions {
   #young = new Map<SessionId, LiveSession>();
   #old = new Map<SessionId, LiveSession>();
   #youngBytes = 0;
+  /** Kept apart, because they would make V8 rebuild the large table of `#young` again and again. */
+  readonly #transient = new TransientMap<SessionId, LiveSession>();
 
   /** Whether `rotate` is due. */
   get isFull(): boolean {
@@ -37,6 +46,7 @@ export class LiveSessions {
   *[Symbol.iterator](): Generator<LiveSession> {
     yield* this.#young.values();
     yield* this.#old.values();
+    yield* this.#transient.values();
   }
 
   /** Counts as a use. */
@@ -44,18 +54,21 @@ export class LiveSessions {
     const young = this.#young.get(id);
     if (young !== undefined) return young;
     const old = this.#old.get(id);
-    return old === undefined ? undefined : this.add(old);
+    return old === undefined ? this.#transient.get(id) : this.add(old);
   }
 
   peek(id: SessionId): LiveSession | undefined {
-    return this.#young.get(id) ?? this.#old.get(id);
+    return this.#young.get(id) ?? this.#old.get(id) ?? this.#transient.get(id);
   }
 
   add(session: LiveSession): LiveSession {
     const { id, bytes, answerBytes } = session.record;
-    this.#old.delete(id);
-    this.#young.set(id, session);
-    this.grown(bytes + answerBytes);
+    this.delete(id);
+    if (session.isTransient) this.#transient.set(id, session);
+    else {
+      this.#young.set(id, session);
+      this.grown(bytes + answerBytes);
+    }
     return session;
   }
 
@@ -64,20 +77,35 @@ export class LiveSessions {
   }
 
   delete(id: SessionId): void {
-    if (!this.#young.delete(id)) this.#old.delete(id);
+    if (!this.#transient.delete(id) && !this.#young.delete(id)) this.#old.delete(id);
   }
 
-  /** Evicts and returns the sessions that were not used since the last call and have no running request. */
-  rotate(): readonly LiveSession[] {
+  /**
+   * Evicts and returns up to `max` sessions that were not used since the last rotation and have no running request. A shorter result means
+   * that all of them are gone, and the generations have rotated.
+   */
+  rotate(max: number): readonly LiveSession[] {
     const dropped: LiveSession[] = [];
     for (const [id, session] of this.#old) {
+      if (dropped.length === max) break;
+      this.#old.delete(id);
       if (session.running.length === 0) dropped.push(session);
       else this.#young.set(id, session);
     }
+    if (dropped.length === max) return dropped;
     this.#old = this.#young;
     this.#young = new Map();
     this.#youngBytes = 0;
     return dropped;
+  }
+
+  /** Caches the transient sessions that no request has closed, so that they are evicted like all others. */
+  keepIdleTransients(): void {
+    for (const session of this.#transient.values()) {
+      if (session.running.length > 0) continue;
+      session.isTransient = false;
+      this.add(session);
+    }
   }
 }
 
