@@ -239,4 +239,16 @@ describe('scale', () => {
     expect(told(membership.step({ kind: 'tick' }, 3))).toEqual([]);
     expect(told(membership.step(ready(n3, 3), rejoinWaitMs))).toEqual(['n1 (n2 leaves)']);
   });
+
+  test('it dies and returns faster than views settle: it is not kept out, and the drain begins in the first settled view', () => {
+    const membership = settledWith(three);
+    membership.step(killed(n3), 0);
+    membership.step(drain(n2), 0);
+    for (const life of [2, 3, 4]) {
+      expect(told(membership.step(ready(n3, life), life * rejoinWaitMs))).toEqual(['n1,n2,n3']);
+      expect(told(membership.step(killed(n3, life), life * rejoinWaitMs))).toEqual(['n1,n2']);
+    }
+    reportAll(membership);
+    expect(told(membership.step({ kind: 'tick' }, 4 * rejoinWaitMs))).toEqual(['n1 (n2 leaves)']);
+  });
 });

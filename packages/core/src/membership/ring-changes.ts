@@ -43,7 +43,8 @@ export function decideRingChange(input: RingChangeInput): RingChange {
   if (!isOverdue && (returning !== undefined || missing)) return join;
   if (joiner !== undefined && (last === 'drain' || last === 'rehome')) return join;
   if (settled) return desired.move;
-  // It is the drain's turn: a join now would put off the settled view that it needs.
+  // It is the drain's turn: a join now would put off the settled view that it needs. But a view that does not settle must not keep a
+  // ready node out for longer than `rejoinWaitMs`.
   return isOverdue ? join : { kind: 'wait' };
 }
 
