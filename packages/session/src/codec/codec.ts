@@ -32,14 +32,21 @@ const toBytes = (value: unknown): Encoded => encodePrimitive(value) ?? serialize
 /** V8's tags for a dense array and a double. The letters A and N in a string match too, which only costs time. */
 const denseArrayTag = 0x41;
 const doubleTag = 0x4e;
+/** Up to this length a loop is faster than a native call. */
+const shortBytesMax = 64;
 
 /**
  * The bytes that the decoded value encodes to. V8 reads every array as one that may have holes, and a whole number that
  * was held as a double (0.5 + 0.5) as an integer, and writes those differently: without this the first reader of such a
  * value would find it changed and write it.
  */
-export const canonicalize = (bytes: Encoded): Encoded =>
-  bytes.indexOf(denseArrayTag) === -1 && bytes.indexOf(doubleTag) === -1 ? bytes : toBytes(decode(bytes));
+export const canonicalize = (bytes: Encoded): Encoded => (hasUnstableTag(bytes) ? toBytes(decode(bytes)) : bytes);
+
+function hasUnstableTag(bytes: Encoded): boolean {
+  if (bytes.length > shortBytesMax) return bytes.includes(denseArrayTag) || bytes.includes(doubleTag);
+  for (let at = 0; at < bytes.length; at++) if (bytes[at] === denseArrayTag || bytes[at] === doubleTag) return true;
+  return false;
+}
 
 /**
  * `encode` without validation and `canonicalize`, for comparing a value that was validated on assignment. Still throws if V8 refuses the
@@ -82,9 +89,6 @@ export function decode(bytes: Encoded): unknown {
   reader.readHeader();
   return reader.readValue();
 }
-
-/** Up to this length a loop is faster than a call into Node. */
-const shortBytesMax = 64;
 
 export function isSameEncoding(a: Encoded, b: Encoded): boolean {
   if (a === b) return true;

@@ -10,5 +10,7 @@ export const clockZeroNow = (): number => Date.now() - machineMs();
  */
 export function clusterClock(zeroMs: number | undefined): () => number {
   const startMs = zeroMs === undefined ? performance.timeOrigin : zeroMs + machineMs() - performance.now();
-  return () => startMs + performance.now();
+  // The global is a getter, which would run for every reading.
+  const clock = performance;
+  return () => startMs + clock.now();
 }

@@ -99,7 +99,14 @@ export class LogEngine implements Engine {
       this.#background.soon();
     };
     const homeOf = (session: SessionId) => ownership.homeOf(session);
-    const formers = new HandedOverSessions({ homeOf, send, view: () => numberOf(this.#view), bounds, deadlineMs, now });
+    const formers = new HandedOverSessions({
+      homeOf,
+      send,
+      view: () => numberOf(this.#view()),
+      bounds,
+      deadlineMs,
+      now,
+    });
     const adopted = (name: string) => this.#countTaken(name);
     const sessions = new HomeSessions({
       ...{ idleMs, deadlineMs, ownership, log, now },
@@ -358,7 +365,7 @@ export class LogEngine implements Engine {
     if (this.#took.size > tookMax) this.#took.delete(oldest);
   }
 
-  get #view(): View {
+  #view(): View {
     const { view } = this.#ownership;
     if (view === null) throw new Error('broken invariant: a member has a view');
     return view;
