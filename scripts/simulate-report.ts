@@ -61,9 +61,9 @@ function spreadTable(result: Result): Table {
 const costTable = ({ costs }: Result): Table => ({
   title: 'Costs',
   head: ['nodes', 'home µs', 'again µs', 'home and buddy µs', 'new id µs', 'snapshot', 'with 10,000 exceptions'],
-  rows: costs.map(({ nodes, homeUs, homeAgainUs, writeSetUs, newIdUs, snapshotBytes, fullSnapshotBytes }) => [
+  rows: costs.map(({ nodes, homeUs, homeAgainUs, withBuddyUs, newIdUs, snapshotBytes, fullSnapshotBytes }) => [
     whole(nodes),
-    ...[homeUs, homeAgainUs, writeSetUs, newIdUs].map(short),
+    ...[homeUs, homeAgainUs, withBuddyUs, newIdUs].map(short),
     ...[snapshotBytes, fullSnapshotBytes].map(kilobytes),
   ]),
 });

@@ -3,7 +3,7 @@ import { startCluster } from '../support/cluster.ts';
 import { createUsers, startLoad } from '../support/load/load.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
-test('negative control: sessions without a copy and one kill: the checker reports losses', async () => {
+test('negative control: sessions without a buddy and one kill: the checker reports losses', async () => {
   const cluster = await startCluster({ flags: ['--store', 'memory'] });
   const load = startLoad(await createUsers(cluster.url, 40), 20);
   await waitUntil(() => load.requests > 200, { what: 'the load' });

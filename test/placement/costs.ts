@@ -30,8 +30,8 @@ export interface Costs {
   readonly homeUs: number;
   /** The same for a session that it was asked for lately. */
   readonly homeAgainUs: number;
-  /** Finding the home and the node with the copy: what a node does for every write. */
-  readonly writeSetUs: number;
+  /** Finding the home and the buddy: what a node does to count a session. */
+  readonly withBuddyUs: number;
   /** Making a session id whose home is the node that makes it. */
   readonly newIdUs: number;
   /** What a balancer routes by, in its memory. */
@@ -134,7 +134,7 @@ export async function measureCosts(nodes: number): Promise<Costs> {
     nodes,
     homeUs: timeTop(1, another),
     homeAgainUs: timeTop(1, (at) => at % 100),
-    writeSetUs: timeTop(2, another),
+    withBuddyUs: timeTop(2, another),
     newIdUs: timeOf(() => mint(null)),
     // Of small ones many, else what the engine itself keeps or drops meanwhile would show.
     snapshotBytes: await memoryOf(Math.max(20, Math.ceil(5_000 / nodes)), () => useSnapshot(makeView(nodes))),

@@ -89,8 +89,6 @@ test('header: a client without a cookie jar: logs in, clicks 50 times through tw
     nodes.add(node);
     if (click !== 15 && click !== 35) continue;
     await cluster.kill(String(node));
-    // The second death is safe once the copies of the first are made again.
-    if (click === 15) await cluster.settled();
   }
   expect(nodes.size).toBeGreaterThan(1);
   const types = (await send('/types', { method: 'GET' })).json();

@@ -9,9 +9,9 @@ const steadyMs = 1_500;
 export async function quiet(cluster: SpawnedCluster, sessions: number): Promise<void> {
   let since = performance.now();
   const isQuiet = async (): Promise<boolean> => {
-    const { nodes, settled, unprotected } = await cluster.status();
+    const { nodes, settled } = await cluster.status();
     const counted = nodes.reduce((sum, node) => sum + node.sessions.primary, 0);
-    if (!settled || unprotected > 0 || counted !== sessions) since = performance.now();
+    if (!settled || counted !== sessions) since = performance.now();
     return performance.now() - since > steadyMs;
   };
   await waitUntil(isQuiet, { what: `${sessions} sessions counted and quiet` });

@@ -34,7 +34,7 @@ test('drill: four kills under an app of the user: nothing is lost, and the repor
   );
 }, 90_000);
 
-test('drill: sessions without a copy: it finds every loss and fails', async () => {
+test('drill: sessions without a buddy: it finds every loss and fails', async () => {
   const { code, report } = await drill('--store', 'memory', '--kills', '2', '--sessions', '40', '--only', 'kill');
   expect(code).toBe(1);
   expect(report.passed).toBe(false);

@@ -58,7 +58,7 @@ test('event stream: it is the first request of a user: the cookie comes with the
   await drain(stream);
 });
 
-test('head flushed early: the session changes afterwards: the body waits for the copy, the change is kept', async () => {
+test('head flushed early: the session changes afterwards: the body waits for the commit, the change is kept', async () => {
   const client = new Client(cluster.url);
   await client.post('/api/counter');
   // Resolves with the head: the body is written only after the request that follows.

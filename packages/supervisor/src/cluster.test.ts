@@ -189,7 +189,7 @@ describe('cluster', { timeout: 30_000 }, () => {
     expect(kinds('balancer-died')).toEqual([{ kind: 'balancer-died', balancer: 'b1', how: 'SIGKILL' }]);
   });
 
-  test('store memory: no copies: what died is lost, and said so', async () => {
+  test('store memory: no buddy: what died is lost, and said so', async () => {
     const cluster = await start([], { store: 'memory' });
     await vi.waitFor(() => expect(cluster.status().nodes[0]?.sessions.primary).toBe(30));
     const report = await cluster.kill('n1', 'SIGKILL');

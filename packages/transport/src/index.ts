@@ -1,9 +1,7 @@
-export { decodePayload, encodeFrame, encodePayload, FrameReader } from './encoding/frame.ts';
 export { dial } from './link/dial.ts';
 export type { Link, LinkHandlers } from './link/link.ts';
 export { type LinkListener, listen } from './link/listen.ts';
 export { Prover, peerNameOf, Verifier } from './link/proof.ts';
-export { readChunks } from './link/read-into.ts';
 export { socketPath } from './link/socket-path.ts';
 export { clockZeroNow, clusterClock } from './process/cluster-clock.ts';
 export { every } from './process/every.ts';

@@ -30,7 +30,7 @@ export const memberMutants: readonly Mutant[] = [
     name: 'a worker without a buddy is killed early',
     rule: 'hang',
     file: 'packages/core/dist/membership/health.js',
-    find: 'silentMs < custodyMs',
+    find: 'silentMs < withoutBuddyMs',
     replace: 'false',
     why: 'The supervisor itself ends sessions.',
   },

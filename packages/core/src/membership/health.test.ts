@@ -255,17 +255,17 @@ describe('health: the guards', () => {
     ]);
   });
 
-  test('custody: sessions are in a repository: killed after 3 s, although there is one copy', () => {
+  test('sessions are in a repository: killed after 3 s, although they have no buddy', () => {
     const story = new Story([n1, n2, n3, n4], 30_000, { copies: 1 }, false);
     expect(story.pass(5_000, { stopped: [n1] }).lines.at(-1)).toBe('3.0 s kill n1 process');
   });
 
-  test('custody: two copies, and another member has just died: killed after 3 s', () => {
+  test('sessions have a buddy, and another member has just died: killed after 3 s', () => {
     const story = new Story().dies(n4).pass(4_000, { stopped: [n1] });
     expect(story.lines.at(-1)).toBe('3.0 s kill n1 process');
   });
 
-  test('custody: one copy, stopped while it leaves: not before 30 s', () => {
+  test('no buddy, stopped while it leaves: not before 30 s', () => {
     const story = new Story([n1, n2]).enter(viewOf(2, [n1, n2], { copies: 1, ring: [n1], leaving: [n2] }));
     expect(story.pass(31_000, { stopped: [n2] }).lines.slice(-2)).toEqual([
       '3.0 s spared n2 process custody',
@@ -273,7 +273,7 @@ describe('health: the guards', () => {
     ]);
   });
 
-  test('custody: one copy, a loop blocks: not before 30 s', () => {
+  test('no buddy, a loop blocks: not before 30 s', () => {
     const story = new Story([n1, n2], 5_000, { copies: 1 }).pass(31_000, { blocked: [n2] });
     expect(story.lines).toEqual(['1.0 s suspect n2 loop', '5.0 s spared n2 loop custody', '30.0 s kill n2 loop']);
   });

@@ -10,7 +10,7 @@ export const suspectMs = 1_000;
 /** A stopped process is killed after this time. Its users wait that long, so keep it well below the deadline. */
 export const confirmMs = 3_000;
 /** The time to recover for a member whose sessions would be lost if it were killed (`--store memory`). */
-export const custodyMs = 30_000;
+export const withoutBuddyMs = 30_000;
 /** If the supervisor's own timer is later than this, missing heartbeats may only be unread. */
 export const lagMsMax = 200;
 
@@ -236,7 +236,7 @@ export class HealthMachine {
     if (nowMs - this.#calmSinceMs < confirmMs) return 'machine';
     if (this.#killing !== null) return 'another';
     if (this.#view?.ring.some((id) => id !== member.node) !== true) return 'last';
-    if (this.#isHolding && silentMs < custodyMs && this.#view.copies < 2) return 'custody';
+    if (this.#isHolding && silentMs < withoutBuddyMs && this.#view.copies < 2) return 'custody';
     return null;
   }
 }

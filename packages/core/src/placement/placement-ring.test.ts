@@ -43,7 +43,7 @@ describe('layout', () => {
     for (const id of idsOf(1)) expect(rankIn(layout, rank, id, 2)).toEqual(rank(id, nodes(4, 5)));
   });
 
-  test('an arm with one member has its copies in the main one; an arm without any lives there', () => {
+  test('an arm with one member has its buddies in the main one; an arm without any lives there', () => {
     const alone = layoutOf({}, nodes(1, 2, 3, 4));
     for (const id of idsOf(1)) expect(rankIn(alone, rank, id, 2)).toEqual(['n4', rank(id, nodes(1, 2, 3))[0]]);
     for (const id of idsOf(9)) expect(rankIn(alone, rank, id, 1)).toEqual([rank(id, nodes(1, 2, 3))[0]]);

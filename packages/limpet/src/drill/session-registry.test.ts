@@ -6,7 +6,7 @@ const lives = { idleMs: 120_000, absoluteMs: 3_600_000, deadlineMs: 10_000 };
 const rememberedMs = 120_000 + 2 * 5_000 + 60_000;
 
 describe('roster: sessions of a drill', () => {
-  test('signed in: alive; signed out: remembered until no copy can bring it back', () => {
+  test('signed in: alive; signed out: remembered until no older record can bring it back', () => {
     const registry = new SessionRegistry(10, lives);
     registry.began(0);
     expect([registry.alive(1), registry.held(1)]).toEqual([1, 1]);

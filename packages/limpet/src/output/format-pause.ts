@@ -1,4 +1,4 @@
-import { confirmMs, custodyMs } from '@limpet/core';
+import { confirmMs, withoutBuddyMs } from '@limpet/core';
 import type { DeathReport, NodeStatus, Status } from '@limpet/supervisor';
 import { ago, formatAge } from '../terminal/format-ago.ts';
 
@@ -18,7 +18,7 @@ export function formatPause(node: string, { nodes, ring, store, copies }: PauseS
   if (nodes.some((other) => other.paused)) return `${paused}; no node is killed while several are paused`;
   const losesSessions = copies === 1 && (store === 'buddy' || store === 'memory');
   const when = losesSessions
-    ? `${formatAge(custodyMs)} and lose its sessions`
+    ? `${formatAge(withoutBuddyMs)} and lose its sessions`
     : `${formatAge(confirmMs)} and restarted`;
   return `${paused}; it will be killed in about ${when}, unless you run limpet resume ${node}`;
 }

@@ -43,6 +43,7 @@ export interface SessionResult {
   /** Ready to be sent as a request's `Cookie`. */
   readonly cookie: string;
   readonly primary: NodeId | null;
+  /** The primary and its buddies, in the order in which they take over. */
   readonly writeSet: readonly NodeId[];
 }
 

@@ -73,14 +73,6 @@ describe('compact', () => {
     expect(Buffer.isBuffer(back)).toBe(false);
   });
 
-  test('answers: share memory, and nothing shows through', () => {
-    const entryOf = (answer: Uint8Array) => ({ request: '', state: '', version: 1, commits: 1, answer, at: 0 });
-    const sizes = [0, 64, 65, 300, 1_000, 1_024, 1_025, 300, 300];
-    const came = sizes.map((size, at) => again(entryOf(new Uint8Array(size).fill(at)))) as ReturnType<typeof entryOf>[];
-    expect(came.map(({ answer }) => answer.length)).toEqual(sizes);
-    for (const [at, { answer }] of came.entries()) expect(answer.every((byte) => byte === at)).toBe(true);
-  });
-
   test('two messages, a large one between: do not show through each other', () => {
     const first = encodeCompact({ id: 'a' }, 4);
     const large = encodeCompact(new Uint8Array(300_000).fill(7), 4);
@@ -116,13 +108,10 @@ describe('compact', () => {
 
   test('the shapes: few enough for a byte, none twice, each made with its names in their order', () => {
     expect(shapes.length).toBeLessThanOrEqual(256);
-    for (const [code, { names: own, make }] of shapes.entries()) {
-      let count = 0;
-      const next = (): number => count++;
-      const made = make(next, 0, next);
-      expect(Object.entries(made)).toEqual(own.map((name, at) => [name, at]));
+    for (const [code, own] of shapes.entries()) {
+      const made = Object.fromEntries(own.map((name, at) => [name, at]));
       expect(codeOfShape(own)).toBe(code);
-      expect(again(made)).toEqual(made);
+      expect(Object.entries(again(made) as object)).toEqual(Object.entries(made));
     }
     expect(codeOfShape(['number', 'term'])).toBe(-1);
   });

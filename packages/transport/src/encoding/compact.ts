@@ -245,35 +245,19 @@ function read(depth: number): unknown {
       return readMap(depth);
     case tag.object:
       return readObject(depth);
-    case tag.shape: {
-      const shape = shapes[next()];
-      if (shape === undefined) throw new Error('an unknown shape');
-      return shape.make(read, depth + 1, readBrief);
-    }
+    case tag.shape:
+      return readShape(depth);
     default:
       return readString(what);
   }
 }
 
-/** The sizes that are pooled. V8 stores smaller arrays inline, and a few larger ones would keep too much memory alive. */
-const [sharedMin, sharedMax] = [65, 1024];
-let shared = new Uint8Array(0);
-let sharedAt = 0;
-
-/** Reads short-lived bytes, such as a response, into a pool: allocating a few hundred bytes costs more than the rest of a message. */
-function readBrief(depth: number): unknown {
-  if (source[at] !== tag.bytes) return read(depth);
-  at += 1;
-  const bytes = take(readWhole());
-  if (bytes.length < sharedMin || bytes.length > sharedMax) return new Uint8Array(bytes);
-  if (sharedAt + bytes.length > shared.length) {
-    shared = new Uint8Array(4 * sharedMax);
-    sharedAt = 0;
-  }
-  const own = shared.subarray(sharedAt, sharedAt + bytes.length);
-  own.set(bytes);
-  sharedAt += bytes.length;
-  return own;
+function readShape(depth: number): Record<string, unknown> {
+  const shape = shapes[next()];
+  if (shape === undefined) throw new Error('an unknown shape');
+  const object: Record<string, unknown> = {};
+  for (const name of shape) object[name] = read(depth + 1);
+  return object;
 }
 
 function readWhole(): number {

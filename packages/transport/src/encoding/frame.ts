@@ -14,25 +14,24 @@ const v8Mark = 0xff;
  * not support, `v8.serialize`. Throws LIMPET_FRAME_TOO_LARGE.
  */
 export function encodeFrame(message: unknown): Buffer {
-  const frame = encodePayload(message, headBytes);
+  const frame = encodePayload(message);
   const bytes = frame.length - headBytes;
   if (bytes > frameBytesMax) throw new LimpetError('LIMPET_FRAME_TOO_LARGE', { bytes, bytesMax: frameBytesMax });
   frame.writeUInt32BE(bytes, 0);
   return frame;
 }
 
-/** Encodes a message after `reserved` bytes that the caller fills in. Throws if it cannot be serialized. */
-export function encodePayload(message: unknown, reserved = 0): Buffer {
+function encodePayload(message: unknown): Buffer {
   try {
-    return encodeCompact(message, reserved);
+    return encodeCompact(message, headBytes);
   } catch (error) {
-    if (error instanceof Unencodable) return serialize(message, new Uint8Array(reserved));
+    if (error instanceof Unencodable) return serialize(message, new Uint8Array(headBytes));
     throw error;
   }
 }
 
 /** The result shares no memory with `bytes`. Throws if the range contains no valid message. */
-export const decodePayload = (bytes: Uint8Array, from = 0, to: number = bytes.length): unknown =>
+const decodePayload = (bytes: Uint8Array, from: number, to: number): unknown =>
   bytes[from] === v8Mark ? deserialize(bytes.subarray(from, to)) : decodeCompact(bytes, from, to);
 
 /** Splits a byte stream into messages. Each byte is copied at most once, so the cost is linear even for one-byte chunks. */

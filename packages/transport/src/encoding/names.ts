@@ -1,4 +1,7 @@
-/** Property names and kinds that are encoded by their index here. At most 256; other words are spelled out. */
+/**
+ * Words that are encoded by their index here. At most 256; others are spelled out. The indexes are part of the contract between processes,
+ * and an app's broadcast may contain any of these words.
+ */
 export const names: readonly string[] = (
   'kind id view term number previous version by mark buried commit request ordinal change set remove destroy carries ' +
   'answer create createdAt expiresAt bury at record attributes deleted log state commits committed carried write ack ' +

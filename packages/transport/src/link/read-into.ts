@@ -2,8 +2,6 @@ import type { OnReadOpts } from 'node:net';
 
 /** The most bytes read from a socket at once. */
 const readBytes = 64 * 1024;
-/** Chunks up to this size are copied. Larger ones are handed over with their buffer. */
-const copiedBytes = 32 * 1024;
 const received = Buffer.allocUnsafeSlow(readBytes);
 
 /**
@@ -17,22 +15,3 @@ export const readInto = (take: (bytes: Buffer) => void): OnReadOpts => ({
     return true;
   },
 });
-
-/** Like `readInto`, but `take` may keep the chunks. */
-export function readChunks(take: (chunk: Buffer) => void): OnReadOpts {
-  let into = received;
-  return {
-    buffer: () => into,
-    callback(bytes) {
-      const chunk = into.subarray(0, bytes);
-      if (bytes <= copiedBytes) take(Buffer.from(chunk));
-      else {
-        // More large chunks are likely, so the next read gets its own buffer. The shared buffer must never be handed over.
-        const isShared = into === received;
-        into = Buffer.allocUnsafeSlow(readBytes);
-        take(isShared ? Buffer.from(chunk) : chunk);
-      }
-      return true;
-    },
-  };
-}
