@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { tsImport } from 'tsx/esm/api';
 import { benchAfterKill } from './bench/after-kill.mjs';
 import { benchBalancers } from './bench/balancers.mjs';
+import { benchBuddy } from './bench/buddy.mjs';
 import {
   app,
   closedLoop,
@@ -172,6 +173,7 @@ const parts = {
   'session-log': benchSessionLog,
   express: benchExpress,
   stack: benchStack,
+  buddy: benchBuddy,
   attribute: benchAttribute,
   'end-all': () => benchEndAll(),
   'node-memory': benchNodeMemory,

@@ -8,9 +8,9 @@ import { compareWrites, loadText } from './write-load.mjs';
 
 const file = fileURLToPath(new URL('session-app.mjs', import.meta.url));
 
-async function startLimpet(app, store) {
+async function startLimpet(app) {
   const env = { SESSIONS: 'limpet', APP: app };
-  const cluster = await startCluster(env, ['--nodes', '2', '--store', store], null, file);
+  const cluster = await startCluster(env, ['--nodes', '2'], null, file);
   const { balancers, nodes, supervisor } = await cluster.status();
   const pids = [supervisor, ...balancers, ...nodes].map(({ pid }) => pid);
   return { url: cluster.url, pids, stop: cluster.stop };
@@ -29,11 +29,10 @@ export async function benchStack() {
   const setups = new Map();
   try {
     for (const app of ['express', 'plain']) {
-      setups.set(`${app} limpet`, await startLimpet(app, 'buddy'));
+      setups.set(`${app} limpet`, await startLimpet(app));
       const usual = redis && (await startUsual(app, redis));
       if (usual) setups.set(`${app} usual`, usual);
     }
-    setups.set('express memory', await startLimpet('express', 'memory'));
     if (!setups.has('express usual'))
       console.log('nginx or redis-server is not on this machine: Limpet alone is measured');
     print(await compareWrites(setups));
@@ -55,9 +54,5 @@ function print(results) {
       [`${title}: cheaper by`, `${(usual.us / own.us).toFixed(2)} times`],
     ];
   });
-  const share = (100 * results.get('express limpet').perSecond) / results.get('express memory').perSecond;
-  printTable(`processor time of the whole stack per request that writes to its session, ${loadText}`, [
-    ...lines,
-    ['requests per second of --store buddy, of memory (both write the log)', `${share.toFixed(0)} %`],
-  ]);
+  printTable(`processor time of the whole stack per request that writes to its session, ${loadText}`, lines);
 }

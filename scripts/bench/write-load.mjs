@@ -1,4 +1,4 @@
-// The load of the `sessions` and `stack` benchmarks: closed loops of requests that each add 1 to a counter in their session.
+// The load of the `sessions`, `stack` and `buddy` benchmarks: closed loops of requests that each add 1 to a counter in their session.
 import { Agent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { cpuOf, exchange } from './cluster.mjs';
@@ -7,11 +7,15 @@ const users = Number(process.env.USERS ?? 64);
 const connections = Math.min(users, 64);
 const rounds = Number(process.env.ROUNDS ?? 10);
 const perRound = Number(process.env.REQUESTS ?? 5_000);
-/** Warms up the JIT. */
-const warmUp = 30_000;
+/** Warms up the JIT, in rounds, so that no setup has been idle for longer than the others when the measurement begins. */
+const [warmUp, warmUpRounds] = [Math.max(30_000, 2 * users), 15];
 /** Work that follows a response counts too, such as a buddy's reading of the log. */
 const afterRoundMs = 150;
 
+/** Throughput follows the machine's speed, which can change within a second. So its rounds are short and many. */
+const [shortRounds, perShortRound] = [120, 400];
+
+export const throughputText = `${users} users, ${shortRounds} rounds of ${perShortRound} requests`;
 export const loadText = `${users} users, ${rounds} rounds of ${perRound} requests`;
 
 function createLoad({ url, hasSessions = true }) {
@@ -39,26 +43,46 @@ function createLoad({ url, hasSessions = true }) {
 }
 
 /**
- * Loads the setups (`{ url, pids }` by name) in turn, so that other work on the machine affects all alike. Gives for each the processor
- * time per request in microseconds and the requests per second. Both are means: a median would leave out compactions and full collections.
+ * Loads the setups (by name) in turn, so that other work on the machine affects all alike. Each round begins with another one.
+ * `measure(setup, run)` gives a number for one round; the result has their sum for each name.
  */
-export async function compareWrites(setups) {
-  const all = [...setups].map(([name, setup]) => ({ name, pids: setup.pids, load: createLoad(setup), us: 0, ms: 0 }));
-  const spent = ({ pids }) => pids.reduce((sum, pid) => sum + cpuOf(pid), 0);
+async function sumOfRounds(setups, count, measure) {
+  const all = [...setups].map(([name, setup]) => ({ name, setup, load: createLoad(setup), sum: 0 }));
   try {
-    for (const { load } of all) await load.run(Math.max(warmUp, 2 * users));
-    for (let round = 0; round < rounds; round += 1) {
-      for (const one of all) {
-        const [before, from] = [spent(one), performance.now()];
-        await one.load.run(perRound);
-        one.ms += performance.now() - from;
-        await sleep(afterRoundMs);
-        one.us += spent(one) - before;
-      }
+    for (let round = 0; round < warmUpRounds; round += 1)
+      for (const { load } of all) await load.run(warmUp / warmUpRounds);
+    for (let round = 0; round < count; round += 1) {
+      const first = round % all.length;
+      for (const one of [...all.slice(first), ...all.slice(0, first)])
+        one.sum += await measure(one.setup, one.load.run);
     }
   } finally {
     for (const { load } of all) load.close();
   }
-  const requests = rounds * perRound;
-  return new Map(all.map(({ name, us, ms }) => [name, { us: us / requests, perSecond: (1_000 * requests) / ms }]));
+  return all.map(({ name, sum }) => [name, sum]);
+}
+
+/**
+ * Gives for each setup (`{ url, pids }`) the processor time per request in microseconds. It is a mean: a median would leave out compactions
+ * and full collections.
+ */
+export async function compareWrites(setups) {
+  const sums = await sumOfRounds(setups, rounds, async ({ pids }, run) => {
+    const spent = () => pids.reduce((sum, pid) => sum + cpuOf(pid), 0);
+    const before = spent();
+    await run(perRound);
+    await sleep(afterRoundMs);
+    return spent() - before;
+  });
+  return new Map(sums.map(([name, us]) => [name, { us: us / (rounds * perRound) }]));
+}
+
+/** Gives the requests per second of each setup (`{ url }`). */
+export async function compareThroughput(setups) {
+  const sums = await sumOfRounds(setups, shortRounds, async (_, run) => {
+    const from = performance.now();
+    await run(perShortRound);
+    return performance.now() - from;
+  });
+  return new Map(sums.map(([name, ms]) => [name, (1_000 * shortRounds * perShortRound) / ms]));
 }
