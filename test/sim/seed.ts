@@ -87,8 +87,10 @@ async function expireAll(world: World, tabs: readonly Tab[]): Promise<void> {
   await scheduler.run(scheduler.nowMs + 100, () => false);
   // Stopped processes cost no events.
   for (const each of [supervisor, ...living]) if (each !== null) scheduler.stop(each.process, forgottenMs);
+  // A worker of a node that was scaled away may still be stopped by a fault. It exits when it continues, and then has no index.
+  const hasExited = ({ node, process }: (typeof living)[number]) => !process.isAlive && !world.wanted.includes(node);
   const isEmpty = await scheduler.run(scheduler.nowMs + forgottenMs + 2_000, () =>
-    living.every(({ log, thread }) => log.size === 0 && !thread.isHeldUp),
+    living.every((worker) => hasExited(worker) || (worker.log.size === 0 && !worker.thread.isHeldUp)),
   );
   if (!isEmpty) world.fail('bounded', 'expired sessions stay in the index');
   for (const { process } of living) process.kill();
