@@ -73,13 +73,14 @@ test('--session-log in a folder with other files: found by a takeover with anoth
 });
 
 test('idle for longer than its limit while the cluster was down: the session has ended, and is counted', async () => {
-  const flags = ['--idle', '1s'];
+  // Long enough that a slow stop does not let the session expire before it is saved.
+  const flags = ['--idle', '4s'];
   const first = await startCluster({ nodes: 2, flags });
   const client = new Client(first.url);
   await client.post('/login', 'Ida');
   await first.stop();
   const stoppedAt = Date.now();
-  await waitUntil(() => Date.now() - stoppedAt > 1_200, { what: 'the idle limit to pass' });
+  await waitUntil(() => Date.now() - stoppedAt > 4_800, { what: 'the idle limit to pass' });
   const second = await startCluster({ folder: first.folder, nodes: 2, flags });
   expect(eventOf(second, 'sessions-loaded')).toMatchObject({ sessions: 0, expired: 1, missing: 0 });
   expect((await movedTo(second, client).get('/api/me')).json().name).toBe(null);

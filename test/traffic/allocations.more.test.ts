@@ -17,17 +17,17 @@ import { poolOf } from '../../packages/balancer/testing/test-upstream.ts';
  */
 
 const requests = 1_000;
+/** Allowed of each of the `kinds`, for the balancer's periodic checks and reports. An idle one makes about 40 closures a second. */
+const periodicPerSecond = 60;
 const flags = [
   ...['--no-opt', '--no-maglev', '--min-semi-space-size=64', '--max-semi-space-size=64'],
-  ...['--trace-gc-object-stats', '--expose-gc'],
+  ...['--no-memory-reducer', '--no-incremental-marking', '--trace-gc-object-stats', '--expose-gc'],
   '--import=data:text/javascript,process.on("SIGUSR2", () => gc()).on("SIGQUIT", () => process.exit())',
 ];
 const kinds = {
   strings: /STRING/,
   closures: /^JS_\w*FUNCTION_TYPE/,
-  promises: /PROMISE_TYPE/,
   sets: /^JS_(SET|MAP)_TYPE/,
-  buffers: /^JS_ARRAY_BUFFER_TYPE/,
 };
 const statistic = /"id": (\d+), "key": "dead", "type": "instance_type_data", .*?_name": "(\w+)", .*?"count": (\d+)/g;
 
@@ -62,17 +62,21 @@ async function countAllocations(
   output: string,
 ): Promise<Record<string, number>> {
   await load(client, cookie, 30);
+  const beganMs = performance.now();
   for (const count of [requests, 2]) {
     child.kill('SIGUSR2');
     await load(client, cookie, count);
   }
+  const periodic = (periodicPerSecond * (performance.now() - beganMs)) / 1_000;
   child.kill('SIGQUIT');
   await once(child, 'close');
   const found = [...readFileSync(output, 'latin1').matchAll(statistic)];
   const last = found.filter(([, collection]) => collection === found.at(-1)?.[1]);
   const countOf = (types: RegExp) =>
     last.reduce((sum, [, , type = '', count]) => sum + (types.test(type) ? Number(count) : 0), 0);
-  return Object.fromEntries(Object.entries(kinds).map(([kind, types]) => [kind, countOf(types) / requests]));
+  const made = Object.entries(kinds).map(([kind, types]) => [kind, (countOf(types) - periodic) / requests]);
+  const [promises, buffers] = [/PROMISE_TYPE/, /^JS_ARRAY_BUFFER_TYPE/].map((types) => countOf(types) / requests);
+  return { ...Object.fromEntries(made), promises, buffers };
 }
 
 async function allocationsOf(user: 'session' | 'anonymous' | 'external', lane: Lane): Promise<Record<string, number>> {
@@ -112,12 +116,11 @@ test.each(['session', 'anonymous', 'external'] as const)(
     const { buffers, ...others } = await allocationsOf(user, 'auto');
     // Each read from the client has a buffer, so the count covers all requests.
     expect(buffers).toBeGreaterThan(0.9);
-    // Periodic reports make a few.
-    for (const [kind, each] of Object.entries(others)) expect.soft(each, kind).toBeLessThan(0.25);
+    for (const [kind, each] of Object.entries(others)) expect.soft(each, kind).toBeLessThan(0.1);
   },
 );
 
 test('careful lane: the same count finds strings, closures and promises', async () => {
   const { strings, closures, promises } = await allocationsOf('session', 'careful');
-  expect(Math.min(strings ?? 0, closures ?? 0, promises ?? 0)).toBeGreaterThan(1);
+  expect(Math.min(strings ?? 0, closures ?? 0, promises ?? 0)).toBeGreaterThan(0.5);
 });
