@@ -81,7 +81,7 @@ class TestWorker {
   fillCache(count: number): readonly SessionHandle[] {
     return Array.from({ length: count }, (_, at) => {
       if (at % 50 === 0) this.turn();
-      return this.request(this.request(null, 10).id, null);
+      return this.request(null, 10);
     });
   }
 }
@@ -147,19 +147,11 @@ test('background: many cached sessions are idle: they are evicted a slice in eac
   expect(slices).toEqual([0, cachedPerTurn, cachedPerTurn, cachedPerTurn / 2]);
 });
 
-test('background: a flood of sessions while turns follow each other closely: the cache admits no more than otherwise', () => {
+test('background: a flood of new sessions while turns follow each other closely: the cache admits no more than otherwise', () => {
   const [worker] = startWorkers();
   const sessions = Array.from({ length: 10 * (turnMs - 1) }, (_, at) => {
     if (at % 10 === 0) worker.turn(1);
-    return worker.request(worker.request(null, 10).id, null);
+    return worker.request(null, 10);
   });
   expect(sessions.filter((held) => worker.engine.survey.record(held.id) === held).length).toBe(50);
-});
-
-test('background: a new session: its second request caches it', () => {
-  const [worker] = startWorkers();
-  const created = worker.request(null, 10);
-  const [second, third] = [worker.request(created.id, null), worker.request(created.id, null)];
-  expect([second === created, third === second]).toEqual([false, true]);
-  expect(second.attributes).toEqual(created.attributes);
 });

@@ -44,7 +44,7 @@ export interface HomeSessionsOptions extends Lifetimes {
 
 /** An unused session is evicted from the cache after one to two of these intervals. */
 const rotateEveryMs = 30_000;
-/** Sessions that the cache admits in `turnMs`. Requests for very many sessions would otherwise cause long garbage collections. */
+/** Sessions that the cache admits in `turnMs`. A flood of sessions that are used once would otherwise cause long garbage collections. */
 const admissionsMax = 50;
 
 /** The sessions whose primary (home) this worker is. */
@@ -167,11 +167,8 @@ export class HomeSessions {
     const { id, bytes, mark } = session.record;
     const outcome = this.#options.commits.make(session, old, commit, this.#view());
     if (outcome.kind !== 'new') return outcome;
-    if (mark.version === 0 && this.unborn.delete(id)) {
-      // Its second request caches it. Clients without cookies never send one, and can create any number of sessions.
-      session.isTransient = true;
-      this.live.add(session);
-    } else this.live.grown(session.record.bytes - bytes + commit.kept.length * (commit.answer?.length ?? 0));
+    if (mark.version === 0 && this.unborn.delete(id)) this.#admit(session);
+    else this.live.grown(session.record.bytes - bytes + commit.kept.length * (commit.answer?.length ?? 0));
     if (old !== null) this.#options.renewed(id);
     return outcome;
   }

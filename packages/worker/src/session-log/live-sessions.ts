@@ -20,7 +20,7 @@ export interface LiveSession {
   loggedUseAt: number;
   /** Added to the idle timeout, because a former primary may have died before it logged the last use. */
   graceMs: number;
-  /** Evicted when its last request ends, because it is new, or too many sessions entered the cache at the same time. */
+  /** Evicted when its last request ends, because too many sessions entered the cache at the same time. */
   isTransient: boolean;
 }
 
