@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Pool } from 'undici';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { Client } from '../support/client.ts';
+import { Client, keptConnections } from '../support/client.ts';
 import { endClusters, type SpawnedCluster, startClusterForFile, temporaryFolder } from '../support/cluster.ts';
 import { runLimpet } from '../support/command.ts';
 import { killAtOnce } from '../support/double-failure.ts';
@@ -39,8 +39,14 @@ async function forEachIdle(ask: (pool: Pool, at: number) => Promise<void>): Prom
   await pool.close();
 }
 
+/** Waits longer than the cluster's deadline: a request whose workers died twice may wait that long for all nodes to be back. */
+function patientClient(): Client {
+  const { fetch, close } = keptConnections();
+  return new Client(cluster.url, { fetch: (url, options) => fetch(url, { ...options, timeoutMs: 40_000 }), close });
+}
+
 async function underLoad(fault: () => Promise<unknown>): Promise<void> {
-  const load = startLoad(await createUsers(cluster.url, 40), 20);
+  const load = startLoad(await createUsers(cluster.url, 40, patientClient), 20);
   await waitUntil(() => load.requests > 200, { what: 'the load' });
   await fault();
   await cluster.settled(60_000);
