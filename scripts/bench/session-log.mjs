@@ -45,7 +45,7 @@ async function measurePauses(name, workers, work) {
 async function memoryRow(name, worker, empty) {
   const now = await worker.ask('memory');
   const each = (field) => ((now[field] - empty[field]) / sessions).toFixed(0);
-  return [name, ['heapUsed', 'external', 'rss', 'log'].map(each).join(' · ')];
+  return [name, ['heapUsed', 'index', 'rss', 'log'].map(each).join(' · ')];
 }
 
 export async function benchSessionLog() {
@@ -72,7 +72,7 @@ export async function benchSessionLog() {
     const { sessions: had } = await n1.ask('memory');
     await n1.kill();
     await measurePauses('n2 copies all sessions and deletes the log of n1', [n2], () => n2.ask('takeOver'));
-    printTable('bytes for each session: heap · buffers, mostly the index · resident in all · own log', [
+    printTable('bytes for each session: heap · index · resident in all · own log', [
       ...rows,
       await memoryRow('buddy after the takeover', n2, empty[1]),
       ['largest size of the log during compaction', mib(largest)],

@@ -14,6 +14,7 @@ export interface CompactionParts {
 
 /** The cost of scanning one index entry, in bytes rewritten in the same time. */
 const lookBytes = 2;
+const rowsPerScan = 256;
 /** The fixed cost of rewriting a session, in the same unit. */
 const rewriteBytes = 1_024;
 
@@ -22,8 +23,8 @@ export class Compaction {
   readonly #parts: CompactionParts;
   /** The segment that is being emptied. */
   #segment: number | null = null;
-  /** The next table of the index; null after the last. */
-  #table: number | null = null;
+  /** The next row of the index; 0 when all are scanned. */
+  #row = 0;
   readonly #keys: Uint8Array[] = [];
   #isDeleting = false;
 
@@ -43,21 +44,21 @@ export class Compaction {
         if (entry?.log === log && entry.base <= segment && !rewrite(key)) return false;
         left -= rewriteBytes + (entry?.chain ?? 0);
         this.#keys.pop();
-      } else if (this.#table === null) return this.#delete(segment);
+      } else if (this.#row === 0) return this.#delete(segment);
       else {
-        left -= lookBytes * index.sizeOf(this.#table);
-        this.#table = index.findNeeding(this.#table, log, segment, this.#keys) || null;
+        left -= lookBytes * Math.min(rowsPerScan, this.#row);
+        this.#row = index.findNeeding(this.#row, rowsPerScan, log, segment, this.#keys);
       }
     }
     return true;
   }
 
   #begin(): number | null {
-    const { writer, isDue } = this.#parts;
+    const { index, writer, isDue } = this.#parts;
     if (!writer.hasMissing && !isDue()) return null;
     if (writer.oldest === null) writer.roll();
     this.#segment = writer.oldest;
-    this.#table = 0;
+    this.#row = index.size;
     return this.#segment;
   }
 

@@ -10,10 +10,10 @@ import {
   type WorkingRecord,
 } from '@limpet/core';
 import type { ByteWriter } from './byte-writer.ts';
+import type { IndexEntry } from './index-rows.ts';
 import { type Note, writeNote } from './notes.ts';
 import { idBytes, noPosition, type RecordHead, recordKinds, toSeconds } from './record-head.ts';
 import { type LoggedChange, writeChange, writeWhole } from './session-body.ts';
-import type { IndexEntry } from './session-index.ts';
 
 /** What a record is made from. */
 export type RecordInput =

@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { expect, test } from 'vitest';
-import { type IndexEntry, keyBytes, SessionIndex } from './session-index.ts';
+import { type IndexEntry, keyBytes } from './index-rows.ts';
+import { SessionIndex } from './session-index.ts';
 
 const entryOf = (version: number): IndexEntry => ({
   log: 3,
@@ -49,6 +50,36 @@ test('session index: entries come, change and go: it has what a map has', () => 
   expect([...visited].sort()).toEqual(all.sort());
 });
 
+test('session index: ids that share a table and a slot: each keeps its entry while the others are deleted', () => {
+  const index = new SessionIndex();
+  const ids = Array.from({ length: 300 }, (_, at) => randomBytes(30).fill(0xff, 8, at % 2 === 0 ? 16 : 12));
+  for (const [at, id] of ids.entries()) index.set(id, 0, entryOf(at), entryOf(at));
+  const versions: (number | undefined)[] = [...ids.keys()];
+  for (let step = 0; step < ids.length; step += 1) {
+    const at = (7 * step) % ids.length;
+    expect(index.delete(ids[at] as Buffer)).toBe(true);
+    versions[at] = undefined;
+    expect(ids.map((id) => index.get(id)?.version)).toEqual(versions);
+  }
+});
+
+test('session index: entries are added and deleted during a scan: it finds every entry that stays', () => {
+  const index = new SessionIndex();
+  const [old, young] = [entryOf(2), { ...entryOf(2), base: entryOf(2).base + 1 }];
+  const ids = Array.from({ length: 3_000 }, () => randomBytes(keyBytes));
+  for (const id of ids) index.set(id, 0, old, old);
+  const keys: Uint8Array[] = [];
+  for (let row = index.size; row > 0; ) {
+    row = index.findNeeding(row, 10, old.log, old.base, keys);
+    for (const id of ids.splice(Math.floor(Math.random() * ids.length), row > 2_000 ? 15 : 2)) index.delete(id);
+    index.set(randomBytes(keyBytes), 0, young, young);
+  }
+  const found = new Set(keys.map((key) => Buffer.from(key).toString('hex')));
+  expect(ids.length).toBeGreaterThan(1_000);
+  expect(ids.filter((id) => !found.has(id.toString('hex')))).toEqual([]);
+  expect(keys.filter((key) => index.get(key)?.base === young.base)).toEqual([]);
+});
+
 test('session index: a use: counts when it is later, for a session that is there', () => {
   const [index, id, other] = [new SessionIndex(), randomBytes(30), randomBytes(30)];
   index.set(id, 0, entryOf(1), entryOf(1));
@@ -59,11 +90,12 @@ test('session index: a use: counts when it is later, for a session that is there
   expect([index.get(id)?.touchedAt, index.get(other)]).toEqual([entryOf(1).touchedAt + 1, null]);
 });
 
-test('session index: most entries go: the tables shrink, and keep the rest', () => {
+test('session index: an entry takes less than 100 bytes, which are freed when it is deleted', () => {
   const index = new SessionIndex();
   const ids = Array.from({ length: 50_000 }, () => randomBytes(30));
   for (const id of ids) index.set(id, 0, entryOf(2), entryOf(2));
   const { bytes } = index;
+  expect(bytes / ids.length).toBeLessThan(100);
   for (const id of ids.slice(2_000)) index.delete(id);
   expect(index.bytes).toBeLessThan(bytes / 4);
   expect(ids.filter((id) => index.get(id) !== null).length).toBe(2_000);

@@ -13,13 +13,14 @@ import { ByteWriter } from './byte-writer.ts';
 import { Compaction } from './compaction.ts';
 import { estimateBytes, headOf, idOf, type RecordInput, rawId, writeBody } from './entries.ts';
 import { FreeSpace } from './free-space.ts';
+import type { IndexEntry } from './index-rows.ts';
 import { idOfRecord, loadSession } from './load-session.ts';
 import { type LogFiles, nodeFiles, reasonOf } from './log-files.ts';
 import { type FollowedLog, type FollowResult, LogSet } from './log-set.ts';
 import type { LogState } from './log-state.ts';
 import { LogWriter } from './log-writer.ts';
 import { idAt, parseRecordHead, type RecordHead, recordHeadBytes, recordKinds, sealRecord } from './record-head.ts';
-import { type IndexEntry, SessionIndex } from './session-index.ts';
+import { SessionIndex } from './session-index.ts';
 
 export interface SessionLogOptions {
   /** The folder with all logs of the cluster. */

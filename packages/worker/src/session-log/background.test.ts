@@ -147,6 +147,17 @@ test('background: many cached sessions are idle: they are evicted a slice in eac
   expect(slices).toEqual([0, cachedPerTurn, cachedPerTurn, cachedPerTurn / 2]);
 });
 
+test('background: a turn follows directly on another: it reads the logs, and leaves maintenance to the next', () => {
+  const [worker, other] = startWorkers();
+  const sessions = worker.fillCache(2 * cachedPerTurn + 1);
+  const evicted = () => sessions.filter((held) => worker.engine.survey.record(held.id) !== held).length;
+  expect([30_000, 30_000].map((afterMs) => worker.turn(afterMs, evicted))).toEqual([0, cachedPerTurn]);
+  const { id } = other.request(null, 10);
+  expect(worker.turn(0, evicted)).toBe(0);
+  expect(worker.log.find(id)).not.toBeNull();
+  expect(worker.turn(1, evicted)).toBe(cachedPerTurn);
+});
+
 test('background: a flood of new sessions while turns follow each other closely: the cache admits no more than otherwise', () => {
   const [worker] = startWorkers();
   const sessions = Array.from({ length: 10 * (turnMs - 1) }, (_, at) => {

@@ -46,6 +46,7 @@ export class Background {
   #timerAtMs = 0;
   /** When this worker last began to wait for another. */
   #waitingSinceMs = 0;
+  #maintainedAtMs = 0;
   #tidiedAtMs = 0;
   #reportedAtMs = 0;
   #reported: View | null = null;
@@ -80,13 +81,18 @@ export class Background {
   stop(): void {
     this.#isStopped = true;
     this.#stopTurns();
+    this.#cancelExtraTurn();
+  }
+
+  #cancelExtraTurn(): void {
     if (this.#timer !== null) clearTimeout(this.#timer);
+    this.#timer = null;
   }
 
   #turnWithin(ms: number): void {
     const atMs = this.#options.now() + ms;
     if (this.#isStopped || ms >= turnMs || (this.#timer !== null && this.#timerAtMs <= atMs)) return;
-    if (this.#timer !== null) clearTimeout(this.#timer);
+    this.#cancelExtraTurn();
     this.#timerAtMs = atMs;
     this.#timer = setTimeout(() => {
       this.#timer = null;
@@ -103,10 +109,14 @@ export class Background {
   #turn(kind: 'regular' | 'view' | 'extra'): void {
     const { log, now } = this.#options;
     const { ownership, handedOver, waiters } = this.#parts;
-    const maintains = kind === 'regular' || (kind === 'extra' && waiters.size === 0);
+    const startMs = now();
+    // The timers of a regular and an extra turn may be due together. Only the first maintains, or requests would wait for both.
+    const isRested = startMs - this.#maintainedAtMs >= turnSoonMs;
+    const maintains = kind === 'regular' ? isRested : kind === 'extra' && waiters.size === 0;
+    if (maintains) this.#cancelExtraTurn();
     let [isBehind, isBusy] = [false, false];
     try {
-      const isAtEnd = this.#follow(kind === 'extra', kind === 'view' || waiters.size > 0);
+      const isAtEnd = this.#follow(startMs, kind === 'extra', kind === 'view' || waiters.size > 0);
       isBehind = !isAtEnd && log.whyUnread === null;
       isBusy = maintains && this.#maintain(isAtEnd);
       this.why = null;
@@ -117,8 +127,10 @@ export class Background {
     }
     handedOver.endLate();
     waiters.look();
-    const backOffMs = Math.floor(backOffShare * (now() - this.#waitingSinceMs));
-    this.#behindAtMs = isBehind ? now() : null;
+    const endMs = now();
+    const backOffMs = Math.floor(backOffShare * (endMs - this.#waitingSinceMs));
+    this.#behindAtMs = isBehind ? endMs : null;
+    if (maintains) this.#maintainedAtMs = endMs;
     if (isBehind) this.#turnWithin(turnSoonMs);
     if (this.#isAwaited) this.#turnWithin(Math.max(turnSoonMs, backOffMs));
     if (isBusy) this.#turnWithin(this.#compactBacklog > 0 || log.size >= manySessions ? turnSoonMs : turnBusyMs);
@@ -126,10 +138,10 @@ export class Background {
   }
 
   /** True when all logs have been read to their ends. */
-  #follow(isExtra: boolean, isUrgent: boolean): boolean {
+  #follow(startMs: number, isExtra: boolean, isUrgent: boolean): boolean {
     const { log, now } = this.#options;
     const { ownership, notes, sessions, handedOver, handovers, endAll } = this.#parts;
-    const isTidyDue = now() - this.#tidiedAtMs >= tidyEveryMs;
+    const isTidyDue = startMs - this.#tidiedAtMs >= tidyEveryMs;
     const isQuick = !isTidyDue && ownership.isClear && ownership.isSharedView && (isExtra || !this.#isAwaited);
     if (isTidyDue) log.check();
     notes.flush();
