@@ -179,6 +179,7 @@ const parts = {
   'node-memory': benchNodeMemory,
   visitors: benchVisitors,
   counting: benchCounting,
+  dashboard: async () => (await tsImport('./bench/dashboard.mjs', import.meta.url)).benchDashboard(),
 };
 const wanted = process.argv.slice(2);
 for (const name of wanted.length > 0 ? wanted : Object.keys(parts)) {

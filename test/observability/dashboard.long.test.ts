@@ -4,7 +4,7 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import type { Browser, Locator, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { openBrowser, pageSeconds } from '../support/browser.ts';
+import { openBrowser } from '../support/browser.ts';
 import { fetchOnce } from '../support/client.ts';
 import { endClusters, type SpawnedCluster, startCluster, startClusterForFile } from '../support/cluster.ts';
 import { operate } from '../support/operate.ts';
@@ -12,7 +12,6 @@ import { spanOf, waitUntil } from '../support/wait-until.ts';
 import { folderWithPool } from './canary-pool.ts';
 import { busySnapshot, markup, serveSnapshot } from './mock-admin.ts';
 
-/** The size that the page's own cost is promised for. */
 const nodes = 8;
 const sessions = 10_000;
 const laptop = { width: 1440, height: 900 };
@@ -73,20 +72,28 @@ async function findBarriers(page: Page): Promise<readonly string[]> {
   });
 }
 
-test('dashboard: 8 nodes with 10,000 sessions: the open page takes at most a twentieth of a core', async ({
-  annotate,
-}) => {
+/** What these counts cost in processor time depends on the machine: `npm run bench -- dashboard`. */
+test('dashboard: 8 nodes with 10,000 sessions: the open page is small, has no animation, and is drawn once a second', async () => {
   const page = await openPage({ viewport: laptop });
-  // What others do on the machine only ever adds to it, and at first there is the start of the page.
-  let share = Number.POSITIVE_INFINITY;
-  for (let looks = 0; share > 0.05 && looks < 4; looks += 1) {
-    const [before, began] = [await pageSeconds(browser), performance.now()];
-    await spanOf(8_000);
-    const used = (await pageSeconds(browser)) - before;
-    share = Math.min(share, (1_000 * used) / (performance.now() - began));
-  }
-  await annotate(`${(100 * share).toFixed(1)} % of a core`);
-  expect(share).toBeLessThanOrEqual(0.05);
+  await page.waitForFunction(() => document.fonts.status === 'loaded' && document.getAnimations().length === 0);
+  const devtools = await page.context().newCDPSession(page);
+  await devtools.send('Performance.enable');
+  const readMetrics = async (): Promise<(wanted: string) => number> => {
+    const { metrics } = await devtools.send('Performance.getMetrics');
+    return (wanted) => metrics.find(({ name }) => name === wanted)?.value ?? Number.NaN;
+  };
+  const counts = ['LayoutCount', 'RecalcStyleCount'];
+  // The first seconds have the start of the page.
+  await spanOf(2_000);
+  const before = await readMetrics();
+  await spanOf(10_000);
+  const after = await readMetrics();
+  const perSecond = (name: string): number => (after(name) - before(name)) / (after('Timestamp') - before('Timestamp'));
+  const most = Math.max(...counts.map(perSecond));
+  expect(most).toBeGreaterThan(0);
+  expect(most).toBeLessThan(1.5);
+  expect(await page.evaluate(() => document.getAnimations().length)).toBe(0);
+  expect(await page.locator('*').count()).toBeLessThan(1_000);
   await page.close();
 });
 

@@ -1,4 +1,4 @@
-import { useEffect, useRef } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useRef } from 'preact/hooks';
 import uPlot from 'uplot';
 import 'uplot/dist/uPlot.min.css';
 import { useWidth } from '../style/hooks.ts';
@@ -23,6 +23,7 @@ export function Chart({ data, options, look, label }: ChartProps) {
     return () => plot.current?.destroy();
   }, [look, width > 0]);
   useEffect(() => plot.current?.setSize({ width, height }), [width]);
-  useEffect(() => plot.current?.setData(data), [data]);
+  // Before the browser paints, so that the charts and the rest of the page change in one frame.
+  useLayoutEffect(() => plot.current?.setData(data), [data]);
   return <div ref={box} class="chart" role="img" aria-label={label} style={{ height: `${height}px` }} />;
 }
