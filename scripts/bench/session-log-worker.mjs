@@ -17,6 +17,9 @@ const done = ({ number }) => {
 };
 const { engine, log } = startEngine({ folder, node, ring: ['n1', 'n2'], done });
 const writesPerTurn = 20;
+/** Of every twentieth session, the id: as bytes, so that they do not count as the worker's heap. */
+const [sampleEvery, idLength] = [20, 40];
+let [sample, sampled] = [Buffer.alloc(0), 0];
 const attributes = (bytes) => new Map([['value', Buffer.alloc(bytes, 1)]]);
 
 const [schedstat, line] = [openSync('/proc/thread-self/schedstat', 'r'), Buffer.alloc(64)];
@@ -57,9 +60,23 @@ const steps = {
     return { ...process.memoryUsage(), ...log.sizes, sessions: log.own.sessions };
   },
   async fill(sessions, bytes) {
+    sample = Buffer.concat(
+      [sample.subarray(0, sampled * idLength)],
+      (sampled + 1 + Math.floor(sessions / sampleEvery)) * idLength,
+    );
     for (let made = 0; made < sessions; made += 1) {
-      write(engine, null, attributes(bytes));
+      const id = write(engine, null, attributes(bytes));
+      if (made % sampleEvery === 0) sample.write(id, idLength * sampled++, 'latin1');
       if (made % writesPerTurn === 0) await turn();
+    }
+  },
+  /** Writes to random sessions of the sample. It is larger than the cache, which fills up and evicts all the time. */
+  async use(forMs, perSecond, bytes) {
+    const began = performance.now();
+    for (let made = 0; made < (forMs * perSecond) / 1_000; made += 1) {
+      const at = idLength * Math.floor(Math.random() * sampled);
+      write(engine, sample.toString('latin1', at, at + idLength), attributes(bytes));
+      if (made % writesPerTurn === 0) await sleep(Math.max(0, began + (1_000 * made) / perSecond - performance.now()));
     }
   },
   follow: (sessions) => until(() => log.size >= sessions),

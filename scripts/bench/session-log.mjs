@@ -1,13 +1,15 @@
 // What many sessions cost a worker: memory inside and outside the heap, and the longest pause of its event loop while the sessions are
-// created, idle, compacted and taken over. Two processes run the engine without HTTP: n1 has all sessions, n2 is their buddy.
+// created, idle, used, compacted and taken over. Two processes run the engine without HTTP: n1 has all sessions, n2 is their buddy.
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ms, printTable } from './cluster.mjs';
 import { makeLogFolder } from './engine.mjs';
 
 const sessions = Number(process.env.SESSIONS ?? 1_000_000);
 const bytes = 200;
+const [useMs, usesPerSecond] = [30_000, 2_000];
 const mib = (count) => `${(count / 2 ** 20).toFixed(0)} MiB`;
 
 function startWorker(folder, node) {
@@ -30,14 +32,20 @@ function startWorker(folder, node) {
 
 const askAll = (workers, step) => Promise.all(workers.map(({ ask }) => ask(step)));
 
+/** The `steal` column of proc_stat(5). Where it grows, the pauses include those of the virtual machine. */
+const stolenSeconds = () => Number(readFileSync('/proc/stat', 'latin1').split(/\s+/)[8]) / 100;
+
 async function measurePauses(name, workers, work) {
   await askAll(workers, 'pause');
-  const from = performance.now();
+  const [from, stolenBefore] = [performance.now(), stolenSeconds()];
   const result = await work();
   const pauses = await askAll(workers, 'pause');
   printTable(
     `${name}, ${((performance.now() - from) / 1_000).toFixed(1)} s: longest pause by the clock · on a processor`,
-    pauses.map(({ wallMs, busyMs }, at) => [workers[at].node, `${ms(wallMs)} · ${ms(busyMs)}`]),
+    [
+      ...pauses.map(({ wallMs, busyMs }, at) => [workers[at].node, `${ms(wallMs)} · ${ms(busyMs)}`]),
+      ['processor time taken by the hypervisor', `${(stolenSeconds() - stolenBefore).toFixed(1)} s`],
+    ],
   );
   return result;
 }
@@ -68,6 +76,10 @@ export async function benchSessionLog() {
     }
     await measurePauses('idle', both, () => sleep(5_000));
     const rows = [await memoryRow('primary', n1, empty[0]), await memoryRow('buddy', n2, empty[1])];
+    await measurePauses(`${usesPerSecond} writes a second to sessions of n1`, both, () =>
+      n1.ask('use', useMs, usesPerSecond, bytes),
+    );
+    rows.push(await memoryRow('primary with a full cache', n1, empty[0]));
     const largest = await measurePauses('n1 compacts its whole log under writes', both, () => n1.ask('compact'));
     const { sessions: had } = await n1.ask('memory');
     await n1.kill();

@@ -166,3 +166,18 @@ test('background: a flood of new sessions while turns follow each other closely:
   });
   expect(sessions.filter((held) => worker.engine.survey.record(held.id) === held).length).toBe(50);
 });
+
+test('background: a lasting flood of new sessions: the cache admits only those that are used again, until the flood ends', () => {
+  const [worker] = startWorkers();
+  const isCached = (held: SessionHandle) => worker.engine.survey.record(held.id) === held;
+  const create = (count: number) => {
+    worker.turn();
+    return Array.from({ length: count }, () => worker.request(null, 10));
+  };
+  create(100);
+  const flood = create(100);
+  expect(flood.filter(isCached).length).toBe(0);
+  const returned = flood.slice(0, 10).map(({ id }) => worker.request(id, null));
+  expect(returned.filter(isCached).length).toBe(10);
+  expect([create(10), create(10)].map((created) => created.filter(isCached).length)).toEqual([0, 10]);
+});

@@ -22,7 +22,8 @@ import {
   type WorkingRecord,
 } from '@limpet/core';
 import { type IndexEntry, isRetiredLog, type Note, type SessionLog } from '@limpet/transport';
-import { cachedPerTurn, turnMs } from './background-limits.ts';
+import { cachedPerTurn } from './background-limits.ts';
+import { CacheQuota } from './cache-quota.ts';
 import { type CommitOutcome, type HomeCommits, lostBy } from './home-commits.ts';
 import { endRequest, type LiveSession, LiveSessions } from './live-sessions.ts';
 
@@ -44,8 +45,6 @@ export interface HomeSessionsOptions extends Lifetimes {
 
 /** An unused session is evicted from the cache after one to two of these intervals. */
 const rotateEveryMs = 30_000;
-/** Sessions that the cache admits in `turnMs`. A flood of sessions that are used once would otherwise cause long garbage collections. */
-const admissionsMax = 50;
 
 /** The sessions whose primary (home) this worker is. */
 export class HomeSessions {
@@ -53,10 +52,9 @@ export class HomeSessions {
   /** New sessions before their first commit, which other requests cannot open. */
   readonly unborn = new TransientMap<SessionId, LiveSession>();
   readonly #options: HomeSessionsOptions;
+  readonly #quota = new CacheQuota();
   #usesLoggedAtMs = 0;
   #rotatedAtMs = 0;
-  #admissions = 0;
-  #admissionsSinceMs = 0;
   /** The cached sessions whose uses the current batch has yet to log. */
   #unchecked: LiveSession[] = [];
   /** The first view with this member. Changes forwarded in earlier views were meant for another. */
@@ -104,12 +102,11 @@ export class HomeSessions {
     const session = this.#load(id);
     if (session === null) return null;
     if (!session.isAdopted) claimed();
-    return session === known ? session : this.#admit(session);
+    return session === known ? session : this.#add(session, this.#quota.admitsLoaded());
   }
 
-  #admit(session: LiveSession): LiveSession {
-    this.#admissions += 1;
-    session.isTransient = this.#admissions > admissionsMax;
+  #add(session: LiveSession, isCached: boolean): LiveSession {
+    session.isTransient = !isCached;
     return this.live.add(session);
   }
 
@@ -167,7 +164,7 @@ export class HomeSessions {
     const { id, bytes, mark } = session.record;
     const outcome = this.#options.commits.make(session, old, commit, this.#view());
     if (outcome.kind !== 'new') return outcome;
-    if (mark.version === 0 && this.unborn.delete(id)) this.#admit(session);
+    if (mark.version === 0 && this.unborn.delete(id)) this.#add(session, this.#quota.admitsCreated());
     else this.live.grown(session.record.bytes - bytes + commit.kept.length * (commit.answer?.length ?? 0));
     if (old !== null) this.#options.renewed(id);
     return outcome;
@@ -203,11 +200,7 @@ export class HomeSessions {
   /** In every turn: shrinks the cache and logs uses when that is due, a slice at a time. True when the next slice should follow soon. */
   tick(): boolean {
     const now = this.#options.now();
-    if (now - this.#admissionsSinceMs >= turnMs) {
-      this.#admissionsSinceMs = now;
-      this.#admissions = 0;
-      this.live.keepIdleTransients();
-    }
+    if (this.#quota.renew(now)) this.live.keepIdleTransients();
     const isEvicting = this.#evict(now);
     return this.#logBatch(now) || isEvicting;
   }
