@@ -7,8 +7,16 @@ const withProcesses = {
   hookTimeout: 60_000,
 } as const;
 
-/** These files share their processes, which saves half of their time. They must leave no global state behind. */
-const stateless = ['packages/{core,dashboard,demo,limpet}/src/**/*.test.ts'];
+/** The test files of these packages share their processes, which saves half of their time. They must leave no global state behind. */
+const statelessPackages = 'balancer|core|dashboard|demo|limpet|supervisor';
+/** The exceptions, which replace timers, modules or built-in functions. */
+const mocking = [
+  'packages/balancer/src/proxy/{failure,long-responses}.test.ts',
+  'packages/balancer/src/upstream/connection-pool.test.ts',
+  'packages/supervisor/src/run-directory/output.test.ts',
+  'packages/supervisor/src/session-log/load.test.ts',
+  'packages/supervisor/src/status/cluster-metrics.test.ts',
+];
 
 /**
  * `npm test` runs `stateless`, `unit`, `house` and `cluster`, which take at most five minutes on two processors. `npm run test:long` runs the
@@ -23,7 +31,8 @@ export default defineConfig({
       {
         test: {
           name: 'stateless',
-          include: stateless,
+          include: [`packages/@(${statelessPackages})/src/**/*.test.ts`],
+          exclude: mocking,
           pool: 'forks',
           isolate: false,
           testTimeout: 120_000,
@@ -33,8 +42,12 @@ export default defineConfig({
       {
         test: {
           name: 'unit',
-          include: ['packages/*/src/**/*.test.ts', 'test/transcripts/*.test.ts', 'test/sim/**/*.test.ts'],
-          exclude: stateless,
+          include: [
+            `packages/!(${statelessPackages})/src/**/*.test.ts`,
+            ...mocking,
+            'test/transcripts/*.test.ts',
+            'test/sim/**/*.test.ts',
+          ],
           pool: 'forks',
           // Generous, so that a busy machine does not fail a test.
           testTimeout: 120_000,

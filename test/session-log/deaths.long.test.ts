@@ -106,7 +106,7 @@ test('a kill in the middle of a compaction: no request fails', () =>
     killAt('compaction', async () => {
       const client = new Client(cluster.url);
       for (let sent = 0; sent < 5_000 && existsSync(trigger); sent += 1)
-        await client.post('/login', 'x'.repeat(30_000));
+        await client.post('/name', String(sent).padEnd(30_000, 'x'));
       client.close();
     }),
   ));

@@ -1,23 +1,29 @@
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { Rig } from '../rig/rig.ts';
 import { fuzz } from './fuzz.ts';
 
-/** A day's seed can be given: the same one gives the same inputs. */
-const seed = Number(process.env['LIMPET_FUZZ_SEED'] ?? 4);
-const cases = 2_500;
+/** How many, and from where: the same seed gives the same inputs. */
+const cases = Number(process.env['LIMPET_FUZZ_CASES'] ?? 100_000);
+const seed = Number(process.env['LIMPET_FUZZ_SEED'] ?? 1_000);
+/** A balancer that has served this many is replaced, so that what the test remembers stays small. */
+const perRig = 5_000;
 
-let rig: Rig;
-let reference: Rig;
-beforeAll(async () => {
-  rig = await Rig.start();
-  reference = await Rig.start({ welcome: { lane: 'careful' } });
-});
-afterAll(() => Promise.all([rig.close(), reference.close()]));
-
-test('broken requests of a grammar: each refused, or forwarded as the strict reader reads it; victims unchanged; both lanes alike', async () => {
-  const tally = await fuzz(rig, seed, cases, reference);
-  expect([...rig.failures, ...reference.failures]).toEqual([]);
-  expect(tally.cases).toBe(cases);
-  // Neither a balancer that refuses everything nor inputs that are all sound would pass.
-  for (const kind of ['served', 'refused', 'open'] as const) expect(tally[kind], kind).toBeGreaterThan(cases / 100);
-});
+test(
+  `broken requests of a grammar, ${cases} of them: each refused, or forwarded as the strict reader reads it, by both lanes`,
+  async () => {
+    let done = 0;
+    for (let round = 0; done < cases; round++) {
+      const [rig, careful] = await Promise.all([Rig.start(), Rig.start({ welcome: { lane: 'careful' } })]);
+      const tally = await fuzz(rig, seed + round, Math.min(perRig, cases - done), careful);
+      expect([...rig.failures, ...careful.failures]).toEqual([]);
+      // Neither a balancer that refuses everything nor inputs that are all sound would pass.
+      for (const kind of ['served', 'refused', 'open'] as const)
+        expect(tally[kind], kind).toBeGreaterThan(tally.cases / 100);
+      done += tally.cases;
+      await Promise.all([rig.close(), careful.close()]);
+    }
+    expect(done).toBe(cases);
+  },
+  // A case takes 5 to 10 ms on a quiet machine, and other test files run beside this one.
+  120_000 + 60 * cases,
+);
