@@ -33,8 +33,9 @@ async function waitForStatus(what, condition) {
   throw new Error(`waited in vain: ${what}`);
 }
 
-const whole = (status) =>
-  status.nodes.length === 4 && status.nodes.every((node) => node.health === 'alive') && status.settled;
+/** The port refuses connections until a balancer listens on it. */
+const whole = ({ nodes, balancers, settled }) =>
+  settled && nodes.length === 4 && [...nodes, ...balancers].every(({ health }) => health === 'alive');
 
 /** One user, who increments the counter and reads it back until the load stops. */
 async function user(url, state) {
