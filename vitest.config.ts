@@ -7,7 +7,7 @@ const withProcesses = {
   hookTimeout: 60_000,
 } as const;
 
-/** The test files of these packages share their processes, which saves half of their time. They must leave no global state behind. */
+/** The test files of these packages share their processes, which saves their imports. They must leave no global state behind. */
 const statelessPackages = 'balancer|core|dashboard|demo|limpet|supervisor';
 /** The exceptions, which replace timers, modules or built-in functions. */
 const mocking = [
