@@ -1,13 +1,11 @@
 // One worker of session-log.mjs: runs the steps that its parent names, and measures the pauses of its event loop.
 import { openSync, readSync } from 'node:fs';
 import { setTimeout as sleep, setImmediate as turn } from 'node:timers/promises';
-import { setFlagsFromString } from 'node:v8';
 import { lowerHelperPriority } from '../../packages/worker/dist/process/helper-threads.js';
+import { setWorkerFlags, sweepBuffersBySessions } from '../../packages/worker/dist/process/v8-flags.js';
 import { startEngine, viewOf, write } from './engine.mjs';
 
-// As in a worker (packages/worker/src/preload.ts).
-setFlagsFromString('--no-allocation-site-pretenuring');
-setFlagsFromString('--no-concurrent-array-buffer-sweeping');
+setWorkerFlags();
 lowerHelperPriority();
 
 const [folder, node] = process.argv.slice(2);
@@ -16,6 +14,9 @@ const done = ({ number }) => {
   doneView = number;
 };
 const { engine, log } = startEngine({ folder, node, ring: ['n1', 'n2'], done });
+// As a worker does with its statistics (packages/worker/src/reports.ts).
+const adaptSweeping = sweepBuffersBySessions();
+setInterval(() => adaptSweeping(log.own.sessions), 500);
 const writesPerTurn = 20;
 /** Of every twentieth session, the id: as bytes, so that they do not count as the worker's heap. */
 const [sampleEvery, idLength] = [20, 40];

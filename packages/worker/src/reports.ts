@@ -4,6 +4,7 @@ import { every, watchUsage } from '@limpet/transport';
 import type { RunningRequests } from './admission/running-requests.ts';
 import type { ControlClient } from './control/control-client.ts';
 import type { ViewFeed } from './control/view-feed.ts';
+import { sweepBuffersBySessions } from './process/v8-flags.ts';
 import type { StoreOptions, WorkerStore } from './store/store.ts';
 
 /** How often statistics are sent, in milliseconds. While sessions move they go with every heartbeat, for the progress of commands. */
@@ -17,17 +18,20 @@ export function startReports(
   running: RunningRequests,
 ): StoreOptions['done'] {
   const use = watchUsage();
+  const adaptSweeping = sweepBuffersBySessions();
   let sentAtMs = 0;
   let done: View | null = null;
   const sendStats = (): void => {
     const { current } = views;
+    const stats = store.stats();
+    adaptSweeping(stats.primary);
     sentAtMs = performance.now();
     control.send({
       kind: 'stats',
       view: current && numberOf(current),
       inFlight: running.size,
       use: use(),
-      ...store.stats(),
+      ...stats,
     });
   };
   every(beatMs, () => {

@@ -1,4 +1,5 @@
-const bytesAtFirst = 64 * 1024;
+/** Room for a session with a full request log. When the buffer first grows, V8 discards the compiled code of all writers. */
+const bytesAtFirst = 192 * 1024;
 /** Up to this length, a loop in JavaScript is faster than the native call of `Buffer.write`. */
 const shortText = 48;
 /** Set in the length of a text that is written as UTF-16: UTF-8 cannot hold half of a surrogate pair. */

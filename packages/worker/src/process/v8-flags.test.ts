@@ -1,0 +1,11 @@
+import { expect, test } from 'vitest';
+import { concurrentSweepSessions, sweepBuffersBySessions } from './v8-flags.ts';
+
+test('buffers are freed by a helper thread once the worker has had many sessions', () => {
+  const flags: string[] = [];
+  const count = sweepBuffersBySessions((flag) => flags.push(flag));
+  count(concurrentSweepSessions - 1);
+  expect(flags).toEqual([]);
+  for (const sessions of [concurrentSweepSessions, 0, 2 * concurrentSweepSessions]) count(sessions);
+  expect(flags).toEqual(['--concurrent-array-buffer-sweeping']);
+});

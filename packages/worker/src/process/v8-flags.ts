@@ -1,0 +1,23 @@
+import { setFlagsFromString } from 'node:v8';
+
+/** From this many sessions on, freeing the buffers of evicted ones would add milliseconds to each full collection. */
+export const concurrentSweepSessions = 2_000;
+
+/**
+ * As in a balancer: a request's objects are short-lived and belong in the young generation, and buffers are freed without a helper thread
+ * (docs/design/performance.md).
+ */
+export function setWorkerFlags(): void {
+  setFlagsFromString('--no-allocation-site-pretenuring');
+  setFlagsFromString('--no-concurrent-array-buffer-sweeping');
+}
+
+/** Returns a function that takes the worker's number of sessions. Once they are many, a helper thread frees buffers for good. */
+export function sweepBuffersBySessions(setFlags = setFlagsFromString): (sessions: number) => void {
+  let isConcurrent = false;
+  return (sessions) => {
+    if (isConcurrent || sessions < concurrentSweepSessions) return;
+    isConcurrent = true;
+    setFlags('--concurrent-array-buffer-sweeping');
+  };
+}
