@@ -1,9 +1,9 @@
 // One worker of session-log.mjs: runs the steps that its parent names, and measures the pauses of its event loop.
-import { openSync, readSync } from 'node:fs';
 import { setTimeout as sleep, setImmediate as turn } from 'node:timers/promises';
 import { lowerHelperPriority } from '../../packages/worker/dist/process/helper-threads.js';
 import { setWorkerFlags, sweepBuffersBySessions } from '../../packages/worker/dist/process/v8-flags.js';
 import { startEngine, viewOf, write } from './engine.mjs';
+import { watchPauses } from './loop-pauses.mjs';
 
 setWorkerFlags();
 lowerHelperPriority();
@@ -16,32 +16,15 @@ const done = ({ number }) => {
 const { engine, log } = startEngine({ folder, node, ring: ['n1', 'n2'], done });
 // As a worker does with its statistics (packages/worker/src/reports.ts).
 const adaptSweeping = sweepBuffersBySessions();
-setInterval(() => adaptSweeping(log.own.sessions), 500);
+setInterval(() => {
+  const { primary, buddy } = engine.count();
+  adaptSweeping(primary + buddy);
+}, 500);
 const writesPerTurn = 20;
 /** Of every twentieth session, the id: as bytes, so that they do not count as the worker's heap. */
 const [sampleEvery, idLength] = [20, 40];
 let [sample, sampled] = [Buffer.alloc(0), 0];
 const attributes = (bytes) => new Map([['value', Buffer.alloc(bytes, 1)]]);
-
-const [schedstat, line] = [openSync('/proc/thread-self/schedstat', 'r'), Buffer.alloc(64)];
-
-/** Of the event loop's thread alone, exact to one tick of the scheduler. */
-function cpuMs() {
-  return Number.parseInt(line.toString('latin1', 0, readSync(schedstat, line, 0, line.length, 0)), 10) / 1e6;
-}
-
-let longest = { wallMs: 0, busyMs: 0 };
-let last = { wallMs: performance.now(), cpuMs: cpuMs() };
-
-function tick() {
-  const now = { wallMs: performance.now(), cpuMs: cpuMs() };
-  const wallMs = now.wallMs - last.wallMs;
-  longest.wallMs = Math.max(longest.wallMs, wallMs);
-  // Without the time in which other threads had the processor.
-  longest.busyMs = Math.max(longest.busyMs, Math.min(wallMs, now.cpuMs - last.cpuMs));
-  last = now;
-}
-setInterval(tick, 1);
 
 async function until(isTrue) {
   while (!isTrue()) await sleep(20);
@@ -49,13 +32,7 @@ async function until(isTrue) {
 
 const steps = {
   ready: () => until(() => doneView === 1),
-  /** The longest pause since the last call. */
-  pause() {
-    tick();
-    const found = longest;
-    longest = { wallMs: 0, busyMs: 0 };
-    return found;
-  },
+  pause: watchPauses(),
   memory() {
     globalThis.gc();
     return { ...process.memoryUsage(), ...log.sizes, sessions: log.own.sessions };

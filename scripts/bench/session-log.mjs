@@ -6,6 +6,7 @@ import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ms, printTable } from './cluster.mjs';
 import { makeLogFolder } from './engine.mjs';
+import { watchPauses } from './loop-pauses.mjs';
 
 const sessions = Number(process.env.SESSIONS ?? 1_000_000);
 const bytes = 200;
@@ -35,8 +36,10 @@ const askAll = (workers, step) => Promise.all(workers.map(({ ask }) => ask(step)
 /** The `steal` column of proc_stat(5). Where it grows, the pauses include those of the virtual machine. */
 const stolenSeconds = () => Number(readFileSync('/proc/stat', 'latin1').split(/\s+/)[8]) / 100;
 
-async function measurePauses(name, workers, work) {
+/** `ownPause`: of this process, which only waits. Its pauses are those of the machine. */
+async function measurePauses(name, workers, ownPause, work) {
   await askAll(workers, 'pause');
+  ownPause();
   const [from, stolenBefore] = [performance.now(), stolenSeconds()];
   const result = await work();
   const pauses = await askAll(workers, 'pause');
@@ -44,6 +47,7 @@ async function measurePauses(name, workers, work) {
     `${name}, ${((performance.now() - from) / 1_000).toFixed(1)} s: longest pause by the clock · on a processor`,
     [
       ...pauses.map(({ wallMs, busyMs }, at) => [workers[at].node, `${ms(wallMs)} · ${ms(busyMs)}`]),
+      ['an idle process', ms(ownPause().wallMs)],
       ['processor time taken by the hypervisor', `${(stolenSeconds() - stolenBefore).toFixed(1)} s`],
     ],
   );
@@ -60,6 +64,8 @@ export async function benchSessionLog() {
   const folder = makeLogFolder();
   const both = ['n1', 'n2'].map((node) => startWorker(folder, node));
   const [n1, n2] = both;
+  const ownPause = watchPauses();
+  const measure = (name, workers, work) => measurePauses(name, workers, ownPause, work);
   try {
     await askAll(both, 'ready');
     const empty = await askAll(both, 'memory');
@@ -69,21 +75,21 @@ export async function benchSessionLog() {
       [0, cold],
       [cold, sessions],
     ]) {
-      await measurePauses(`n1 creates sessions ${from + 1} to ${to}, of ${bytes} bytes`, both, async () => {
+      await measure(`n1 creates sessions ${from + 1} to ${to}, of ${bytes} bytes`, both, async () => {
         await n1.ask('fill', to - from, bytes);
         await n2.ask('follow', to);
       });
     }
-    await measurePauses('idle', both, () => sleep(5_000));
+    await measure('idle', both, () => sleep(5_000));
     const rows = [await memoryRow('primary', n1, empty[0]), await memoryRow('buddy', n2, empty[1])];
-    await measurePauses(`${usesPerSecond} writes a second to sessions of n1`, both, () =>
+    await measure(`${usesPerSecond} writes a second to sessions of n1`, both, () =>
       n1.ask('use', useMs, usesPerSecond, bytes),
     );
     rows.push(await memoryRow('primary with a full cache', n1, empty[0]));
-    const largest = await measurePauses('n1 compacts its whole log under writes', both, () => n1.ask('compact'));
+    const largest = await measure('n1 compacts its whole log under writes', both, () => n1.ask('compact'));
     const { sessions: had } = await n1.ask('memory');
     await n1.kill();
-    await measurePauses('n2 copies all sessions and deletes the log of n1', [n2], () => n2.ask('takeOver'));
+    await measure('n2 copies all sessions and deletes the log of n1', [n2], () => n2.ask('takeOver'));
     printTable('bytes for each session: heap · index · resident in all · own log', [
       ...rows,
       await memoryRow('buddy after the takeover', n2, empty[1]),

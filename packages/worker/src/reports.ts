@@ -24,7 +24,7 @@ export function startReports(
   const sendStats = (): void => {
     const { current } = views;
     const stats = store.stats();
-    adaptSweeping(stats.primary);
+    adaptSweeping(stats.primary + stats.buddy);
     sentAtMs = performance.now();
     control.send({
       kind: 'stats',

@@ -1,6 +1,6 @@
 import { setFlagsFromString } from 'node:v8';
 
-/** From this many sessions on, freeing the buffers of evicted ones would add milliseconds to each full collection. */
+/** From this many sessions on, freeing the buffers of the cache and the index would add milliseconds to each full collection. */
 export const concurrentSweepSessions = 2_000;
 
 /**
