@@ -55,6 +55,22 @@ describe('session log: what a member has written', () => {
     expect(reader.log.load(id)?.touchedAt).toBe(9_000);
   });
 
+  test('equally busy sessions: each is written whole again and again, never two in a row', () => {
+    const writer = new TestLogOwner(logFolder(), 'n1.1');
+    const ids = Array.from({ length: 4 }, nextId);
+    const rewritten: (SessionId | null)[] = [];
+    for (const id of ids) writer.set(id, { large: 'x'.repeat(20_000) });
+    for (let round = 0; round < 100; round += 1) {
+      for (const id of ids) {
+        writer.set(id, { small: 'y'.repeat(2_000) });
+        const entry = writer.log.find(id);
+        rewritten.push(entry?.chain === entry?.length ? id : null);
+      }
+    }
+    for (const id of ids) expect(rewritten.filter((one) => one === id).length).toBeGreaterThan(3);
+    expect(rewritten.filter((id, at) => id !== null && rewritten[at - 1] !== null)).toEqual([]);
+  });
+
   test('a session larger than what is read at a time: read whole', () => {
     const folder = logFolder();
     const [writer, reader] = [new TestLogOwner(folder, 'n1.1'), new TestLogOwner(folder, 'n2.1')];

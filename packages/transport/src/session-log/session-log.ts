@@ -39,6 +39,8 @@ const segmentBytesMinDefault = 4 * 1024 * 1024;
 const segmentBytesMax = 256 * 1024 * 1024;
 /** A chain of changes below this size is never rewritten as a whole record, however small the session is. */
 const chainBytesMin = 4 * 1024;
+/** After a chain was rewritten, the next one waits until this share of the rewritten bytes has been appended. */
+const shortenGapShare = 1 / 4;
 
 /**
  * The log of this process, and an index of all logs of the cluster. Writes are synchronous: a record that `write` has accepted outlives the
@@ -54,6 +56,7 @@ export class SessionLog {
   readonly #compaction: Compaction;
   readonly #bytes = new ByteWriter();
   #unreadable = 0;
+  #shortenGapBytes = 0;
   #lastSync: Promise<void> = Promise.resolve();
   #whyUnsynced: string | null = null;
 
@@ -168,6 +171,7 @@ export class SessionLog {
       return { record, head, offset: this.#writer.offset + begin };
     });
     if (!this.#writer.append(segment, written)) return false;
+    this.#shortenGapBytes = Math.max(0, this.#shortenGapBytes - written.length);
     for (const { record, head, offset } of sealed) this.#learn(this.#logs.own, record, head, segment.number, offset);
     return true;
   }
@@ -187,11 +191,16 @@ export class SessionLog {
     return record;
   }
 
-  /** Writes the session whole when too many records are needed to read it. A failure does no harm. */
+  /**
+   * Writes the session whole when too many records are needed to read it. A failure does no harm. Equally busy sessions are due at the same
+   * time, so the rewrites are spread out.
+   */
   shorten(record: WorkingRecord): void {
+    if (this.#shortenGapBytes > 0) return;
     const chain = this.#index.chainOf(rawId(record.id));
     if (chain < chainBytesMin || chain < chainBytesMin + 2 * estimateBytes(record)) return;
-    this.write([{ kind: 'whole', record: snapshot(record) }]);
+    if (this.write([{ kind: 'whole', record: snapshot(record) }]))
+      this.#shortenGapBytes = Math.floor(shortenGapShare * this.#bytes.length);
   }
 
   /** Notes a use in the index only: for a use that could not be written. */
