@@ -1,7 +1,25 @@
-import { defineConfig } from 'vitest/config';
+import { existsSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
+import { defineConfig, type Plugin } from 'vitest/config';
+
+/** Node itself loads the built packages. Vitest would transform them again for each test file, and their calls would be slower. */
+const server = { deps: { external: [/\/packages\/[^/]+\/dist\//] } };
+
+/** Replaces a package's source file by its built one. For tests whose processes run the built files anyway. */
+const builtSources: Plugin = {
+  name: 'built-sources',
+  enforce: 'pre',
+  resolveId(source, importer) {
+    if (importer === undefined || !source.startsWith('.')) return null;
+    const file = resolve(dirname(importer), source);
+    const built = file.replace(/(\/packages\/[^/]+)\/src\/(.+)\.ts$/, '$1/dist/$2.js');
+    return built !== file && existsSync(built) ? built : null;
+  },
+};
 
 /** Tests with several processes. The suffix of a file's name selects its project. */
 const withProcesses = {
+  server,
   pool: 'forks',
   testTimeout: 90_000,
   hookTimeout: 60_000,
@@ -30,9 +48,10 @@ export default defineConfig({
     projects: [
       {
         test: {
+          server,
           name: 'stateless',
           include: [`packages/@(${statelessPackages})/src/**/*.test.ts`],
-          exclude: mocking,
+          exclude: [...mocking, '**/*.more.test.ts'],
           pool: 'forks',
           isolate: false,
           testTimeout: 120_000,
@@ -41,6 +60,7 @@ export default defineConfig({
       },
       {
         test: {
+          server,
           name: 'unit',
           include: [
             `packages/!(${statelessPackages})/src/**/*.test.ts`,
@@ -48,6 +68,7 @@ export default defineConfig({
             'test/transcripts/*.test.ts',
             'test/sim/**/*.test.ts',
           ],
+          exclude: ['**/*.more.test.ts'],
           pool: 'forks',
           // Generous, so that a busy machine does not fail a test.
           testTimeout: 120_000,
@@ -56,6 +77,7 @@ export default defineConfig({
       },
       {
         test: {
+          server,
           name: 'house',
           include: ['test/house/**/*.test.ts'],
           pool: 'forks',
@@ -65,6 +87,7 @@ export default defineConfig({
         },
       },
       {
+        plugins: [builtSources],
         test: {
           ...withProcesses,
           name: 'cluster',
@@ -79,10 +102,11 @@ export default defineConfig({
         },
       },
       {
+        plugins: [builtSources],
         test: {
           ...withProcesses,
           name: 'more',
-          include: ['test/**/*.more.test.ts'],
+          include: ['test/**/*.more.test.ts', 'packages/*/src/**/*.more.test.ts'],
           // Many of these wait for timeouts, which would leave a core idle.
           maxWorkers: 3,
           sequence: { groupOrder: 1 },
@@ -90,6 +114,7 @@ export default defineConfig({
         },
       },
       {
+        plugins: [builtSources],
         test: {
           ...withProcesses,
           name: 'long',

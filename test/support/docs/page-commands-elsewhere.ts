@@ -25,7 +25,7 @@ export const ranElsewhere: { readonly [command: string]: readonly [file: string,
     "'LIMPET_FUZZ_SEED'",
   ],
   [`curl --retry 10 --retry-connrefused --cookie jar --cookie-jar jar --header "Idempotency-Key: \\"$(node -p 'crypto.randomUUID()')\\"" --json '{"payee":"Corner Bakery","amount":"12.34"}' http://127.0.0.1:8080/api/transfer`]:
-    ['test/tools/demo.test.ts', 'a transfer is repeated with the same Idempotency-Key after a kill'],
+    ['test/tools/demo.more.test.ts', 'a transfer is repeated with the same Idempotency-Key after a kill'],
   'limpet top': ['test/operations/commands.long.test.ts', "test('top: "],
   'limpet stop && limpet start app.js': [
     'test/full-stop/full-stop.more.test.ts',
