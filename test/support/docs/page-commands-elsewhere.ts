@@ -37,7 +37,7 @@ export const ranElsewhere: { readonly [command: string]: readonly [file: string,
   'limpet drain n2 --within 2h': ['test/upstreams/upstream-health.more.test.ts', 'a drain: users stay'],
   'limpet drain n1 --within 2h': ['test/upstreams/upstream-health.more.test.ts', 'a drain: users stay'],
   'LIMPET_STORE=redis://:password@10.0.0.7 npx limpet start app.mjs': [
-    'test/stores/redis.test.ts',
+    'test/stores/redis.more.test.ts',
     'store redis: a node is killed',
   ],
   'npx limpet start app.mjs --host 0.0.0.0 --secret-file session-keys --trust-proxy 10.0.0.0/8': [
