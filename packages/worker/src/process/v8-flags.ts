@@ -12,7 +12,7 @@ export function setWorkerFlags(): void {
   setFlagsFromString('--no-concurrent-array-buffer-sweeping');
 }
 
-/** Returns a function that takes the worker's number of sessions. Once they are many, a helper thread frees buffers for good. */
+/** Returns a function that takes the worker's number of sessions. Once that reaches the limit, a helper thread frees all buffers. */
 export function sweepBuffersBySessions(setFlags = setFlagsFromString): (sessions: number) => void {
   let isConcurrent = false;
   return (sessions) => {
