@@ -1,6 +1,6 @@
 import { connect, type Socket } from 'node:net';
 import { fileURLToPath } from 'node:url';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { Client, fetchOnce } from '../support/client.ts';
 import { endClusters, type SpawnedCluster, startClusterForFile } from '../support/cluster.ts';
 import { waitUntil } from '../support/wait-until.ts';
@@ -21,6 +21,18 @@ afterAll(() => endClusters());
 
 const deaths = () => cluster.events.filter(({ event }) => event === 'died' || event === 'balancer-died');
 
+const opened: Socket[] = [];
+
+/**
+ * Closes the connections of a test, and waits until the balancer has released them. Otherwise it could accept the next connection in the
+ * same turn in which it reads the closes, and refuse it at the limit.
+ */
+async function closeAll(): Promise<void> {
+  for (const socket of opened.splice(0)) socket.destroy();
+  await waitUntil(async () => (await fetchOnce(cluster.url, { headers: { connection: 'close' } })).body === 'page');
+}
+afterEach(closeAll);
+
 /** Connections that have asked for `path`, and the first line that each has got. */
 async function open(
   count: number,
@@ -36,6 +48,7 @@ async function open(
     socket.write(`GET ${path} HTTP/1.1\r\nHost: a\r\n${more}\r\n`);
     return socket;
   });
+  opened.push(...sockets);
   return { sockets, lines };
 }
 
@@ -55,16 +68,16 @@ test('open files: an app has opened all it may for two seconds: its node lives, 
 });
 
 test('open files: more clients than fit: as many as fit are served, the others told so; the balancer lives', async () => {
-  const { sockets, lines } = await open(300, '/');
+  const { lines } = await open(300, '/');
   await waitUntil(() => lines.length === 300);
   const served = lines.filter((line) => line.endsWith(' 200 OK')).length;
   expect([served, new Set(lines).size, deaths()]).toEqual([200, 2, []]);
-  for (const socket of sockets) socket.destroy();
 });
 
 test('open files: event streams hold all connections to nodes: a page waits for one, and comes when a stream ends', async () => {
   const { sockets, lines } = await open(72, '/events');
   await waitUntil(() => lines.length === 72);
+  expect(new Set(lines)).toEqual(new Set(['HTTP/1.1 200 OK']));
   await waitUntil(() => cluster.output().includes('nearly used up'));
   const page = await open(1, '/');
   await new Promise((resolve) => setTimeout(resolve, 300));
@@ -72,7 +85,6 @@ test('open files: event streams hold all connections to nodes: a page waits for 
   sockets[0]?.destroy();
   await waitUntil(() => page.lines.length === 1);
   expect([page.lines, deaths()]).toEqual([['HTTP/1.1 200 OK'], []]);
-  for (const socket of [...sockets, ...page.sockets]) socket.destroy();
 });
 
 test('WebSockets that the app refuses, with an answer that is never whole: their connections come free when the clients leave', async () => {
