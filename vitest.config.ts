@@ -2,6 +2,11 @@ import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { defineConfig, type Plugin } from 'vitest/config';
 
+// With NODE_EXTRA_CA_CERTS set, Node 20 parses every CA certificate at each start, and the tests start thousands of processes. Only
+// commands that reach the npm registry get the variable back (`registryEnv` in test/support/command.ts).
+process.env.LIMPET_TEST_REGISTRY_CA_CERTS ??= process.env.NODE_EXTRA_CA_CERTS ?? '';
+delete process.env.NODE_EXTRA_CA_CERTS;
+
 /** Node itself loads the built packages. Vitest would transform them again for each test file, and their calls would be slower. */
 const server = { deps: { external: [/\/packages\/[^/]+\/dist\//] } };
 

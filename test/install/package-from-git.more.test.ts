@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { repositoryRoot } from '../house/tree.ts';
 import { Client } from '../support/client.ts';
 import { startCluster, temporaryFolder } from '../support/cluster.ts';
-import { type CommandOptions, runCommand } from '../support/command.ts';
+import { type CommandOptions, registryEnv, runCommand } from '../support/command.ts';
 import { readmeApp } from '../support/docs/readme-app.ts';
 
 async function run(command: string, options: CommandOptions): Promise<string> {
@@ -25,9 +25,9 @@ test('package: installed from a git address: it has its command, its entries and
   await run(`git init --quiet && git add . && git ${author} commit --quiet -m all`, { folder: origin });
 
   const folder = temporaryFolder();
-  await run(`npm install --no-fund --no-audit "git+file://${origin}"`, { folder });
+  await run(`npm install --no-fund --no-audit "git+file://${origin}"`, { folder, env: registryEnv });
   expect(readdirSync(join(folder, 'node_modules'))).not.toContain('typescript');
-  await run('npm install --no-fund --no-audit express', { folder });
+  await run('npm install --no-fund --no-audit express', { folder, env: registryEnv });
   expect(await run('npx limpet --version', { folder })).toMatch(/^\d+\.\d+\.\d+\n$/);
 
   const use = "import { session } from 'limpet';\nexport const wrong: number = session();\n";

@@ -16,7 +16,7 @@ import { publint } from 'publint';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Client, fetchOnce } from '../support/client.ts';
 import { startCluster } from '../support/cluster.ts';
-import { runCommand } from '../support/command.ts';
+import { registryEnv, runCommand } from '../support/command.ts';
 import { readmeApp } from '../support/docs/readme-app.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
@@ -43,7 +43,7 @@ beforeAll(async () => {
   tarball = join(base, readdirSync(base).find((name) => name.endsWith('.tgz')) ?? 'no tarball');
   mkdirSync(folder);
   const install = ['install', '--no-fund', '--no-audit', tarball];
-  const installed = await runCommand('npm', install, { folder, timeoutMs: 240_000 });
+  const installed = await runCommand('npm', install, { folder, env: registryEnv, timeoutMs: 240_000 });
   expect([installed.code, installed.stderr]).toEqual([0, expect.not.stringContaining('npm error')]);
 }, 500_000);
 
@@ -119,7 +119,7 @@ test('package: its types hold for ES modules and CommonJS, as Node and as bundle
 
 test('package: installed with express, it loads both ways, is started by npx, and survives a kill', async () => {
   const install = ['install', '--no-fund', '--no-audit', 'express'];
-  const installed = await runCommand('npm', install, { folder, timeoutMs: 180_000 });
+  const installed = await runCommand('npm', install, { folder, env: registryEnv, timeoutMs: 180_000 });
   expect([installed.code, installed.stderr]).toEqual([0, expect.not.stringContaining('npm error')]);
 
   // Those that need nothing of their framework but its types.
