@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs';
 import type { OutgoingHttpHeaders } from 'node:http';
 import { Client, type ClientTransport, fetchOnce } from '../client.ts';
 import { type SpawnedCluster, startCluster } from '../cluster.ts';
@@ -78,8 +77,6 @@ export async function throughADeath(
   };
   await look(2);
   for (const backend of dying) backend.signal('SIGKILL');
-  // A process that is still exiting can break a request and its one retry. under-load.more.test.ts covers requests in flight.
-  await waitUntil(() => dying.every(({ pid }) => !existsSync(`/proc/${pid}`)), { what: 'the killed upstreams to end' });
   await look(2);
   await Promise.all(dying.map((backend) => backend.restart()));
   for (const newClient of await Promise.all(comers.map((come) => newClientAt('n1', come)))) newClient.close();
