@@ -14,7 +14,6 @@ import {
   type ViewNumber,
 } from '@limpet/core';
 import { momentsMs, refreshMs } from '../limits/limits.ts';
-import type { Logger } from '../log/log.ts';
 import { openTo } from '../rules/route.ts';
 import type { ClusterState } from '../state/cluster-state.ts';
 import type { ProxyRequest } from './request.ts';
@@ -112,7 +111,7 @@ interface CrashContext {
  * same route are answered, this one is probably not the cause: it is tried again at once, or alone if nothing else ran on that worker.
  */
 export function recordCrash(
-  { suspects, log }: { readonly suspects: CrashSuspects; readonly log: Pick<Logger, 'warn'> },
+  suspects: CrashSuspects,
   request: SuspectRequest,
   suspicion: Suspicion,
   { route, isSerial, ended, thrower, isEventStream }: CrashContext,
@@ -122,11 +121,7 @@ export function recordCrash(
   const isSingledOut = suspicion === 'alone' || thrower === request.id;
   const isBystander = !isSingledOut && (thrower !== undefined || isEventStream);
   const isCertain = isSerial || (isSingledOut && !isAnswered);
-  const refused = isBystander ? null : suspects.note(route, request.session, { ended, isCertain }, performance.now());
-  if (refused !== null) {
-    const whom = refused === 'route' ? 'everybody' : 'its session';
-    log.warn(requesterOf(request), `requests like one that ended nodes are refused to ${whom} for a minute`);
-  }
+  if (!isBystander) suspects.note(route, request.session, { ended, isCertain }, performance.now());
   if (!isAnswered) return suspicion;
   return suspicion === 'alone' ? 'among' : 'unsure';
 }

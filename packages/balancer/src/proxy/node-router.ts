@@ -27,7 +27,7 @@ import type { CrashQuarantine, SessionRequests } from '../limits/concurrency.ts'
 import { holdPermit } from '../limits/concurrency.ts';
 import { isLocalExhaustion } from '../limits/connection-budget.ts';
 import { deathProofMs, quarantineHoldMs, quarantineWaitMs } from '../limits/limits.ts';
-import type { ClientRefusals } from '../log/log.ts';
+import { type ClientRefusals, warnRateLimited } from '../log/log.ts';
 import type { NodeAffinityRequest } from '../pools/node-affinity.ts';
 import { decideRoute, type RoutingTable } from '../rules/route.ts';
 import type { NodeConnections } from '../upstream/upstream-connections.ts';
@@ -177,6 +177,9 @@ export class NodeRouter implements Router {
       return this.#enterQuarantine(Math.min(quarantineWaitMs, this.#request.waitLeftMs / 2)).then(() => null);
     if (standing.kind === 'watched')
       return this.#enterQuarantine().then((isIn) => (isIn ? null : this.#request.giveUp('LIMPET_NOT_EXECUTED')));
+    const whom = standing.why === 'route' ? 'everybody' : 'its session';
+    const text = `requests like one that ended nodes are refused to ${whom} for a minute`;
+    warnRateLimited(this.#context.log, `refused to ${whom}`, requesterOf(this.#request), text);
     const seconds = Math.ceil(standing.forMs / 1000);
     return { kind: 'page', code: 'LIMPET_REFUSED', outcome: 'not-executed', retryAfter: seconds };
   }
@@ -311,7 +314,7 @@ export class NodeRouter implements Router {
       thrower: death?.thrower,
       isEventStream: this.#context.eventStreams.has(this.#request.down),
     };
-    const suspicion = recordCrash(this.#context, this.#request, found, about);
+    const suspicion = recordCrash(this.#context.suspects, this.#request, found, about);
     this.#deaths += 1;
     if (implicatesRequest(suspicion)) this.#ended = [...this.#ended, upstream.address];
     else if (suspicion === 'none') this.#cleared += 1;

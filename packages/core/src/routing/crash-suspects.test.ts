@@ -11,6 +11,13 @@ const alone = (ended: string) => ({ ended, isCertain: true });
 /** A death under this request and others. */
 const among = (ended: string) => ({ ended, isCertain: false });
 
+/** Records the death, and returns to whom the request is refused after it. */
+function refusalAfter(suspects: CrashSuspects, ...death: Parameters<CrashSuspects['note']>): string | null {
+  suspects.note(...death);
+  const standing = suspects.standing(death[0], death[1], death[3]);
+  return standing.kind === 'refused' ? standing.why : null;
+}
+
 describe('crash suspicion', () => {
   test('tells routes apart by method, but not by query', () => {
     expect(bug).toBe('GET /bug');
@@ -23,7 +30,7 @@ describe('crash suspicion', () => {
   ])('watches only the suspected route for a minute after one death, %s', (_, death) => {
     const suspects = new CrashSuspects();
     expect(suspects.standing(bug, null, 0).kind).toBe('free');
-    expect(suspects.note(bug, null, death('n1.1'), 0)).toBeNull();
+    expect(refusalAfter(suspects, bug, null, death('n1.1'), 0)).toBeNull();
     expect(suspects.standing(bug, null, suspicionMs - 1).kind).toBe('watched');
     expect(suspects.standing('GET /', null, 1).kind).toBe('free');
     expect(suspects.standing(bug, null, suspicionMs).kind).toBe('free');
@@ -31,9 +38,9 @@ describe('crash suspicion', () => {
 
   test('refuses a session on one page for a minute after two deaths there', () => {
     const suspects = new CrashSuspects();
-    expect(suspects.note(bug, session, among('n1.1'), 0)).toBeNull();
-    expect(suspects.note(bug, session, among('n1.1'), 5)).toBeNull();
-    expect(suspects.note(bug, session, among('n2.1'), 10)).toBe('session');
+    expect(refusalAfter(suspects, bug, session, among('n1.1'), 0)).toBeNull();
+    expect(refusalAfter(suspects, bug, session, among('n1.1'), 5)).toBeNull();
+    expect(refusalAfter(suspects, bug, session, among('n2.1'), 10)).toBe('session');
     const refused = { kind: 'refused', why: 'session', forMs: suspicionMs - 10 };
     expect(suspects.standing(bug, session, 20)).toEqual(refused);
     expect(suspects.standing('GET /', session, 20)).toEqual({ kind: 'free' });
@@ -44,7 +51,7 @@ describe('crash suspicion', () => {
   test('refuses nothing after two deaths more than a minute apart', () => {
     const suspects = new CrashSuspects();
     suspects.note(bug, session, alone('n1.1'), 0);
-    expect(suspects.note(bug, session, alone('n2.1'), suspicionMs)).toBeNull();
+    expect(refusalAfter(suspects, bug, session, alone('n2.1'), suspicionMs)).toBeNull();
   });
 
   test('clears a bystander as soon as it gets a response', () => {
@@ -63,7 +70,7 @@ describe('crash suspicion', () => {
     suspects.served('GET /cart', other);
     const deaths = ['n1.1', 'n2.1', 'n3.1', 'n4.1'];
     const standings = deaths.map((ended, at) => {
-      const refused = suspects.note('GET /cart', session, among(ended), at);
+      const refused = refusalAfter(suspects, 'GET /cart', session, among(ended), at);
       return [
         refused,
         suspects.standing('GET /cart', session, at).kind,
@@ -96,7 +103,7 @@ describe('crash suspicion', () => {
   test('refuses a route to everybody for a minute after three deaths under different clients', () => {
     const suspects = new CrashSuspects();
     const refusals = Array.from({ length: routeDeathsMax }, (_, at) =>
-      suspects.note(bug, `client ${at}` as SessionId, alone(`n${at}.1`), at),
+      refusalAfter(suspects, bug, `client ${at}` as SessionId, alone(`n${at}.1`), at),
     );
     expect(refusals).toEqual([null, null, 'route']);
     expect(suspects.standing(bug, null, 4)).toMatchObject({ kind: 'refused', why: 'route' });
@@ -154,7 +161,7 @@ describe('crash suspicion', () => {
   test('refuses a family of routes to clients without a session when three of its paths have crashed', () => {
     const suspects = new CrashSuspects();
     suspects.served('GET /report/new', null);
-    const refusals = [1, 2, 3].map((at) => suspects.note(`GET /report/${at}`, null, alone(`n${at}.1`), at));
+    const refusals = [1, 2, 3].map((at) => refusalAfter(suspects, `GET /report/${at}`, null, alone(`n${at}.1`), at));
     expect(refusals).toEqual([null, null, 'route']);
     expect(suspects.standing('GET /report/4', null, 4).kind).toBe('refused');
     expect(suspects.standing('GET /report/4', other, 4).kind).toBe('free');

@@ -116,32 +116,19 @@ export class CrashSuspects {
     return this.#answered.includes(CrashSuspects.hash(route));
   }
 
-  /** Records a crash during this request. If it triggers a new refusal, returns the scope of that refusal. */
-  note(
-    route: string,
-    session: SessionId | null,
-    { ended, isCertain }: CrashEvidence,
-    nowMs: number,
-  ): 'session' | 'route' | null {
+  /** Records a crash during this request. A likelier request of the same crash can still clear it. */
+  note(route: string, session: SessionId | null, { ended, isCertain }: CrashEvidence, nowMs: number): void {
     const family = familyOf(route);
     const likelihood = this.isAnswered(route) ? 0 : family !== null && this.isAnswered(family) ? 1 : 2;
-    if (!this.#isLikeliest(ended, likelihood)) return null;
+    if (!this.#isLikeliest(ended, likelihood)) return;
     const isDoubtful = !isCertain && likelihood === 0;
     const death: CrashRecord = { atMs: nowMs, isCertain, weight: isDoubtful ? doubtfulWeight : 1 };
     // Each path counts once, so that one broken page does not close its siblings.
     const isOfFamily = session === null && family !== null && likelihood > 0 && !this.#routes.has(route);
-    const isFamilyRefused = isOfFamily && count(this.#families, family, ended, death, routeDeathsMax);
+    if (isOfFamily) count(this.#families, family, ended, death, routeDeathsMax);
     // If the route works for other clients, the crash counts only against this session.
-    const isRouteRefused = !isDoubtful && count(this.#routes, route, ended, death, routeDeathsMax);
-    const routesBefore = session === null ? 0 : this.#lastCrashes(session, nowMs).length;
-    const isRefused =
-      session !== null && count(this.#sessionRoutes, sessionRouteKey(session, route), ended, death, sessionDeathsMax);
-    if (isRouteRefused || isFamilyRefused) return 'route';
-    const isRefusedElsewhere =
-      session !== null &&
-      routesBefore < sessionRoutesMax &&
-      this.#lastCrashes(session, nowMs).length >= sessionRoutesMax;
-    return isRefused || isRefusedElsewhere ? 'session' : null;
+    if (!isDoubtful) count(this.#routes, route, ended, death, routeDeathsMax);
+    if (session !== null) count(this.#sessionRoutes, sessionRouteKey(session, route), ended, death, sessionDeathsMax);
   }
 
   /** False if a likelier request explains the crash. Otherwise this one does, and clears the less likely ones that were recorded before it. */
@@ -241,14 +228,14 @@ const weigh = (record: CrashHistory | null): number => {
   return sum;
 };
 
-/** Returns true if this crash triggers a refusal. */
+/** Adds a crash to a history, and begins a refusal at `deathsMax`. */
 function count(
   table: Map<string, CrashHistory>,
   key: string,
   ended: string,
   death: CrashRecord,
   deathsMax: number,
-): boolean {
+): void {
   const record = table.get(key) ?? { deaths: new Map<string, CrashRecord>(), refusedUntil: 0, served: 0 };
   forget(record, death.atMs);
   record.served = 0;
@@ -257,9 +244,7 @@ function count(
   table.delete(key);
   table.set(key, record);
   trim(table, suspectsMax);
-  const isNew = record.refusedUntil <= death.atMs && weigh(record) >= deathsMax;
-  if (isNew) record.refusedUntil = death.atMs + suspicionMs;
-  return isNew;
+  if (record.refusedUntil <= death.atMs && weigh(record) >= deathsMax) record.refusedUntil = death.atMs + suspicionMs;
 }
 
 function trim(table: Map<string, unknown>, sizeMax: number): void {
