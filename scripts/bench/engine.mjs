@@ -2,7 +2,7 @@
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createHomeTest, createRank, parseSessionId, sessionLimitsDefault, sipKey } from '@limpet/core';
+import { createFirstRankTest, createRank, parseSessionId, sessionLimitsDefault, sipKey } from '@limpet/core';
 import { createSessionIdGenerator, LogEngine, SessionLog } from '@limpet/session-log';
 
 const key = sipKey(new Uint8Array(16).fill(3));
@@ -36,7 +36,7 @@ export function startEngine({
     incarnation: 1,
     log,
     rank: createRank(key),
-    generateId: createSessionIdGenerator(node, createHomeTest(key), [key], () => engine.view),
+    generateId: createSessionIdGenerator(node, createFirstRankTest(key), [key], () => engine.view),
     parse: (text) => parseSessionId(text, [key]),
     deadlineMs: 10_000,
     idleMs: 3_600_000,

@@ -3,7 +3,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { decideRoute, planRoutes, type RoutingTable } from '@limpet/balancer';
 import {
-  createHomeTest,
+  createFirstRankTest,
   createPlacementRank,
   createRank,
   defaultPlacementRules,
@@ -54,7 +54,7 @@ function makeId(at: number): SessionId {
   writePlacement(placement, at);
   const random = new Uint8Array(randomBytes);
   new DataView(random.buffer).setUint32(0, at);
-  return formatSessionId({ arm: 0, placement, random }, macKey);
+  return formatSessionId({ versionSlot: 0, placement, random }, macKey);
 }
 
 const exceptionsOf = (count: number, nodes: number): PlacementRules => ({
@@ -126,7 +126,12 @@ export async function measureCosts(nodes: number): Promise<Costs> {
     });
   let last = 0;
   const another = (): number => last++;
-  const mint = createSessionIdGenerator(nodeIdAt(Math.ceil(nodes / 2)), createHomeTest(rankKey), [macKey], () => view);
+  const mint = createSessionIdGenerator(
+    nodeIdAt(Math.ceil(nodes / 2)),
+    createFirstRankTest(rankKey),
+    [macKey],
+    () => view,
+  );
   const exceptions = exceptionsOf(overridesMax, nodes);
   return {
     nodes,

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { homeOf, type NodeId, nodeIdAt, type RequestId, type SessionId } from '@limpet/core';
+import { type NodeId, nodeIdAt, primaryOf, type RequestId, type SessionId } from '@limpet/core';
 import type { SessionHandle } from '@limpet/session';
 import { describe, expect, test } from 'vitest';
 import { type LogMembers, rank } from './members.ts';
@@ -10,7 +10,7 @@ const below = (limit: number): number => Math.floor(Math.random() * limit);
 
 /** What becomes of one attempt. A killed member says nothing more: then the attempt is over, too. */
 async function attempt(members: LogMembers, id: SessionId, request: RequestId): Promise<boolean> {
-  const home = homeOf(rank, members.view, id);
+  const home = primaryOf(rank, members.view, id);
   const member = home === null ? undefined : members.living.get(home);
   if (member === undefined) return false;
   const { engine } = member;

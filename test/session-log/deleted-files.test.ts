@@ -1,7 +1,7 @@
 import fs, { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { homeOf, type NodeId, nodeIdAt } from '@limpet/core';
+import { type NodeId, nodeIdAt, primaryOf } from '@limpet/core';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { Segments } from '../../packages/session-log/src/files/segments.ts';
 import { waitUntil } from '../support/wait-until.ts';
@@ -58,7 +58,7 @@ describe('members whose logs are deleted', () => {
     const joiner = members.start(n3);
     members.publish([n1, n2, n3]);
     const view = members.publish([n2, n3], [], [joiner]);
-    const moved = ids.filter((id) => homeOf(rank, view, id) === n3);
+    const moved = ids.filter((id) => primaryOf(rank, view, id) === n3);
     const found = Promise.all(moved.map((id) => read(members, id)));
     engineOf(members, n2).enter(view);
     expect(await found).toEqual(moved.map((id) => ({ n: ids.indexOf(id) })));

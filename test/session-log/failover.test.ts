@@ -1,4 +1,4 @@
-import { homeOf, LimpetError, nodeIdAt, type RequestId, type SessionId, sessionLimitsDefault } from '@limpet/core';
+import { LimpetError, nodeIdAt, primaryOf, type RequestId, type SessionId, sessionLimitsDefault } from '@limpet/core';
 import type { SessionHandle } from '@limpet/session';
 import { describe, expect, test } from 'vitest';
 import { waitUntil } from '../support/wait-until.ts';
@@ -65,7 +65,7 @@ describe('the session log', () => {
       [],
       [fresh, ...members.living.values()].filter(({ member }) => member.id !== n1),
     );
-    const moved = ids.find((id) => homeOf(rank, view, id) === n3) as SessionId;
+    const moved = ids.find((id) => primaryOf(rank, view, id) === n3) as SessionId;
     await expect(read(members, moved)).rejects.toMatchObject({ code: 'LIMPET_DEADLINE' });
     engineOf(members, n1).enter(view);
     expect(await read(members, moved)).toEqual({ n: ids.indexOf(moved) });
@@ -142,7 +142,7 @@ describe('the session log', () => {
     ] as const) {
       const engine = engineOf(members, node);
       const found = [...engine.survey.ids()].filter((id) => id !== null);
-      expect(found.sort()).toEqual(ids.filter((id) => homeOf(rank, view, id) === node).sort());
+      expect(found.sort()).toEqual(ids.filter((id) => primaryOf(rank, view, id) === node).sort());
       expect(found.map((id) => engine.survey.buddiesOf(id))).toEqual(found.map(() => [other]));
     }
   });

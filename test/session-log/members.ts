@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import {
-  createHomeTest,
+  createFirstRankTest,
   createRank,
   formatAddress,
   type Member,
@@ -79,7 +79,7 @@ export class LogMembers {
         incarnation,
         log,
         rank,
-        generateId: createSessionIdGenerator(id, createHomeTest(key), [key], () => started.engine.view),
+        generateId: createSessionIdGenerator(id, createFirstRankTest(key), [key], () => started.engine.view),
         parse: (text) => parseSessionId(text, [key]),
         deadlineMs,
         idleMs: this.idleMs,

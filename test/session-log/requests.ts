@@ -1,4 +1,4 @@
-import { homeOf, type NodeId, type RequestId, type SessionId } from '@limpet/core';
+import { type NodeId, primaryOf, type RequestId, type SessionId } from '@limpet/core';
 import { decode, encode, type SessionHandle, type Verdict } from '@limpet/session';
 import { onTestFinished } from 'vitest';
 import { LogMembers, type MembersOptions, rank } from './members.ts';
@@ -23,7 +23,7 @@ export const engineOf = (members: LogMembers, id: NodeId) => {
   return member.engine;
 };
 export const homeEngine = (members: LogMembers, id: SessionId) =>
-  engineOf(members, homeOf(rank, members.view, id) as NodeId);
+  engineOf(members, primaryOf(rank, members.view, id) as NodeId);
 
 export const changeOf = (values: Readonly<Record<string, unknown>>) => ({
   change: { set: new Map(Object.entries(values).map(([name, value]) => [name, encode(name, value)])), remove: [] },

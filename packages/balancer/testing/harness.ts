@@ -224,7 +224,7 @@ export class TestCluster {
     const rank = createRank(sipKey(this.welcome.rankKey));
     for (;;) {
       const key = sipKey(this.welcome.macKeys[0] ?? new Uint8Array(16));
-      const id = formatSessionId({ arm: 0, placement: randomBytes(5), random: randomBytes(16) }, key);
+      const id = formatSessionId({ versionSlot: 0, placement: randomBytes(5), random: randomBytes(16) }, key);
       if (rank(id, this.view.ring)[0] === node) return id;
     }
   }

@@ -3,15 +3,15 @@ import './style/style.css';
 import './style/map.css';
 import './style/panels.css';
 import './style/tables.css';
-import { takeTokenFromAddress } from './live/api.ts';
+import { consumeTokenInAddress } from './live/api.ts';
 import { type LiveState, needsRedraw, subscribe } from './live/stream.ts';
 import { Page } from './page.tsx';
 
 const root = document.querySelector('#page');
 if (root === null) throw new Error('the page has no element #page');
 
-takeTokenFromAddress();
-addEventListener('hashchange', takeTokenFromAddress);
+consumeTokenInAddress();
+addEventListener('hashchange', consumeTokenInAddress);
 let latest: LiveState | null = null;
 let shown: LiveState | null = null;
 const show = (): void => {

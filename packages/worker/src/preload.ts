@@ -3,11 +3,11 @@
  * main thread reads the worker's identity, and removes it from the environment before the app starts.
  */
 import { isMainThread } from 'node:worker_threads';
-import { takeIdentity } from './control/identity.ts';
+import { consumeIdentity } from './control/identity.ts';
 import { enableCompileCache } from './process/compile-cache.ts';
 import { hideFlags, markMainModule, setWorkerFlags } from './process/node-settings.ts';
 
-const run = isMainThread ? takeIdentity(process.env) : null;
+const run = isMainThread ? consumeIdentity(process.env) : null;
 hideFlags(run?.flags);
 if (run !== null) {
   setWorkerFlags();

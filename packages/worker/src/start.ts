@@ -1,7 +1,7 @@
 import { closeSync, openSync } from 'node:fs';
 import { join } from 'node:path';
 import {
-  createHomeTest,
+  createFirstRankTest,
   createRank,
   formatAddress,
   LimpetError,
@@ -144,7 +144,7 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
     }
   });
   const notes = new PortNotices();
-  const note = (text: string): void => {
+  const announce = (text: string): void => {
     notes.add(text);
     // Goes to the node's output, next to the app's own line about its port.
     process.stdout.write(`limpet: ${text}\n`);
@@ -161,7 +161,7 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
   const ports = {
     sockets: run.sockets,
     report(text: string) {
-      note(text);
+      announce(text);
       readiness.repeat();
     },
   };
@@ -178,7 +178,7 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
     interceptor: frontOf(admission, welcome.drillEndpoint, formatAddress({ id: node, incarnation })),
     port: readPort(process.env.PORT),
     graceMs,
-    report: note,
+    report: announce,
     ownPorts,
     chosen: (server) => {
       stopper.serves(server);
@@ -194,7 +194,7 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
   control.onMessage((message) => {
     if (message.kind !== 'renew-sockets' || stopper.stopping) return;
     for (const part of [listener, peers, calls]) {
-      part?.renew().catch((error: unknown) => note(`a deleted socket of this node cannot be recreated: ${error}`));
+      part?.renew().catch((error: unknown) => announce(`a deleted socket of this node cannot be recreated: ${error}`));
     }
   });
   // The control link is unreferenced, so without a timer the waiting process would exit.
@@ -223,7 +223,7 @@ async function openStore(
     run,
     welcome,
     views,
-    generateId: createSessionIdGenerator(run.node, createHomeTest(rankKey), macKeys, () => views.current),
+    generateId: createSessionIdGenerator(run.node, createFirstRankTest(rankKey), macKeys, () => views.current),
     parse: (text) => parseSessionId(text, macKeys),
     done: (view, took) => reportDone(view, took),
   };

@@ -7,9 +7,9 @@ import {
   defaultPlacementRules,
   familyOf,
   formatViewNumber,
-  homeOf,
   isIdempotent,
   type NodeId,
+  primaryOf,
   type RequestId,
   type SessionId,
   type View,
@@ -63,7 +63,7 @@ export class ClusterChecker {
     if (view === null) return;
     const node = view.ring.find((member) => by.startsWith(`${member}.`));
     if (node === undefined || !acceptsNewSessions(view, node)) return;
-    const home = homeOf(this.#world.rank, view, id);
+    const home = primaryOf(this.#world.rank, view, id);
     if (home !== node) this.#world.fail('placement', `${by} made ${id}, whose home is ${home}`);
   }
 
@@ -147,7 +147,7 @@ export class ClusterChecker {
     const come = view.ring.filter((node) => !before.ring.includes(node));
     const moved = changedFamilies(before.homing ?? defaultPlacementRules, view.homing ?? defaultPlacementRules);
     for (const id of this.#world.ledger.sessions) {
-      const [was, is] = [homeOf(this.#world.rank, before, id), homeOf(this.#world.rank, view, id)];
+      const [was, is] = [primaryOf(this.#world.rank, before, id), primaryOf(this.#world.rank, view, id)];
       if (was === is || was === null || is === null) continue;
       if (moved === null || moved.has(familyOf(id))) continue;
       // A step of a slow start moves sessions only to the processes that start slowly.
@@ -161,8 +161,8 @@ export class ClusterChecker {
 
 /** Null unless the session was put on another node, or belongs to a version that only other nodes run. */
 function explainMisplaced(node: NodeId, id: SessionId, view: View): string | null {
-  const { arm, node: place } = expectedPlacement(view, id);
+  const { versionSlot, node: place } = expectedPlacement(view, id);
   if (place !== null && view.ring.includes(place)) return place === node ? null : `${id}, which was put on ${place}`;
-  const isOfArm = (member: NodeId): boolean => (view.members[member]?.arm ?? 0) === arm;
-  return !isOfArm(node) && view.ring.some(isOfArm) ? `${id} of version ${arm}` : null;
+  const isOfVersionSlot = (member: NodeId): boolean => (view.members[member]?.arm ?? 0) === versionSlot;
+  return !isOfVersionSlot(node) && view.ring.some(isOfVersionSlot) ? `${id} of version ${versionSlot}` : null;
 }

@@ -1,4 +1,4 @@
-import { homeOf, type RequestId, type SessionId } from '@limpet/core';
+import { primaryOf, type RequestId, type SessionId } from '@limpet/core';
 import { type Note, SessionLog } from '@limpet/session-log';
 import type { Worker } from '../cluster/worker.ts';
 import type { World } from '../cluster/world.ts';
@@ -104,7 +104,7 @@ export class DurabilityChecker {
     if (version !== before + (kind === 'takeover' ? 0 : 1) && !followsExpiry)
       world.fail('sequence', `${by} logs a ${kind} of ${name} as v${version} after v${before}`);
     const { view } = worker.engine;
-    if (view === null || homeOf(world.rank, view, id) !== worker.node)
+    if (view === null || primaryOf(world.rank, view, id) !== worker.node)
       world.fail('sequence', `${by} logs a ${kind} of ${name} and is not its primary`);
     this.#newest.set(id, {
       version,

@@ -18,18 +18,23 @@ const exceptionsMax = 4;
 export function drawPlacementRules(world: World, rng: Rng): PlacementRules {
   const { allNodes, settings, ledger } = world;
   const before = world.homing ?? defaultPlacementRules;
-  const arm = () => (settings.hasArms ? rng.int(2) : 0);
+  const versionSlot = () => (settings.hasVersionSlots ? rng.int(2) : 0);
   const exceptions = new Map(before.exceptions.map((exception) => [exception.family, exception]));
   const sessions = [...ledger.sessions];
   for (let left = rng.int(exceptionsMax); left > 0 && sessions.length > 0; left -= 1) {
     const family = familyOf(rng.pick(sessions));
     const node = rng.chance(0.7) ? rng.pick(allNodes) : null;
-    const exception: PlacementOverride = { family, arm: node === null ? arm() : world.armOf(node), node, since: 0 };
+    const exception: PlacementOverride = {
+      family,
+      arm: node === null ? versionSlot() : world.versionSlotOf(node),
+      node,
+      since: 0,
+    };
     if (rng.chance(0.2)) exceptions.delete(family);
     else exceptions.set(family, exception);
   }
   const [from, to] = rng.chance(0.5) ? [0, 1] : [1, 0];
-  const isShifted = settings.hasArms && rng.chance(0.6);
+  const isShifted = settings.hasVersionSlots && rng.chance(0.6);
   const below = rng.chance(0.3) ? shiftBuckets : rng.int(shiftBuckets);
   const heavy = rng.pick(allNodes);
   return {
@@ -41,12 +46,15 @@ export function drawPlacementRules(world: World, rng: Rng): PlacementRules {
 }
 
 /** Where a session should live, by what was asked for alone: the checkers' own reading of the rules. */
-export function expectedPlacement(view: View, id: SessionId): { readonly arm: number; readonly node: NodeId | null } {
+export function expectedPlacement(
+  view: View,
+  id: SessionId,
+): { readonly versionSlot: number; readonly node: NodeId | null } {
   const { exceptions, shift } = effectiveRulesOf(view);
   const exception = exceptions.find(({ family }) => id.startsWith(family));
-  if (exception !== undefined) return exception;
+  if (exception !== undefined) return { versionSlot: exception.arm, node: exception.node };
   const bytes = Buffer.from(id, 'base64url');
-  const arm = bytes.readUInt8(0) & 0x0f;
-  const isShifted = shift !== null && shift.from === arm && bytes.readUInt16BE(1) < shift.below;
-  return { arm: isShifted ? shift.to : arm, node: null };
+  const versionSlot = bytes.readUInt8(0) & 0x0f;
+  const isShifted = shift !== null && shift.from === versionSlot && bytes.readUInt16BE(1) < shift.below;
+  return { versionSlot: isShifted ? shift.to : versionSlot, node: null };
 }

@@ -29,7 +29,7 @@ export function writeRestingSessions(world: World, { budgetBytes, restingShare, 
     const random = new Uint8Array(21);
     rng.bytes(random);
     const record = emptyRecord(
-      formatSessionId({ arm: 0, placement: random.subarray(16), random: random.subarray(0, 16) }, macKey),
+      formatSessionId({ versionSlot: 0, placement: random.subarray(16), random: random.subarray(0, 16) }, macKey),
     );
     const isEvictable = areEvictable && made % 2 === 0;
     Object.assign(record, {

@@ -24,7 +24,7 @@ export interface SimSettings {
   /** Tiny, so that logs are compacted within a seed. */
   readonly segmentBytes: number;
   /** Every other node runs another version of the app. */
-  readonly hasArms: boolean;
+  readonly hasVersionSlots: boolean;
   /** What grows with traffic is bounded by `tightBounds`. */
   readonly isTight: boolean;
   /** The supervisor hears of far more requests than the few users make, so new processes start slowly. */
@@ -67,7 +67,7 @@ export const calmSettings: SimSettings = {
   delays: { fastMs: 0.02, slowMs: 0, slowChance: 0 },
   faultEveryMs: never,
   segmentBytes: 1_000_000,
-  hasArms: false,
+  hasVersionSlots: false,
   isTight: false,
   isBusy: false,
   room: null,
@@ -99,7 +99,7 @@ export function drawSettings(seed: number, ticks: number, rng: Rng): SimSettings
     faultEveryMs: rng.pick([60, 150, 300, 600]),
     segmentBytes: rng.pick([600, 2_000, 8_000]),
     isTight: rng.chance(0.12),
-    hasArms: rng.chance(0.4),
+    hasVersionSlots: rng.chance(0.4),
     isBusy: seed % 2 === 1,
   };
   if (seed % 16 !== 3 || copies === 1) return { ...settings, room: null };

@@ -211,7 +211,7 @@ export class Supervisor {
     if (this.membership === null) return;
     life.ready = true;
     const { node, incarnation } = life;
-    const ready = { kind: 'ready', node, incarnation, arm: this.world.armOf(node) } as const;
+    const ready = { kind: 'ready', node, incarnation, arm: this.world.versionSlotOf(node) } as const;
     this.healthStep(ready);
     const { view } = this;
     // A member that was adopted is where it belongs.
@@ -290,7 +290,7 @@ export class Supervisor {
   #begin(): void {
     const { world } = this;
     for (const node of world.allNodes) this.membershipStep({ kind: world.out.has(node) ? 'drain' : 'undrain', node });
-    if (world.homing !== null) this.membershipStep({ kind: 'home', homing: world.homing });
+    if (world.homing !== null) this.membershipStep({ kind: 'rules', rules: world.homing });
     for (const life of this.#lives.values()) this.#checkReady(life);
     world.startMissing(this);
   }

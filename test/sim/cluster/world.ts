@@ -2,12 +2,12 @@ import type { Welcome } from '@limpet/config';
 import { defaultConfig, shareConfig } from '@limpet/config';
 import {
   bounds,
-  createHomeTest,
+  createFirstRankTest,
   createRank,
   type Death,
+  type FirstRankTest,
   formatAddress,
   formatViewNumber,
-  type HomeTest,
   type NodeId,
   nodeIdAt,
   type PlacementRules,
@@ -57,7 +57,7 @@ export class World {
   readonly coverage = new Coverage();
   readonly counts: Record<string, number> = {};
   readonly rank: Rank;
-  readonly isBest: HomeTest;
+  readonly isBest: FirstRankTest;
   readonly macKey: SipKey;
   readonly welcome: Welcome;
   readonly bounds: RequestLogBounds;
@@ -100,7 +100,7 @@ export class World {
     const macKey = new Uint8Array(16).fill(9);
     this.macKey = sipKey(macKey);
     this.rank = createRank(sipKey(rankKey));
-    this.isBest = createHomeTest(sipKey(rankKey));
+    this.isBest = createFirstRankTest(sipKey(rankKey));
     const { deadlineMs, idleMs, absoluteMs } = settings;
     this.welcome = {
       ...sharedDefaults,
@@ -327,12 +327,12 @@ export class World {
   rehome(homing: PlacementRules): void {
     this.homing = homing;
     this.log.line('faults', () => `rehome ${JSON.stringify(homing)}`);
-    this.supervisor?.membershipStep({ kind: 'home', homing });
+    this.supervisor?.membershipStep({ kind: 'rules', rules: homing });
   }
 
   /** The version that a node runs, through all its incarnations. */
-  armOf(node: NodeId): number {
-    return this.settings.hasArms && Number(node.slice(1)) % 2 === 0 ? 1 : 0;
+  versionSlotOf(node: NodeId): number {
+    return this.settings.hasVersionSlots && Number(node.slice(1)) % 2 === 0 ? 1 : 0;
   }
 
   // ——— Views ———

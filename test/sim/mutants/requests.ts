@@ -6,7 +6,7 @@ export const requestMutants: readonly Mutant[] = [
     name: 'any worker serves any session',
     rule: 'admission',
     file: 'packages/worker/dist/admission/admission.js',
-    find: 'homeOf(rank, view, session) === node',
+    find: 'primaryOf(rank, view, session) === node',
     replace: 'true',
     also: [
       {
@@ -34,8 +34,8 @@ export const requestMutants: readonly Mutant[] = [
     also: [
       {
         file: 'packages/balancer/dist/rules/route.js',
-        find: 'const homes = view.ring.filter((node) => acceptsNewSessions(view, node));',
-        replace: 'const homes = Object.keys(view.members);',
+        find: 'const primaries = view.ring.filter((node) => acceptsNewSessions(view, node));',
+        replace: 'const primaries = Object.keys(view.members);',
       },
     ],
     why: 'It creates sessions whose primary it is not.',

@@ -112,11 +112,11 @@ describe('stickiness by hash', () => {
     const site = new Site([{ kind: 'hash', of: 'cookie', name: 'basket' }]);
     const browser = new Browser();
     expect(site.send(browser).choice).toMatchObject({ by: 'load' });
-    browser.take('basket=17; Path=/', site.nowMs);
+    browser.storeCookie('basket=17; Path=/', site.nowMs);
     const { choice, to } = site.send(browser);
     expect(choice).toMatchObject({ by: 'hash' });
     const other = new Browser('198.51.100.1');
-    other.take('basket=17; Path=/', site.nowMs);
+    other.storeCookie('basket=17; Path=/', site.nowMs);
     expect(site.visit(other)).toBe(to);
   });
 });
@@ -129,7 +129,7 @@ test('uses the first of several methods that names an available upstream', () =>
   const byHash = site.visit(new Browser(), '/?tenant=7') ?? '';
   const other = byHash === 'n1' ? 'n2' : 'n1';
   const browser = new Browser();
-  browser.take(`JSESSIONID=1F.${other}`, site.nowMs);
+  browser.storeCookie(`JSESSIONID=1F.${other}`, site.nowMs);
   expect(site.send(browser, '/?tenant=7').choice).toMatchObject({ name: other, by: 'route' });
   site.set(other, { health: 'down' });
   expect(site.send(browser, '/?tenant=7').choice).toMatchObject({

@@ -86,7 +86,7 @@ test('a link from another site does not replace a Strict cookie', () => {
 });
 
 test('a version that is drawn for a POST from another site may replace an earlier one', () => {
-  const plan = { header: null, cookie: null, main: 'v1', shares: { v2: 50 }, arms: { v1: 0, v2: 1 } };
+  const plan = { header: null, cookie: null, main: 'v1', shares: { v2: 50 }, versionSlots: { v1: 0, v2: 1 } };
   const versions = new VersionPins(plan, keys.rankKey, keys.macKeys);
   const greet = (method: string) => versions.assign(requestOf(method, crossSite), { nowMs: 0, draws: [0, 0, 0] }, 0);
   expect([greet('POST').mayReplace, greet('GET').mayReplace]).toEqual([true, undefined]);

@@ -87,7 +87,7 @@ describe('AWS', () => {
     site.nowMs += 60 * seconds;
     expect(site.send(browser).choice).toMatchObject({ by: 'load' });
     // "cannot be decoded, or if it refers to a target that was deregistered or is unhealthy, […] selects a new target and updates the cookie"
-    browser.take('limpet=nonsense; Path=/', site.nowMs);
+    browser.storeCookie('limpet=nonsense; Path=/', site.nowMs);
     const sent = site.send(browser);
     expect(sent.respond()).toHaveLength(1);
     site.remove(sent.to ?? '');
@@ -169,7 +169,7 @@ describe('nginx', () => {
     // "the route is taken from the “JSESSIONID” cookie if present in a request. Otherwise, the route from the URI is used."
     const browser = new Browser();
     expect(site.visit(browser, '/shop;jsessionid=1F.n2?page=3')).toBe('n2');
-    browser.take('JSESSIONID=1F.n3', site.nowMs);
+    browser.storeCookie('JSESSIONID=1F.n3', site.nowMs);
     expect(site.visit(browser, '/shop;jsessionid=1F.n2?page=3')).toBe('n3');
   });
 
@@ -207,7 +207,7 @@ describe('HAProxy', () => {
       const browser = new Browser();
       const [line = ''] = site.send(browser).respond();
       // "if the date is older than the delay indicated by the parameter (in seconds), it will be ignored"
-      browser.take(line.replace('Max-Age=1800', 'Max-Age=999999'), site.nowMs);
+      browser.storeCookie(line.replace('Max-Age=1800', 'Max-Age=999999'), site.nowMs);
       site.nowMs += 30 * minutes;
       expect(site.send(browser).choice).toMatchObject({ by: 'load' });
     }
@@ -271,7 +271,7 @@ test('replaces the cookie when its server is unhealthy, like sticky.cookie in Tr
 test('follows the route in a session id to a disabled member but not to a stopped one, like mod_jk', () => {
   const site = new Site([{ kind: 'route', cookie: 'JSESSIONID', parameter: 'jsessionid', separator: '.' }]);
   const browser = new Browser();
-  browser.take('JSESSIONID=8A2F.n2', site.nowMs);
+  browser.storeCookie('JSESSIONID=8A2F.n2', site.nowMs);
   // "it finds the name of the Tomcat instance and sends the request via the correct member worker"
   expect(site.visit(browser)).toBe('n2');
   // "disabled will not create new sessions on it, but still allow sticky requests"

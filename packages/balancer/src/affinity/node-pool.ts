@@ -47,14 +47,14 @@ export const planNodePool = (
 export function nodeCandidates(
   table: RoutingTable,
   known: readonly string[],
-  assignment: Pick<VersionAssignment, 'arm' | 'isDrawn'> | null,
+  assignment: Pick<VersionAssignment, 'versionSlot' | 'isDrawn'> | null,
   inFlight: (member: Member) => number,
 ): readonly UpstreamCandidate[] {
   const { view } = table;
-  const open: readonly string[] = openTo(table, assignment?.arm ?? null);
+  const open: readonly string[] = openTo(table, assignment?.versionSlot ?? null);
   return known.map((name): UpstreamCandidate => {
     const member = view.members[name];
-    const weight = placementRingOf(view).homing.weights[name as NodeId] ?? 1;
+    const weight = placementRingOf(view).rules.weights[name as NodeId] ?? 1;
     if (member === undefined) return { ...gone, name, weight };
     const isOpen = open.includes(name);
     const isOther = assignment !== null && assignment.isDrawn !== true && !isOpen;

@@ -88,7 +88,7 @@ test('keeps a user who changes to https, and ignores a plain cookie planted late
   expect(first.choice).toMatchObject({ name: home, by: 'insert' });
   expect(first.respond()).toEqual([expect.stringMatching(/^__Host-limpet=/)]);
   const [planted = ''] = site.send(new Browser('192.0.2.9'), '/', { dead: [home] }).respond();
-  browser.take(planted, site.nowMs);
+  browser.storeCookie(planted, site.nowMs);
   const second = site.send(browser);
   expect([second.to, second.respond()]).toEqual([home, []]);
 });
@@ -125,6 +125,6 @@ test('gives each pool of a host its own cookie', () => {
   for (let affinityRequest = 0; affinityRequest < 5; affinityRequest++)
     expect([shop.visit(browser), blog.visit(browser)]).toEqual(homes);
   expect(browser.cookies(shop.nowMs)).toMatch(/^limpet-shop=[\w-]{36}; limpet-blog=[\w-]{36}$/);
-  browser.take(browser.cookies(shop.nowMs).replace(/^limpet-shop=([\w-]{36}).*/, 'limpet-blog=$1'), shop.nowMs);
+  browser.storeCookie(browser.cookies(shop.nowMs).replace(/^limpet-shop=([\w-]{36}).*/, 'limpet-blog=$1'), shop.nowMs);
   expect(blog.send(browser).choice).toMatchObject({ broken: { why: 'gone' } });
 });

@@ -93,24 +93,24 @@ describe.each([
     const site = open(ways, { versions: sharing(0) });
     const [user = new Browser(), other = new Browser()] = browsers(2);
     const home = site.visit(user);
-    expect(site.follow(user, 'v2')).toBe(true);
+    expect(site.openPinLink(user, 'v2')).toBe(true);
     const away = site.visit(user);
     expect(versionAt(away)).toBe('v2');
     // Following the link again keeps the user on the same upstream.
-    site.follow(user, 'v2');
+    site.openPinLink(user, 'v2');
     for (let affinityRequest = 0; affinityRequest < 10; affinityRequest++)
       expect(site.send(user).choice).toMatchObject({ name: away, by: 'link' });
     expect(versionAt(site.visit(other))).toBe('main');
     site.set(away ?? '', { health: 'down' });
     const next = ['c1', 'c2'].find((name) => name !== away);
     expect([site.visit(user), site.visit(user)]).toEqual([next, next]);
-    site.follow(user, null);
+    site.openPinLink(user, null);
     const back = site.visit(user);
     expect([versionAt(back), site.visit(user)]).toEqual(['main', back]);
     // With the other methods, the upstream has overwritten the cookie that held the user's old session id.
     if (ways[0] === insert) expect(back).toBe(home);
-    expect(site.follow(user, 'c1')).toBe(away !== 'c1');
-    expect(site.follow(user, next ?? '')).toBe(true);
+    expect(site.openPinLink(user, 'c1')).toBe(away !== 'c1');
+    expect(site.openPinLink(user, next ?? '')).toBe(true);
     expect(site.visit(user)).toBe(next);
   });
 
@@ -118,13 +118,13 @@ describe.each([
     const site = open(ways, { versions: sharing(0) });
     const [user = new Browser()] = browsers(1);
     site.visit(user);
-    site.follow(user, 'c1');
+    site.openPinLink(user, 'c1');
     expect(site.visit(user)).toBe('c1');
     for (const name of ['c1', 'c2']) site.set(name, { mode: 'off' });
     expect(versionAt(site.visit(user))).toBe('main');
-    expect(site.follow(user, 'c1')).toBe(false);
-    expect(site.follow(user, 'v2')).toBe(false);
-    expect(site.follow(user, 'v9')).toBe(false);
+    expect(site.openPinLink(user, 'c1')).toBe(false);
+    expect(site.openPinLink(user, 'v2')).toBe(false);
+    expect(site.openPinLink(user, 'v9')).toBe(false);
     for (const name of ['c1', 'c2']) site.set(name, { mode: 'serve' });
     expect(versionAt(site.visit(user))).toBe('main');
   });
@@ -138,10 +138,10 @@ test('versions of a pool: a new user names one, by header or cookie: he gets it,
   const [first, second] = [site.send(other), site.send(named)];
   expect([versionAt(first.to), versionAt(second.to)]).toEqual(['main', 'v2']);
   second.respond();
-  for (const cookie of named.cookies(site.nowMs).split('; ')) other.take(cookie, site.nowMs);
+  for (const cookie of named.cookies(site.nowMs).split('; ')) other.storeCookie(cookie, site.nowMs);
   expect(site.visit(other)).toBe(second.to);
   const byCookie = new Browser('192.0.2.1', { 'user-agent': 'b' });
-  byCookie.take('version=v2', site.nowMs);
+  byCookie.storeCookie('version=v2', site.nowMs);
   expect(versionAt(site.visit(byCookie))).toBe('v2');
 });
 

@@ -65,7 +65,7 @@ export class Browser {
       .map(([name, { value }]) => `${name}=${value}`)
       .join('; ');
 
-  take(setCookie: string, nowMs: number): void {
+  storeCookie(setCookie: string, nowMs: number): void {
     const [, name = '', value = ''] = /^([^=]+)=([^;]*)/.exec(setCookie) ?? [];
     const life = /; Max-Age=(-?\d+)/i.exec(setCookie)?.[1];
     this.#jar.set(name, { value, endsAt: life === undefined ? Number.POSITIVE_INFINITY : nowMs + Number(life) * 1000 });
@@ -197,7 +197,7 @@ export class Site {
       if (to === null) return [];
       const own = { setCookies: [], ...headersOf({}), ...this.#app(to, cookie, affinityRequest) };
       const added = resolver.onResponse(own, this.#moment());
-      for (const line of [...own.setCookies, ...added]) browser.take(line, this.nowMs);
+      for (const line of [...own.setCookies, ...added]) browser.storeCookie(line, this.nowMs);
       for (const piece of body) resolver.readBody(piece, this.nowMs);
       if (!this.holdsPins) this.spread();
       return added;
@@ -214,7 +214,7 @@ export class Site {
   }
 
   /** Follows a pin link to `place`, or home if that is null. Returns whether the target is available. */
-  follow(browser: Browser, place: string | null): boolean {
+  openPinLink(browser: Browser, place: string | null): boolean {
     const [pins] = this.#balancers;
     const affinityRequest = this.#visitOf(browser, '/');
     if (pins === undefined) return false;
@@ -222,7 +222,7 @@ export class Site {
       place === null
         ? [pins.link.end(affinityRequest) ?? []].flat()
         : pinByLink(pins, place, [...this.#upstreams.values()], affinityRequest, this.#moment());
-    for (const line of lines ?? []) browser.take(line, this.nowMs);
+    for (const line of lines ?? []) browser.storeCookie(line, this.nowMs);
     return lines !== null;
   }
 

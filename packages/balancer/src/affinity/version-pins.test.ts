@@ -9,7 +9,7 @@ const plan: VersionPlan = {
   cookie: 'release',
   main: 'v1',
   shares: { v1: 0, v2: 5 },
-  arms: { v1: 0, v2: 7 },
+  versionSlots: { v1: 0, v2: 7 },
 };
 const pinsOf = (changed: Partial<VersionPlan> = {}) => new VersionPins({ ...plan, ...changed }, key, [key]);
 const visitWith = (fields: Readonly<Record<string, string>> = {}) => ({
@@ -25,24 +25,27 @@ const pairOf = (setCookie: string | null): string => setCookie?.split(';')[0] ??
 
 test('keeps a user without a session on the drawn version when the shares change', () => {
   const first = pinsOf().assign(visitWith(), moment, 0.01);
-  expect(first.arm).toBe(7);
+  expect(first.versionSlot).toBe(7);
   const again = visitWith({ cookie: `theme=dark; ${pairOf(first.setCookie)}` });
-  expect(pinsOf().assign(again, moment, 0.99)).toEqual({ arm: 7, setCookie: null });
-  expect(pinsOf({ shares: { v1: 0, v2: 0 } }).assign(again, moment, 0.99).arm).toBe(7);
-  expect(pinsOf().assign(visitWith(), moment, 0.99).arm).toBe(0);
+  expect(pinsOf().assign(again, moment, 0.99)).toEqual({ versionSlot: 7, setCookie: null });
+  expect(pinsOf({ shares: { v1: 0, v2: 0 } }).assign(again, moment, 0.99).versionSlot).toBe(7);
+  expect(pinsOf().assign(visitWith(), moment, 0.99).versionSlot).toBe(0);
 });
 
 test('prefers header and cookie to the pinned version, and forgets a version that is gone', () => {
   const seen = pairOf(pinsOf().assign(visitWith(), moment, 0.01).setCookie);
-  expect(pinsOf().assign(visitWith({ cookie: seen, 'x-version': 'v1' }), moment, 0.01).arm).toBe(0);
-  expect(pinsOf().assign(visitWith({ cookie: `${seen}; release=v1` }), moment, 0.01).arm).toBe(0);
-  expect(pinsOf({ shares: { v1: 0 }, arms: { v1: 0 } }).assign(visitWith({ cookie: seen }), moment, 0.01).arm).toBe(0);
+  expect(pinsOf().assign(visitWith({ cookie: seen, 'x-version': 'v1' }), moment, 0.01).versionSlot).toBe(0);
+  expect(pinsOf().assign(visitWith({ cookie: `${seen}; release=v1` }), moment, 0.01).versionSlot).toBe(0);
+  expect(
+    pinsOf({ shares: { v1: 0 }, versionSlots: { v1: 0 } }).assign(visitWith({ cookie: seen }), moment, 0.01)
+      .versionSlot,
+  ).toBe(0);
 });
 
 test('ignores a forged version cookie', () => {
   const forged = visitWith({ cookie: `limpet-version=${'A'.repeat(36)}` });
   expect(pinsOf().assign(forged, moment, 0.99)).toMatchObject({
-    arm: 0,
+    versionSlot: 0,
     setCookie: expect.stringMatching(/^limpet-version=/),
   });
 });

@@ -8,7 +8,7 @@ const cookie = 'limpet-version';
 
 /** The version for a user without a session. */
 export interface VersionAssignment {
-  readonly arm: number;
+  readonly versionSlot: number;
   /** The request names no version, so it was drawn at random. Affinity to a node takes precedence over it. */
   readonly isDrawn?: true;
   /** Null if the user already has the cookie. */
@@ -26,19 +26,24 @@ export class VersionPins {
   /** A deploy keeps an old version for open pages. */
   readonly hasKept: boolean;
   /** The main version and the kept ones, the newest first. */
-  readonly assetArms: readonly number[];
+  readonly assetVersionSlots: readonly number[];
   readonly #kept: NonNullable<VersionPlan['kept']>;
   /** By name, including the kept versions. */
-  readonly #arms: ReadonlyMap<string, number>;
+  readonly #versionSlots: ReadonlyMap<string, number>;
 
   constructor(plan: VersionPlan, rankKey: SipKey, macKeys: readonly SipKey[]) {
     this.#plan = plan;
     this.#kept = plan.kept ?? [];
-    this.#arms = new Map([...Object.entries(plan.arms), ...this.#kept.map(({ name, arm }) => [name, arm] as const)]);
+    this.#versionSlots = new Map([
+      ...Object.entries(plan.versionSlots),
+      ...this.#kept.map(({ name, versionSlot }) => [name, versionSlot] as const),
+    ]);
     this.hasKept = this.#kept.length > 0;
-    this.isOpen = this.#arms.size > 1;
-    this.assetArms = [plan.main, ...this.#kept.map(({ name }) => name)].flatMap((name) => this.#arms.get(name) ?? []);
-    const upstreams = Array.from(this.#arms.keys(), (name) => ({ name }));
+    this.isOpen = this.#versionSlots.size > 1;
+    this.assetVersionSlots = [plan.main, ...this.#kept.map(({ name }) => name)].flatMap(
+      (name) => this.#versionSlots.get(name) ?? [],
+    );
+    const upstreams = Array.from(this.#versionSlots.keys(), (name) => ({ name }));
     const method = { kind: 'insert', cookie, lifeMs: null, isSliding: false, sameSite: 'lax' } as const;
     this.#cookie = new InsertedCookie(method, { name: defaultPool, upstreams }, rankKey, macKeys);
   }
@@ -47,35 +52,35 @@ export class VersionPins {
     return this.#plan.main;
   }
 
-  has(arm: number): boolean {
-    return this.nameOf(arm) !== null;
+  has(versionSlot: number): boolean {
+    return this.nameOf(versionSlot) !== null;
   }
 
-  nameOf(arm: number | null): string | null {
-    return [...this.#arms].find(([, one]) => one === arm)?.[0] ?? null;
+  nameOf(versionSlot: number | null): string | null {
+    return [...this.#versionSlots].find(([, one]) => one === versionSlot)?.[0] ?? null;
   }
 
-  isKept(arm: number | null): boolean {
-    return this.#kept.some((version) => version.arm === arm);
+  isKept(versionSlot: number | null): boolean {
+    return this.#kept.some((version) => version.versionSlot === versionSlot);
   }
 
   /** Null if no version has this name, or if its users are being moved to another. */
-  armOf(version: string): number | null {
-    return Object.hasOwn(this.#plan.arms, version) ? (this.#plan.arms[version] ?? null) : null;
+  versionSlotOf(version: string): number | null {
+    return Object.hasOwn(this.#plan.versionSlots, version) ? (this.#plan.versionSlots[version] ?? null) : null;
   }
 
   /** `draw`: in [0, 1). */
   assign(request: AffinityRequest, moment: ChoiceInputs, draw: number): VersionAssignment {
-    const { main, arms } = this.#plan;
+    const { main, versionSlots } = this.#plan;
     const oldest = this.#kept.at(-1);
     if (oldest !== undefined && classifyRequest(request) === 'in-page') {
-      // Each page load since the oldest kept version was replaced has set the cookie. A name is used again after a rollback, an arm is not.
+      // Each page load since the oldest kept version was replaced has set the cookie. A name is used again after a rollback, a version slot is not.
       const page = this.#cookie
         .find(request, moment.nowMs)
-        .find(({ names, address }) => this.#arms.get(names ?? '') === address);
-      return { arm: page?.address ?? oldest.arm, setCookie: null, isDrawn: true };
+        .find(({ names, address }) => this.#versionSlots.get(names ?? '') === address);
+      return { versionSlot: page?.address ?? oldest.versionSlot, setCookie: null, isDrawn: true };
     }
-    const isKnown = (name: string): boolean => Object.hasOwn(arms, name);
+    const isKnown = (name: string): boolean => Object.hasOwn(versionSlots, name);
     const pinned = this.#cookie
       .find(request, moment.nowMs)
       .flatMap(({ names }) => names ?? [])
@@ -86,10 +91,10 @@ export class VersionPins {
     const version = asked?.version ?? pinned ?? drawn?.version ?? main;
     const isDrawn = asked === null && pinned === undefined;
     // The node of a kept version must let its user go, and `KeptVersionRoute` sets the cookie of a page.
-    if (this.hasKept && (classifyRequest(request) === 'page-load' || Object.keys(arms).length === 1))
-      return { arm: arms[version] ?? 0, setCookie: null };
+    if (this.hasKept && (classifyRequest(request) === 'page-load' || Object.keys(versionSlots).length === 1))
+      return { versionSlot: versionSlots[version] ?? 0, setCookie: null };
     return {
-      arm: arms[version] ?? 0,
+      versionSlot: versionSlots[version] ?? 0,
       setCookie: this.pin(request, version, moment),
       ...(isDrawn && { isDrawn }),
       ...(isDrawn && this.#cookie.mayBeOmitted(request, moment.nowMs) && { mayReplace: true }),
@@ -98,11 +103,11 @@ export class VersionPins {
 
   /** The Set-Cookie line that pins a user to this version. Null if the user is already pinned to it, or the version is unknown. */
   pin(request: AffinityRequest, version: string, moment: ChoiceInputs): string | null {
-    return this.#cookie.renew(request, { name: version, address: this.#arms.get(version) ?? 0 }, moment);
+    return this.#cookie.renew(request, { name: version, address: this.#versionSlots.get(version) ?? 0 }, moment);
   }
 
-  pinArm(request: AffinityRequest, arm: number, moment: ChoiceInputs): string | null {
-    const name = this.nameOf(arm);
+  pinVersionSlot(request: AffinityRequest, versionSlot: number, moment: ChoiceInputs): string | null {
+    const name = this.nameOf(versionSlot);
     return name === null ? null : this.pin(request, name, moment);
   }
 }

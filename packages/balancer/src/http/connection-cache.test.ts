@@ -6,7 +6,7 @@ import { planRoutes } from '../rules/route.ts';
 
 const key = sipKey(new Uint8Array(16).fill(1));
 const idAt = (place: number) =>
-  formatSessionId({ arm: 0, placement: new Uint8Array(5).fill(place), random: new Uint8Array(16) }, key);
+  formatSessionId({ versionSlot: 0, placement: new Uint8Array(5).fill(place), random: new Uint8Array(16) }, key);
 
 test("verifies a connection's cookie once, and again when the header or the keys change", () => {
   const cache = new ConnectionCache();

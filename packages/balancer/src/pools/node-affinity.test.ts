@@ -180,7 +180,7 @@ test('spreads all requests without stickiness, except those of one long-polling 
 test('keeps a pinned user at the node when another version starts, and sets no cookie for that version', async () => {
   const [port, cluster] = await serve();
   const { head, body } = await raw(port, get('/'));
-  const versions = { header: null, cookie: null, main: 'v1', shares: { v2: 100 }, arms: { v1: 0, v2: 1 } };
+  const versions = { header: null, cookie: null, main: 'v1', shares: { v2: 100 }, versionSlots: { v1: 0, v2: 1 } };
   const { id, incarnation } = { id: 'c1' as NodeId, incarnation: 1 };
   await cluster.addWorker(id, (request, response) => {
     response.setHeader('limpet-request', request.headers['limpet-request'] ?? '');

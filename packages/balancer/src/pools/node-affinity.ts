@@ -124,7 +124,7 @@ export class NodeAffinity {
     { assignment }: ProxyRequest,
     { upstreams }: NodeSource,
   ): readonly UpstreamCandidate[] {
-    const key = assignment === null ? '' : `${assignment.arm} ${assignment.isDrawn === true}`;
+    const key = assignment === null ? '' : `${assignment.versionSlot} ${assignment.isDrawn === true}`;
     const known = this.#candidates.get(key);
     if (known !== undefined) return known;
     const candidates = nodeCandidates(routes, this.#nodes, assignment, (member) => upstreams.inFlight(member));
@@ -133,9 +133,9 @@ export class NodeAffinity {
   }
 
   /** Records and returns whether the member's version of the app uses Limpet's sessions. */
-  hasSessions({ hasSessions }: ResponseHead, { arm = 0 }: Member): boolean {
-    if (hasSessions) this.#withSessions.add(arm);
-    const isKnown = this.#withSessions.has(arm);
+  hasSessions({ hasSessions }: ResponseHead, { arm: versionSlot = 0 }: Member): boolean {
+    if (hasSessions) this.#withSessions.add(versionSlot);
+    const isKnown = this.#withSessions.has(versionSlot);
     if (!isKnown) this.#isNeeded = true;
     else this.#isNeeded ??= false;
     return isKnown;
@@ -257,7 +257,7 @@ export class NodeAffinityRequest {
   get keepsVersionCookie(): boolean {
     const { assignment } = this.#request;
     if (assignment?.mayReplace === true && this.#resolver?.beginsSession !== true) return true;
-    return assignment?.isDrawn === true && this.#member !== null && (this.#member.arm ?? 0) !== assignment.arm;
+    return assignment?.isDrawn === true && this.#member !== null && (this.#member.arm ?? 0) !== assignment.versionSlot;
   }
 
   /** Learns the id of a connection that the response opens. */

@@ -122,12 +122,13 @@ export async function probe(context: NodeContext, node: NodeId): Promise<boolean
 function drawSession(cluster: ClusterState, node: NodeId): SessionId | null {
   const view = cluster.lastRingOf(node);
   const key = cluster.settings?.macKeys[0];
-  const isHome = view === null ? null : cluster.homesAt(view, node);
-  if (isHome === null || key === undefined) return null;
-  const arm = view?.members[node]?.arm ?? 0;
+  const isPrimary = view === null ? null : cluster.primaryTestFor(view, node);
+  if (isPrimary === null || key === undefined) return null;
+  const versionSlot = view?.members[node]?.arm ?? 0;
   for (let draw = 0; draw < drawsMax; draw++) {
     const placement = secureRandom(placementBytes);
-    if (isHome(placement)) return formatSessionId({ arm, placement, random: secureRandom(idRandomBytes) }, key);
+    if (isPrimary(placement))
+      return formatSessionId({ versionSlot, placement, random: secureRandom(idRandomBytes) }, key);
   }
   return null;
 }

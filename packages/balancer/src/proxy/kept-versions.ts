@@ -5,7 +5,7 @@ import {
   placementRingOf,
   type SessionFamily,
   type SessionId,
-  servingArm,
+  servingVersionSlot,
 } from '@limpet/core';
 import type { VersionPins } from '../affinity/version-pins.ts';
 import type { ResponseHead } from '../http/response-head.ts';
@@ -25,7 +25,7 @@ export interface MoveContext extends RequestServices {
  */
 export class KeptVersionRoute {
   /** The version in which an asset is being looked up; null for the user's own. */
-  lookupArm: number | null = null;
+  lookupVersionSlot: number | null = null;
   readonly #context: MoveContext;
   readonly #request: ProxyRequest;
   readonly #versions: VersionPins;
@@ -41,14 +41,14 @@ export class KeptVersionRoute {
     this.#kind = classifyRequest(request.affinityRequest);
     const isAsset =
       this.#kind !== 'page-load' && request.body.kind === 'whole' && isAssetRequest(request.affinityRequest);
-    this.#untried = isAsset ? this.#versions.assetArms : [];
+    this.#untried = isAsset ? this.#versions.assetVersionSlots : [];
   }
 
   /** What an attempt has to wait for, or null. When half of the deadline is over, the request goes to whichever version serves. */
   prepare(): Promise<unknown> | null {
     const request = this.#request;
     const { session } = request;
-    const isOld = (): boolean => session !== null && this.#versions.isKept(this.#armOf(session));
+    const isOld = (): boolean => session !== null && this.#versions.isKept(this.#versionSlotOf(session));
     if (session !== null && this.#kind !== 'in-page' && !this.#hasAskedToMove && isOld()) {
       this.#hasAskedToMove = true;
       // Without a supervisor the user stays on the old version, page and all.
@@ -64,48 +64,49 @@ export class KeptVersionRoute {
   }
 
   /** Whether to discard the response and look the asset up in another version. */
-  isMiss(head: ResponseHead, { arm = 0 }: Member): boolean {
+  isMiss(head: ResponseHead, { arm: versionSlot = 0 }: Member): boolean {
     if (!isAssetMissing(head.status, head.fields.first('content-type'))) return false;
-    this.#untried = this.#untried.filter((one) => one !== arm && one !== this.lookupArm);
+    this.#untried = this.#untried.filter((one) => one !== versionSlot && one !== this.lookupVersionSlot);
     const [next] = this.#untried;
     if (next === undefined) return false;
-    this.lookupArm = next;
+    this.lookupVersionSlot = next;
     // The session's primary is in the user's own version.
     this.#request.session = null;
     return true;
   }
 
-  readHead(head: ResponseHead, { arm = 0 }: Member): void {
+  readHead(head: ResponseHead, { arm: versionSlot = 0 }: Member): void {
     if (!head.isFinal) return;
     // That version has seen no session, so its cookie would replace the user's.
-    if (this.lookupArm !== null) head.removeCookies();
+    if (this.lookupVersionSlot !== null) head.removeCookies();
     else if (this.#kind === 'page-load') {
       // Also on a response for shared caches: the cookie is right for everybody who gets this page.
-      const cookie = this.#versions.pinArm(this.#request.affinityRequest, arm, choiceInputsNow());
+      const cookie = this.#versions.pinVersionSlot(this.#request.affinityRequest, versionSlot, choiceInputsNow());
       if (cookie !== null) head.addCookies([cookie]);
     }
   }
 
   /** The old version serves this page after all, so the move must not happen in the middle of it. */
   #stay(session: SessionId): void {
-    const name = this.#versions.nameOf(this.#armOf(session));
+    const name = this.#versions.nameOf(this.#versionSlotOf(session));
     if (name !== null) this.#context.moveUser(familyOf(session), { kind: 'version', name });
   }
 
-  #armOf(session: SessionId): number | null {
+  #versionSlotOf(session: SessionId): number | null {
     const { view } = this.#context.cluster;
     if (view === null) return null;
     const layout = placementRingOf(view);
-    const arm = servingArm(layout, session);
-    return this.#versions.has(arm) ? arm : layout.homing.main;
+    const versionSlot = servingVersionSlot(layout, session);
+    return this.#versions.has(versionSlot) ? versionSlot : layout.rules.main;
   }
 
   #isUp(): boolean {
     const { session, assignment } = this.#request;
     const { view, settings } = this.#context.cluster;
-    const arm = this.lookupArm ?? (session === null ? (assignment?.arm ?? null) : this.#armOf(session));
+    const versionSlot =
+      this.lookupVersionSlot ?? (session === null ? (assignment?.versionSlot ?? null) : this.#versionSlotOf(session));
     // The version may end during the wait.
-    if (arm === null || settings?.versions.has(arm) !== true) return true;
-    return view?.ring.some((node) => (view.members[node]?.arm ?? 0) === arm) === true;
+    if (versionSlot === null || settings?.versions.has(versionSlot) !== true) return true;
+    return view?.ring.some((node) => (view.members[node]?.arm ?? 0) === versionSlot) === true;
   }
 }

@@ -121,7 +121,7 @@ export function recordCrash(
   const isSingledOut = suspicion === 'alone' || thrower === request.id;
   const isBystander = !isSingledOut && (thrower !== undefined || isEventStream);
   const isCertain = isSerial || (isSingledOut && !isAnswered);
-  if (!isBystander) suspects.note(route, request.session, { ended, isCertain }, performance.now());
+  if (!isBystander) suspects.recordCrash(route, request.session, { ended, isCertain }, performance.now());
   if (!isAnswered) return suspicion;
   return suspicion === 'alone' ? 'among' : 'unsure';
 }

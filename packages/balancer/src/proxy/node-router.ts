@@ -127,7 +127,7 @@ export class NodeRouter implements Router {
 
   readHead(head: ResponseHead): void {
     assert(this.#upstream !== null, 'a node stays chosen until its attempt is concluded');
-    const isLookup = this.#kept !== null && this.#kept.lookupArm !== null;
+    const isLookup = this.#kept !== null && this.#kept.lookupVersionSlot !== null;
     if (!isLookup) this.#affinityRequest?.readHead(head, this.#upstream.member);
     this.#kept?.readHead(head, this.#upstream.member);
     const setCookie = this.#affinityRequest?.keepsVersionCookie ? null : (this.#request.assignment?.setCookie ?? null);
@@ -146,7 +146,7 @@ export class NodeRouter implements Router {
 
   served(): void {
     const { suspects } = this.#context;
-    if (suspects.isEmpty) suspects.noteAnswered(routeHashOf(this.#request.head));
+    if (suspects.isEmpty) suspects.recordAnswered(routeHashOf(this.#request.head));
     else suspects.served(this.#route, this.#request.session);
   }
 
@@ -221,14 +221,17 @@ export class NodeRouter implements Router {
   }
 
   #pickWithoutSession(table: RoutingTable): Member | null {
-    const lookupArm = this.#kept?.lookupArm ?? null;
-    if (lookupArm === null) {
+    const lookupVersionSlot = this.#kept?.lookupVersionSlot ?? null;
+    if (lookupVersionSlot === null) {
       const signedIn = this.#findSignedIn(table.view);
       const known = this.#affinityRequest?.choose(table, this.#avoid, signedIn) ?? signedIn[0] ?? null;
       if (known !== null) return known;
     }
     const draws: [number, number] = [Math.random(), Math.random()];
-    const newClient = { arm: lookupArm ?? this.#request.assignment?.arm ?? null, avoid: this.#avoid };
+    const newClient = {
+      versionSlot: lookupVersionSlot ?? this.#request.assignment?.versionSlot ?? null,
+      avoid: this.#avoid,
+    };
     const route = decideRoute(table, null, this.#context.upstreams.inFlight, draws, newClient);
     return route.kind === 'none' ? null : route.member;
   }

@@ -75,7 +75,7 @@ export async function servePinLink(
 }
 
 function exists(to: PinTarget, { view, settings }: ClusterState): boolean {
-  if (to.kind === 'version') return settings?.versions.armOf(to.name) != null;
+  if (to.kind === 'version') return settings?.versions.versionSlotOf(to.name) != null;
   return to.kind === 'home' || (to.kind === 'node' && view?.members[to.name] !== undefined);
 }
 
@@ -84,7 +84,7 @@ function hasArrived(family: SessionFamily, to: PinTarget, { view, settings }: Cl
   const exception = view?.homing?.exceptions.find((one) => one.family === family);
   if (to.kind === 'home') return exception === undefined;
   if (to.kind === 'node') return exception?.node === to.name;
-  return exception?.node === null && exception.arm === settings?.versions.armOf(to.name);
+  return exception?.node === null && exception.arm === settings?.versions.versionSlotOf(to.name);
 }
 
 /** Redirects to the start page. No earlier request of the user is repeated. */

@@ -8,7 +8,7 @@ const rank = createRank(sipKey(new Uint8Array(16).fill(9)));
 const macKey = sipKey(new Uint8Array(16).fill(7));
 const newId = (seed: number) =>
   formatSessionId(
-    { arm: 0, placement: Uint8Array.of(seed, seed * 7, 3, 4, 5), random: new Uint8Array(16).fill(seed) },
+    { versionSlot: 0, placement: Uint8Array.of(seed, seed * 7, 3, 4, 5), random: new Uint8Array(16).fill(seed) },
     macKey,
   );
 
@@ -82,8 +82,10 @@ describe('route', () => {
 
   test('avoids a member that has just failed while there is another', () => {
     for (let at = 0; at < 20; at++)
-      expect(nodeOf(decideRoute(tableOf(), null, idle, [at / 20, at / 20], { arm: null, avoid: n2 }))).not.toBe(n2);
-    expect(nodeOf(decideRoute(tableOf({ ring: [n2] }), null, idle, [0, 0], { arm: null, avoid: n2 }))).toBe(n2);
+      expect(nodeOf(decideRoute(tableOf(), null, idle, [at / 20, at / 20], { versionSlot: null, avoid: n2 }))).not.toBe(
+        n2,
+      );
+    expect(nodeOf(decideRoute(tableOf({ ring: [n2] }), null, idle, [0, 0], { versionSlot: null, avoid: n2 }))).toBe(n2);
   });
 
   test('gives a suspect member its own sessions but no new users', () => {

@@ -2,9 +2,9 @@ import type { Member, NodeId, SessionId, SipKey, View } from '@limpet/core';
 import {
   acceptsNewSessions,
   cookieValuesMax,
-  homeOf,
   parseSessionId,
   placementRingOf,
+  primaryOf,
   type Rank,
   readCookie,
   sessionIdCharacters,
@@ -21,38 +21,38 @@ export type Route =
 /** Immutable, so that a balancer switches to a new view with one assignment. */
 export interface RoutingTable {
   readonly view: View;
-  /** By arm: members for requests without a session. */
+  /** By version slot: members for requests without a session. */
   readonly open: ReadonlyMap<number, readonly NodeId[]>;
   readonly rank: Rank;
 }
 
-/** A suspect member gets no new sessions, unless all members of its arm are suspect. */
+/** A suspect member gets no new sessions, unless all members of its version slot are suspect. */
 export function planRoutes(view: View, rank: Rank, isSuspect: (member: Member) => boolean = () => false): RoutingTable {
-  const homes = view.ring.filter((node) => acceptsNewSessions(view, node));
+  const primaries = view.ring.filter((node) => acceptsNewSessions(view, node));
   const open = new Map<number, readonly NodeId[]>();
-  for (const node of homes) {
-    const arm = view.members[node]?.arm ?? 0;
-    open.set(arm, [...(open.get(arm) ?? []), node]);
+  for (const node of primaries) {
+    const versionSlot = view.members[node]?.arm ?? 0;
+    open.set(versionSlot, [...(open.get(versionSlot) ?? []), node]);
   }
-  for (const [arm, nodes] of open) {
+  for (const [versionSlot, nodes] of open) {
     const sound = nodes.filter((node) => {
       const member = view.members[node];
       return member !== undefined && !isSuspect(member);
     });
-    if (sound.length > 0) open.set(arm, sound);
+    if (sound.length > 0) open.set(versionSlot, sound);
   }
   return { view, open, rank };
 }
 
-/** Members that a request without a session may go to: those of its arm, else of the main one, else any. */
-export function openTo({ open, view }: RoutingTable, arm: number | null): readonly NodeId[] {
+/** Members that a request without a session may go to: those of its version slot, else of the main one, else any. */
+export function openTo({ open, view }: RoutingTable, versionSlot: number | null): readonly NodeId[] {
   const main = view.homing?.main ?? 0;
-  return open.get(arm ?? main) ?? open.get(main) ?? [...open.values()].flat();
+  return open.get(versionSlot ?? main) ?? open.get(main) ?? [...open.values()].flat();
 }
 
 export interface SessionlessRequest {
   /** The version chosen for the user; null for the main one. */
-  readonly arm: number | null;
+  readonly versionSlot: number | null;
   /** A member that has just failed. It is chosen only if there is no other. */
   readonly avoid: NodeId | null;
 }
@@ -66,12 +66,12 @@ export function decideRoute(
   id: SessionId | null,
   inFlight: (member: Member) => number,
   draws: readonly [number, number],
-  { arm, avoid }: SessionlessRequest = { arm: null, avoid: null },
+  { versionSlot, avoid }: SessionlessRequest = { versionSlot: null, avoid: null },
 ): Route {
   const { view, rank } = table;
-  if (id !== null) return memberOf(table, homeOf(rank, view, id), 'session');
-  const all = openTo(table, arm);
-  const weights = placementRingOf(view).homing.weights;
+  if (id !== null) return memberOf(table, primaryOf(rank, view, id), 'session');
+  const all = openTo(table, versionSlot);
+  const weights = placementRingOf(view).rules.weights;
   const first = drawBy(weights, all, draws[0], avoid, null) ?? drawBy(weights, all, draws[0], null, null);
   // The second draw is among the others, so that two members are compared whenever there are two.
   const second = drawBy(weights, all, draws[1], avoid, first) ?? first;

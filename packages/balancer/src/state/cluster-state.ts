@@ -3,19 +3,19 @@ import type { Welcome } from '@limpet/config';
 import {
   assert,
   compareViews,
-  createHomeTest,
+  createFirstRankTest,
   createRank,
   type Death,
+  type FirstRankTest,
   type FromSupervisor,
   formatAddress,
-  type HomeTest,
   hasMember,
-  homesAt,
   type Member,
   type NodeId,
   noVersionRules,
   parseReplayables,
   planClientConnections,
+  primaryTestFor,
   type ReplayableRoute,
   sipKey,
   type VersionPlan,
@@ -52,7 +52,7 @@ export interface BalancerSettings
   readonly pseudonym: string;
 }
 
-const oneVersion: VersionPlan = { ...noVersionRules, main: 'v1', arms: { v1: 0 } };
+const oneVersion: VersionPlan = { ...noVersionRules, main: 'v1', versionSlots: { v1: 0 } };
 
 interface StateWaiter {
   readonly isMet: () => boolean;
@@ -65,7 +65,7 @@ export class ClusterState {
   /** Null until the welcome. */
   settings: BalancerSettings | null = null;
   #rankKey: Uint8Array | null = null;
-  #isBest: HomeTest | null = null;
+  #isBest: FirstRankTest | null = null;
   /** The routing table of the newest view. Swapped whole: a request reads it once per attempt. */
   table: RoutingTable | null = null;
   /** The last view in which each node was in the ring. */
@@ -117,9 +117,9 @@ export class ClusterState {
     return view !== null && hasMember(view, member.id, member.incarnation);
   }
 
-  /** Tells which placements have their home at the node in the view; null: none has. */
-  homesAt(view: View, node: NodeId): ((placement: Uint8Array) => boolean) | null {
-    return this.#isBest === null ? null : homesAt(this.#isBest, view, node);
+  /** Returns a test for whether the node is the primary of a placement in the view; null if it takes no new sessions. */
+  primaryTestFor(view: View, node: NodeId): ((placement: Uint8Array) => boolean) | null {
+    return this.#isBest === null ? null : primaryTestFor(this.#isBest, view, node);
   }
 
   welcome(welcome: Welcome): BalancerSettings {
@@ -144,7 +144,7 @@ export class ClusterState {
     };
     this.settings = settings;
     this.#rankKey = welcome.rankKey;
-    this.#isBest = createHomeTest(sipKey(welcome.rankKey));
+    this.#isBest = createFirstRankTest(sipKey(welcome.rankKey));
     if (this.view !== null) this.#swap(this.view);
     this.#wake();
     return settings;

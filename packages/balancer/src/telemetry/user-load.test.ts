@@ -5,7 +5,7 @@ import { UserLoads } from './traffic.ts';
 const key = sipKey(new Uint8Array(16));
 const idOf = (user: number, login = 0): SessionId =>
   formatSessionId(
-    { arm: 0, placement: Uint8Array.of(0, 0, 0, user >>> 8, user), random: new Uint8Array(16).fill(login) },
+    { versionSlot: 0, placement: Uint8Array.of(0, 0, 0, user >>> 8, user), random: new Uint8Array(16).fill(login) },
     key,
   );
 

@@ -40,7 +40,7 @@ export type MembershipEvent =
   /** The desired set of nodes, at least one. Other nodes in the ring are drained, the last first. */
   | { readonly kind: 'want'; readonly nodes: readonly NodeId[] }
   /** The desired placement rules. Weights and overrides may name nodes that are not members. */
-  | { readonly kind: 'home'; readonly homing: PlacementRules }
+  | { readonly kind: 'rules'; readonly rules: PlacementRules }
   /** A balancer has served this many requests since its last report. */
   | { readonly kind: 'traffic'; readonly requests: number }
   /** During a slow start: the utilization of the member's event loop in this view, from 0 to 1. */

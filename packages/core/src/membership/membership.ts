@@ -58,7 +58,7 @@ export class Membership {
   #firstReadyAt: number | null = null;
   #lastMove: RingChange['kind'] | null = null;
   /** Placement rules that wait to be published, and since when. */
-  #homing: { readonly desired: PlacementRules; readonly sinceMs: number } | null = null;
+  #pendingRules: { readonly desired: PlacementRules; readonly sinceMs: number } | null = null;
 
   constructor(options: MembershipOptions) {
     assert(options.wanted.length > 0, 'a cluster wants at least one node');
@@ -87,7 +87,7 @@ export class Membership {
       case 'adopted':
         return [...this.#adopt(event.dead, nowMs), ...this.#move(nowMs)];
       case 'ready':
-        return this.#takeReady(event, nowMs);
+        return this.#onReady(event, nowMs);
       case 'died':
         return this.#bury(event.death, nowMs);
       case 'left':
@@ -106,8 +106,8 @@ export class Membership {
         assert(event.nodes.length > 0, 'a cluster wants at least one node');
         this.#wanted = event.nodes;
         return this.#desired(nowMs);
-      case 'home':
-        this.#requestPlacementRules(event.homing, nowMs);
+      case 'rules':
+        this.#requestPlacementRules(event.rules, nowMs);
         return this.#move(nowMs);
       case 'traffic':
         this.#slowStart.recordRequests(event.requests, nowMs);
@@ -135,7 +135,7 @@ export class Membership {
     return [this.#publish(rest, nowMs, deaths), ...this.#replan(nowMs)];
   }
 
-  #takeReady(event: MembershipEvent & { kind: 'ready' }, nowMs: number): readonly MembershipEffect[] {
+  #onReady(event: MembershipEvent & { kind: 'ready' }, nowMs: number): readonly MembershipEffect[] {
     const { node, incarnation } = event;
     this.#givenUp.delete(node);
     // The operator drained or removed the node while it was starting.
@@ -179,7 +179,7 @@ export class Membership {
     const view = this.#view;
     if (view === null || this.#awaitsAdoption) return effects;
     this.#queueLeavers(view, nowMs);
-    for (const id of view.leaving) this.#takeBack(view, id);
+    for (const id of view.leaving) this.#rejoin(view, id);
     return effects;
   }
 
@@ -194,7 +194,7 @@ export class Membership {
   }
 
   /** A leaving member that is wanted again rejoins without a restart, unless it may have been told to exit. */
-  #takeBack(view: View, id: NodeId): void {
+  #rejoin(view: View, id: NodeId): void {
     const member = view.members[id];
     if (member === undefined || !this.#isWanted(id)) return;
     const address = formatAddress(member);
@@ -210,14 +210,18 @@ export class Membership {
       return this.#candidates.size > 0 && this.#mayStart(nowMs) ? [this.#publishFirst(view, nowMs)] : [];
     }
     this.#queueLeavers(view, nowMs);
-    if (this.#homing !== null && isSamePlacementRules(this.#homing.desired, view.homing ?? defaultPlacementRules))
-      this.#homing = null;
+    if (
+      this.#pendingRules !== null &&
+      isSamePlacementRules(this.#pendingRules.desired, view.homing ?? defaultPlacementRules)
+    )
+      this.#pendingRules = null;
     const move = decideRingChange({
       joiners: [...this.#candidates.keys()].map((node) => ({ node, returning: this.#known.has(node) })),
       leaver: view.ring.length > 1 ? this.#firstLeaver() : null,
-      rehomeSinceMs: this.#homing?.sinceMs ?? null,
+      rulesSinceMs: this.#pendingRules?.sinceMs ?? null,
       // A rollback or a pin link does not wait for the end of a slow start.
-      settled: this.#settled || (view.slowStart !== undefined && this.#homing !== null && this.#leavers.size === 0),
+      settled:
+        this.#settled || (view.slowStart !== undefined && this.#pendingRules !== null && this.#leavers.size === 0),
       leaving: view.leaving.some((id) => !this.#candidates.has(id)),
       missing: this.#wanted.some((node) => this.#known.has(node) && this.#isMissing(view, node)),
       last: this.#lastMove,
@@ -237,7 +241,11 @@ export class Membership {
   #contentOf(move: Exclude<RingChange, { kind: 'wait' }>, view: View, nowMs: number): View {
     if (move.kind === 'drain') return draining(view, move.node);
     if (move.kind === 'join') return this.#slowStart.beginJoin(view, this.#joining(view, move.node), move.node, nowMs);
-    return this.#slowStart.beginShift(view, { ...view, homing: this.#homing?.desired ?? defaultPlacementRules }, nowMs);
+    return this.#slowStart.beginShift(
+      view,
+      { ...view, homing: this.#pendingRules?.desired ?? defaultPlacementRules },
+      nowMs,
+    );
   }
 
   #stepSlowStart(nowMs: number): readonly MembershipEffect[] {
@@ -248,8 +256,11 @@ export class Membership {
   /** Rules that replace pending rules inherit their waiting time. */
   #requestPlacementRules(desired: PlacementRules, nowMs: number): void {
     const { homing = defaultPlacementRules } = this.#view ?? {};
-    const waiting = this.#homing !== null && !isSamePlacementRules(this.#homing.desired, homing) ? this.#homing : null;
-    this.#homing = { desired, sinceMs: waiting?.sinceMs ?? nowMs };
+    const waiting =
+      this.#pendingRules !== null && !isSamePlacementRules(this.#pendingRules.desired, homing)
+        ? this.#pendingRules
+        : null;
+    this.#pendingRules = { desired, sinceMs: waiting?.sinceMs ?? nowMs };
   }
 
   #firstLeaver(): { readonly node: NodeId; readonly sinceMs: number } | null {
@@ -285,7 +296,7 @@ export class Membership {
     this.#candidates.clear();
     const { copies, keyId } = this.#options;
     const number = empty?.number ?? 0;
-    const homing = this.#homing?.desired ?? empty?.homing;
+    const homing = this.#pendingRules?.desired ?? empty?.homing;
     const rules = { copies, keyId, hashVersion: 1, ...(homing !== undefined && { homing }) } as const;
     return this.#publish({ term: 0, number, ring, leaving, members, ...rules }, nowMs);
   }
@@ -367,9 +378,9 @@ export class Membership {
   }
 }
 
-const candidateOf = ({ incarnation, arm }: JoinCandidate): JoinCandidate => ({
+const candidateOf = ({ incarnation, arm: versionSlot }: JoinCandidate): JoinCandidate => ({
   incarnation,
-  ...(arm !== undefined && { arm }),
+  ...(versionSlot !== undefined && { arm: versionSlot }),
 });
 
 /** Pure functions that derive the content of the next view. The caller numbers it. */

@@ -7,7 +7,7 @@ export const rejoinWaitMs = 10_000;
 export type RingChange =
   | { readonly kind: 'join'; readonly node: NodeId }
   | { readonly kind: 'drain'; readonly node: NodeId }
-  | { readonly kind: 'rehome' }
+  | { readonly kind: 'rules' }
   | { readonly kind: 'wait' };
 
 export interface RingChangeInput {
@@ -16,7 +16,7 @@ export interface RingChangeInput {
   /** The ring member that should leave next, and since when. */
   readonly leaver: { readonly node: NodeId; readonly sinceMs: number } | null;
   /** Since when new placement rules are pending; null if none are. */
-  readonly rehomeSinceMs: number | null;
+  readonly rulesSinceMs: number | null;
   /** Every member is done with the view. */
   readonly settled: boolean;
   /** A member drained before has not ended yet. */
@@ -41,7 +41,7 @@ export function decideRingChange(input: RingChangeInput): RingChange {
   if (desired === null) return join;
   const isOverdue = nowMs - desired.sinceMs >= rejoinWaitMs;
   if (!isOverdue && (returning !== undefined || missing)) return join;
-  if (joiner !== undefined && (last === 'drain' || last === 'rehome')) return join;
+  if (joiner !== undefined && (last === 'drain' || last === 'rules')) return join;
   if (settled) return desired.move;
   // It is the drain's turn: a join now would put off the settled view that it needs. But a view that does not settle must not keep a
   // ready node out for longer than `rejoinWaitMs`.
@@ -49,11 +49,11 @@ export function decideRingChange(input: RingChangeInput): RingChange {
 }
 
 /** The pending drain or placement change, whichever is older. */
-function pendingChangeOf({ leaver, rehomeSinceMs, leaving }: RingChangeInput): PendingRingChange | null {
+function pendingChangeOf({ leaver, rulesSinceMs, leaving }: RingChangeInput): PendingRingChange | null {
   const drain: PendingRingChange | null =
     leaver === null || leaving ? null : { move: { kind: 'drain', node: leaver.node }, sinceMs: leaver.sinceMs };
-  if (rehomeSinceMs === null || (drain !== null && drain.sinceMs < rehomeSinceMs)) return drain;
-  return { move: { kind: 'rehome' }, sinceMs: rehomeSinceMs };
+  if (rulesSinceMs === null || (drain !== null && drain.sinceMs < rulesSinceMs)) return drain;
+  return { move: { kind: 'rules' }, sinceMs: rulesSinceMs };
 }
 
 interface PendingRingChange {

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { NodeId } from '../base/ids.ts';
 import { sipKey } from '../base/siphash.ts';
-import { homeOf } from '../placement/assignment.ts';
+import { primaryOf } from '../placement/assignment.ts';
 import { createRank } from '../placement/rank.ts';
 import { formatSessionId } from '../placement/session-id.ts';
 import { defaultPlacementRules, effectiveRulesOf, shiftBuckets, type View } from '../placement/view.ts';
@@ -50,9 +50,12 @@ describe('a worker that joins', () => {
     const key = sipKey(new Uint8Array(16).fill(1));
     const rank = createRank(key);
     const ids = Array.from({ length: 3_000 }, (_, at) =>
-      formatSessionId({ arm: 0, placement: Uint8Array.of(at >> 8, at, 1, 2, 3), random: new Uint8Array(16) }, key),
+      formatSessionId(
+        { versionSlot: 0, placement: Uint8Array.of(at >> 8, at, 1, 2, 3), random: new Uint8Array(16) },
+        key,
+      ),
     );
-    const primariesOf = (membership: Membership) => ids.map((id) => homeOf(rank, viewOf(membership), id));
+    const primariesOf = (membership: Membership) => ids.map((id) => primaryOf(rank, viewOf(membership), id));
     const membership = returned();
     let before = primariesOf(membership);
     expect(before.filter((node) => node === n3).length / ids.length).toBeCloseTo(1 / 33, 1);
@@ -125,7 +128,7 @@ describe('a worker that joins', () => {
 
 describe('a deploy', () => {
   const shiftTo = (from: number, to: number, below: number) =>
-    ({ kind: 'home', homing: { ...defaultPlacementRules, main: from, shift: { from, to, below } } }) as const;
+    ({ kind: 'rules', rules: { ...defaultPlacementRules, main: from, shift: { from, to, below } } }) as const;
   const belowOf = (membership: Membership) => effectiveRulesOf(viewOf(membership)).shift?.below;
 
   /** n3 and n4 run a new version, to which all users of a busy cluster are to move. */
@@ -156,7 +159,7 @@ describe('a deploy', () => {
 
   test('moves all users at once to nodes that have served before', () => {
     const membership = deployed();
-    membership.step({ kind: 'home', homing: { ...defaultPlacementRules, main: 1 } }, 0);
+    membership.step({ kind: 'rules', rules: { ...defaultPlacementRules, main: 1 } }, 0);
     reportAll(membership);
     membership.step(shiftTo(1, 0, shiftBuckets), 0);
     expect(belowOf(membership)).toBe(shiftBuckets);

@@ -60,10 +60,10 @@ export class SlowStart {
   /** `view`, in which `node` has joined, with the first share for that node if it needs a slow start. */
   beginJoin(before: View, view: View, node: NodeId, nowMs: number): View {
     const { main, shift } = view.homing ?? defaultPlacementRules;
-    const arm = armAt(view, node);
+    const versionSlot = versionSlotAt(view, node);
     // A member whose drain was cancelled is warm. The nodes of a deploy have no users until the shift.
-    const getsUsers = before.members[node] === undefined && (arm === main || arm === shift?.to);
-    const hasPeers = before.ring.some((other) => armAt(before, other) === arm);
+    const getsUsers = before.members[node] === undefined && (versionSlot === main || versionSlot === shift?.to);
+    const hasPeers = before.ring.some((other) => versionSlotAt(before, other) === versionSlot);
     if (!getsUsers || !hasPeers || !this.#isBusy(before, nowMs)) return view;
     const shares = view.slowStart ?? noSlowStart;
     return withShares(view, { ...shares, nodes: { ...shares.nodes, [node]: slowStartShare } });
@@ -107,10 +107,10 @@ export class SlowStart {
   }
 }
 
-const armAt = ({ members }: View, node: NodeId): number => members[node]?.arm ?? 0;
+const versionSlotAt = ({ members }: View, node: NodeId): number => members[node]?.arm ?? 0;
 
-const membersOf = (view: View, arm: number | undefined): readonly Member[] =>
-  view.ring.filter((node) => armAt(view, node) === arm).flatMap((node) => view.members[node] ?? []);
+const membersOf = (view: View, versionSlot: number | undefined): readonly Member[] =>
+  view.ring.filter((node) => versionSlotAt(view, node) === versionSlot).flatMap((node) => view.members[node] ?? []);
 
 /** The view with these shares, except full ones and those of nodes outside its ring. */
 export function withShares({ slowStart: _, ...view }: View, { nodes, shift }: SlowStartShares = noSlowStart): View {

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { type NodeId, nodeIdAt } from '../base/ids.ts';
 import { sipKey } from '../base/siphash.ts';
-import { assign, homeOf, homesAt } from './assignment.ts';
-import { createHomeTest, createRank } from './rank.ts';
+import { assign, primaryOf, primaryTestFor } from './assignment.ts';
+import { createFirstRankTest, createRank } from './rank.ts';
 import { formatSessionId } from './session-id.ts';
 import type { View } from './view.ts';
 import { defaultPlacementRules, shiftBuckets } from './view.ts';
@@ -11,7 +11,7 @@ const key = sipKey(new Uint8Array(16).fill(7));
 const rank = createRank(key);
 const nodes = (...places: readonly number[]) => places.map(nodeIdAt);
 const ids = Array.from({ length: 300 }, (_, n) =>
-  formatSessionId({ arm: 0, placement: Uint8Array.of(0, 0, 0, n >>> 8, n), random: new Uint8Array(16) }, key),
+  formatSessionId({ versionSlot: 0, placement: Uint8Array.of(0, 0, 0, n >>> 8, n), random: new Uint8Array(16) }, key),
 );
 
 function view(ring: readonly NodeId[], copies = 2): View {
@@ -32,27 +32,30 @@ describe('assignment', () => {
 
   test('lets a node draw only placements whose sessions live there, with one or two versions', () => {
     const plain = view(nodes(1, 2, 3, 4));
-    const arms = Object.values(plain.members).map((member) => ({ ...member, arm: member.id === 'n1' ? 0 : 1 }));
-    const members = Object.fromEntries(arms.map((member) => [member.id, member]));
+    const versionSlots = Object.values(plain.members).map((member) => ({
+      ...member,
+      arm: member.id === 'n1' ? 0 : 1,
+    }));
+    const members = Object.fromEntries(versionSlots.map((member) => [member.id, member]));
     const weights = { n2: 3 };
     // From the version of most to that of n1, which takes a quarter of its sessions.
     const homing = { ...defaultPlacementRules, main: 1, weights, shift: { from: 1, to: 0, below: shiftBuckets / 4 } };
     for (const each of [plain, { ...plain, members, homing }]) {
       for (const node of each.ring) {
-        const isHome = homesAt(createHomeTest(key), each, node);
-        const arm = each.members[node]?.arm ?? 0;
+        const isHome = primaryTestFor(createFirstRankTest(key), each, node);
+        const versionSlot = each.members[node]?.arm ?? 0;
         let found = 0;
         for (let n = 0; n < 400; n++) {
           const placement = Uint8Array.of((n * 37) & 255, n, 0, n >>> 8, n);
-          const id = formatSessionId({ arm, placement, random: new Uint8Array(16) }, key);
-          const isHere = homeOf(rank, each, id) === node;
+          const id = formatSessionId({ versionSlot, placement, random: new Uint8Array(16) }, key);
+          const isHere = primaryOf(rank, each, id) === node;
           expect(isHome?.(placement)).toBe(isHere);
           if (isHere) found++;
         }
         expect(found).toBeGreaterThan(0);
       }
     }
-    expect(homesAt(createHomeTest(key), plain, nodeIdAt(9))).toBeNull();
+    expect(primaryTestFor(createFirstRankTest(key), plain, nodeIdAt(9))).toBeNull();
   });
 
   test('makes the buddy the primary when the primary dies', () => {

@@ -3,7 +3,7 @@ import { type NodeId, nodeIdAt } from '../base/ids.ts';
 import { sipKey } from '../base/siphash.ts';
 import { isOpenIn, placementRingOf, rankIn } from './assignment.ts';
 import { createRank } from './rank.ts';
-import { armOf, formatSessionId, shiftBucketOf } from './session-id.ts';
+import { formatSessionId, shiftBucketOf, versionSlotOf } from './session-id.ts';
 import type { View } from './view.ts';
 import {
   changedFamilies,
@@ -17,23 +17,30 @@ import {
 const key = sipKey(new Uint8Array(16).fill(7));
 const rank = createRank(key);
 const nodes = (...places: readonly number[]) => places.map(nodeIdAt);
-const idsOf = (arm: number) =>
+const idsOf = (versionSlot: number) =>
   Array.from({ length: 200 }, (_, n) =>
-    formatSessionId({ arm, placement: Uint8Array.of(n * 7, n, 3, n >>> 4, n * 31), random: new Uint8Array(16) }, key),
+    formatSessionId(
+      { versionSlot, placement: Uint8Array.of(n * 7, n, 3, n >>> 4, n * 31), random: new Uint8Array(16) },
+      key,
+    ),
   );
 
-/** n1 to n3 run the arm 0, n4 and n5 the arm 1. */
-const armOfNode = { n1: 0, n2: 0, n3: 0, n4: 1, n5: 1 } as Readonly<Record<string, number>>;
+/** n1 to n3 have version slot 0, n4 and n5 version slot 1. */
+const versionSlotOfNode = { n1: 0, n2: 0, n3: 0, n4: 1, n5: 1 } as Readonly<Record<string, number>>;
 function layoutOf(homing: Partial<PlacementRules>, ring = nodes(1, 2, 3, 4, 5)) {
-  const members = Object.fromEntries(ring.map((id) => [id, { id, incarnation: 1, arm: armOfNode[id] ?? 0 }]));
+  const members = Object.fromEntries(ring.map((id) => [id, { id, incarnation: 1, arm: versionSlotOfNode[id] ?? 0 }]));
   const view: View = {
     ...{ term: 1, number: 1, ring, leaving: [], members, copies: 2, keyId: 1, hashVersion: 1 },
     homing: { ...defaultPlacementRules, ...homing },
   };
   return placementRingOf(view);
 }
-const exception = (id: ReturnType<typeof formatSessionId>, arm: number, node: NodeId | null): PlacementOverride => ({
-  ...{ family: familyOf(id), arm, node, since: 0 },
+const exception = (
+  id: ReturnType<typeof formatSessionId>,
+  versionSlot: number,
+  node: NodeId | null,
+): PlacementOverride => ({
+  ...{ family: familyOf(id), arm: versionSlot, node, since: 0 },
 });
 
 describe('placement with versions', () => {
@@ -52,7 +59,7 @@ describe('placement with versions', () => {
   test('shifts exactly the sessions with a low lot, and more as the shift goes on', () => {
     const homes = (below: number) => {
       const layout = layoutOf({ shift: { from: 0, to: 1, below } });
-      return idsOf(0).map((id) => armOfNode[rankIn(layout, rank, id, 1)[0] ?? '']);
+      return idsOf(0).map((id) => versionSlotOfNode[rankIn(layout, rank, id, 1)[0] ?? '']);
     };
     expect(homes(0)).toEqual(Array(200).fill(0));
     expect(homes(shiftBuckets / 2)).toEqual(idsOf(0).map((id) => (shiftBucketOf(id) < shiftBuckets / 2 ? 1 : 0)));
@@ -72,11 +79,11 @@ describe('placement with versions', () => {
   test('keeps a pinned user pinned after a sign-in', () => {
     const placement = Uint8Array.of(1, 2, 3, 4, 5);
     const [before, after] = [1, 2].map((byte) =>
-      formatSessionId({ arm: 3, placement, random: new Uint8Array(16).fill(byte) }, key),
+      formatSessionId({ versionSlot: 3, placement, random: new Uint8Array(16).fill(byte) }, key),
     );
     if (before === undefined || after === undefined) throw new Error('no ids');
     expect(before).not.toBe(after);
-    expect([familyOf(before), armOf(before)]).toEqual([familyOf(after), armOf(after)]);
+    expect([familyOf(before), versionSlotOf(before)]).toEqual([familyOf(after), versionSlotOf(after)]);
   });
 
   test('gives a node new sessions of its version only while some are to live there', () => {

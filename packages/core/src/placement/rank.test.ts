@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { type NodeId, nodeIdAt } from '../base/ids.ts';
 import { sipKey } from '../base/siphash.ts';
-import { createHomeTest, createPlacementRank, createRank, type Weights } from './rank.ts';
+import { createFirstRankTest, createPlacementRank, createRank, type Weights } from './rank.ts';
 import { formatSessionId } from './session-id.ts';
 
 const key = sipKey(Uint8Array.from({ length: 16 }, (_, at) => 16 - at));
@@ -46,7 +46,10 @@ describe('the ranking of members', () => {
     const weights = weigh(ids);
     const byId = createRank(key);
     for (let n = 0; n < 50; n++) {
-      const id = formatSessionId({ arm: n % 16, placement: placement(n), random: new Uint8Array(16).fill(n) }, key);
+      const id = formatSessionId(
+        { versionSlot: n % 16, placement: placement(n), random: new Uint8Array(16).fill(n) },
+        key,
+      );
       expect(byId(id, ids, weights)).toEqual(rank(placement(n), ids, weights));
     }
   });
@@ -124,7 +127,7 @@ describe('the ranking of members', () => {
   });
 
   test('agrees with the test for the best member, also for one outside the set', () => {
-    const isBest = createHomeTest(key);
+    const isBest = createFirstRankTest(key);
     for (const count of [1, 4, 30]) {
       const ids = nodes(count);
       for (const weights of [weigh(ids), weigh(ids, (id) => id.length)]) {

@@ -47,7 +47,11 @@ export type PlacementRank = (
 ) => readonly NodeId[];
 
 /** Returns a test for whether `node` ranks first. A node draws placements for a new id until one passes. `set` must not change. */
-export type HomeTest = (node: NodeId, set: readonly NodeId[], weights?: Weights) => (placement: Uint8Array) => boolean;
+export type FirstRankTest = (
+  node: NodeId,
+  set: readonly NodeId[],
+  weights?: Weights,
+) => (placement: Uint8Array) => boolean;
 
 /** A set of members as ranking reads it: everything that does not depend on the placement, in flat arrays. */
 interface RankedMembers {
@@ -212,7 +216,7 @@ export function createRank(key: SipKey): Rank {
 }
 
 /** A test stops at the first member that outranks the node: on average after about ln n of n members. */
-export function createHomeTest(key: SipKey): HomeTest {
+export function createFirstRankTest(key: SipKey): FirstRankTest {
   return (node, set, weights = evenWeights) => {
     const field = fieldOf(set, weights);
     const own = field.ids.indexOf(node);

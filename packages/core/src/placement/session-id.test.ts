@@ -2,13 +2,13 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { sipHash, sipKey } from '../base/siphash.ts';
 import {
-  armMax,
   formatSessionId,
   parseSessionId,
   placementOf,
   sessionIdCharacters,
   shortHash,
   unsigned,
+  versionSlotMax,
 } from './session-id.ts';
 
 const signing = sipKey(new Uint8Array(16).fill(1));
@@ -17,12 +17,12 @@ const foreign = sipKey(new Uint8Array(16).fill(3));
 
 const alphabet = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
 const parts = fc.record({
-  arm: fc.integer({ min: 0, max: armMax }),
+  versionSlot: fc.integer({ min: 0, max: versionSlotMax }),
   placement: fc.uint8Array({ minLength: 5, maxLength: 5 }),
   random: fc.uint8Array({ minLength: 16, maxLength: 16 }),
 });
 const example = formatSessionId(
-  { arm: 0, placement: Uint8Array.of(1, 2, 3, 4, 5), random: new Uint8Array(16).fill(9) },
+  { versionSlot: 0, placement: Uint8Array.of(1, 2, 3, 4, 5), random: new Uint8Array(16).fill(9) },
   signing,
 );
 
@@ -40,14 +40,14 @@ describe('a session id', () => {
         expect(parseSessionId(id, [signing])).toBe(id);
         expect(placementOf(id)).toEqual(input.placement);
         const bytes = new Uint8Array(Buffer.from(id, 'base64url'));
-        expect(bytes[0]).toBe(0x10 | input.arm);
+        expect(bytes[0]).toBe(0x10 | input.versionSlot);
         expect(bytes.subarray(6, 22)).toEqual(input.random);
       }),
     );
   });
 
   test('verifies with each of several keys, and with no other', () => {
-    const old = formatSessionId({ arm: 3, placement: new Uint8Array(5), random: new Uint8Array(16) }, former);
+    const old = formatSessionId({ versionSlot: 3, placement: new Uint8Array(5), random: new Uint8Array(16) }, former);
     expect(parseSessionId(old, [signing, former])).toBe(old);
     expect(parseSessionId(example, [signing, former])).toBe(example);
     expect(parseSessionId(old, [signing])).toBeNull();
@@ -75,10 +75,10 @@ describe('a session id', () => {
       bytes.writeUInt32LE(mac.high, 26);
       return bytes.toString('base64url');
     };
-    for (let arm = 0; arm <= armMax; arm++) {
-      expect(parseSessionId(signed(0x10 | arm), [signing])).toBe(signed(0x10 | arm));
+    for (let versionSlot = 0; versionSlot <= versionSlotMax; versionSlot++) {
+      expect(parseSessionId(signed(0x10 | versionSlot), [signing])).toBe(signed(0x10 | versionSlot));
       for (const version of [0, 2, 3, 5, 9, 15]) {
-        expect(parseSessionId(signed((version << 4) | arm), [signing])).toBeNull();
+        expect(parseSessionId(signed((version << 4) | versionSlot), [signing])).toBeNull();
       }
     }
   });
@@ -95,8 +95,8 @@ describe('a session id', () => {
   });
 
   test('cannot be made from parts of the wrong size', () => {
-    const good = { arm: 0, placement: new Uint8Array(5), random: new Uint8Array(16) };
-    expect(() => formatSessionId({ ...good, arm: 16 }, signing)).toThrow('arm');
+    const good = { versionSlot: 0, placement: new Uint8Array(5), random: new Uint8Array(16) };
+    expect(() => formatSessionId({ ...good, versionSlot: 16 }, signing)).toThrow('version slot');
     expect(() => formatSessionId({ ...good, placement: new Uint8Array(6) }, signing)).toThrow('placement');
     expect(() => formatSessionId({ ...good, random: new Uint8Array(15) }, signing)).toThrow('random');
   });
@@ -107,7 +107,7 @@ describe('a session id', () => {
       const random = new Uint8Array(16);
       random[0] = n;
       random[1] = n >>> 8;
-      const id = formatSessionId({ arm: 0, placement: new Uint8Array(5), random }, signing);
+      const id = formatSessionId({ versionSlot: 0, placement: new Uint8Array(5), random }, signing);
       expect(shortHash(id)).toMatch(/^[0-9a-f]{8}$/);
       names.add(shortHash(id));
     }

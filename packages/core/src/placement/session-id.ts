@@ -3,14 +3,14 @@ import { putWord, type SipKey, sipHash, sipKey, wordAt } from '../base/siphash.t
 import { assert } from '../base/unreachable.ts';
 
 /*
- * 30 bytes: 1 version (high nibble) and arm (low nibble), 5 placement, 16 random, 8 MAC of the 22 bytes before it.
+ * 30 bytes: 1 version (high nibble) and version slot (low nibble), 5 placement, 16 random, 8 MAC of the 22 bytes before it.
  * 40 base64url characters hold exactly 240 bits: no padding, no spare bits, so every id has one spelling and a string
  * comparison is an identity.
  */
 export const sessionIdCharacters = 40;
 export const placementBytes = 5;
 export const randomBytes = 16;
-export const armMax = 15;
+export const versionSlotMax = 15;
 
 /** Signs the ids that stand for those of an app's own generator. They never leave a worker, and no request is accepted with this key. */
 export const derivedIdKey: SipKey = sipKey(new Uint8Array(16));
@@ -26,15 +26,18 @@ const scratch = new Uint8Array(idBytes);
 
 /** The id made of these parts, signed. `random` must come from a cryptographic source: it is what makes an id secret. */
 export function formatSessionId(
-  parts: { readonly arm: number; readonly placement: Uint8Array; readonly random: Uint8Array },
+  parts: { readonly versionSlot: number; readonly placement: Uint8Array; readonly random: Uint8Array },
   macKey: SipKey,
 ): SessionId {
-  const { arm, placement, random } = parts;
-  assert(Number.isInteger(arm) && arm >= 0 && arm <= armMax, `an arm is 0 … ${armMax}, not ${arm}`);
+  const { versionSlot, placement, random } = parts;
+  assert(
+    Number.isInteger(versionSlot) && versionSlot >= 0 && versionSlot <= versionSlotMax,
+    `a version slot is 0 … ${versionSlotMax}, not ${versionSlot}`,
+  );
   assert(placement.length === placementBytes, `a placement has ${placementBytes} bytes, not ${placement.length}`);
   assert(random.length === randomBytes, `a session id has ${randomBytes} random bytes, not ${random.length}`);
   const bytes = new Uint8Array(idBytes);
-  bytes[0] = (version << 4) | arm;
+  bytes[0] = (version << 4) | versionSlot;
   bytes.set(placement, placementAt);
   bytes.set(random, randomAt);
   const mac = sipHash(macKey, bytes, macAt);
@@ -95,10 +98,10 @@ export function readIdBytes(id: SessionId, target: Uint8Array): void {
   decode(id, sessionIdCharacters, target);
 }
 
-/** The arm in which the session was created. */
-export function armOf(id: SessionId): number {
+/** The version slot in which the session was created. */
+export function versionSlotOf(id: SessionId): number {
   decode(id, 4, scratch);
-  return (scratch[0] ?? 0) & armMax;
+  return (scratch[0] ?? 0) & versionSlotMax;
 }
 
 /** 0 to 65,535; lower buckets are shifted first. Taken from the unhashed placement, so it is independent of the ranking. */

@@ -12,7 +12,7 @@ export interface Member {
   readonly id: NodeId;
   /** Counts the starts of this node, from 1. A restarted process is a new member. */
   readonly incarnation: number;
-  /** Which version of the app it runs, 0 to 15; 0 when absent. */
+  /** Its version slot: the number from 0 to 15 that stands for a version of the app in session ids. 0 when absent. `arm` is the stored name. */
   readonly arm?: number;
 }
 
@@ -23,7 +23,7 @@ export interface Member {
 export interface View extends ViewNumber {
   /** Members that may be primary. */
   readonly ring: readonly NodeId[];
-  /** `defaultPlacementRules` when absent. */
+  /** The placement rules, under their stored name. `defaultPlacementRules` when absent. */
   readonly homing?: PlacementRules;
   /** Absent unless new processes get their users in steps. */
   readonly slowStart?: SlowStartShares;
@@ -69,19 +69,19 @@ export const formatAddress = (member: Pick<Member, 'id' | 'incarnation'>): strin
  * See docs/design.md.
  */
 export interface PlacementRules {
-  /** The default arm for new sessions, and the fallback for sessions whose arm has no members. */
+  /** The default version slot for new sessions, and the fallback for sessions whose version slot has no members. */
   readonly main: number;
-  /** A gradual move of sessions between two arms, or null. */
+  /** A gradual move of sessions between two version slots, or null. */
   readonly shift: VersionShift | null;
   /** Each above 0. */
   readonly weights: Weights;
   /** Oldest first. */
   readonly exceptions: readonly PlacementOverride[];
-  /** For an arm whose version is gone: the arm that serves its sessions instead of `main`. Absent unless a deploy keeps an old version. */
-  readonly successors?: { readonly [arm: number]: number };
+  /** For a version slot whose version is gone: the version slot that serves its sessions instead of `main`. Absent unless a deploy keeps an old version. */
+  readonly successors?: { readonly [versionSlot: number]: number };
 }
 
-/** The arm `to` serves those sessions of `from` whose shift bucket is less than `below`: none at 0, all at `shiftBuckets`. */
+/** The version slot `to` serves those sessions of `from` whose shift bucket is less than `below`: none at 0, all at `shiftBuckets`. */
 export interface VersionShift {
   readonly from: number;
   readonly to: number;
@@ -99,11 +99,12 @@ export interface SlowStartShares {
 /** The granularity of a shift. Each session falls into one of this many buckets. */
 export const shiftBuckets = 65_536;
 
-/** Assigns one user's sessions to an arm, and optionally to a node. */
+/** Assigns one user's sessions to a version slot, and optionally to a node. */
 export interface PlacementOverride {
   readonly family: SessionFamily;
+  /** The version slot, under its stored name. */
   readonly arm: number;
-  /** The member of that arm that serves them while it is in the ring. If null, the hash decides. */
+  /** The member of that version slot that serves them while it is in the ring. If null, the hash decides. */
   readonly node: NodeId | null;
   /** Milliseconds since the epoch. */
   readonly since: number;
@@ -112,7 +113,7 @@ export interface PlacementOverride {
 /** Bounded because every view contains all overrides. */
 export const overridesMax = 10_000;
 
-/** The first 8 characters of a session id (arm and placement), which all ids of one user share. */
+/** The first 8 characters of a session id (version slot and placement), which all ids of one user share. */
 export type SessionFamily = string & { readonly brand: 'Family' };
 
 const familyCharacters = 8;
@@ -152,7 +153,7 @@ export function differsOnlyInOverrides(earlier: View, later: View): boolean {
 export function changedFamilies(a: PlacementRules, b: PlacementRules): ReadonlySet<SessionFamily> | null {
   if (a === b) return new Set();
   if (!isSamePlacementRules({ ...a, exceptions: [] }, { ...b, exceptions: [] })) return null;
-  const spell = ({ arm, node }: PlacementOverride): string => `${arm} ${node}`;
+  const spell = ({ arm: versionSlot, node }: PlacementOverride): string => `${versionSlot} ${node}`;
   const before = new Map(a.exceptions.map((exception) => [exception.family, spell(exception)]));
   const changed = new Set<SessionFamily>();
   for (const exception of b.exceptions) {

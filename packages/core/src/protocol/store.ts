@@ -134,7 +134,11 @@ function parsePlace(url: string): RepositoryAddress | string {
   const database = Number(path);
   if (database > 0 && (how.isCluster || scheme.kind === 'memcached')) return 'there is only database 0 there';
   return {
-    ...{ kind: scheme.kind, isTls: scheme.isTls, hosts, database, ...how },
+    kind: scheme.kind,
+    isTls: scheme.isTls,
+    hosts,
+    database,
+    ...how,
     username: decodePart(username),
     password: decodePart(password),
   };

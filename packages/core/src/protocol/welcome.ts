@@ -17,10 +17,10 @@ export interface WelcomeKeys {
 export interface VersionPlan extends VersionRules {
   /** The version for users to whom no rule applies. */
   readonly main: string;
-  /** The arm of each version that can be chosen. */
-  readonly arms: Readonly<Record<string, number>>;
-  /** The old versions that deploys keep for open pages, the newest first. They are not in `arms`. */
-  readonly kept?: readonly { readonly name: string; readonly arm: number }[];
+  /** The version slot of each version that can be chosen. */
+  readonly versionSlots: Readonly<Record<string, number>>;
+  /** The old versions that deploys keep for open pages, the newest first. They are not in `versionSlots`. */
+  readonly kept?: readonly { readonly name: string; readonly versionSlot: number }[];
 }
 
 /** The lowest severity that is logged. */

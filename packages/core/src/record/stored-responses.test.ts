@@ -106,7 +106,7 @@ describe('stored responses', () => {
 });
 
 const id = formatSessionId(
-  { arm: 0, placement: new Uint8Array(5), random: new Uint8Array(16) },
+  { versionSlot: 0, placement: new Uint8Array(5), random: new Uint8Array(16) },
   sipKey(new Uint8Array(16)),
 );
 const markOf = (version: number) => ({ ...noMark, version });

@@ -12,8 +12,8 @@ const alone = (ended: string) => ({ ended, isCertain: true });
 const among = (ended: string) => ({ ended, isCertain: false });
 
 /** Records the death, and returns to whom the request is refused after it. */
-function refusalAfter(suspects: CrashSuspects, ...death: Parameters<CrashSuspects['note']>): string | null {
-  suspects.note(...death);
+function refusalAfter(suspects: CrashSuspects, ...death: Parameters<CrashSuspects['recordCrash']>): string | null {
+  suspects.recordCrash(...death);
   const standing = suspects.standing(death[0], death[1], death[3]);
   return standing.kind === 'refused' ? standing.why : null;
 }
@@ -50,18 +50,18 @@ describe('crash suspicion', () => {
 
   test('refuses nothing after two deaths more than a minute apart', () => {
     const suspects = new CrashSuspects();
-    suspects.note(bug, session, alone('n1.1'), 0);
+    suspects.recordCrash(bug, session, alone('n1.1'), 0);
     expect(refusalAfter(suspects, bug, session, alone('n2.1'), suspicionMs)).toBeNull();
   });
 
   test('clears a bystander as soon as it gets a response', () => {
     const suspects = new CrashSuspects();
-    suspects.note('GET /rare', session, among('n1.1'), 0);
+    suspects.recordCrash('GET /rare', session, among('n1.1'), 0);
     expect(suspects.standing('GET /rare', session, 1).kind).toBe('watched');
     suspects.served('GET /rare', session);
     expect(suspects.standing('GET /rare', session, 1)).toEqual({ kind: 'free' });
     // It is known now as one that is answered.
-    suspects.note('GET /rare', session, among('n2.1'), 2);
+    suspects.recordCrash('GET /rare', session, among('n2.1'), 2);
     expect(suspects.standing('GET /rare', session, 3)).toEqual({ kind: 'free' });
   });
 
@@ -88,9 +88,9 @@ describe('crash suspicion', () => {
   test('refuses a session at its third crashing page, except on pages that work', () => {
     const suspects = new CrashSuspects();
     suspects.served('GET /', other);
-    for (const at of [1, 2]) suspects.note(`GET /bug/${at}`, session, alone(`n${at}.1`), at);
+    for (const at of [1, 2]) suspects.recordCrash(`GET /bug/${at}`, session, alone(`n${at}.1`), at);
     expect(suspects.standing('GET /bug/3', session, 3)).toEqual({ kind: 'watched' });
-    suspects.note('GET /bug/3', session, alone('n3.1'), 3);
+    suspects.recordCrash('GET /bug/3', session, alone('n3.1'), 3);
     expect(suspects.standing('GET /bug/4', session, 4)).toEqual({
       kind: 'refused',
       why: 'session',
@@ -111,19 +111,19 @@ describe('crash suspicion', () => {
 
   test('clears a route that crashed workers once it has responded many times', () => {
     const suspects = new CrashSuspects();
-    for (const ended of ['n1.1', 'n2.1']) suspects.note(bug, null, alone(ended), 0);
+    for (const ended of ['n1.1', 'n2.1']) suspects.recordCrash(bug, null, alone(ended), 0);
     for (let served = 1; served < servedMin; served += 1) suspects.served(bug, null);
     expect(suspects.standing(bug, null, 1).kind).toBe('watched');
     suspects.served(bug, null);
     expect(suspects.standing(bug, null, 1).kind).toBe('free');
-    suspects.note(bug, null, alone('n3.1'), 2);
+    suspects.recordCrash(bug, null, alone('n3.1'), 2);
     expect(suspects.standing(bug, null, 3).kind).toBe('watched');
   });
 
   test('refuses a route at the third death although it responds now and then', () => {
     const suspects = new CrashSuspects();
     for (const [at, ended] of ['n1.1', 'n2.1', 'n3.1'].entries()) {
-      suspects.note(bug, null, alone(ended), at);
+      suspects.recordCrash(bug, null, alone(ended), at);
       for (let served = 1; served < servedMin; served += 1) suspects.served(bug, null);
     }
     expect(suspects.standing(bug, null, 4)).toMatchObject({ kind: 'refused', why: 'route' });
@@ -131,7 +131,7 @@ describe('crash suspicion', () => {
 
   test('keeps a session refused on a route that others have cleared', () => {
     const suspects = new CrashSuspects();
-    for (const ended of ['n1.1', 'n2.1']) suspects.note(bug, session, alone(ended), 0);
+    for (const ended of ['n1.1', 'n2.1']) suspects.recordCrash(bug, session, alone(ended), 0);
     for (let served = 0; served < servedMin; served += 1) suspects.served(bug, other);
     expect(suspects.standing(bug, null, 1).kind).toBe('free');
     expect(suspects.standing(bug, session, 1)).toMatchObject({ kind: 'refused', why: 'session' });
@@ -151,7 +151,7 @@ describe('crash suspicion', () => {
         [`GET /report/${at}`, session],
       ] as const;
       for (const [route, who] of isFirst ? requests : [...requests].reverse())
-        suspects.note(route, who, among(`n1.${at}`), at);
+        suspects.recordCrash(route, who, among(`n1.${at}`), at);
     }
     for (const route of ['POST /order', 'POST /cart/5', 'POST /cart/6'])
       expect(suspects.standing(route, other, 6)).toEqual({ kind: 'free' });
@@ -171,14 +171,14 @@ describe('crash suspicion', () => {
 
   test('does not refuse the siblings of one broken page', () => {
     const suspects = new CrashSuspects();
-    for (const at of [1, 2, 3]) suspects.note('GET /product/13', null, alone(`n${at}.1`), at);
+    for (const at of [1, 2, 3]) suspects.recordCrash('GET /product/13', null, alone(`n${at}.1`), at);
     expect(suspects.standing('GET /product/13', null, 4).kind).toBe('refused');
     expect(suspects.standing('GET /product/14', null, 4)).toEqual({ kind: 'watched' });
   });
 
   test('forgets the oldest suspect when its table is full', () => {
     const suspects = new CrashSuspects();
-    for (let at = 0; at <= suspectsMax; at++) suspects.note(`GET /${at}`, null, alone('n1.1'), 0);
+    for (let at = 0; at <= suspectsMax; at++) suspects.recordCrash(`GET /${at}`, null, alone('n1.1'), 0);
     expect(suspects.standing('GET /0', null, 1).kind).toBe('free');
     expect(suspects.standing(`GET /${suspectsMax}`, null, 1).kind).toBe('watched');
   });

@@ -117,7 +117,7 @@ export class CrashSuspects {
   }
 
   /** Records a crash during this request. A likelier request of the same crash can still clear it. */
-  note(route: string, session: SessionId | null, { ended, isCertain }: CrashEvidence, nowMs: number): void {
+  recordCrash(route: string, session: SessionId | null, { ended, isCertain }: CrashEvidence, nowMs: number): void {
     const family = familyOf(route);
     const likelihood = this.isAnswered(route) ? 0 : family !== null && this.isAnswered(family) ? 1 : 2;
     if (!this.#isLikeliest(ended, likelihood)) return;
@@ -146,17 +146,17 @@ export class CrashSuspects {
   }
 
   /** Does what `served` does while no request is suspected. `hash`: that of the route. */
-  noteAnswered(hash: number): void {
+  recordAnswered(hash: number): void {
     this.#answered[this.#answers] = hash;
     this.#answers = (this.#answers + 1) % answersKept;
   }
 
   /** Records a response, which may clear the route and the session. */
   served(route: string, session: SessionId | null): void {
-    this.noteAnswered(CrashSuspects.hash(route));
+    this.recordAnswered(CrashSuspects.hash(route));
     const family = familyOf(route);
     if (family !== null) {
-      this.noteAnswered(CrashSuspects.hash(family));
+      this.recordAnswered(CrashSuspects.hash(family));
       acquit(this.#families, family);
     }
     if (this.#routes.size > 0) acquit(this.#routes, route);

@@ -7,7 +7,7 @@ import { useEffect, useState } from 'preact/hooks';
  */
 const key = 'limpet-token';
 
-export function takeTokenFromAddress(): void {
+export function consumeTokenInAddress(): void {
   const found = /^#token=([^&]+)$/.exec(location.hash)?.[1];
   if (found === undefined) return;
   keepToken(new URLSearchParams(`token=${found.replaceAll('+', '%2B')}`).get('token') ?? '');

@@ -3,14 +3,14 @@ import { type Request, type Response, Router } from 'express';
 import type { Ledger, Summary } from '../bank/ledger.ts';
 import { emptyTransferHistory } from '../bank/transfer.ts';
 import { readAccount, readPreferences, transfer } from './input.ts';
-import { type DataSource, noteMove, responseMetaOf, summaryOf } from './response-meta.ts';
+import { type DataSource, recordMove, responseMetaOf, summaryOf } from './response-meta.ts';
 import { nodeName } from './session-location.ts';
 import { defaultPreferences, endSession, sessionOf, startSession } from './state.ts';
 
 /** The JSON equivalent of the pages. Responses to signed-in users include `responseMetaOf`. */
 export function apiRoutes(ledger: Ledger): Router {
   const routes = Router();
-  routes.use(noteMove);
+  routes.use(recordMove);
 
   const send = (req: Request, res: Response, source: DataSource, data: object): void => {
     res.json({ account: sessionOf(req).account, ...responseMetaOf(req, res, source), ...data });

@@ -6,7 +6,7 @@ import { readAccount, readPreferences, transfer } from './input.ts';
 import type { Html } from './layout.ts';
 import { openPage, page } from './layout.ts';
 import { balancePage, overviewPage, preferencesPage, signInPage, transactionsPage, transferPage } from './pages.ts';
-import { noteMove, responseMetaOf, summaryOf } from './response-meta.ts';
+import { recordMove, responseMetaOf, summaryOf } from './response-meta.ts';
 import { nodeName } from './session-location.ts';
 import { defaultPreferences, endSession, type Preferences, sessionOf, startSession } from './state.ts';
 
@@ -14,7 +14,7 @@ type Render = (summary: Summary, purse: TransferHistory, preferences: Preference
 
 export function pageRoutes(ledger: Ledger): Router {
   const routes = Router();
-  routes.use(noteMove);
+  routes.use(recordMove);
 
   /** Renders a page that needs the summary. Anonymous users are redirected to the start page. */
   async function show(req: Request, res: Response, title: string, path: string, render: Render): Promise<void> {

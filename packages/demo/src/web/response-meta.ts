@@ -50,7 +50,7 @@ export function responseMetaOf(req: Request, res: Response, source: DataSource):
 }
 
 /** Records in the session when the serving node has changed, and whether the previous one died. */
-export function noteMove(req: Request, _res: Response, next: NextFunction): void {
+export function recordMove(req: Request, _res: Response, next: NextFunction): void {
   const session = sessionOf(req);
   if (nodeName !== null && session.account !== undefined) {
     const now = Date.now();

@@ -13,13 +13,13 @@ import {
 import type { Command, Invocation } from '../command-line/command.ts';
 import { usageError } from '../command-line/command.ts';
 import { runCluster } from '../command-line/run-cluster.ts';
-import { takeEndpoint } from '../drill/endpoint.ts';
+import { consumeEndpoint } from '../drill/endpoint.ts';
 import { type ClusterLog, filterByLevel, openPrettyLog, type StartFacts } from '../output/cluster-log.ts';
 import { suggestCommands } from '../output/format-banner.ts';
 import { resolveApp } from '../start/app-command.ts';
 import { ownInstallation } from '../start/installation.ts';
 import { openPlanner, type StartRequest, withoutKnown } from '../start/plan-start.ts';
-import { followLink } from '../start/release-link.ts';
+import { resolveLink } from '../start/release-link.ts';
 import { LineWriter } from '../terminal/line-writer.ts';
 
 export const start: Command = {
@@ -46,13 +46,13 @@ export const start: Command = {
   ],
   async run(call) {
     const wanted = await readWanted(call);
-    const endpoint = takeEndpoint(process.env);
+    const endpoint = consumeEndpoint(process.env);
     const planner = await openPlanner(wanted, { folder: call.folder, drillEndpoint: endpoint });
     const log = await openLog(call, wanted, ownInstallation().version);
     call.screen.progress('preparing the run directory and loading saved sessions');
     if (planner.notice !== null) log.info(planner.notice);
     // The release in which the cluster was started may be deleted by now.
-    const readAgain = () => readWanted({ ...call, folder: followLink(call.folder, wanted.app?.release) });
+    const readAgain = () => readWanted({ ...call, folder: resolveLink(call.folder, wanted.app?.release) });
     return await runCluster(wanted, readAgain, planner, log, call.screen);
   },
 };

@@ -67,7 +67,7 @@ class Top {
     while (!signal.aborted) {
       const last = this.#happenings.at(-1)?.id ?? 0;
       try {
-        await followEvents(this.#status.admin.url, last, this, signal);
+        await subscribeToEvents(this.#status.admin.url, last, this, signal);
       } catch (error) {
         await this.#findAgain(error);
       }
@@ -170,7 +170,7 @@ export interface LiveEvents {
 const silenceMs = 5_000;
 
 /** Follows the admin port's events after the id `after`. Resolves when `signal` is aborted, and rejects if the connection is lost. */
-export function followEvents(adminUrl: string, after: number, on: LiveEvents, signal: AbortSignal): Promise<void> {
+export function subscribeToEvents(adminUrl: string, after: number, on: LiveEvents, signal: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
     const fail = (error: Error): void => (signal.aborted ? resolve() : reject(error));
     const headers = { accept: 'text/event-stream', 'last-event-id': String(after) };

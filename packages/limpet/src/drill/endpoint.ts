@@ -9,7 +9,7 @@ const pattern = /^limpet-drill-[0-9a-f]{32}$/;
 export const randomEndpoint = (): string => `limpet-drill-${randomBytes(16).toString('hex')}`;
 
 /** Reads and deletes the variable, so that the app and its children cannot see it. Returns null outside a drill. */
-export function takeEndpoint(environment: NodeJS.ProcessEnv): string | null {
+export function consumeEndpoint(environment: NodeJS.ProcessEnv): string | null {
   const text = environment[endpointVariable];
   delete environment[endpointVariable];
   return text !== undefined && pattern.test(text) ? text : null;

@@ -50,13 +50,13 @@ export function adapterOver(peers: Peers | null): new (namespace: NamespaceLike)
   const adapters = new Map<string, PeerAdapter>();
   peers?.receive(topic, (received) => {
     const envelope = received as AdapterMessage;
-    if (envelope.kind === 'response') return adapters.get(envelope.response.nsp)?.take(envelope, '');
+    if (envelope.kind === 'response') return adapters.get(envelope.response.nsp)?.onEnvelope(envelope, '');
     const { message, place } = envelope;
     // The event is stored even without the namespace, because a client that reconnects here creates it.
     const offset = place && shared.replicator?.recovery.addEvent(storedEvent(message as Broadcast, place));
     if (offset === null) return;
     const adapter = adapters.get(message.nsp);
-    if (adapter !== undefined) return adapter.take(envelope, offset ?? '');
+    if (adapter !== undefined) return adapter.onEnvelope(envelope, offset ?? '');
     const response = emptyResponseTo(message);
     if (response !== null) peers.send(topic, { kind: 'response', response } satisfies AdapterMessage);
   });
@@ -130,7 +130,7 @@ class PeerAdapter extends ClusterAdapter {
     this.#replicator = shared.replicator;
   }
 
-  take(envelope: AdapterMessage, offset: string): void {
+  onEnvelope(envelope: AdapterMessage, offset: string): void {
     if (envelope.kind === 'message') this.onMessage(envelope.message, offset);
     else this.onResponse(envelope.response);
   }

@@ -46,7 +46,7 @@ export function findReleaseLink(
 }
 
 /** The path in the release that the link points to now. */
-export function followLink(path: string, release: ReleaseLink | undefined): string {
+export function resolveLink(path: string, release: ReleaseLink | undefined): string {
   if (release === undefined) return path;
   const inside = relative(release.folder, path);
   return inside.split(sep)[0] === '..' ? path : join(resolved(release.link) ?? release.folder, inside);

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import {
-  createHomeTest,
+  createFirstRankTest,
   createRank,
   type NodeId,
   nodeIdAt,
@@ -38,7 +38,7 @@ class TestWorker {
     this.engine = new LogEngine({
       ...{ node, incarnation: 1, log: this.log, rank: createRank(key), done: () => {} },
       ...{ deadlineMs: 10_000, idleMs: 3_600_000, absoluteMs: 36_000_000, keyLifeMs: 3_600_000 },
-      generateId: createSessionIdGenerator(node, createHomeTest(key), [key], () => view),
+      generateId: createSessionIdGenerator(node, createFirstRankTest(key), [key], () => view),
       parse: (text) => parseSessionId(text, [key]),
       now: () => {
         this.nowMs += this.readingMs;

@@ -1,17 +1,17 @@
 import { randomFillSync } from 'node:crypto';
 import {
-  armOf,
   assert,
+  type FirstRankTest,
   formatSessionId,
-  type HomeTest,
-  homesAt,
   type NodeId,
   placementBytes,
   placementOf,
+  primaryTestFor,
   randomBytes,
   type SessionId,
   type SipKey,
   type View,
+  versionSlotOf,
 } from '@limpet/core';
 
 /** With n nodes, n draws are expected. The limit is reached only if this node can never rank first. */
@@ -36,7 +36,7 @@ function fillAtRandom(bytes: Uint8Array<ArrayBuffer>): Uint8Array {
  */
 export function createSessionIdGenerator(
   node: NodeId,
-  isBest: HomeTest,
+  isBest: FirstRankTest,
   macKeys: readonly SipKey[],
   view: () => View | null,
   fill: (bytes: Uint8Array<ArrayBuffer>) => Uint8Array = fillAtRandom,
@@ -46,7 +46,7 @@ export function createSessionIdGenerator(
   const drawPlacement = (): Uint8Array => {
     const placement = new Uint8Array(placementBytes);
     const now = view();
-    const isPrimary = now === null ? null : homesAt(isBest, now, node);
+    const isPrimary = now === null ? null : primaryTestFor(isBest, now, node);
     for (let draws = 0; draws < drawsMax; draws++) {
       fill(placement);
       if (isPrimary === null || isPrimary(placement)) break;
@@ -56,7 +56,7 @@ export function createSessionIdGenerator(
   return (sibling) =>
     formatSessionId(
       {
-        arm: sibling === null ? (view()?.members[node]?.arm ?? 0) : armOf(sibling),
+        versionSlot: sibling === null ? (view()?.members[node]?.arm ?? 0) : versionSlotOf(sibling),
         placement: sibling === null ? drawPlacement() : placementOf(sibling),
         random: fill(new Uint8Array(randomBytes)),
       },

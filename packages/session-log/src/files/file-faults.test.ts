@@ -14,7 +14,7 @@ const firstSegment = (folder: string): string => join(folder, 'n1.1', segmentNam
 
 function readerOf(folder: string): TestLogOwner {
   const reader = new TestLogOwner(folder, 'n9.1');
-  reader.followAll();
+  reader.readAllLogs();
   return reader;
 }
 
@@ -60,7 +60,7 @@ test('keeps writing without free file descriptors, and does not take a log for e
   for (let n = 1; n <= 10; n += 1) expect(writer.set(id, { n: String(n) })).toBe(true);
   expect([reader.log.readOthers(1024 ** 2).isAtEnd, reader.log.whyUnread]).toEqual([false, 'EMFILE']);
   isOut = false;
-  reader.followAll();
+  reader.readAllLogs();
   expect(reader.get(id)).toEqual({ n: '10' });
 });
 
@@ -72,7 +72,7 @@ describe('a session log whose files are deleted', () => {
     writer.log.publish({ released: view });
     for (const n of ['1', '2']) for (const id of ids) writer.set(id, { n });
     const follower = new TestLogOwner(folder, 'n2.1', 2_000, more);
-    follower.followAll();
+    follower.readAllLogs();
     rmSync(folder, { recursive: true });
     const isWhole = (reader: TestLogOwner) => ids.every((id) => reader.get(id)?.n === '2');
     return { folder, ids, writer, follower, isWhole };
@@ -132,7 +132,7 @@ describe('a session log whose files are deleted', () => {
     const links = () => [...new Set([...open].map((file) => nodeFiles.fstatSync(file).nlink))];
     writer.log.check();
     expect(links()).toEqual([0]);
-    follower.followAll();
+    follower.readAllLogs();
     follower.log.check();
     expect(links()).toEqual([1]);
   });
@@ -143,7 +143,7 @@ describe('a session log whose files are deleted', () => {
     rmSync(firstSegment(folder));
     const reader = readerOf(folder);
     writer.log.check();
-    reader.followAll();
+    reader.readAllLogs();
     expect([isWhole(reader), reader.log.damaged]).toEqual([true, 0]);
   });
 });
@@ -199,7 +199,7 @@ test('does not revive a session whose tombstone came and went while a follower w
   writer.log.forget(rawId(id));
   fill();
   writer.compactAll();
-  follower.followAll();
+  follower.readAllLogs();
   expect([follower.log.find(id), follower.log.damaged]).toEqual([null, 0]);
 });
 

@@ -26,7 +26,7 @@ let drawn = 0;
 export function nextId(): SessionId {
   drawn += 1;
   const random = Uint8Array.from({ length: 16 }, (_, at) => Math.imul(drawn + at, 2_654_435_761) >>> ((at % 4) * 8));
-  return formatSessionId({ arm: 0, placement: random.subarray(0, 5), random }, key);
+  return formatSessionId({ versionSlot: 0, placement: random.subarray(0, 5), random }, key);
 }
 
 const nextRequest = (): RequestId => {
@@ -71,7 +71,7 @@ export class TestLogOwner {
   }
 
   /** Reads the logs of all others to their ends. */
-  followAll(): void {
+  readAllLogs(): void {
     while (!this.log.readOthers(1024 ** 2).isAtEnd);
   }
 

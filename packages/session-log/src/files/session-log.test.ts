@@ -23,7 +23,7 @@ describe('a log that another member reads', () => {
       kept: [{ ...kept, state: 'committed', response: bytes('kept') }],
       change: { set: new Map([['plain', bytes('b')]]), remove: ['Größe €'] },
     });
-    reader.followAll();
+    reader.readAllLogs();
     const [written, read] = [writer.log.load(id), reader.log.load(id)];
     expect(read).not.toBeNull();
     expect(read && wholeOf(read)).toEqual(written && wholeOf(written));
@@ -93,7 +93,7 @@ describe('a damaged log', () => {
   }
   const readBy = (folder: string, ids: readonly SessionId[]) => {
     const reader = new TestLogOwner(folder, 'n9.1');
-    reader.followAll();
+    reader.readAllLogs();
     reader.log.tidy(() => true);
     return { found: ids.filter((id) => reader.get(id) !== null).length, damaged: reader.log.damaged };
   };
@@ -125,9 +125,9 @@ describe('a damaged log', () => {
     const whole = readFileSync(file);
     truncateSync(file, whole.length - 100);
     const reader = new TestLogOwner(folder, 'n9.1');
-    reader.followAll();
+    reader.readAllLogs();
     appendFileSync(file, whole.subarray(whole.length - 100));
-    reader.followAll();
+    reader.readAllLogs();
     expect(ids.map((id) => reader.get(id))).toEqual(ids.map((_, at) => ({ n: String(at) })));
   });
 
@@ -162,7 +162,7 @@ describe('compaction', () => {
     for (const id of ids) expected.set(id, writer.get(id) ?? {});
     const late = new TestLogOwner(folder, 'n3.1');
     for (const reader of [follower, late]) {
-      reader.followAll();
+      reader.readAllLogs();
       expect(new Map(ids.map((id) => [id, reader.get(id)]))).toEqual(expected);
       expect(reader.log.damaged).toBe(0);
     }
@@ -174,7 +174,7 @@ describe('compaction', () => {
     const home = new TestLogOwner(folder, 'n2.1');
     const id = nextId();
     former.set(id, { n: '1' });
-    home.followAll();
+    home.readAllLogs();
     home.set(id, { n: '2' });
     // The former primary has not read the new primary's records.
     const other = nextId();
@@ -182,7 +182,7 @@ describe('compaction', () => {
     former.compactAll();
     const late = new TestLogOwner(folder, 'n3.1');
     for (const reader of [former, home, late]) {
-      reader.followAll();
+      reader.readAllLogs();
       expect(reader.get(id)).toEqual({ n: '2' });
     }
   });

@@ -17,7 +17,7 @@ import type { SavedSession } from './session-file.ts';
 
 const macKeys = [sipKey(randomBytes(16))];
 const idOf = (key = macKeys[0]) =>
-  formatSessionId({ arm: 0, placement: randomBytes(5), random: randomBytes(16) }, key as (typeof macKeys)[0]);
+  formatSessionId({ versionSlot: 0, placement: randomBytes(5), random: randomBytes(16) }, key as (typeof macKeys)[0]);
 const view = { term: 3, number: 9 };
 const filter = { macKeys, nowMs: 6_000, idleMs: 10_000, deadlineMs: 1_000 };
 
@@ -58,7 +58,7 @@ test('imports each session of an earlier version by its newest record', async ()
     error: null,
   });
   const reader = new TestLogOwner(folder, 'n1.1');
-  reader.followAll();
+  reader.readAllLogs();
   // A newer view wins over a higher version.
   expect([plain, moved, ended].map((id) => reader.get(id))).toEqual([{ n: '4' }, { n: '6' }, null]);
   expect(reader.log.load(plain)?.touchedAt).toBe(5_000);
@@ -71,7 +71,7 @@ test('imports the response that a file has stored under an Idempotency-Key', asy
   const kept = [{ key, print: 'p', request, state: 'committed', answer, until: 8_000 } as const];
   await importSavedSessions([written(files, 'n1.1.app.sessions', [saved(id, 1, { kept })])], folder, filter);
   const reader = new TestLogOwner(folder, 'n1.1');
-  reader.followAll();
+  reader.readAllLogs();
   expect(reader.log.load(id)?.kept.get(key)?.response).toEqual(answer);
 });
 
@@ -102,7 +102,7 @@ test('ends sessions whose limits have passed while the cluster was down, by thei
     expired: 2,
   });
   const reader = new TestLogOwner(folder, 'n1.1');
-  reader.followAll();
+  reader.readAllLogs();
   expect([idle, over, remembered].map((id) => reader.get(id) !== null)).toEqual([false, false, true]);
 });
 

@@ -1,9 +1,9 @@
 import {
   createRank,
   formatSessionId,
-  homeOf,
   type NodeId,
   nodeIdAt,
+  primaryOf,
   type SessionId,
   sipKey,
   type View,
@@ -24,8 +24,8 @@ function viewOf(number: number, ring: readonly NodeId[]): View {
 function sessionAt(...homes: readonly (readonly [View, NodeId])[]): SessionId {
   for (let drawn = 0; ; drawn += 1) {
     const placement = Uint8Array.from([drawn >> 8, drawn, 3, 4, 5]);
-    const id = formatSessionId({ arm: 0, placement, random: new Uint8Array(16) }, key);
-    if (homes.every(([view, node]) => homeOf(rank, view, id) === node)) return id;
+    const id = formatSessionId({ versionSlot: 0, placement, random: new Uint8Array(16) }, key);
+    if (homes.every(([view, node]) => primaryOf(rank, view, id) === node)) return id;
   }
 }
 

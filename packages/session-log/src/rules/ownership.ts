@@ -2,8 +2,8 @@ import {
   type Commit,
   compareViews,
   formatAddress,
-  homeOf,
   type Member,
+  primaryOf,
   type Rank,
   type SessionId,
   sameMark,
@@ -122,7 +122,7 @@ export class Ownership {
 
   /** The address of the session's primary; null when the ring is empty. */
   primaryOf(id: SessionId, view = this.#view): string | null {
-    const node = view === null ? null : homeOf(this.#rank, view, id);
+    const node = view === null ? null : primaryOf(this.#rank, view, id);
     const member = node === null ? undefined : view?.members[node];
     return member === undefined ? null : formatAddress(member);
   }

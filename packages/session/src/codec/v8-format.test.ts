@@ -20,7 +20,7 @@ test.each([7, 'ada', { cart: [1, 2] }, new ArrayBuffer(300)])(
 
 test('seals a cookie with V8 format 16 so that an older Node opens it', () => {
   const secret = randomBytes(16);
-  const id = formatSessionId({ arm: 0, placement: randomBytes(5), random: randomBytes(16) }, sipKey(secret));
+  const id = formatSessionId({ versionSlot: 0, placement: randomBytes(5), random: randomBytes(16) }, sipKey(secret));
   const contents = { id, version: 1, createdAt: 1, expiresAt: 2, touchedAt: 1, attributes: new Map() };
   const seal = new Seal([secret], 'sid');
   expect(seal.open(seal.seal(contents))).toEqual(contents);

@@ -75,7 +75,7 @@ export class MemoryEngine implements Engine {
     const [key] = this.#options.macKeys;
     assert(key !== undefined, 'an engine has a key to sign ids with');
     const placement = sibling === null ? randomBytes(placementBytes) : placementOf(sibling);
-    return formatSessionId({ arm: 0, placement, random: randomBytes(randomIdBytes) }, key);
+    return formatSessionId({ versionSlot: 0, placement, random: randomBytes(randomIdBytes) }, key);
   }
 
   parse(text: string): SessionId | null {

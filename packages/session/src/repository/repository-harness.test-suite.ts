@@ -20,7 +20,7 @@ export const lifetimes = { idleMs: 60_000, absoluteMs: 300_000, keyLifeMs: 40_00
 
 const mint = (sibling: SessionId | null): SessionId =>
   formatSessionId(
-    { arm: 0, placement: sibling === null ? randomBytes(5) : placementOf(sibling), random: randomBytes(16) },
+    { versionSlot: 0, placement: sibling === null ? randomBytes(5) : placementOf(sibling), random: randomBytes(16) },
     key,
   );
 

@@ -10,7 +10,7 @@ const secret = randomBytes(16);
 const [idleMs, absoluteMs, keyLifeMs] = [60_000, 300_000, 40_000];
 const mint = (sibling: SessionId | null): SessionId =>
   formatSessionId(
-    { arm: 0, placement: sibling === null ? randomBytes(5) : placementOf(sibling), random: randomBytes(16) },
+    { versionSlot: 0, placement: sibling === null ? randomBytes(5) : placementOf(sibling), random: randomBytes(16) },
     sipKey(secret),
   );
 
@@ -159,4 +159,4 @@ describe('a sealed cookie', () => {
 const generateIdBy =
   (key: Uint8Array) =>
   (_: SessionId | null): SessionId =>
-    formatSessionId({ arm: 0, placement: randomBytes(5), random: randomBytes(16) }, sipKey(key));
+    formatSessionId({ versionSlot: 0, placement: randomBytes(5), random: randomBytes(16) }, sipKey(key));

@@ -16,10 +16,10 @@ import {
   type KeptFacts,
   keepMain,
   keptOf,
-  releaseArm,
+  releaseVersionSlot,
   settlePins,
 } from '../settings/kept-versions.ts';
-import { decideRollout, nextArm } from '../settings/rollout.ts';
+import { decideRollout, nextVersionSlot } from '../settings/rollout.ts';
 import type { ClusterContext } from './context.ts';
 import { assertApp, clusterNodesMax, setNodes } from './operations.ts';
 import { isPlacementPublished, publishPlacement } from './placement.ts';
@@ -79,11 +79,11 @@ function startVersion(cluster: ClusterContext, fresh: NewVersion, share: number)
   if (cluster.lastRecall?.version === name) cluster.lastRecall = null;
   // A stopping node keeps its name until it has ended.
   const nodes = freeNodes([...taken, ...cluster.workers.slots.map(({ id }) => id)], count);
-  const arm = nextArm(versions, lastArm, versionsMax);
+  const versionSlot = nextVersionSlot(versions, lastArm, versionsMax);
   const { program, errorsMax } = fresh;
   const version = {
     name,
-    arm,
+    arm: versionSlot,
     program,
     nodes,
     share,
@@ -91,7 +91,10 @@ function startVersion(cluster: ClusterContext, fresh: NewVersion, share: number)
     ...(program.release && { folder: program.release.folder }),
   };
   const [main, ...others] = versions;
-  setNodes(cluster, { versions: [main, ...others.map((one) => releaseArm(one, arm)), version], lastArm: arm });
+  setNodes(cluster, {
+    versions: [main, ...others.map((one) => releaseVersionSlot(one, versionSlot)), version],
+    lastArm: versionSlot,
+  });
   publishPlacement(cluster);
   return version;
 }
@@ -187,9 +190,9 @@ function endKept(cluster: ClusterContext, version: AppVersion, why: string): voi
   report(cluster, `${version.name} ends, because ${why}: its users go to ${desired.main.name}`);
 }
 
-function stopKept(cluster: ClusterContext, versions: DesiredState['versions'], endedArm: number): void {
+function stopKept(cluster: ClusterContext, versions: DesiredState['versions'], endedVersionSlot: number): void {
   cluster.desired.change({ versions });
-  cluster.overrides = settlePins(cluster.overrides, versions, endedArm);
+  cluster.overrides = settlePins(cluster.overrides, versions, endedVersionSlot);
   // The placement comes first, or each drain would move sessions to the version's next node.
   publishVersions(cluster);
   setNodes(cluster, { versions });

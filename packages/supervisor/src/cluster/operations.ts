@@ -5,7 +5,7 @@ import { stopProcesses } from '../processes/running-child.ts';
 import type { NodeSlot, WorkerProcess } from '../processes/slot.ts';
 import { retireLogs } from '../session-log/log-folder.ts';
 import { type DesiredState, freeNodes, nodesOf } from '../settings/desired-state.ts';
-import { followLink } from '../settings/releases.ts';
+import { resolveLink } from '../settings/releases.ts';
 import { type ClusterContext, isEnding } from './context.ts';
 import { dismissWorker, reportOperation, stepMembership } from './view-change.ts';
 
@@ -89,7 +89,7 @@ export function restartNodes(cluster: ClusterContext, name: string | null): void
   const chosen = name === null ? workers.slots.filter(({ id }) => desired.wants(id)) : [workers.slotOf(name)];
   const { main } = desired;
   // Only a restart of all nodes follows the link, so that the nodes of a version run the same code.
-  const folder = name === null && options.app !== null ? followLink(options.app, main) : main.folder;
+  const folder = name === null && options.app !== null ? resolveLink(options.app, main) : main.folder;
   // A node that is in the queue already keeps its place.
   const queue = new Map(desired.now.restarts.map((restart) => [restart.node, restart]));
   if (folder !== undefined && folder !== main.folder) {
@@ -167,7 +167,7 @@ async function restartOnlyNode(cluster: ClusterContext, worker: WorkerProcess): 
   history.forget();
   views.begin(term, null);
   stepMembership(cluster, { kind: 'want', nodes: [worker.slot.id] });
-  if (homing !== undefined) stepMembership(cluster, { kind: 'home', homing });
+  if (homing !== undefined) stepMembership(cluster, { kind: 'rules', rules: homing });
   worker.leaving = true;
   await stopProcesses(cluster.environment, [worker.running], drainMs, { spreadMs: drainMs, flushes: true });
   // The next process opens the logs after its welcome, which cannot have been sent yet.

@@ -28,7 +28,7 @@ export const isPlacementPublished = (cluster: ClusterContext): boolean =>
 
 /** Passes changed placement rules to the membership machine. */
 export function publishPlacement(cluster: ClusterContext): void {
-  if (!isPlacementPublished(cluster)) stepMembership(cluster, { kind: 'home', homing: desiredRules(cluster) });
+  if (!isPlacementPublished(cluster)) stepMembership(cluster, { kind: 'rules', rules: desiredRules(cluster) });
 }
 
 /** A node with weight 2 gets twice as many users as one with 1. */

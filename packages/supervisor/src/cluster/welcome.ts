@@ -33,7 +33,7 @@ export function welcomeBalancers(cluster: ClusterContext): void {
 /** How balancers assign new users to versions. The version that a rollout leaves gets none. */
 function planVersions({ options, desired }: ClusterContext): VersionPlan {
   const { versions, rollout } = desired.now;
-  const kept = keptOf(versions).map(({ name, arm }) => ({ name, arm }));
+  const kept = keptOf(versions).map(({ name, arm: versionSlot }) => ({ name, versionSlot }));
   // Page loads leave a kept version for the main one, also while that is being replaced.
   const isLeft = (name: string): boolean => name === rollout?.from && (kept.length === 0 || name !== desired.main.name);
   const open = versions.filter((version) => version.kept === undefined && !isLeft(version.name));
@@ -42,7 +42,7 @@ function planVersions({ options, desired }: ClusterContext): VersionPlan {
     header: options.versionHeader,
     cookie: options.versionCookie,
     shares: Object.fromEntries(open.map(({ name, share }) => [name, share])),
-    arms: Object.fromEntries(open.map(({ name, arm }) => [name, arm])),
+    versionSlots: Object.fromEntries(open.map(({ name, arm }) => [name, arm])),
     ...(kept.length > 0 && { kept }),
   };
 }

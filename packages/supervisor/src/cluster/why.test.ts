@@ -44,24 +44,27 @@ test('ranks the nodes of other versions last, and names the reason', () => {
     { name: 'v1', arm: 0, nodes: nodes.slice(0, 2) },
     { name: 'v2', arm: 5, nodes: nodes.slice(2) },
   ];
-  const withHoming = (homing: Partial<typeof defaultPlacementRules>): View => {
+  const withRules = (homing: Partial<typeof defaultPlacementRules>): View => {
     const view = viewOf([1, 2, 3]);
-    const arms = { n1: 0, n2: 0, n3: 5 };
-    const members = Object.entries(arms).map(([node, arm]) => [node, { ...view.members[node], arm }]);
+    const versionSlots = { n1: 0, n2: 0, n3: 5 };
+    const members = Object.entries(versionSlots).map(([node, versionSlot]) => [
+      node,
+      { ...view.members[node], arm: versionSlot },
+    ]);
     return { ...view, members: Object.fromEntries(members), homing: { ...defaultPlacementRules, ...homing } };
   };
   const rolesOf = ({ ranks }: ReturnType<typeof ask>) => ranks.map(({ node, role }) => `${node} ${role}`);
 
-  const plain = ask(id, withHoming({}), versions);
+  const plain = ask(id, withRules({}), versions);
   expect(plain.reason).toEqual({ kind: 'version', name: 'v1' });
   expect(plain.ranks.slice(0, 2).map(({ role }) => role)).toEqual(['primary', 'buddy']);
   expect(rolesOf(plain).slice(2).sort()).toEqual(['n3 spare', 'n4 absent']);
 
-  const moved = ask(id, withHoming({ shift: { from: 0, to: 5, below: shiftBuckets } }), versions);
+  const moved = ask(id, withRules({ shift: { from: 0, to: 5, below: shiftBuckets } }), versions);
   expect(moved).toMatchObject({ primary: 'n3', reason: { kind: 'rollout', from: 'v1', to: 'v2' } });
 
   const exception = { family: familyOf(id as SessionId), arm: 5, node: nodeIdAt(3), since: 9 };
-  const put = ask(id, withHoming({ exceptions: [exception] }), versions);
+  const put = ask(id, withRules({ exceptions: [exception] }), versions);
   expect(put).toMatchObject({ primary: 'n3', reason: { kind: 'put', place: 'n3', since: 9 } });
 });
 

@@ -1,6 +1,5 @@
 import { randomBytes } from 'node:crypto';
 import {
-  armOf,
   assign,
   createRank,
   familyOf,
@@ -18,6 +17,7 @@ import {
   unsigned,
   type View,
   type ViewNumber,
+  versionSlotOf,
 } from '@limpet/core';
 import { badCommand } from '../base/events.ts';
 import type { AppVersion } from '../settings/desired-state.ts';
@@ -112,9 +112,10 @@ export function queryWhy(parts: WhyParts, body: unknown): Omit<WhyResult, 'held'
 /** As if every node were there, and a buddy of every session. */
 function withAll(view: View, { nodes, versions }: WhyParts): View {
   const ring = [...new Set([...view.ring, ...nodes])];
-  const armOfNode = (node: NodeId): number => versions.find((version) => version.nodes.includes(node))?.arm ?? 0;
+  const versionSlotOfNode = (node: NodeId): number =>
+    versions.find((version) => version.nodes.includes(node))?.arm ?? 0;
   const absent = ring.filter((node) => view.members[node] === undefined);
-  const members = Object.fromEntries(absent.map((id) => [id, { id, incarnation: 0, arm: armOfNode(id) }]));
+  const members = Object.fromEntries(absent.map((id) => [id, { id, incarnation: 0, arm: versionSlotOfNode(id) }]));
   return { ...view, ring, copies: ring.length, members: { ...view.members, ...members } };
 }
 
@@ -125,12 +126,12 @@ function reasonOf(id: SessionId, { homing }: View, versions: WhyParts['versions'
   if (exception !== undefined) {
     return { kind: 'put', place: exception.node ?? nameOf(exception.arm), since: exception.since };
   }
-  const arm = armOf(id);
+  const versionSlot = versionSlotOf(id);
   const shift = homing?.shift ?? null;
-  if (shift?.from === arm && shiftBucketOf(id) < shift.below) {
-    return { kind: 'rollout', from: nameOf(arm), to: nameOf(shift.to) };
+  if (shift?.from === versionSlot && shiftBucketOf(id) < shift.below) {
+    return { kind: 'rollout', from: nameOf(versionSlot), to: nameOf(shift.to) };
   }
-  return versions.length > 1 ? { kind: 'version', name: nameOf(arm) } : null;
+  return versions.length > 1 ? { kind: 'version', name: nameOf(versionSlot) } : null;
 }
 
 export function signingKeyOf({ macKeys: [signing] }: Keys): ReturnType<typeof sipKey> {
@@ -140,7 +141,7 @@ export function signingKeyOf({ macKeys: [signing] }: Keys): ReturnType<typeof si
 
 /** The placement of the id or cookie in `text`, or of a new id. `writeSet`: the primary and its buddies, in the order in which they take over. */
 export function placeSession(keys: Keys, view: View | null, cookieName: string, text: string | undefined) {
-  const fresh = { arm: 0, placement: randomBytes(placementBytes), random: randomBytes(randomByteCount) };
+  const fresh = { versionSlot: 0, placement: randomBytes(placementBytes), random: randomBytes(randomByteCount) };
   const id =
     text === undefined
       ? formatSessionId(fresh, signingKeyOf(keys))

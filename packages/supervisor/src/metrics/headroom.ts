@@ -60,12 +60,14 @@ export function estimatePairs(
   nodes: readonly { readonly id: string; readonly sessions: { readonly primary: number } }[],
 ): readonly Pair[] {
   if (view === null || view.copies < 2) return [];
-  const armOf = (node: string): number => view.members[node]?.arm ?? 0;
+  const versionSlotOf = (node: string): number => view.members[node]?.arm ?? 0;
   const weightOf = (node: NodeId): number => view.homing?.weights[node] ?? 1;
   return nodes.flatMap(({ id: primary, sessions }) => {
     if (sessions.primary === 0) return [];
     const others = view.ring.filter((node) => node !== primary);
-    const groups = [armOf(primary), view.homing?.main ?? 0].map((arm) => others.filter((node) => armOf(node) === arm));
+    const groups = [versionSlotOf(primary), view.homing?.main ?? 0].map((versionSlot) =>
+      others.filter((node) => versionSlotOf(node) === versionSlot),
+    );
     const buddies = groups.find(({ length }) => length > 0) ?? others;
     let weightLeft = buddies.reduce((sum, node) => sum + weightOf(node), 0);
     let left = sessions.primary;

@@ -78,9 +78,10 @@ export class Workers {
     return worker?.incarnation === incarnation ? worker : null;
   }
 
-  /** The slot of the node, a new one if there is none. Nothing is started yet. `arm`: of the version that an adopted node runs. */
-  add(node: NodeId, arm?: number): NodeSlot {
-    const slot = this.findSlot(node) ?? new NodeSlot(node, versionAt(this.#desired.now, node, arm), this.#environment);
+  /** The slot of the node, a new one if there is none. Nothing is started yet. `versionSlot`: of the version that an adopted node runs. */
+  add(node: NodeId, versionSlot?: number): NodeSlot {
+    const slot =
+      this.findSlot(node) ?? new NodeSlot(node, versionAt(this.#desired.now, node, versionSlot), this.#environment);
     if (!this.slots.includes(slot)) this.slots.push(slot);
     return slot;
   }

@@ -2,8 +2,8 @@ import {
   createRank,
   familyOf,
   formatSessionId,
-  homeOf,
   nodeIdAt,
+  primaryOf,
   type SessionId,
   sipKey,
   type View,
@@ -27,11 +27,11 @@ const view: View = {
 const rank = createRank(sipKey(keys.rankKey));
 const ids: readonly SessionId[] = Array.from({ length: 60 }, (_, at) =>
   formatSessionId(
-    { arm: 0, placement: Uint8Array.of(at, 1, 2, 3, 4), random: new Uint8Array(16) },
+    { versionSlot: 0, placement: Uint8Array.of(at, 1, 2, 3, 4), random: new Uint8Array(16) },
     sipKey(keys.macKeys[0] ?? new Uint8Array(16)),
   ),
 );
-const usersOf = (node: string) => ids.filter((id) => homeOf(rank, view, id) === node).map(familyOf);
+const usersOf = (node: string) => ids.filter((id) => primaryOf(rank, view, id) === node).map(familyOf);
 
 /** n1 has the given load, and the others 0.1. Each sample is one second. */
 function make(mayMove = true, leaving = '') {

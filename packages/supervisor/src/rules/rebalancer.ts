@@ -1,7 +1,7 @@
 import {
   createRank,
-  homeOfFamily,
   type NodeId,
+  primaryOfFamily,
   type SessionFamily,
   sipKey,
   type UserLoad,
@@ -137,7 +137,7 @@ export class Rebalancer {
     for (const [family, at] of this.#movedAt) if (nowMs - at >= againMs) this.#movedAt.delete(family);
     const loads = new Map<SessionFamily, number>();
     for (const { family, load } of [...this.#users.values()].flat()) {
-      if (!this.#movedAt.has(family) && homeOfFamily(this.#rank, view, family) === node) {
+      if (!this.#movedAt.has(family) && primaryOfFamily(this.#rank, view, family) === node) {
         loads.set(family, (loads.get(family) ?? 0) + load);
       }
     }

@@ -18,7 +18,7 @@ import { loadSessions } from './load.ts';
 import { ownerFileIn } from './log-folder.ts';
 
 const key = randomBytes(16);
-const id = formatSessionId({ arm: 0, placement: randomBytes(5), random: randomBytes(16) }, sipKey(key));
+const id = formatSessionId({ versionSlot: 0, placement: randomBytes(5), random: randomBytes(16) }, sipKey(key));
 let root: string;
 let events: ClusterEvent[];
 const at = (...names: readonly string[]): string => join(root, 'machine', ...names);

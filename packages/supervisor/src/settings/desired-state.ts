@@ -7,7 +7,7 @@ import { readJson, saveJson } from '../base/files.ts';
 export interface AppVersion {
   /** For example `v2`. Its processes get it in `LIMPET_APP_VERSION`. */
   readonly name: string;
-  /** The version's number in session ids, 0 to 15. */
+  /** Its version slot: its number in session ids, 0 to 15. `arm` is the stored name. */
   readonly arm: number;
   /** Null: the app from the configuration. */
   readonly program: AppProgram | null;
@@ -25,7 +25,7 @@ export interface AppVersion {
 export interface KeptState {
   /** Milliseconds since the epoch. */
   readonly untilMs: number;
-  /** The arms of earlier versions, whose sessions it served as the main version and still does. */
+  /** The version slots of earlier versions, whose sessions it served as the main version and still does. */
   readonly arms: readonly number[];
 }
 
@@ -50,17 +50,26 @@ export const versionsMax = 16;
 
 /** Validates parsed JSON; null if it is invalid. */
 export function readVersion(value: unknown): AppVersion | null {
-  const { name, arm, program, nodes, share, errorsMax, folder, kept } = Object(value) as {
+  const {
+    name,
+    arm: versionSlot,
+    program,
+    nodes,
+    share,
+    errorsMax,
+    folder,
+    kept,
+  } = Object(value) as {
     readonly [key in keyof AppVersion]?: unknown;
   };
   if (typeof name !== 'string' || !isVersionName(name) || !Array.isArray(nodes) || typeof share !== 'number')
     return null;
-  if (!Number.isInteger(arm) || Number(arm) < 0 || Number(arm) >= versionsMax) return null;
+  if (!Number.isInteger(versionSlot) || Number(versionSlot) < 0 || Number(versionSlot) >= versionsMax) return null;
   const ids = nodes.flatMap((node) => (typeof node === 'string' ? (parseNodeId(node) ?? []) : []));
   const bound = typeof errorsMax === 'number' ? errorsMax : null;
   return {
     name,
-    arm: Number(arm),
+    arm: Number(versionSlot),
     program: readProgram(program),
     nodes: ids,
     share,
@@ -71,8 +80,10 @@ export function readVersion(value: unknown): AppVersion | null {
 }
 
 function readKept(value: unknown): Pick<AppVersion, 'kept'> {
-  const { untilMs, arms } = Object(value) as { readonly [key in keyof KeptState]?: unknown };
-  return typeof untilMs === 'number' && Array.isArray(arms) ? { kept: { untilMs, arms: arms.map(Number) } } : {};
+  const { untilMs, arms: versionSlots } = Object(value) as { readonly [key in keyof KeptState]?: unknown };
+  return typeof untilMs === 'number' && Array.isArray(versionSlots)
+    ? { kept: { untilMs, arms: versionSlots.map(Number) } }
+    : {};
 }
 
 /** Validates parsed JSON; null if it is invalid. */
@@ -122,7 +133,7 @@ export interface DesiredState {
   readonly drained: readonly NodeId[];
   /** The queue of a rolling restart. An entry stays until a new incarnation of its node is in the ring. */
   readonly restarts: readonly RestartRequest[];
-  /** The last arm assigned. Arms rotate, so that session ids of a removed version are not mistaken for those of a new one. */
+  /** The last version slot assigned. Version slots rotate, so that session ids of a removed version are not mistaken for those of a new one. */
   readonly lastArm: number;
   /** A deploy or a rollback has chosen the main version, rather than the start. */
   readonly isDeployed?: true;
@@ -152,9 +163,16 @@ export interface Rollout {
 
 /** One version on `nodes` nodes. `before`: of the last cluster here, whose sessions may come back. */
 export function initialDesiredState(nodes: number, before: DesiredState | null): DesiredState {
-  const arm = before?.versions[0].arm ?? 0;
-  const main = { name: 'v1', arm, program: null, nodes: freeNodes([], nodes), share: 0, errorsMax: null };
-  return { versions: [main], rollout: null, weights: {}, drained: [], restarts: [], lastArm: before?.lastArm ?? arm };
+  const versionSlot = before?.versions[0].arm ?? 0;
+  const main = { name: 'v1', arm: versionSlot, program: null, nodes: freeNodes([], nodes), share: 0, errorsMax: null };
+  return {
+    versions: [main],
+    rollout: null,
+    weights: {},
+    drained: [],
+    restarts: [],
+    lastArm: before?.lastArm ?? versionSlot,
+  };
 }
 
 /** The file's content, null when there is none that can be read. */
@@ -216,9 +234,13 @@ function rolloutOf(value: unknown, versions: readonly AppVersion[]): Rollout | n
 export const nodesOf = ({ versions }: Pick<DesiredState, 'versions'>): readonly NodeId[] =>
   versions.flatMap(({ nodes }) => nodes);
 
-/** The version that the node runs. For a node that is being removed: the one with this arm, else the main one. */
-export const versionAt = ({ versions }: Pick<DesiredState, 'versions'>, node: NodeId, arm?: number): AppVersion =>
-  versions.find(({ nodes }) => nodes.includes(node)) ?? versions.find((one) => one.arm === arm) ?? versions[0];
+/** The version that the node runs. For a node that is being removed: the one with this version slot, else the main one. */
+export const versionAt = (
+  { versions }: Pick<DesiredState, 'versions'>,
+  node: NodeId,
+  versionSlot?: number,
+): AppVersion =>
+  versions.find(({ nodes }) => nodes.includes(node)) ?? versions.find((one) => one.arm === versionSlot) ?? versions[0];
 
 /** The desired state, written to disk at every change. */
 export class DesiredStateFile {

@@ -1,11 +1,11 @@
 import { nodeIdAt, type PlacementOverride, type SessionFamily } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
 import type { AppVersion } from './desired-state.ts';
-import { decideKept, type KeptFacts, keepMain, releaseArm, settlePins, successorsOf } from './kept-versions.ts';
+import { decideKept, type KeptFacts, keepMain, releaseVersionSlot, settlePins, successorsOf } from './kept-versions.ts';
 
-const version = (arm: number, nodes = [nodeIdAt(arm)]): AppVersion => ({
-  name: `v${arm}`,
-  arm,
+const version = (versionSlot: number, nodes = [nodeIdAt(versionSlot)]): AppVersion => ({
+  name: `v${versionSlot}`,
+  arm: versionSlot,
   program: null,
   nodes,
   share: 0,
@@ -13,18 +13,28 @@ const version = (arm: number, nodes = [nodeIdAt(arm)]): AppVersion => ({
 });
 const [v1, v2, v3] = [version(1), version(2), version(3)];
 const afterOne = keepMain([v1, v2], v2, 1_000);
-const [main, second = v2, first = v1] = keepMain([afterOne[0], releaseArm(afterOne[1] ?? v1, 3), v3], v3, 2_000);
+const [main, second = v2, first = v1] = keepMain(
+  [afterOne[0], releaseVersionSlot(afterOne[1] ?? v1, 3), v3],
+  v3,
+  2_000,
+);
 
-/** Pins a user whose session ids have the arm `own`. */
-const pin = (own: number, arm: number): PlacementOverride => {
+/** Pins a user whose session ids have the version slot `own`. */
+const pin = (own: number, versionSlot: number): PlacementOverride => {
   const family = Buffer.from([0x10 | own, 0, 0, 0, 0, 0]).toString('base64url') as SessionFamily;
-  return { family, arm, node: null, since: 0 };
+  return { family, arm: versionSlot, node: null, since: 0 };
 };
 
 describe('kept versions', () => {
   test('keep the sessions of versions that were gone before them, until they end', () => {
     const successors = successorsOf([main, second, first]);
-    expect([0, 1, 2, 3, 15].map((arm) => successors[arm])).toEqual([1, undefined, undefined, undefined, 1]);
+    expect([0, 1, 2, 3, 15].map((versionSlot) => successors[versionSlot])).toEqual([
+      1,
+      undefined,
+      undefined,
+      undefined,
+      1,
+    ]);
     expect(successorsOf([main, second, { ...first, nodes: [] }])).toEqual({ 1: 3 });
   });
 

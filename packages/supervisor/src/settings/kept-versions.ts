@@ -1,4 +1,4 @@
-import { armOf, type NodeId, overridesMax, type PlacementOverride, type SessionId } from '@limpet/core';
+import { type NodeId, overridesMax, type PlacementOverride, type SessionId, versionSlotOf } from '@limpet/core';
 import { type AppVersion, type DesiredState, type Rollout, versionsMax } from './desired-state.ts';
 
 /*
@@ -18,10 +18,10 @@ export const keptOf = (versions: Versions): readonly AppVersion[] =>
 /** For `PlacementRules.successors`. */
 export function successorsOf(versions: Versions): Readonly<Record<number, number>> {
   const successors: Record<number, number> = {};
-  for (const { arm, kept, nodes } of versions) {
+  for (const { arm: versionSlot, kept, nodes } of versions) {
     if (kept === undefined) continue;
-    if (nodes.length === 0) successors[arm] = versions[0].arm;
-    else for (const gone of kept.arms) successors[gone] = arm;
+    if (nodes.length === 0) successors[versionSlot] = versions[0].arm;
+    else for (const gone of kept.arms) successors[gone] = versionSlot;
   }
   return successors;
 }
@@ -33,33 +33,41 @@ export function keepMain(versions: Versions, to: AppVersion, untilMs: number): V
     ...versions.map(({ arm }) => arm),
     ...keptOf(versions).flatMap(({ kept }) => kept?.arms ?? []),
   ]);
-  const arms = Array.from({ length: versionsMax }, (_, arm) => arm).filter((arm) => !taken.has(arm));
-  return [{ ...to, share: 0 }, { ...main, kept: { untilMs, arms } }, ...others.filter(({ name }) => name !== to.name)];
+  const versionSlots = Array.from({ length: versionsMax }, (_, versionSlot) => versionSlot).filter(
+    (versionSlot) => !taken.has(versionSlot),
+  );
+  return [
+    { ...to, share: 0 },
+    { ...main, kept: { untilMs, arms: versionSlots } },
+    ...others.filter(({ name }) => name !== to.name),
+  ];
 }
 
-/** A new version gets this arm, so its sessions must not go to a kept one. */
-export const releaseArm = (version: AppVersion, arm: number): AppVersion =>
+/** A new version gets this version slot, so its sessions must not go to a kept one. */
+export const releaseVersionSlot = (version: AppVersion, versionSlot: number): AppVersion =>
   version.kept
-    ? { ...version, kept: { ...version.kept, arms: version.kept.arms.filter((one) => one !== arm) } }
+    ? { ...version, kept: { ...version.kept, arms: version.kept.arms.filter((one) => one !== versionSlot) } }
     : version;
 
 /**
- * The pins after the users of `endedArm` have gone to the main version. A pin to that arm or to the main version is needed only by a user
+ * The pins after the users of `endedVersionSlot` have gone to the main version. A pin to that version slot or to the main version is needed only by a user
  * who would otherwise be on another version.
  */
 export function settlePins(
   pins: readonly PlacementOverride[],
   versions: Versions,
-  endedArm: number,
+  endedVersionSlot: number,
 ): readonly PlacementOverride[] {
   const [{ arm: main }] = versions;
   const successors = successorsOf(versions);
   const kept = keptOf(versions).map(({ arm }) => arm);
-  const sides = versions.slice(1).flatMap((one) => (one.kept === undefined && one.arm !== endedArm ? [one.arm] : []));
+  const sides = versions
+    .slice(1)
+    .flatMap((one) => (one.kept === undefined && one.arm !== endedVersionSlot ? [one.arm] : []));
   return pins.flatMap((pin) => {
-    if (pin.arm !== endedArm && (pin.arm !== main || pin.node !== null)) return [pin];
-    // A family is the start of its session ids, which has the arm.
-    const own = armOf(pin.family as string as SessionId);
+    if (pin.arm !== endedVersionSlot && (pin.arm !== main || pin.node !== null)) return [pin];
+    // A family is the start of its session ids, which has the version slot.
+    const own = versionSlotOf(pin.family as string as SessionId);
     const isNeeded = kept.includes(successors[own] ?? own) || (pin.arm === main && sides.includes(own));
     return isNeeded ? [{ ...pin, arm: main, node: null }] : [];
   });

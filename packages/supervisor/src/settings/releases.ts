@@ -66,7 +66,7 @@ export const fileOf = (app: AppOptions, version: AppVersion): string =>
   inFolder(version.program?.file ?? app.file, releaseOf(app, version), version.folder ?? null);
 
 /** The release that the version's link points to now; undefined without a link. Throws LIMPET_BAD_COMMAND if the app is not there. */
-export function followLink(app: AppOptions, version: AppVersion): string | undefined {
+export function resolveLink(app: AppOptions, version: AppVersion): string | undefined {
   const release = releaseOf(app, version);
   if (release === undefined) return undefined;
   const folder = targetOf(release);

@@ -1,7 +1,7 @@
 import { nodeIdAt, shiftBuckets } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
 import { type AppVersion, freeNodes, initialDesiredState, type Rollout } from './desired-state.ts';
-import { decideRollout, nextArm, placementRulesOf, type RolloutFacts } from './rollout.ts';
+import { decideRollout, nextVersionSlot, placementRulesOf, type RolloutFacts } from './rollout.ts';
 
 const under = (part: number, sinceMs: number | null = 1_000): Rollout => ({
   from: 'v1',
@@ -11,9 +11,9 @@ const under = (part: number, sinceMs: number | null = 1_000): Rollout => ({
   part,
 });
 const fine: RolloutFacts = { nowMs: 1_000, isTargetReady: true, failure: null, isSettled: true, isSourceDown: false };
-const version = (name: string, arm: number): AppVersion => ({
+const version = (name: string, versionSlot: number): AppVersion => ({
   name,
-  arm,
+  arm: versionSlot,
   program: null,
   nodes: freeNodes([], 1),
   share: 0,
@@ -67,9 +67,9 @@ test('turns the progress of a rollout into placement rules', () => {
 });
 
 test('assigns version numbers in turn, and skips those in use', () => {
-  expect(nextArm([version('v1', 0)], 0, 4)).toBe(1);
-  expect(nextArm([version('v1', 0), version('v2', 1)], 3, 4)).toBe(2);
-  expect(() => nextArm([version('v1', 0), version('v2', 1)], 0, 2)).toThrow('more versions than arms');
+  expect(nextVersionSlot([version('v1', 0)], 0, 4)).toBe(1);
+  expect(nextVersionSlot([version('v1', 0), version('v2', 1)], 3, 4)).toBe(2);
+  expect(() => nextVersionSlot([version('v1', 0), version('v2', 1)], 0, 2)).toThrow('more versions than version slots');
 });
 
 test('picks the lowest free node names', () => {

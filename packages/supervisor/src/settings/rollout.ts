@@ -45,13 +45,14 @@ export function placementRulesOf(
   { versions, rollout, weights }: DesiredState,
   exceptions: readonly PlacementOverride[],
 ): PlacementRules {
-  const armOf = (wanted: string): number => versions.find(({ name }) => name === wanted)?.arm ?? versions[0].arm;
+  const versionSlotOf = (wanted: string): number =>
+    versions.find(({ name }) => name === wanted)?.arm ?? versions[0].arm;
   const shift =
     rollout === null || rollout.keepMs !== undefined
       ? null
       : {
-          from: armOf(rollout.from),
-          to: armOf(rollout.to),
+          from: versionSlotOf(rollout.from),
+          to: versionSlotOf(rollout.to),
           below: Math.round(rollout.part * shiftBuckets),
         };
   const successors = successorsOf(versions);
@@ -65,8 +66,8 @@ export function placementRulesOf(
 }
 
 /** The number for a new version in session ids: the first unused one after `last`, wrapping around at `count`. */
-export function nextArm(versions: readonly AppVersion[], last: number, count: number): number {
+export function nextVersionSlot(versions: readonly AppVersion[], last: number, count: number): number {
   const taken = new Set(versions.map(({ arm }) => arm));
   for (let step = 1; step <= count; step++) if (!taken.has((last + step) % count)) return (last + step) % count;
-  throw new Error('broken invariant: there are more versions than arms');
+  throw new Error('broken invariant: there are more versions than version slots');
 }

@@ -4,7 +4,7 @@ import { decideAdmission } from './admission.ts';
 
 const [n1, n2] = [nodeIdAt(1), nodeIdAt(2)];
 const session = formatSessionId(
-  { arm: 0, placement: new Uint8Array(5), random: new Uint8Array(16) },
+  { versionSlot: 0, placement: new Uint8Array(5), random: new Uint8Array(16) },
   sipKey(new Uint8Array(16)),
 );
 /** Ranks the members in ring order. */

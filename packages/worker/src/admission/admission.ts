@@ -7,11 +7,11 @@ import {
   decideRetried,
   emptyInput,
   hasMember,
-  homeOf,
   type IdempotencyDigests,
   isReplayable,
   LimpetError,
   type NodeId,
+  primaryOf,
   type Rank,
   type RepeatedKeyAction,
   type ReplayableRoute,
@@ -55,7 +55,7 @@ export function decideAdmission({ node, incarnation, view, asked, session, rank 
     // This node would be the primary of a session created here, and a draining member takes no new sessions.
     return acceptsNewSessions(view, node) ? { kind: 'serve' } : { kind: 'elsewhere', why: 'not-in-ring' };
   }
-  return homeOf(rank, view, session) === node ? { kind: 'serve' } : { kind: 'elsewhere', why: 'not-primary' };
+  return primaryOf(rank, view, session) === node ? { kind: 'serve' } : { kind: 'elsewhere', why: 'not-primary' };
 }
 
 export interface RunningRequest extends SetEntry {

@@ -97,6 +97,6 @@ export class AdoptedStore {
     if (this.#repeatsIds === true || !isRandomId(sid)) return null;
     const digest = createHash('sha256').update(`${this.#options.place}\n${sid}`).digest();
     const [placement, random] = [digest.subarray(0, placementBytes), digest.subarray(-randomBytes)];
-    return formatSessionId({ arm: 0, placement, random }, derivedIdKey);
+    return formatSessionId({ versionSlot: 0, placement, random }, derivedIdKey);
   }
 }

@@ -2,10 +2,10 @@ import {
   type CommitInput,
   type Encoded,
   formatAddress,
-  homeOf,
   LimpetError,
   type Member,
   numberOf,
+  primaryOf,
   type Rank,
   type RequestId,
   type SessionId,
@@ -149,7 +149,7 @@ export class PrimaryCalls {
   #primaryOf(id: SessionId): Member | undefined {
     const { views, rank } = this.#options;
     const view = views.current;
-    const node = view === null ? null : homeOf(rank, view, id);
+    const node = view === null ? null : primaryOf(rank, view, id);
     return node === null ? undefined : view?.members[node];
   }
 

@@ -18,7 +18,7 @@ const variable = 'LIMPET_RUN';
  * Reads the identity and removes it from the environment, so that the app's child processes do not inherit it. Returns null if the process
  * was not started as a worker.
  */
-export function takeIdentity(env: NodeJS.ProcessEnv): WorkerIdentity | null {
+export function consumeIdentity(env: NodeJS.ProcessEnv): WorkerIdentity | null {
   const text = env[variable];
   if (text === undefined) return null;
   delete env[variable];

@@ -16,7 +16,7 @@ import {
 import { Membership } from './membership.ts';
 
 const three = [n1, n2, n3];
-const home = (homing: PlacementRules) => ({ kind: 'home', homing }) as const;
+const setRules = (rules: PlacementRules) => ({ kind: 'rules', rules }) as const;
 const heavy: PlacementRules = { ...defaultPlacementRules, weights: { n1: 2 } };
 /** All members are done, and time goes by. */
 const rest = (membership: Membership, nowMs = 0) =>
@@ -26,7 +26,7 @@ const light: PlacementRules = { ...defaultPlacementRules, weights: { n1: 0.5 } }
 describe('a change of placement', () => {
   test('takes one view, which settles when all members are done', () => {
     const membership = settledWith(three);
-    expect(told(membership.step(home(heavy), 0))).toEqual(['n1,n2,n3']);
+    expect(told(membership.step(setRules(heavy), 0))).toEqual(['n1,n2,n3']);
     expect(membership.view?.homing).toEqual(heavy);
     expect(told(reportAll(membership, (node) => node !== n3))).toEqual([]);
     expect(told(reportAll(membership))).toEqual(['settled']);
@@ -34,18 +34,18 @@ describe('a change of placement', () => {
 
   test('shares the next view with others requested meanwhile, and needs none if nothing changes', () => {
     const membership = settledWith(three);
-    membership.step(home(heavy), 0);
-    expect(told(membership.step(home(light), 0))).toEqual([]);
+    membership.step(setRules(heavy), 0);
+    expect(told(membership.step(setRules(light), 0))).toEqual([]);
     expect(rest(membership)).toEqual(['settled', 'n1,n2,n3']);
     expect(membership.view).toMatchObject({ homing: light });
     expect(rest(membership)).toEqual(['settled']);
-    expect(told(membership.step(home(light), 0))).toEqual([]);
+    expect(told(membership.step(setRules(light), 0))).toEqual([]);
   });
 
   test('leaves the view settled if it only moves single users, but waits for one that is not', () => {
     const membership = settledWith(three);
     const pinning = (...families: string[]) =>
-      home({
+      setRules({
         ...defaultPlacementRules,
         exceptions: families.map((family) => ({ family: family as SessionFamily, arm: 0, node: n1, since: 0 })),
       });
@@ -57,7 +57,7 @@ describe('a change of placement', () => {
 
   test('stays when a member dies in the middle', () => {
     const membership = settledWith(three);
-    membership.step(home(heavy), 0);
+    membership.step(setRules(heavy), 0);
     expect(told(membership.step(killed(n2), 0))).toEqual(['n1,n3']);
     membership.step(ready(n2, 2), 0);
     expect(membership.view?.homing).toEqual(heavy);
@@ -65,7 +65,7 @@ describe('a change of placement', () => {
 
   test('goes on under a new supervisor, even after a death', () => {
     const before = settledWith(three);
-    before.step(home(heavy), 0);
+    before.step(setRules(heavy), 0);
     for (const dead of [[], [deathOf(n3)]]) {
       const membership = new Membership({ ...basics, term: 2, wanted: three, adopt: before.view });
       membership.step({ kind: 'adopted', dead }, 0);
@@ -76,9 +76,9 @@ describe('a change of placement', () => {
 
   test('waits for a drain that was requested earlier', () => {
     const membership = settledWith(three);
-    membership.step(home(heavy), 0);
+    membership.step(setRules(heavy), 0);
     membership.step(drain(n2), 1);
-    membership.step(home(light), 2);
+    membership.step(setRules(light), 2);
     expect(rest(membership, 3)).toEqual(['settled', 'n1,n3 (n2 leaves)']);
   });
 });
