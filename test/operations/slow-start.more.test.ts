@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { View } from '@limpet/core';
 import { expect, onTestFinished, test } from 'vitest';
-import { readViews } from '../../packages/supervisor/src/run-directory/view-file.ts';
+import { readViews } from '../../packages/supervisor/src/run-directory/view-history.ts';
 import { Client } from '../support/client.ts';
 import { counterApp, startCluster } from '../support/cluster.ts';
 import { operate } from '../support/operate.ts';

@@ -21,8 +21,14 @@ import {
 import { Tls } from './connection/tls.ts';
 import { BodyBufferLimit } from './http/request-body.ts';
 import { type BalancerIdentity, listenFd, redirectFd, spawnSibling } from './launch.ts';
-import { CrashQuarantine, OpenCounter, RetryBudget, Semaphore, SessionRequests } from './limits/concurrency.ts';
-import { ConnectionBudget } from './limits/connection-budget.ts';
+import {
+  ConnectionBudget,
+  CrashQuarantine,
+  OpenCounter,
+  RetryBudget,
+  Semaphore,
+  SessionRequests,
+} from './limits/concurrency.ts';
 import {
   bodyBufferBytesMax,
   orphanGraceMs,

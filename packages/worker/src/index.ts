@@ -7,4 +7,4 @@ export {
   RunningRequests,
 } from './admission/admission.ts';
 export { decideRelease } from './admission/gate.ts';
-export { ViewFeed } from './control/view-feed.ts';
+export { ViewFeed } from './control/control-client.ts';

@@ -3,8 +3,7 @@ import { beatMs, numberOf, type View } from '@limpet/core';
 import { every, processPace, watchUsage } from '@limpet/transport';
 import type { RunningRequests } from './admission/admission.ts';
 import type { SessionFindings } from './app-sessions/session-findings.ts';
-import type { ControlClient } from './control/control-client.ts';
-import type { ViewFeed } from './control/view-feed.ts';
+import type { ControlClient, ViewFeed } from './control/control-client.ts';
 import { sweepBuffersBySessions } from './process/node-settings.ts';
 import type { StoreOptions, WorkerStore } from './store/store.ts';
 

@@ -1,7 +1,7 @@
 import { Writable } from 'node:stream';
 import { expect, test } from 'vitest';
 import { ByteRange, ByteSource, MessageBuffer } from '../../../packages/balancer/src/connection/bytes.ts';
-import { RequestReader } from '../../../packages/balancer/src/fast-lane/request-reader.ts';
+import { RequestReader } from '../../../packages/balancer/src/fast-lane/messages.ts';
 import { createTrustedProxies } from '../../../packages/balancer/src/http/addresses.ts';
 import type { HeaderLines } from '../../../packages/balancer/src/http/header-lines.ts';
 import {

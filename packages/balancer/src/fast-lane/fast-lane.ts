@@ -14,8 +14,7 @@ import { ConnectionCache, ProxyRequest } from '../proxy/request.ts';
 import type { BalancerContext } from '../proxy/route-request.ts';
 import { ownRouteOf, routeRequest } from '../proxy/route-request.ts';
 import type { BalancerSettings } from '../state/cluster-state.ts';
-import { type PlainHead, RequestReader } from './request-reader.ts';
-import { ResponseWriter } from './response-writer.ts';
+import { type PlainHead, RequestReader, ResponseWriter } from './messages.ts';
 
 /** A request that is incomplete after this time goes to the careful lane, which has the timeouts for slow clients. */
 const timeoutMs = 500;

@@ -2,7 +2,7 @@ import { clientLimitsDefault } from '@limpet/config';
 import type { SessionId } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
 import { withoutCookie } from '../http/request-head.ts';
-import { type PlainHead, RequestReader } from './request-reader.ts';
+import { type PlainHead, RequestReader } from './messages.ts';
 
 const options = { headerName: null, trust: () => false, pseudonym: 'here', clientLimits: clientLimitsDefault };
 const connect = () => new RequestReader({ address: '192.0.2.1', isSecure: false });

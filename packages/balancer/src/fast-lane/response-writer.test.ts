@@ -3,7 +3,7 @@ import { Writable } from 'node:stream';
 import { setImmediate as turn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { SocketWriter } from '../connection/bytes.ts';
-import { ResponseWriter } from './response-writer.ts';
+import { ResponseWriter } from './messages.ts';
 
 const head = 'HTTP/1.1 200 OK\r\nDate: d\r\nConnection: keep-alive\r\nTransfer-Encoding: chunked\r\n\r\n';
 

@@ -7,8 +7,14 @@ import { CrashSuspects } from '@limpet/core';
 import { afterEach, expect, test } from 'vitest';
 import { SendQueues } from '../connection/send-queues.ts';
 import { BodyBufferLimit } from '../http/request-body.ts';
-import { CrashQuarantine, OpenCounter, RetryBudget, Semaphore, SessionRequests } from '../limits/concurrency.ts';
-import { ConnectionBudget } from '../limits/connection-budget.ts';
+import {
+  ConnectionBudget,
+  CrashQuarantine,
+  OpenCounter,
+  RetryBudget,
+  Semaphore,
+  SessionRequests,
+} from '../limits/concurrency.ts';
 import { ClientRefusals } from '../log/log.ts';
 import { Pools } from '../pools/pools.ts';
 import { ClusterState } from '../state/cluster-state.ts';

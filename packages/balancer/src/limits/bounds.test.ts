@@ -8,8 +8,7 @@ import { forwardInternalRequest, NullDownstream } from '../proxy/internal-reques
 import type { NodeContext } from '../proxy/node-router.ts';
 import { ClusterState } from '../state/cluster-state.ts';
 import { NodeConnections } from '../upstream/upstream-connections.ts';
-import { CrashQuarantine, RetryBudget, SessionRequests } from './concurrency.ts';
-import { ConnectionBudget } from './connection-budget.ts';
+import { ConnectionBudget, CrashQuarantine, RetryBudget, SessionRequests } from './concurrency.ts';
 import { queueMax, waitersMax } from './limits.ts';
 
 /**

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { type BudgetConsumer, ConnectionBudget } from './connection-budget.ts';
+import { type BudgetConsumer, ConnectionBudget } from './concurrency.ts';
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 

@@ -11,8 +11,8 @@ import {
   usersReportedMax,
 } from '@limpet/core';
 import { tagOf } from '../affinity/pin-cookie.ts';
-import type { ConnectionBudget } from '../limits/connection-budget.ts';
-import { isLocalExhaustion } from '../limits/connection-budget.ts';
+import type { ConnectionBudget } from '../limits/concurrency.ts';
+import { isLocalExhaustion } from '../limits/concurrency.ts';
 import { externalConnectMs, externalIdleMs, portProbeMs } from '../limits/limits.ts';
 import type { TlsVerification } from '../upstream/connection-pool.ts';
 import { connectOptionsOf } from '../upstream/connection-pool.ts';

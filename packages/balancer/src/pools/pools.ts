@@ -9,12 +9,12 @@ import {
   type UpstreamState,
 } from '@limpet/core';
 import { type AffinitySettings, freshKeys, pinByLink } from '../affinity/pool-pins.ts';
-import { ConnectionBudget } from '../limits/connection-budget.ts';
+import { ConnectionBudget } from '../limits/concurrency.ts';
 import { reportPauseMs } from '../limits/limits.ts';
 import type { Logger } from '../log/log.ts';
 import type { ProxyRequest } from '../proxy/request.ts';
-import { choosePool } from '../rules/choose-pool.ts';
 import type { RoutingTable } from '../rules/route.ts';
+import { choosePool } from '../rules/route.ts';
 import { choiceInputsNow } from '../state/affinity-request.ts';
 import { AffinityMissLog } from './affinity-miss-log.ts';
 import { LatePins } from './late-pins.ts';

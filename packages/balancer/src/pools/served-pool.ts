@@ -2,7 +2,7 @@ import { createSecureContext } from 'node:tls';
 import type { PinTable, PoolPlan, UpstreamPlan, UpstreamReport, UpstreamState } from '@limpet/core';
 import { trustOf } from '@limpet/transport';
 import { type AffinitySettings, createPoolPins, type PoolPins } from '../affinity/pool-pins.ts';
-import type { ConnectionBudget } from '../limits/connection-budget.ts';
+import type { ConnectionBudget } from '../limits/concurrency.ts';
 import { poolWaitingMax } from '../limits/limits.ts';
 import type { Logger } from '../log/log.ts';
 import type { TlsVerification } from '../upstream/connection-pool.ts';

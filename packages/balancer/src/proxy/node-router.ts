@@ -1,8 +1,8 @@
-import type { PriorResponse } from '@limpet/core';
 import {
   type AttemptEnd,
   assert,
   CrashSuspects,
+  compareViews,
   decideRetry,
   decideSuspicion,
   formatIdempotencyDigests,
@@ -13,7 +13,13 @@ import {
   isStoreRejection,
   type Member,
   type NodeId,
+  type PriorResponse,
+  planBackoff,
+  type RequestId,
+  type RetryWait,
   type SessionId,
+  type Suspicion,
+  shortHash,
   storeRejections,
   unreachable,
   type View,
@@ -23,21 +29,17 @@ import { processPace } from '@limpet/transport';
 import type { BodyChunk } from '../connection/bytes.ts';
 import type { RequestHead } from '../http/request-head.ts';
 import type { ResponseHead } from '../http/response-head.ts';
-import type { CrashQuarantine, SessionRequests } from '../limits/concurrency.ts';
-import { holdPermit } from '../limits/concurrency.ts';
-import { isLocalExhaustion } from '../limits/connection-budget.ts';
-import { deathProofMs, quarantineHoldMs, quarantineWaitMs } from '../limits/limits.ts';
+import { type CrashQuarantine, holdPermit, isLocalExhaustion, type SessionRequests } from '../limits/concurrency.ts';
+import { deathProofMs, momentsMs, quarantineHoldMs, quarantineWaitMs, refreshMs } from '../limits/limits.ts';
 import { type ClientRefusals, warnRateLimited } from '../log/log.ts';
 import type { NodeAffinityRequest } from '../pools/node-affinity.ts';
-import { decideRoute, type RoutingTable } from '../rules/route.ts';
-import type { NodeConnections } from '../upstream/upstream-connections.ts';
-import { authenticatedUpstreams } from '../upstream/upstream-connections.ts';
+import { decideRoute, openTo, type RoutingTable } from '../rules/route.ts';
+import type { ClusterState } from '../state/cluster-state.ts';
+import { authenticatedUpstreams, type NodeConnections } from '../upstream/upstream-connections.ts';
 import { Attempt } from './attempt.ts';
 import { KeptVersionRoute, type MoveContext } from './kept-versions.ts';
-import { RetryDelay, recordCrash, requesterOf } from './node-failures.ts';
 import type { ForwardStep, ProxyRequest, Router } from './request.ts';
-import type { FailedAttempt } from './results.ts';
-import { type FinalResult, failureResult, refusedResult, resultOfOutcome } from './results.ts';
+import { type FailedAttempt, type FinalResult, failureResult, refusedResult, resultOfOutcome } from './results.ts';
 
 /** The part of a balancer that routing to nodes needs. The simulator has its own. */
 export interface NodeContext extends MoveContext {
@@ -433,3 +435,118 @@ export function routeHashOf(head: Pick<RequestHead, 'method' | 'path' | 'pathByt
   if (pathBytes === undefined) return CrashSuspects.hash(CrashSuspects.route(method, head.path));
   return CrashSuspects.hashBytes(method, pathBytes.source.bytes, pathBytes.from, pathBytes.to);
 }
+
+/** After an attempt that did not run, waits for a change that could let the next one succeed. */
+export class RetryDelay {
+  readonly #cluster: ClusterState;
+  readonly #request: ProxyRequest;
+  readonly #isPinned: () => boolean;
+  /** Number of 421 responses. */
+  reroutes = 0;
+  /** Failed connects in `#unsentView`. `#unsentBefore` counts those in earlier views. */
+  unsent = 0;
+  #unsentBefore = 0;
+  #unsentView: View | null = null;
+
+  /** `isPinned`: whether only one member has the user's state. */
+  constructor(cluster: ClusterState, request: ProxyRequest, isPinned: () => boolean) {
+    this.#cluster = cluster;
+    this.#request = request;
+    this.#isPinned = isPinned;
+  }
+
+  /** A member of this view could not be reached. */
+  countUnsent(view: View): void {
+    if (this.#unsentView !== view) {
+      this.#unsentBefore += this.unsent;
+      this.unsent = 0;
+    }
+    this.unsent += 1;
+    this.#unsentView = view;
+  }
+
+  /** Returns false if the deadline passed without a change. `named`: the view in the worker's 421. */
+  async until(wait: RetryWait, member: Member, named: ViewNumber | null): Promise<boolean> {
+    if (wait === 'none') return true;
+    if (this.#request.waitLeftMs === 0) return false;
+    switch (wait) {
+      case 'refresh':
+        await this.#refresh(named);
+        break;
+      case 'moment':
+        await this.#dropped(member);
+        break;
+      case 'view':
+        if (!(await this.#request.waitUntil(() => this.#cluster.view !== this.#unsentView))) return false;
+        break;
+      default:
+        unreachable(wait);
+    }
+    await this.#request.pause(planBackoff(this.reroutes + this.#unsentBefore + this.unsent, Math.random()));
+    return true;
+  }
+
+  /** After a 421: the view the worker named, or any newer one. */
+  async #refresh(named: ViewNumber | null): Promise<void> {
+    const ours = this.#cluster.view;
+    if (ours === null) return;
+    const isNamed = (): boolean =>
+      named !== null && this.#cluster.view !== null && compareViews(this.#cluster.view, named) >= 0;
+    if (named !== null && compareViews(named, ours) > 0) await this.#request.waitUntil(isNamed);
+    else await this.#request.waitUntil(() => this.#cluster.view !== ours, refreshMs);
+  }
+
+  /** After a failed connect, waits briefly for a view without the member. */
+  async #dropped(member: Member): Promise<void> {
+    const { table } = this.#cluster;
+    const others = table === null ? 0 : openTo(table, null).length - 1;
+    // A request without affinity goes to another member at once; once every one was tried, only waiting helps.
+    if (!this.#isPinned() && this.unsent <= others) return;
+    await this.#request.waitUntil(() => !this.#cluster.isListed(member), momentsMs[this.unsent - 1]);
+  }
+}
+
+interface SuspectRequest {
+  readonly id: RequestId;
+  readonly session: SessionId | null;
+}
+
+/** The worker that died, and how the request ran there. */
+interface CrashContext {
+  readonly route: string;
+  /** It ran as the only suspect. */
+  readonly isSerial: boolean;
+  /** Address of the worker. */
+  readonly ended: string;
+  /** The request whose code ended the worker, if the worker could tell. */
+  readonly thrower: RequestId | undefined;
+  /** Its response was an event stream, which is open at every crash. */
+  readonly isEventStream: boolean;
+}
+
+/**
+ * Records that a worker died while it ran this request, and returns how suspect the request is for another attempt. Where requests on the
+ * same route are answered, this one is probably not the cause: it is tried again at once, or alone if nothing else ran on that worker.
+ */
+export function recordCrash(
+  suspects: CrashSuspects,
+  request: SuspectRequest,
+  suspicion: Suspicion,
+  { route, isSerial, ended, thrower, isEventStream }: CrashContext,
+): Suspicion {
+  if (!implicatesRequest(suspicion)) return suspicion;
+  const isAnswered = !isSerial && suspects.isAnswered(route);
+  const isSingledOut = suspicion === 'alone' || thrower === request.id;
+  const isBystander = !isSingledOut && (thrower !== undefined || isEventStream);
+  const isCertain = isSerial || (isSingledOut && !isAnswered);
+  if (!isBystander) suspects.recordCrash(route, request.session, { ended, isCertain }, performance.now());
+  if (!isAnswered) return suspicion;
+  return suspicion === 'alone' ? 'among' : 'unsure';
+}
+
+/** Identifies the request in the log without revealing the session id. */
+export const requesterOf = ({
+  id,
+  session,
+}: SuspectRequest): { readonly request: RequestId; readonly session?: string } =>
+  session === null ? { request: id } : { request: id, session: shortHash(session) };

@@ -6,7 +6,7 @@ import { openingBytes } from '../affinity/connection-ids.ts';
 import type { BodyChunk } from '../connection/bytes.ts';
 import { bufferOf } from '../connection/bytes.ts';
 import type { ResponseHead } from '../http/response-head.ts';
-import { isLocalExhaustion } from '../limits/connection-budget.ts';
+import { isLocalExhaustion } from '../limits/concurrency.ts';
 import { brokenPauseMs, unsentPauseMs } from '../limits/limits.ts';
 import type { Logger } from '../log/log.ts';
 import { hourly, warnRateLimited } from '../log/log.ts';

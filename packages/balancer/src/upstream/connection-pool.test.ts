@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { HeaderLines } from '../http/header-lines.ts';
-import { ConnectionBudget } from '../limits/connection-budget.ts';
+import { ConnectionBudget } from '../limits/concurrency.ts';
 import { checkMs, connectionWaitMs } from '../limits/limits.ts';
 import { ConnectionPool } from './connection-pool.ts';
 

@@ -13,8 +13,8 @@ import { notWritableError, splitLines } from '../http/header-lines.ts';
 import type { Upload } from '../http/request-body.ts';
 import type { OutgoingHead } from '../http/request-head.ts';
 import type { ResponseHead } from '../http/response-head.ts';
-import type { BudgetConsumer, ConnectionBudget } from '../limits/connection-budget.ts';
-import { poolExhaustedError } from '../limits/connection-budget.ts';
+import type { BudgetConsumer, ConnectionBudget } from '../limits/concurrency.ts';
+import { poolExhaustedError } from '../limits/concurrency.ts';
 import {
   announcedIdleMarginMs,
   announcedIdleMsMax,

@@ -1,7 +1,7 @@
 import { nodeIdAt } from '@limpet/core';
 import { expect, onTestFinished, test } from 'vitest';
 import { get, raw, TestCluster, until } from '../../testing/harness.ts';
-import { ConnectionBudget } from '../limits/connection-budget.ts';
+import { ConnectionBudget } from '../limits/concurrency.ts';
 import { queueMax } from '../limits/limits.ts';
 import { NodeConnections } from './upstream-connections.ts';
 

@@ -3,8 +3,8 @@ import type { Socket } from 'node:net';
 import { buildConnector, Client, type Dispatcher, Pool } from 'undici';
 import { Upload } from '../http/request-body.ts';
 import { readResponseHead } from '../http/response-head.ts';
-import type { BudgetConsumer, ConnectionBudget } from '../limits/connection-budget.ts';
-import { poolExhaustedError } from '../limits/connection-budget.ts';
+import type { BudgetConsumer, ConnectionBudget } from '../limits/concurrency.ts';
+import { poolExhaustedError } from '../limits/concurrency.ts';
 import {
   announcedIdleMarginMs,
   announcedIdleMsMax,

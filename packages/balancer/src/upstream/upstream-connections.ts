@@ -3,7 +3,7 @@ import type { Member, SetEntry, View } from '@limpet/core';
 import { formatAddress, SwapRemoveSet } from '@limpet/core';
 import { socketPath } from '@limpet/transport';
 import { namesConnectionAuth } from '../http/response-head.ts';
-import { ConnectionBudget } from '../limits/connection-budget.ts';
+import { ConnectionBudget } from '../limits/concurrency.ts';
 import { connectTimeoutMs, openAheadMax, queueMax, removedMs, upstreamIdleMs } from '../limits/limits.ts';
 import type { ProxyRequest } from '../proxy/request.ts';
 import type { InFlightLoad } from '../telemetry/traffic.ts';

@@ -253,7 +253,7 @@ const allRoutes: OptionReader<readonly string[]> = list(
   (one) => (typeof parseReplayable(one) === 'string' ? undefined : one),
 );
 
-/** Routes in the spelling of core/routing/replayable.ts. */
+/** Routes in the spelling of core/routing/retry.ts. */
 export const routes: OptionReader<readonly string[]> = {
   ...allRoutes,
   read(written, folder) {

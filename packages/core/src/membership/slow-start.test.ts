@@ -1,8 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { NodeId } from '../base/ids.ts';
 import { sipKey } from '../base/siphash.ts';
-import { primaryOf } from '../placement/assignment.ts';
-import { createRank } from '../placement/rank.ts';
+import { createRank, primaryOf } from '../placement/rank.ts';
 import { formatSessionId } from '../placement/session-id.ts';
 import { defaultPlacementRules, effectiveRulesOf, shiftBuckets, type View } from '../placement/view.ts';
 import {

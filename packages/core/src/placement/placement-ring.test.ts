@@ -1,8 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { type NodeId, nodeIdAt } from '../base/ids.ts';
 import { sipKey } from '../base/siphash.ts';
-import { isOpenIn, placementRingOf, rankIn } from './assignment.ts';
-import { createRank } from './rank.ts';
+import { createRank, isOpenIn, placementRingOf, rankIn } from './rank.ts';
 import { formatSessionId, shiftBucketOf, versionSlotOf } from './session-id.ts';
 import type { View } from './view.ts';
 import {

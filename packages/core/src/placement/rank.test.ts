@@ -1,8 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { type NodeId, nodeIdAt } from '../base/ids.ts';
 import { sipKey } from '../base/siphash.ts';
-import { createFirstRankTest, createPlacementRank, createRank, type Weights } from './rank.ts';
+import { createFirstRankTest, createPlacementRank, createRank } from './rank.ts';
 import { formatSessionId } from './session-id.ts';
+import type { Weights } from './view.ts';
 
 const key = sipKey(Uint8Array.from({ length: 16 }, (_, at) => 16 - at));
 const rank = createPlacementRank(key);

@@ -1,5 +1,4 @@
 import type { NodeId, SessionId } from '../base/ids.ts';
-import type { Weights } from './rank.ts';
 
 /** Orders views by term (one per supervisor process), then by number. */
 export interface ViewNumber {
@@ -63,6 +62,11 @@ export const hasMember = (view: View, id: NodeId, incarnation: number): boolean 
 /** `n3.2`: node and incarnation. The base name of a worker's sockets and output file. */
 export const formatAddress = (member: Pick<Member, 'id' | 'incarnation'>): string =>
   `${member.id}.${member.incarnation}`;
+
+/** Share of sessions relative to the other nodes; 1 for one that is not named. */
+export interface Weights {
+  readonly [node: string]: number;
+}
 
 /**
  * The inputs of placement besides the hash. They are part of the view, so a change hands sessions over just as a change of the ring does.

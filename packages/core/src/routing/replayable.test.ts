@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { isReplayable, parseReplayable, type ReplayableRoute } from './replayable.ts';
+import { isReplayable, parseReplayable, type ReplayableRoute } from './retry.ts';
 
 const routeOf = (text: string): ReplayableRoute => {
   const route = parseReplayable(text);

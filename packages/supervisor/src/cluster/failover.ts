@@ -11,7 +11,7 @@ import {
   formatExit,
   isCrash,
   isRequestedExit,
-} from '../processes/exit-status.ts';
+} from '../processes/death-watch.ts';
 import type { NodeSlot, WorkerProcess } from '../processes/slot.ts';
 import { findRemedy } from '../processes/start-diagnosis.ts';
 import type { WorkerEnd } from '../processes/workers.ts';

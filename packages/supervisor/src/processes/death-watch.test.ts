@@ -3,8 +3,14 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { isAlive, isDead, parseProcStat, startTimeOf } from '../base/proc.ts';
-import { DeathWatch } from './death-watch.ts';
-import { classifyCause, type ExitStatus, exitOfWaitStatus, formatExit, isOutOfMemory } from './exit-status.ts';
+import {
+  classifyCause,
+  DeathWatch,
+  type ExitStatus,
+  exitOfWaitStatus,
+  formatExit,
+  isOutOfMemory,
+} from './death-watch.ts';
 
 const children: ChildProcess[] = [];
 afterEach(() => {

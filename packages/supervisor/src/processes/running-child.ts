@@ -3,9 +3,8 @@ import { reasonOf } from '../base/files.ts';
 import { sendSignal } from '../base/proc.ts';
 import { defer, within } from '../base/waiting.ts';
 import type { ProcessEntry, ProcessTable } from '../run-directory/process-table.ts';
-import type { ProcessWatch } from './death-watch.ts';
+import type { ExitStatus, ProcessWatch } from './death-watch.ts';
 import type { ProcessEnvironment } from './environment.ts';
-import type { ExitStatus } from './exit-status.ts';
 
 export interface LaunchSpec extends Pick<ProcessEntry, 'name' | 'role' | 'incarnation'> {
   readonly argv: readonly string[];

@@ -5,8 +5,8 @@ import { defer } from '../base/waiting.ts';
 import type { OutputFile } from '../run-directory/output.ts';
 import type { AppVersion } from '../settings/desired-state.ts';
 import { RestartPolicy } from './back-off.ts';
+import { isOutOfMemory } from './death-watch.ts';
 import type { ProcessEnvironment } from './environment.ts';
-import { isOutOfMemory } from './exit-status.ts';
 import type { RunningChild } from './running-child.ts';
 import { type BufferedOutput, isForFileOnly } from './start-output.ts';
 

@@ -21,7 +21,7 @@ import { join } from 'node:path';
 import { nodeIdAt, type View } from '@limpet/core';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { bootId, startTimeOf } from '../base/proc.ts';
-import { consumeCrashReport } from '../processes/exit-status.ts';
+import { consumeCrashReport } from '../processes/death-watch.ts';
 import { deriveKeys, loadKeys } from '../settings/keys.ts';
 import { findOrphans } from './find-orphans.ts';
 import { lockRunDirectory } from './lock.ts';

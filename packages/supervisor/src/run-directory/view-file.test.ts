@@ -4,8 +4,7 @@ import { join } from 'node:path';
 import { defaultPlacementRules, nodeIdAt, type PlacementOverride, type SessionFamily, type View } from '@limpet/core';
 import fc from 'fast-check';
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
-import { formatViews, readViews } from './view-file.ts';
-import { ViewHistory } from './view-history.ts';
+import { formatViews, readViews, ViewHistory } from './view-history.ts';
 
 let folder = '';
 beforeEach(() => {

@@ -27,7 +27,7 @@ import {
 import type { Engine, Participant, SessionHandle, Verdict, WorkerRequestContext } from '@limpet/session';
 import { safe } from '@limpet/session';
 import { processPace } from '@limpet/transport';
-import type { ViewFeed } from '../control/view-feed.ts';
+import type { ViewFeed } from '../control/control-client.ts';
 import type { InternalHead } from '../http/heads.ts';
 
 /** Whether this worker may serve a request ("Admission" in docs/architecture.md). */

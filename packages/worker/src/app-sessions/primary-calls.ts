@@ -22,8 +22,8 @@ import {
 } from '@limpet/session';
 import { eachInSlices, type SessionSource } from '@limpet/session-log';
 import { dial, type Link, type LinkListener, listen, socketPath } from '@limpet/transport';
+import type { ViewFeed } from '../control/control-client.ts';
 import type { WorkerIdentity } from '../control/identity.ts';
-import type { ViewFeed } from '../control/view-feed.ts';
 
 /** A session as its primary had it at one moment. */
 export type SessionCopy = Omit<SessionHandle, 'live' | 'log'>;

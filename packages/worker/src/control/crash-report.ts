@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { formatAddress, LimpetError, type RequestId, suspicionMs } from '@limpet/core';
 import { exchangeChannel } from '@limpet/session';
 import { contextOf } from '../admission/worker-request.ts';
+import type { ViewFeed } from './control-client.ts';
 import type { WorkerIdentity } from './identity.ts';
-import type { ViewFeed } from './view-feed.ts';
 
 /** Written by a crashing worker. The running requests are the suspects ("Query of death" in docs/architecture.md). */
 interface CrashReportFile {

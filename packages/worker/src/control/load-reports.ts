@@ -1,6 +1,6 @@
 import { performance } from 'node:perf_hooks';
 import { loadReportMs, numberOf, type ToSupervisor } from '@limpet/core';
-import type { ViewFeed } from './view-feed.ts';
+import type { ViewFeed } from './control-client.ts';
 
 /** While the view has a slow start, reports how busy this worker is. The supervisor paces the steps by that. */
 export function reportLoadInSlowStart(views: ViewFeed, send: (message: ToSupervisor) => void): void {

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type NodeId, nodeIdAt, type View } from '@limpet/core';
 import { afterEach, expect, test, vi } from 'vitest';
-import { ViewFeed } from '../control/view-feed.ts';
+import { ViewFeed } from '../control/control-client.ts';
 import { AppPeers } from './peers.ts';
 
 let sockets = '';

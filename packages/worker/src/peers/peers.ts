@@ -1,8 +1,8 @@
 import { formatAddress, type Member, type NodeId, type View } from '@limpet/core';
 import type { PeerLinks, PeerListener, Peers, PeerWatcher } from '@limpet/session';
 import { dial, type Link, type LinkHandlers, type LinkListener, listen, socketPath } from '@limpet/transport';
+import type { ViewFeed } from '../control/control-client.ts';
 import type { WorkerIdentity } from '../control/identity.ts';
-import type { ViewFeed } from '../control/view-feed.ts';
 
 /** Keeps one outgoing link to the current incarnation of each other member. */
 export class DialledLinks<Link extends { close(): void }> {

@@ -13,7 +13,7 @@ import {
 import type { SessionLocation } from '@limpet/session';
 import { eachInSlices, type SessionSource } from '@limpet/session-log';
 import { contextOf } from '../admission/worker-request.ts';
-import type { ViewFeed } from '../control/view-feed.ts';
+import type { ViewFeed } from '../control/control-client.ts';
 
 /** How many attributes are named of each heavy session, and of one that is looked up. */
 const [heavyAttributesMax, foundAttributesMax] = [5, 100];

@@ -28,8 +28,8 @@ import {
 } from '@limpet/session';
 import { LogEngine, reportAgainMs, SessionLog, type SessionSource } from '@limpet/session-log';
 import { clusterClock, every, processPace } from '@limpet/transport';
+import type { ViewFeed } from '../control/control-client.ts';
 import type { WorkerIdentity } from '../control/identity.ts';
-import type { ViewFeed } from '../control/view-feed.ts';
 
 type Stats = ToSupervisor & { readonly kind: 'stats' };
 
