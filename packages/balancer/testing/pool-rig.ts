@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { ServerOptions } from 'node:https';
-import type { PoolPlan } from '@limpet/core';
+import type { PoolPlan } from '@limpet/config';
 import { TestCluster, type TestClusterOptions } from './harness.ts';
 import { TestUpstream } from './test-upstream.ts';
 

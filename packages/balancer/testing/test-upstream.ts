@@ -4,7 +4,8 @@ import { createServer as createTlsServer, type ServerOptions } from 'node:https'
 import type { AddressInfo, Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { PoolPlan, UpstreamPlan } from '@limpet/core';
+import type { PoolPlan } from '@limpet/config';
+import type { UpstreamPlan } from '@limpet/core';
 import type { ReceivedRequest } from './harness.ts';
 
 /** An external upstream on its own port. */

@@ -1,7 +1,6 @@
 import {
   type CertificateFiles,
   type NodeStickiness,
-  type PoolPlan,
   Repository,
   type SessionLimits,
   type VersionPlan,
@@ -12,7 +11,7 @@ import { options, type Settings, type Table } from './options/options.ts';
 import { type ResolvedOptions, resolveOptions } from './options/resolve-options.ts';
 import { sessionLimitOptions } from './options/session-options.ts';
 import { type FieldsOf, fieldOf, fieldsOf } from './parsing/fields.ts';
-import { planPools } from './upstreams/plan-pools.ts';
+import { type PoolPlan, planPools } from './upstreams/plan-pools.ts';
 import { poolOptions } from './upstreams/pool-options.ts';
 
 /** These options are not fields of `Config` themselves, but parts of `clientLimits`, `sessionLimits` and `pools`. */

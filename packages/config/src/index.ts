@@ -8,5 +8,5 @@ export { fieldOf, formatValue } from './parsing/fields.ts';
 export { duration, whole } from './parsing/option-readers.ts';
 export { formatDuration, formatSize } from './parsing/quantities.ts';
 export type { NestedValue, OptionReader, TakesEffect } from './parsing/reader.ts';
-export { findAppProblems, planPools } from './upstreams/plan-pools.ts';
+export { findAppProblems, type PoolPlan, planPools } from './upstreams/plan-pools.ts';
 export { poolOptionNames } from './upstreams/pool-options.ts';

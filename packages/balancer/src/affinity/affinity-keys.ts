@@ -1,3 +1,4 @@
+import type { PoolPlan } from '@limpet/config';
 import {
   type AffinityRequest,
   type AffinitySource,
@@ -7,7 +8,6 @@ import {
   memoized,
   noUpstream,
   type PinTable,
-  type PoolPlan,
   type SipKey,
   type Stickiness,
 } from '@limpet/core';

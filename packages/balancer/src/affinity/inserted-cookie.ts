@@ -1,13 +1,6 @@
+import type { PoolPlan } from '@limpet/config';
 import type { AffinityRequest, AffinitySource, ChoiceInputs, EndpointRef, SipKey } from '@limpet/core';
-import {
-  defaultPool,
-  memoized,
-  nodePool,
-  type PoolPlan,
-  readCookie,
-  type Stickiness,
-  type UpstreamPlan,
-} from '@limpet/core';
+import { defaultPool, memoized, nodePool, readCookie, type Stickiness, type UpstreamPlan } from '@limpet/core';
 import { stringifySetCookie } from 'cookie';
 import { type AffinityKey, type AffinityKeyExtractor, affinityDigest, movedIdleMs } from './affinity-keys.ts';
 import { isInForeignFrame, mayOmitCookie } from './cross-site.ts';

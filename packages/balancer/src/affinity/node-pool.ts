@@ -1,10 +1,10 @@
+import type { PoolPlan } from '@limpet/config';
 import type { CandidateAddress, NodeId, UpstreamCandidate } from '@limpet/core';
 import {
   acceptsNewSessions,
   formatAddress,
   type Member,
   nodePool,
-  type PoolPlan,
   placementRingOf,
   type Stickiness,
 } from '@limpet/core';

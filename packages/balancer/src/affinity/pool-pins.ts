@@ -1,3 +1,4 @@
+import type { PoolPlan } from '@limpet/config';
 import {
   type AffinityRequest,
   type ChoiceInputs,
@@ -5,7 +6,6 @@ import {
   idsInTarget,
   isState,
   type PinTable,
-  type PoolPlan,
   type SipKey,
   type UpstreamCandidate,
   type UpstreamPlan,

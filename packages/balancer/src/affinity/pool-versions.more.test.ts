@@ -1,4 +1,5 @@
-import type { PoolPlan, Stickiness, UpstreamPlan } from '@limpet/core';
+import type { PoolPlan } from '@limpet/config';
+import type { Stickiness, UpstreamPlan } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
 import { type App, Browser, hours, Site } from './site.test-suite.ts';
 

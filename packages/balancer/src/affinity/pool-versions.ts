@@ -1,12 +1,6 @@
+import type { PoolPlan } from '@limpet/config';
 import type { HeaderLookup } from '@limpet/core';
-import {
-  chooseVersion,
-  mainVersion,
-  noVersionRules,
-  type PoolPlan,
-  type UpstreamPlan,
-  type VersionRules,
-} from '@limpet/core';
+import { chooseVersion, mainVersion, noVersionRules, type UpstreamPlan, type VersionRules } from '@limpet/core';
 
 interface NamedUpstream {
   readonly name: string;

@@ -1,9 +1,9 @@
+import type { PoolPlan } from '@limpet/config';
 import type {
   AffinityMiss,
   AffinityMissReason,
   CandidateAddress,
   PinTable,
-  PoolPlan,
   SipKey,
   UpstreamCandidate,
   UpstreamChoice,

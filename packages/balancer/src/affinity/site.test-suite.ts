@@ -1,9 +1,9 @@
+import type { PoolPlan } from '@limpet/config';
 import type {
   AffinityRequest,
   AffinityResponse,
   CandidateAddress,
   HeaderLookup,
-  PoolPlan,
   Stickiness,
   UpstreamCandidate,
   UpstreamChoice,

@@ -1,4 +1,5 @@
-import { type ConfiguredHeaders, hostOfUpstream, type PoolPlan } from '@limpet/core';
+import type { PoolPlan } from '@limpet/config';
+import { type ConfiguredHeaders, hostOfUpstream } from '@limpet/core';
 import type { ByteRange } from '../connection/bytes.ts';
 import { HeaderLines } from '../http/header-lines.ts';
 import type { OutgoingHead, RequestHead } from '../http/request-head.ts';

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import type { PoolPlan } from '@limpet/core';
+import type { PoolPlan } from '@limpet/config';
 import { afterEach, expect, test } from 'vitest';
 import { get, raw, TestCluster, type TestClusterOptions, until } from '../../testing/harness.ts';
 import { poolOf, TestUpstream } from '../../testing/test-upstream.ts';

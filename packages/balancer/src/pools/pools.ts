@@ -1,9 +1,9 @@
+import type { PoolPlan } from '@limpet/config';
 import {
   type AffinityRequest,
   type NodeStickiness,
   type Pin,
   PinTable,
-  type PoolPlan,
   packPins,
   type UpstreamReport,
   type UpstreamState,

@@ -1,5 +1,6 @@
 import { createSecureContext } from 'node:tls';
-import type { PinTable, PoolPlan, UpstreamPlan, UpstreamReport, UpstreamState } from '@limpet/core';
+import type { PoolPlan } from '@limpet/config';
+import type { PinTable, UpstreamPlan, UpstreamReport, UpstreamState } from '@limpet/core';
 import { trustOf } from '@limpet/transport';
 import { type AffinitySettings, createPoolPins, type PoolPins } from '../affinity/pool-pins.ts';
 import type { ConnectionBudget } from '../limits/concurrency.ts';

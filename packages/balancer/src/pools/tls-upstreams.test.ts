@@ -5,7 +5,7 @@ import type { ServerOptions } from 'node:https';
 import { text } from 'node:stream/consumers';
 import type { TLSSocket } from 'node:tls';
 import { fileURLToPath } from 'node:url';
-import type { PoolPlan } from '@limpet/core';
+import type { PoolPlan } from '@limpet/config';
 import { afterEach, expect, test } from 'vitest';
 import { get, raw } from '../../testing/harness.ts';
 import { PoolRig } from '../../testing/pool-rig.ts';

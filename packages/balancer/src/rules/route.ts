@@ -1,9 +1,9 @@
+import type { PoolPlan } from '@limpet/config';
 import {
   acceptsNewSessions,
   cookieValuesMax,
   type Member,
   type NodeId,
-  type PoolPlan,
   parseSessionId,
   placementRingOf,
   primaryOf,

@@ -1,14 +1,79 @@
 import {
+  type ConfiguredHeaders,
   defaultPool,
+  type HealthCheck,
   hostOfUpstream,
   mainVersion,
   noVersionRules,
-  type PoolPlan,
   type Stickiness,
+  type UpstreamPlan,
   upstreamSocketOf,
+  type VersionRules,
 } from '@limpet/core';
-import type { PoolSettings } from './pool-options.ts';
+import { type FieldsOf, fieldsOf } from '../parsing/fields.ts';
+import { type PoolSettings, poolOptions } from './pool-options.ts';
 import type { PoolConfig } from './pools-reader.ts';
+
+/** `plan` gives these options the names and the order under which `options.json` stores them. A new option needs no entry here. */
+const translated = [
+  'upstream',
+  'stickiness',
+  'versions',
+  'failback',
+  'healthCheck',
+  'slowStart',
+  'upstreamTimeout',
+  'upstreamHost',
+  'upstreamPath',
+  'proxyRedirect',
+  'requestHeader',
+  'responseHeader',
+  'upstreamCiphers',
+  'upstreamCa',
+  'upstreamVerify',
+] as const;
+
+type PassedOptions = Omit<typeof poolOptions, (typeof translated)[number]>;
+
+const passedOptions = Object.fromEntries(
+  Object.entries(poolOptions).filter(([name]) => !translated.some((one) => one === name)),
+) as PassedOptions;
+
+/** A group of interchangeable upstreams, and the requests that go to it. Each option that is not `translated` is a field of it, as in `Config`. */
+export interface PoolPlan extends Partial<FieldsOf<PassedOptions>> {
+  readonly name: string;
+  /** The host names that it serves; `*.example.org` matches subdomains. Empty: any host. */
+  readonly hosts: readonly string[];
+  /** Path prefixes, whole segments; none: any path. The longest that fits decides between pools. */
+  readonly paths: readonly string[];
+  readonly upstreams: readonly UpstreamPlan[];
+  /** In order of preference: the first that names an upstream decides. None: the better of two random choices. */
+  readonly stickiness: readonly Stickiness[];
+  /** Whether users return to their upstream when it recovers. Otherwise they stay where the failover sent them. */
+  readonly failback: boolean;
+  /** Null: passive health checks only. */
+  readonly check: HealthCheck | null;
+  /** A recovered upstream's share of new clients ramps up over this time. */
+  readonly slowStartMs: number;
+  /** A file of CA certificates to trust for https upstreams, in addition to Node's own; or null. */
+  readonly caFile: string | null;
+  /** False: certificates of https upstreams are not verified. */
+  readonly isVerified: boolean;
+  /** Which version new users see; absent: the main one. */
+  readonly versions?: VersionRules;
+  /** OpenSSL's cipher list for https upstreams; absent: suites with forward secrecy. */
+  readonly ciphers?: string;
+  /** Time limit for the response head; 0: none. Absent: the same as for the app's nodes. */
+  readonly timeoutMs?: number;
+  /** The Host header for upstreams, or `hostOfUpstream`. Absent: the client's. */
+  readonly upstreamHost?: string;
+  /** Replaces the matched prefix of `paths`. It has no trailing slash, so the root is empty. Absent: the path is unchanged. */
+  readonly upstreamPath?: string;
+  /** Redirects are forwarded unchanged, even if they name the upstream's own address. */
+  readonly keepsRedirects?: boolean;
+  readonly requestHeaders?: ConfiguredHeaders;
+  readonly responseHeaders?: ConfiguredHeaders;
+}
 
 type PoolsInput = PoolSettings & { readonly pools: readonly PoolConfig[] };
 
@@ -46,6 +111,7 @@ function plan(pool: PoolConfig, all: PoolSettings): PoolPlan {
     ...(own.proxyRedirect === 'off' && { keepsRedirects: true }),
     ...(own.requestHeader !== null && { requestHeaders: own.requestHeader }),
     ...(own.responseHeader !== null && { responseHeaders: own.responseHeader }),
+    ...fieldsOf(passedOptions, own),
   };
 }
 

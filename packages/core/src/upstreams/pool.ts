@@ -1,5 +1,3 @@
-import type { VersionRules } from '../placement/versions.ts';
-
 /** The version of upstreams that do not specify one. */
 export const mainVersion = 'main';
 
@@ -80,42 +78,6 @@ export interface HealthCheck {
   readonly fall: number;
   /** Consecutive successes that mark it as up again. */
   readonly rise: number;
-}
-
-/** A group of interchangeable upstreams, and the requests that go to it. */
-export interface PoolPlan {
-  readonly name: string;
-  /** The host names that it serves; `*.example.org` matches subdomains. Empty: any host. */
-  readonly hosts: readonly string[];
-  /** Path prefixes, whole segments; none: any path. The longest that fits decides between pools. */
-  readonly paths: readonly string[];
-  readonly upstreams: readonly UpstreamPlan[];
-  /** In order of preference: the first that names an upstream decides. None: the better of two random choices. */
-  readonly stickiness: readonly Stickiness[];
-  /** Whether users return to their upstream when it recovers. Otherwise they stay where the failover sent them. */
-  readonly failback: boolean;
-  /** Null: passive health checks only. */
-  readonly check: HealthCheck | null;
-  /** A recovered upstream's share of new clients ramps up over this time. */
-  readonly slowStartMs: number;
-  /** A file of CA certificates to trust for https upstreams, in addition to Node's own; or null. */
-  readonly caFile: string | null;
-  /** False: certificates of https upstreams are not verified. */
-  readonly isVerified: boolean;
-  /** Which version new users see; absent: the main one. */
-  readonly versions?: VersionRules;
-  /** OpenSSL's cipher list for https upstreams; absent: suites with forward secrecy. */
-  readonly ciphers?: string;
-  /** Time limit for the response head; 0: none. Absent: the same as for the app's nodes. */
-  readonly timeoutMs?: number;
-  /** The Host header for upstreams, or `hostOfUpstream`. Absent: the client's. */
-  readonly upstreamHost?: string;
-  /** Replaces the matched prefix of `paths`. It has no trailing slash, so the root is empty. Absent: the path is unchanged. */
-  readonly upstreamPath?: string;
-  /** Redirects are forwarded unchanged, even if they name the upstream's own address. */
-  readonly keepsRedirects?: boolean;
-  readonly requestHeaders?: ConfiguredHeaders;
-  readonly responseHeaders?: ConfiguredHeaders;
 }
 
 /** As `upstreamHost`: each upstream gets the host and port of its own URL. */

@@ -1,4 +1,5 @@
-import type { PoolPlan, UpstreamMode } from '@limpet/core';
+import type { PoolPlan } from '@limpet/config';
+import type { UpstreamMode } from '@limpet/core';
 
 /** Users tracked per upstream. Above it the least recently seen are forgotten, and the count is too low. */
 export const usersMax = 100_000;

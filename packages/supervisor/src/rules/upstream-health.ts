@@ -1,4 +1,5 @@
-import { type PoolPlan, type UpstreamMode, type UpstreamReport, type UpstreamState, unreachable } from '@limpet/core';
+import type { PoolPlan } from '@limpet/config';
+import { type UpstreamMode, type UpstreamReport, type UpstreamState, unreachable } from '@limpet/core';
 import {
   type AddressHealth,
   afterCheck,

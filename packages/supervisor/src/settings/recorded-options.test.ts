@@ -1,8 +1,9 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { PoolPlan } from '@limpet/config';
 import { type Config, clientLimitsDefault, defaultConfig } from '@limpet/config';
-import { type PoolPlan, parseStore } from '@limpet/core';
+import { parseStore } from '@limpet/core';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { deriveKeys } from './keys.ts';
 import { compareOptions, recordOptions, writeOptions } from './recorded-options.ts';

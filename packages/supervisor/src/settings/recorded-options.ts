@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
+import type { PoolPlan } from '@limpet/config';
 import {
   type AppOptions,
   type Config,
@@ -10,7 +11,7 @@ import {
   type TakesEffect,
   valuesByOption,
 } from '@limpet/config';
-import { type CertificateFiles, LimpetError, type PoolPlan } from '@limpet/core';
+import { type CertificateFiles, LimpetError } from '@limpet/core';
 import type { OptionDifference } from '../base/events.ts';
 import { readJson, saveJson } from '../base/files.ts';
 import { type Keys, unwrapKeys, wrapKeys } from './keys.ts';

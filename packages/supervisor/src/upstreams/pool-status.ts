@@ -1,11 +1,5 @@
-import {
-  formatUpstream,
-  mainVersion,
-  noVersionRules,
-  type PoolPlan,
-  type UpstreamMode,
-  type UpstreamState,
-} from '@limpet/core';
+import type { PoolPlan } from '@limpet/config';
+import { formatUpstream, mainVersion, noVersionRules, type UpstreamMode, type UpstreamState } from '@limpet/core';
 import type { TrafficFigures } from '../metrics/traffic.ts';
 import { addVersionCounters, type VersionFigures, versionFiguresOf } from '../metrics/version-totals.ts';
 import type { DrainProgress, Drains } from './drains.ts';

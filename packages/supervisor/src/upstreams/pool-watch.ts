@@ -1,5 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { lagMsMax, type PoolPlan, type UpstreamPlan, upstreamSocketOf } from '@limpet/core';
+import type { PoolPlan } from '@limpet/config';
+import { lagMsMax, type UpstreamPlan, upstreamSocketOf } from '@limpet/core';
 import { type TlsTrust, trustOf } from '@limpet/transport';
 import { connectSchedule } from '../rules/address-health.ts';
 import {

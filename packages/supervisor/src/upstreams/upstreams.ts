@@ -1,8 +1,7 @@
-import type { Config } from '@limpet/config';
+import type { Config, PoolPlan } from '@limpet/config';
 import {
   LimpetError,
   mainVersion,
-  type PoolPlan,
   type UpstreamMode,
   type UpstreamReport,
   type UpstreamState,

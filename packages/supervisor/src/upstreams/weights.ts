@@ -1,4 +1,5 @@
-import { type PoolPlan, upstreamWeightMax } from '@limpet/core';
+import type { PoolPlan } from '@limpet/config';
+import { upstreamWeightMax } from '@limpet/core';
 import { readJson, saveJson } from '../base/files.ts';
 
 interface StoredWeight {

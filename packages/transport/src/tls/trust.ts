@@ -1,7 +1,7 @@
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import tls from 'node:tls';
-import { LimpetError, type PoolPlan } from '@limpet/core';
+import { LimpetError } from '@limpet/core';
 import { readTlsFile, tlsVersionMin } from './certificates.ts';
 
 /** How a connection to an https upstream is verified: options of `tls.connect`. */
@@ -18,7 +18,11 @@ export function trustOf({
   caFile,
   isVerified,
   ciphers = forwardSecretCiphers(),
-}: Pick<PoolPlan, 'ciphers' | 'caFile' | 'isVerified'>): TlsTrust {
+}: {
+  readonly caFile: string | null;
+  readonly isVerified: boolean;
+  readonly ciphers?: string;
+}): TlsTrust {
   const trust = { rejectUnauthorized: isVerified, minVersion: tlsVersionMin, ciphers } as const;
   if (caFile === null) return trust;
   const pem = readTlsFile(caFile);
