@@ -353,7 +353,7 @@ describe('a worker that gets a retry', () => {
     test(`decides ${retried} for ${what}`, () => expect(decideRetried(log, { method, declared }, prior)).toBe(retried));
   }
 
-  test('a known key: the response, or that it ran; another request under it is refused', () => {
+  test('gives a known key its response or says that it ran, and refuses another request under it', () => {
     const kept = {
       key: 'k'.repeat(22) as KeyName,
       print: 'p',

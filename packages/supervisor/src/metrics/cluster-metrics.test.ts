@@ -15,7 +15,7 @@ const tally = (node: string, fast: number, careful: number, more: Partial<NodeCo
 });
 const open = (): ClusterMetrics => new ClusterMetrics();
 
-test('figures: two balancers, one of which is restarted: what it had counted stays, and is not counted twice', () => {
+test('keeps the counts of a restarted balancer, and does not count them twice', () => {
   const figures = open();
   figures.balancer('b1', 1, use, [tally('n1', 5, 0)]);
   figures.balancer('b1', 1, use, [tally('n1', 10, 1, { inFlight: 4 })]);
@@ -30,7 +30,7 @@ test('figures: two balancers, one of which is restarted: what it had counted sta
   expect(figures.nodeTraffic('n3')).toMatchObject({ requests: 0, buckets: [] });
 });
 
-test('figures: a process: what it takes while it runs, nothing once it has ended', () => {
+test('reports the resources of a process only while it runs', () => {
   const figures = open();
   figures.balancer('b1', 1, use, []);
   expect(figures.process('b1')).toEqual({ cpuSeconds: 1.5, memoryBytes: 1e7, loopLagMs: 3 });
@@ -38,7 +38,7 @@ test('figures: a process: what it takes while it runs, nothing once it has ended
   expect(figures.process('b1')).toBeNull();
 });
 
-test('figures: how long it has been calm: since the last new request, or while one is under way', () => {
+test('measures the calm time from the last new or running request', () => {
   vi.useFakeTimers({ toFake: ['performance'] });
   const figures = open();
   const calmAfter = (told: NodeCounters): number => {
@@ -53,7 +53,7 @@ test('figures: how long it has been calm: since the last new request, or while o
   vi.useRealTimers();
 });
 
-test('peak: seen for at least 15 s and less than 30', () => {
+test('shows a peak for at least 15 s and less than 30 s', () => {
   const peak = new Peak();
   peak.record(1, 0);
   peak.record(500, 14_000);

@@ -12,7 +12,7 @@ function open(store: Store = 'buddy') {
   return { told, nodes: new FullNodes({ sessionLimits, store }, (message) => told.push(message)) };
 }
 
-test('full nodes: two refuse one visitor after the other: told once, with the option; the status has both', () => {
+test('warns once and names the option when two nodes are full, and shows both in the status', () => {
   const { told, nodes } = open();
   nodes.record('n1', 1, stats(0, 20), 0);
   expect([told, nodes.whyOf('n1', 0)]).toEqual([[], null]);
@@ -25,7 +25,7 @@ test('full nodes: two refuse one visitor after the other: told once, with the op
   expect([nodes.whyOf('n1', 30 * minute), nodes.whyOf('n2', 30 * minute)]).toEqual([why, why]);
 });
 
-test('full nodes: ten minutes without a refusal: nothing is said of it; full again: told again', () => {
+test('forgets a full node after ten minutes without a refusal, and warns when it is full again', () => {
   const { told, nodes } = open();
   nodes.record('n1', 1, stats(1, 20), 0);
   nodes.record('n1', 1, stats(1, 3), 10 * minute);
@@ -35,7 +35,7 @@ test('full nodes: ten minutes without a refusal: nothing is said of it; full aga
   expect(told).toHaveLength(2);
 });
 
-test('full nodes: few sessions that are large, and a repository that takes none: the option that says so', () => {
+test('names the option that applies to large sessions and to a full repository', () => {
   const { told, nodes } = open();
   nodes.record('n1', 1, stats(1, 3), 0);
   expect(told[0]).toContain('--node-session-bytes allows 5000 bytes');
