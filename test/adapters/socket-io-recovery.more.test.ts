@@ -67,6 +67,28 @@ describe('socket.io with connection state recovery', () => {
     await expectRecovered('1', '2', '3', 'during the middleware');
   });
 
+  test('recovers at either node when only the client has noticed that its connection broke', async () => {
+    const { socket, pid, lines, expectRecovered } = await connect('websocket');
+    const moves = new Set<boolean>();
+    let last = pid;
+    for (let round = 0; round < 50 && moves.size < 2; round += 1) {
+      // A socket goes to the less busy node, so without others it would never return to the one that has its old connection.
+      if (round > 0) await connect('websocket');
+      // The server sees an open connection on which nothing arrives.
+      const { transport } = socket.io.engine;
+      const { ws } = transport as unknown as { readonly ws: { terminate(): void } };
+      onTestFinished(() => ws.terminate());
+      Object.assign(transport, { doClose: () => {} }).close();
+      await say('missed');
+      await expectRecovered('missed');
+      lines.length = 0;
+      const now: number = (await socket.emitWithAck('who')).pid;
+      moves.add(now !== last);
+      last = now;
+    }
+    expect(moves).toEqual(new Set([true, false]));
+  });
+
   test('does not recover a socket that the app has disconnected', async () => {
     const { socket, pid } = await connect('websocket');
     const { id } = socket;

@@ -120,7 +120,7 @@ describe('socket recovery after the death of a node', () => {
   test('recovers a socket only once its node is lost', () => {
     const { a, b, emit, missed } = connect();
     emit(b, 'x')(b);
-    expect(missed(b)).toBe('wait');
+    expect(missed(b)).toBe('connected');
     b.onNodeLost(a.node);
     expect(missed(b)).toEqual(['x']);
   });

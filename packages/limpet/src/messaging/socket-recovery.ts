@@ -43,6 +43,8 @@ export interface Replayed {
 
 export type RecoveryVerdict =
   | { readonly kind: 'recovered'; readonly socket: SocketRecord; readonly missed: readonly Replayed[] }
+  /** Its node still has the old connection: the client has noticed the break first, as after a change of networks. */
+  | { readonly kind: 'connected'; readonly sid: string }
   /** A message that is on its way may change the answer. */
   | { readonly kind: 'wait' }
   | { readonly kind: 'refused' };
@@ -180,7 +182,7 @@ export class SocketRecovery {
     this.#evict();
     const [socket, from] = [this.#find(pid), parseOffset(offset)];
     if (socket?.namespace !== namespace || from === null) return { kind: 'refused' };
-    if (socket.state === 'connected') return { kind: 'wait' };
+    if (socket.state === 'connected') return { kind: 'connected', sid: socket.sid };
     if (socket.state === 'closed' || this.#isExpired(socket)) return { kind: 'refused' };
     if (socket.data === null && socket.node !== this.node) return { kind: 'refused' };
 

@@ -24,6 +24,8 @@ export interface ServerSocket {
   readonly conn: {
     on(event: 'packet', listener: () => void): unknown;
     off(event: 'packet', listener: () => void): unknown;
+    /** `discard`: without waiting for what has not been sent. socket.io counts this as a broken connection. */
+    close(discard: boolean): unknown;
   };
   /** Writes a packet that does not go through the adapter, such as an acknowledgement. */
   packet(packet: { readonly type: number; readonly data: unknown }, options?: unknown): void;
@@ -33,6 +35,8 @@ type RecoveryMessage =
   | { readonly kind: 'socket'; readonly socket: SocketRecord }
   | { readonly kind: 'sockets'; readonly from: string; readonly sockets: readonly SocketRecord[] }
   | { readonly kind: 'events'; readonly events: readonly StoredEvent[] }
+  /** The client of this socket has reconnected, so its old connection is dead. */
+  | { readonly kind: 'reconnected'; readonly sid: string }
   | { readonly kind: 'hello'; readonly hello: RecoveryHello };
 
 interface LocalSocket {
@@ -131,11 +135,18 @@ export class SocketReplicator {
   /** Null if the socket cannot be recovered with all of its events. */
   async restore(namespace: string, pid: string, offset: string): Promise<Session | null> {
     const endsAt = now() + recoveryWaitMs;
+    let hasAskedToClose = false;
     for (;;) {
       const isInformed = [...this.#awaited.values()].every((until) => until < now());
       const verdict = isInformed ? this.recovery.recover(namespace, pid, offset) : null;
       if (verdict?.kind === 'recovered') return this.#toSession(verdict.socket, verdict.missed);
       if (verdict?.kind === 'refused' || (isInformed && now() > endsAt)) return null;
+      if (verdict?.kind === 'connected' && !hasAskedToClose) {
+        hasAskedToClose = true;
+        const message: RecoveryMessage = { kind: 'reconnected', sid: verdict.sid };
+        if (this.#sockets.has(verdict.sid)) this.#onMessage(message, '');
+        else this.#links.send(topic, message);
+      }
       await this.#nextChange();
       // Each client gets a turn of its own: an event that the `connection` handler of one emits must find the next one restored or not.
       await nextTurn();
@@ -232,6 +243,7 @@ export class SocketReplicator {
     else if (message.kind === 'sockets')
       for (const socket of message.sockets) this.recovery.addCopiedSocket(socket, message.from);
     else if (message.kind === 'events') for (const event of message.events) this.#deliverLate(event);
+    else if (message.kind === 'reconnected') this.#sockets.get(message.sid)?.socket.conn.close(true);
     else {
       this.recovery.onHello(message.hello);
       this.#nodes.set(peer, message.hello.node);
