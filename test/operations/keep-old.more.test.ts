@@ -53,6 +53,16 @@ describe('a deploy that keeps the old version', () => {
       expect([await user.script('v1'), await user.fetch('/api')]).toEqual(['// v1', expect.stringMatching(/^v2/)]);
     expect(await ada.fetch('/count')).toBe('v2 4');
 
+    // A move that takes too long is withdrawn, or it would happen in the middle of the page that the old version has served.
+    const { exceptions } = await cluster.status();
+    cluster.supervisor.kill('SIGSTOP');
+    const late = await bob.load('/').finally(() => cluster.supervisor.kill('SIGCONT'));
+    await waitUntil(async () => {
+      const status = await cluster.status();
+      return status.exceptions > exceptions && status.settled;
+    });
+    expect([late, await bob.fetch('/api')]).toEqual(['v1 1', 'v1 1']);
+
     const { versions } = await cluster.status();
     const killed = await cluster.kill(versions[1]?.nodes[0] ?? '');
     await waitUntil(async () => (await cluster.status()).nodes.every(({ pid }) => pid !== killed));
