@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { nodeIdAt } from '@limpet/core';
 import type { SessionHandle } from '@limpet/session';
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { waitUntil } from '../support/wait-until.ts';
 import { begin, changeOf, engineOf, increment, nextRequest, read, started } from './requests.ts';
 
@@ -35,6 +35,18 @@ describe('a handover', () => {
     members.advance(2_000);
     await engineOf(members, n2).open(id, nextRequest());
     expect(await former.commit(held, first, changeOf({ n: 2 }))).toMatchObject({ kind: 'unknown' });
+    expect(await read(members, id)).toEqual({ n: 1 });
+  });
+
+  test('does not wait for requests that have ended while the session was back at their worker', async () => {
+    const { members, id, former, first, second } = await running();
+    members.publish([n2], [n1]);
+    members.publish([n1, n2]);
+    for (const request of [first, second]) former.close(id, request);
+    members.publish([n2], [n1]);
+    // While the clock stands still, no wait ends by its limit.
+    const clock = vi.spyOn(performance, 'now').mockReturnValue(performance.now());
+    onTestFinished(() => clock.mockRestore());
     expect(await read(members, id)).toEqual({ n: 1 });
   });
 

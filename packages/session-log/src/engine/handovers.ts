@@ -184,7 +184,8 @@ export class HandedOverSessions {
   close(id: SessionId, request: RequestId): void {
     const former = this.#sessions.get(id);
     if (former?.running.delete(request) !== true) return;
-    this.#sendNote({ kind: 'finished', id, request }, former.primary);
+    // Through the log even if the session is back here, because every member has read that the request runs.
+    this.#sendNote({ kind: 'finished', id, request });
     this.#forget(id, former);
   }
 
