@@ -129,7 +129,7 @@ export class ClusterChecker {
     const world = this.#world;
     const view = world.newestView;
     if (view === null || !world.isMember(address)) return;
-    if (view.ring.every((node) => address.startsWith(`${node}.`)))
+    if ([...view.ring, ...view.leaving].every((node) => address.startsWith(`${node}.`)))
       world.fail('kills', `${address}, the last member, is killed`);
     // With one copy no pause is as long as the supervisor has to wait.
     if (view.copies < 2) world.fail('kills', `${address} is killed, and its sessions end with it`);

@@ -255,6 +255,11 @@ describe('the guards of hang detection', () => {
     ]);
   });
 
+  test('kill the only member of the ring if a leaving one waits for it', () => {
+    const story = new Story([n1, n2]).enter(viewOf(2, [n1, n2], { ring: [n2], leaving: [n1] }));
+    expect(story.pass(4_000, { stopped: [n2] }).lines.at(-1)).toBe('3.0 s kill n2 process');
+  });
+
   test('kill after 3 s if the sessions are in an external store', () => {
     const story = new Story([n1, n2, n3, n4], 30_000, { copies: 1 }, false);
     expect(story.pass(5_000, { stopped: [n1] }).lines.at(-1)).toBe('3.0 s kill n1 process');

@@ -48,7 +48,7 @@ export type KillGuard =
   | 'machine'
   /** Another member is being killed. */
   | 'another'
-  /** The ring has no other member. */
+  /** The view has no other member. */
   | 'last'
   /** Its sessions have no buddy, and would end with it. */
   | 'custody';
@@ -240,7 +240,8 @@ export class HealthMachine {
     // The guard lasts a while, because the processes of a paused machine do not all resume at once.
     if (nowMs - this.#calmSinceMs < confirmMs) return 'machine';
     if (this.#killing !== null) return 'another';
-    if (this.#view?.ring.some((id) => id !== member.node) !== true) return 'last';
+    // A leaving member counts: it cannot end, and so cannot return, while the silent one has not taken its sessions over.
+    if (this.#view === null || Object.keys(this.#view.members).every((id) => id === member.node)) return 'last';
     if (this.#isHolding && silentMs < withoutBuddyMs && this.#view.copies < 2) return 'custody';
     return null;
   }
