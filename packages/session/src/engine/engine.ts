@@ -174,12 +174,6 @@ export function unsavedBy(error: unknown): Verdict {
   return code === 'LIMPET_SESSION_GONE' ? gone : unstorable;
 }
 
-/** Safe when both are; otherwise the first that is not. */
-export function combineVerdicts(first: PendingVerdict, second: PendingVerdict): PendingVerdict {
-  if (!(first instanceof Promise)) return first.kind === 'safe' ? second : first;
-  return Promise.all([first, second]).then(([a, b]) => (a.kind === 'safe' ? b : a));
-}
-
 /** The error with which `save()` and similar methods reject, or null for `safe`. */
 function errorOf(verdict: Verdict): LimpetError | null {
   switch (verdict.kind) {

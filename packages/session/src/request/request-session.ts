@@ -8,7 +8,6 @@ import {
 } from '@limpet/core';
 import type { ResponseCookie } from '../cookie/session-cookie.ts';
 import {
-  combineVerdicts,
   type Engine,
   gone,
   isTooLarge,
@@ -491,4 +490,10 @@ export class RequestSession implements FacadeOwner {
   #onceSafe(handle: SessionHandle, refusal: Verdict): PendingVerdict {
     return combineVerdicts(this.#engine.safe(handle, this.#request), refusal);
   }
+}
+
+/** Safe when both are; otherwise the first that is not. */
+function combineVerdicts(first: PendingVerdict, second: PendingVerdict): PendingVerdict {
+  if (!(first instanceof Promise)) return first.kind === 'safe' ? second : first;
+  return Promise.all([first, second]).then(([a, b]) => (a.kind === 'safe' ? b : a));
 }
