@@ -63,6 +63,14 @@ describe('a change of placement', () => {
     expect(membership.view?.homing).toEqual(heavy);
   });
 
+  test('does not wait for a dead node to return', () => {
+    const membership = settledWith(three);
+    membership.step(killed(n2), 0);
+    reportAll(membership);
+    expect(told(membership.step(setRules(heavy), 0))).toEqual(['n1,n3']);
+    expect(told(membership.step(ready(n2, 2), 0))).toEqual(['n1,n2,n3']);
+  });
+
   test('goes on under a new supervisor, even after a death', () => {
     const before = settledWith(three);
     before.step(setRules(heavy), 0);

@@ -40,7 +40,9 @@ export function decideRingChange(input: RingChangeInput): RingChange {
   const desired = pendingChangeOf(input);
   if (desired === null) return join;
   const isOverdue = nowMs - desired.sinceMs >= rejoinWaitMs;
-  if (!isOverdue && (returning !== undefined || missing)) return join;
+  // Only a drain takes a node away. A rollback must not wait for the very nodes whose crashes have caused it, nor a page load for a restart.
+  const awaitsRestart = missing && desired.move.kind === 'drain';
+  if (!isOverdue && (returning !== undefined || awaitsRestart)) return join;
   if (joiner !== undefined && (last === 'drain' || last === 'rules')) return join;
   if (settled) return desired.move;
   // It is the drain's turn: a join now would put off the settled view that it needs. But a view that does not settle must not keep a
