@@ -1,4 +1,13 @@
-import { cpSync, mkdirSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
@@ -101,6 +110,11 @@ describe('release folders', () => {
     expect(await commit('two')).toContain('v2 serves each page load');
     expect(await served(cluster)).toBe('two two');
     expect(await commit('broken', 'throw new Error("no database");')).toContain('v3 was rolled back');
+    const manifest = readFileSync(join(work, 'package.json'), 'utf8');
+    writeFileSync(join(work, 'package.json'), JSON.stringify({ ...JSON.parse(manifest), scripts: { build: 'false' } }));
+    await commit('unbuilt');
+    expect([await served(cluster), readdirSync(join(site, 'releases')).length]).toEqual(['two two', 2]);
+    writeFileSync(join(work, 'package.json'), manifest);
     await commit('three');
     expect(await served(cluster)).toBe('three three');
     await sh(rollBack);
