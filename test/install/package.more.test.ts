@@ -52,9 +52,9 @@ const bytesIn = (path: string): number =>
     .filter((entry) => entry.isFile())
     .reduce((sum, entry) => sum + statSync(join(entry.parentPath, entry.name)).size, 0);
 
-test('package: it is as small as the README says, with as many packages', () => {
+test('package: it is as small as the manual says, with as many packages', () => {
   const claim = /below ([\d.]+) MB to download and ([\d.]+) MB\s+installed, the (\d+) packages/.exec(
-    readFileSync(join(root, 'README.md'), 'utf8'),
+    readFileSync(join(root, 'docs/comparison.md'), 'utf8'),
   );
   const [, downloaded, installed, count] = claim ?? [];
   expect(statSync(tarball).size / 1e6).toBeLessThan(Number(downloaded));

@@ -69,7 +69,7 @@ const table = {
     reader: port,
     byDefault: '9090',
     takes: 'takeover',
-    means: 'Port of the status page and the admin API; 0 takes a free one.',
+    means: 'Port of the dashboard and the admin API; 0 takes a free one.',
     effect: 'A second cluster on the machine needs a different one.',
   },
   adminHost: {
@@ -213,7 +213,7 @@ const table = {
     takes: 'now',
     means:
       "HTTP parser of the balancers. fast and auto use Limpet's own for ordinary requests; careful uses Node's parser and undici for all.",
-    effect: 'careful costs several times the processor time. Use it to work around a bug in the fast lane.',
+    effect: 'careful costs more processor time. Use it to work around a bug in the fast lane.',
   },
   trustProxy: {
     reader: networks,

@@ -159,7 +159,7 @@ export const onOff = choice('on', 'off');
 export const store: OptionReader<Store> = {
   ...single,
   placeholder: '<buddy|memory|sealed|redis://|memcached://>',
-  allowed: 'buddy, memory, sealed or the URL of a repository',
+  allowed: 'buddy, memory, sealed or the URL of an external store',
   schema: { type: 'string' },
   read(written, folder) {
     const text = textOf(written);

@@ -9,7 +9,7 @@ const sessionWriteTable = {
     fault: 'operator',
     retryable: true,
     status: 503,
-    text: 'the change to the session was not saved, because the session log is full or cannot be written; earlier changes are kept; try again later (operator: free some space, or choose another folder with --session-log)',
+    text: 'the change to the session was not saved, because the session log is full or cannot be written; earlier changes are kept; try again later (operator: raise --session-log-bytes, free some space, or choose another folder with --session-log)',
   },
 } as const satisfies { readonly [code: string]: ErrorEntry };
 
@@ -261,7 +261,7 @@ export const errorTable = {
     fault: 'app',
     retryable: true,
     status: 503,
-    text: 'earlier requests like this one, or others of this visit, ended nodes of the cluster: refused for a while; nothing was executed',
+    text: 'this request is refused for a minute, because similar requests or others of this session have crashed the app; nothing was executed',
   },
   ...runDirectoryTable,
   ...broadcastTable,
