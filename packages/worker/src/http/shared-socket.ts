@@ -10,7 +10,12 @@ import { adaptExpress, isJudgingProxy } from './proxy-trust.ts';
 
 /** The client in the balancer's format, `192.0.2.7 51234 https`. Parsed only when the app asks. */
 const client = Symbol('limpet.client');
-type ClientSocket = Socket & { [client]?: string; _httpMessage?: { readonly req?: { readonly app?: unknown } } | null };
+const appPort = Symbol('limpet.port');
+type ClientSocket = Socket & {
+  [client]?: string;
+  [appPort]?: number;
+  _httpMessage?: { readonly req?: { readonly app?: unknown } } | null;
+};
 
 const balancer = '127.0.0.1';
 /** Before its first request, a connection shows the balancer's address. */
@@ -45,20 +50,30 @@ const peer: PropertyDescriptorMap = Object.fromEntries(
   ]),
 );
 
-const constant = (value: unknown): PropertyDescriptor => ({ configurable: true, enumerable: false, get: () => value });
-const loopback = constant(balancer);
-const ipv4 = constant('IPv4');
+/** All sockets share these getters. One of its own would put a socket into V8's dictionary mode, which slows every access to it. */
+const local: PropertyDescriptorMap = {
+  localAddress: { configurable: true, get: () => balancer },
+  localFamily: { configurable: true, get: () => 'IPv4' },
+  localPort: {
+    configurable: true,
+    get(this: ClientSocket) {
+      return this[appPort];
+    },
+  },
+};
 
 /** Lets a connection over the Unix socket look like one over TCP to `localPort`. */
 export function presentPeer(socket: Socket, localPort: number): void {
-  const local = { address: balancer, family: 'IPv4', port: localPort };
   (socket as ClientSocket)[client] = nobody;
+  (socket as ClientSocket)[appPort] = localPort;
   Object.defineProperties(socket, {
     ...peer,
-    localAddress: loopback,
-    localFamily: ipv4,
-    localPort: constant(localPort),
-    address: { configurable: true, writable: true, value: () => ({ ...local }) },
+    ...local,
+    address: {
+      configurable: true,
+      writable: true,
+      value: () => ({ address: balancer, family: 'IPv4', port: localPort }),
+    },
     // Node's throws for a Unix socket.
     resetAndDestroy: { configurable: true, writable: true, value: () => socket.destroy() },
   });
