@@ -1,5 +1,5 @@
 // What a stack costs while nobody uses it: Limpet, and nginx with express-session, connect-redis and Redis, with the same Express app.
-// SESSIONS_COUNT (1000), NODES (4) and IDLE_SECONDS (60) change the setup. Linux only.
+// SESSIONS_COUNT (1000), NODES (4) and IDLE_SECONDS (120) change the setup. Linux only. It takes eight minutes.
 import { readdirSync, readFileSync } from 'node:fs';
 import { Agent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -11,9 +11,12 @@ import { startRedis } from '../redis.mjs';
 const file = fileURLToPath(new URL('../session-app.mjs', import.meta.url));
 const sessions = Number(process.env.SESSIONS_COUNT ?? 1_000);
 const nodes = Number(process.env.NODES ?? 4);
-const seconds = Number(process.env.IDLE_SECONDS ?? 60);
-/** In the first minute after work, both stacks close unused connections and V8 shrinks the heaps. That is no lasting cost. */
-const settleMs = 70_000;
+const seconds = Number(process.env.IDLE_SECONDS ?? 120);
+/**
+ * After work, both stacks close unused connections, and V8 shrinks each heap in a few full collections, which it spreads over four
+ * minutes. That cost does not last, so it is shown by itself.
+ */
+const settleMinutes = 5;
 /** The first request is timed after so many pauses of this length. */
 const [pauses, pauseMs] = [5, 6_000];
 
@@ -66,12 +69,18 @@ async function createSessions(url) {
   return cookie;
 }
 
-async function measure({ url, pids }) {
-  const cookie = await createSessions(url);
-  await sleep(settleMs);
-  const before = readUsage(pids);
+async function measure({ pids }) {
+  const atFirst = readUsage(pids);
+  await sleep(60_000 * settleMinutes);
+  const settled = readUsage(pids);
   await sleep(1_000 * seconds);
-  const after = readUsage(pids);
+  return {
+    settling: describeUsage(atFirst, settled, 60 * settleMinutes),
+    lasting: describeUsage(settled, readUsage(pids), seconds),
+  };
+}
+
+async function timeFirstRequest({ url }, cookie) {
   const firstMs = [];
   for (let pause = 0; pause < pauses; pause += 1) {
     if (pause > 0) await sleep(pauseMs);
@@ -80,19 +89,33 @@ async function measure({ url, pids }) {
     firstMs.push(performance.now() - began);
     if (JSON.parse(text).count !== 1) throw new Error('the session is gone after the pause');
   }
-  const percent = ((after.cpuMs - before.cpuMs) / seconds / 10).toFixed(2);
-  const wakeUps = ((after.wakeUps - before.wakeUps) / seconds).toFixed(1);
-  return `${percent} % of a core · ${wakeUps} wake-ups/s · first request ${ms(percentile(firstMs, 0.5))}`;
+  return percentile(firstMs, 0.5);
+}
+
+function describeUsage(before, after, forSeconds) {
+  const percent = ((after.cpuMs - before.cpuMs) / forSeconds / 10).toFixed(2);
+  return `${percent} % of a core · ${((after.wakeUps - before.wakeUps) / forSeconds).toFixed(1)} wake-ups/s`;
 }
 
 export async function benchIdle() {
-  const rows = [];
-  for (const [name, start] of [
-    ['Limpet', startLimpet],
-    ['nginx, express-session, connect-redis, Redis', startPeer],
-  ]) {
-    const stack = await start();
-    rows.push([name, stack === null ? 'not on this machine' : await measure(stack).finally(stack.stop)]);
+  const stacks = new Map();
+  try {
+    stacks.set('Limpet', await startLimpet());
+    const peer = await startPeer();
+    if (peer) stacks.set('nginx, express-session, connect-redis, Redis', peer);
+    else console.log('nginx or redis-server is not on this machine: Limpet alone is measured');
+    const cookies = await Promise.all([...stacks.values()].map(({ url }) => createSessions(url)));
+    const results = await Promise.all([...stacks.values()].map(measure));
+    for (const [at, stack] of [...stacks.values()].entries())
+      results[at].lasting += ` · first request ${ms(await timeFirstRequest(stack, cookies[at]))}`;
+    const rows = (part) => [...stacks.keys()].map((name, at) => [name, results[at][part]]);
+    const setup = `${nodes} nodes, ${sessions} sessions`;
+    printTable(
+      `all processes in the first ${settleMinutes} minutes after the last request, ${setup}`,
+      rows('settling'),
+    );
+    printTable(`in the next ${seconds} s`, rows('lasting'));
+  } finally {
+    for (const { stop } of stacks.values()) await stop();
   }
-  printTable(`all processes for ${seconds} s without a request, ${nodes} nodes, ${sessions} sessions`, rows);
 }

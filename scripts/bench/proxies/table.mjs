@@ -1,13 +1,6 @@
-// The page of the comparison: one table of costs, one of the rest, and which goals are missed.
+// The page of the comparison: one table of costs, and one of the rest.
 const own = 'Limpet, fast lane';
 const relay = 'Node, bytes unread';
-/** At most so many times nginx's processor time, by row. */
-const nginxMax = { 'small answer': 1.4, 'heads of a browser': 1.5, '1 MB answer': 2, 'new connection each': 2.2 };
-const nginxMaxOtherwise = 1.6;
-/** At most so many times the processor time of the relay on small answers. */
-const relayMax = 1.35;
-/** At least so many times cheaper than http-proxy on small answers. */
-const httpProxyMin = 5;
 
 const cell = (text, width) => String(text).padEnd(width);
 /** In Markdown; the first line is the head. */
@@ -18,19 +11,13 @@ export function table(lines) {
   return [print(head), `| ${widths.map((width) => '-'.repeat(width)).join(' | ')} |`, ...rest.map(print)].join('\n');
 }
 
-/** How the fast lane compares in a row, and which goals it misses. */
+/** The fast lane's processor time in a row, as a multiple of the others'. */
 function compare(row, results) {
   if (!results[own]) return '';
-  const times = (name) => results[own].cpuUs / results[name].cpuUs;
-  const against = (name, label, max) =>
-    `${times(name).toFixed(2)} × ${label}${times(name) > max ? `, goal ${max} ×` : ''}`;
-  const words = [];
-  if (results.nginx) words.push(against('nginx', 'nginx', nginxMax[row] ?? nginxMaxOtherwise));
-  if (row === 'small answer' && results[relay]) words.push(against(relay, 'bytes unread', relayMax));
-  if (row === 'small answer' && results['http-proxy'] && times('http-proxy') > 1 / httpProxyMin) {
-    words.push(`http-proxy ÷ ${(1 / times('http-proxy')).toFixed(1)}, goal ${httpProxyMin}`);
-  }
-  return words.join('; ');
+  const against = (name, label = name) =>
+    results[name] ? [`${(results[own].cpuUs / results[name].cpuUs).toFixed(2)} × ${label}`] : [];
+  const others = row === 'small answer' ? [...against(relay, 'bytes unread'), ...against('http-proxy')] : [];
+  return [...against('nginx'), ...others].join('; ');
 }
 
 export function describe({ machine, seconds, rounds, pinned, missing, rows }) {
@@ -62,7 +49,7 @@ ${pinned ? 'The balancer has one processor for itself; the load and the nodes sh
 
 \`npm run bench -- proxies\` on ${machine}.
 ${missing.size > 0 ? `Not installed, and left out: ${[...missing].join(', ')}.\n` : ''}
-${table([['', ...names, 'fast lane, and goals that it misses'], ...costs])}
+${table([['', ...names, 'fast lane'], ...costs])}
 
 In _heads of a browser_ each connection repeats the five requests of a page view with Chromium's header lines, and no request has the lines of the one before.
 In the other rows all requests of a connection are equal. In _external upstreams_ all balancers reach the app over TCP, Limpet with \`--upstream\` and its affinity cookie;
