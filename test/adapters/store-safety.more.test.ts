@@ -1,4 +1,5 @@
 import { execFileSync } from 'node:child_process';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, expect, test } from 'vitest';
 import { drawRequest, type Response, serveApp, stopWorkers } from '../apps/worker.ts';
 
@@ -64,4 +65,30 @@ test('express-session: destroy without a callback: the session is over when the 
   );
   const after = await worker.ask('/small', { headers: { cookie }, internal: { session } });
   expect(after.body).toBe('{"count":0}');
+});
+
+test('express-session: keeps every increment of requests that arrive in one turn of the event loop', async () => {
+  const worker = await serveApp('saving.mjs');
+  const { cookie, session } = given(await worker.ask('/small', { method: 'POST' }));
+  const askAll = (method: string) =>
+    Promise.all(
+      Array.from({ length: 8 }, () => worker.ask('/small', { method, headers: { cookie }, internal: { session } })),
+    );
+  // Opens the connections, because Node accepts one in each turn.
+  await askAll('GET');
+  worker.child.kill('SIGSTOP');
+  const responses = askAll('POST');
+  await nextTurn();
+  worker.child.kill('SIGCONT');
+  const counts = (await responses).map(({ body }) => JSON.parse(body).count);
+  expect(counts.sort()).toEqual([2, 3, 4, 5, 6, 7, 8, 9]);
+});
+
+test('express-session: keeps a change if the app reloads the session right after its response', async () => {
+  const worker = await serveApp('saving.mjs');
+  const { cookie, session } = given(await worker.ask('/small', { method: 'POST' }));
+  const ask = (method: string, path: string) =>
+    worker.ask(path, { method, headers: { cookie }, internal: { session } });
+  expect((await ask('POST', '/reload')).body).toBe('{"count":2}');
+  expect((await ask('GET', '/small')).body).toBe('{"count":2}');
 });

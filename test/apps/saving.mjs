@@ -11,6 +11,11 @@ app.use((req, _res, next) => {
 });
 app.all('/small', (req, res) => res.json({ count: req.session.count ?? 0 }));
 app.post('/large', (_req, res) => res.send('x'.repeat(300_000)));
+app.post('/reload', async (req, res) => {
+  res.json({ count: req.session.count });
+  await null;
+  req.session.reload(() => {});
+});
 app.post('/logout', (req, res) => {
   // Does not wait for it: the answer does.
   req.session.destroy();

@@ -1,6 +1,7 @@
 import { EventEmitter } from 'node:events';
 import { IncomingMessage } from 'node:http';
-import { LimpetError, type SessionId } from '@limpet/core';
+import { LimpetError, type SessionId, TransientMap } from '@limpet/core';
+import { decode } from '../codec/codec.ts';
 import { type Engine, rejectUnsafe, type SessionHandle } from '../engine/engine.ts';
 import { assignError, warnOnce } from '../engine/request-errors.ts';
 import { assertReadable, declareSchema, isReadable, type SchemaOptions } from '../request/hidden-attributes.ts';
@@ -18,7 +19,7 @@ import {
 import { checkSchemaOptions } from './options.ts';
 import { warnUncaught } from './refusal.ts';
 import { type StoreExchange, StoreRequest } from './store-request.ts';
-import { type MemoryStoreRules, type StoredSession, storeAttribute, textOf } from './stored-session.ts';
+import { isCurrentName, type MemoryStoreRules, type StoredSession, storeAttribute } from './stored-session.ts';
 
 /** A store callback as in express-session. */
 export type StoreCallback<Result = unknown> = (error: unknown, result?: Result) => void;
@@ -43,6 +44,8 @@ export class SessionStore extends EventEmitter {
   /** The key of this store's StoreRequest on a request. A WeakMap would keep every request in memory until the next full collection. */
   readonly #key = Symbol('limpet.store-request');
   readonly #unsaved = new Map<SessionId, StoreRequest>();
+  /** How many requests are about to open each session. */
+  readonly #openings = new TransientMap<string, number>();
   readonly #rules: MemoryStoreRules | null;
 
   /** With `rules` it stands in for the memory store of an unchanged app. */
@@ -80,13 +83,42 @@ export class SessionStore extends EventEmitter {
 
   /** Whether the id is one of this cluster's. */
   owns(sid: string): boolean {
-    return this.#engine.parse(sid) !== null;
+    return this.#parse(sid, currentExchange()?.request) !== null;
+  }
+
+  /** Admission has verified the id that the request was routed by, and the middleware presents it three more times. */
+  #parse(sid: string, request: IncomingMessage | undefined): SessionId | null {
+    const routed = request && currentRuntime()?.contextOf(request)?.session;
+    return routed && sid === routed ? routed : this.#engine.parse(sid);
   }
 
   /** The session, or null when there is none: unknown, ended or expired. */
   get(sid: string, callback: StoreCallback<StoredSession | null>): void {
+    const current = currentExchange();
+    const get = () => this.#get(sid, current);
     // Never synchronously: callers expect that of a store.
-    this.#settle<StoredSession | null>(callback, () => this.#get(sid), null, true);
+    if (!this.#isOpening(current)) {
+      this.#settle(callback, get, null, true);
+      return;
+    }
+    // As a memory store does. A busy worker thus works in batches ("Requests of a store run in three batches" in DESIGN.md).
+    this.#countOpening(sid, 1);
+    setImmediate(() => {
+      this.#countOpening(sid, -1);
+      this.#settle(callback, get);
+    });
+  }
+
+  #countOpening(sid: string, added: number): void {
+    const count = (this.#openings.get(sid) ?? 0) + added;
+    if (count === 0) this.#openings.delete(sid);
+    else this.#openings.set(sid, count);
+  }
+
+  /** Whether a `get` is that of the middleware, which opens the request's own session. */
+  #isOpening(current: MiddlewareExchange | null): boolean {
+    if (current === null || current.response === null || this.#joinedBy(current.request) !== undefined) return false;
+    return this.#rules === null || current.store === this;
   }
 
   /** Stores the attributes that the request has changed, or all of them outside a request. An ended session is not revived. */
@@ -148,16 +180,14 @@ export class SessionStore extends EventEmitter {
     }
   }
 
-  #get(sid: string): StoredSession | null | Promise<StoredSession | null> {
+  #get(sid: string, current: CurrentExchange | null): StoredSession | null | Promise<StoredSession | null> {
     const engine = this.#engine;
-    const id = engine.parse(sid);
+    const id = this.#parse(sid, current?.request);
     if (id === null) return null;
-    const current = currentExchange();
-    if (current === null || current.response === null) return this.#read(id);
-    const known = this.#joinedBy(current.request);
-    if (known?.isOver === false && known.id === id) return known.reload(Date.now());
-    const isMiddleware = this.#rules === null || (current as MiddlewareExchange).store === this;
-    if (known !== undefined || !isMiddleware) return this.#read(id);
+    if (current === null || !this.#isOpening(current)) {
+      const known = current?.response ? this.#joinedBy(current.request) : undefined;
+      return known?.isOver === false && known.id === id ? known.reload(Date.now()) : this.#read(id);
+    }
     const exchange = exchangeOf(current);
     if (exchange.isGated && exchange.context.session === null && this.#rules === null)
       warnOnce('LIMPET_OTHER_COOKIE', new LimpetError('LIMPET_OTHER_COOKIE', { name: cookieName() }));
@@ -186,7 +216,7 @@ export class SessionStore extends EventEmitter {
     act: (own: StoreRequest) => void,
     isSet: boolean,
   ): Promise<unknown> | null {
-    const id = this.#engine.parse(sid);
+    const id = this.#parse(sid, currentExchange()?.request);
     if (id === null) throw new LimpetError('LIMPET_FOREIGN_ID');
     const known = this.#requestOf(session);
     if (known?.id !== id)
@@ -197,7 +227,7 @@ export class SessionStore extends EventEmitter {
         return own.save();
       });
     act(known);
-    return known.save();
+    return known.save(this.#openings.has(sid));
   }
 
   /** The engine refuses an id whose session has ended. */
@@ -287,8 +317,9 @@ export class SessionStore extends EventEmitter {
   /** A session without the name of a store is from `limpet()` or `session()`, under the cluster's cookie. */
   #isOwn({ attributes }: SessionHandle): boolean {
     if (this.#rules === null) return true;
-    const store = textOf(attributes, storeAttribute);
-    return store === null ? this.#rules.cookieName === cookieName() : this.#rules.names.includes(store);
+    const store = attributes.get(storeAttribute);
+    if (store === undefined) return this.#rules.cookieName === cookieName();
+    return isCurrentName(store, this.#rules) || this.#rules.names.includes(String(decode(store)));
   }
 
   /** Calls back synchronously if `work` is synchronous and not `isDeferred`, so that an ending response is written in one piece. */

@@ -35,6 +35,7 @@ import { refuseRequest, warnUncaught } from './refusal.ts';
 import { ResponseEnd } from './response.ts';
 import {
   attributesOf,
+  isCurrentName,
   isHiddenAttribute,
   type MemoryStoreRules,
   type StoredSession,
@@ -90,6 +91,8 @@ export class StoreRequest implements ResponseHooks, Participant {
   former: SessionId | null = null;
   /** The response has ended, so later changes count as made outside a request. */
   isOver = false;
+  /** Set by `save`, for the gate. */
+  mayCommitLater = false;
   /** True during `res.end()`, in which the middleware saves the session. */
   #isEnding = false;
   #hasWritten = false;
@@ -170,6 +173,7 @@ export class StoreRequest implements ResponseHooks, Participant {
   reach(stored: Uint8Array | null): PendingVerdict {
     if (!this.#hasPassedCommitPoint && this.#response !== null) this.#writeUnsaved(this.#response, this.#sessionOwner);
     this.#hasPassedCommitPoint = true;
+    this.mayCommitLater = false;
     return this.#machine.commit(stored);
   }
 
@@ -232,6 +236,8 @@ export class StoreRequest implements ResponseHooks, Participant {
       await this.#machine.save().catch(() => {});
       return null;
     }
+    // The response that waits in the gate acknowledges the changes that the middleware has saved with it.
+    if (this.#response?.writableEnded && !this.#hasPassedCommitPoint) await this.#machine.save();
     await this.#machine.reload();
     await this.#machine.save();
     return this.read(now);
@@ -261,7 +267,8 @@ export class StoreRequest implements ResponseHooks, Participant {
     const attributes = attributesOf(session, rules?.keepsJson === true);
     const removed: string[] = [];
     for (const name of this.#known.keys()) if (!attributes.has(name) && !isHiddenAttribute(name)) removed.push(name);
-    if (rules !== null) attributes.set(storeAttribute, rules.names[0]);
+    if (rules !== null && !isCurrentName(this.#known.get(storeAttribute), rules))
+      attributes.set(storeAttribute, rules.names[0]);
     if (sid !== this.id) attributes.set(sidAttribute, sid);
     const changed = new Map<string, Encoded>();
     for (const [name, value] of attributes) {
@@ -316,9 +323,14 @@ export class StoreRequest implements ResponseHooks, Participant {
     this.#machine.touch();
   }
 
-  /** Resolves when all changes are stored. Returns null if the gate is going to wait for that instead. */
-  save(): Promise<void> | null {
-    return this.#isHeldBack ? null : this.#machine.save();
+  /**
+   * Resolves when all changes are stored. Returns null if the gate is going to wait for that instead. `isAwaited`: another request is
+   * about to open the session, and should see the changes.
+   */
+  save(isAwaited = false): Promise<void> | null {
+    if (!this.#isHeldBack) return this.#machine.save();
+    this.mayCommitLater = !isAwaited;
+    return null;
   }
 
   /** Returns a promise or null, like `save`. */

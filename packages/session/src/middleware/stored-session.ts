@@ -1,5 +1,5 @@
 import { type Encoded, idleTimeoutAttribute } from '@limpet/core';
-import { decode } from '../codec/codec.ts';
+import { decode, isSameEncoding } from '../codec/codec.ts';
 import { asCopyable, asJson } from '../codec/storable.ts';
 import { type CookieData, cookieAttribute, decodeCookie, readCookieData } from '../cookie/stored-cookie.ts';
 import type { Engine } from '../engine/engine.ts';
@@ -18,6 +18,8 @@ export interface MemoryStoreRules {
   readonly engine: Engine;
   /** One for each secret of the app. The first is stored with each session, so that no store serves the sessions of another. */
   readonly names: readonly string[];
+  /** The first of `names`, encoded once, because every request compares it twice. */
+  readonly encodedName: Encoded;
   readonly cookieName: string;
   /** Whether the memory store keeps JSON. Otherwise it keeps the objects, and values keep their types. */
   readonly keepsJson: boolean;
@@ -29,6 +31,10 @@ export interface MemoryStoreRules {
 
 /** The hidden attribute with the name of the memory store that the session belongs to. */
 export const storeAttribute = '$memory-store';
+
+export const isCurrentName = (stored: Encoded | undefined, { encodedName }: MemoryStoreRules): boolean =>
+  stored !== undefined && isSameEncoding(stored, encodedName);
+
 /** The hidden attribute with the id that the app has made, where that is not Limpet's. */
 export const sidAttribute = '$app-id';
 

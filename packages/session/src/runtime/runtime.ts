@@ -35,6 +35,8 @@ export interface Participant {
   held(): SessionHandle | null;
   /** Name of the session cookie, also where the app's own session layer writes it. */
   readonly cookieName?: string | undefined;
+  /** The response is complete, and `reach` may wait for the end of the event loop's turn. */
+  readonly mayCommitLater?: boolean;
 }
 
 /** Where a session lives, for an app that shows it to its users. */

@@ -263,6 +263,8 @@ export class Gate {
     else if (gated.participant === null || (!this.#headOut && isInterim(chunks))) this.#release(gated, chunks, done);
     // An app that refuses an upgrade may close the socket in this tick. One that accepts it may still change the session in this tick.
     else if (gated.response === null && !isSwitching(chunks)) this.#commit(gated, chunks, done);
+    // One immediate for each response, because the app's `finish` listeners run in its async context.
+    else if (gated.participant.mayCommitLater) setImmediate(() => this.#commit(gated, chunks, done));
     // `end()` writes before it sets `writableEnded`, so only the next tick shows whether the response is complete.
     else process.nextTick(() => this.#commit(gated, chunks, done));
   }

@@ -56,7 +56,9 @@ export class AdoptedStore {
       absoluteMs: hasAbsolute ? welcome.absoluteMs : absoluteMsDefault,
       parse: (sid) => store.engine.parse(sid) ?? this.#derive(sid),
     });
-    this.sessions = new SessionStore({}, { ...rules, engine: this.#engine, idleMs: hasIdle ? null : idleMsDefault });
+    const encodedName = encode(storeAttribute, rules.names[0]);
+    const idleMs = hasIdle ? null : idleMsDefault;
+    this.sessions = new SessionStore({}, { ...rules, encodedName, engine: this.#engine, idleMs });
   }
 
   /** The id for the request's new session from the app's generator, which is called twice for the first id of a process. */
