@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { emptyRecord, snapshot } from '@limpet/core';
+import { emptyRecord, reserveShare, snapshot } from '@limpet/core';
 import { describe, expect, test, vi } from 'vitest';
 import { rawId } from './entries.ts';
 import { type LogFiles, nodeFiles } from './log-files.ts';
@@ -62,6 +62,42 @@ test('keeps writing without free file descriptors, and does not take a log for e
   isOut = false;
   reader.readAllLogs();
   expect(reader.get(id)).toEqual({ n: '10' });
+});
+
+test('lets no segment outgrow the reserve while file descriptors are lacking', () => {
+  const [folder, id, bytesMax] = [logFolder(), nextId(), 1024 ** 2];
+  let isOut = false;
+  const writer = new TestLogOwner(folder, 'n1.1', 500, { files: withoutDescriptors(() => isOut), bytesMax });
+  writer.set(id, { n: '0' });
+  isOut = true;
+  while (writer.set(nextId(), { n: 'x'.repeat(1_000) }));
+  expect(statSync(firstSegment(folder)).size).toBeLessThan(reserveShare * bytesMax);
+  expect(writer.log.why).toBe('EMFILE');
+  isOut = false;
+  expect(writer.set(id, { n: '1' })).toBe(true);
+});
+
+test('frees the deleted files of a living worker although there is no room to restore those of a dead one', () => {
+  const folder = logFolder();
+  const [dead, living] = [new TestLogOwner(folder, 'n1.1'), new TestLogOwner(folder, 'n2.1')];
+  for (const writer of [dead, living]) writer.set(nextId(), { n: '1' });
+  const opened: string[] = [];
+  const files: LogFiles = {
+    ...nodeFiles,
+    statfsSync: (path) => ({ ...nodeFiles.statfsSync(path), bavail: 0 }),
+    openSync(path, ...rest) {
+      opened.push(path);
+      return nodeFiles.openSync(path, ...rest);
+    },
+  };
+  const follower = new TestLogOwner(folder, 'n3.1', undefined, { files });
+  follower.readAllLogs();
+  rmSync(folder, { recursive: true });
+  living.log.check();
+  opened.length = 0;
+  follower.log.check((name) => name === 'n1.1');
+  expect(follower.log.whyUnread).toContain('no room to restore');
+  expect(opened).toContain(join(folder, 'n2.1', segmentName(1)));
 });
 
 describe('a session log whose files are deleted', () => {

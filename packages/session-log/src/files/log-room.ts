@@ -44,6 +44,10 @@ export class LogRoom {
     return { bytes: this.#bytes, liveBytes: this.#options.liveBytes(), limitBytes: this.#limitBytes };
   }
 
+  get limitBytes(): number {
+    return this.#limitBytes;
+  }
+
   /** Whether the limit is the budget, and not what the file system leaves. */
   get isBudget(): boolean {
     return this.#limitBytes === this.#options.bytesMax;

@@ -181,8 +181,9 @@ export class LogSet {
   /** Writes back what another program has deleted of the logs of workers that have ended. Call after a pass. False if that failed. */
   restore(hasEnded: (name: string) => boolean): boolean {
     try {
-      for (const { name, reader, segments, live, isAtEnd, isObsolete, state } of this.#logs.values()) {
-        const deleted = reader === null ? [] : segments.findDeleted();
+      // All logs first: a restore may need the room that is freed by switching to the copies in another log.
+      const logs = this.all.map((log) => [log, log.reader === null ? [] : log.segments.findDeleted()] as const);
+      for (const [{ name, segments, live, isAtEnd, isObsolete, state }, deleted] of logs) {
         if (deleted.length === 0 || isObsolete || (live === 0 && isAtEnd) || !hasEnded(name)) continue;
         for (const segment of deleted) segments.restore(segment, this.own.name);
         if (state === null || readState(this.#files, segments.folder) !== null) continue;

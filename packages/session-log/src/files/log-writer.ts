@@ -73,15 +73,15 @@ export class LogWriter {
     return /ENOSPC|EDQUOT/.test(this.why ?? '');
   }
 
-  /** The segment for the next append of this size; null if none can be written. */
-  prepare(bytes: number): Segment | null {
+  /** The segment for the next append of this size; null if none can be written. `grownMax`: the size at which a segment takes no more. */
+  prepare(bytes: number, grownMax: number): Segment | null {
     if (this.#isClosed) return null;
     // Publish the state first. Without it, later workers cannot tell that this one has ended, and would keep its log.
     if (this.#current === null && this.#published !== this.#state && !this.publish({})) return null;
     const isLarge = this.#offset > segmentHeadBytes && this.#offset + bytes > this.#segmentBytes();
     // Without a file descriptor for a new segment, the current one grows on.
     if (this.#current === null || isLarge) this.roll();
-    return this.#offset > offsetMax ? null : this.#current;
+    return this.#offset > Math.min(grownMax, offsetMax) ? null : this.#current;
   }
 
   /** Returns false if the write failed. Readers then ignore all of it. */

@@ -201,7 +201,9 @@ export class SessionLog {
       ends.push(bytes.length);
     }
     if (!this.room.admit(priority, bytes.length, growth)) return false;
-    const segment = this.#writer.prepare(bytes.length);
+    // Freeing a segment takes room for a copy of it, so one that cannot be rolled must not outgrow the reserve.
+    const grownMax = priority === 'end' ? Number.POSITIVE_INFINITY : (reserveShare / 2) * this.room.limitBytes;
+    const segment = this.#writer.prepare(bytes.length, Math.max(blockBytes, grownMax));
     if (segment === null) return false;
     const written = bytes.from(0);
     const sealed = entries.map((entry, at) => {
