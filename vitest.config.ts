@@ -11,7 +11,7 @@ delete process.env.NODE_EXTRA_CA_CERTS;
 /** Node itself loads the built packages. Vitest would transform them again for each test file, and their calls would be slower. */
 const server = { deps: { external: [/\/packages\/[^/]+\/dist\//] } };
 
-/** Replaces a package's source file by its built one. For tests whose processes run the built files anyway. */
+/** Replaces a package's source file by its built one. That saves transforming it. */
 const builtSources: Plugin = {
   name: 'built-sources',
   enforce: 'pre',
@@ -22,6 +22,9 @@ const builtSources: Plugin = {
     return built !== file && existsSync(built) ? built : null;
   },
 };
+
+/** `npm test` builds first. Any other run of unit tests reads the source, so that it needs no build after an edit. */
+const isJustBuilt = process.env.npm_lifecycle_event === 'test';
 
 /** A mocked module, and the schema that `session()` has declared, stay in their process, so these files cannot share one. */
 const isolated = readdirSync(join(import.meta.dirname, 'packages'))
@@ -70,7 +73,7 @@ export default defineConfig({
     maxWorkers: 4,
     teardownTimeout: 20_000,
     projects: projects.map(({ name, include, isUnit = false, isShared = false }, at) => ({
-      plugins: isUnit ? [] : [builtSources],
+      plugins: !isUnit || (isShared && isJustBuilt) ? [builtSources] : [],
       test: {
         name,
         include,
