@@ -3,7 +3,7 @@
 import { fileURLToPath } from 'node:url';
 import { printTable, startCluster } from './cluster.mjs';
 import { startRedis } from './redis.mjs';
-import { compareWrites, loadText } from './write-load.mjs';
+import { compareWrites, lightLoadText, loadText } from './write-load.mjs';
 
 const app = fileURLToPath(new URL('session-app.mjs', import.meta.url));
 
@@ -23,18 +23,20 @@ export async function benchSessions() {
     setups.set('limpet', await start({ SESSIONS: 'limpet' }));
     setups.set('adopted', await start({ SESSIONS: 'memory' }));
     if (redis) setups.set('redis', await start({ SESSIONS: 'redis', REDIS_URL: redis.url }, [redis.pid]));
-    print(await compareWrites(setups));
+    const results = await compareWrites(setups);
+    print(`processor time per request of an Express app that writes to its session, ${loadText}`, results, 'us');
+    print(`the same in ${lightLoadText}`, results, 'lightUs');
   } finally {
     for (const { stop } of setups.values()) await stop();
     redis?.stop();
   }
 }
 
-function print(results) {
-  const added = (name) => results.get(name).us - results.get('none').us;
+function print(title, results, cost) {
+  const added = (name) => results.get(name)[cost] - results.get('none')[cost];
   const us = (value) => `${value.toFixed(0)} µs`;
   const rows = [
-    ['without sessions', us(results.get('none').us)],
+    ['without sessions', us(results.get('none')[cost])],
     ['session() and its buddy add', us(added('limpet'))],
     ['unchanged express-session and its buddy add', us(added('adopted'))],
   ];
@@ -44,5 +46,5 @@ function print(results) {
       ['session() adds, of what connect-redis adds', `${(added('limpet') / added('redis')).toFixed(2)} ×`],
       ['unchanged express-session adds, of the same', `${(added('adopted') / added('redis')).toFixed(2)} ×`],
     );
-  printTable(`processor time per request of an Express app that writes to its session, ${loadText}`, rows);
+  printTable(title, rows);
 }

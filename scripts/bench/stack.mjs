@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { printTable, startCluster } from './cluster.mjs';
 import { startNginx } from './proxies/contenders.mjs';
 import { startRedis } from './redis.mjs';
-import { compareWrites, loadText } from './write-load.mjs';
+import { compareWrites, lightLoadText, loadText } from './write-load.mjs';
 
 const file = fileURLToPath(new URL('session-app.mjs', import.meta.url));
 
@@ -35,24 +35,26 @@ export async function benchStack() {
     }
     if (!setups.has('express usual'))
       console.log('nginx or redis-server is not on this machine: Limpet alone is measured');
-    print(await compareWrites(setups));
+    const results = await compareWrites(setups);
+    print(`processor time of the whole stack per request that writes to its session, ${loadText}`, results, 'us');
+    print(`the same in ${lightLoadText}`, results, 'lightUs');
   } finally {
     for (const { stop } of setups.values()) await stop();
     redis?.stop();
   }
 }
 
-function print(results) {
+function print(heading, results, cost) {
   const lines = ['express', 'plain'].flatMap((app) => {
-    const [own, usual] = [results.get(`${app} limpet`), results.get(`${app} usual`)];
+    const [own, usual] = [results.get(`${app} limpet`)[cost], results.get(`${app} usual`)?.[cost]];
     const title = app === 'express' ? 'Express 5' : 'plain node:http';
-    const limpet = [`${title}: Limpet`, `${own.us.toFixed(0)} µs`];
+    const limpet = [`${title}: Limpet`, `${own.toFixed(0)} µs`];
     if (usual === undefined) return [limpet];
     return [
       limpet,
-      [`${title}: nginx, express-session, connect-redis, Redis`, `${usual.us.toFixed(0)} µs`],
-      [`${title}: Limpet, of the other stack`, `${(own.us / usual.us).toFixed(2)} ×`],
+      [`${title}: nginx, express-session, connect-redis, Redis`, `${usual.toFixed(0)} µs`],
+      [`${title}: Limpet, of the other stack`, `${(own / usual).toFixed(2)} ×`],
     ];
   });
-  printTable(`processor time of the whole stack per request that writes to its session, ${loadText}`, lines);
+  printTable(heading, lines);
 }

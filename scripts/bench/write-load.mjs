@@ -12,11 +12,15 @@ const [warmUp, warmUpRounds] = [Math.max(30_000, 2 * users), 15];
 /** Work that follows a response counts too, such as a buddy's reading of the log. */
 const afterRoundMs = 150;
 
+/** Rounds with one request at a time are shorter, because they take longer. */
+const perLightRound = perRound / 5;
+
 /** Throughput follows the machine's speed, which can change within a second. So its rounds are short and many. */
 const [shortRounds, perShortRound] = [120, 400];
 
 export const throughputText = `${users} users, ${shortRounds} rounds of ${perShortRound} requests`;
-export const loadText = `${users} users, ${rounds} rounds of ${perRound} requests`;
+export const loadText = `${users} users, ${rounds} rounds of ${perRound} requests, ${connections} at a time`;
+export const lightLoadText = `${rounds} rounds of ${perLightRound} requests, one at a time`;
 
 function createLoad({ url, hasSessions = true }) {
   const agent = new Agent({ keepAlive: true, maxSockets: connections });
@@ -28,7 +32,7 @@ function createLoad({ url, hasSessions = true }) {
     user.count = hasSessions ? user.count + 1 : 1;
     if (text !== `{"count":${user.count}}`) throw new Error(`expected count ${user.count}, got ${status} ${text}`);
   };
-  const run = (count) => {
+  const run = (count, atOnce = connections) => {
     let left = count;
     const loop = async () => {
       while (left-- > 0) {
@@ -37,52 +41,65 @@ function createLoad({ url, hasSessions = true }) {
         waiting.push(user);
       }
     };
-    return Promise.all(Array.from({ length: connections }, loop));
+    return Promise.all(Array.from({ length: atOnce }, loop));
   };
   return { run, close: () => agent.destroy() };
 }
 
 /**
  * Loads the setups (by name) in turn, so that other work on the machine affects all alike. Each round begins with another one.
- * `measure(setup, run)` gives a number for one round; the result has their sum for each name.
+ * Each of `measures` takes `(setup, run)` and gives a number for one round. The result has their sums for each name.
  */
-async function sumOfRounds(setups, count, measure) {
-  const all = [...setups].map(([name, setup]) => ({ name, setup, load: createLoad(setup), sum: 0 }));
+async function sumOfRounds(setups, count, measures) {
+  const all = [...setups].map(([name, setup]) => ({
+    name,
+    setup,
+    load: createLoad(setup),
+    sums: measures.map(() => 0),
+  }));
   try {
     for (let round = 0; round < warmUpRounds; round += 1)
       for (const { load } of all) await load.run(warmUp / warmUpRounds);
-    for (let round = 0; round < count; round += 1) {
-      const first = round % all.length;
-      for (const one of [...all.slice(first), ...all.slice(0, first)])
-        one.sum += await measure(one.setup, one.load.run);
+    for (const [at, measure] of measures.entries()) {
+      for (let round = 0; round < count; round += 1) {
+        const first = round % all.length;
+        for (const one of [...all.slice(first), ...all.slice(0, first)])
+          one.sums[at] += await measure(one.setup, one.load.run);
+      }
     }
   } finally {
     for (const { load } of all) load.close();
   }
-  return all.map(({ name, sum }) => [name, sum]);
+  return all.map(({ name, sums }) => [name, sums]);
 }
 
 /**
  * Gives for each setup (`{ url, pids }`) the processor time per request in microseconds. It is a mean: a median would leave out compactions
- * and full collections.
+ * and full collections. `us` is at full load, where one system call carries many commands to Redis. `lightUs` is for requests that come
+ * one at a time, as on a machine with room to spare.
  */
 export async function compareWrites(setups) {
-  const sums = await sumOfRounds(setups, rounds, async ({ pids }, run) => {
+  const sums = await sumOfRounds(setups, rounds, [costOf(perRound, connections), costOf(perLightRound, 1)]);
+  return new Map(sums.map(([name, [us, lightUs]]) => [name, { us: us / rounds, lightUs: lightUs / rounds }]));
+}
+
+function costOf(requests, atOnce) {
+  return async ({ pids }, run) => {
     const spent = () => pids.reduce((sum, pid) => sum + cpuOf(pid), 0);
     const before = spent();
-    await run(perRound);
+    await run(requests, atOnce);
     await sleep(afterRoundMs);
-    return spent() - before;
-  });
-  return new Map(sums.map(([name, us]) => [name, { us: us / (rounds * perRound) }]));
+    return (spent() - before) / requests;
+  };
 }
 
 /** Gives the requests per second of each setup (`{ url }`). */
 export async function compareThroughput(setups) {
-  const sums = await sumOfRounds(setups, shortRounds, async (_, run) => {
+  const timeRound = async (_, run) => {
     const from = performance.now();
     await run(perShortRound);
     return performance.now() - from;
-  });
-  return new Map(sums.map(([name, ms]) => [name, (1_000 * shortRounds * perShortRound) / ms]));
+  };
+  const sums = await sumOfRounds(setups, shortRounds, [timeRound]);
+  return new Map(sums.map(([name, [ms]]) => [name, (1_000 * shortRounds * perShortRound) / ms]));
 }
