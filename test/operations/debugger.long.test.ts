@@ -91,10 +91,8 @@ test('SIGUSR1 opens the debugger of a worker whose loop is blocked already: it i
   const cluster = await startCluster({ flags });
   const user = new Client(cluster.url);
   const node = String((await user.post('/api/counter')).json().node);
-  const blocking = user.get('/block?ms=7000');
-  await waitUntil(() => changes(cluster, 'suspect', node).length > 0, { what: `${node} to be suspect` });
-  const pid = await cluster.kill(node, 'SIGUSR1');
-  expect((await blocking).status).toBe(200);
+  const pid = (await cluster.status()).nodes.find(({ id }) => id === node)?.pid;
+  expect((await user.get('/block?ms=7000&signal=SIGUSR1')).status).toBe(200);
   expect(changes(cluster, 'spared', node)[0]).toMatchObject({ guard: 'inspector', clock: 'loop' });
   const status = await cluster.settled();
   expect(status.nodes.find(({ id }) => id === node)?.pid).toBe(pid);

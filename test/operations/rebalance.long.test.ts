@@ -1,13 +1,15 @@
+import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { startCluster } from '../support/cluster.ts';
 import { createUsers, type User } from '../support/load/load.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
+const wholeCore = fileURLToPath(new URL('../fixtures/whole-core.cjs', import.meta.url));
+
 const nodeOf = async ({ client }: User): Promise<string> => (await client.get('/api/me')).json<{ node: string }>().node;
 
-// Among the long tests because they run one at a time: beside another test the node does not get the 80 % of a core that count as busy.
 test('rebalance: eight busy users on one node of three: some of them go elsewhere with their sessions, nobody else does', async () => {
-  const cluster = await startCluster({ nodes: 3, flags: ['--rebalance', 'on'] });
+  const cluster = await startCluster({ nodes: 3, flags: ['--rebalance', 'on', `--node-args=--require ${wholeCore}`] });
   const users = await createUsers(cluster.url, 60);
   const homes = await Promise.all(users.map(nodeOf));
   const busy = users.filter((_, at) => homes[at] === 'n1').slice(0, 8);
@@ -15,7 +17,7 @@ test('rebalance: eight busy users on one node of three: some of them go elsewher
 
   let isOver = false;
   const loops = busy.map(async ({ client }) => {
-    while (!isOver) await client.get('/block?ms=15');
+    while (!isOver) await client.get('/block?ms=15&idle');
   });
   const happened = () => cluster.events.find(({ change }) => change === 'rebalance');
   await waitUntil(happened, { timeout: 80_000, what: 'users who are moved' });

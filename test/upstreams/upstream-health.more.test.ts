@@ -1,3 +1,5 @@
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { TestUpstream } from '../../packages/balancer/testing/test-upstream.ts';
 import type { PoolStatus } from '../../packages/supervisor/src/upstreams/pool-status.ts';
@@ -72,7 +74,7 @@ test('a drain: users stay, newcomers go elsewhere; the supervisor is killed: the
   const visitors = Array.from({ length: 12 }, () => new Visitor(cluster));
   const homes = await Promise.all(visitors.map((visitor) => visitor.visit()));
   const user = visitors[homes.indexOf('n1')];
-  const drained = operate(cluster, 'drain', 'n1', '--within', '12s').catch(() => null);
+  const drained = operate(cluster, 'drain', 'n1', '--within', '1h').catch(() => null);
   await until(cluster, 'n1 up drain, n2 up serve');
   expect(await user?.visit()).toBe('n1');
   expect(await new Visitor(cluster).visit()).toBe('n2');
@@ -82,10 +84,19 @@ test('a drain: users stay, newcomers go elsewhere; the supervisor is killed: the
   expect([await user?.visit(), await drained]).toEqual(['n1', null]);
   const next = await startCluster({ upstreams, folder: cluster.folder });
   expect(await look(next)).toBe('n1 up drain, n2 up serve');
-  await until(next, 'n1 up off, n2 up serve');
+
+  next.supervisor.kill('SIGKILL');
+  await next.ended();
+  // The hour is nearly over when the third supervisor starts.
+  const file = join(cluster.runDir, 'drains.json');
+  const [drain] = JSON.parse(readFileSync(file, 'utf8'));
+  expect(drain.untilMs - drain.sinceMs).toBe(3_600_000);
+  writeFileSync(file, JSON.stringify([{ ...drain, untilMs: Date.now() + 3_000 }]));
+  const last = await startCluster({ upstreams, folder: cluster.folder });
+  await until(last, 'n1 up off, n2 up serve');
   await waitUntil(async () => (await user?.visit()) === 'n2', { what: 'the last user to be moved' });
-  expect(await operate(next, 'undrain', 'n1')).toContain('n1 is back in service');
-  expect(await look(next)).toBe('n1 up serve, n2 up serve');
+  expect(await operate(last, 'undrain', 'n1')).toContain('n1 is back in service');
+  expect(await look(last)).toBe('n1 up serve, n2 up serve');
 });
 
 test('limpet weight, with a checked Unix socket and affinity by hash: requests follow the new weight', async () => {

@@ -1,9 +1,12 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { closePorts } from './http-listener.ts';
 
 test('serves the connections that the kernel queued before the port closed, and refuses later ones', async () => {
+  // While the clock stands still, the port does not close by its time limit.
+  const clock = vi.spyOn(performance, 'now').mockReturnValue(performance.now());
+  onTestFinished(() => clock.mockRestore());
   const server = createServer((socket) => socket.end('served'));
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');

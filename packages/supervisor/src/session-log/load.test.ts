@@ -80,22 +80,24 @@ const changeJson = (path: string, changes: object): void =>
 /** Copies of all files as a kill would leave them before each change that `act` makes. */
 async function statesDuring(act: () => Promise<unknown>): Promise<readonly string[]> {
   const states: string[] = [];
-  let isCopying = false;
+  let isRecording = true;
   for (const name of ['renameSync', 'rmSync', 'mkdirSync', 'writeFileSync'] as const) {
     const original = fs[name] as (...args: unknown[]) => undefined;
     vi.spyOn(fs, name).mockImplementation((...args: unknown[]) => {
-      if (!isCopying) {
-        isCopying = true;
+      if (isRecording) {
+        isRecording = false;
         const state = join(root, `state-${states.length}`);
         copyPrivately(at(), state);
         states.push(state);
-        isCopying = false;
+        isRecording = true;
       }
       return original(...args);
     });
   }
   syncBuiltinESMExports();
   await act().finally(() => {
+    // Node's cpSync keeps the functions that it found at its first call, and these may be the spies.
+    isRecording = false;
     vi.restoreAllMocks();
     syncBuiltinESMExports();
   });
