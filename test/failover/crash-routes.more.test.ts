@@ -15,7 +15,7 @@ test.each(routes)(
   async (_, path) => {
     // Whoever ran beside it waits for his turn until the cluster is whole, which takes a slow machine longer than usual.
     const cluster = await startCluster({ flags: ['--deadline', '60s'] });
-    const load = startLoad(await createUsers(cluster.url, 100), 100);
+    const load = startLoad(await createUsers(cluster.url, 100));
     const evil = new Client(cluster.url);
     const statuses: number[] = [];
     for (let hit = 0; hit < 8; hit += 1) {

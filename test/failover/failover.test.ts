@@ -6,7 +6,7 @@ import { waitUntil } from '../support/wait-until.ts';
 describe('a cluster under load', () => {
   test('fails no read, and loses or doubles no write, over a kill of each node and of a replacement', async () => {
     const cluster = await startCluster({ nodes: 3 });
-    const load = startLoad(await createUsers(cluster.url, 100));
+    const load = startLoad(await createUsers(cluster.url, 100), Number.POSITIVE_INFINITY);
     const killed: number[] = [];
     for (let round = 0; round < 4; round += 1) {
       const before = load.requests;

@@ -38,7 +38,7 @@ function fill(path: string): void {
 test('the disk is full when a node dies: failed over and told; with room again the views are written again', async () => {
   const { cluster, filler } = await startOnSmallDisk();
   const users = await createUsers(cluster.url, 60);
-  const load = startLoad(users, 5);
+  const load = startLoad(users);
   fill(filler);
   await cluster.kill('n2');
   await cluster.settled();

@@ -35,7 +35,7 @@ async function usersNotOn(node: string, users: readonly User[]): Promise<readonl
 
 test('pauses of 50 ms, 0.9 s, 2 s and 5 s, on each node, under load: only the last kind kills, nothing is lost', async () => {
   const cluster = await startCluster();
-  const load = startLoad(await createUsers(cluster.url, 60), 10);
+  const load = startLoad(await createUsers(cluster.url, 60));
   const before = await cluster.status();
   for (const ms of [50, 900, 2_000]) {
     for (const node of nodes) {
@@ -59,7 +59,7 @@ test('pauses of 50 ms, 0.9 s, 2 s and 5 s, on each node, under load: only the la
 test('a buddy stops for good: writes of the other nodes succeed before it is replaced', async () => {
   const cluster = await startCluster();
   const users = await usersNotOn('n2', await createUsers(cluster.url, 60));
-  const load = startLoad(users, 10);
+  const load = startLoad(users);
   const pid = await cluster.kill('n2', 'SIGSTOP');
   // So that n2 is not replaced, however long the writes take.
   cluster.supervisor.kill('SIGSTOP');
@@ -74,7 +74,7 @@ test('a buddy stops for good: writes of the other nodes succeed before it is rep
 
 test('pauses while nodes die and join: a worker that slept through views answers nobody wrongly', async () => {
   const cluster = await startCluster();
-  const load = startLoad(await createUsers(cluster.url, 60), 5);
+  const load = startLoad(await createUsers(cluster.url, 60));
   for (let round = 0; round < 12; round += 1) {
     const [victim = '', sleeper = ''] = [nodes[round % 4], nodes[(round + 1) % 4]];
     const pid = await pidOf(cluster, victim);
@@ -103,7 +103,7 @@ test('pauses while nodes die and join: a worker that slept through views answers
 test('the supervisor stops and goes on, alone and with everyone else: nobody is killed for it', async () => {
   const cluster = await startCluster();
   const { supervisor, nodes: before, view } = await cluster.status();
-  const load = startLoad(await createUsers(cluster.url, 40), 10);
+  const load = startLoad(await createUsers(cluster.url, 40));
   process.kill(supervisor.pid, 'SIGSTOP');
   await spanOf(8_000);
   process.kill(supervisor.pid, 'SIGCONT');

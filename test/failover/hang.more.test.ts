@@ -20,7 +20,7 @@ const healthOf = async (node: string): Promise<string | undefined> =>
 
 test('a slow machine: all workers stop together for longer than a kill takes: nobody is killed, nothing is lost', async () => {
   const before = await cluster.status();
-  const load = startLoad(await createUsers(cluster.url, 20), 10);
+  const load = startLoad(await createUsers(cluster.url, 20));
   await waitUntil(() => load.requests > 200, { what: 'the load to run' });
   for (const node of nodes) await cluster.kill(node, 'SIGSTOP');
   for (const node of nodes) await waitUntil(() => said('spared', node).length > 0, { what: `${node} to be spared` });
@@ -36,7 +36,7 @@ test('a slow machine: all workers stop together for longer than a kill takes: no
 
 test('a worker stops for good: suspect, no new sessions, killed, its users go on with everything they wrote', async () => {
   const since = cluster.events.length;
-  const load = startLoad(await createUsers(cluster.url, 40), 10);
+  const load = startLoad(await createUsers(cluster.url, 40));
   await waitUntil(() => load.requests > 200, { what: 'the load to run' });
   const pid = await cluster.kill('n2', 'SIGSTOP');
   await waitUntil(async () => (await healthOf('n2')) === 'suspect', { what: 'n2 to be suspect' });

@@ -13,7 +13,7 @@ import { waitUntil } from '../support/wait-until.ts';
 test('full stop under load, start with fewer nodes: every acknowledged write is there', async () => {
   const before = await startCluster();
   const users = await createUsers(before.url, 60);
-  const load = startLoad(users);
+  const load = startLoad(users, Number.POSITIVE_INFINITY);
   await waitUntil(() => load.requests > 600, { what: 'the load' });
   expect(await before.stop()).toBe(0);
   await load.end();

@@ -12,7 +12,7 @@ import { waitUntil } from '../support/wait-until.ts';
 test('deploy under load: users move with their sessions, the old nodes end; a program that ends at once changes nothing', async () => {
   const cluster = await startCluster({ nodes: 2 });
   const users = await createUsers(cluster.url, 60);
-  const load = startLoad(users, 20);
+  const load = startLoad(users);
   expect(await operate(cluster, 'deploy', counterApp, '--over', '2s')).toMatch(/v2 serves all users/);
   expect(await versionsSeen(cluster, users)).toEqual(Array(60).fill('v2'));
   const { versions, nodes } = await cluster.status();

@@ -38,7 +38,7 @@ async function watch(cluster: SpawnedCluster, over: Promise<unknown>): Promise<r
 test('operations: 4 nodes become 6, then 3, under load: nothing fails, every node has its share of 6,000 sessions', async () => {
   const cluster = await startCluster();
   const users = await createUsers(cluster.url, 6_000);
-  const load = startLoad(users.slice(0, 80), 20);
+  const load = startLoad(users.slice(0, 80));
   const shares = async (): Promise<readonly (readonly [string, number])[]> => {
     await spanOf(1_500); // The figures of the nodes are half a second old.
     return (await cluster.status()).nodes.map(({ id, sessions }) => [id, sessions.primary] as const);

@@ -12,7 +12,7 @@ test.each(['buddy', 'memory'])(
   async (store) => {
     const cluster = await startCluster({ nodes: 1, flags: ['--store', store] });
     const users = await createUsers(cluster.url, 20);
-    const load = startLoad(users, 10);
+    const load = startLoad(users);
     const [before] = (await cluster.status()).nodes;
     expect(await operate(cluster, 'restart', 'n1')).toMatch(/n1 was restarted/);
     expect(await operate(cluster, 'restart', '--rolling')).toMatch(/all nodes were restarted/);
@@ -31,7 +31,7 @@ test('one node: a reload that needs a new process restarts it, and no session is
   const file = join(folder, '.env');
   writeFileSync(file, 'COLOUR=red\n');
   const cluster = await startCluster({ nodes: 1, flags: ['--env-file', file] });
-  const load = startLoad(await createUsers(cluster.url, 5), 2);
+  const load = startLoad(await createUsers(cluster.url, 5));
   writeFileSync(file, 'COLOUR=blue\n');
   await operate(cluster, 'reload');
   await waitUntil(() => cluster.events.some(({ change }) => change === 'restarted'), { what: 'the restart' });

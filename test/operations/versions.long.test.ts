@@ -17,7 +17,7 @@ test('1,000 users, 5 % canary, one of its nodes killed, a deploy in the middle: 
   expect(countOf(seen, 'v2')).toBeLessThan(85);
 
   const canaries = users.filter((_, at) => seen[at] === 'v2');
-  const load = startLoad([...canaries.slice(0, 10), ...users.filter((_, at) => seen[at] === 'v1').slice(0, 30)], 20);
+  const load = startLoad([...canaries.slice(0, 10), ...users.filter((_, at) => seen[at] === 'v1').slice(0, 30)]);
   await cluster.kill('n4');
   expect(await versionsSeen(cluster, users)).toEqual(seen);
   await allAtHome(cluster);

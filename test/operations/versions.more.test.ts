@@ -17,7 +17,7 @@ test('a canary under load: a share of new users sees it, each for good; a link l
   expect(countOf(seen, 'v2')).toBeGreaterThan(10);
   expect(countOf(seen, 'v2')).toBeLessThan(50);
 
-  const load = startLoad([...old, ...users], 20);
+  const load = startLoad([...old, ...users]);
   await operate(cluster, 'canary', 'share', 'v2', '0');
   expect(await versionsSeen(cluster, users)).toEqual(seen);
   expect(await versionsSeen(cluster, await createUsers(cluster.url, 20))).toEqual(Array(20).fill('v1'));

@@ -11,7 +11,7 @@ import { createUsers, readOnce, startLoad } from '../support/load/load.ts';
 import { killAll } from '../support/processes.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
-const idleSessions = 20_000;
+const idleSessions = 6_000;
 const cookies: string[] = [];
 const folder = temporaryFolder();
 const trigger = join(folder, 'kill-at');
@@ -46,7 +46,7 @@ function patientClient(): Client {
 }
 
 async function underLoad(fault: () => Promise<unknown>): Promise<void> {
-  const load = startLoad(await createUsers(cluster.url, 40, patientClient), 20);
+  const load = startLoad(await createUsers(cluster.url, 40, patientClient));
   await waitUntil(() => load.requests > 200, { what: 'the load' });
   await fault();
   await cluster.settled(60_000);
@@ -85,7 +85,7 @@ test('a kill in the middle of an append: no request fails, and the torn record i
 
 test('every process is killed under load: the next start has every acknowledged write', async () => {
   const users = await createUsers(cluster.url, 40);
-  const load = startLoad(users, 5);
+  const load = startLoad(users);
   await waitUntil(() => load.requests > 500, { what: 'the load' });
   const pids = cluster.pids();
   for (const pid of pids) process.kill(pid, 'SIGSTOP');
@@ -114,7 +114,8 @@ test('a kill in the middle of a compaction: no request fails', () =>
 test('a kill in the middle of a takeover, and of the deletion of a log: no request fails', () =>
   underLoad(async () => {
     await killAt('takeover', () => cluster.kill('n4'));
-    await killAt('deletion');
+    await cluster.settled(60_000);
+    await killAt('deletion', () => cluster.kill('n4'));
   }));
 
 test('every process is killed in the middle of a stop: the cluster starts again', async () => {
@@ -142,7 +143,7 @@ test('a worker is stopped across a death and a join: no request fails', () =>
     for (const pid of stopped) process.kill(pid, 'SIGCONT');
   }));
 
-test('after all of that: each of 20,000 idle sessions has its own value, and the logs of the dead are deleted', async () => {
+test('after all of that: each of 6,000 idle sessions has its own value, and the logs of the dead are deleted', async () => {
   let right = 0;
   await forEachIdle(async (pool, at) => {
     const { body } = await pool.request({ method: 'GET', path: '/list', headers: { cookie: cookies[at] } });

@@ -3,7 +3,7 @@
 const fs = require('node:fs');
 const { syncBuiltinESMExports } = require('node:module');
 
-const { writeSync, unlinkSync, readFileSync } = fs;
+const { writeSync, closeSync, unlinkSync, readFileSync } = fs;
 /** The method of the session log that is on the stack at each moment. */
 const methods = {
   append: '.commit',
@@ -33,8 +33,9 @@ fs.writeSync = (...given) => {
   }
   return writeSync(...given);
 };
-fs.unlinkSync = (path) => {
-  unlinkSync(path);
+// A deletion empties each file by opening and closing it.
+fs.closeSync = (file) => {
+  closeSync(file);
   if (method === methods.deletion && isMoment()) process.kill(process.pid, 'SIGKILL');
 };
 syncBuiltinESMExports();

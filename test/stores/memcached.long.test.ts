@@ -9,7 +9,7 @@ describe.skipIf(!hasProgram('memcached'))('store memcached', () => {
     const servers = [await startMemcached(), await startMemcached()];
     const hosts = servers.map(({ port }) => `127.0.0.1:${port}`);
     const cluster = await startCluster({ nodes: 3, flags: ['--store', `memcached://${hosts.join(',')}`] });
-    const load = startLoad(await createUsers(cluster.url, 30), 20);
+    const load = startLoad(await createUsers(cluster.url, 30));
     await waitUntil(() => load.requests > 150, { what: 'the load to go on' });
     await cluster.kill('n2');
     await cluster.settled();

@@ -28,7 +28,7 @@ describe.skipIf(!hasProgram('redis-server'))('store redis', () => {
     };
     const cluster = await startCluster({ nodes: 3, env });
     const users = await createUsers(cluster.url, 40);
-    const load = startLoad(users, 20);
+    const load = startLoad(users);
     await waitUntil(() => load.requests > 150, { what: 'the load to go on' });
     await cluster.kill('n1');
     const before = load.requests;

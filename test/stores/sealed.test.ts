@@ -13,7 +13,7 @@ describe('sealed sessions', () => {
     for (let visit = 0; visit < 30; visit += 1) nodes.add((await user?.client.get('/api/me'))?.json().node);
     expect(nodes.size).toBe(3);
 
-    const load = startLoad(users, 20);
+    const load = startLoad(users);
     await waitUntil(() => load.requests > 150, { what: 'the load to go on' });
     await cluster.kill('n2');
     const before = load.requests;

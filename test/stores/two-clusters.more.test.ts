@@ -53,7 +53,7 @@ describe.skipIf(!hasProgram('redis-server'))('store redis: two clusters', () => 
     const near = await startAt('127.0.0.1', `redis://127.0.0.1:${redis.port}`, secret);
     const far = await startAt('127.0.0.2', `redis://127.0.0.1:${link.port}`, secret);
     const users = await createUsers('', 8, () => new Hopper([near.url, far.url]));
-    const load = startLoad(users);
+    const load = startLoad(users, Number.POSITIVE_INFINITY);
     await waitUntil(() => load.requests > 400, { what: 'the load to go on' });
     expect(await load.end()).toMatchObject(safe);
     expect(load.otherFailures).toBe(0);
@@ -67,7 +67,7 @@ describe.skipIf(!hasProgram('redis-server'))('store redis: two clusters', () => 
     const urls = clusters.map(({ url }) => url);
     const users = await createUsers('', 30, () => new Hopper(urls));
     const loaded = async (requests: number, meanwhile: () => Promise<unknown>): Promise<void> => {
-      const load = startLoad(users, 20);
+      const load = startLoad(users);
       await waitUntil(() => load.requests > requests / 2, { what: 'the load to go on' });
       await meanwhile();
       const before = load.requests;

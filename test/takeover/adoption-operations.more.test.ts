@@ -48,7 +48,7 @@ test('supervisor killed in the middle of a drain with 3,000 sessions: it is fini
 
 test('supervisor killed in the middle of a rolling restart under load: it is finished by the next one', async () => {
   const first = await startCluster();
-  const load = startLoad(await createUsers(first.url, 40), 10);
+  const load = startLoad(await createUsers(first.url, 40));
   const before = await pidsOf(first);
   const restart = runLimpet(['restart', '--rolling', '--run-dir', first.runDir], { timeoutMs: 60_000 });
   await waitUntil(async () => (await pidsOf(first)).some((pid) => !before.includes(pid)), {

@@ -20,7 +20,7 @@ test('supervisor killed, a node dies, another start: adopted, failed over; then 
   const first = await startCluster({ balancers: 1 });
   const before = await first.settled();
   const users = await createUsers(first.url, 40);
-  const load = startLoad(users, 5);
+  const load = startLoad(users);
   await killSupervisor(first);
   const dead = Number(before.nodes[1]?.pid);
   process.kill(dead, 'SIGKILL');
@@ -69,7 +69,7 @@ test('supervisor killed, a node dies, another start: adopted, failed over; then 
     const { code, stdout, stderr } = await runLimpet([...words, '--run-dir', second.runDir], options);
     expect([code, stderr], stdout).toEqual([0, '']);
   };
-  const again = startLoad(await createUsers(second.url, 40), 10);
+  const again = startLoad(await createUsers(second.url, 40));
   await command('scale', '5');
   expect((await second.status()).nodes.map(({ health }) => health)).toEqual(Array(5).fill('alive'));
   await command('scale', '3');

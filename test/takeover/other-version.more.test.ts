@@ -75,7 +75,7 @@ test('a version that was installed under a running cluster: its processes say so
 
 test('an older version with the same contract: every process is replaced by itself under load, and no request fails', async () => {
   const older = await startCluster({ nodes: 3, env: { NODE_OPTIONS: asOlder(release.contract) } });
-  const load = startLoad(await createUsers(older.url, 10), 10);
+  const load = startLoad(await createUsers(older.url, 10));
   await killSupervisor(older);
   const newer = await startAgain(older, { nodes: 3 });
   expect(await limpetIn(newer, 'restart', '--rolling')).toMatchObject({ code: 0 });

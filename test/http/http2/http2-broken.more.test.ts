@@ -1,3 +1,4 @@
+import { clientLimitsDefault } from '@limpet/config';
 import { afterEach, expect, test } from 'vitest';
 import { peersHeldAt } from '../../support/processes.ts';
 import { waitUntil } from '../../support/wait-until.ts';
@@ -10,6 +11,7 @@ import { type Rig, until } from '../rig/rig.ts';
 
 /** So long that nothing in a test is closed because it is idle. */
 const hour = 3_600_000;
+const welcome = { keepAliveMs: hour, clientLimits: { ...clientLimitsDefault, headTimeMs: hour, writeStallMs: hour } };
 
 let rig: Rig | null = null;
 const clients: FrameClient[] = [];
@@ -40,7 +42,7 @@ test.each([
 ] as const)(
   'a connection is broken by its client, whose request %s: it is closed, whether the client stays or goes',
   async (_, isAnswered) => {
-    rig = await startHttp2Rig({ welcome: { keepAliveMs: hour } });
+    rig = await startHttp2Rig({ welcome });
     const { port, upstream } = rig;
     const before = peersHeldAt(port).length;
     if (!isAnswered) upstream.script = () => {};
@@ -64,7 +66,7 @@ test.each([
 );
 
 test('clients that are idle, that answer no PING, or that read nothing for a while: not taken for broken ones', async () => {
-  rig = await startHttp2Rig({ welcome: { keepAliveMs: hour } });
+  rig = await startHttp2Rig({ welcome });
   const idle = await openFrames(rig.port);
   const slow = await openFrames(rig.port);
   // Above what kernels take at once, and windows for all of it.

@@ -80,7 +80,7 @@ test.for([
     const lives = await livesOf(cluster);
     const pid = (await cluster.status()).balancers[0]?.pid ?? 0;
     const users = await goodClients(endpoints[0], goodCount);
-    const load = startLoad(users, 5);
+    const load = startLoad(users);
 
     const campaigns = await Promise.all(
       endpoints.map((endpoint, at) => campaign(endpoint, { ...bounds, seed: seed + at })),

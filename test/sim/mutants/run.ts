@@ -1,9 +1,19 @@
 import { spawn } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import type { Mutant } from './mutant.ts';
 
-/** A trial that prints nothing for so long hangs, in milliseconds: a seed takes a fraction of a second. */
+/** A trial that prints nothing during so much processor time hangs, in milliseconds: a seed takes a fraction of a second. */
 const hangMs = 60_000;
+
+/** The processor time of a process, which does not pass while a busy machine keeps it waiting. Without /proc, the clock. */
+function readCpuMs(pid: number | undefined): number {
+  try {
+    return Number(readFileSync(`/proc/${pid}/schedstat`, 'latin1').split(' ')[0]) / 1e6;
+  } catch {
+    return performance.now();
+  }
+}
 
 /** How a run of seeds ended. */
 export type Trial =
@@ -36,14 +46,12 @@ export function playTrial(mutant: Mutant | null, seeds: readonly number[], ticks
   let said = '';
   let line = '';
   return new Promise((resolve) => {
-    const giveUp = () => {
-      hangs = true;
-      child.kill('SIGKILL');
-    };
-    let timer = setTimeout(giveUp, hangMs);
+    let printedAtMs = readCpuMs(child.pid);
+    const timer = setInterval(() => {
+      if (readCpuMs(child.pid) - printedAtMs > hangMs) hangs = child.kill('SIGKILL');
+    }, 1_000);
     child.stdout.on('data', (text: Buffer) => {
-      clearTimeout(timer);
-      timer = setTimeout(giveUp, hangMs);
+      printedAtMs = readCpuMs(child.pid);
       const lines = (line + text.toString()).split('\n');
       line = lines.pop() ?? '';
       for (const each of lines) {
@@ -56,7 +64,7 @@ export function playTrial(mutant: Mutant | null, seeds: readonly number[], ticks
       said = (said + text.toString()).slice(-4_000);
     });
     child.on('close', (code) => {
-      clearTimeout(timer);
+      clearInterval(timer);
       resolve(judge({ seed, failure, hangs, code, said }));
     });
   });

@@ -47,14 +47,16 @@ export interface RunningLoad {
 }
 
 /**
- * A closed loop per user: write, read the counter, read another page, and so on. `pauseMs`: a user's pause between two
- * requests; 0 is as fast as it goes, which on two cores starves the nodes that are being started.
+ * A closed loop per user: write, read the counter, read another page, and so on. `perSecond`: the most requests of all users together. By
+ * default several of them meet each failover, and the processors are left to the nodes that are being started.
  */
-export function startLoad(users: readonly User[], pauseMs = 0): RunningLoad {
+export function startLoad(users: readonly User[], perSecond = 400): RunningLoad {
+  const pauseMs = (1_000 * users.length) / perSecond;
   let ended = false;
   let requests = 0;
   let otherFailures = 0;
   const loop = async (user: User, offset: number): Promise<void> => {
+    if (pauseMs > 0) await spanOf((offset * pauseMs) / users.length);
     for (let turn = offset; !ended; turn += 1) {
       requests += 1;
       if (turn % 3 === 0) await writeOnce(user);

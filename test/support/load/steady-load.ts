@@ -1,4 +1,5 @@
 import { fetchOnce } from '../client.ts';
+import { hangMs } from '../wait-until.ts';
 
 export interface SteadyLoad {
   /** Requests answered so far. */
@@ -20,7 +21,7 @@ export function startSteadyLoad(url: string | URL, perSecond: number): SteadyLoa
   const open = new Set<Promise<void>>();
   let answered = 0;
   const timer = setInterval(() => {
-    const exchange = fetchOnce(url, { headers: { connection: 'close' }, timeoutMs: 12_000 }).then(
+    const exchange = fetchOnce(url, { headers: { connection: 'close' }, timeoutMs: hangMs }).then(
       (response) => {
         answered += 1;
         if (response.status !== 200) failures.push(`${response.status} ${response.outcome}`);
