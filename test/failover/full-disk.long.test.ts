@@ -55,7 +55,7 @@ test('the disk is full when a node dies: failed over and told; with room again t
   expect(await load.end()).toMatchObject({ lost: 0, doubled: 0, failedReads: 0 });
   expect(await cluster.stop()).toBe(0);
   expect(eventOf(cluster, 'sessions-saved')).toMatchObject({ sessions: 60, unsaved: 0 });
-}, 120_000);
+});
 
 test('the disk is full at a stop: it ends all the same, and says how many sessions were not saved, and why', async () => {
   const { cluster, filler } = await startOnSmallDisk();
@@ -69,7 +69,7 @@ test('the disk is full at a stop: it ends all the same, and says how many sessio
     why: expect.stringContaining('ENOSPC'),
     msg: expect.stringMatching(/^60 sessions not saved/),
   });
-}, 120_000);
+});
 
 /** A cluster with 64 MB of shared memory of its own, as Docker gives it. */
 function startWithLittleMemory(flags: readonly string[]): Promise<SpawnedCluster> {

@@ -54,7 +54,7 @@ test('pauses of 50 ms, 0.9 s, 2 s and 5 s, on each node, under load: only the la
   expect(await load.end()).toMatchObject(nothingLost);
   expect(load.otherFailures).toBe(0);
   expect(changes(cluster, 'kill').map(({ node }) => node)).toEqual(nodes);
-}, 240_000);
+});
 
 test('a buddy stops for good: writes of the other nodes succeed before it is replaced', async () => {
   const cluster = await startCluster();
@@ -70,7 +70,7 @@ test('a buddy stops for good: writes of the other nodes succeed before it is rep
   cluster.supervisor.kill('SIGCONT');
   await waitUntil(() => !isRunning(pid), { what: 'its end' });
   expect(await load.end()).toMatchObject({ ...nothingLost, unknown: 0 });
-}, 120_000);
+});
 
 test('pauses while nodes die and join: a worker that slept through views answers nobody wrongly', async () => {
   const cluster = await startCluster();
@@ -98,7 +98,7 @@ test('pauses while nodes die and join: a worker that slept through views answers
   expect(await load.end()).toMatchObject(nothingLost);
   expect(load.otherFailures).toBe(0);
   expect(changes(cluster, 'kill')).toEqual([]);
-}, 240_000);
+});
 
 test('the supervisor stops and goes on, alone and with everyone else: nobody is killed for it', async () => {
   const cluster = await startCluster();
@@ -119,7 +119,7 @@ test('the supervisor stops and goes on, alone and with everyone else: nobody is 
   expect(after.view).toEqual(view);
   expect(after.nodes.map(({ pid }) => pid)).toEqual(before.map(({ pid }) => pid));
   expect(changes(cluster, 'kill')).toEqual([]);
-}, 120_000);
+});
 
 test('a worker stops while the supervisor is stopped too: it has its full time once the supervisor runs again', async () => {
   const cluster = await startCluster();
@@ -132,7 +132,7 @@ test('a worker stops while the supervisor is stopped too: it has its full time o
   const wokeAt = performance.now();
   await waitUntil(() => !isRunning(pid), { what: 'the worker to be killed' });
   expect(performance.now() - wokeAt).toBeGreaterThan(2_900);
-}, 60_000);
+});
 
 test('a node was drained some seconds ago, another one stops: it is killed, and the drained one is not waited for', async () => {
   const cluster = await startCluster();
@@ -145,4 +145,4 @@ test('a node was drained some seconds ago, another one stops: it is killed, and 
   await waitUntil(async () => (await pidOf(cluster, 'n2')) !== pid, { what: 'n2 to be started again' });
   const said = cluster.events.filter(({ event, node }) => event === 'health' && node === 'n4');
   expect(said).toEqual([]);
-}, 120_000);
+});

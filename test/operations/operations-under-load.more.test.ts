@@ -36,7 +36,7 @@ test('operations: drain, undrain, restart --rolling, scale under load: no reques
   expect((await cluster.status()).nodes.map(({ id }) => id)).toEqual(['n1', 'n2']);
   expect((await cluster.status()).lastDeaths).toEqual([]);
   await expectUnharmed(load);
-}, 120_000);
+});
 
 test('operations: a node is paused: seen by all, and goes on where it stood', async () => {
   // The only node is not killed as hung, however long the commands take.

@@ -56,7 +56,7 @@ test('operations: 4 nodes become 6, then 3, under load: nothing fails, every nod
   expect(tally).toMatchObject({ failedReads: 0, lost: 0, doubled: 0, refused: 0, failedWrites: 0, notes: [] });
   expect(load.otherFailures).toBe(0);
   expect((await cluster.status()).lastDeaths).toEqual([]);
-}, 300_000);
+});
 
 test('operations: a drain of one of four nodes with 20,000 sessions: what is left goes down from the node’s share, and never up', async () => {
   const cluster = await startCluster();
@@ -69,4 +69,4 @@ test('operations: a drain of one of four nodes with 20,000 sessions: what is lef
   expect(left[0]).toBeGreaterThan(4_500);
   expect(left.at(-1)).toBeLessThan(left[0] ?? 0);
   expect(left).toEqual(left.toSorted((a, b) => b - a));
-}, 300_000);
+});

@@ -33,4 +33,4 @@ test('rebalance: eight busy users on one node of three: some of them go elsewher
   expect((await cluster.status()).exceptions).toBe(moved.length);
   const counts = await Promise.all(users.map(async ({ client }) => (await client.get('/api/counter')).json().count));
   expect(counts).toEqual(Array(60).fill(1));
-}, 150_000);
+});

@@ -29,7 +29,7 @@ test('1,000 users, 5 % canary, one of its nodes killed, a deploy in the middle: 
   expect(countOf(fresh, 'v2') + countOf(fresh, 'v3')).toBe(1_000);
   expect(countOf(fresh, 'v2')).toBeGreaterThan(15);
   expect(countOf(fresh, 'v2')).toBeLessThan(85);
-}, 300_000);
+});
 
 test('200 users moved, then the supervisor and a node killed: each is where he was put, and has what he had', async () => {
   const cluster = await startCluster({ nodes: 4 });
@@ -57,7 +57,7 @@ test('200 users moved, then the supervisor and a node killed: each is where he w
   expect(others(meanwhile)).toEqual(others(wanted));
   await allAtHome(second);
   expect(await nodesOf(users)).toEqual(wanted);
-}, 300_000);
+});
 
 /** Where each of them is; his counter says what it did. */
 async function nodesOf(users: readonly User[]): Promise<readonly string[]> {

@@ -27,4 +27,4 @@ test('transfers: 200 under keys through 10 kills, repeated until answered: the s
     expect(await payer.balanceCents()).toBe(payer.expectedCents);
     payer.close();
   }
-}, 120_000);
+});

@@ -29,4 +29,4 @@ test('POSTs without a key through 6 kills: each is answered, or told that it ran
     client.close();
   }
   expect(acknowledged.reduce((sum, one) => sum + one, 0)).toBeGreaterThan(300);
-}, 120_000);
+});

@@ -11,7 +11,7 @@ let cluster: SpawnedCluster;
 
 beforeAll(async () => {
   cluster = await startClusterForFile({ app, nodes: 3, balancers: 2 });
-}, 60_000);
+});
 afterAll(endClusters);
 
 let users = 0;

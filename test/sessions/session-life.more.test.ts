@@ -35,4 +35,4 @@ test('life of a session over a death: nobody is served past its idle limit and 5
   expect(servedLast).toBeLessThan(leftAt - beganAt + absoluteMs);
   expect(performance.now() - leftAt).toBeGreaterThan(idleMs + graceMs);
   expect((await idle.get('/api/counter')).json().count).toBe(0);
-}, 60_000);
+});

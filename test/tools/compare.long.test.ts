@@ -50,7 +50,7 @@ test('compare: an app of the user under three stores and two kills each: buddy l
   expect(chart).toContain(`${lostSessions}, with ${writes} writes`);
   const page = readFileSync(file, 'utf8');
   expect(page).toContain(`| ${lostSessions} | ${writes} |`);
-}, 240_000);
+});
 
 describe.skipIf(!hasProgram('nginx') || !hasProgram('redis-server'))('compare with nginx', () => {
   test('compare: nginx and express-session: connect-redis keeps every session, the MemoryStore loses those of the nodes killed', async () => {
@@ -65,7 +65,7 @@ describe.skipIf(!hasProgram('nginx') || !hasProgram('redis-server'))('compare wi
     });
     expect(row('nginx + MemoryStore')?.killed?.lostSessions).toBeGreaterThan(5);
     expect(row('nginx + MemoryStore')?.killed?.wrong).toBe(0);
-  }, 240_000);
+  });
 });
 
 test('compare: wrong flags: all are named before anything starts, exit code 2', async () => {

@@ -6,4 +6,4 @@ test('drill: a request that fills the heap of its worker: nothing is lost, and t
   expect(report).toMatchObject(noLoss);
   expect(code).toBe(0);
   expect(Object.keys(report.endings)).toEqual([expect.stringMatching(/, out of memory$/)]);
-}, 90_000);
+});

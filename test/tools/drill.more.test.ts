@@ -32,7 +32,7 @@ test('drill: four kills under an app of the user: nothing is lost, and the repor
   expect(markdown()).toContain(
     'passed: no anomaly in 4 kills; with 95 % confidence, a kill causes one with a probability below 0.7500',
   );
-}, 90_000);
+});
 
 test('drill: sessions without a buddy: it finds every loss and fails', async () => {
   const { code, report } = await drill('--store', 'memory', '--kills', '2', '--sessions', '40', '--only', 'kill');
@@ -40,7 +40,7 @@ test('drill: sessions without a buddy: it finds every loss and fails', async () 
   expect(report.passed).toBe(false);
   expect(report.lostSessions).toBeGreaterThan(5);
   expect(report.doubledEffects).toBe(0);
-}, 90_000);
+});
 
 test('drill: wrong flags: all are named, exit code 2', async () => {
   const { code, stderr } = await runLimpet(['drill', '--kills', 'many', '--only', 'kil', '--path', 'x'], {});

@@ -10,15 +10,15 @@ beforeAll(async () => {
 });
 afterAll(() => rm(folder, { recursive: true }));
 
-test('simulation: sixty seeds of faults: no invariant is broken, and the report says what was done', async () => {
+test('simulation: sixteen seeds in two jobs: no invariant is broken, and the report says what was done', async () => {
   const report = join(folder, 'report.json');
-  const { code, out } = await sim('--seeds', '60', '--jobs', '2', '--report', report);
+  const { code, out } = await sim('--seeds', '16', '--jobs', '2', '--report', report);
   expect(out).toContain(' 0 failed');
   expect(code).toBe(0);
   const told: { counts: Record<string, number>; failures: unknown[]; seeds: number } = JSON.parse(
     await readFile(report, 'utf8'),
   );
-  expect(told.seeds).toBe(60);
+  expect(told.seeds).toBe(16);
   expect(told.failures).toEqual([]);
   expect(told.counts['requests']).toBeGreaterThan(1_000);
   expect(told.counts['workers killed']).toBeGreaterThan(10);

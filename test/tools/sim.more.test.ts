@@ -4,16 +4,18 @@ import { sim } from '../support/simulator.ts';
 test('simulation: the same seed twice: the same log, byte for byte', async () => {
   const logOf = async (seed: string) => {
     const { out } = await sim('--seed', seed, '--seeds', '1', '--log');
-    return out.slice(0, out.lastIndexOf('1 seeds,'));
+    // A slow machine prints the progress before the sum.
+    return out.slice(0, out.search(/^(?:1 of )?1 seeds,/m));
   };
+  const other = await logOf('8');
   for (const seed of ['7', '16']) {
-    const [first, second, other] = [await logOf(seed), await logOf(seed), await logOf('8')];
+    const [first, second] = [await logOf(seed), await logOf(seed)];
     expect(first.length).toBeGreaterThan(10_000);
     expect(second).toBe(first);
     expect(other).not.toBe(first);
   }
   // Also after other seeds in the same process.
-  expect((await sim('--seed', '6', '--seeds', '3', '--log')).out).toContain(await logOf('8'));
+  expect((await sim('--seed', '6', '--seeds', '3', '--log')).out).toContain(other);
 });
 
 test('simulation: a rule is broken: it is caught, with its seed; in a world too short to tell, it survives', async () => {

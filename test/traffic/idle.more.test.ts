@@ -36,7 +36,7 @@ test.concurrent('tunnels: a hundred idle for longer than any limit of a connecti
     tunnels.every(({ client, worker }, at) => worker.rest === `ping ${at}` && client.text === `${opened}news ${at}`),
   );
   expect(tunnels.filter(({ client, worker }) => client.isClosed || worker.isClosed)).toEqual([]);
-}, 150_000);
+});
 
 test.concurrent.each(['client', 'worker'] as const)(
   'tunnel: the %s has ended its half: the other may speak as long as it likes, and is closed after a silence',
@@ -96,4 +96,4 @@ test.concurrent('connections idle for 65 s, then used: 100 answers of 100', asyn
   await askAll(2);
   expect(clients.map(responsesOf)).toEqual(clients.map(() => 2));
   for (const { socket } of clients) socket.destroy();
-}, 150_000);
+});

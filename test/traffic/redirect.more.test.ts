@@ -38,4 +38,4 @@ test('redirect: another port, same host; it outlives balancers and the superviso
   await expectRedirect();
   await second.stop();
   await expect(ask()).rejects.toThrow();
-}, 30_000);
+});

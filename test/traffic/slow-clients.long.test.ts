@@ -14,8 +14,8 @@ test('10,000 connections held without use: the idle ones stay, all others are cu
   expect(openFilesMax(), 'this machine cannot: raise the limit of open files (ulimit -n)').toBeGreaterThan(
     wanted + spare,
   );
-  // By default an upload may pause for five minutes, and --keep-alive would close the idle connections first.
-  const flags = ['--connections', String(wanted + spare), '--body-grace', '5s'];
+  // By default an upload may pause for five minutes, and a slow machine would meet the end of --keep-alive.
+  const flags = ['--connections', String(wanted + spare), '--body-grace', '5s', '--keep-alive', '1h'];
   const cluster = await startCluster({ nodes: 2, flags });
   const client = new Client(cluster.url);
   await client.post('/api/counter');

@@ -39,7 +39,7 @@ beforeAll(async () => {
     flags: [...pairs.flat(), '--http2', '--host-cookie'],
   });
   port = Number(new URL(cluster.url).port);
-}, 30_000);
+});
 afterAll(endClusters);
 
 /** Puts a certificate and its key in the place of the site's. */
