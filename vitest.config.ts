@@ -42,7 +42,8 @@ const slow = '*.{more,long}.test.ts';
 
 /** A test file belongs to the first project that includes it. docs/contributing.md says which command runs which project. */
 const projects = [
-  { name: 'fuzzer', include: ['test/http/parsing/{fuzz,coding-spellings}.more.test.ts'] },
+  { name: 'fuzzer', include: ['test/http/parsing/fuzz.more.test.ts'] },
+  { name: 'spellings', include: ['test/http/parsing/coding-spellings.more.test.ts'] },
   { name: 'frameworks', include: ['test/frameworks/*.test.ts'] },
   { name: 'browser', include: [`test/**/{dashboard,open-tabs}${slow}`] },
   { name: 'backends', include: [`test/backends/${slow}`] },

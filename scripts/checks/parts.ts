@@ -78,7 +78,12 @@ export const otherParts: Readonly<Record<string, Part>> = {
   browser: project('browser', 'the dashboard, and open tabs through deploys, in Chromium', ['chromium']),
   install: project('install', 'the package, and the commands of the manual; needs the npm registry', ['curl']),
   frameworks: project('frameworks', 'apps of real frameworks; needs the npm registry', ['chromium']),
-  fuzzer: project('fuzzer', '10,000 malformed requests', [], 'LIMPET_FUZZ_CASES=10000 LIMPET_SPELLINGS_STRIDE=5'),
+  fuzzer: project(
+    'fuzzer --project spellings',
+    '10,000 malformed requests',
+    [],
+    'LIMPET_FUZZ_CASES=10000 LIMPET_SPELLINGS_STRIDE=5',
+  ),
   drill: { about: '25 kills under load', command: 'node bin/limpet.js drill --kills 25 --seconds 600' },
   systemd: {
     about: 'the unit file',
@@ -88,8 +93,9 @@ export const otherParts: Readonly<Record<string, Part>> = {
   },
   'node-22': onNode(22),
   'node-24': onNode(24),
+  // The spellings expect a tab behind `chunked` to be refused. It is valid, and this Node accepts it.
   'node-26': onNode(
     26,
-    "test/http apps signals websocket streaming test/traffic/tls unsupervised --exclude '**/*.long.test.ts' --exclude '**/{coding-spellings,streaming.more}*'",
+    "test/http apps signals websocket streaming.test test/traffic/tls unsupervised --project '!spellings'",
   ),
 };

@@ -1,15 +1,19 @@
 import { expect, test } from 'vitest';
+import { Client } from '../support/client.ts';
 import { startCluster } from '../support/cluster.ts';
 import { startSteadyLoad } from '../support/load/steady-load.ts';
 import { openStream } from '../support/streams.ts';
 import { spanOf, waitUntil } from '../support/wait-until.ts';
 
 test('signals: a second SIGINT a second after the first: ends at once with 130, no process left', async () => {
-  const cluster = await startCluster();
-  const stream = await openStream(new URL('/sse?ms=20000', cluster.url));
+  const cluster = await startCluster({ nodes: 2, flags: ['--stop-timeout', '10m'] });
+  await new Client(cluster.url).post('/api/counter');
+  // A stop waits for this download.
+  const stream = await openStream(new URL('/until?file=never&begun', cluster.url));
   stream.on('error', () => {});
   stream.resume();
   cluster.supervisor.kill('SIGINT');
+  await waitUntil(() => cluster.events.some(({ event }) => event === 'stopping'));
   await spanOf(1_100);
   expect(cluster.supervisor.exitCode).toBe(null);
   cluster.supervisor.kill('SIGINT');

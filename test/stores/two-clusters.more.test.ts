@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, describe, expect, test } from 'vitest';
-import { isReplicated, startRedisCluster } from '../../packages/session/testing/redis-groups.ts';
+import { afterEach, describe, expect, test, vi } from 'vitest';
+import { ask, isReplicated, startRedisCluster } from '../../packages/session/testing/redis-groups.ts';
 import { hasProgram, startRedis } from '../../packages/session/testing/server.ts';
 import { startSlowLink } from '../../packages/session/testing/slow-link.ts';
 import { Client, type RequestOptions, type TestResponse } from '../support/client.ts';
@@ -80,11 +80,12 @@ describe.skipIf(!hasProgram('redis-server'))('store redis: two clusters', () => 
     // What a master has acknowledged and not sent on dies with it: here it has been sent.
     const master = await redis.masterOf('any');
     await waitUntil(() => isReplicated(master), { what: 'the replica to have everything' });
+    const replica = await redis.replicaOf(master);
     master.signal('SIGKILL');
+    await waitUntil(async () => (await ask(replica, 'ROLE')).startsWith('master'), { what: 'the failover of Redis' });
     for (const { client } of users) {
       for (const url of urls) {
-        const isServed = async (): Promise<boolean> => (await client.get(`${url}/api/counter`)).status === 200;
-        await waitUntil(isServed, { what: 'the successor of the master' });
+        await vi.waitFor(async () => expect(await client.get(`${url}/api/counter`)).toMatchObject({ status: 200 }));
       }
     }
     await loaded(300, () => Promise.resolve());

@@ -243,11 +243,14 @@ export class TestCluster {
   }
 }
 
+/** A test may replace the global one with a fake clock. */
+const realTimeout = setTimeout;
+
 /** Waits until the condition holds; the test's own time limit bounds it. */
 export async function until(isMet: () => boolean): Promise<void> {
   // What takes more than a few hundred turns waits for a timer, and spinning would only take the processor from other tests.
   for (let turns = 0; !isMet(); turns += 1)
-    await new Promise((resolve) => (turns < 200 ? setImmediate(resolve) : setTimeout(resolve, 2)));
+    await new Promise((resolve) => (turns < 200 ? setImmediate(resolve) : realTimeout(resolve, 2)));
 }
 
 export interface RawResponse {

@@ -55,12 +55,12 @@ async function findMaster(servers: readonly TestServer[], port: number): Promise
 /** Three masters with a replica each. A master that is silent for a second is replaced. */
 export async function startRedisCluster(): Promise<RedisGroup> {
   const servers: TestServer[] = [];
+  // By default a replica gives up for good if its elections fail for 20 s, as they can on a busy machine.
+  const failover = ['--cluster-node-timeout', '1000', '--cluster-replica-validity-factor', '0'];
   // The cluster bus defaults to the port plus 10,000, which can be in the ephemeral range.
   for (let count = 0; count < 6; count += 1) {
     const between = ['--cluster-port', String(await freePort())];
-    servers.push(
-      await startRedis(['--cluster-enabled', 'yes', '--cluster-node-timeout', '1000', ...between, ...atOnce]),
-    );
+    servers.push(await startRedis(['--cluster-enabled', 'yes', ...failover, ...between, ...atOnce]));
   }
   const addresses = servers.map(({ port }) => `127.0.0.1:${port}`);
   await run('redis-cli', ['--cluster', 'create', ...addresses, '--cluster-replicas', '1', '--cluster-yes']);

@@ -10,7 +10,7 @@ const answerTimeMs = 300_000;
 
 let rig: Rig;
 beforeAll(async () => {
-  // Before the first request, so that the HTTP client counts by this clock.
+  // Before the first request of this process, so that the HTTP client counts by this clock.
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
   rig = await Rig.start();
 });
