@@ -37,7 +37,19 @@ const canRestore = ({ living, newestView, fileSystem }: World): boolean =>
   fileSystem.room === Number.POSITIVE_INFINITY &&
   newestView?.leaving.length === 0 &&
   newestView.ring.length === living.length &&
-  living.every(({ thread, engine, log }) => !thread.isHeldUp && engine.view === newestView && !log.isCheckDue);
+  living.every(({ thread, engine, log }) => !thread.isHeldUp && engine.view === newestView && !log.isRestoreDue);
+
+/** Within this time the files give every session again: from their deletion, or from the view that announces their writer's death. */
+const restoreMs = 1_200;
+
+/** Holds back other faults until deleted files must be restored, and then checks the files. */
+function awaitRestoration(world: World, worker: Worker): void {
+  const { scheduler, ledger } = world;
+  world.calmUntilMs = Math.max(world.calmUntilMs, scheduler.nowMs + restoreMs);
+  if (!worker.process.isAlive && world.isMember(worker.address))
+    scheduler.at(50, null, () => awaitRestoration(world, worker));
+  else scheduler.at(restoreMs, null, () => ledger.checkFiles());
+}
 
 const kinds = {
   crashLoop: {
@@ -68,8 +80,8 @@ const kinds = {
       }
       if (fileSystem.deleteFiles((file, name) => isHeld(file) && !(isSlow && name === 'state')) > 0)
         world.count('cleanups of the log files');
-      world.calmUntilMs = scheduler.nowMs + 1_200;
       if (rng.chance(0.7)) worker.process.kill();
+      awaitRestoration(world, worker);
     },
   },
   kill: { what: 'SIGKILL for one worker', weight: 7, inject: (_, { process }) => process.kill() },

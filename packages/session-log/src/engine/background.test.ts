@@ -4,6 +4,8 @@ import { join } from 'node:path';
 import {
   createFirstRankTest,
   createRank,
+  evictableMark,
+  idleTimeoutAttribute,
   type NodeId,
   nodeIdAt,
   parseSessionId,
@@ -14,6 +16,7 @@ import {
 } from '@limpet/core';
 import type { SessionHandle } from '@limpet/session';
 import { expect, onTestFinished, test } from 'vitest';
+import { type LogFiles, nodeFiles } from '../files/log-files.ts';
 import { SessionLog } from '../files/session-log.ts';
 import { cachedPerTurn, turnMs } from './background-limits.ts';
 import { LogEngine } from './log-engine.ts';
@@ -33,8 +36,8 @@ class TestWorker {
   readingMs = 0;
   #turn = (): void => {};
 
-  constructor(folder: string, node: NodeId) {
-    this.log = new SessionLog({ folder, name: `${node}.1`, segmentBytesMin: 256 * 1024 });
+  constructor(folder: string, node: NodeId, files: LogFiles) {
+    this.log = new SessionLog({ folder, name: `${node}.1`, segmentBytesMin: 256 * 1024, files });
     this.engine = new LogEngine({
       ...{ node, incarnation: 1, log: this.log, rank: createRank(key), done: () => {} },
       ...{ deadlineMs: 10_000, idleMs: 3_600_000, absoluteMs: 36_000_000, keyLifeMs: 3_600_000 },
@@ -65,14 +68,15 @@ class TestWorker {
   }
 
   /** One request, on a new session if `id` is null. It writes so many bytes, or only reads. */
-  request(id: SessionId | null, bytes: number | null): SessionHandle {
+  request(id: SessionId | null, bytes: number | null, { isEvictable = false, verdict = 'safe' } = {}): SessionHandle {
     const { engine } = this;
     requests += 1;
     const request = requests.toString(16).padStart(32, '0') as RequestId;
     const held = (id === null ? engine.create(engine.mint(null), request) : engine.open(id, request)) as SessionHandle;
     const change = { set: new Map([['value', new Uint8Array(bytes ?? 0)]]), remove: [] };
+    if (isEvictable) change.set.set(idleTimeoutAttribute, Buffer.from(evictableMark));
     const input = { change, destroy: false, carries: [], answer: null, keyed: null, bury: null };
-    if (bytes !== null) expect(engine.commit(held, request, input)).toEqual({ kind: 'safe' });
+    if (bytes !== null) expect(engine.commit(held, request, input)).toMatchObject({ kind: verdict });
     engine.close(held.id, request);
     return held;
   }
@@ -86,12 +90,12 @@ class TestWorker {
   }
 }
 
-function startWorkers(): readonly [TestWorker, TestWorker] {
+function startWorkers(files = nodeFiles): readonly [TestWorker, TestWorker, folder: string] {
   const folder = mkdtempSync(join(tmpdir(), 'limpet-log-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-  const workers = [new TestWorker(folder, ring[0]), new TestWorker(folder, ring[1])] as const;
+  const workers = [new TestWorker(folder, ring[0], files), new TestWorker(folder, ring[1], files)] as const;
   for (const worker of workers) worker.turn();
-  return workers;
+  return [...workers, folder];
 }
 
 test('ends a turn early when another log reads slowly, and reads for longer after a late turn', () => {
@@ -180,4 +184,30 @@ test('caches only the sessions that are used again while a flood of new ones las
   const returned = flood.slice(0, 10).map(({ id }) => worker.request(id, null));
   expect(returned.filter(isCached).length).toBe(10);
   expect([create(10), create(10)].map((created) => created.filter(isCached).length)).toEqual([0, 10]);
+});
+
+test('ends no session to make the room that deleted files hold until they are restored', () => {
+  let freeBytes = 2 ** 30;
+  const statfsSync = () => ({ bsize: 1, blocks: 2 ** 30, bavail: freeBytes });
+  const [worker, buddy, folder] = startWorkers({ ...nodeFiles, statfsSync });
+  const ids = Array.from({ length: 100 }, () => worker.request(null, 1_000, { isEvictable: true }).id);
+  buddy.turn();
+  rmSync(folder, { recursive: true });
+  // The file system has room for a part of the sessions, beside the deleted files.
+  freeBytes = 50_000;
+  worker.turn();
+  worker.request(null, 1_000, { verdict: 'unwritable' });
+  expect(ids.filter((id) => worker.log.find(id)?.isDeleted !== false)).toEqual([]);
+});
+
+test('switches to the files that their writer has restored in its next turn', () => {
+  const [worker, buddy, folder] = startWorkers();
+  worker.request(null, 10);
+  buddy.turn();
+  rmSync(folder, { recursive: true });
+  const turns = [buddy, worker, buddy].map((each) => {
+    each.turn();
+    return buddy.log.isRestoring;
+  });
+  expect(turns).toEqual([true, true, false]);
 });

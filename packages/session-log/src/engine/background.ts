@@ -115,7 +115,7 @@ export class Background {
 
   /** Writes back the files that another program has deleted. */
   restore(): void {
-    this.#options.log.check((name) => this.#hasEnded(name));
+    this.#options.log.restore((name) => this.#hasEnded(name));
   }
 
   #hasEnded(name: string): boolean {
@@ -183,7 +183,8 @@ export class Background {
       this.#turnWithin(this.#isShort || this.#compactBacklog > 0 || log.size >= manySessions ? turnSoonMs : turnBusyMs);
     if (ownership.isMember && !ownership.isClear) this.#turnWithin(Math.max(turnBusyMs, backOffMs));
     // These waits rely on the regular turns, of this worker and of the others.
-    if (isBehind || this.#isAwaited || !ownership.isClear || handedOver.isFresh) processPace.markActive();
+    if (isBehind || this.#isAwaited || !ownership.isClear || handedOver.isFresh || log.isRestoring)
+      processPace.markActive();
   }
 
   /** True when all logs have been read to their ends. */
@@ -213,7 +214,8 @@ export class Background {
     notes.sweepHandovers((name) => isAtEnd && !isQuick && ownership.hasEnded(name), now());
     for (const one of received) endAll.receive(one);
     if (isTidyDue && isAtEnd) this.#tidy();
-    if (isTidyDue || (!isExtra && log.isCheckDue)) this.restore();
+    if (isTidyDue) log.check((name) => this.#hasEnded(name));
+    else if (!isExtra && log.isRestoring) this.restore();
     return isAtEnd;
   }
 

@@ -362,8 +362,8 @@ export class LogEngine implements Engine {
     room.measure();
     if (!room.has(priority, bytes)) this.#background.compactNow(() => room.has(priority, bytes));
     const hasFileRoom = room.has(priority, bytes);
-    // If another program fills the file system, ending sessions would not help.
-    if (!hasFileRoom && !room.isBudget) return;
+    // If another program fills the file system, or deleted files do until they are restored, ending sessions would not help.
+    if (!room.isBudget && (!hasFileRoom || this.#log.isRestoring)) return;
     const added = hasFileRoom ? growth : Math.max(1, growth);
     // An excess from before, after a start with a smaller budget for instance, is worked off little by little.
     const leftBytes = Math.max(0, excessBytes(room.usage, priority, added) - 2 * added);

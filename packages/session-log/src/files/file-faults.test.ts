@@ -116,7 +116,7 @@ describe('a session log whose files are deleted', () => {
 
   test('is restored by its writer, whose later records still reach a follower', () => {
     const { folder, writer, follower, isWhole } = deletedLog();
-    expect([writer.log.isCheckDue, isWhole(follower)]).toEqual([true, true]);
+    expect([writer.log.isRestoreDue, isWhole(follower)]).toEqual([true, true]);
     writer.log.check();
     const later = nextId();
     writer.set(later, { n: 'later' });
@@ -124,7 +124,7 @@ describe('a session log whose files are deleted', () => {
       expect(reader.log.readOthers(1024 ** 2).states.get('n1.1')?.released).toEqual(view);
       expect([isWhole(reader), reader.get(later), reader.log.damaged]).toEqual([true, { n: 'later' }, 0]);
     }
-    expect(writer.log.isCheckDue).toBe(false);
+    expect(writer.log.isRestoreDue).toBe(false);
   });
 
   test('is restored by a follower once its writer has ended, and not before', () => {
@@ -171,6 +171,15 @@ describe('a session log whose files are deleted', () => {
     follower.readAllLogs();
     follower.log.check();
     expect(links()).toEqual([1]);
+  });
+
+  test('keeps a follower looking for the restored files until it has switched to them', () => {
+    const { writer, follower } = deletedLog();
+    follower.log.restore();
+    expect([follower.log.isRestoring, follower.log.isRestoreDue]).toEqual([true, false]);
+    writer.log.restore();
+    follower.log.restore();
+    expect(follower.log.isRestoring).toBe(false);
   });
 
   test('is read again by a reader that has passed a missing segment', () => {

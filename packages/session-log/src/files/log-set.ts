@@ -81,6 +81,8 @@ export class LogSet {
   #damaged = 0;
   /** Why the last full pass failed; null when it did not. */
   why: string | null = null;
+  /** The last `restore` has found deleted files in the log of a worker that has not ended. */
+  awaitsRestore = false;
 
   constructor(files: LogFiles, folder: string, ownName: string) {
     this.#files = files;
@@ -183,6 +185,7 @@ export class LogSet {
     try {
       // All logs first: a restore may need the room that is freed by switching to the copies in another log.
       const logs = this.all.map((log) => [log, log.reader === null ? [] : log.segments.findDeleted()] as const);
+      this.awaitsRestore = logs.some(([{ name }, deleted]) => deleted.length > 0 && !hasEnded(name));
       for (const [{ name, segments, live, isAtEnd, isObsolete, state }, deleted] of logs) {
         if (deleted.length === 0 || isObsolete || (live === 0 && isAtEnd) || !hasEnded(name)) continue;
         for (const segment of deleted) segments.restore(segment, this.own.name);

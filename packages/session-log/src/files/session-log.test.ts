@@ -168,6 +168,22 @@ describe('compaction', () => {
     }
   });
 
+  test('leaves a session to a reader that is behind, when only the middle of its records has been emptied', () => {
+    const [folder, id, busy] = [logFolder(), nextId(), nextId()];
+    const [writer, follower] = [new TestLogOwner(folder, 'n1.1', 1_000), new TestLogOwner(folder, 'n2.1')];
+    const first = 'x'.repeat(400);
+    writer.set(id, { first });
+    // A segment with a fresh note is deleted, and stays readable for those who have it open.
+    writer.log.write([{ kind: 'note', note: { kind: 'finished', id, request: '1'.repeat(32) as RequestId } }]);
+    writer.set(busy, { n: 'x'.repeat(1_000) });
+    writer.set(id, { n: 'later' });
+    for (let left = 10; left > 0; left -= 1) writer.set(busy, { n: 'x'.repeat(1_000) });
+    follower.readAllLogs();
+    expect(follower.log.find(id)).toMatchObject({ base: 1, segment: 3 });
+    writer.compactAll();
+    expect([follower.get(id), follower.log.damaged]).toEqual([{ first, n: 'later' }, 0]);
+  });
+
   test('does not take a former primary’s rewrite for newer than the next primary’s commits', () => {
     const folder = logFolder();
     const former = new TestLogOwner(folder, 'n1.1', 2_000);

@@ -227,7 +227,7 @@ export class SessionLog {
     return true;
   }
 
-  /** Tells the other workers of a view that this one has released or adopted. If files may be missing, `check` does so later. */
+  /** Tells the other workers of a view that this one has released or adopted. If files may be missing, `restore` does so later. */
   publish(state: Partial<Pick<LogState, 'released' | 'adopted'>>): void {
     this.#writer.isWithheld ||= this.#logs.hasUnlinked;
     this.#writer.publish(state);
@@ -329,24 +329,34 @@ export class SessionLog {
     this.#logs.tidy(hasEnded, isMember);
   }
 
-  /** Whether `check` should not wait for its usual time. */
-  get isCheckDue(): boolean {
+  /** Whether this process has files to restore. */
+  get isRestoreDue(): boolean {
     return this.#writer.isWithheld || this.#writer.isStateDeleted;
+  }
+
+  /** Whether it has files to restore, or holds deleted ones that their writer restores. That writer may need their room to go on. */
+  get isRestoring(): boolean {
+    return this.#logs.awaitsRestore || this.isRestoreDue;
   }
 
   /**
    * Restores from its open files what another program has deleted of this process's log, and of the logs of workers that have ended.
-   * Measures the free space. Call after `follow`.
+   * Switches to the files that others have restored, and measures the free space. Call after `readOthers`.
    */
-  check(hasEnded: (name: string) => boolean = isRetiredLog): void {
+  restore(hasEnded: (name: string) => boolean = isRetiredLog): void {
     const restored = [this.#writer.restore(), this.#logs.restore(hasEnded)];
     // Without a free file descriptor nothing can be listed. That alone must not hold up a view.
     this.#writer.isWithheld = restored.includes(false) && this.#logs.hasUnlinked;
     this.#writer.publishAgain();
+    this.room.measure();
+  }
+
+  /** The work that is due about once a second. It includes `restore`. */
+  check(hasEnded: (name: string) => boolean = isRetiredLog): void {
+    this.restore(hasEnded);
+    this.room.fillSpare();
     this.#keptResponseBytes = 0;
     this.#notesIn = [new Set(), this.#notesIn[0]];
-    this.room.fillSpare();
-    this.room.measure();
     this.#reclamation.restart();
   }
 
@@ -451,11 +461,9 @@ export class SessionLog {
     return true;
   }
 
-  /** If the entry's segment was freed since its log was last read: reads on, and returns whether the index has another record now. */
+  /** Any of the entry's records may have been freed since its log was last read. Reads on, and returns whether there is a newer one. */
   #findsRewritten(key: Uint8Array, entry: IndexEntry): boolean {
-    const log = this.#logOf(entry);
-    if (!log.segments.isFreed(entry.base)) return false;
-    this.#logs.catchUp(log, this.#learnRead);
+    this.#logs.catchUp(this.#logOf(entry), this.#learnRead);
     const now = this.#index.get(key);
     return now?.log !== entry.log || now.segment !== entry.segment || now.offset !== entry.offset;
   }
@@ -464,7 +472,8 @@ export class SessionLog {
     this.#learn(log, record, parseRecordHead(record), segment, offset);
 
   #dropUnreadable(key: Uint8Array, entry: IndexEntry): void {
-    if (!this.#logOf(entry).segments.isFreed(entry.base)) this.#unreadable += 1;
+    const numbers = Array.from({ length: entry.segment - entry.base + 1 }, (_, at) => entry.base + at);
+    if (!numbers.some((number) => this.#logOf(entry).segments.isFreed(number))) this.#unreadable += 1;
     this.forget(key);
   }
 

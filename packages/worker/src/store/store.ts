@@ -117,7 +117,7 @@ export function openLogStore(
   async function flush() {
     engine.flush();
     // Deleted files end with their last holder. Their room is free once the other workers have switched to the restored ones.
-    for (let waitedMs = 0; log.isCheckDue && waitedMs < restoreMs; waitedMs += restoreAgainMs) {
+    for (let waitedMs = 0; log.isRestoreDue && waitedMs < restoreMs; waitedMs += restoreAgainMs) {
       await sleep(restoreAgainMs);
       engine.flush();
     }
