@@ -1,5 +1,3 @@
-/** The file a balancer process runs: `node <this file>`, with `LIMPET_RUN` set and the listening socket as descriptor 3. */
-export const balancerEntry: URL = new URL('./balancer-main.js', import.meta.url);
 export * from './affinity/affinity-resolver.ts';
 export { openOf } from './affinity/choose-upstream.ts';
 export { connectionOf, mayNameId, openingBytes, opensConnection } from './affinity/connection-ids.ts';

@@ -1,5 +1,3 @@
-/** The module that the supervisor passes to `--import` to turn the app's process into a worker. */
-export const preloadEntry: URL = new URL('./preload.js', import.meta.url);
 export {
   type AdmissionRequest,
   type LimpetResponse,

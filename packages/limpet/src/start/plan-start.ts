@@ -1,5 +1,6 @@
 import { existsSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
+import { balancerEntry } from '@limpet/balancer/entry';
 import {
   buildConfig,
   type Config,
@@ -11,6 +12,7 @@ import {
   tlsPairs,
 } from '@limpet/config';
 import { LimpetError } from '@limpet/core';
+import { preloadEntry } from '@limpet/worker/entry';
 import { packageFiles } from '../package-files.ts';
 import type { AppCommand } from './app-command.ts';
 import { chooseInstallation, ownInstallation } from './installation.ts';
@@ -43,9 +45,6 @@ export interface StartPlanner {
 export async function openPlanner({ settings, app }: StartRequest, start: StartContext): Promise<StartPlanner> {
   await assertStoreClient(settings);
   const copy = app === null ? { preload: null, notice: null } : chooseInstallation(app.file, ownInstallation());
-  // These are imported late, so that help and usage errors do not load them.
-  const { balancerEntry } = await import('@limpet/balancer');
-  const { preloadEntry } = await import('@limpet/worker');
   const preload = copy.preload === null ? preloadEntry : pathToFileURL(copy.preload);
   return {
     notice: copy.notice,
