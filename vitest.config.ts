@@ -52,7 +52,8 @@ const projects = [
   {
     name: 'promises',
     include: [
-      'test/{adapters,failover,full-stop,retries,session-log,sessions,takeover}/*.more.test.ts',
+      'test/{adapters,compatibility,failover,full-stop,parity,retries,session-log,sessions,takeover}/*.more.test.ts',
+      'test/operations/{deploy,keep-old,operations-under-load,single-node}.more.test.ts',
       'packages/{core,session}/src/**/*.more.test.ts',
     ],
   },

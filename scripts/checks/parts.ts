@@ -42,7 +42,7 @@ export const ciParts: Readonly<Record<string, Part>> = {
   },
   test: { about: 'npm test', command: 'npm test --', isVitest: true },
   seeds: { about: 'a short simulation', command: 'node test/sim/dist/main.js --seeds 200', isBackground: true },
-  promises: project('promises --project http', 'kills, stops, takeovers and hostile HTTP', [
+  promises: project('promises --project http', 'kills, stops, deploys, unchanged apps and hostile HTTP', [
     'redis-server',
     'memcached',
   ]),
@@ -84,7 +84,7 @@ export const otherParts: Readonly<Record<string, Part>> = {
     [],
     'LIMPET_FUZZ_CASES=10000 LIMPET_SPELLINGS_STRIDE=5',
   ),
-  drill: { about: '25 kills under load', command: 'node bin/limpet.js drill --kills 25 --seconds 600' },
+  drill: { about: '25 kills under load', command: 'node bin/limpet.js drill --kills 25 --rate 300 --seconds 600' },
   systemd: {
     about: 'the unit file',
     command:

@@ -6,6 +6,8 @@ import { isRunning } from '../support/processes.ts';
 import { spanOf, waitUntil } from '../support/wait-until.ts';
 
 const nodes = ['n1', 'n2', 'n3', 'n4'];
+/** Requests of all users. Most of the time here is spent in pauses, which need no more. */
+const perSecond = 150;
 /** What no pause and no death may cause. A write that was in flight at a node when it died may be `unknown`. */
 const nothingLost = { failedReads: 0, lost: 0, doubled: 0, refused: 0, failedWrites: 0, notes: [] };
 
@@ -35,7 +37,7 @@ async function usersNotOn(node: string, users: readonly User[]): Promise<readonl
 
 test('pauses of 50 ms, 0.9 s, 2 s and 5 s, on each node, under load: only the last kind kills, nothing is lost', async () => {
   const cluster = await startCluster();
-  const load = startLoad(await createUsers(cluster.url, 60));
+  const load = startLoad(await createUsers(cluster.url, 60), perSecond);
   const before = await cluster.status();
   for (const ms of [50, 900, 2_000]) {
     for (const node of nodes) {
@@ -74,7 +76,7 @@ test('a buddy stops for good: writes of the other nodes succeed before it is rep
 
 test('pauses while nodes die and join: a worker that slept through views answers nobody wrongly', async () => {
   const cluster = await startCluster();
-  const load = startLoad(await createUsers(cluster.url, 60));
+  const load = startLoad(await createUsers(cluster.url, 60), perSecond);
   for (let round = 0; round < 12; round += 1) {
     const [victim = '', sleeper = ''] = [nodes[round % 4], nodes[(round + 1) % 4]];
     const pid = await pidOf(cluster, victim);
@@ -103,7 +105,7 @@ test('pauses while nodes die and join: a worker that slept through views answers
 test('the supervisor stops and goes on, alone and with everyone else: nobody is killed for it', async () => {
   const cluster = await startCluster();
   const { supervisor, nodes: before, view } = await cluster.status();
-  const load = startLoad(await createUsers(cluster.url, 40));
+  const load = startLoad(await createUsers(cluster.url, 40), perSecond);
   process.kill(supervisor.pid, 'SIGSTOP');
   await spanOf(8_000);
   process.kill(supervisor.pid, 'SIGCONT');

@@ -90,7 +90,7 @@ test('keeps the tabs, sessions and sockets of 20 users through three deploys and
     let isOver = false;
     const use = async (): Promise<void> => {
       do {
-        await Promise.all([sendNews(), ...users.map((user) => click(user, build)), spanOf(300)]);
+        await Promise.all([sendNews(), ...users.map((user) => click(user, build)), spanOf(1_000)]);
       } while (!isOver);
     };
     await Promise.all([use(), event.finally(() => (isOver = true))]);

@@ -1,72 +1,57 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { type SpawnedCluster, startCluster } from '../support/cluster.ts';
 import { createUsers, startLoad } from '../support/load/load.ts';
 import { operate } from '../support/operate.ts';
-import { readStatus } from '../support/status.ts';
-import { spanOf } from '../support/wait-until.ts';
+import { waitUntil } from '../support/wait-until.ts';
 
-interface Moving {
-  readonly node: string;
-  readonly kind: string;
-  readonly phase: string;
-  readonly total: number;
-  readonly left: number;
-  readonly etaMs: number | null;
-}
+/** With 500 on each of six nodes, a fifth more or less is five standard deviations. */
+const sessionCount = 3_000;
 
-interface Seen {
-  readonly at: number;
-  readonly moving: Moving | null;
-}
+/** Waits until the status counts each session once, and about as many on each of `count` nodes. Returns their numbers. */
+const evenShares = (cluster: SpawnedCluster, count: number): Promise<readonly number[]> =>
+  vi.waitFor(
+    async () => {
+      const { nodes } = await cluster.status();
+      expect(nodes.map(({ id }) => id)).toEqual(Array.from({ length: count }, (_, at) => `n${at + 1}`));
+      const shares = nodes.map(({ sessions }) => sessions.primary);
+      expect(shares.reduce((sum, share) => sum + share)).toBe(sessionCount);
+      expect(shares.filter((share) => Math.abs((share * count) / sessionCount - 1) > 0.2)).toEqual([]);
+      return shares;
+    },
+    { interval: 250 },
+  );
 
-/** What the status says of the move under way, look by look, until `over`. */
-async function watch(cluster: SpawnedCluster, over: Promise<unknown>): Promise<readonly Seen[]> {
-  const seen: Seen[] = [];
-  let isOver = false;
-  void over.finally(() => {
-    isOver = true;
-  });
-  while (!isOver) {
-    const { moving } = (await readStatus(cluster.adminUrl)) as unknown as { moving: Moving | null };
-    seen.push({ at: performance.now(), moving });
-    await spanOf(50);
-  }
-  await over;
+/** Drains n2, and returns the status of that move at each look. Two stopped nodes hold it up until the first look, and neither is killed. */
+async function watchDrain(cluster: SpawnedCluster) {
+  const stopped = [await cluster.kill('n1', 'SIGSTOP'), await cluster.kill('n3', 'SIGSTOP')];
+  const drained = operate(cluster, 'drain', 'n2');
+  const look = async () => (await cluster.status()).moving;
+  const seen = [];
+  let moving = await waitUntil(look, { what: 'the drain' });
+  for (const pid of stopped) process.kill(pid, 'SIGCONT');
+  for (; moving !== null; moving = await look()) seen.push(moving);
+  await drained;
   return seen;
 }
 
-test('operations: 4 nodes become 6, then 3, under load: nothing fails, every node has its share of 6,000 sessions', async () => {
+test('reports how much of a drain is left, and gives each node its share when 4 nodes become 6, then 3, under load', async () => {
   const cluster = await startCluster();
-  const users = await createUsers(cluster.url, 6_000);
+  const users = await createUsers(cluster.url, sessionCount);
+  const [, total] = await evenShares(cluster, 4);
+  const seen = await watchDrain(cluster);
+  expect(seen[0]).toMatchObject({ node: 'n2', kind: 'drain', total });
+  const left = seen.map((moving) => moving.left);
+  expect(left[0]).toBeGreaterThan(0);
+  expect(left).toEqual(left.toSorted((a, b) => b - a));
+  await operate(cluster, 'undrain', 'n2');
+
   const load = startLoad(users.slice(0, 80));
-  const shares = async (): Promise<readonly (readonly [string, number])[]> => {
-    await spanOf(1_500); // The figures of the nodes are half a second old.
-    return (await cluster.status()).nodes.map(({ id, sessions }) => [id, sessions.primary] as const);
-  };
   for (const nodes of [6, 3]) {
     await operate(cluster, 'scale', String(nodes));
-    const found = await shares();
-    expect(found.map(([id]) => id)).toEqual(Array.from({ length: nodes }, (_, i) => `n${i + 1}`));
-    for (const [id, count] of found) {
-      expect(Math.abs(count / (6_000 / nodes) - 1), `${id} has ${count} of 6,000 on ${nodes} nodes`).toBeLessThan(0.2);
-    }
-    expect(found.reduce((sum, [, count]) => sum + count, 0)).toBe(6_000);
+    await evenShares(cluster, nodes);
   }
   const tally = await load.end();
   expect(tally).toMatchObject({ failedReads: 0, lost: 0, doubled: 0, refused: 0, failedWrites: 0, notes: [] });
   expect(load.otherFailures).toBe(0);
   expect((await cluster.status()).lastDeaths).toEqual([]);
-});
-
-test('operations: a drain of one of four nodes with 20,000 sessions: what is left goes down from the node’s share, and never up', async () => {
-  const cluster = await startCluster();
-  for (let made = 0; made < 20_000; made += 500) {
-    for (const { client } of await createUsers(cluster.url, 500)) client.close();
-  }
-  await spanOf(1_500);
-  const seen = await watch(cluster, operate(cluster, 'drain', 'n2'));
-  const left = seen.flatMap(({ moving }) => moving?.left ?? []);
-  expect(left[0]).toBeGreaterThan(4_500);
-  expect(left.at(-1)).toBeLessThan(left[0] ?? 0);
-  expect(left).toEqual(left.toSorted((a, b) => b - a));
 });

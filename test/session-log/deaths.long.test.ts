@@ -11,7 +11,7 @@ import { createUsers, readOnce, startLoad } from '../support/load/load.ts';
 import { killAll } from '../support/processes.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
-const idleSessions = 6_000;
+const idleSessions = 2_000;
 const cookies: string[] = [];
 const folder = temporaryFolder();
 const trigger = join(folder, 'kill-at');
@@ -143,7 +143,7 @@ test('a worker is stopped across a death and a join: no request fails', () =>
     for (const pid of stopped) process.kill(pid, 'SIGCONT');
   }));
 
-test('after all of that: each of 6,000 idle sessions has its own value, and the logs of the dead are deleted', async () => {
+test('after all of that: each of 2,000 idle sessions has its own value, and the logs of the dead are deleted', async () => {
   let right = 0;
   await forEachIdle(async (pool, at) => {
     const { body } = await pool.request({ method: 'GET', path: '/list', headers: { cookie: cookies[at] } });

@@ -8,7 +8,7 @@ import { runLimpet } from './command.ts';
 import { killAll, pidsMarked } from './processes.ts';
 import { logsInSharedMemory } from './shared-memory.ts';
 import { allAlive, readStatus, type StatusJson } from './status.ts';
-import { hangMs, spanOf, waitUntil } from './wait-until.ts';
+import { hangMs, spanOf, statusEveryMs, waitUntil } from './wait-until.ts';
 
 /** The command as its users run it. */
 export const limpetBin = fileURLToPath(new URL('../../packages/limpet/bin/limpet.js', import.meta.url));
@@ -192,7 +192,11 @@ export async function startCluster(options: SpawnedClusterOptions = {}): Promise
         return allAlive(last, nodes) ? last : null;
       };
       try {
-        return (await waitUntil(look, { timeout, what: `${nodes} nodes alive and settled` })) as StatusJson;
+        return (await waitUntil(look, {
+          timeout,
+          every: statusEveryMs,
+          what: `${nodes} nodes alive and settled`,
+        })) as StatusJson;
       } catch (error) {
         throw new Error(`not settled: ${JSON.stringify(last)}`, { cause: error });
       }

@@ -1,4 +1,5 @@
 import type { SessionLogStatus } from '@limpet/supervisor';
+import { fetchOnce } from './client.ts';
 
 /** The fields of `limpet status --json` that tests read. */
 export interface StatusJson {
@@ -8,6 +9,12 @@ export interface StatusJson {
   readonly url: string;
   readonly admin: { readonly url: string };
   readonly settled: boolean;
+  readonly moving: {
+    readonly node: string;
+    readonly kind: string;
+    readonly total: number;
+    readonly left: number;
+  } | null;
   readonly unprotected: number;
   readonly lost: number;
   readonly unheld: number;
@@ -55,9 +62,9 @@ export interface DeathJson {
 
 /** Reads the status from the admin port. */
 export async function readStatus(adminUrl: string): Promise<StatusJson> {
-  const response = await fetch(new URL('/api/status', adminUrl), { signal: AbortSignal.timeout(5_000) });
-  if (!response.ok) throw new Error(`status: ${response.status}`);
-  return (await response.json()) as StatusJson;
+  const response = await fetchOnce(new URL('/api/status', adminUrl));
+  if (response.status !== 200) throw new Error(`status: ${response.status}`);
+  return response.json<StatusJson>();
 }
 
 /** Every wanted node alive and ready, and the view settled. */

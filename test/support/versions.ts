@@ -1,6 +1,6 @@
 import type { SpawnedCluster } from './cluster.ts';
 import type { User } from './load/load.ts';
-import { waitUntil } from './wait-until.ts';
+import { statusEveryMs, waitUntil } from './wait-until.ts';
 
 /** The version that each client sees now, in the order of the clients. */
 export async function versionsSeen(cluster: SpawnedCluster, users: readonly User[]): Promise<readonly string[]> {
@@ -18,9 +18,12 @@ export async function versionsSeen(cluster: SpawnedCluster, users: readonly User
 
 /** Every node of every version alive, and the view settled. */
 export const allAtHome = (cluster: SpawnedCluster): Promise<unknown> =>
-  waitUntil(async () => {
-    const { settled, nodes } = await cluster.status();
-    return settled && nodes.every(({ health, mode }) => health === 'alive' && mode === 'ready');
-  });
+  waitUntil(
+    async () => {
+      const { settled, nodes } = await cluster.status();
+      return settled && nodes.every(({ health, mode }) => health === 'alive' && mode === 'ready');
+    },
+    { every: statusEveryMs },
+  );
 
 export const countOf = (names: readonly string[], name: string): number => names.filter((one) => one === name).length;

@@ -3,6 +3,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 /** A wait that takes this long has hung. The limit ends broken tests, and says nothing about speed. */
 export const hangMs = 60_000;
 
+/** The polling interval for a state of a cluster that lasts. A status costs its supervisor milliseconds, which the other tests need. */
+export const statusEveryMs = 100;
+
 export interface WaitOptions {
   /** The timeout in milliseconds. */
   readonly timeout?: number;

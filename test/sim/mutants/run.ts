@@ -31,6 +31,8 @@ export function playTrial(mutant: Mutant | null, seeds: readonly number[], ticks
     [
       '--min-semi-space-size=16',
       '--single-threaded-gc',
+      // One seed is over before optimised code would pay.
+      ...(seeds.length === 1 ? ['--no-opt'] : []),
       script,
       mutant?.name ?? 'none',
       String(ticks),

@@ -43,8 +43,13 @@ export class HeldClients {
     );
   }
 
-  async held(timeout = 60_000): Promise<void> {
-    await waitUntil(() => this.#isHeld, { timeout, what: 'the connections are open' });
+  /** Waits for as long as more connections are opened. */
+  async held(): Promise<void> {
+    const progress = () => JSON.stringify([this.open, this.cut]);
+    while (!this.#isHeld) {
+      const before = progress();
+      await waitUntil(() => this.#isHeld || progress() !== before, { what: 'another connection' });
+    }
   }
 
   /** Sends a request on every idle connection, and returns the number of 200 responses. */
