@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import express from 'express';
 import expressSession, { type SessionData, type Store } from 'express-session';
 import { limpet } from 'limpet/express-session';
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, test, vi } from 'vitest';
 import { Client } from '../support/client.ts';
 
 /** What the apps of these tests keep. Their users declare it: packages/limpet/src/adapter-types.test.ts. */
@@ -171,6 +171,18 @@ describe('an app with the store for express-session', () => {
 const ask = <Result>(call: (callback: (error: unknown, result?: Result) => void) => void): Promise<Result> =>
   new Promise((resolve, reject) => call((error, result) => (error ? reject(error) : resolve(result as Result))));
 
+/** No session expires during `act`, however long a busy machine takes for it. */
+async function withClocksStopped(act: () => Promise<unknown>): Promise<void> {
+  const [wallMs, monotonicMs] = [Date.now(), performance.now()];
+  const clocks = [
+    vi.spyOn(Date, 'now').mockReturnValue(wallMs),
+    vi.spyOn(performance, 'now').mockReturnValue(monotonicMs),
+  ];
+  await act().finally(() => {
+    for (const clock of clocks) clock.mockRestore();
+  });
+}
+
 describe('the store for express-session', () => {
   const { store, genid } = limpet();
   // As express-session does when it is given a store.
@@ -202,16 +214,20 @@ describe('the store for express-session', () => {
 
   test('ends a session whose expiry is below a second', async () => {
     const sid = newId();
-    await set(sid, data(200, { count: 1 }));
-    expect(await get(sid)).toMatchObject({ count: 1 });
+    await withClocksStopped(async () => {
+      await set(sid, data(200, { count: 1 }));
+      expect(await get(sid)).toMatchObject({ count: 1 });
+    });
     await sleep(250);
     expect(await get(sid)).toBeNull();
   });
 
   test('moves only the expiry at a touch', async () => {
     const sid = newId();
-    await set(sid, data(300, { count: 1 }));
-    await ask((done) => touch(sid, data(60_000, { count: 2 }), done as () => void));
+    await withClocksStopped(async () => {
+      await set(sid, data(300, { count: 1 }));
+      await ask((done) => touch(sid, data(60_000, { count: 2 }), done as () => void));
+    });
     await sleep(400);
     expect(await get(sid)).toMatchObject({ count: 1, cookie: { originalMaxAge: 60_000 } });
   });

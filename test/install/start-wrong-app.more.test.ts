@@ -5,6 +5,7 @@ import { fetchOnce } from '../support/client.ts';
 import { endClusters, type SpawnedCluster, startClusterForFile, temporaryFolder } from '../support/cluster.ts';
 import { runLimpet } from '../support/command.ts';
 import type { StatusJson } from '../support/status.ts';
+import { fetchAdmin } from '../support/status.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 const apps = {
@@ -74,7 +75,7 @@ test('start: one node of two cannot start: the other serves, status says why', a
   // Everybody on the machine can ask the admin port: the app's words are for who can read its output.
   expect(status && reasonIn(status)).toBe('Error, see limpet logs n2');
   const seen = await Promise.all(
-    ['/api/status', '/api/timeline'].map(async (path) => (await fetchOnce(new URL(path, cluster.adminUrl))).body),
+    ['/api/status', '/api/timeline'].map(async (path) => (await fetchAdmin(cluster.adminUrl, path)).body),
   );
   expect(seen.join()).not.toContain('no disk');
   expect((await fetchOnce(cluster.url)).body).toBe('fine');

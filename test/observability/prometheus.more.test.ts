@@ -9,6 +9,7 @@ import { metrics } from '../../packages/supervisor/src/cluster/admin/prometheus.
 import { Client, fetchOnce } from '../support/client.ts';
 import { type SpawnedCluster, startCluster, temporaryFolder } from '../support/cluster.ts';
 import { runCommand } from '../support/command.ts';
+import { fetchAdmin } from '../support/status.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 const isInstalled = await runCommand('promtool', ['--version']).then(
@@ -96,7 +97,7 @@ test.skipIf(!isInstalled)(
     const own = Object.keys(metrics).filter((name) => !name.startsWith('limpet_repository_'));
     expect(own.filter((name) => !names.has(name))).toEqual([]);
     client.close();
-    const text = (await fetchOnce(new URL('/metrics', cluster.adminUrl))).body;
+    const text = (await fetchAdmin(cluster.adminUrl, '/metrics')).body;
     const file = join(cluster.folder, 'metrics.txt');
     writeFileSync(file, text);
     const lint = await runCommand('sh', ['-c', `promtool check metrics < "${file}"`]);

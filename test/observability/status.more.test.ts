@@ -7,6 +7,7 @@ import { startCluster } from '../support/cluster.ts';
 import { runLimpet } from '../support/command.ts';
 import { createUsers, readOnce } from '../support/load/load.ts';
 import type { DeathJson } from '../support/status.ts';
+import { fetchAdmin } from '../support/status.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 test('status: a death: the line, status and the command tell the same measured figures', async () => {
@@ -45,7 +46,7 @@ test('status: the table, the JSON and the admin port: one truth, no secret in an
   expect(table.code).toBe(0);
   const status = await cluster.settled();
   for (const node of status.nodes) expect(table.stdout).toContain(`${node.id} `);
-  const page = await fetchOnce(cluster.adminUrl);
+  const page = await fetchAdmin(cluster.adminUrl);
   expect([page.status, page.headers['content-type']]).toEqual([200, expect.stringContaining('text/html')]);
   expect(page.body).toContain('<script type="module"');
   await cluster.kill('n1');
@@ -65,7 +66,7 @@ test('names a limit that has refused a request, also when warnings are not logge
   const before = Date.now();
   expect((await fetchOnce(cluster.url, { headers: { cookie: `sso=${'x'.repeat(300)}` } })).status).toBe(431);
   const reason = 'its cookies are larger than --cookie-bytes allows';
-  const readStatus = async () => (await fetchOnce(new URL('/api/status', cluster.adminUrl))).json<Status>();
+  const readStatus = async () => (await fetchAdmin(cluster.adminUrl, '/api/status')).json<Status>();
   const refusals = await waitUntil(async () => (await readStatus()).refusals, { what: 'the refusal in the status' });
   expect(refusals).toEqual([{ reason, at: expect.toSatisfy((at: number) => at >= before) }]);
   expect(readFileSync(join(cluster.runDir, 'logs', 'b1.log'), 'utf8')).not.toContain(reason);

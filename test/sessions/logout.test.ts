@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { Client } from '../support/client.ts';
+import { Client, type TestResponse } from '../support/client.ts';
 import { endClusters, type SpawnedCluster, startClusterForFile } from '../support/cluster.ts';
+import { waitUntil } from '../support/wait-until.ts';
 
 let cluster: SpawnedCluster;
 beforeAll(async () => {
@@ -15,13 +16,22 @@ async function signedIn(name: string): Promise<Client> {
   return client;
 }
 
+/** Signs out while a request for `path` is held in its handler, and returns the response to that request. */
+async function signOutDuring(client: Client, path: string): Promise<TestResponse> {
+  const cookie = client.cookieHeader;
+  const older = client.get(path);
+  await waitUntil(async () => (await client.get('/waiting')).json().waiting, { what: 'the older request to wait' });
+  await client.post('/logout');
+  // The old cookie leads to the node that holds the request.
+  await client.post('/go', '', { headers: { cookie } });
+  return older;
+}
+
 describe('a sign-out', () => {
   test('holds when an older request that only reads finishes afterwards', async () => {
     const client = await signedIn('user one');
     const cookie = client.cookieHeader;
-    const older = client.get('/slow?ms=500');
-    await client.post('/logout');
-    await older;
+    await signOutDuring(client, '/held');
     const again = await new Client(cluster.url).get('/api/me', { headers: { cookie } });
     expect(again.status).toBe(200);
     expect(again.json().name).toBe(null);
@@ -31,9 +41,7 @@ describe('a sign-out', () => {
   test('holds when an older request writes afterwards, which gets 409', async () => {
     const client = await signedIn('user two');
     const cookie = client.cookieHeader;
-    const older = client.get('/slow?ms=500&write');
-    await client.post('/logout');
-    const late = await older;
+    const late = await signOutDuring(client, '/held?write');
     expect([late.status, late.outcome]).toEqual([409, 'gone']);
     const again = await new Client(cluster.url).get('/api/me', { headers: { cookie } });
     expect(again.json().name).toBe(null);

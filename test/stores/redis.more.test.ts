@@ -3,11 +3,11 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
 import { hasProgram, startRedisOverTls } from '../../packages/session/testing/server.ts';
-import { fetchOnce } from '../support/client.ts';
 import { startCluster } from '../support/cluster.ts';
 import { createUsers, startLoad } from '../support/load/load.ts';
 import { startedWith } from '../support/processes.ts';
 import type { StatusJson } from '../support/status.ts';
+import { fetchAdmin } from '../support/status.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 const password = 'k4Xw-not-to-be-seen';
@@ -52,7 +52,7 @@ describe.skipIf(!hasProgram('redis-server'))('store redis', () => {
     await waitUntil(async () => ((await cluster.status()).repository?.refused ?? 0) >= refused, {
       what: 'the refused requests to be counted',
     });
-    const { body: metrics } = await fetchOnce(new URL('/metrics', cluster.adminUrl));
+    const { body: metrics } = await fetchAdmin(cluster.adminUrl, '/metrics');
     const counted = [...metrics.matchAll(/^limpet_repository_refused_total\{node="n\d"\} (\d+)$/gm)];
     expect(counted.reduce((sum, [, count]) => sum + Number(count), 0)).toBeGreaterThanOrEqual(refused);
     expect(metrics).toMatch(/^limpet_repository_lost_total\{node="n1"\} 0$/m);

@@ -1,5 +1,6 @@
+import { Agent } from 'node:http';
 import type { SessionLogStatus } from '@limpet/supervisor';
-import { fetchOnce } from './client.ts';
+import { fetchOnce, type TestResponse } from './client.ts';
 
 /** The fields of `limpet status --json` that tests read. */
 export interface StatusJson {
@@ -60,9 +61,13 @@ export interface DeathJson {
   readonly complete: boolean;
 }
 
+/** Uses a new connection. The admin port closes an idle one after five seconds, and a request may cross that close. */
+export const fetchAdmin = (adminUrl: string, path = '/'): Promise<TestResponse> =>
+  fetchOnce(new URL(path, adminUrl), { agent: new Agent() });
+
 /** Reads the status from the admin port. */
 export async function readStatus(adminUrl: string): Promise<StatusJson> {
-  const response = await fetchOnce(new URL('/api/status', adminUrl));
+  const response = await fetchAdmin(adminUrl, '/api/status');
   if (response.status !== 200) throw new Error(`status: ${response.status}`);
   return response.json<StatusJson>();
 }

@@ -5,10 +5,11 @@ import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { TestUpstream } from '../../packages/balancer/testing/test-upstream.ts';
 import type { PoolStatus } from '../../packages/supervisor/src/upstreams/pool-status.ts';
-import { Client, fetchOnce, keptConnections } from '../support/client.ts';
+import { Client, keptConnections } from '../support/client.ts';
 import { type SpawnedCluster, startCluster, temporaryFolder } from '../support/cluster.ts';
 import { OpenApiCoverage } from '../support/openapi.ts';
 import { operate } from '../support/operate.ts';
+import { fetchAdmin } from '../support/status.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 const described = new OpenApiCoverage(new URL('../../docs/openapi.json', import.meta.url));
@@ -57,7 +58,7 @@ async function serve(stickiness: string) {
 }
 
 async function statusOf(cluster: SpawnedCluster): Promise<PoolStatus> {
-  const response = await fetchOnce(`${cluster.adminUrl}/api/status`);
+  const response = await fetchAdmin(cluster.adminUrl, '/api/status');
   expect(described.check('GET /api/status', response)).toBeNull();
   return response.json<{ readonly pools: readonly [PoolStatus] }>().pools[0];
 }
