@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync } from 'node:fs';
+import { fstatSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import {
@@ -200,14 +200,46 @@ test('ends no session to make the room that deleted files hold until they are re
   expect(ids.filter((id) => worker.log.find(id)?.isDeleted !== false)).toEqual([]);
 });
 
-test('switches to the files that their writer has restored in its next turn', () => {
-  const [worker, buddy, folder] = startWorkers();
-  worker.request(null, 10);
-  buddy.turn();
+/** A file system of this size, in which a file takes room for as long as it is open, with or without a name. */
+function smallFileSystem(totalBytes: number): LogFiles {
+  const open = new Set<number>();
+  const closeSync = (file: number): void => {
+    open.delete(file);
+    nodeFiles.closeSync(file);
+  };
+  return {
+    ...nodeFiles,
+    openSync(...given) {
+      const file = nodeFiles.openSync(...given);
+      open.add(file);
+      return file;
+    },
+    closeSync,
+    close: closeSync,
+    statfsSync() {
+      const sizes = new Map([...open].map((file) => fstatSync(file)).map(({ ino, size }) => [ino, size]));
+      return {
+        bsize: 1,
+        blocks: totalBytes,
+        bavail: [...sizes.values()].reduce((left, size) => left - size, totalBytes),
+      };
+    },
+  };
+}
+
+test('restores a deleted log that is larger than the free room in a few turns, while its buddy has it open', () => {
+  const [worker, buddy, folder] = startWorkers(smallFileSystem(1_000_000));
+  const ids = Array.from({ length: 120 }, () => worker.request(null, 5_000).id);
+  while (buddy.log.size < ids.length) buddy.turn();
   rmSync(folder, { recursive: true });
-  const turns = [buddy, worker, buddy].map((each) => {
-    each.turn();
-    return buddy.log.isRestoring;
-  });
-  expect(turns).toEqual([true, true, false]);
+  const restoredAfter = (turns: number): number => {
+    for (let left = turns; left > 0; left -= 1) for (const each of [buddy, worker]) each.turn();
+    const reader = new SessionLog({ folder, name: 'reader' });
+    reader.readOthers(Number.MAX_SAFE_INTEGER);
+    const found = ids.filter((id) => reader.load(id) !== null).length;
+    reader.close();
+    return found;
+  };
+  expect(restoredAfter(1)).toBeLessThan(ids.length);
+  expect(restoredAfter(4)).toBe(ids.length);
 });
