@@ -53,7 +53,9 @@ const projects = [
     name: 'promises',
     include: [
       'test/{adapters,compatibility,failover,full-stop,parity,retries,session-log,sessions,takeover}/*.more.test.ts',
-      'test/operations/{deploy,keep-old,operations-under-load,single-node}.more.test.ts',
+      'test/operations/{deploy,ending,keep-old,operations,operations-under-load,scale,single-node,slow-start,versions}.more.test.ts',
+      'test/install/signals-under-load.more.test.ts',
+      'test/traffic/websocket.more.test.ts',
       'packages/{core,session}/src/**/*.more.test.ts',
     ],
   },
