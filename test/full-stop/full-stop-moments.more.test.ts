@@ -64,9 +64,11 @@ test('--session-log in a folder with other files: found by a takeover with anoth
   await second.kill('n1');
   expect((await second.settled()).sessionLog?.folder).toContain(place);
   await checkAll(users);
-  await killSupervisor(second);
+  // The workers get their signal before their links close, as they may just after the supervisor's death.
+  second.supervisor.kill('SIGSTOP');
   const orphans = () => [...first.pids(), ...second.pids()];
   for (const pid of orphans()) process.kill(pid, 'SIGTERM');
+  await killSupervisor(second);
   await waitUntil(() => orphans().length === 0, { what: 'the orphans to end' });
   await checkAll(usersAt(await startCluster({ folder, nodes: 2 }), users));
   expect(readdirSync(place)).toEqual(['notes.txt']);

@@ -11,6 +11,8 @@ const ownEndMsDefault = 2_000;
 const onTheirWayMs = 50;
 /** A request that is waited for may become an event stream. That is noticed after this time. */
 const recheckMs = 1_000;
+/** A signal may come before the close of a dead supervisor's link. It still counts if the link closes within this time. */
+const linkCloseMs = 1_000;
 /** Requests that a message names. */
 const namedMax = 5;
 
@@ -75,7 +77,11 @@ export class GracefulStop {
   }
 
   #signalled(): void {
-    if (!this.#isSupervised()) void this.stopAlone(this.#graceMs);
+    const stopUnsupervised = (): void => {
+      if (!this.#isSupervised()) void this.stopAlone(this.#graceMs);
+    };
+    stopUnsupervised();
+    setTimeout(stopUnsupervised, linkCloseMs).unref();
   }
 
   /** Stops without a supervisor. The whole cluster is assumed to be stopping, so the store is flushed. */
