@@ -4,8 +4,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { fetchOnce } from '../support/client.ts';
 import { endClusters, type SpawnedCluster, startClusterForFile, temporaryFolder } from '../support/cluster.ts';
 import { runLimpet } from '../support/command.ts';
-import type { StatusJson } from '../support/status.ts';
-import { fetchAdmin } from '../support/status.ts';
+import { fetchAdmin, type StatusJson } from '../support/status.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 const apps = {

@@ -6,8 +6,7 @@ import { fetchOnce } from '../support/client.ts';
 import { startCluster } from '../support/cluster.ts';
 import { runLimpet } from '../support/command.ts';
 import { createUsers, readOnce } from '../support/load/load.ts';
-import type { DeathJson } from '../support/status.ts';
-import { fetchAdmin } from '../support/status.ts';
+import { type DeathJson, fetchAdmin } from '../support/status.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 test('status: a death: the line, status and the command tell the same measured figures', async () => {

@@ -6,8 +6,7 @@ import { hasProgram, startRedisOverTls } from '../../packages/session/testing/se
 import { startCluster } from '../support/cluster.ts';
 import { createUsers, startLoad } from '../support/load/load.ts';
 import { startedWith } from '../support/processes.ts';
-import type { StatusJson } from '../support/status.ts';
-import { fetchAdmin } from '../support/status.ts';
+import { fetchAdmin, type StatusJson } from '../support/status.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 const password = 'k4Xw-not-to-be-seen';

@@ -26,6 +26,7 @@ const key = sipKey(new Uint8Array(16).fill(3));
 const ring = [nodeIdAt(1), nodeIdAt(2)] as const;
 const members = Object.fromEntries(ring.map((id) => [id, { id, incarnation: 1 }]));
 const view: View = { term: 1, number: 1, ring, leaving: [], members, copies: 2, keyId: 1, hashVersion: 1 };
+const safe: object = { kind: 'safe' };
 let requests = 0;
 
 /** An engine whose turns and clock the test controls. The clock also advances by `readingMs` whenever it is read. */
@@ -68,7 +69,7 @@ class TestWorker {
   }
 
   /** One request, on a new session if `id` is null. It writes so many bytes, or only reads. */
-  request(id: SessionId | null, bytes: number | null, { isEvictable = false, verdict = 'safe' } = {}): SessionHandle {
+  request(id: SessionId | null, bytes: number | null, { isEvictable = false, verdict = safe } = {}): SessionHandle {
     const { engine } = this;
     requests += 1;
     const request = requests.toString(16).padStart(32, '0') as RequestId;
@@ -76,7 +77,7 @@ class TestWorker {
     const change = { set: new Map([['value', new Uint8Array(bytes ?? 0)]]), remove: [] };
     if (isEvictable) change.set.set(idleTimeoutAttribute, Buffer.from(evictableMark));
     const input = { change, destroy: false, carries: [], answer: null, keyed: null, bury: null };
-    if (bytes !== null) expect(engine.commit(held, request, input)).toMatchObject({ kind: verdict });
+    if (bytes !== null) expect(engine.commit(held, request, input)).toEqual(verdict);
     engine.close(held.id, request);
     return held;
   }
@@ -186,7 +187,7 @@ test('caches only the sessions that are used again while a flood of new ones las
   expect([create(10), create(10)].map((created) => created.filter(isCached).length)).toEqual([0, 10]);
 });
 
-test('ends no session to make the room that deleted files hold until they are restored', () => {
+test('evicts no session while deleted files are being restored', () => {
   let freeBytes = 2 ** 30;
   const statfsSync = () => ({ bsize: 1, blocks: 2 ** 30, bavail: freeBytes });
   const [worker, buddy, folder] = startWorkers({ ...nodeFiles, statfsSync });
@@ -196,7 +197,7 @@ test('ends no session to make the room that deleted files hold until they are re
   // The file system has room for a part of the sessions, beside the deleted files.
   freeBytes = 50_000;
   worker.turn();
-  worker.request(null, 1_000, { verdict: 'unwritable' });
+  worker.request(null, 1_000, { verdict: expect.objectContaining({ kind: 'unwritable' }) });
   expect(ids.filter((id) => worker.log.find(id)?.isDeleted !== false)).toEqual([]);
 });
 
