@@ -3,7 +3,7 @@ export const invariants = {
   durable:
     'A request sees all data that responses have shown before it began, through every balancer. With one copy, the sessions of a crashed worker may end instead.',
   logged:
-    'A response shows only versions that are in a log, and the files alone always give the newest version of each session. Deleted files are back within 1.2 s of their deletion, or of the view that announces their writer’s death.',
+    'A response shows only versions that are in a log, and the files alone always give the newest version of each session. Deleted files are back within 1.2 s of their deletion, or of the view that announces their writer’s death. If nobody dies, so is a log that is larger than the free room, within 0.5 s.',
   sequence: 'Each version of a session is committed once, by its primary, and follows the one before it.',
   ended: 'After the end of a session is acknowledged, its id finds no session.',
   lifetime: 'No session continues after its idle limit or its absolute limit.',

@@ -2,8 +2,8 @@ import { nodeIdAt } from '@limpet/core';
 import { drawPlacementRules } from '../cluster/placement-rules.ts';
 import type { Worker } from '../cluster/worker.ts';
 import type { World } from '../cluster/world.ts';
-import type { File } from '../machine/file-system.ts';
 import { Rng } from '../machine/rng.ts';
+import { canRestore, deleteLogFiles } from './cleaner.ts';
 import { openingAtMs, openingOf } from './openings.ts';
 import { TargetedFaults } from './targeted-faults.ts';
 
@@ -31,26 +31,6 @@ function killSupervisor(world: World, backAfterMs: number): void {
   world.scheduler.at(backAfterMs, null, () => world.startSupervisor());
 }
 
-/** At least two members run undisturbed, so that one of them can restore deleted files after the other is killed. */
-const canRestore = ({ living, newestView, fileSystem }: World): boolean =>
-  living.length > 1 &&
-  fileSystem.room === Number.POSITIVE_INFINITY &&
-  newestView?.leaving.length === 0 &&
-  newestView.ring.length === living.length &&
-  living.every(({ thread, engine, log }) => !thread.isHeldUp && engine.view === newestView && !log.isRestoreDue);
-
-/** Within this time the files give every session again: from their deletion, or from the view that announces their writer's death. */
-const restoreMs = 1_200;
-
-/** Holds back other faults until deleted files must be restored, and then checks the files. */
-function awaitRestoration(world: World, worker: Worker): void {
-  const { scheduler, ledger } = world;
-  world.calmUntilMs = Math.max(world.calmUntilMs, scheduler.nowMs + restoreMs);
-  if (!worker.process.isAlive && world.isMember(worker.address))
-    scheduler.at(50, null, () => awaitRestoration(world, worker));
-  else scheduler.at(restoreMs, null, () => ledger.checkFiles());
-}
-
 const kinds = {
   crashLoop: {
     what: 'workers die again and again, soon after they have started',
@@ -68,21 +48,7 @@ const kinds = {
     what: 'a cleaner deletes the log files that all workers have open, and often one of them is killed at once',
     weight: 5,
     isPossible: canRestore,
-    inject: (world, worker, rng) => {
-      const { living, fileSystem, scheduler } = world;
-      for (const each of living) each.heal();
-      const isHeld = ({ holders }: File) => living.every(({ process }) => holders.includes(process));
-      // In some seeds the states stay, and for a while no survivor can restore anything.
-      const isSlow = world.settings.seed % 8 === 5;
-      for (const { files } of isSlow ? living : []) {
-        files.opensLeft = 0;
-        scheduler.at(300, null, () => files.heal());
-      }
-      if (fileSystem.deleteFiles((file, name) => isHeld(file) && !(isSlow && name === 'state')) > 0)
-        world.count('cleanups of the log files');
-      if (rng.chance(0.7)) worker.process.kill();
-      awaitRestoration(world, worker);
-    },
+    inject: (world, worker, rng) => deleteLogFiles(world, worker, rng.chance(0.7)),
   },
   kill: { what: 'SIGKILL for one worker', weight: 7, inject: (_, { process }) => process.kill() },
   killInside: {
@@ -257,7 +223,7 @@ export class FaultInjector {
   constructor(world: World, rng: Rng) {
     this.#world = world;
     this.#rng = rng;
-    const opening = openingOf(world.settings.seed);
+    const opening = openingOf(world.settings);
     if (opening === undefined) this.#begin();
     else
       world.scheduler.at(openingAtMs, null, () => {

@@ -1,5 +1,8 @@
+import { defaultPlacementRules } from '@limpet/core';
+import type { SimSettings } from '../cluster/settings.ts';
 import type { Worker } from '../cluster/worker.ts';
 import type { World } from '../cluster/world.ts';
+import { canRestore, deleteLogFiles } from './cleaner.ts';
 
 /** A combination of faults that chance produces too seldom. Random faults follow it. */
 type Opening = (world: World, one: Worker, other: Worker) => void;
@@ -42,10 +45,35 @@ const stopLast: Opening = (world, one) => {
   }
 };
 
+/** A worker notices in its next turn that its state is deleted, so no part of a restoration waits for the check of every second. */
+const restoreWithStatesMs = 500;
+
+/** One worker takes over all sessions and keeps most. A cleaner deletes the files when its log is larger than the free room. */
+const deleteLargeLog: Opening = (world, one) => {
+  const { scheduler, fileSystem, settings, living } = world;
+  // The resting sessions belong to the first version.
+  const heavy = living.find(({ node }) => world.versionSlotOf(node) === 0) ?? one;
+  const endsAtMs = scheduler.nowMs + settings.ticks / 2;
+  world.calmUntilMs = endsAtMs;
+  world.rehome({ ...defaultPlacementRules, weights: { [heavy.node]: 20 } });
+  for (const { process } of living) if (process !== heavy.process) process.kill();
+  const deleteWhenLarge = (): void => {
+    const isLarge = heavy.log.sizes.live > fileSystem.freeBytes;
+    if (isLarge && canRestore(world) && world.supervisor?.settled?.whole) {
+      world.count('cleanups of a log that is larger than the free room');
+      deleteLogFiles(world, heavy, false);
+      scheduler.at(restoreWithStatesMs, null, () => world.ledger.checkFiles());
+    } else if (scheduler.nowMs < endsAtMs) scheduler.at(20, null, deleteWhenLarge);
+  };
+  deleteWhenLarge();
+};
+
 const openings = [straggle, compactLate, straggle, compactLate, stopLast];
 /** Time for users to get their sessions, in milliseconds. */
 export const openingAtMs = 200;
 
-/** Every tenth seed has one. */
-export const openingOf = (seed: number): Opening | undefined =>
-  seed % 10 === 7 ? openings[Math.floor(seed / 10) % openings.length] : undefined;
+/** Every tenth seed has one, and so has every tenth with little room. */
+export function openingOf({ seed, room }: SimSettings): Opening | undefined {
+  if (room !== null && seed % 160 === 99) return deleteLargeLog;
+  return seed % 10 === 7 ? openings[Math.floor(seed / 10) % openings.length] : undefined;
+}

@@ -90,4 +90,12 @@ export const roomMutants: readonly Mutant[] = [
     replace: 'if (false)',
     why: 'A new worker takes a missing log for an empty one.',
   },
+  {
+    name: 'readers switch to the copies only once a second',
+    rule: 'restoration',
+    file: 'packages/session-log/dist/files/session-log.js',
+    find: 'this.#logs.awaitsRestore ||',
+    replace: '',
+    why: 'A log that is larger than the free room stays deleted for seconds.',
+  },
 ];

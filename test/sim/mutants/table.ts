@@ -29,12 +29,6 @@ export const heldElsewhere: readonly HeldElsewhere[] = [
     tests: ['test/transcripts/former-primary-returns.txt'],
   },
   {
-    rule: 'restoration',
-    what: 'that readers switch to the copies in every turn',
-    why: 'it takes one log that is larger than the free room, which hardly a seed has when its files are deleted',
-    tests: ['packages/session-log/src/engine/background.test.ts'],
-  },
-  {
     rule: 'death',
     what: 'the proof by /proc',
     why: 'the simulator has no process table',
