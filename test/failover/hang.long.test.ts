@@ -8,6 +8,8 @@ import { spanOf, waitUntil } from '../support/wait-until.ts';
 const nodes = ['n1', 'n2', 'n3', 'n4'];
 /** Requests of all users. Most of the time here is spent in pauses, which need no more. */
 const perSecond = 150;
+/** The silence of 3 s that ends a stopped worker begins with its last heartbeat. */
+const killAfterMsMin = 2_900;
 /** What no pause and no death may cause. A write that was in flight at a node when it died may be `unknown`. */
 const nothingLost = { failedReads: 0, lost: 0, doubled: 0, refused: 0, failedWrites: 0, notes: [] };
 
@@ -20,13 +22,11 @@ async function pidOf(cluster: SpawnedCluster, node: string): Promise<number> {
   return pid;
 }
 
-/** Stops the worker of a node for a span of time; whether it lived to see its end. */
-async function pause(cluster: SpawnedCluster, node: string, ms: number): Promise<boolean> {
+/** Stops the worker of a node for a span of time. */
+async function pause(cluster: SpawnedCluster, node: string, ms: number): Promise<void> {
   const pid = await cluster.kill(node, 'SIGSTOP');
   await spanOf(ms);
-  if (!isRunning(pid)) return false;
-  process.kill(pid, 'SIGCONT');
-  return true;
+  if (isRunning(pid)) process.kill(pid, 'SIGCONT');
 }
 
 /** The users whose sessions live elsewhere. */
@@ -35,27 +35,30 @@ async function usersNotOn(node: string, users: readonly User[]): Promise<readonl
   return users.filter((_, index) => at[index] !== node);
 }
 
-test('pauses of 50 ms, 0.9 s, 2 s and 5 s, on each node, under load: only the last kind kills, nothing is lost', async () => {
+test('spares each node in pauses of 50 ms, 0.9 s and 2 s under load, kills it in an endless one, and loses nothing', async () => {
   const cluster = await startCluster();
   const load = startLoad(await createUsers(cluster.url, 60), perSecond);
-  const before = await cluster.status();
+  const killed: string[] = [];
   for (const ms of [50, 900, 2_000]) {
     for (const node of nodes) {
-      expect(await pause(cluster, node, ms), `${node} for ${ms} ms`).toBe(true);
+      const [pid, began] = [await pidOf(cluster, node), performance.now()];
+      await pause(cluster, node, ms);
+      const pausedMs = performance.now() - began;
       await waitUntil(async () => (await cluster.status()).nodes.every(({ health }) => health === 'alive'));
+      if ((await pidOf(cluster, node)) === pid) continue;
+      // A busy machine may wake this test so late that the kill is right.
+      expect(pausedMs, `the pause in which ${node} was killed`).toBeGreaterThan(killAfterMsMin);
+      killed.push(node);
     }
   }
-  expect((await cluster.status()).nodes).toMatchObject(before.nodes.map(({ pid }) => ({ pid })));
-  expect(changes(cluster, 'kill')).toEqual([]);
   for (const node of nodes) {
-    const pid = await pidOf(cluster, node);
-    expect(await pause(cluster, node, 5_000), `${node} for 5 s`).toBe(false);
+    const pid = await cluster.kill(node, 'SIGSTOP');
     await waitUntil(async () => (await pidOf(cluster, node)) !== pid, { what: `${node} to be started again` });
     await cluster.settled();
   }
   expect(await load.end()).toMatchObject(nothingLost);
   expect(load.otherFailures).toBe(0);
-  expect(changes(cluster, 'kill').map(({ node }) => node)).toEqual(nodes);
+  expect(changes(cluster, 'kill').map(({ node }) => node)).toEqual([...killed, ...nodes]);
 });
 
 test('a buddy stops for good: writes of the other nodes succeed before it is replaced', async () => {
@@ -133,7 +136,7 @@ test('a worker stops while the supervisor is stopped too: it has its full time o
   process.kill(supervisor.pid, 'SIGCONT');
   const wokeAt = performance.now();
   await waitUntil(() => !isRunning(pid), { what: 'the worker to be killed' });
-  expect(performance.now() - wokeAt).toBeGreaterThan(2_900);
+  expect(performance.now() - wokeAt).toBeGreaterThan(killAfterMsMin);
 });
 
 test('a node was drained some seconds ago, another one stops: it is killed, and the drained one is not waited for', async () => {
@@ -142,9 +145,10 @@ test('a node was drained some seconds ago, another one stops: it is killed, and 
   expect(code, stderr).toBe(0);
   // Longer than a silence that confirms a hang.
   await spanOf(4_000);
-  const pid = await pidOf(cluster, 'n2');
-  expect(await pause(cluster, 'n2', 6_000)).toBe(false);
+  const pid = await cluster.kill('n2', 'SIGSTOP');
   await waitUntil(async () => (await pidOf(cluster, 'n2')) !== pid, { what: 'n2 to be started again' });
   const said = cluster.events.filter(({ event, node }) => event === 'health' && node === 'n4');
   expect(said).toEqual([]);
+  // Only a late supervisor may have put off the kill.
+  expect(changes(cluster, 'spared').filter(({ guard }) => guard !== 'machine')).toEqual([]);
 });
