@@ -1,7 +1,8 @@
 import { execFileSync } from 'node:child_process';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, expect, test } from 'vitest';
-import { drawRequest, type Response, serveApp, stopWorkers } from '../apps/worker.ts';
+import { drawRequest, type Response, serveApp, stopWorkers, type Worker } from '../apps/worker.ts';
+import { spanOf } from '../support/wait-until.ts';
 
 afterEach(stopWorkers);
 
@@ -11,24 +12,49 @@ function given(response: Response): { readonly cookie: string; readonly session:
   return { cookie, session: /^JSESSIONID=s%3A([\w-]{40})\./.exec(cookie)?.[1] ?? '' };
 }
 
-// Only Linux can change the limits of a running process.
+/** Only Linux can change the limits of a running process. */
+const limitFiles = ({ child }: Worker, bytes: string) =>
+  execFileSync('prlimit', [`--pid=${child.pid}`, `--fsize=${bytes}:`]);
+
 test.runIf(process.platform === 'linux')(
   'express-session: the log refuses a change: nothing of it is sent or kept',
   async () => {
     const worker = await serveApp('saving.mjs');
-    const limitFiles = (bytes: string) => execFileSync('prlimit', [`--pid=${worker.child.pid}`, `--fsize=${bytes}:`]);
     const { cookie, session } = given(await worker.ask('/small', { method: 'POST' }));
     const ask = (method: string, path: string) =>
       worker.ask(path, { method, headers: { cookie }, internal: { session } });
-    limitFiles('1');
+    limitFiles(worker, '1');
     for (const path of ['/small', '/large', '/logout']) {
       const { status, body, headers } = await ask('POST', path);
       expect([path, status, body, headers['set-cookie']]).toEqual([path, 503, '', undefined]);
       expect([path, headers['limpet-verdict']]).toEqual([path, 'unwritable']);
       expect((await ask('GET', '/small')).body).toBe('{"count":1}');
     }
-    limitFiles('unlimited');
+    limitFiles(worker, 'unlimited');
     expect((await ask('POST', '/small')).body).toBe('{"count":2}');
+  },
+);
+
+test.runIf(process.platform === 'linux')(
+  'express-session: a full log serves the reads that prolong a cookie, and refuses another maxAge',
+  async () => {
+    const worker = await serveApp('saving.mjs');
+    const { cookie, session } = given(await worker.ask('/small', { method: 'POST' }));
+    const ask = async (path: string, method = 'GET') => {
+      const { status, body } = await worker.ask(path, { method, headers: { cookie }, internal: { session } });
+      return `${status} ${body}`;
+    };
+    await ask('/remember?ms=3600000');
+    limitFiles(worker, '1');
+    // An expiry that has moved by less is not written.
+    await spanOf(5_100);
+    const read = '200 {"count":1}';
+    expect(await Promise.all(Array.from({ length: 8 }, () => ask('/small')))).toEqual(Array(8).fill(read));
+    expect(await ask('/pieces')).toBe('200 count 1');
+    expect([await ask('/remember?ms=7200000'), await ask('/small', 'POST')]).toEqual(['503 ', '503 ']);
+    expect(await ask('/small')).toBe(read);
+    limitFiles(worker, 'unlimited');
+    expect(await ask('/small', 'POST')).toBe('200 {"count":2}');
   },
 );
 

@@ -10,6 +10,14 @@ app.use((req, _res, next) => {
   next();
 });
 app.all('/small', (req, res) => res.json({ count: req.session.count ?? 0 }));
+app.get('/remember', (req, res) => {
+  req.session.cookie.maxAge = Number(req.query.ms);
+  res.end();
+});
+app.get('/pieces', (req, res) => {
+  res.write('count ');
+  setImmediate(() => res.end(String(req.session.count)));
+});
 app.post('/large', (_req, res) => res.send('x'.repeat(300_000)));
 app.post('/reload', async (req, res) => {
   res.json({ count: req.session.count });

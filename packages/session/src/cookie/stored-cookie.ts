@@ -40,6 +40,12 @@ export function moveExpiry(stored: CookieData | null, cookie: object): CookieDat
   return isSame ? null : data;
 }
 
+/** Whether `moved` differs only by the later expiry that every request gives a cookie with a `maxAge`. */
+export const isProlonged = (stored: CookieData, moved: CookieData): boolean =>
+  typeof stored.originalMaxAge === 'number' &&
+  Number(moved.expires) > Number(stored.expires) &&
+  moveExpiry({ ...stored, expires: moved.expires ?? null }, moved) === null;
+
 /**
  * The idle timeout in milliseconds, or null for the cluster's default. It is rounded to seconds, because express-session recomputes
  * `originalMaxAge` on every request, and is a little longer than the cookie's lifetime, which is checked separately.

@@ -10,7 +10,7 @@ import {
 import { decode, encode, isSameEncoding } from '../codec/codec.ts';
 import { asJson } from '../codec/storable.ts';
 import { ResponseCookie } from '../cookie/session-cookie.ts';
-import { cookieAttribute, decodeCookie, lifeAt, lifeOf, moveExpiry } from '../cookie/stored-cookie.ts';
+import { cookieAttribute, decodeCookie, isProlonged, lifeAt, lifeOf, moveExpiry } from '../cookie/stored-cookie.ts';
 import {
   type Engine,
   isTooLarge,
@@ -96,6 +96,8 @@ export class StoreRequest implements ResponseHooks, Participant {
   /** True during `res.end()`, in which the middleware saves the session. */
   #isEnding = false;
   #hasWritten = false;
+  /** The request has changed more than the expiry. */
+  #hasChanged = false;
   #hasPassedCommitPoint = false;
   readonly #sessionOwner: object | undefined;
   /** Null outside an HTTP request. */
@@ -148,6 +150,10 @@ export class StoreRequest implements ResponseHooks, Participant {
 
   isErrorResponse(): boolean {
     return (this.#response?.statusCode ?? 0) >= 400;
+  }
+
+  isOnlyProlonging(): boolean {
+    return !this.#hasChanged;
   }
 
   makeCookie(): ResponseCookie {
@@ -274,9 +280,11 @@ export class StoreRequest implements ResponseHooks, Participant {
     for (const [name, value] of attributes) {
       const bytes = encode(name, value);
       if (this.#isKnown(name, value, bytes)) continue;
+      this.#hasChanged = true;
       Reflect.set(this.#target, name, value);
       changed.set(name, bytes);
     }
+    this.#hasChanged ||= removed.length > 0;
     for (const name of removed) Reflect.deleteProperty(this.#target, name);
     this.touch(session, sid);
     for (const name of removed) this.#known.delete(name);
@@ -300,8 +308,10 @@ export class StoreRequest implements ResponseHooks, Participant {
     const rules = this.#rules;
     // A job may store a session that no cookie belongs to.
     const { cookie } = session as Partial<StoredSession>;
-    const stored = this.#known.get(cookieAttribute);
-    const moved = moveExpiry(stored === undefined ? null : decodeCookie(stored), cookie ?? {});
+    const known = this.#known.get(cookieAttribute);
+    const stored = known === undefined ? null : decodeCookie(known);
+    const moved = moveExpiry(stored, cookie ?? {});
+    this.#hasChanged ||= cookie === undefined || (moved !== null && (stored === null || !isProlonged(stored, moved)));
     const handle = this.#machine.handle();
     if (handle !== null && moved === null && cookie?.expires) unstoredExpiries.set(handle, new Date(cookie.expires));
     else if (handle !== null) unstoredExpiries.delete(handle);

@@ -476,6 +476,10 @@ export class RequestSession implements FacadeOwner {
     if (isRefused && verdict.kind === 'unwritable') {
       // Its changes and its id are in the log already: only the response is not kept for a retry.
       if (this.#isLogged && replaces === null && isEmpty(change) && handle.mark.version > 0) return safe;
+      if (replaces === null && this.#keyed === null && handle.mark.version > 0 && this.#hooks.isOnlyProlonging?.()) {
+        this.#scope.live?.withdraw(this.#scope.accesses);
+        return safe;
+      }
       abortScope(this.#scope);
       return unwritable;
     }
