@@ -99,6 +99,10 @@ export const isHalfFull = ({ bytes, limitBytes }: LogUsage): boolean => bytes > 
 export const excessBytes = ({ liveBytes, limitBytes }: LogUsage, priority: 'new' | 'change', added: number): number =>
   added <= 0 ? 0 : Math.max(0, liveBytes + added - liveShares[priority] * limitBytes);
 
+/** Whether a new session may pass its share while another worker makes up for it. Half of the gap stays for sessions that grow. */
+export const mayBorrow = (usage: LogUsage, added: number): boolean =>
+  excessBytes(usage, 'new', added) < ((liveShares.change - liveShares.new) / 2) * usage.limitBytes;
+
 /** From here on the operator is warned, and tombstones are kept no longer than necessary. */
 export const isCrowded = ({ liveBytes, limitBytes }: LogUsage): boolean => liveBytes > liveShares.crowded * limitBytes;
 

@@ -15,9 +15,11 @@ export const compactSliceBytes = 12 * 1024;
 export const compactTurnMs = 2;
 /** Compaction that has fallen behind the writes also does this share of its backlog in each turn: longer turns are better than a full log. */
 export const compactBacklogShare = 1 / 64;
-/** The same two limits while the log is short of room, for compaction and for adoption from dead workers each. */
+/** The limits while the log is short of room: for compaction, for adoption from dead workers, and for reading each other log. */
 export const urgentBytes = 2 * 1024 * 1024;
 export const urgentTurnMs = 8;
+/** `readBacklogShare` while the log is short of room. Requests then compact without a time limit, and the readers have to keep up. */
+export const urgentBacklogShare = 2;
 /** With more logs of dead workers than this, and than there are members, they are freed without delay. */
 export const endedLogsMax = 4;
 /** A log in which no session has changed for this many milliseconds is compacted until little is outdated. */

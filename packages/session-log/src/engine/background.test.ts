@@ -15,10 +15,10 @@ import {
   type View,
 } from '@limpet/core';
 import type { SessionHandle } from '@limpet/session';
-import { expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { type LogFiles, nodeFiles } from '../files/log-files.ts';
 import { SessionLog } from '../files/session-log.ts';
-import { cachedPerTurn, turnMs } from './background-limits.ts';
+import { cachedPerTurn, tidyEveryMs, turnMs } from './background-limits.ts';
 import { LogEngine } from './log-engine.ts';
 import { createSessionIdGenerator } from './session-id-generator.ts';
 
@@ -37,8 +37,8 @@ class TestWorker {
   readingMs = 0;
   #turn = (): void => {};
 
-  constructor(folder: string, node: NodeId, files: LogFiles) {
-    this.log = new SessionLog({ folder, name: `${node}.1`, segmentBytesMin: 256 * 1024, files });
+  constructor(folder: string, node: NodeId, files: LogFiles, bytesMax?: number) {
+    this.log = new SessionLog({ folder, name: `${node}.1`, segmentBytesMin: 256 * 1024, files, bytesMax });
     this.engine = new LogEngine({
       ...{ node, incarnation: 1, log: this.log, rank: createRank(key), done: () => {} },
       ...{ deadlineMs: 10_000, idleMs: 3_600_000, absoluteMs: 36_000_000, keyLifeMs: 3_600_000 },
@@ -91,10 +91,13 @@ class TestWorker {
   }
 }
 
-function startWorkers(files = nodeFiles): readonly [TestWorker, TestWorker, folder: string] {
+function startWorkers(files = nodeFiles, bytesMax?: number): readonly [TestWorker, TestWorker, folder: string] {
   const folder = mkdtempSync(join(tmpdir(), 'limpet-log-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-  const workers = [new TestWorker(folder, ring[0], files), new TestWorker(folder, ring[1], files)] as const;
+  const workers = [
+    new TestWorker(folder, ring[0], files, bytesMax),
+    new TestWorker(folder, ring[1], files, bytesMax),
+  ] as const;
   for (const worker of workers) worker.turn();
   return [...workers, folder];
 }
@@ -185,6 +188,74 @@ test('caches only the sessions that are used again while a flood of new ones las
   const returned = flood.slice(0, 10).map(({ id }) => worker.request(id, null));
   expect(returned.filter(isCached).length).toBe(10);
   expect([create(10), create(10)].map((created) => created.filter(isCached).length)).toEqual([0, 10]);
+});
+
+describe('workers that share a small budget', () => {
+  const bytesMax = 4 * 1024 ** 2;
+  const visit = (worker: TestWorker): SessionId => worker.request(null, 4_000, { isEvictable: true }).id;
+  const signIn = (worker: TestWorker): SessionId => worker.request(visit(worker), null).id;
+  const countEnded = ({ log }: TestWorker, ids: readonly SessionId[]): number =>
+    ids.filter((id) => log.find(id)?.isDeleted !== false).length;
+
+  /** Makes sessions at one worker until all take this share of the budget. Both workers have a turn after each. */
+  function fill(workers: readonly TestWorker[], share: number, make: () => SessionId): readonly SessionId[] {
+    const ids: SessionId[] = [];
+    while (workers.every(({ log }) => log.room.usage.liveBytes < share * bytesMax)) {
+      ids.push(make());
+      for (const worker of workers) worker.turn();
+    }
+    return ids;
+  }
+
+  test('evict the crawlers of one worker for the new sessions of another, whose users and visitors stay', () => {
+    const [crawled, visited] = startWorkers(nodeFiles, bytesMax);
+    const users = fill([crawled, visited], 0.1, () => signIn(visited));
+    fill([crawled, visited], 0.745, () => visit(crawled));
+    const visitors = Array.from({ length: 100 }, () => {
+      for (const worker of [crawled, visited]) worker.turn();
+      return visit(visited);
+    });
+    expect(countEnded(visited, [...users, ...visitors])).toBe(0);
+    crawled.turn();
+    expect(crawled.log.room.usage.liveBytes / bytesMax).toBeCloseTo(0.75, 2);
+  });
+
+  test('evict no user for another worker, and the longest unused one for their own new session', () => {
+    const [full, other] = startWorkers(nodeFiles, bytesMax);
+    const users = fill([full, other], 0.745, () => signIn(full));
+    for (let left = 10; left > 0; left -= 1) other.request(null, 4_000);
+    full.turn();
+    expect([full.log.own.unreturned, ...other.log.countUnreturned(() => true), countEnded(full, users)]).toEqual([
+      0, 0, 0,
+    ]);
+    visit(full);
+    expect(countEnded(full, users.slice(0, 1))).toBe(1);
+  });
+
+  test('evict no user while they are behind in reading the other logs', () => {
+    const [writer, follower] = startWorkers(nodeFiles, bytesMax);
+    const users = fill([writer, follower], 0.7, () => signIn(follower));
+    const [changed] = fill([writer, follower], 0.76, () => writer.request(null, 4_000).id) as [SessionId];
+    // More than one turn reads.
+    for (let left = 80; left > 0; left -= 1) writer.request(changed, 4_000);
+    follower.turn(tidyEveryMs);
+    visit(follower);
+    expect(countEnded(follower, users)).toBe(0);
+    follower.turn(tidyEveryMs);
+    visit(follower);
+    expect(countEnded(follower, users)).toBeGreaterThan(0);
+  });
+
+  test('read more in a turn while room is short, to keep up with compaction', () => {
+    const [writer, follower] = startWorkers(nodeFiles, bytesMax);
+    const ids = fill([writer, follower], 0.7, () => visit(writer));
+    const versionOf = ({ log }: TestWorker) => log.find(ids[0] as SessionId)?.version;
+    for (let turns = 0; turns < 2; turns += 1) {
+      for (let left = 100; left > 0; left -= 1) writer.request(ids[0] as SessionId, 4_000);
+      follower.turn(tidyEveryMs);
+    }
+    expect(versionOf(follower)).toBe(versionOf(writer));
+  });
 });
 
 test('evicts no session while deleted files are being restored', () => {

@@ -19,10 +19,12 @@ import {
   turnBusyMs,
   turnMs,
   turnSoonMs,
+  urgentBacklogShare,
   urgentBytes,
   urgentTurnMs,
 } from './background-limits.ts';
 import type { EndAll } from './end-all.ts';
+import type { Eviction } from './eviction.ts';
 import type { HandedOverSessions, NoteExchange } from './handovers.ts';
 import type { Housekeeping } from './housekeeping.ts';
 import type { LogWaiters } from './log-waiters.ts';
@@ -36,6 +38,7 @@ export interface BackgroundParts {
   readonly notes: NoteExchange;
   readonly waiters: LogWaiters;
   readonly endAll: EndAll;
+  readonly eviction: Eviction;
 }
 
 /** The work of a worker between requests: it follows the other logs, wakes the requests that wait for them, and maintains its own. */
@@ -61,6 +64,8 @@ export class Background {
   #behindAtMs: number | null = null;
   /** Bytes of work by which compaction is behind the writes. */
   #compactBacklog = 0;
+  /** False from when this worker is behind until a full pass reaches the end. It may have missed tombstones, and count ended sessions. */
+  isIndexCurrent = false;
   /** The error of the last turn, or null. */
   why: string | null = null;
 
@@ -198,8 +203,12 @@ export class Background {
     const isQuick = !isFullDue && ownership.isClear && ownership.isSharedView && (isExtra || !this.#isAwaited);
     notes.flush();
     const fromMs = now();
-    const untilMs = fromMs + Math.max(readTurnMs, readBacklogShare * (fromMs - (this.#behindAtMs ?? fromMs)));
-    const { isAtEnd, received, states } = log.readOthers(readBytes, isQuick, () => isUrgent || now() < untilMs);
+    const [bytes, ms, share] = this.#isShort
+      ? [urgentBytes, urgentTurnMs, urgentBacklogShare]
+      : [readBytes, readTurnMs, readBacklogShare];
+    const untilMs = fromMs + Math.max(ms, share * (fromMs - (this.#behindAtMs ?? fromMs)));
+    const { isAtEnd, received, states } = log.readOthers(bytes, isQuick, () => isUrgent || now() < untilMs);
+    if (!isAtEnd || !isQuick) this.isIndexCurrent = isAtEnd;
     for (const one of received) notes.receive(one);
     // The request of a forwarded change usually ends right after it.
     if (received.some(({ note }) => note.kind === 'forward' && ownership.may(note.id) !== 'no'))
@@ -221,7 +230,7 @@ export class Background {
 
   /** True when there is a backlog. */
   #maintain(isAtEnd: boolean): boolean {
-    const { ownership, sessions, housekeeping } = this.#parts;
+    const { ownership, sessions, housekeeping, eviction } = this.#parts;
     const { view } = ownership;
     if (view === null || !ownership.isMember) return false;
     const isSweepingCache = sessions.tick();
@@ -230,6 +239,7 @@ export class Background {
     // An index that is behind the logs may lack the last use of a session.
     const isReclaiming = isAtEnd && ownership.isClear && this.#reclaim(view);
     const isKeeping = (isAtEnd && housekeeping.step(view, ownership.isClear)) || isReclaiming;
+    if (isAtEnd) eviction.evictForOthers((name) => ownership.hasMember(name));
     this.#report(view);
     // Compaction drops notes, which the new primary may not have read yet.
     if (this.#parts.handedOver.isFresh) return isSweepingCache || isKeeping;

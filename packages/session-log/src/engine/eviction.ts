@@ -1,4 +1,4 @@
-import type { SessionId } from '@limpet/core';
+import { excessBytes, mayBorrow, type SessionId } from '@limpet/core';
 import { keyOfId } from '../files/entries.ts';
 import type { EvictionCandidate } from '../files/session-index.ts';
 import type { SessionLog } from '../files/session-log.ts';
@@ -8,6 +8,9 @@ import type { PrimarySessions } from './primary-sessions.ts';
 const evictionsMax = 256;
 /** New sessions that are queued between two searches of the index. */
 const createdMax = 1_024;
+
+/** Compares two workers' numbers of sessions that never came back. Among the newest few are visitors who are about to sign in. */
+const isFarMore = (one: number, other: number): boolean => one > 2 * other + 16;
 
 /**
  * Ends sessions without a lifetime of their own when a limit is reached: first those that never came back, which is what crawlers leave,
@@ -42,11 +45,36 @@ export class Eviction {
     this.#returned = [];
   }
 
+  /** If another program fills the file system, or deleted files do until they are restored, ending sessions does not help. */
+  isFutile(hasFileRoom: boolean): boolean {
+    return !this.#log.room.isBudget && (!hasFileRoom || this.#log.isRestoring);
+  }
+
+  /**
+   * Whether another worker should make the room for a new session. All workers share the budget, but each can end only its own sessions.
+   * One that made all the room would end its users while the others keep their crawlers.
+   */
+  isLeftToAnother(addedBytes: number): boolean {
+    const log = this.#log;
+    const others = log.countUnreturned(() => true);
+    return others.some((other) => isFarMore(other, log.own.unreturned)) && mayBorrow(log.room.usage, addedBytes);
+  }
+
+  /** In every turn: makes the room that other members have left to this one. */
+  evictForOthers(isMember: (name: string) => boolean): void {
+    const log = this.#log;
+    const isDone = (): boolean =>
+      !log.countUnreturned(isMember).some((other) => isFarMore(log.own.unreturned, other)) ||
+      excessBytes(log.room.usage, 'new', 1) === 0;
+    if (!isDone() && !this.isFutile(log.room.has('new', 0))) this.evictUntil(isDone, true);
+  }
+
   /** Ends sessions until there is room, or none is left to end. */
-  evictUntil(hasRoom: () => boolean): void {
+  evictUntil(hasRoom: () => boolean, sparesReturned = false): void {
     let [evicted, hasSearched] = [0, false];
     const running: EvictionCandidate[] = [];
     while (evicted < evictionsMax && this.#log.own.evictable > 0 && !hasRoom()) {
+      if (sparesReturned && this.#hasAllUnreturned && this.#unreturned.length === 0) break;
       const candidate = this.#unreturned.pop() ?? (this.#hasAllUnreturned ? this.#returned.pop() : undefined);
       if (candidate === undefined) {
         if (hasSearched) break;

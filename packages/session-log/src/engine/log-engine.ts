@@ -110,7 +110,7 @@ export class LogEngine implements Engine {
     this.#eviction = new Eviction(log, sessions);
     this.#endAll = endAll;
     this.survey = survey;
-    const parts = { ownership, sessions, handedOver, housekeeping, notes, endAll, waiters };
+    const parts = { ownership, sessions, handedOver, housekeeping, notes, endAll, waiters, eviction: this.#eviction };
     this.#background = new Background(options, parts);
   }
 
@@ -362,12 +362,13 @@ export class LogEngine implements Engine {
     room.measure();
     if (!room.has(priority, bytes)) this.#background.compactNow(() => room.has(priority, bytes));
     const hasFileRoom = room.has(priority, bytes);
-    // If another program fills the file system, or deleted files do until they are restored, ending sessions would not help.
-    if (!room.isBudget && (!hasFileRoom || this.#log.isRestoring)) return;
+    if (this.#eviction.isFutile(hasFileRoom)) return;
+    if (priority === 'new' && hasFileRoom && this.#eviction.isLeftToAnother(growth)) return;
     const added = hasFileRoom ? growth : Math.max(1, growth);
     // An excess from before, after a start with a smaller budget for instance, is worked off little by little.
     const leftBytes = Math.max(0, excessBytes(room.usage, priority, added) - 2 * added);
-    this.#eviction.evictUntil(() => excessBytes(room.usage, priority, added) <= leftBytes);
+    const sparesReturned = !this.#background.isIndexCurrent;
+    this.#eviction.evictUntil(() => excessBytes(room.usage, priority, added) <= leftBytes, sparesReturned);
   }
 
   #adopted(log: string): void {

@@ -44,11 +44,13 @@ export interface FollowedLog {
   readonly liveIn: Map<number, number>;
   /** The last segment with an outdated record of a session that has moved to another log; 0 without one. */
   departedIn: number;
-  /** This and the next three total the index entries that point into the log. `bytes` counts attributes. */
+  /** This and the next four total the index entries that point into the log. `bytes` counts attributes. */
   sessions: number;
   bytes: number;
   tombstones: number;
   evictable: number;
+  /** The evictable sessions that never came back. */
+  unreturned: number;
   /** The time of the last change in it, in Unix milliseconds. */
   changedAt: number;
   /** Its writer was killed in the middle of a write. */
@@ -273,6 +275,7 @@ export class LogSet {
       bytes: 0,
       tombstones: 0,
       evictable: 0,
+      unreturned: 0,
     };
     const known = { changedAt: 0, isTorn: false, isAtEnd: false, isObsolete: false, state: null, stateFile: null };
     const log = { number: this.#numbers, name, segments, reader, ...known, ...counts };
@@ -305,6 +308,7 @@ export function countEntry(log: FollowedLog, entry: SessionSummary, sign: 1 | -1
   if (entry.isDeleted) log.tombstones += sign;
   else log.sessions += sign;
   if (entry.isEvictable) log.evictable += sign;
+  if (entry.isEvictable && !entry.hasReturned) log.unreturned += sign;
   if (entry.base < log.firstSegment) return;
   log.live += sign * entry.size;
   const live = (log.liveIn.get(entry.base) ?? 0) + sign * entry.size;

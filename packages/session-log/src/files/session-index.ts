@@ -99,6 +99,12 @@ export class IndexRows {
     return this.#pageOf(row).words[wordOf(row) + logAt] === (log | evictableBit | (hasReturned ? returnedBit : 0));
   }
 
+  /** The log of an evictable session that has not returned; 0 for any other. */
+  logOfUnreturned(row: number): number {
+    const log = this.#pageOf(row).words[wordOf(row) + logAt] ?? 0;
+    return (log & ~logMask) === evictableBit ? log & logMask : 0;
+  }
+
   touchedAt(row: number): number {
     return this.#pageOf(row).floats[(wordOf(row) >> 1) + touchedAt] ?? 0;
   }
@@ -234,10 +240,16 @@ export class SessionIndex {
     this.#rows.write(this.#rowOf(id, at) || this.#add(), location, summary);
   }
 
-  /** Ignores an unknown session, and a use that is older than the recorded one. */
-  touch(id: Uint8Array, at: number, usedAt: number): void {
+  /**
+   * Ignores an unknown session, and a use that is older than the recorded one. At the first return of an evictable session it returns the
+   * number of its log, and otherwise 0.
+   */
+  touch(id: Uint8Array, at: number, usedAt: number): number {
     const row = this.#rowOf(id, at);
-    if (row !== 0) this.#rows.touch(row, usedAt);
+    if (row === 0) return 0;
+    const log = this.#rows.logOfUnreturned(row);
+    this.#rows.touch(row, usedAt);
+    return log;
   }
 
   delete(id: Uint8Array, at = 0): boolean {

@@ -124,7 +124,7 @@ export class SessionLog {
   }
 
   /** The sessions whose newest record is in this process's log, without tombstones, and the bytes of their attributes. */
-  get own(): Readonly<Pick<FollowedLog, 'sessions' | 'bytes' | 'evictable' | 'changedAt'>> {
+  get own(): Readonly<Pick<FollowedLog, 'sessions' | 'bytes' | 'evictable' | 'unreturned' | 'changedAt'>> {
     return this.#logs.own;
   }
 
@@ -261,7 +261,12 @@ export class SessionLog {
 
   /** Records a use in the index only. */
   touch(id: SessionId, at: number): void {
-    this.#index.touch(rawId(id), 0, at);
+    this.#touch(rawId(id), at);
+  }
+
+  #touch(key: Uint8Array, at: number): void {
+    const firstReturnIn = this.#logs.get(this.#index.touch(key, 0, at));
+    if (firstReturnIn !== undefined) firstReturnIn.unreturned -= 1;
   }
 
   /** Removes a session that has ended from the index. */
@@ -287,6 +292,13 @@ export class SessionLog {
   /** Whether another log may have an older record of this session of this process's log, which only its tombstone would hide. */
   hasOlderElsewhere({ formerLifeSeconds }: IndexEntry): boolean {
     return formerLifeSeconds > 0 && this.#logs.all.some((log) => log !== this.#logs.own && hasDeparted(log));
+  }
+
+  /** For the logs of other processes whose names are chosen: how many of their evictable sessions never came back. */
+  countUnreturned(isChosen: (name: string) => boolean): readonly number[] {
+    return this.#logs.all.flatMap(({ name, reader, unreturned }) =>
+      reader !== null && isChosen(name) ? [unreturned] : [],
+    );
   }
 
   /** Whether any log has a session that may be ended to make room. */
@@ -489,7 +501,7 @@ export class SessionLog {
     this.room.count(record.length, log.reader === null);
     if (head.kind === recordKinds.touches) {
       const from = new ByteReader(record, recordHeadBytes);
-      for (let left = from.count(); left > 0; left -= 1) this.#index.touch(from.bytes(), 0, from.number());
+      for (let left = from.count(); left > 0; left -= 1) this.#touch(from.bytes(), from.number());
     }
     if (head.kind !== recordKinds.change && head.kind !== recordKinds.whole) return;
     const known = before === undefined ? this.#index.get(record, idAt) : before;
