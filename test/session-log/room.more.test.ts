@@ -11,6 +11,7 @@ import {
   type SessionId,
   sessionLimitsDefault,
 } from '@limpet/core';
+import type { SessionHandle } from '@limpet/session';
 import { bytesOfLogs, copyLogs, restingBytesMax } from '@limpet/session-log';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { waitUntil } from '../support/wait-until.ts';
@@ -95,6 +96,18 @@ describe('a log with a budget', () => {
     for (const id of ids.slice(0, 100))
       expect((await commit(members, id, { ...changeOf({}), destroy: true })).kind).toBe('safe');
     await waitUntil(async () => (await commit(members, n1, changeOf({ data }))).kind === 'safe', { what: 'room' });
+  });
+
+  test('lets a request replace the session that it has ended, while new sessions are refused', async () => {
+    const members = started([n1], { bytesMax });
+    const [id] = (await fill(members, 0.7)) as [SessionId];
+    await waitUntil(async () => (await commit(members, n1, changeOf({ data }))).kind === 'unwritable', { every: 0 });
+    const [engine, request] = [engineOf(members, n1), nextRequest()];
+    const ended = (await engine.open(id, request)) as SessionHandle;
+    expect(engine.commit(ended, request, { ...changeOf({}), destroy: true })).toEqual({ kind: 'safe' });
+    const create = () =>
+      engine.commit(engine.create(engine.mint(id), request), request, changeOf({ data: data.repeat(4) }));
+    expect([create(), create()]).toEqual([{ kind: 'safe' }, { kind: 'unwritable' }]);
   });
 
   test('stays within the budget when many small sessions of one segment grow', async () => {

@@ -67,6 +67,8 @@ export class LogEngine implements Engine {
   readonly #work = createCounters(workerMetrics);
   /** Commits made so far by each request that runs here. */
   readonly #ordinals = new TransientMap<RequestId, number>();
+  /** The bytes of the session that a running request has ended. A memory store regenerates in two calls: the next session replaces it. */
+  readonly #endedBytes = new TransientMap<RequestId, number>();
   /** Requests that wait for their session. */
   readonly #openings = new Map<RequestId, PendingOpen>();
   readonly #endAll: EndAll;
@@ -229,18 +231,21 @@ export class LogEngine implements Engine {
     const session = this.#sessions.of(record);
     if (session === null) return unknown;
     const isNew = commit.create !== null && input.bury === null;
-    if (isNew && !this.#hasRoom(bytesOfAll(input.change.set))) {
+    const [bytesBefore, endedBytes] = [record.bytes, isNew ? this.#endedBytes.get(request) : undefined];
+    if (isNew && endedBytes === undefined && !this.#hasRoom(bytesOfAll(input.change.set))) {
       this.#work.refused += 1;
       return { kind: 'full' };
     }
     const old = this.#replacedBy(input.bury);
     // If the old session has had another primary since the request opened it, the request's data is outdated.
     if (old === undefined || old?.running.includes(request) === false) return unknown;
-    const verdict = this.#sessions.commit(session, old, commit);
+    const verdict = this.#sessions.commit(session, old, commit, endedBytes);
     if (verdict.kind === 'unwritable') this.#unwritable += 1;
     if (verdict.kind !== 'safe') return verdict;
     this.#work.replication.record(0);
-    if (!input.destroy) this.#work.sessionBytes.record(record.bytes);
+    if (input.destroy) this.#endedBytes.set(request, bytesBefore);
+    else this.#work.sessionBytes.record(record.bytes);
+    if (endedBytes !== undefined) this.#endedBytes.delete(request);
     if (isNew && this.#sessions.isEvictable(record)) this.#eviction.created(record.id);
     return verdict;
   }
@@ -269,6 +274,7 @@ export class LogEngine implements Engine {
 
   close(id: SessionId, request: RequestId): void {
     this.#ordinals.delete(request);
+    this.#endedBytes.delete(request);
     const opening = this.#openings.size === 0 ? undefined : this.#openings.get(request);
     if (opening?.id === id) opening.isClosed = true;
     this.#sessions.close(id, request);

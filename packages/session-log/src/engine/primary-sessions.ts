@@ -280,8 +280,11 @@ export class PrimarySessions {
     return session?.record === record ? session : null;
   }
 
-  /** `old` is the session that this one replaces. The record changes only after the log has taken the commit. */
-  commit(session: LiveSession, old: LiveSession | null, asked: Commit): Verdict {
+  /**
+   * `old` is the session that this one replaces, and `endedBytes` the size of one that it replaces and that has ended already. The record
+   * changes only after the log has taken the commit.
+   */
+  commit(session: LiveSession, old: LiveSession | null, asked: Commit, endedBytes?: number): Verdict {
     const { log, bounds, makeRoom } = this.#options;
     const { record, running } = session;
     const { id, bytes: bytesBefore } = record;
@@ -294,9 +297,11 @@ export class PrimarySessions {
     const bytes = record.bytes + bytesAdded(record.attributes, commit.change);
     const size = estimateSizeAfter(record, commit, bytes);
     const responseBytes = commit.response?.length ?? 0;
-    const isNew = commit.create !== null && old === null;
+    const isNew = commit.create !== null && old === null && endedBytes === undefined;
     // A request's own entry in the request log is no growth: a user whose data stays the same can always write.
-    const growth = isNew ? size : bytes - (replaced ?? record).bytes + (asked.kept.length > 0 ? responseBytes : 0);
+    const growth = isNew
+      ? size
+      : bytes - (endedBytes ?? (replaced ?? record).bytes) + (asked.kept.length > 0 ? responseBytes : 0);
     let priority: WritePriority = commit.destroy ? 'end' : isNew ? 'new' : 'change';
     // A log-out does not copy its session first: that could use up the reserve of a full log.
     if (priority !== 'end') {

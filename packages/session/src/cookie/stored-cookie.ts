@@ -72,13 +72,13 @@ function dataOf(cookie: object): CookieData {
   return data;
 }
 
+/** @fastify/session sets `originalExpires` to the expiry that it has read, so it differs after every write. */
+const times: ReadonlySet<string> = new Set(['expires', 'originalMaxAge', 'originalExpires']);
+
 /** Compares everything but the times. */
 function hasSamePlace(a: CookieData, b: CookieData): boolean {
   const isSame = (name: string): boolean =>
-    a[name] === b[name] ||
-    name === 'expires' ||
-    name === 'originalMaxAge' ||
-    JSON.stringify(a[name]) === JSON.stringify(b[name]);
+    a[name] === b[name] || times.has(name) || JSON.stringify(a[name]) === JSON.stringify(b[name]);
   return Object.keys(a).every(isSame) && Object.keys(b).every(isSame);
 }
 
