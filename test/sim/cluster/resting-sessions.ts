@@ -18,6 +18,8 @@ import type { Worker } from './worker.ts';
 import type { World } from './world.ts';
 
 const dataBytes = 3_500;
+/** The sessions that make room may be at another worker, which reads every log to its end once a second. */
+const evictElsewhereMs = 1_200;
 
 /** Writes the log that a start has loaded. Its sessions only take room, and move with every death. */
 export function writeRestingSessions(world: World, { budgetBytes, restingShare, areEvictable }: RoomSettings): void {
@@ -62,7 +64,11 @@ export async function fillLog(world: World, { budgetBytes, areEvictable }: RoomS
   const evictingCount = (0.1 * budgetBytes) / dataBytes;
   for (let at = 0; at < (areEvictable ? evictingCount : budgetBytes / dataBytes) && !hasFailed(); at += 1) {
     const worker = living[at % living.length];
-    const id = worker === undefined ? null : write(worker, null);
+    let id = worker === undefined ? null : write(worker, null);
+    if (id === null && areEvictable && worker !== undefined) {
+      await scheduler.run(scheduler.nowMs + evictElsewhereMs, hasFailed);
+      id = write(worker, null);
+    }
     if (worker !== undefined && id !== null) made.push([worker, id]);
     else if (!areEvictable) break;
     await scheduler.run(scheduler.nowMs + 5, hasFailed);

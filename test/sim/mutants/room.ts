@@ -51,6 +51,14 @@ export const roomMutants: readonly Mutant[] = [
     why: 'New users are refused for sessions that nobody asks for.',
   },
   {
+    name: 'nothing is evicted for another worker',
+    rule: 'eviction',
+    file: 'packages/session-log/dist/engine/eviction.js',
+    find: 'log.own.evictable === 0',
+    replace: 'true',
+    why: 'A worker without such sessions refuses new users for ever.',
+  },
+  {
     name: 'a session with a lifetime is evicted',
     rule: 'eviction',
     file: 'packages/session-log/dist/files/entries.js',

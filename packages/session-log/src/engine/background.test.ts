@@ -220,16 +220,26 @@ describe('workers that share a small budget', () => {
     expect(crawled.log.room.usage.liveBytes / bytesMax).toBeCloseTo(0.75, 2);
   });
 
-  test('evict no user for another worker, and the longest unused one for their own new session', () => {
+  test('evict no user for the first new sessions of another worker, and the longest unused one for their own', () => {
     const [full, other] = startWorkers(nodeFiles, bytesMax);
     const users = fill([full, other], 0.745, () => signIn(full));
     for (let left = 10; left > 0; left -= 1) other.request(null, 4_000);
     full.turn();
-    expect([full.log.own.unreturned, ...other.log.countUnreturned(() => true), countEnded(full, users)]).toEqual([
+    expect([full.log.own.unreturned, other.log.evictableElsewhere[0]?.unreturned, countEnded(full, users)]).toEqual([
       0, 0, 0,
     ]);
     visit(full);
     expect(countEnded(full, users.slice(0, 1))).toBe(1);
+  });
+
+  test('evict the longest unused users for a worker that has no session to evict, so that it refuses none', () => {
+    const [full, other] = startWorkers(nodeFiles, bytesMax);
+    const users = fill([full, other], 0.745, () => signIn(full));
+    for (let left = 100; left > 0; left -= 1) {
+      other.request(null, 4_000);
+      for (const worker of [full, other]) worker.turn(tidyEveryMs);
+    }
+    expect([countEnded(full, users.slice(0, 30)), countEnded(full, users.slice(100))]).toEqual([30, 0]);
   });
 
   test('evict no user while they are behind in reading the other logs', () => {

@@ -56,17 +56,24 @@ export class Eviction {
    */
   isLeftToAnother(addedBytes: number): boolean {
     const log = this.#log;
-    const others = log.countUnreturned(() => true);
-    return others.some((other) => isFarMore(other, log.own.unreturned)) && mayBorrow(log.room.usage, addedBytes);
+    const hasFarMore = log.evictableElsewhere.some(({ unreturned }) => isFarMore(unreturned, log.own.unreturned));
+    return hasFarMore && mayBorrow(log.room.usage, addedBytes);
   }
 
-  /** In every turn: makes the room that other members have left to this one. */
-  evictForOthers(isMember: (name: string) => boolean): void {
+  /** In every turn: makes the room that other members have left to this one, or cannot make. */
+  evictForOthers(isMember: (name: string) => boolean, sparesReturned: boolean): void {
     const log = this.#log;
-    const isDone = (): boolean =>
-      !log.countUnreturned(isMember).some((other) => isFarMore(log.own.unreturned, other)) ||
-      excessBytes(log.room.usage, 'new', 1) === 0;
-    if (!isDone() && !this.isFutile(log.room.has('new', 0))) this.evictUntil(isDone, true);
+    if (log.own.evictable === 0) return;
+    const others = log.evictableElsewhere;
+    const evictWhile = (isDue: () => boolean, isSparing: boolean): void => {
+      if (isDue() && !this.isFutile(log.room.has('new', 0))) this.evictUntil(() => !isDue(), isSparing);
+    };
+    const hasFarMore = (): boolean =>
+      others.some(({ name, unreturned }) => isMember(name) && isFarMore(log.own.unreturned, unreturned));
+    evictWhile(() => hasFarMore() && excessBytes(log.room.usage, 'new', 1) > 0, true);
+    // While the log of an ended worker is left, a member without sessions to end may still get some.
+    if (others.every(({ name }) => isMember(name)) && others.some(({ evictable }) => evictable === 0))
+      evictWhile(() => !mayBorrow(log.room.usage, 1), sparesReturned);
   }
 
   /** Ends sessions until there is room, or none is left to end. */

@@ -294,11 +294,9 @@ export class SessionLog {
     return formerLifeSeconds > 0 && this.#logs.all.some((log) => log !== this.#logs.own && hasDeparted(log));
   }
 
-  /** For the logs of other processes whose names are chosen: how many of their evictable sessions never came back. */
-  countUnreturned(isChosen: (name: string) => boolean): readonly number[] {
-    return this.#logs.all.flatMap(({ name, reader, unreturned }) =>
-      reader !== null && isChosen(name) ? [unreturned] : [],
-    );
+  /** What the other processes could end to make room. */
+  get evictableElsewhere(): readonly Readonly<Pick<FollowedLog, 'name' | 'evictable' | 'unreturned'>>[] {
+    return this.#logs.all.filter(({ reader }) => reader !== null);
   }
 
   /** Whether any log has a session that may be ended to make room. */
