@@ -68,6 +68,7 @@ export async function fillLog(world: World, { budgetBytes, areEvictable }: RoomS
     if (id === null && areEvictable && worker !== undefined) {
       await scheduler.run(scheduler.nowMs + evictElsewhereMs, hasFailed);
       id = write(worker, null);
+      if (id === null && worker.log.hasEvictable) world.fail('room', 'no session makes room within a second');
     }
     if (worker !== undefined && id !== null) made.push([worker, id]);
     else if (!areEvictable) break;
