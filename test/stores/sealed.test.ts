@@ -10,7 +10,7 @@ describe('sealed sessions', () => {
     const users = await createUsers(cluster.url, 30);
     const [user] = users;
     const nodes = new Set<unknown>();
-    for (let visit = 0; visit < 30; visit += 1) nodes.add((await user?.client.get('/api/me'))?.json().node);
+    for (let visit = 0; visit < 45; visit += 1) nodes.add((await user?.client.get('/api/me'))?.json().node);
     expect(nodes.size).toBe(3);
 
     const load = startLoad(users);

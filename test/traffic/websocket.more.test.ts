@@ -87,7 +87,7 @@ test('websocket: an app that knows no errors, clients reset before and after the
 test('websocket: socket.io polls first and upgrades then, over four nodes: each client stays on its node', async () => {
   const cluster = await startCluster({ app: socketIoApp });
   const nodesSeen = new Set<string>();
-  for (let round = 0; round < 8; round += 1) {
+  for (let round = 0; round < 12; round += 1) {
     const client = new Client(cluster.url);
     const page = (await client.get('/')).json<{ node: string }>();
     const socket = io(cluster.url, {

@@ -50,7 +50,7 @@ const until = (cluster: SpawnedCluster, wanted: string) =>
 test('an upstream dies and comes back: its users go elsewhere without an error and stay there; status, metrics and log tell it', async () => {
   const flags = ['--health-check', '/;every=200ms', '--slow-start', '0'];
   const cluster = await startCluster({ upstreams: await startPrograms(), flags });
-  const visitors = Array.from({ length: 12 }, () => new Visitor(cluster));
+  const visitors = Array.from({ length: 26 }, () => new Visitor(cluster));
   const visitAll = (): Promise<readonly string[]> => Promise.all(visitors.map((visitor) => visitor.visit()));
   const homes = await visitAll();
   expect(await visitAll()).toEqual(homes);
@@ -71,7 +71,7 @@ test('an upstream dies and comes back: its users go elsewhere without an error a
 test('a drain: users stay, newcomers go elsewhere; the supervisor is killed: the next one goes on with it; the time is over: all are moved', async () => {
   const upstreams = await startPrograms();
   const cluster = await startCluster({ upstreams });
-  const visitors = Array.from({ length: 12 }, () => new Visitor(cluster));
+  const visitors = Array.from({ length: 26 }, () => new Visitor(cluster));
   const homes = await Promise.all(visitors.map((visitor) => visitor.visit()));
   const user = visitors[homes.indexOf('n1')];
   const drained = operate(cluster, 'drain', 'n1', '--within', '1h').catch(() => null);

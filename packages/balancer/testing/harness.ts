@@ -292,3 +292,6 @@ export function startNamed(cluster: TestCluster, handlerOf: (name: NodeId) => Wo
     }
   });
 }
+
+/** So many random choices miss one of three upstreams once in 28 million runs. */
+export const spreadDraws = 45;

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import type { Welcome } from '@limpet/config';
 import type { NodeId, Stickiness } from '@limpet/core';
 import { afterEach, expect, test } from 'vitest';
-import { get, raw, startNamed, TestCluster, type TestClusterOptions } from '../../testing/harness.ts';
+import { get, raw, spreadDraws, startNamed, TestCluster, type TestClusterOptions } from '../../testing/harness.ts';
 
 const clusters: TestCluster[] = [];
 afterEach(async () => {
@@ -38,7 +38,7 @@ async function nodesOf(port: number, lines: readonly string[], path = '/', times
 test("pins the users of an app without Limpet's sessions by a cookie, and spreads new ones", async () => {
   const [port] = await serve();
   const homes = new Set<string>();
-  for (let user = 0; user < 24; user++) {
+  for (let user = 0; user < spreadDraws; user++) {
     const { head, body } = await raw(port, get('/'));
     const cookies = cookiesOf(head);
     expect(cookies).toEqual([expect.stringMatching(/^limpet-node=/)]);
@@ -213,7 +213,7 @@ test('retries at the same node when a connection breaks while the node lives', a
 
 test('pins by its own cookie when all users get the same id-like value', async () => {
   const [port] = await serve(() => ({ 'Set-Cookie': 'build=9f8a7c6d5e4f3a2b1c0d' }));
-  const users = await Promise.all(Array.from({ length: 12 }, () => raw(port, get('/'))));
+  const users = await Promise.all(Array.from({ length: spreadDraws }, () => raw(port, get('/'))));
   expect(new Set(users.map(({ body }) => body)).size).toBeGreaterThan(1);
   for (const { head, body } of users) expect(await nodesOf(port, showing(cookiesOf(head)), '/', 3)).toEqual([body]);
 });

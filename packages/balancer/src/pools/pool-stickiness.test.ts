@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import type { PoolPlan } from '@limpet/config';
 import { afterEach, expect, test } from 'vitest';
-import { get, raw, TestCluster, type TestClusterOptions, until } from '../../testing/harness.ts';
+import { get, raw, spreadDraws, TestCluster, type TestClusterOptions, until } from '../../testing/harness.ts';
 import { poolOf, TestUpstream } from '../../testing/test-upstream.ts';
 
 const clusters: TestCluster[] = [];
@@ -83,7 +83,7 @@ test('sends the requests of a socket.io connection without cookies to one upstre
   const [b2, other] = await serve({ stickiness: [] }, { welcome });
   cluster.onTold = (message) => message.kind === 'pins' && other.tell({ kind: 'pins', pins: message.pins });
   const homes = new Set<string>();
-  for (let connection = 0; connection < 12; connection++) {
+  for (let connection = 0; connection < spreadDraws; connection++) {
     const sid = /"sid":"([^"]+)"/.exec((await raw(b1, get(opening))).body)?.[1] ?? '';
     const home = sid.slice(0, 2);
     // Without a pause, so the pin may not have reached the other balancer yet.
@@ -144,7 +144,7 @@ test('keeps each user at the address that has the session when one name has thre
   cluster.tell({ kind: 'probe', node: 'n1' as never, sequence: 1 });
   await cluster.until('probed');
   const homes = new Set<string>();
-  for (let user = 0; user < 20; user++) {
+  for (let user = 0; user < spreadDraws; user++) {
     const { head, body } = await raw(port, get('/', [`User-Agent: ${user}`]));
     for (let at = 0; at < 3; at++) expect((await raw(port, get('/', [`Cookie: ${sidOf(head)}`]))).body).toBe(body);
     homes.add(body);
