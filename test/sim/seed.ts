@@ -2,7 +2,7 @@ import { defaultPlacementRules, hasMember, isSamePlacementRules } from '@limpet/
 import type { Invariant } from './checkers/invariants.ts';
 import { Tab } from './cluster/client.ts';
 import { fillLog } from './cluster/resting-sessions.ts';
-import { drawSettings, never, type SimSettings } from './cluster/settings.ts';
+import { drawSettings, never, restMs, type SimSettings } from './cluster/settings.ts';
 import { World } from './cluster/world.ts';
 import { FaultInjector } from './faults/faults.ts';
 import { enterWorld } from './machine/host.ts';
@@ -20,8 +20,6 @@ export interface SeedResult {
   readonly log: readonly string[];
 }
 
-/** Longest virtual time in which a cluster left alone comes to rest. */
-const restMs = 30_000;
 /** Longer than any worker remembers a short-lived session. */
 const forgottenMs = 130_000;
 

@@ -13,13 +13,11 @@ import { epochMs } from '../machine/host.ts';
 import { Process } from '../machine/process.ts';
 import { ProcessFiles } from '../machine/process-files.ts';
 import { Rng } from '../machine/rng.ts';
-import { never, type RoomSettings } from './settings.ts';
+import { never, type RoomSettings, restMs } from './settings.ts';
 import type { Worker } from './worker.ts';
 import type { World } from './world.ts';
 
 const dataBytes = 3_500;
-/** The sessions that make room may be at another worker, which reads every log to its end once a second. */
-const evictElsewhereMs = 1_200;
 
 /** Writes the log that a start has loaded. Its sessions only take room, and move with every death. */
 export function writeRestingSessions(world: World, { budgetBytes, restingShare, areEvictable }: RoomSettings): void {
@@ -65,10 +63,12 @@ export async function fillLog(world: World, { budgetBytes, areEvictable }: RoomS
   for (let at = 0; at < (areEvictable ? evictingCount : budgetBytes / dataBytes) && !hasFailed(); at += 1) {
     const worker = living[at % living.length];
     let id = worker === undefined ? null : write(worker, null);
-    if (id === null && areEvictable && worker !== undefined) {
-      await scheduler.run(scheduler.nowMs + evictElsewhereMs, hasFailed);
+    // The sessions that can make room may be at another worker, or on their way from one.
+    const untilMs = scheduler.nowMs + restMs;
+    while (id === null && worker?.log.hasEvictable && !hasFailed()) {
+      if (scheduler.nowMs > untilMs) world.fail('room', 'no session makes room for a new one');
+      await scheduler.run(scheduler.nowMs + 1_000, hasFailed);
       id = write(worker, null);
-      if (id === null && worker.log.hasEvictable) world.fail('room', 'no session makes room within a second');
     }
     if (worker !== undefined && id !== null) made.push([worker, id]);
     else if (!areEvictable) break;

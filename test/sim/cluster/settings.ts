@@ -48,6 +48,9 @@ export const tightBounds: RequestLogBounds = {
   logResponseBytesMax: 500,
 };
 
+/** Longest virtual time in which a cluster left alone comes to rest. */
+export const restMs = 30_000;
+
 /** A limit in milliseconds that no world reaches. */
 export const never = 1e9;
 
