@@ -54,7 +54,7 @@ export interface SpawnedCluster {
   kill(node: string, signal?: NodeJS.Signals, moment?: () => Promise<void>): Promise<number>;
   /** All processes of this cluster that run now, from /proc. */
   pids(): readonly number[];
-  /** Resolves when every node is alive and has taken over its sessions. */
+  /** Resolves when every node is alive and has taken over its sessions, and no restart is under way. */
   settled(timeout?: number): Promise<StatusJson>;
   /** Resolves with the exit code, or null if a signal ended the process. */
   ended(timeout?: number): Promise<number | null>;

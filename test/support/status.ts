@@ -10,6 +10,8 @@ export interface StatusJson {
   readonly url: string;
   readonly admin: { readonly url: string };
   readonly settled: boolean;
+  /** The nodes that wait for their restart, or are being restarted. */
+  readonly restarts: readonly string[];
   readonly moving: {
     readonly node: string;
     readonly kind: string;
@@ -72,8 +74,9 @@ export async function readStatus(adminUrl: string): Promise<StatusJson> {
   return response.json<StatusJson>();
 }
 
-/** Every wanted node alive and ready, and the view settled. */
+/** Every wanted node alive and ready, and the view settled. That also holds while a node leaves for its restart, so none may be due. */
 export const allAlive = (status: StatusJson, nodes: number): boolean =>
   status.settled &&
+  status.restarts.length === 0 &&
   status.nodes.length === nodes &&
   status.nodes.every(({ health, mode }) => health === 'alive' && mode === 'ready');
