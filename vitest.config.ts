@@ -56,7 +56,7 @@ const projects = [
       'test/operations/{deploy,ending,keep-old,operations,operations-under-load,scale,single-node,slow-start,versions}.more.test.ts',
       'test/install/signals-under-load.more.test.ts',
       'test/traffic/websocket.more.test.ts',
-      'packages/{core,session}/src/**/*.more.test.ts',
+      'packages/{core,session,session-log}/src/**/*.more.test.ts',
     ],
   },
   { name: 'more', include: [`test/**/${slow}`, `packages/*/src/**/${slow}`] },
