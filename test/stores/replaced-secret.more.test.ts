@@ -7,7 +7,6 @@ import { Client } from '../support/client.ts';
 import { counterApp, type SpawnedCluster, startCluster, temporaryFolder } from '../support/cluster.ts';
 import { eventOf, movedTo } from '../support/full-stop.ts';
 import { operate } from '../support/operate.ts';
-import { waitUntil } from '../support/wait-until.ts';
 
 const [leaked, fresh] = ['the first secret, which has leaked', 'the secret that replaces it'];
 
@@ -27,8 +26,7 @@ async function startMachine(store: string, app = counterApp) {
   async function reload(secrets: readonly string[]): Promise<void> {
     writeFileSync(file, `${secrets.join('\n')}\n`);
     await operate(cluster, 'reload');
-    const isOver = async () => JSON.parse(await operate(cluster, 'status', '--json')).restarts.length === 0;
-    await waitUntil(isOver, { what: 'the end of the restarts' });
+    await cluster.settled();
   }
   return { cluster, options, reload };
 }

@@ -74,7 +74,7 @@ export async function readStatus(adminUrl: string): Promise<StatusJson> {
   return response.json<StatusJson>();
 }
 
-/** Every wanted node alive and ready, and the view settled. That also holds while a node leaves for its restart, so none may be due. */
+/** Whether every wanted node is alive and ready, the view is settled, and no restart is queued. A view settles during a restart too. */
 export const allAlive = (status: StatusJson, nodes: number): boolean =>
   status.settled &&
   status.restarts.length === 0 &&
