@@ -3,11 +3,11 @@ import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { Agent, createServer } from 'node:http';
 import { createRequire } from 'node:module';
-import { type AddressInfo, createServer as createListener } from 'node:net';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import httpProxy from 'http-proxy';
+import { reservePort } from '../packages/session/testing/ports.ts';
 import { RecordingUpstream } from '../test/http/rig/recording-upstream.ts';
 import { RawClient } from '../test/http/rig/rig.ts';
 
@@ -169,21 +169,12 @@ const peers: Readonly<Record<string, () => Installed | null>> = {
 
 export const peerNames: readonly string[] = Object.keys(peers);
 
-async function freePort(): Promise<number> {
-  const listener = createListener().listen(0, '127.0.0.1');
-  await once(listener, 'listening');
-  const { port } = listener.address() as AddressInfo;
-  listener.close();
-  await once(listener, 'close');
-  return port;
-}
-
 /** The peer of this name, or why there is none: it is not installed, or does not start. */
 export async function startPeer(name: string): Promise<Contender | string> {
   const installed = peers[name]?.() ?? null;
   if (installed === null) return `${name} is not installed`;
   const folder = mkdtempSync(join(tmpdir(), 'limpet-conformance-'));
-  const place = { port: await freePort(), socket: join(folder, 'upstream'), folder };
+  const place = { port: await reservePort(), socket: join(folder, 'upstream'), folder };
   const upstream = new RecordingUpstream();
   await upstream.listen(place.socket);
   const clear = () => {

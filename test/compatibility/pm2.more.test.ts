@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { parseSessionId, sipKey } from '../../packages/core/src/index.ts';
+import { reservePort } from '../../packages/session/testing/ports.ts';
 import { deriveKeys } from '../../packages/supervisor/src/settings/keys.ts';
 import { Client } from '../support/client.ts';
 import { endClusters, type SpawnedCluster, startClusterForFile, temporaryFolder } from '../support/cluster.ts';
@@ -12,7 +13,7 @@ import { waitUntil } from '../support/wait-until.ts';
 /** What people coming from pm2 look for, on one cluster that runs with all of it. */
 
 const nodes = 3;
-const inspectPort = 20_000 + (process.pid % 20_000);
+const inspectPort = await reservePort(nodes);
 let folder = '';
 let config = '';
 let ends = '';

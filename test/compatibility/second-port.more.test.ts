@@ -1,19 +1,14 @@
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { connect as connectHttp2 } from 'node:http2';
-import { type AddressInfo, connect, createServer } from 'node:net';
+import { connect, createServer } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
+import { reservePort } from '../../packages/session/testing/ports.ts';
 import { type SpawnedCluster, startCluster } from '../support/cluster.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 const app = fileURLToPath(new URL('../fixtures/two-ports-app.mjs', import.meta.url));
-
-async function listenAnywhere(host: string) {
-  const server = createServer((socket) => socket.end('somebody else'));
-  await once(server.listen(0, host), 'listening');
-  return { port: (server.address() as AddressInfo).port, close: () => once(server.close(), 'close') };
-}
 
 /** What the other end says first; empty when nobody listens. */
 async function greeting(port: number): Promise<string> {
@@ -50,35 +45,35 @@ const linesAbout = (cluster: SpawnedCluster, port: number): readonly unknown[] =
     .map(({ node, msg }) => [node, msg]);
 
 test('second port: open at one node where the app asked for it, told in one line; when that node dies another one has it', async () => {
-  const [mail, metrics, streams] = await Promise.all([1, 2, 3].map(() => listenAnywhere('127.0.0.1')));
-  if (mail === undefined || metrics === undefined || streams === undefined) throw new Error('three ports');
-  await Promise.all([mail.close(), streams.close()]);
+  const [mail, metrics, streams] = await Promise.all([reservePort(), reservePort(), reservePort()]);
+  const other = createServer((socket) => socket.end('somebody else'));
+  await once(other.listen(metrics, '127.0.0.1'), 'listening');
   // The same number: UDP has ports of its own.
-  const appArguments = [mail, metrics, streams, mail].map(({ port }) => String(port));
+  const appArguments = [mail, metrics, streams, mail].map(String);
   const cluster = await startCluster({ app, nodes: 3, appArguments });
-  expect(await greeting(mail.port)).toBe('220 n1');
-  const open = `limpet: port ${mail.port} of the app is open at this node, and at another one if it ends`;
-  expect(linesAbout(cluster, mail.port)).toEqual([['n1', open]]);
+  expect(await greeting(mail)).toBe('220 n1');
+  const open = `limpet: port ${mail} of the app is open at this node, and at another one if it ends`;
+  expect(linesAbout(cluster, mail)).toEqual([['n1', open]]);
 
-  expect(await firstOf(streams.port)).toBe('stream of n1');
-  expect(await echoOf(mail.port)).toBe('datagram of n1');
+  expect(await firstOf(streams)).toBe('stream of n1');
+  expect(await echoOf(mail)).toBe('datagram of n1');
 
   // Another program has the second one: told once, and taken as soon as it is free.
-  const taken = `limpet: port ${metrics.port} of the app cannot be opened: another program has it`;
-  await waitUntil(() => linesAbout(cluster, metrics.port).length > 0);
-  expect(linesAbout(cluster, metrics.port)).toEqual([[expect.any(String), taken]]);
-  expect(await greeting(metrics.port)).toBe('somebody else');
-  await metrics.close();
+  const taken = `limpet: port ${metrics} of the app cannot be opened: another program has it`;
+  await waitUntil(() => linesAbout(cluster, metrics).length > 0);
+  expect(linesAbout(cluster, metrics)).toEqual([[expect.any(String), taken]]);
+  expect(await greeting(metrics)).toBe('somebody else');
+  await once(other.close(), 'close');
   const scrape = () =>
-    fetch(`http://127.0.0.1:${metrics.port}/`)
+    fetch(`http://127.0.0.1:${metrics}/`)
       .then((response) => response.text())
       .catch(() => '');
   await waitUntil(async () => /^metrics of n[123]$/.test(await scrape()));
 
   await cluster.kill('n1');
-  const successor = await waitUntil(async () => /^220 (n[23])$/.exec(await greeting(mail.port))?.[1]);
+  const successor = await waitUntil(async () => /^220 (n[23])$/.exec(await greeting(mail))?.[1]);
   await cluster.settled();
-  expect(linesAbout(cluster, mail.port)[1]).toEqual([successor, open.replace('node,', 'node now,')]);
-  expect(await greeting(mail.port)).toBe(`220 ${successor}`);
-  expect(await waitUntil(() => echoOf(mail.port))).toMatch(/^datagram of n[23]$/);
+  expect(linesAbout(cluster, mail)[1]).toEqual([successor, open.replace('node,', 'node now,')]);
+  expect(await greeting(mail)).toBe(`220 ${successor}`);
+  expect(await waitUntil(() => echoOf(mail))).toMatch(/^datagram of n[23]$/);
 });

@@ -1,6 +1,6 @@
-import { createServer } from 'node:net';
 import { expect, test } from 'vitest';
 import { WebSocket } from 'ws';
+import { reservePort } from '../../packages/session/testing/ports.ts';
 import { Client } from '../support/client.ts';
 import { type LogLine, type SpawnedCluster, startCluster } from '../support/cluster.ts';
 import { waitUntil } from '../support/wait-until.ts';
@@ -76,18 +76,8 @@ test('a debugger stops a worker at a breakpoint for longer than the hang limit: 
   person.close();
 });
 
-/** A port that nobody has at the moment. */
-function freePort(): Promise<number> {
-  return new Promise((resolve) => {
-    const server = createServer().listen(0, '127.0.0.1', () => {
-      const address = server.address();
-      server.close(() => resolve(typeof address === 'object' && address !== null ? address.port : 0));
-    });
-  });
-}
-
 test('SIGUSR1 opens the debugger of a worker whose loop is blocked already: it is not killed', async () => {
-  const flags = ['--hang-kill', '4s', '--node-args', `--inspect-port=127.0.0.1:${await freePort()}`];
+  const flags = ['--hang-kill', '4s', '--node-args', `--inspect-port=127.0.0.1:${await reservePort()}`];
   const cluster = await startCluster({ flags });
   const user = new Client(cluster.url);
   const node = String((await user.post('/api/counter')).json().node);

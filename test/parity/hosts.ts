@@ -1,8 +1,9 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { type AddressInfo, connect, createServer } from 'node:net';
+import { connect } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'vitest';
+import { reservePort } from '../../packages/session/testing/ports.ts';
 import {
   endClusters,
   type SpawnedCluster,
@@ -53,7 +54,7 @@ export async function startLimpet(name: 'fast' | 'careful', app: string, options
 }
 
 export async function startAlone(app: string, { env, appArguments = [] }: HostOptions = {}): Promise<Host> {
-  const [port, folder] = [await findFreePort(), temporaryFolder()];
+  const [port, folder] = [await reservePort(), temporaryFolder()];
   const child = spawn(process.execPath, [app, ...appArguments], {
     cwd: folder,
     env: { ...process.env, ...env, NODE_ENV: 'production', PORT: String(port) },
@@ -69,14 +70,6 @@ export async function startAlone(app: string, { env, appArguments = [] }: HostOp
   if (child.exitCode !== null) throw new Error(`${app} has ended under Node alone:\n${printed}`);
   const url = `http://127.0.0.1:${port}`;
   return { name: 'node', port, url, folder, process: child, cluster: null, output: () => printed };
-}
-
-async function findFreePort(): Promise<number> {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
-  await once(server.close(), 'close');
-  return port;
 }
 
 async function accepts(port: number): Promise<boolean> {

@@ -1,4 +1,5 @@
 import { afterEach, describe, expect, test } from 'vitest';
+import { reservePort } from '../../packages/session/testing/ports.ts';
 import { hasProgram, startMemcached, startRedis, type TestServer } from '../../packages/session/testing/server.ts';
 import { startCluster, temporaryFolder } from '../support/cluster.ts';
 import { totalsOf } from '../support/load/checker.ts';
@@ -33,13 +34,13 @@ describe.each(stores)('outage: store $store', ({ program, urlOf }) => {
     async () => {
       const folder = temporaryFolder();
       const env = { LIMPET_STORE: await urlOf() };
-      const first = await startCluster({ nodes: 2, folder, env });
+      const port = ['--port', String(await reservePort())];
+      const first = await startCluster({ nodes: 2, folder, env, flags: port });
       const users = await createUsers(first.url, 10);
       first.supervisor.kill('SIGKILL');
       await first.ended();
       for (const user of users) await writeOnce(user);
 
-      const port = ['--port', new URL(first.url).port];
       const second = await startCluster({ nodes: 2, folder, env, flags: port });
       for (const user of users) await writeOnce(user);
       expect((await second.status()).nodes.map(({ incarnation }) => incarnation)).toEqual([1, 1]);

@@ -3,14 +3,9 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { hasNoLoopInScripts } from '../../packages/session/src/redis/redis-tracking.ts';
 import { begin, read, until, write } from '../../packages/session/src/repository/repository-harness.test-suite.ts';
+import { reservePort } from '../../packages/session/testing/ports.ts';
 import { ask } from '../../packages/session/testing/redis-groups.ts';
-import {
-  freePort,
-  hasProgram,
-  startRedis,
-  startServer,
-  type TestServer,
-} from '../../packages/session/testing/server.ts';
+import { hasProgram, startRedis, startServer, type TestServer } from '../../packages/session/testing/server.ts';
 import { forTest, openLogged, urlOf, writeClientModule } from './servers.ts';
 
 const page = readFileSync(new URL('../../docs/stores.md', import.meta.url), 'utf8');
@@ -51,7 +46,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis setups', () => {
 
   test('Cluster: the rules of the page are enough, and an ioredis client with keyPrefix works', async () => {
     const options = ['--cluster-enabled', 'yes', '--cluster-announce-ip', '127.0.0.1'];
-    const redis = await forTest(startRedis([...options, '--cluster-port', String(await freePort())]));
+    const redis = await forTest(startRedis([...options, '--cluster-port', String(await reservePort())]));
     await ask(redis, 'CLUSTER', 'ADDSLOTSRANGE', '0', '16383');
     await until(async () => (await ask(redis, 'CLUSTER', 'INFO')).includes('state:ok'), 'the Cluster');
     expect(await useSession(`${await addUser(redis, ...rulesFor('a Cluster'))}?cluster`)).toEqual([]);

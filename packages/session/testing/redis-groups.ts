@@ -3,7 +3,8 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { freePort, startRedis, startServer, type TestServer } from './server.ts';
+import { reservePort } from './ports.ts';
+import { startRedis, startServer, type TestServer } from './server.ts';
 
 const run = promisify(execFile);
 /** The master syncs a new replica without waiting for more replicas. */
@@ -59,7 +60,7 @@ export async function startRedisCluster(): Promise<RedisGroup> {
   const failover = ['--cluster-node-timeout', '1000', '--cluster-replica-validity-factor', '0'];
   // The cluster bus defaults to the port plus 10,000, which can be in the ephemeral range.
   for (let count = 0; count < 6; count += 1) {
-    const between = ['--cluster-port', String(await freePort())];
+    const between = ['--cluster-port', String(await reservePort())];
     servers.push(await startRedis(['--cluster-enabled', 'yes', ...failover, ...between, ...atOnce]));
   }
   const addresses = servers.map(({ port }) => `127.0.0.1:${port}`);

@@ -1,10 +1,11 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs';
-import { connect, createServer } from 'node:net';
+import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { reservePort } from './ports.ts';
 
 /** A real server, of a repository or of an app, on a port of its own and in a temporary folder of its own. */
 export interface TestServer {
@@ -30,19 +31,6 @@ process.on('exit', () => {
   for (const child of running) child.kill('SIGKILL');
 });
 
-/** A port that was free a moment ago, below the ephemeral range. */
-export async function freePort(): Promise<number> {
-  for (;;) {
-    const port = 20_000 + Math.floor(Math.random() * 12_000);
-    const probe = createServer();
-    const isFree = await new Promise<boolean>((resolve) => {
-      probe.once('error', () => resolve(false));
-      probe.listen(port, '127.0.0.1', () => probe.close(() => resolve(true)));
-    });
-    if (isFree) return port;
-  }
-}
-
 async function answers(port: number): Promise<boolean> {
   const socket = connect(port, '127.0.0.1');
   const isThere = await once(socket, 'connect').then(
@@ -53,16 +41,13 @@ async function answers(port: number): Promise<boolean> {
   return isThere;
 }
 
-/** More failures in a row mean that the server cannot start, not that its ports were taken. */
-const triesMax = 5;
-
 /** `argumentsOf`: its command line for a port and a folder. What it prints is in `output.log` there. */
 export async function startServer(
   program: string,
   argumentsOf: (port: number, folder: string) => readonly string[],
 ): Promise<TestServer> {
   const folder = mkdtempSync(join(tmpdir(), 'limpet-store-'));
-  let port = 0;
+  const port = await reservePort();
   let child: ChildProcess | null = null;
   const start = async (): Promise<boolean> => {
     const output = openSync(join(folder, 'output.log'), 'a');
@@ -77,11 +62,7 @@ export async function startServer(
     }
     return false;
   };
-  // Another test may have taken the port meanwhile: then it ends at once, and the next one is tried.
-  for (let tries = 1; ; tries += 1) {
-    port = await freePort();
-    if (await start()) break;
-    if (tries < triesMax) continue;
+  if (!(await start())) {
     const printed = readFileSync(join(folder, 'output.log'), 'utf8').slice(-2_000);
     rmSync(folder, { recursive: true, force: true });
     throw new Error(`${program} does not start; it printed:\n${printed}`);

@@ -1,6 +1,7 @@
 import { cpSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePort, startServer } from '../../../packages/session/testing/server.ts';
+import { reservePort } from '../../../packages/session/testing/ports.ts';
+import { startServer } from '../../../packages/session/testing/server.ts';
 import { type Backend, fixture, isInstalled, startEach } from './backend.ts';
 
 export const tomcat = '/usr/share/tomcat10';
@@ -80,7 +81,7 @@ export async function startTomcats(
     jvm = smallJvm,
   }: { isReplicated?: boolean; jvm?: readonly string[] } & Partial<Replication> = {},
 ): Promise<readonly Backend[]> {
-  const links = isReplicated ? await Promise.all(names.map(freePort)) : [];
+  const links = isReplicated ? await Promise.all(names.map(() => reservePort())) : [];
   return startEach(names, (name, at) =>
     startServer('java', (port, folder) => {
       for (const part of ['conf', 'temp']) mkdirSync(join(folder, part), { recursive: true });
