@@ -98,6 +98,27 @@ describe('a log with a budget', () => {
     await waitUntil(async () => (await commit(members, n1, changeOf({ data }))).kind === 'safe', { what: 'room' });
   });
 
+  test('keeps the cause of a refusal when there is room again before the next report', async () => {
+    const members = started([n1], { bytesMax });
+    const ids = await fill(members, 0.7);
+    await waitUntil(async () => (await commit(members, n1, changeOf({ data }))).kind === 'unwritable', { every: 0 });
+    for (const id of ids.slice(0, 100)) await commit(members, id, { ...changeOf({}), destroy: true });
+    await waitUntil(() => engineOf(members, n1).logStats.error === null, { what: 'room' });
+    expect(engineOf(members, n1).logStats.whyRefused).toMatch(
+      /^--session-log-bytes allows 1\.0 MB.* 75 % of the limit$/,
+    );
+  });
+
+  test('names the cause when it refuses a large session, and has room for small ones', async () => {
+    const members = started([n1], { bytesMax });
+    await fill(members, 0.5);
+    expect((await commit(members, n1, changeOf({ data: data.repeat(200) }))).kind).toBe('unwritable');
+    expect(engineOf(members, n1).logStats).toMatchObject({
+      error: null,
+      whyRefused: expect.stringMatching(/--session-log-bytes allows 1\.0 MB.*; a write of 0\.4 MB does not fit$/),
+    });
+  });
+
   test('lets a request replace the session that it has ended, while new sessions are refused', async () => {
     const members = started([n1], { bytesMax });
     const [id] = (await fill(members, 0.7)) as [SessionId];

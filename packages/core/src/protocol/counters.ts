@@ -206,6 +206,8 @@ export interface LogStats {
   readonly damaged: number;
   /** Changes refused because the log could not be written. */
   readonly refused: number;
+  /** Why the last of them was refused. The log may work again before the next report. */
+  readonly whyRefused?: string | null;
   /** Why the log cannot be written, read or synced at present; null when it works. */
   readonly error: string | null;
 }

@@ -74,7 +74,7 @@ export class LogEngine implements Engine {
   readonly #endAll: EndAll;
   readonly #background: Background;
   readonly #took = new Map<string, number>();
-  #unwritable = 0;
+  #refusals: Pick<LogStats, 'refused' | 'whyRefused'> = { refused: 0 };
   readonly survey: SessionSource;
 
   constructor(options: LogEngineOptions) {
@@ -150,7 +150,7 @@ export class LogEngine implements Engine {
     const { sizes, damaged, why, whyUnread } = this.#log;
     const error = why ?? whyUnread ?? this.#background.why;
     const [{ usage }, evicted] = [this.#log.room, this.#eviction.count];
-    return { bytes: sizes.log, liveBytes: sizes.live, usage, evicted, damaged, refused: this.#unwritable, error };
+    return { bytes: sizes.log, liveBytes: sizes.live, usage, evicted, damaged, ...this.#refusals, error };
   }
 
   isPrimary(id: SessionId): boolean {
@@ -240,7 +240,8 @@ export class LogEngine implements Engine {
     // If the old session has had another primary since the request opened it, the request's data is outdated.
     if (old === undefined || old?.running.includes(request) === false) return unknown;
     const verdict = this.#sessions.commit(session, old, commit, endedBytes);
-    if (verdict.kind === 'unwritable') this.#unwritable += 1;
+    if (verdict.kind === 'unwritable')
+      this.#refusals = { refused: this.#refusals.refused + 1, whyRefused: this.#log.whyRefused };
     if (verdict.kind !== 'safe') return verdict;
     this.#work.replication.record(0);
     if (input.destroy) this.#endedBytes.set(request, bytesBefore);

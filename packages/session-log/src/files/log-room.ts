@@ -13,6 +13,8 @@ export interface LogRoomOptions {
 
 /** The logs leave the rest of their file system's room to others, and to files that are deleted and still open. */
 const fileSystemShare = 0.9;
+/** A write above this share of the limit can be refused by a log that is not full. */
+const largeShare = 1 / 16;
 /** The files are measured after so many bytes at most. */
 const unmeasuredBytesMax = 1024 * 1024;
 /** The spare file, and what is cut from it at a time: a block for a folder and one for a file. */
@@ -60,10 +62,16 @@ export class LogRoom {
       this.#refused = null;
       return null;
     }
+    return this.describe(refused.priority, refused.bytes);
+  }
+
+  /** The figures that leave no room for a write of `added` bytes. */
+  describe(priority: WritePriority, added: number): string {
     const { bytes, liveBytes, limitBytes } = this.usage;
     const limit = `${this.isBudget ? '--session-log-bytes allows' : 'ENOSPC: its file system leaves it'} ${formatMb(limitBytes)}`;
-    const share = `${100 * liveShares[refused.priority === 'new' ? 'new' : 'change']} %`;
-    return `${limit}; its files take ${formatMb(bytes)}, and sessions ${formatMb(liveBytes)}, which may be ${share} of the limit`;
+    const share = `${100 * liveShares[priority === 'new' ? 'new' : 'change']} %`;
+    const large = added > largeShare * limitBytes ? `; a write of ${formatMb(added)} does not fit` : '';
+    return `${limit}; its files take ${formatMb(bytes)}, and sessions ${formatMb(liveBytes)}, which may be ${share} of the limit${large}`;
   }
 
   /** Whether `bytes` may be appended that make the live sessions larger by `growth`. */
@@ -79,8 +87,8 @@ export class LogRoom {
     if (priority !== 'background')
       this.#refused = {
         priority,
-        bytes: Math.min(bytes, this.#limitBytes / 16),
-        growth: Math.min(growth, this.#limitBytes / 16),
+        bytes: Math.min(bytes, largeShare * this.#limitBytes),
+        growth: Math.min(growth, largeShare * this.#limitBytes),
       };
     return false;
   }

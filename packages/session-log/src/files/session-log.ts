@@ -86,6 +86,8 @@ export class SessionLog {
   #notesIn = [new Set<number>(), new Set<number>()] as const;
   #lastSync: Promise<void> = Promise.resolve();
   #whyUnsynced: string | null = null;
+  /** Why the last write that failed did so. It stays when the log works again. */
+  whyRefused: string | null = null;
 
   constructor(options: SessionLogOptions) {
     const { folder, name, files = nodeFiles, segmentBytesMin = segmentBytesMinDefault } = options;
@@ -200,11 +202,12 @@ export class SessionLog {
       writeBody(bytes, entry);
       ends.push(bytes.length);
     }
-    if (!this.room.admit(priority, bytes.length, growth)) return false;
+    if (!this.room.admit(priority, bytes.length, growth))
+      return this.#refuse(this.room.describe(priority, bytes.length));
     // Freeing a segment takes room for a copy of it, so one that cannot be rolled must not outgrow the reserve.
     const grownMax = priority === 'end' ? Number.POSITIVE_INFINITY : (reserveShare / 2) * this.room.limitBytes;
     const segment = this.#writer.prepare(bytes.length, Math.max(blockBytes, grownMax));
-    if (segment === null) return false;
+    if (segment === null) return this.#refuse(this.#writer.why);
     const written = bytes.from(0);
     const sealed = entries.map((entry, at) => {
       const [begin, end] = [at === 0 ? 0 : (ends[at - 1] ?? 0), ends[at] ?? 0];
@@ -218,13 +221,18 @@ export class SessionLog {
       sealRecord(record, segment.sync, head, key, written.length - end);
       return { record, head, before, offset: this.#writer.offset + begin };
     });
-    if (!this.#writer.append(segment, written)) return false;
+    if (!this.#writer.append(segment, written)) return this.#refuse(this.#writer.why);
     if (entries[0]?.kind === 'note') this.#notesIn[0].add(segment.number);
     this.#shortenGapBytes = Math.max(0, this.#shortenGapBytes - written.length);
     // An earlier record of the same write may have changed the entry.
     for (const { record, head, before, offset } of sealed)
       this.#learn(this.#logs.own, record, head, segment.number, offset, entries.length === 1 ? before : undefined);
     return true;
+  }
+
+  #refuse(why: string | null): false {
+    this.whyRefused = why;
+    return false;
   }
 
   /** Tells the other workers of a view that this one has released or adopted. If files may be missing, `restore` does so later. */

@@ -21,6 +21,13 @@ test('warns once when logs are full on and off, and keeps the count of refusals'
   expect(watch.status(workersOf(well))).toMatchObject({ refused: 7, problems: [] });
 });
 
+test('names the cause of a refusal that was over before the report', () => {
+  const told: string[] = [];
+  const watch = new LogWatch('/logs', (message) => told.push(message));
+  watch.record({ ...well, refused: 1, whyRefused: 'ENOSPC' }, well, 0);
+  expect(told).toEqual([expect.stringContaining('(ENOSPC)')]);
+});
+
 test('counts the files of dead workers while no worker lives', () => {
   const folder = mkdtempSync(join(tmpdir(), 'limpet-watch-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));

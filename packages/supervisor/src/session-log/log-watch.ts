@@ -46,7 +46,8 @@ export class LogWatch {
   }
 
   /** `before`: the previous report of the same worker. */
-  record({ refused, damaged, error, usage, evicted = 0 }: LogStats, before: LogStats | undefined, nowMs: number): void {
+  record(stats: LogStats, before: LogStats | undefined, nowMs: number): void {
+    const { refused, whyRefused, damaged, error, usage, evicted = 0 } = stats;
     this.#usage = usage ?? this.#usage;
     if (isCrowded(this.#usage)) {
       if (nowMs - this.#crowdedAtMs >= quietMs) this.#warn(this.#describeCrowding());
@@ -60,7 +61,7 @@ export class LogWatch {
     const newlyRefused = refused - (before?.refused ?? 0);
     this.#refused += newlyRefused;
     if (error !== null || newlyRefused > 0) {
-      if (nowMs - this.#failedAtMs >= quietMs) this.#warn(this.#describeError(error ?? 'a write failed'));
+      if (nowMs - this.#failedAtMs >= quietMs) this.#warn(this.#describeError(error ?? whyRefused ?? 'a write failed'));
       this.#failedAtMs = nowMs;
     }
     if (damaged > 0 && this.#damaged === 0) this.#warn(this.#describeDamage(damaged));
