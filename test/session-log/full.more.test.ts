@@ -1,17 +1,25 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { Client, type TestResponse } from '../support/client.ts';
-import { startCluster, temporaryFolder } from '../support/cluster.ts';
+import { type SpawnedClusterOptions, startCluster, temporaryFolder } from '../support/cluster.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
-test('sessions fill the file system of the log: changes are refused, a kill loses nothing, and log-outs make room again', async () => {
+/** A cluster whose session log is on a file system of 8 MB. `fill` fills that to the last block, as another program would. */
+async function startOnSmallDisk(options: SpawnedClusterOptions = {}) {
   const disk = join(temporaryFolder(), 'disk');
   mkdirSync(disk);
   // A mount that only the processes of this cluster see.
   const script = 'mount -t tmpfs -o size=8m,mode=700 none "$0" && exec "$@"';
   const through = (command: readonly string[]) => ['unshare', '-Urm', 'sh', '-c', script, disk, ...command];
-  const cluster = await startCluster({ nodes: 2, through, flags: ['--session-log', disk] });
+  const cluster = await startCluster({ nodes: 2, through, flags: ['--session-log', disk], ...options });
+  const filler = `/proc/${cluster.supervisor.pid}/root${disk}/filler`;
+  return { cluster, fill: () => expect(() => writeFileSync(filler, Buffer.alloc(8 * 1024 ** 2))).toThrow('ENOSPC') };
+}
+
+test('sessions fill the file system of the log: changes are refused, a kill loses nothing, and log-outs make room again', async () => {
+  const { cluster } = await startOnSmallDisk();
   const name = 'x'.repeat(20_000);
   const users: Client[] = [];
   let refusal: TestResponse | null = null;
@@ -33,19 +41,34 @@ test('sessions fill the file system of the log: changes are refused, a kill lose
 });
 
 test('serves reads and sign-outs on a file system that another program has filled, after each node has crashed', async () => {
-  const disk = join(temporaryFolder(), 'disk');
-  mkdirSync(disk);
-  const script = 'mount -t tmpfs -o size=8m,mode=700 none "$0" && exec "$@"';
-  const through = (command: readonly string[]) => ['unshare', '-Urm', 'sh', '-c', script, disk, ...command];
-  const cluster = await startCluster({ nodes: 2, through, flags: ['--session-log', disk] });
+  const { cluster, fill } = await startOnSmallDisk();
   const users = Array.from({ length: 20 }, () => new Client(cluster.url));
   for (const client of users) await client.post('/login', 'ada');
-  const filler = `/proc/${cluster.supervisor.pid}/root${disk}/filler`;
-  expect(() => writeFileSync(filler, Buffer.alloc(8 * 1024 ** 2))).toThrow('ENOSPC');
+  fill();
   for (const node of ['n1', 'n2']) {
     await cluster.kill(node);
     await cluster.settled();
     for (const client of users) expect((await client.get('/api/me')).json().name).toBe('ada');
   }
   for (const client of users) expect((await client.post('/logout')).status).toBe(200);
+});
+
+test('an unchanged app signs users out on a full file system, also with a change, and they stay out after a kill', async () => {
+  const { cluster, fill } = await startOnSmallDisk({
+    app: fileURLToPath(new URL('../fixtures/sign-out-app.mjs', import.meta.url)),
+  });
+  const paths = Array.from({ length: 5 }, () => ['/logout', '/destroy', '/delete', '/null']).flat();
+  const users = paths.map((path) => ({ path, client: new Client(cluster.url), copy: new Client(cluster.url) }));
+  const stays = new Client(cluster.url);
+  for (const client of [stays, ...users.map((user) => user.client)]) await client.post('/login');
+  for (const { client, copy } of users) for (const [name, value] of client.cookies) copy.cookies.set(name, value);
+  const namesOfCopies = () => Promise.all(users.map(async ({ copy }) => (await copy.get('/me')).json().user));
+  expect(await namesOfCopies()).toEqual(paths.map(() => 'ada'));
+  fill();
+  await waitUntil(async () => (await stays.post('/count')).status === 503, { what: 'a refused change' });
+  for (const { path, client } of users) expect([path, (await client.post(path)).status]).toEqual([path, 200]);
+  await cluster.kill('n1');
+  await cluster.settled();
+  expect(await namesOfCopies()).toEqual(paths.map(() => null));
+  expect((await stays.get('/me')).json().user).toBe('ada');
 });

@@ -9,6 +9,7 @@ export type { SessionOptions } from './middleware/options.ts';
 export { limpetMark, SessionStore, type StoreCallback } from './middleware/session-store.ts';
 export { matcherOf, sessions } from './middleware/sessions.ts';
 export {
+  isHiddenAttribute,
   type MemoryStoreRules,
   type StoredSession,
   sessionOf,

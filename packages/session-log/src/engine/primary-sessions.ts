@@ -48,6 +48,7 @@ import type { RewriteSource, SessionLog } from '../files/session-log.ts';
 import type { Expiry } from '../rules/expiry.ts';
 import type { Ownership } from '../rules/ownership.ts';
 import { goesOnFrom, hasCommit, takenBy } from '../rules/ownership.ts';
+import { maySignOut } from '../rules/sign-out.ts';
 import { cachedPerTurn } from './background-limits.ts';
 import { CacheQuota, endRequest, type LiveSession, LiveSessions } from './live-sessions.ts';
 
@@ -285,6 +286,14 @@ export class PrimarySessions {
    * changes only after the log has taken the commit.
    */
   commit(session: LiveSession, old: LiveSession | null, asked: Commit, endedBytes?: number): Verdict {
+    const verdict = this.#commit(session, old, asked, asked.destroy, endedBytes);
+    if (verdict.kind !== 'unwritable') return verdict;
+    if (!maySignOut(asked, session.record.attributes, old !== null || endedBytes !== undefined)) return verdict;
+    // The reserve is small, so the response is not stored for a retry.
+    return this.#commit(session, old, { ...asked, response: null }, true, endedBytes);
+  }
+
+  #commit(session: LiveSession, old: LiveSession | null, asked: Commit, isEnd: boolean, endedBytes?: number): Verdict {
     const { log, bounds, makeRoom } = this.#options;
     const { record, running } = session;
     const { id, bytes: bytesBefore } = record;
@@ -302,7 +311,7 @@ export class PrimarySessions {
     const growth = isNew
       ? size
       : bytes - (endedBytes ?? (replaced ?? record).bytes) + (asked.kept.length > 0 ? responseBytes : 0);
-    let priority: WritePriority = commit.destroy ? 'end' : isNew ? 'new' : 'change';
+    let priority: WritePriority = isEnd ? 'end' : isNew ? 'new' : 'change';
     // A log-out does not copy its session first: that could use up the reserve of a full log.
     if (priority !== 'end') {
       const copyBytes = session.isAdopted ? 0 : estimateSize(record);

@@ -1,0 +1,29 @@
+import { encode } from '@limpet/session';
+import { expect, test } from 'vitest';
+import { maySignOut } from './sign-out.ts';
+
+const encoded = (values: object) => new Map(Object.entries(values).map(([name, value]) => [name, encode(name, value)]));
+const commitOf = (set: object, remove: readonly string[] = []) => ({
+  destroy: false,
+  change: { set: encoded(set), remove },
+});
+const before = encoded({ user: { id: 7 }, count: 200, flash: {} });
+
+test.each([[{}], [[]], [null], [undefined], [false], [''], [0]])('takes a change to %j for a sign-out', (user) => {
+  expect(maySignOut(commitOf({ user, $cookie: { expires: 5 } }), before, false)).toBe(true);
+});
+
+test.each([
+  ['a deletion', commitOf({}, ['user']), false, true],
+  ['an end', { ...commitOf({ count: 1 }), destroy: true }, false, true],
+  ['an empty session in place of another', commitOf({ $cookie: { expires: 5 } }), true, true],
+  ['a sign-in', commitOf({ user: 'a' }), true, false],
+  ['a shorter value', commitOf({ count: 1 }), false, false],
+  ['a date', commitOf({ user: new Date(0) }), false, false],
+  ['a deletion beside a new value', commitOf({ count: 201 }, ['user']), false, false],
+  ['a new empty attribute', commitOf({ cart: [] }), false, false],
+  ['a change from one empty value to another', commitOf({ flash: null }), false, false],
+  ['a later expiry', commitOf({ $cookie: { expires: 5 } }), false, false],
+])('judges %s', (_, commit, replaces, isSignOut) => {
+  expect(maySignOut(commit, before, replaces)).toBe(isSignOut);
+});
