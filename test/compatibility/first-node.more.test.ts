@@ -23,7 +23,7 @@ test('first node: it fails once, then all nodes die at once: never does a second
 });
 
 test('first node: --start-together: all begin before the first has ended', async () => {
-  const cluster = await startCluster({ app, nodes: 3, flags: ['--start-together'] });
+  const cluster = await startCluster({ app, nodes: 3, flags: ['--start-together'], env: { WAITS_FOR: '2' } });
   const starts = startsOf(cluster);
   expect(starts.slice(0, 2).map((line) => line.split(' ')[0])).toEqual(['begin', 'begin']);
 });

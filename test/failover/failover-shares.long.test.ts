@@ -31,10 +31,11 @@ test('failover: one of four nodes with 2,400 sessions is killed: the survivors s
   await cluster.kill('n2');
   const during = await whereTheyAre(users);
   const orphans = users.filter((user) => before.get(user) === 'n2');
+  // The bounds in this test are more than five standard deviations.
   for (const survivor of ['n1', 'n3', 'n4']) {
     const taken = orphans.filter((user) => during.get(user) === survivor).length / orphans.length;
-    expect(taken, `${survivor} took`).toBeGreaterThan(0.25);
-    expect(taken, `${survivor} took`).toBeLessThan(0.42);
+    expect(taken, `${survivor} took`).toBeGreaterThan(0.23);
+    expect(taken, `${survivor} took`).toBeLessThan(0.44);
   }
   const stayed = users.filter((user) => before.get(user) !== 'n2');
   expect(stayed.filter((user) => during.get(user) !== before.get(user))).toEqual([]);
@@ -44,7 +45,7 @@ test('failover: one of four nodes with 2,400 sessions is killed: the survivors s
   const after = [...(await whereTheyAre(users)).values()];
   for (const node of ['n1', 'n2', 'n3', 'n4']) {
     const share = countOf(after, node) / users.length;
-    expect(Math.abs(share - 0.25), `${node} has ${share}`).toBeLessThan(0.04);
+    expect(Math.abs(share - 0.25), `${node} has ${share}`).toBeLessThan(0.05);
   }
   for (let from = 0; from < users.length; from += 50) await Promise.all(users.slice(from, from + 50).map(readOnce));
   expect(totalsOf(users.map(({ check }) => check))).toMatchObject({ acknowledged: 2_400, failedReads: 0, lost: 0 });

@@ -5,7 +5,7 @@ import { waitUntil } from '../support/wait-until.ts';
 
 test('negative control: sessions without a buddy and one kill: the checker reports losses', async () => {
   const cluster = await startCluster({ flags: ['--store', 'memory'] });
-  const load = startLoad(await createUsers(cluster.url, 40));
+  const load = startLoad(await createUsers(cluster.url, 60));
   await waitUntil(() => load.requests > 200, { what: 'the load' });
   await cluster.kill('n2');
   await cluster.settled();

@@ -10,7 +10,7 @@ const nodeOf = async ({ client }: User): Promise<string> => (await client.get('/
 
 test('rebalance: eight busy users on one node of three: some of them go elsewhere with their sessions, nobody else does', async () => {
   const cluster = await startCluster({ nodes: 3, flags: ['--rebalance', 'on', `--node-args=--require ${wholeCore}`] });
-  const users = await createUsers(cluster.url, 60);
+  const users = await createUsers(cluster.url, 90);
   const homes = await Promise.all(users.map(nodeOf));
   const busy = users.filter((_, at) => homes[at] === 'n1').slice(0, 8);
   expect(busy).toHaveLength(8);
@@ -32,5 +32,5 @@ test('rebalance: eight busy users on one node of three: some of them go elsewher
   expect(moved.filter((user) => !busy.includes(user))).toEqual([]);
   expect((await cluster.status()).exceptions).toBe(moved.length);
   const counts = await Promise.all(users.map(async ({ client }) => (await client.get('/api/counter')).json().count));
-  expect(counts).toEqual(Array(60).fill(1));
+  expect(counts).toEqual(Array(90).fill(1));
 });

@@ -58,7 +58,7 @@ describe('the session log', () => {
 
   test('lets nobody else serve a session until its primary has seen the view that takes it', async () => {
     const members = started([n1, n2], { deadlineMs: 300 });
-    const ids = await Promise.all(Array.from({ length: 20 }, (_, at) => begin(members, n1, { n: at })));
+    const ids = await Promise.all(Array.from({ length: 45 }, (_, at) => begin(members, n1, { n: at })));
     const fresh = members.start(n3);
     const view = members.publish(
       [n1, n2, n3],

@@ -19,10 +19,15 @@ test('life of a session: the maxAge of its cookie, below and above the idle limi
       return { node, cookie: told['set-cookie']?.[0]?.split(';')[0] ?? '' };
     };
     const look = async (cookie: string) => (await fetchOnce(cluster.url, { headers: { ...headers, cookie } })).body;
-    const [short, long, week] = [await signIn(''), await signIn('?ms=60000'), await signIn('?ms=604800000')];
-    expect(await Promise.all([short, long, week].map(({ cookie }) => look(cookie)))).toEqual(['mia', 'mia', 'mia']);
+    const [long, week] = [await signIn('?ms=600000'), await signIn('?ms=604800000')];
+    expect([await look(long.cookie), await look(week.cookie)]).toEqual(['mia', 'mia']);
+    // On a busy machine the session may be over before the first look.
+    const short = await waitUntil(async () => {
+      const { cookie } = await signIn('');
+      return (await look(cookie)) === 'mia' ? cookie : '';
+    });
     await spanOf(1_300);
-    expect(await look(short.cookie)).toBe('nobody');
+    expect(await look(short)).toBe('nobody');
     await cluster.kill(long.node);
     await cluster.settled();
     // The grace of a session after a death is a twentieth of the idle limit.

@@ -35,7 +35,7 @@ test.each(['/uuid', '/number', '/header', '/bearer', '/agent', '/build'])(
   'an app with its own sessions, %s: users stay at the process that knows them, and are everywhere',
   async (path) => {
     const homes = new Set<string>();
-    for (let user = 0; user < 30; user++) {
+    for (let user = 0; user < 45; user++) {
       const responses = await visit(newUser(), path, 3);
       const [home = ''] = responses[0]?.split(' ') ?? [];
       expect(responses).toEqual([1, 2, 3].map((count) => `${home} ${count}`));
@@ -71,7 +71,7 @@ test('an app with its own sessions: socket.io without cookies, over two balancer
 });
 
 test('an app with its own sessions: a node drains, dies, starts anew: its users find another one, once, and the log says so', async () => {
-  const clients = Array.from({ length: 12 }, newUser);
+  const clients = Array.from({ length: 45 }, newUser);
   const homes = new Map<Client, string>();
   const look = async (): Promise<readonly Client[]> => {
     const moved: Client[] = [];
@@ -92,7 +92,7 @@ test('an app with its own sessions: a node drains, dies, starts anew: its users 
   expect(await look()).toEqual(ofFirst);
   await cluster.settled();
   expect(await look()).toEqual([]);
-  expect(cluster.output()).toMatch(/users are sent to another process than before/);
+  await expect.poll(cluster.output).toMatch(/users are sent to another process than before/);
 
   const ofSecond = at('n2');
   await runLimpet(['drain', 'n2', '--run-dir', cluster.runDir]);

@@ -15,7 +15,7 @@ test('two session cookies of one name: the session that lives counts, whichever 
       return { node, cookie: headers['set-cookie']?.[0]?.split(';')[0] ?? '' };
     };
     let apart = 0;
-    for (let user = 0; user < 8; user++) {
+    for (let user = 0; user < 8 || (apart === 0 && user < 45); user++) {
       const [old, fresh] = [await signIn('/old'), await signIn('/new')];
       if (old.node !== fresh.node) apart += 1;
       const both = `${old.cookie}; ${fresh.cookie}`;

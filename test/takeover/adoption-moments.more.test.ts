@@ -95,13 +95,13 @@ describe('the supervisor is killed in the middle', () => {
     writeFileSync(hold, 'n2');
     await first.kill('n2');
     await waitUntil(async () => existsSync(`${hold}.n2`) && (await first.status()).settled);
-    // The join cannot end while n1 has not released its sessions.
-    const stopped = await first.kill('n1', 'SIGSTOP');
+    // The join cannot end while these have not released their sessions. One stopped worker alone would be killed as hung.
+    const stopped = await Promise.all(['n1', 'n3'].map((node) => first.kill(node, 'SIGSTOP')));
     rmSync(hold);
     await waitUntil(async () => (await first.status()).ring.includes('n2'), { what: 'the join' });
     expect((await first.status()).settled).toBe(false);
     await killSupervisor(first);
-    process.kill(stopped, 'SIGCONT');
+    for (const pid of stopped) process.kill(pid, 'SIGCONT');
     const second = await startAgain(first, { env });
     const status = await second.settled(60_000);
     expect(status.nodes[1]).toMatchObject({ incarnation: 2 });
@@ -177,7 +177,7 @@ describe('who comes back', () => {
 describe('without a supervisor', () => {
   test('a primary dies: its users wait until their deadline, then 503 not-executed; the next start fails over', async () => {
     const first = await startCluster({ flags: ['--deadline', '2s'] });
-    const users = await createUsers(first.url, 20);
+    const users = await createUsers(first.url, 60);
     const where = await Promise.all(users.map(async ({ client }) => (await client.get('/api/me')).json().node));
     await killSupervisor(first);
     const before = await runLimpet(['status', '--json', '--run-dir', first.runDir]);

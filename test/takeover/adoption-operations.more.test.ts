@@ -31,11 +31,14 @@ test('supervisor killed after a drain and a scale: what was wished goes on, and 
 test('supervisor killed in the middle of a drain with 3,000 sessions: it is finished, nothing is lost', async () => {
   const first = await startCluster();
   const users = await createUsers(first.url, 3_000);
+  // The drain cannot end while these take over no sessions. One stopped worker alone would be killed as hung.
+  const stopped = await Promise.all(['n1', 'n2'].map((node) => first.kill(node, 'SIGSTOP')));
   const drain = runLimpet(['drain', 'n3', '--run-dir', first.runDir], { timeoutMs: 60_000 });
   // The view is there first, then the wish: a supervisor that dies in between has promised nothing.
   const desired = () => readFileSync(join(first.runDir, 'wishes.json'), 'utf8').includes('"drained":["n3"]');
-  await waitUntil(desired, { every: 1, what: 'the wish' });
+  await waitUntil(desired, { what: 'the wish' });
   await killSupervisor(first);
+  for (const pid of stopped) process.kill(pid, 'SIGCONT');
   const leaving = new ViewHistory(join(first.runDir, 'views.json')).newest?.leaving;
   await drain;
   const second = await startAgain(first, { waitReady: false });

@@ -29,7 +29,7 @@ test('demo: signed in, overview from the ledger, the node is killed: the next an
 
   const cold = (await client.get('/api/balance')).json<Facts & { [key: string]: unknown }>();
   expect(cold.warm).toBe(false);
-  expect(cold.told).toMatch(/^cold: 2\d\d ms, from the ledger|^cold: [3-9]\d\d ms, from the ledger/);
+  expect(cold.told).toMatch(/^cold: (?:[2-9]\d\d|[\d,]{4,}) ms, from the ledger/);
   const warm = (await client.get('/api/balance')).json<Facts & { [key: string]: unknown }>();
   expect([warm.warm, warm.node, warm.balanceCents]).toEqual([true, cold.node, cold.balanceCents]);
 

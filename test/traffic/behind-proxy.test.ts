@@ -1,10 +1,11 @@
+import { rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { startCluster } from '../support/cluster.ts';
+import { startCluster, temporaryFolder } from '../support/cluster.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
-const express = fileURLToPath(new URL('../apps/express5.mjs', import.meta.url));
+const express = new URL('../apps/express5.mjs', import.meta.url);
 
 /** Sends bytes and gives what comes back, until the other end closes. */
 function raw(port: number, text: string): Promise<string> {
@@ -30,7 +31,16 @@ describe('a cluster behind a proxy', () => {
       '--keep-alive',
       '90s',
     ];
-    const cluster = await startCluster({ app: express, nodes: 2, flags });
+    const folder = temporaryFolder();
+    const hold = join(folder, 'hold');
+    // No worker comes back while that file exists.
+    writeFileSync(
+      join(folder, 'app.mjs'),
+      `import { existsSync } from 'node:fs';
+      while (existsSync('hold')) await new Promise((resolve) => setTimeout(resolve, 20));
+      await import('${express}');`,
+    );
+    const cluster = await startCluster({ folder, app: 'app.mjs', nodes: 2, flags });
     const port = Number(new URL(cluster.url).port);
     const get = (path: string): string => `GET ${path} HTTP/1.1\r\nHost: shop.example\r\nConnection: close\r\n\r\n`;
     const asked = await raw(port, `PROXY TCP4 203.0.113.7 10.0.0.1 51000 443\r\n${get('/')}`);
@@ -41,10 +51,10 @@ describe('a cluster behind a proxy', () => {
     // Without the header: closed, whatever it asks for.
     expect(await raw(port, get('/healthz'))).toBe('');
 
+    writeFileSync(hold, '');
     await Promise.all(['n1', 'n2'].map((node) => cluster.kill(node)));
-    await waitUntil(async () => /^HTTP\/1\.1 503 /.test(await raw(port, `PROXY UNKNOWN\r\n${get('/healthz')}`)), {
-      every: 1,
-    });
+    await waitUntil(async () => /^HTTP\/1\.1 503 /.test(await raw(port, `PROXY UNKNOWN\r\n${get('/healthz')}`)));
+    rmSync(hold);
     await waitUntil(async () => /^HTTP\/1\.1 200 /.test(await raw(port, `PROXY UNKNOWN\r\n${get('/healthz')}`)));
   });
 });

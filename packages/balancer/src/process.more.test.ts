@@ -54,9 +54,10 @@ describe('balancer process', () => {
           });
       attempt();
     });
+    const exit = once(child, 'exit');
     finish();
     expect((await slow).body).toBe('done');
-    const [code] = await once(child, 'exit');
+    const [code] = await exit;
     expect(code).toBe(0);
   });
 
