@@ -44,6 +44,7 @@ test('supervisor killed, a node dies, another start: adopted, failed over; then 
   expect(replaced.nodes[2]).toMatchObject({ incarnation: 2 });
   expect(replaced.nodes[2]?.pid).not.toBe(worker);
 
+  await waitUntil(() => load.requests > 700, { what: 'the load to go on' });
   const tally = await load.end();
   expect(tally).toMatchObject({ failedReads: 0, lost: 0, doubled: 0, refused: 0, failedWrites: 0, notes: [] });
   expect(tally.acknowledged).toBeGreaterThan(200);

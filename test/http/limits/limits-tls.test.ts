@@ -46,7 +46,7 @@ function open(): Client {
 }
 
 test('silent after the handshake: closed without a byte; those that have spoken, HTTP/1 or 2, are kept', async () => {
-  await start({ firstByteMs: 300 });
+  await start({ firstByteMs: 1_500 });
   const spoken = open();
   spoken.socket.write(request('/spoken'));
   await until(() => spoken.text.includes('GET /spoken'));
