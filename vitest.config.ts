@@ -90,7 +90,11 @@ export default defineConfig({
         pool: 'forks',
         // Files that share a process import each module once. They must leave no global state behind.
         isolate: !isShared,
-        setupFiles: ['test/support/long-waits.ts', ...(isUnit ? [] : ['test/support/setup.ts'])],
+        setupFiles: [
+          'test/support/long-waits.ts',
+          'test/support/property-seed.ts',
+          ...(isUnit ? [] : ['test/support/setup.ts']),
+        ],
         expect: { poll: { timeout: hangMs } },
         testTimeout: (isUnit || isShared ? 2 : 10) * hangMs,
         hookTimeout: 2 * hangMs,
