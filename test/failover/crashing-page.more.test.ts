@@ -6,8 +6,7 @@ import { endClusters, type SpawnedCluster, startClusterForFile } from '../suppor
 let cluster: SpawnedCluster;
 beforeAll(async () => {
   const app = fileURLToPath(new URL('../fixtures/faulty-app.mjs', import.meta.url));
-  // A request that ran beside the page waits until the cluster is whole, which takes a busy machine long.
-  cluster = await startClusterForFile({ app, nodes: 4, flags: ['--deadline', '60s'] });
+  cluster = await startClusterForFile({ app, nodes: 4 });
 });
 afterAll(() => endClusters());
 
@@ -21,7 +20,7 @@ test.each(['POST', 'GET'])(
     const others = Array.from({ length: 10 }, async () => {
       const client = new Client(cluster.url);
       const statuses = new Set<number>();
-      while (!isOver) statuses.add((await client.get('/wait', { timeoutMs: 70_000 })).status);
+      while (!isOver) statuses.add((await client.get('/wait')).status);
       client.close();
       return [...statuses];
     });

@@ -21,21 +21,21 @@ async function whereTheyAre(users: readonly User[]): Promise<ReadonlyMap<User, s
 
 const countOf = (where: Iterable<string>, node: string): number => [...where].filter((at) => at === node).length;
 
-test('failover: one of four nodes with 2,400 sessions is killed: the survivors share its users, and give them back', async () => {
+test('failover: one of four nodes with 3,600 sessions is killed: the survivors share its users, and give them back', async () => {
   const hold = join(temporaryFolder(), 'hold');
   const cluster = await startCluster({ env: { HOLD_FILE: hold } });
-  const users = await createUsers(cluster.url, 2_400);
+  // With so many users, each bound below is five standard deviations.
+  const users = await createUsers(cluster.url, 3_600);
   const before = await whereTheyAre(users);
 
   writeFileSync(hold, 'n2');
   await cluster.kill('n2');
   const during = await whereTheyAre(users);
   const orphans = users.filter((user) => before.get(user) === 'n2');
-  // The bounds in this test are more than five standard deviations.
   for (const survivor of ['n1', 'n3', 'n4']) {
     const taken = orphans.filter((user) => during.get(user) === survivor).length / orphans.length;
-    expect(taken, `${survivor} took`).toBeGreaterThan(0.23);
-    expect(taken, `${survivor} took`).toBeLessThan(0.44);
+    expect(taken, `${survivor} took`).toBeGreaterThan(0.25);
+    expect(taken, `${survivor} took`).toBeLessThan(0.42);
   }
   const stayed = users.filter((user) => before.get(user) !== 'n2');
   expect(stayed.filter((user) => during.get(user) !== before.get(user))).toEqual([]);
@@ -45,17 +45,17 @@ test('failover: one of four nodes with 2,400 sessions is killed: the survivors s
   const after = [...(await whereTheyAre(users)).values()];
   for (const node of ['n1', 'n2', 'n3', 'n4']) {
     const share = countOf(after, node) / users.length;
-    expect(Math.abs(share - 0.25), `${node} has ${share}`).toBeLessThan(0.05);
+    expect(Math.abs(share - 0.25), `${node} has ${share}`).toBeLessThan(0.04);
   }
   for (let from = 0; from < users.length; from += 50) await Promise.all(users.slice(from, from + 50).map(readOnce));
-  expect(totalsOf(users.map(({ check }) => check))).toMatchObject({ acknowledged: 2_400, failedReads: 0, lost: 0 });
+  expect(totalsOf(users.map(({ check }) => check))).toMatchObject({ acknowledged: 3_600, failedReads: 0, lost: 0 });
   const counted = await waitUntil(
     async () => {
       const { nodes } = await cluster.status();
       const sum = nodes.reduce((total, { sessions }) => total + sessions.primary, 0);
-      return sum === 2_400 ? nodes : null;
+      return sum === 3_600 ? nodes : null;
     },
-    { what: 'status to count 2,400 sessions' },
+    { what: 'status to count 3,600 sessions' },
   );
   expect(counted?.map(({ id, sessions }) => [id, sessions.primary])).toEqual(
     ['n1', 'n2', 'n3', 'n4'].map((node) => [node, countOf(after, node)]),
