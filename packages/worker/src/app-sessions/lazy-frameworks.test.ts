@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { usesLazyFramework } from './middleware-hooks.ts';
+import { usesLazyFramework } from './lazy-frameworks.ts';
 
 const nextApp = '{ "dependencies": { "next": "16" } }';
 

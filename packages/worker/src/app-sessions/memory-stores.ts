@@ -27,13 +27,17 @@ interface LruStore {
   readonly serializer?: unknown;
 }
 
+const adopted = new WeakMap<object, AdoptedStore>();
+
+/** Whether Limpet keeps the sessions of this store of the app. */
+export const isAdopted = (store: object): boolean => adopted.has(store);
+
 /**
  * Sends the calls of adopted memory stores to Limpet. It replaces the methods of the class, so the app keeps its own store object, and
  * wrappers that it has put around a method still run.
  */
 export class MemoryStores {
   readonly #kinds = new WeakMap<object, MemoryStoreKind>();
-  readonly #adopted = new WeakMap<object, AdoptedStore>();
   readonly #keptInMemory: (store: object) => void;
 
   /** `keptInMemory`: a session of an adopted store has an id that Limpet cannot keep. */
@@ -42,11 +46,11 @@ export class MemoryStores {
   }
 
   adoptedBy(store: object): AdoptedStore | undefined {
-    return this.#adopted.get(store);
+    return adopted.get(store);
   }
 
-  adopt(store: object, adopted: AdoptedStore): void {
-    this.#adopted.set(store, adopted);
+  adopt(store: object, own: AdoptedStore): void {
+    adopted.set(store, own);
   }
 
   classify(store: object): StoreVerdict {
@@ -63,7 +67,6 @@ export class MemoryStores {
   intercept(prototype: object, kind: MemoryStoreKind): void {
     if (this.#kinds.has(prototype)) return;
     this.#kinds.set(prototype, kind);
-    const adopted = this.#adopted;
     for (const [name, replacement] of Object.entries(this.#methods())) {
       const original: unknown = Reflect.get(prototype, name);
       if (typeof original !== 'function') continue;

@@ -1,14 +1,13 @@
 import { createHash } from 'node:crypto';
-import { existsSync, readFileSync } from 'node:fs';
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import Module, { createRequire } from 'node:module';
-import { dirname, join, resolve } from 'node:path';
+import { createRequire } from 'node:module';
 import type { Welcome } from '@limpet/config';
 import type { Rank } from '@limpet/core';
-import { limpetMark, trackExchanges } from '@limpet/session';
+import { limpetMark } from '@limpet/session';
 import { contextOf } from '../admission/worker-request.ts';
 import type { ViewFeed } from '../control/control-client.ts';
 import type { WorkerIdentity } from '../control/identity.ts';
+import { type LoadedModule, onModuleLoaded } from '../process/loaded-modules.ts';
 import type { WorkerStore } from '../store/store.ts';
 import { AdoptedStore, type AdoptedStoreOptions } from './adopted-store.ts';
 import { type MemoryStoreKind, MemoryStores } from './memory-stores.ts';
@@ -39,7 +38,6 @@ export async function adoptSessions(options: AdoptSessionsOptions): Promise<Prim
 
 type AnyFunction = (...args: never[]) => unknown;
 type SessionModule = AnyFunction & { readonly MemoryStore: new () => object };
-type LoadedModule = { exports: unknown };
 
 /** The options that both middlewares have, under the names of express-session. */
 interface MiddlewareOptions {
@@ -79,16 +77,8 @@ class MiddlewareHooks {
     this.#options = options;
   }
 
-  /** All these packages are CommonJS, which `import` also loads through `_compile`. */
   install(): void {
-    const prototype = Module.prototype as unknown as { _compile(code: string, file: string): unknown };
-    const compile = prototype._compile;
-    const hooks = this;
-    prototype._compile = function (this: LoadedModule, ...args) {
-      const result = Reflect.apply(compile, this, args);
-      hooks.#loaded(this, args[1]);
-      return result;
-    };
+    onModuleLoaded((module, file) => this.#loaded(module, file));
     // The app's own `--require` comes before the preload. `import` would get the exports that Node has noted then, so these load again.
     const { cache } = createRequire(import.meta.url);
     const early = Object.entries(cache).flatMap(([file, loaded]) =>
@@ -261,34 +251,5 @@ function withoutMemoryWarning<Result>({ MemoryStore }: SessionModule, work: () =
     return work();
   } finally {
     Reflect.deleteProperty(MemoryStore, Symbol.hasInstance);
-  }
-}
-
-/** These load the code of a page during its first request. */
-const lazyPackages = ['next', 'astro', 'nuxt', 'nitro', 'nitropack', '@sveltejs/kit'];
-
-/**
- * `getSession()` finds only requests that began after it was loaded. For an app on such a framework, the worker therefore tracks requests
- * from its start. Other apps are spared the cost of AsyncLocalStorage.
- */
-export function prepareLazyFramework(): void {
-  if (usesLazyFramework(process.argv[1] ?? '', process.cwd())) trackExchanges();
-}
-
-/** Judges by the package of the entry file, and by that of the working directory: `next start` has its entry in `node_modules`. */
-export const usesLazyFramework = (entry: string, cwd: string): boolean =>
-  isInLazyPackage(dirname(resolve(cwd, entry))) || isInLazyPackage(cwd);
-
-function isInLazyPackage(folder: string): boolean {
-  // A build of Nitro has a package.json of its own, without the framework, and nitro.json one folder above it.
-  if (existsSync(join(dirname(folder), 'nitro.json'))) return true;
-  const manifest = join(folder, 'package.json');
-  if (!existsSync(manifest)) return dirname(folder) !== folder && isInLazyPackage(dirname(folder));
-  try {
-    const { dependencies, devDependencies } = JSON.parse(readFileSync(manifest, 'utf8').replace(/^\uFEFF/, ''));
-    return lazyPackages.some((name) => name in { ...dependencies, ...devDependencies });
-  } catch {
-    // Node reports a broken package.json itself, if it matters.
-    return false;
   }
 }
