@@ -1,3 +1,4 @@
+import { inspect } from 'node:util';
 import { serialize } from 'node:v8';
 import type { PeerLinks, Peers } from '@limpet/session';
 import {
@@ -31,45 +32,152 @@ interface Packet {
   readonly data: readonly unknown[];
 }
 
-interface AdapterContext {
-  readonly peers: Peers | null;
-  readonly links: PeerLinks;
-  /** Null unless the server has `connectionStateRecovery`. */
-  replicator: SocketReplicator | null;
+/** The parts of socket.io's `Server` that are used here. */
+interface SocketServer {
+  path(): string;
+  readonly engine?: { readonly opts?: { readonly path?: string } };
+  readonly opts?: {
+    readonly connectionStateRecovery?: { readonly maxDisconnectionDuration: number };
+    readonly pingInterval?: number;
+    readonly pingTimeout?: number;
+  };
 }
 
-const topic = 'socket.io';
-/** Acknowledges a `serverSideEmit` for a node without the namespace. The app does not see it. */
+/** Acknowledges a `serverSideEmit` for a node that has ended or lacks the namespace. The app does not see it. */
 const noNamespace = '\0limpet: no such namespace';
 /** Added to the time after which socket.io notices a dead connection, for a busy process. */
 const graceMarginMs = 15_000;
+/** Minimum interval between reports of failures. */
+const reportEveryMs = 10_000;
 
-/** The adapter class for one socket.io server. */
-export function adapterOver(peers: Peers | null): new (namespace: NamespaceLike) => ClusterAdapter {
-  const shared: AdapterContext = { peers, links: peers?.links ?? plainLinks(peers), replicator: null };
-  const adapters = new Map<string, PeerAdapter>();
-  peers?.receive(topic, (received) => {
-    const envelope = received as AdapterMessage;
-    if (envelope.kind === 'response') return adapters.get(envelope.response.nsp)?.onEnvelope(envelope, '');
-    const { message, place } = envelope;
-    // The event is stored even without the namespace, because a client that reconnects here creates it.
-    const offset = place && shared.replicator?.recovery.addEvent(storedEvent(message as Broadcast, place));
-    if (offset === null) return;
-    const adapter = adapters.get(message.nsp);
-    if (adapter !== undefined) return adapter.onEnvelope(envelope, offset ?? '');
-    const response = emptyResponseTo(message);
-    if (response !== null) peers.send(topic, { kind: 'response', response } satisfies AdapterMessage);
-  });
-  return class extends PeerAdapter {
+/** Global, because a bundler may include this module twice. */
+const shared = globalThis as { [key: symbol]: Map<string, ServerChannel> | undefined };
+const key = Symbol.for('limpet.socket.io');
+shared[key] ??= new Map();
+const channelsByTopic = shared[key];
+const channels = new WeakMap<SocketServer, ServerChannel>();
+
+/** The adapter class, for any number of socket.io servers. */
+export const adapterOver = (peers: Peers | null): (new (namespace: NamespaceLike) => ClusterAdapter) =>
+  class extends PeerAdapter {
     constructor(namespace: NamespaceLike) {
-      super(namespace, shared);
-      adapters.set(namespace.name, this);
-    }
-
-    override close(): void {
-      if (adapters.get(this.nsp.name) === this) adapters.delete(this.nsp.name);
+      const server: SocketServer = Reflect.get(namespace, 'server');
+      const channel = channels.get(server) ?? new ServerChannel(server, peers);
+      channels.set(server, channel);
+      super(namespace, channel);
     }
   };
+
+/** Connects one socket.io server with the same server on the other nodes: that with the same path, and of these the same in order. */
+class ServerChannel {
+  readonly adapters = new Map<string, PeerAdapter>();
+  readonly #server: SocketServer;
+  readonly #peers: Peers | null;
+  readonly #links: PeerLinks;
+  #topic: string | null = null;
+  #replicator: SocketReplicator | null = null;
+  #reportedAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(server: SocketServer, peers: Peers | null) {
+    this.#server = server;
+    this.#peers = peers;
+    this.#links = peers?.links ?? plainLinks(peers);
+    // Not at once, because the app may give the path to `attach`.
+    queueMicrotask(() => this.#open());
+  }
+
+  get connected(): number {
+    return this.#peers?.connected ?? 0;
+  }
+
+  /** Null unless the server has `connectionStateRecovery`. */
+  get replicator(): SocketReplicator | null {
+    this.#open();
+    return this.#replicator;
+  }
+
+  /** Returns the topic. */
+  #open(): string {
+    if (this.#topic !== null) return this.#topic;
+    const path = (this.#server.engine?.opts?.path ?? this.#server.path()).replace(/\/$/, '');
+    const first = path === '/socket.io' ? 'socket.io' : `socket.io at ${path}`;
+    let topic = first;
+    // A server that was closed has no adapters, and leaves its topic to its successor.
+    for (let count = 2; channelsByTopic.get(topic)?.adapters.size; count++) topic = `${first} #${count}`;
+    channelsByTopic.set(topic, this);
+    this.#topic = topic;
+    this.#peers?.receive(topic, (envelope, asker) => this.#receive(envelope as AdapterMessage, asker));
+    const { connectionStateRecovery, pingInterval = 25_000, pingTimeout = 20_000 } = this.#server.opts ?? {};
+    if (connectionStateRecovery) {
+      const graceMs = pingInterval + pingTimeout + graceMarginMs;
+      const windowMs = connectionStateRecovery.maxDisconnectionDuration;
+      this.#replicator = new SocketReplicator(this.#links, `${topic} state`, { windowMs, graceMs });
+    }
+    return topic;
+  }
+
+  #receive(envelope: AdapterMessage, asker = ''): void {
+    if (envelope.kind === 'response') {
+      this.adapters.get(envelope.response.nsp)?.receiveResponse(envelope.response);
+      return;
+    }
+    const { message, place } = envelope;
+    // The event is stored even without the namespace, because a client that reconnects here creates it.
+    const offset = place && this.#replicator?.recovery.addEvent(storedEvent(message as Broadcast, place));
+    if (offset === null) return;
+    const adapter = this.adapters.get(message.nsp);
+    // socket.io addresses its responses to the `uid`.
+    if (adapter !== undefined) adapter.receive({ ...message, uid: asker }, offset ?? '');
+    else this.respond(asker, emptyResponseTo(message));
+  }
+
+  publish(message: ClusterMessage): void {
+    if (this.connected === 0) return;
+    const response = emptyResponseTo(message);
+    const envelope: AdapterMessage = { kind: 'message', message };
+    const defaultReply = response === null ? undefined : ({ kind: 'response', response } satisfies AdapterMessage);
+    this.#attempt(() =>
+      this.#peers?.send(this.#open(), asSent(envelope, message.type === MessageType.BROADCAST), defaultReply),
+    );
+  }
+
+  /** Sends a broadcast that clients may recover. Null if V8 cannot copy it. */
+  publishStored(broadcast: Broadcast, { recovery }: SocketReplicator): StoredEvent | null {
+    const isLocal = broadcast.data.opts.flags?.local === true;
+    return this.#attempt(() => {
+      const message = asSent(broadcast, true) as Broadcast;
+      const event = storedEvent(message, recovery.stamp({ isLocal }));
+      if (!isLocal) this.#links.send(this.#open(), { kind: 'message', message, place: event.stamp });
+      return event;
+    });
+  }
+
+  /** Without an asker, as from an older release, all nodes get the response: only the sender of the request knows its id. */
+  respond(asker: string, response: ClusterResponse | null): void {
+    if (response === null) return;
+    this.#attempt(() => {
+      const envelope = asSent({ kind: 'response', response } satisfies AdapterMessage);
+      if (asker === '') this.#peers?.send(this.#open(), envelope);
+      else this.#peers?.reply?.(asker, this.#open(), envelope);
+    });
+  }
+
+  /** socket.io sends from promises that nobody awaits, where an error would end the worker. */
+  #attempt<Result>(send: () => Result): Result | null {
+    try {
+      return send();
+    } catch (error) {
+      this.report('a message cannot be sent to the other nodes', error);
+      return null;
+    }
+  }
+
+  report(what: string, error: unknown): void {
+    const now = performance.now();
+    if (now - this.#reportedAtMs < reportEveryMs) return;
+    this.#reportedAtMs = now;
+    process.stderr.write(`limpet: ${this.#topic}: ${what}: ${inspect(error)}\n`);
+  }
 }
 
 /** For an app without a cluster, or in the worker of an older release. Only sockets that disconnect in an orderly way recover there. */
@@ -79,7 +187,7 @@ const plainLinks = (peers: Peers | null): PeerLinks => ({
   watch: (name, watcher) => peers?.receive(name, (message) => watcher.message(message, '')),
 });
 
-/** A dynamic namespace exists only on the nodes that have used it, but the sender of a request waits for all nodes. */
+/** The sender of a request waits for all nodes, but one may end, and a dynamic namespace exists only on those that have used it. */
 function emptyResponseTo(message: ClusterMessage): ClusterResponse | null {
   const requestId = 'data' in message && 'requestId' in message.data ? message.data.requestId : undefined;
   if (requestId === undefined) return null;
@@ -111,33 +219,59 @@ function recoverWithoutOffset(namespace: {
     add.call(namespace, client, 'pid' in auth ? { offset: '', ...auth } : auth, ...rest);
 }
 
-class PeerAdapter extends ClusterAdapter {
-  readonly #peers: Peers | null;
-  readonly #links: PeerLinks;
-  readonly #replicator: SocketReplicator | null;
+const encodeOptions = ({ rooms, except = new Set(), flags }: BroadcastOptions): Broadcast['data']['opts'] => ({
+  rooms: [...rooms],
+  except: [...except],
+  flags: flags ?? {},
+});
 
-  constructor(namespace: NamespaceLike, shared: AdapterContext) {
+/**
+ * Acts on this node's sockets at once, as socket.io's default adapter does. The base class does so after an `await`, which changes the order
+ * of events and turns an error of the caller into an unhandled rejection.
+ */
+class PeerAdapter extends ClusterAdapter {
+  readonly #channel: ServerChannel;
+
+  constructor(namespace: NamespaceLike, channel: ServerChannel) {
     super(namespace);
-    const { connectionStateRecovery, pingInterval = 25_000, pingTimeout = 20_000 } = this.nsp.server.opts ?? {};
-    if (connectionStateRecovery) {
-      const graceMs = pingInterval + pingTimeout + graceMarginMs;
-      const windowMs = connectionStateRecovery.maxDisconnectionDuration;
-      shared.replicator ??= new SocketReplicator(shared.links, { windowMs, graceMs });
-      recoverWithoutOffset(this.nsp);
-    }
-    this.#peers = shared.peers;
-    this.#links = shared.links;
-    this.#replicator = shared.replicator;
+    this.#channel = channel;
+    channel.adapters.set(namespace.name, this);
+    if (this.nsp.server.opts?.connectionStateRecovery) recoverWithoutOffset(this.nsp);
   }
 
-  onEnvelope(envelope: AdapterMessage, offset: string): void {
-    if (envelope.kind === 'message') this.onMessage(envelope.message, offset);
-    else this.onResponse(envelope.response);
+  override close(): void {
+    if (this.#channel.adapters.get(this.nsp.name) === this) this.#channel.adapters.delete(this.nsp.name);
+  }
+
+  receive(message: ClusterMessage, offset: string): void {
+    if (message.type === MessageType.SERVER_SIDE_EMIT) this.#onServerSideEmit(message.uid, message.data);
+    else this.onMessage(message, offset);
+  }
+
+  receiveResponse(response: ClusterResponse): void {
+    this.onResponse(response);
+  }
+
+  /** The base class drops what a listener returns, so an `async` one that fails would end the worker. */
+  #onServerSideEmit(asker: string, { requestId, packet }: { requestId?: string; packet: unknown[] }): void {
+    const [event, ...args] = packet;
+    let isAnswered = false;
+    const ack = (value: unknown): void => {
+      if (isAnswered || requestId === undefined) return;
+      isAnswered = true;
+      this.publishResponse(asker, { type: MessageType.SERVER_SIDE_EMIT_RESPONSE, data: { requestId, packet: value } });
+    };
+    if (requestId !== undefined) args.push(ack);
+    for (const listener of this.nsp.rawListeners(event)) {
+      new Promise((resolve) => resolve(Reflect.apply(listener, this.nsp, args))).catch((error: unknown) =>
+        this.#channel.report(`a listener of ${inspect(event)} has failed`, error),
+      );
+    }
   }
 
   /** Counts this node and the connected ones, from which socket.io expects responses. */
   override serverCount(): Promise<number> {
-    return Promise.resolve(1 + (this.#peers?.connected ?? 0));
+    return Promise.resolve(1 + this.#channel.connected);
   }
 
   override serverSideEmit(packet: unknown[]): Promise<unknown> {
@@ -151,6 +285,11 @@ class PeerAdapter extends ClusterAdapter {
     return super.serverSideEmit([...packet.slice(0, -1), filtered]);
   }
 
+  /** For `allSockets()`. */
+  override async sockets(rooms: Set<string>): Promise<Set<string>> {
+    return new Set((await this.fetchSockets({ rooms, except: new Set(), flags: {} })).map(({ id }) => id));
+  }
+
   override addAll(id: string, rooms: Set<string>): void {
     super.addAll(id, rooms);
     this.#onRoomsChanged(id, rooms);
@@ -162,68 +301,89 @@ class PeerAdapter extends ClusterAdapter {
   }
 
   #onRoomsChanged(id: string, rooms: Iterable<string>): void {
-    const socket: ServerSocket | undefined = this.#replicator === null ? undefined : this.nsp.sockets.get(id);
-    if (socket !== undefined) this.#replicator?.onRoomsChanged(socket, rooms);
+    const socket: ServerSocket | undefined = this.nsp.sockets.get(id);
+    if (socket !== undefined) this.#channel.replicator?.onRoomsChanged(socket, rooms);
   }
 
   /** socket.io calls this at every disconnect, after `persistSession` if the socket may recover. */
   override delAll(id: string): void {
-    this.#replicator?.onDisconnect(id, false);
+    this.#channel.replicator?.onDisconnect(id, false);
     super.delAll(id);
   }
 
   override persistSession({ sid }: Omit<Session, 'missedPackets'>): void {
-    this.#replicator?.onDisconnect(sid, true);
+    this.#channel.replicator?.onDisconnect(sid, true);
   }
 
   override async restoreSession(pid: string, offset: string): Promise<Session> {
     // socket.io expects null for "not recovered", though its types leave that out.
-    return ((await this.#replicator?.restore(this.nsp.name, pid, offset)) ?? null) as Session;
+    return ((await this.#channel.replicator?.restore(this.nsp.name, pid, offset)) ?? null) as Session;
   }
 
   override broadcast(packet: Packet, options: BroadcastOptions): Promise<void> {
-    if (this.#replicator === null || !isReplayed(packet, options.flags)) return super.broadcast(packet, options);
-    return this.#broadcastStored(this.#replicator, packet, options);
-  }
-
-  async #broadcastStored(replicator: SocketReplicator, packet: Packet, options: BroadcastOptions): Promise<void> {
-    const event = this.#publishStored(replicator, packet, options);
-    // The base class delivers everything else after one `await`, and the order must hold. The event is stored only when it is delivered,
-    // so that a socket which recovers in between gets it once.
-    await null;
-    const offset = event && replicator.recovery.addEvent(event);
+    const { replicator } = this.#channel;
+    const data = { packet, opts: encodeOptions(options) };
+    const message: Broadcast = { uid: this.uid, nsp: this.nsp.name, type: MessageType.BROADCAST, data };
+    if (replicator === null || !isReplayed(packet, options.flags)) {
+      // First here: what cannot be encoded throws to the caller, and reaches no other node.
+      Adapter.prototype.broadcast.call(this, packet, options);
+      if (!options.flags?.local) this.#channel.publish(message);
+      return Promise.resolve();
+    }
+    this.#assertEncodable(packet);
+    const event = this.#channel.publishStored(message, replicator);
+    // An event that is not stored still reaches the sockets of this node, with an offset that allows no recovery.
+    const offset = (event && replicator.recovery.addEvent(event)) ?? 'none';
     replicator.beforeEvent(options.rooms);
     // A copy, because a parent namespace passes one packet to all its children.
-    Adapter.prototype.broadcast.call(this, { ...packet, data: [...packet.data, offset ?? 'none'] }, options);
+    Adapter.prototype.broadcast.call(this, { ...packet, data: [...packet.data, offset] }, options);
+    return Promise.resolve();
   }
 
-  /** Null if V8 cannot copy the event. It still reaches the sockets of this node, with an offset that allows no recovery. */
-  #publishStored({ recovery }: SocketReplicator, packet: Packet, options: BroadcastOptions): StoredEvent | null {
-    const opts = { rooms: [...options.rooms], except: [...(options.except ?? [])], flags: options.flags };
-    const isLocal = options.flags?.local === true;
-    try {
-      const message = asSent({
-        uid: this.uid,
-        nsp: this.nsp.name,
-        type: MessageType.BROADCAST,
-        data: { packet, opts },
-      });
-      const event = storedEvent(message as Broadcast, recovery.stamp({ isLocal }));
-      if (!isLocal) this.#links.send(topic, { kind: 'message', message, place: event.stamp });
-      return event;
-    } catch {
-      return null;
-    }
+  override broadcastWithAck(
+    packet: Packet,
+    options: BroadcastOptions,
+    countClients: (count: number) => void,
+    ack: (...args: unknown[]) => void,
+  ): void {
+    this.#assertEncodable(packet);
+    super.broadcastWithAck(packet, options, countClients, ack);
+    // socket.io waits for the count of every node, also of those that it has not asked.
+    if (options.flags?.local) for (let left = this.#channel.connected; left > 0; left--) countClients(0);
+  }
+
+  #assertEncodable(packet: Packet): void {
+    this.nsp.server.encoder.encode({ ...packet, nsp: this.nsp.name });
+  }
+
+  override addSockets(options: BroadcastOptions, rooms: string[]): Promise<void> {
+    this.#publishChange(MessageType.SOCKETS_JOIN, options, { rooms });
+    return Promise.resolve(Adapter.prototype.addSockets.call(this, options, rooms));
+  }
+
+  override delSockets(options: BroadcastOptions, rooms: string[]): Promise<void> {
+    this.#publishChange(MessageType.SOCKETS_LEAVE, options, { rooms });
+    return Promise.resolve(Adapter.prototype.delSockets.call(this, options, rooms));
+  }
+
+  override disconnectSockets(options: BroadcastOptions, close: boolean): Promise<void> {
+    this.#publishChange(MessageType.DISCONNECT_SOCKETS, options, { close });
+    return Promise.resolve(Adapter.prototype.disconnectSockets.call(this, options, close));
+  }
+
+  #publishChange(type: MessageType, options: BroadcastOptions, change: object): void {
+    const data = { opts: encodeOptions(options), ...change };
+    if (!options.flags?.local)
+      this.#channel.publish({ uid: this.uid, nsp: this.nsp.name, type, data } as ClusterMessage);
   }
 
   protected override doPublish(message: ClusterMessage): Promise<string> {
-    this.#peers?.send(topic, asSent({ kind: 'message', message } satisfies AdapterMessage));
+    this.#channel.publish(message);
     return Promise.resolve('');
   }
 
-  /** Sent to all nodes: only the sender of the request knows its id. */
-  protected override doPublishResponse(_requester: string, response: ClusterResponse): Promise<void> {
-    this.#peers?.send(topic, asSent({ kind: 'response', response } satisfies AdapterMessage));
+  protected override doPublishResponse(asker: string, response: ClusterResponse): Promise<void> {
+    this.#channel.respond(asker, response);
     return Promise.resolve();
   }
 }

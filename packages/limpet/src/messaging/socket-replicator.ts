@@ -51,7 +51,6 @@ interface LocalSocket {
 
 const disconnectPacket = 1;
 export const eventPacket = 2;
-const topic = 'socket.io state';
 /** How long a client that reconnects waits for messages from other nodes that may decide whether it recovers. */
 const recoveryWaitMs = 3_000;
 /** `socket.data` is compared again this long after a packet, for handlers that change it after an `await`. */
@@ -66,6 +65,7 @@ const now = (): number => Number(process.hrtime.bigint()) / 1e6;
 export class SocketReplicator {
   readonly recovery: SocketRecovery;
   readonly #links: PeerLinks;
+  readonly #topic: string;
   /** By socket id. */
   readonly #sockets = new Map<string, LocalSocket>();
   /** Sockets to compare at the end of this turn of the event loop, and again after `recheckMs`. */
@@ -81,9 +81,10 @@ export class SocketReplicator {
   #change: Promise<void> | null = null;
   #onChange: () => void = () => {};
 
-  constructor(links: PeerLinks, times: RecoveryTimes) {
+  constructor(links: PeerLinks, topic: string, times: RecoveryTimes) {
     this.recovery = new SocketRecovery(randomBytes(4).toString('hex'), times, now);
     this.#links = links;
+    this.#topic = topic;
     links.watch(topic, {
       open: (peer) => this.#sendSnapshot(peer),
       message: (message, peer) => this.#onMessage(message as RecoveryMessage, peer),
@@ -145,7 +146,7 @@ export class SocketReplicator {
         hasAskedToClose = true;
         const message: RecoveryMessage = { kind: 'reconnected', sid: verdict.sid };
         if (this.#sockets.has(verdict.sid)) this.#onMessage(message, '');
-        else this.#links.send(topic, message);
+        else this.#links.send(this.#topic, message);
       }
       await this.#nextChange();
       // Each client gets a turn of its own: an event that the `connection` handler of one emits must find the next one restored or not.
@@ -225,12 +226,12 @@ export class SocketReplicator {
 
   #send(socket: SocketRecord): void {
     this.recovery.addSocket(socket);
-    this.#links.send(topic, { kind: 'socket', socket } satisfies RecoveryMessage);
+    this.#links.send(this.#topic, { kind: 'socket', socket } satisfies RecoveryMessage);
   }
 
   #sendSnapshot(peer: string): void {
     if (!this.#nodes.has(peer)) this.#awaited.set(peer, now() + recoveryWaitMs);
-    const send = (message: RecoveryMessage): void => this.#links.send(topic, message, peer);
+    const send = (message: RecoveryMessage): void => this.#links.send(this.#topic, message, peer);
     const { sockets, events, hello } = this.recovery.snapshot();
     const socketBytes = ({ data, rooms }: SocketRecord): number => (data?.length ?? 0) + 128 * (1 + rooms.size);
     for (const batch of batches(sockets, socketBytes)) send({ kind: 'sockets', from: hello.node, sockets: batch });

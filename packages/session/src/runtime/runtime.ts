@@ -71,14 +71,20 @@ export interface WorkerRequestContext {
 }
 
 /** Receives a message from another node's app. */
-export type PeerListener = (message: unknown) => void;
+/** `asker`: present if the sender awaits a reply, and names it for `reply`. */
+export type PeerListener = (message: unknown, asker?: string) => void;
 
 /** Messages between the apps of a cluster's nodes: at most once, in order from each sender. */
 export interface Peers {
   /** Other nodes that a message would reach now. */
   readonly connected: number;
-  /** Sends to every other node. A node that is disconnected or reads too slowly misses the message. */
-  send(topic: string, message: unknown): void;
+  /**
+   * Sends to every other node. A node that is disconnected or reads too slowly misses the message. With `defaultReply` it is a question:
+   * the topic's listener here gets the replies, and `defaultReply` for each node that has no listener or ends before it replies.
+   */
+  send(topic: string, message: unknown, defaultReply?: unknown): void;
+  /** May be called several times for one question. Absent in the worker of an older release, which names no asker. */
+  reply?(asker: string, topic: string, message: unknown): void;
   /** One listener for each topic. */
   receive(topic: string, listener: PeerListener): void;
   /** Absent in the worker of an older release. */

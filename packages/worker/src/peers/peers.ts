@@ -1,3 +1,4 @@
+import { inspect } from 'node:util';
 import { formatAddress, type Member, type NodeId, type View } from '@limpet/core';
 import type { PeerLinks, PeerListener, Peers, PeerWatcher } from '@limpet/session';
 import { dial, type Link, type LinkHandlers, type LinkListener, listen, socketPath } from '@limpet/transport';
@@ -38,7 +39,9 @@ const isSameMember = (from: View, to: View, id: NodeId): boolean =>
 
 /** The queue limit for a member that reads slowly. Above it, messages to that member are dropped. */
 const waitingBytesMax = 8 * 1024 * 1024;
-/** The shortest interval between warnings about dropped messages. */
+/** Unanswered questions that are remembered for each peer. An app's listener may never reply. */
+const questionsMax = 10_000;
+/** The shortest interval between warnings. */
 const reportedEveryMs = 10_000;
 
 interface Envelope {
@@ -46,40 +49,54 @@ interface Envelope {
   readonly message: unknown;
   /** The sender, in the messages of `links`. */
   readonly from?: string;
+  /** The number of a question, also in its replies. These come back on the same connection, because there may be none the other way. */
+  readonly question?: number;
 }
+
+/** With this topic, a worker that has left the view tells its address to members that have joined since. */
+const leavingTopic = 'leaving';
 
 interface PeerLink {
-  readonly peer: string;
-  readonly link: Link<never, Envelope>;
-  close(): void;
+  readonly link: Link<Envelope, Envelope>;
+  /** The default replies of the questions that the peer has not answered. */
+  readonly questions: Map<number, Envelope>;
 }
 
-/** Messages between the apps of the nodes, delivered at most once. The links are opened when the app first subscribes. */
+/**
+ * Messages between the apps of the nodes, delivered at most once. The links are opened when the app first subscribes. A worker that has
+ * left the view has clients until it ends, so its link is kept until then.
+ */
 export class AppPeers implements Peers {
   readonly #run: WorkerIdentity;
   readonly #self: string;
   readonly #views: ViewFeed;
-  readonly #listeners = new Map<string, PeerWatcher['message']>();
+  readonly #listeners = new Map<string, (message: unknown, peer: string, asker?: string) => void>();
   readonly #watchers: PeerWatcher[] = [];
-  readonly #links: DialledLinks<PeerLink>;
+  /** By peer. */
+  readonly #outgoing = new Map<string, PeerLink>();
   /** The latest link from each peer. The close of an earlier one may be noticed after it has opened. */
-  readonly #incoming = new Map<string, LinkHandlers<Envelope>>();
+  readonly #incoming = new Map<string, Link<Envelope, Envelope>>();
+  /** All links from peers, by the number with which an asker begins. */
+  readonly #accepted = new Map<number, Link<Envelope, Envelope>>();
+  #members: ReadonlySet<string> = new Set();
+  #wasMember = false;
+  #lastNumber = 0;
   #isOpen = false;
   #listener: LinkListener | null = null;
   #reportedAtMs = Number.NEGATIVE_INFINITY;
 
   readonly links: PeerLinks = {
     send: (topic, message, to) => {
-      for (const { peer, link } of this.#links.byNode.values())
+      for (const [peer, { link }] of this.#outgoing)
         if (to === undefined || to === peer) link.send({ topic, message, from: this.#self });
     },
     flush: () => {
-      for (const { link } of this.#links.byNode.values()) link.flush();
+      for (const { link } of this.#outgoing.values()) link.flush();
     },
     watch: (topic, watcher) => {
       this.#watchers.push(watcher);
       this.#listen(topic, (message, peer) => watcher.message(message, peer));
-      for (const { peer, link } of this.#links.byNode.values()) if (link.connected) watcher.open(peer);
+      for (const [peer, { link }] of this.#outgoing) if (link.connected) watcher.open(peer);
     },
   };
 
@@ -87,17 +104,16 @@ export class AppPeers implements Peers {
     this.#run = run;
     this.#self = formatAddress({ ...run, id: run.node });
     this.#views = views;
-    this.#links = new DialledLinks(run.node, (member) => this.#dial(member));
   }
 
   get connected(): number {
     let count = 0;
-    for (const { link } of this.#links.byNode.values()) if (link.connected) count += 1;
+    for (const { link } of this.#outgoing.values()) if (link.connected) count += 1;
     return count;
   }
 
   receive(topic: string, listener: PeerListener): void {
-    this.#listen(topic, (message) => listener(message));
+    this.#listen(topic, (message, _peer, asker) => listener(message, asker));
   }
 
   /** Recreates the socket if its file was deleted. */
@@ -105,66 +121,118 @@ export class AppPeers implements Peers {
     await this.#listener?.renew();
   }
 
-  send(topic: string, message: unknown): void {
-    for (const [node, { link }] of this.#links.byNode) {
+  send(topic: string, message: unknown, defaultReply?: unknown): void {
+    const envelope: Envelope = { topic, message, ...(defaultReply !== undefined && { question: ++this.#lastNumber }) };
+    for (const [peer, { link, questions }] of this.#outgoing) {
       if (!link.connected) continue;
-      if (link.queuedBytes > waitingBytesMax) this.#reportDropped(node);
-      else link.send({ topic, message });
+      if (link.queuedBytes > waitingBytesMax) this.#report(`${peer} reads its messages too slowly and misses some`);
+      else if (link.send(envelope) && envelope.question !== undefined) {
+        questions.set(envelope.question, { topic, message: defaultReply });
+        if (questions.size > questionsMax) questions.delete(questions.keys().next().value as number);
+      }
     }
   }
 
-  #listen(topic: string, listener: PeerWatcher['message']): void {
+  reply(asker: string, topic: string, message: unknown): void {
+    const [link = 0, question = 0] = asker.split(' ').map(Number);
+    this.#accepted.get(link)?.send({ topic, message, question });
+  }
+
+  #listen(topic: string, listener: (message: unknown, peer: string, asker?: string) => void): void {
     this.#listeners.set(topic, listener);
     if (this.#isOpen) return;
     this.#isOpen = true;
-    listen<Envelope, never>(this.#pathOf(this.#self), () => this.#accept(), { unref: true }).then(
+    listen<Envelope, Envelope>(this.#pathOf(this.#self), (link) => this.#accept(link), { unref: true }).then(
       (opened) => {
         this.#listener = opened;
       },
-      (error: unknown) => {
-        process.stderr.write(`limpet: no messages from other nodes reach this one: ${error}\n`);
-      },
+      (error: unknown) => this.#report(`no messages from other nodes reach this one: ${error}`),
     );
-    if (this.#views.current !== null) this.#links.applyView(this.#views.current);
-    this.#views.subscribe((views) => this.#links.applyView(views.at(-1) as View));
+    if (this.#views.current !== null) this.#applyView(this.#views.current);
+    this.#views.subscribe((views) => this.#applyView(views.at(-1) as View));
   }
 
-  #accept(): LinkHandlers<Envelope> {
+  #applyView(view: View): void {
+    this.#members = new Set(Object.values(view.members).map(formatAddress));
+    this.#wasMember ||= this.#members.has(this.#self);
+    for (const peer of this.#outgoing.keys()) this.#dropIfGone(peer);
+    for (const peer of this.#members) this.#dial(peer);
+  }
+
+  #dropIfGone(peer: string): void {
+    const link = this.#outgoing.get(peer)?.link;
+    const isReplaced = Object.hasOwn(this.#views.current?.members ?? {}, peer.slice(0, peer.indexOf('.')));
+    if (link === undefined || this.#members.has(peer) || (link.connected && !isReplaced)) return;
+    link.close();
+    this.#outgoing.delete(peer);
+  }
+
+  /** Catches what a listener throws, because one bad message would otherwise end every node that gets it. */
+  #deliver({ topic, message }: Envelope, peer: string, asker?: string): void {
+    try {
+      this.#listeners.get(topic)?.(message, peer, asker);
+    } catch (error) {
+      this.#report(`a message of ${topic} from another node has failed here: ${inspect(error)}`);
+    }
+  }
+
+  #accept(link: Link<Envelope, Envelope>): LinkHandlers<Envelope> {
+    const number = ++this.#lastNumber;
     let peer = '';
-    const handlers: LinkHandlers<Envelope> = {
-      message: ({ topic, message, from }) => {
+    this.#accepted.set(number, link);
+    return {
+      message: (envelope) => {
+        const { topic, from, question } = envelope;
         if (from !== undefined && peer === '') {
           peer = from;
-          this.#incoming.set(peer, handlers);
+          this.#incoming.set(peer, link);
         }
-        this.#listeners.get(topic)?.(message, peer);
+        if (topic === leavingTopic) this.#dial(peer);
+        else if (question === undefined) this.#deliver(envelope, peer);
+        else if (this.#listeners.has(topic)) this.#deliver(envelope, peer, `${number} ${question}`);
+        else link.send({ topic, message: undefined, question });
       },
       close: () => {
-        if (this.#incoming.get(peer) !== handlers) return;
+        this.#accepted.delete(number);
+        if (this.#incoming.get(peer) !== link) return;
         this.#incoming.delete(peer);
         for (const watcher of this.#watchers) watcher.close(peer);
       },
     };
-    return handlers;
   }
 
-  #dial(member: Member): PeerLink {
-    const peer = formatAddress(member);
-    const open = (): void => {
-      for (const watcher of this.#watchers) watcher.open(peer);
+  #dial(peer: string): void {
+    if (peer === this.#self || this.#outgoing.has(peer)) return;
+    const questions: PeerLink['questions'] = new Map();
+    const handlers: LinkHandlers<Envelope> = {
+      open: () => {
+        if (this.#wasMember && !this.#members.has(this.#self))
+          link.send({ topic: leavingTopic, message: null, from: this.#self });
+        for (const watcher of this.#watchers) watcher.open(peer);
+      },
+      message: (envelope) => {
+        const reply = envelope.message === undefined ? questions.get(envelope.question ?? 0) : envelope;
+        questions.delete(envelope.question ?? 0);
+        if (reply !== undefined) this.#deliver(reply, peer);
+      },
+      close: () => {
+        this.#dropIfGone(peer);
+        for (const reply of questions.values()) this.#deliver(reply, peer);
+        questions.clear();
+      },
     };
-    const link = dial<never, Envelope>(this.#pathOf(peer), { open, message: () => {} }, { unref: true });
-    return { peer, link, close: () => link.close() };
+    const link = dial<Envelope, Envelope>(this.#pathOf(peer), handlers, { unref: true });
+    this.#outgoing.set(peer, { link, questions });
   }
 
   #pathOf(peer: string): string {
     return socketPath(this.#run.sockets, `${peer}.peer`);
   }
 
-  #reportDropped(node: NodeId): void {
+  #report(text: string): void {
     const now = performance.now();
     if (now - this.#reportedAtMs < reportedEveryMs) return;
     this.#reportedAtMs = now;
-    process.stderr.write(`limpet: ${node} reads its messages too slowly and misses some\n`);
+    process.stderr.write(`limpet: ${text}\n`);
   }
 }
