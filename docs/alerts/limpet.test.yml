@@ -46,6 +46,31 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: limpet, instance: a, pool: shop, upstream: n2 }
             exp_annotations: { summary: n2 in the pool shop has been down for two minutes. }
+  - name: a drain, a drained upstream that is shut down, and rolling restarts alarm nobody, but crashes do
+    interval: 15s
+    input_series:
+      - series: limpet_node_up{job="limpet",instance="a",node="n1"}
+        values: 0x60
+      - series: limpet_node_wanted{job="limpet",instance="a",node="n1"}
+        values: 0x60
+      - series: limpet_upstream_up{job="limpet",instance="a",pool="shop",upstream="n1"}
+        values: 0x60
+      - series: limpet_upstream_wanted{job="limpet",instance="a",pool="shop",upstream="n1"}
+        values: 0x60
+      - series: limpet_starts_total{job="limpet",instance="a",process="n2"}
+        values: 1+1x60
+      - series: limpet_failures_total{job="limpet",instance="a",process="n2"}
+        values: 0x60
+      - series: limpet_failures_total{job="limpet",instance="a",process="n3"}
+        values: 0x10 5x50
+    alert_rule_test:
+      - { eval_time: 15m, alertname: LimpetNodeDown }
+      - { eval_time: 15m, alertname: LimpetUpstreamDown }
+      - eval_time: 15m
+        alertname: LimpetProcessRestarts
+        exp_alerts:
+          - exp_labels: { severity: warning, job: limpet, instance: a, process: n3 }
+            exp_annotations: { summary: n3 has failed 5 times within 15 minutes. }
   - name: sessions take two thirds of the session log's limit
     interval: 15s
     input_series:

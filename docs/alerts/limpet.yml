@@ -9,22 +9,22 @@ groups:
         annotations:
           summary: The supervisor at {{ $labels.instance }} does not respond. Without it, running nodes serve until --orphan-timeout.
       - alert: LimpetNodeDown
-        expr: limpet_node_up == 0
+        expr: limpet_node_up == 0 unless limpet_node_wanted == 0
         for: 2m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.node }} has not come back for two minutes."
       - alert: LimpetUpstreamDown
-        expr: limpet_upstream_up == 0
+        expr: limpet_upstream_up == 0 unless limpet_upstream_wanted == 0
         for: 2m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.upstream }} in the pool {{ $labels.pool }} has been down for two minutes."
       - alert: LimpetProcessRestarts
-        expr: increase(limpet_starts_total[15m]) > 3
+        expr: increase(limpet_failures_total[15m]) > 3
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.process }} was started {{ $value | humanize }} times within 15 minutes."
+          summary: "{{ $labels.process }} has failed {{ $value | humanize }} times within 15 minutes."
       - alert: LimpetErrors
         expr: |
           sum by (job, instance) (rate(limpet_requests_total{code=~"5.."}[5m]))

@@ -43,6 +43,8 @@ export interface Programs {
   readonly dashboard: URL;
   /** The unguessable name under which workers serve the operations of a failure drill; null outside a drill. */
   readonly drillEndpoint: string | null;
+  /** How many listening sockets systemd has passed to this process for the cluster. */
+  readonly passedSockets?: number | undefined;
 }
 
 /** The program that the workers run. */
@@ -57,6 +59,8 @@ export interface AppOptions {
   readonly preload: URL;
   /** Absent unless the program was named through a link. */
   readonly release?: ReleaseLink;
+  /** The `release` of the start, once a reload has replaced it. The paths of Limpet's own files, such as `preload`, still lead there. */
+  readonly firstRelease?: ReleaseLink | undefined;
 }
 
 /** A symbolic link such as `current`, and the release folder that it pointed to when a program's paths were resolved. */

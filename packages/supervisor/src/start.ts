@@ -155,7 +155,13 @@ const adminBackendOf = (cluster: ClusterContext): AdminBackend => ({
     cluster.environment.pace.markActive();
     return snapshotOf(cluster, audience);
   },
-  metricsText: () => renderMetrics({ ...cluster.figures.readAll(), status: describeCluster(cluster, 'text') }),
+  metricsText() {
+    const failures = new Map([
+      ...cluster.workers.slots.map(({ id, restarts }) => [id, restarts.failures] as const),
+      ...cluster.balancers.slots.map(({ name, restarts }) => [name, restarts.failures] as const),
+    ]);
+    return renderMetrics({ ...cluster.figures.readAll(), failures, status: describeCluster(cluster, 'text') });
+  },
   logOf: (name) => cluster.environment.logOf(name),
   ask: (question, body) => runQuery(cluster, question, body),
 });

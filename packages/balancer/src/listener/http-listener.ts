@@ -19,6 +19,12 @@ import { SlowClients } from './slow-clients.ts';
 
 type ListenTarget = ListenOptions & { readonly fd?: number };
 
+/**
+ * Clients wait in the backlog while no balancer accepts, as during a restart of a service. Each `listen` sets its length anew, and Node's
+ * 511 are full after five seconds at 100 connections a second. The kernel lowers this to `net.core.somaxconn`.
+ */
+const backlog = 65_535;
+
 /** The public port, with HTTP/1.1 and optionally HTTP/2, and the optional port that redirects plain HTTP to it. */
 export class HttpListener {
   readonly #server: Http1Server;
@@ -81,7 +87,7 @@ export class HttpListener {
   listen(options: ListenTarget, redirect: ListenTarget, done: () => void): void {
     if (this.#server instanceof TlsServer) this.#tls?.watchFiles(this.#server);
     const server = this.#redirect;
-    this.#server.listen(options, server === null ? done : () => server.listen(redirect, done));
+    this.#server.listen(options, backlog, server === null ? done : () => server.listen(redirect, backlog, done));
   }
 
   /** Changed sizes apply to new connections, changed timeouts to all. */

@@ -26,6 +26,7 @@ export const runDirectoryTable = {
     status: null,
     text: 'another user owns the run directory {dir}, so this one cannot see or change its cluster: run the command as the user who started it, with {sudo}',
   },
+  LIMPET_SERVICE: { fault: 'operator', retryable: false, status: null, text: '{problem}' },
   LIMPET_ORPHANS: {
     fault: 'operator',
     retryable: false,

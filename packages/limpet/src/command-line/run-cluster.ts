@@ -3,12 +3,13 @@ import type { Config } from '@limpet/config';
 import { LimpetError } from '@limpet/core';
 import type { Cluster, ClusterEvent } from '@limpet/supervisor';
 import { AutoRestart } from '../auto-restart/auto-restart.ts';
-import type { ClusterLog } from '../output/cluster-log.ts';
+import { type ClusterLog, isUnsaved } from '../output/cluster-log.ts';
 import { formatReason } from '../output/format-events.ts';
 import { messageOf } from '../output/units.ts';
 import type { StartPlanner, StartRequest } from '../start/plan-start.ts';
 import type { Screen } from '../terminal/screen.ts';
 import type { ExitCode } from './command.ts';
+import { notifyReady } from './systemd.ts';
 
 export type SignalAction =
   /** Finish running requests, then exit 0. */
@@ -89,12 +90,18 @@ export async function runCluster(
     onStopped = resolve;
   });
 
+  const warn = (message: string): void => log.event({ kind: 'warning', message });
+  let isReloadDue = false;
   // The result of a reload arrives as an event. An invalid configuration is only logged.
-  const reloadFailed = (error: unknown): void =>
-    log.info(`the reload failed, and the old configuration stays in effect: ${messageOf(error)}`);
+  const reload = (): void => {
+    isReloadDue = cluster === undefined;
+    cluster
+      ?.reload()
+      .catch((error) => warn(`the reload failed, and the old configuration stays in effect: ${messageOf(error)}`));
+  };
   handleSignals((action) => {
     if (action === 'reopen') cluster?.reopenLogs();
-    else if (action === 'reload') cluster?.reload().catch(reloadFailed);
+    else if (action === 'reload') reload();
     else if (action !== 'ignore') {
       if (action === 'end') code = 130;
       stopping.abort();
@@ -107,6 +114,9 @@ export async function runCluster(
     screen.progress(null);
     log.event(event);
     if (event.kind === 'reloaded') autoRestart?.applySettings(wanted.settings);
+    if (event.kind === 'ready') notifyReady(process.env, warn);
+    // systemd learns the outcome of a stop only from the exit code. Other callers have it from `limpet stop`.
+    if (event.kind === 'sessions-saved' && isUnsaved(event) && process.env.NOTIFY_SOCKET) code ||= 1;
     if (event.kind === 'stopped') onStopped();
     if (event.kind !== 'all-failed') return;
     failure = new LimpetError('LIMPET_ALL_NODES_FAILED', {
@@ -129,6 +139,7 @@ export async function runCluster(
       autoRestart = new AutoRestart(cluster, first.app.file, log.info);
       autoRestart.applySettings(first.settings);
     }
+    if (isReloadDue && !stopping.signal.aborted) reload();
     if (cluster !== undefined) await stopped;
     if (failure !== undefined) throw failure;
     return code;

@@ -13,13 +13,16 @@ import {
 import type { Command, Invocation } from '../command-line/command.ts';
 import { usageError } from '../command-line/command.ts';
 import { runCluster } from '../command-line/run-cluster.ts';
+import { countPassedSockets } from '../command-line/systemd.ts';
 import { consumeEndpoint } from '../drill/endpoint.ts';
 import { type ClusterLog, filterByLevel, openPrettyLog, type StartFacts } from '../output/cluster-log.ts';
 import { suggestCommands } from '../output/format-banner.ts';
+import { withPriorities } from '../output/journal-log.ts';
 import { resolveApp } from '../start/app-command.ts';
 import { ownInstallation } from '../start/installation.ts';
 import { openPlanner, type StartRequest, withoutKnown } from '../start/plan-start.ts';
 import { resolveLink } from '../start/release-link.ts';
+import { isJournal } from '../terminal/journal.ts';
 import { LineWriter } from '../terminal/line-writer.ts';
 
 export const start: Command = {
@@ -47,7 +50,11 @@ export const start: Command = {
   async run(call) {
     const wanted = await readWanted(call);
     const endpoint = consumeEndpoint(process.env);
-    const planner = await openPlanner(wanted, { folder: call.folder, drillEndpoint: endpoint });
+    const planner = await openPlanner(wanted, {
+      folder: call.folder,
+      drillEndpoint: endpoint,
+      passedSockets: countPassedSockets(call.environment),
+    });
     const log = await openLog(call, wanted, ownInstallation().version);
     call.screen.progress('preparing the run directory and loading saved sessions');
     if (planner.notice !== null) log.info(planner.notice);
@@ -85,17 +92,16 @@ async function openLog(call: Invocation, { settings, app }: StartRequest, versio
   const writer = new LineWriter(1);
   const facts: StartFacts = { version, upstreams, balancers, store: String(store), copies, tries };
   const kind = settings.log ?? (call.screen.isTerminal ? 'pretty' : 'json');
+  const finish = (log: ClusterLog): ClusterLog =>
+    filterByLevel(isJournal(1, call.environment) ? withPriorities(log, writer) : log, settings.logLevel);
   if (kind === 'json') {
     const { openJsonLog } = await import('../output/json-log.ts');
-    return filterByLevel(openJsonLog(writer, facts), settings.logLevel);
+    return finish(openJsonLog(writer, facts));
   }
   const { signedUrl } = await import('@limpet/supervisor');
   // The link contains the admin token, so it must never be written to a file.
   const adminLink = (url: string): string => (call.screen.isTerminal ? signedUrl(settings.runDir, url) : url);
-  return filterByLevel(
-    openPrettyLog(writer, call.screen, facts, () => performance.now(), adminLink),
-    settings.logLevel,
-  );
+  return finish(openPrettyLog(writer, call.screen, facts, () => performance.now(), adminLink));
 }
 
 /** The npm scripts beside the one that started this process. */

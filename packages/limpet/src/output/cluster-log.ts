@@ -1,5 +1,5 @@
 import { type LimpetError, type LogLevel, printable, unreachable } from '@limpet/core';
-import type { ClusterEvent } from '@limpet/supervisor';
+import type { ClusterEvent, SaveOutcome } from '@limpet/supervisor';
 import { wrap } from '../terminal/layout.ts';
 import type { LineWriter } from '../terminal/line-writer.ts';
 import { formatError, ProgressLine, type Screen } from '../terminal/screen.ts';
@@ -153,9 +153,12 @@ const levels: { readonly [kind in ClusterEvent['kind']]?: LogLevel } = {
   warning: 'warn',
 };
 
+/** Whether a stop has failed to put all sessions where they outlast a reboot. */
+export const isUnsaved = ({ unsaved, keptIn }: SaveOutcome): boolean => unsaved > 0 || keptIn !== undefined;
+
 export function levelOf(event: ClusterEvent): LogLevel {
   if (event.kind === 'adopted' && event.differences.length > 0) return 'warn';
-  if (event.kind === 'sessions-saved' && event.unsaved > 0) return 'warn';
+  if (event.kind === 'sessions-saved' && isUnsaved(event)) return 'warn';
   if (event.kind === 'upstream' && (event.change === 'down' || event.change === 'ejected')) return 'warn';
   return levels[event.kind] ?? 'info';
 }

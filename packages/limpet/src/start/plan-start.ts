@@ -30,6 +30,7 @@ interface StartContext {
   /** The app's working directory, unless its command has one. */
   readonly folder: string;
   readonly drillEndpoint: string | null;
+  readonly passedSockets?: number;
 }
 
 export interface StartPlanner {
@@ -60,6 +61,7 @@ export async function openPlanner({ settings, app }: StartRequest, start: StartC
         balancerEntry,
         dashboard: pathToFileURL(packageFiles.dashboard),
         drillEndpoint: start.drillEndpoint,
+        passedSockets: start.passedSockets,
       });
     },
   };

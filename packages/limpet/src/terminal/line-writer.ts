@@ -15,6 +15,8 @@ const flushMs = 1000;
 export class LineWriter {
   /** Called before the first line after dropped ones, to write the message in the format of the log. */
   onDropped = (message: string): void => this.write(`${message}\n`);
+  /** Written in front of each line. */
+  prefix = '';
   readonly #fd: number;
   #waiting: Buffer[] = [];
   #waitingBytes = 0;
@@ -27,10 +29,10 @@ export class LineWriter {
     this.#fd = fd;
   }
 
-  /** `text` must end with a line break. This method makes the class a pino destination. */
+  /** `text` is one line, with its line break. This method makes the class a pino destination. */
   write(text: string): void {
     if (this.#isGone) return;
-    const bytes = Buffer.from(text);
+    const bytes = Buffer.from(this.prefix + text);
     if (this.#waitingBytes > 0 && this.#waitingBytes + bytes.length > waitingBytesMax) {
       this.#dropped += 1;
       return;

@@ -1,5 +1,6 @@
 import { styleText } from 'node:util';
 import { type LimpetError, printable } from '@limpet/core';
+import { isJournal, priorityPrefixes } from './journal.ts';
 import { fitLines, wrap } from './layout.ts';
 
 type Style = Parameters<typeof styleText>[0];
@@ -44,7 +45,8 @@ export function openScreen(environment: Readonly<Record<string, string | undefin
   const progress = new ProgressLine((text) => process.stdout.write(text), columns);
   const write = (stream: NodeJS.WriteStream, lines: readonly string[]): void => {
     progress.erase();
-    stream.write(lines.map((line) => `${line}\n`).join(''));
+    const prefix = stream === process.stderr && isJournal(2, environment) ? priorityPrefixes.error : '';
+    stream.write(lines.map((line) => `${prefix}${line}\n`).join(''));
   };
   const wrapTo =
     (stream: NodeJS.WriteStream): Screen['out'] =>

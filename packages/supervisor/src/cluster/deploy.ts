@@ -77,6 +77,7 @@ function startVersion(cluster: ClusterContext, fresh: NewVersion, share: number)
   }
   assertShare(cluster, name, share);
   if (cluster.lastRecall?.version === name) cluster.lastRecall = null;
+  cluster.desired.change({ withdrawn: undefined });
   // A stopping node keeps its name until it has ended.
   const nodes = freeNodes([...taken, ...cluster.workers.slots.map(({ id }) => id)], count);
   const versionSlot = nextVersionSlot(versions, lastArm, versionsMax);
@@ -219,7 +220,7 @@ function restoreKept(cluster: ClusterContext, why: Reason): void {
   const nodes = [...newest.nodes, ...freeNodes(taken, Math.max(0, broken.nodes.length - newest.nodes.length))];
   const ending = { ...broken, nodes: [], kept: { untilMs: Date.now(), arms: [] } };
   endRollout(cluster);
-  cluster.lastRecall = { version: broken.name, why };
+  recordRecall(cluster, broken, why);
   stopKept(cluster, [{ ...restored, nodes }, ending, ...others.filter((one) => one !== newest)], broken.arm);
   reportRecall(cluster, broken.name, why);
 }
@@ -315,9 +316,14 @@ function rollBack(cluster: ClusterContext, version: AppVersion, why: Reason): vo
   // The target of the running rollout can be recalled at any stage.
   if (cluster.desired.now.rollout?.to !== version.name) assertNoRollout(cluster);
   changeShare(cluster, version, 0);
-  cluster.lastRecall = { version: version.name, why };
+  recordRecall(cluster, version, why);
   beginRollout(cluster, { from: version.name, to: main, overMs: 0 });
   reportRecall(cluster, version.name, why);
+}
+
+function recordRecall(cluster: ClusterContext, { name, folder }: AppVersion, why: Reason): void {
+  cluster.lastRecall = { version: name, why };
+  cluster.desired.change({ withdrawn: folder });
 }
 
 function reportRecall(cluster: ClusterContext, name: string, why: Reason): void {

@@ -1,5 +1,3 @@
-import { rmSync } from 'node:fs';
-import { join } from 'node:path';
 import { type Death, formatAddress, LimpetError, type Member, type NodeId } from '@limpet/core';
 import { appReason, type DeathReport, ownReason, type Reason } from '../base/events.ts';
 import { attempt } from '../base/files.ts';
@@ -15,6 +13,7 @@ import {
 import type { NodeSlot, WorkerProcess } from '../processes/slot.ts';
 import { findRemedy } from '../processes/start-diagnosis.ts';
 import type { WorkerEnd } from '../processes/workers.ts';
+import { removeSockets } from '../run-directory/run-directory.ts';
 import { type ClusterContext, copiesOf } from './context.ts';
 import { deathReportMs } from './death-reports.ts';
 import { countCrash } from './deploy.ts';
@@ -52,7 +51,7 @@ export function onWorkerEnd(cluster: ClusterContext, end: WorkerEnd): void {
     stepMembership(cluster, { kind: 'left', node: slot.id, incarnation });
   } else failOver(cluster, worker, observed, provenAt);
   worker.deathReport.resolve(null);
-  removeSockets(cluster, observed.death);
+  removeSocketsOf(cluster, observed.death);
   workers.detach(worker);
   onNodeDown(cluster, slot, worker);
   workers.advance();
@@ -109,7 +108,7 @@ export function failOverUnsupervised(cluster: ClusterContext, members: readonly 
     const cause = crash === null ? 'unknown' : 'self';
     const how = 'while there was no supervisor';
     const death: Death = { node, incarnation, cause, how, running: crash?.running ?? null };
-    removeSockets(cluster, death);
+    removeSocketsOf(cluster, death);
     return { death, thrown: crash?.error ?? null, outOfMemory: null };
   });
   const provenAt = performance.now();
@@ -156,10 +155,9 @@ function sendProbe({ control, views }: ClusterContext, node: NodeId): Promise<bo
   return control.ask(balancer, { kind: 'probe', node }, deathReportMs).then((reply) => reply?.ok === true);
 }
 
-function removeSockets({ environment }: ClusterContext, { node: id, incarnation }: Death): void {
-  const path = join(environment.sockets, formatAddress({ id, incarnation }));
+function removeSocketsOf({ environment }: ClusterContext, { node: id, incarnation }: Death): void {
   // On a read-only disk they stay; the next incarnation has other names.
-  for (const end of ['http', 'peer', 'call']) attempt(() => rmSync(`${path}.${end}`, { force: true }), undefined);
+  attempt(() => removeSockets(environment.sockets, `${formatAddress({ id, incarnation })}.`), undefined);
 }
 
 /** Why the node is down. For a failed start it also shows the remedy, if one is known. */
@@ -179,6 +177,8 @@ function explainFailure(
 
 /** Starts the node again after its back-off. If it is given up, and so are all others, the cluster has failed. */
 function restartNode(cluster: ClusterContext, slot: NodeSlot, worker: WorkerProcess | null, why: Reason): void {
+  // `limpet kill` is no failure.
+  if (worker?.signalAt == null) slot.restarts.failures += 1;
   if (cluster.workers.restartLater(slot, worker, why) !== 'givenUp') return;
   cluster.deaths.stopAwaiting(slot.id, true);
   stepMembership(cluster, { kind: 'givenUp', node: slot.id });

@@ -1,4 +1,5 @@
 import { existsSync } from 'node:fs';
+import { isIP } from 'node:net';
 import { type Config, hasSessionLog } from '@limpet/config';
 import { LimpetError, planClientConnections } from '@limpet/core';
 import { Certificates, clockZeroNow, readOpenFilesMax, trustOf } from '@limpet/transport';
@@ -6,7 +7,7 @@ import { ControlServer } from '../base/control-server.ts';
 import type { ClusterEvent } from '../base/events.ts';
 import { reasonOf } from '../base/files.ts';
 import { startTimeOf } from '../base/proc.ts';
-import { bindPorts } from '../processes/bind-port.ts';
+import { type BoundPort, bindPorts, takePassedPorts } from '../processes/bind-port.ts';
 import { ProcessEnvironment } from '../processes/environment.ts';
 import { PublicPort } from '../processes/public-port.ts';
 import { findOrphans, type OrphanedCluster } from '../run-directory/find-orphans.ts';
@@ -38,8 +39,23 @@ export async function prepareCluster(
 ): Promise<PreparedCluster> {
   warnOfFewFiles(options, emit);
   const orphans = findOrphans(run);
-  if (orphans.living.length > 0) return prepareAdoption(options, run, orphans, emit);
-  return prepareNew(options, run, orphans, emit, signal);
+  const passed = takePassedPorts(options.passedSockets);
+  warnOfOtherPorts(options, passed, emit);
+  if (orphans.living.length > 0) return prepareAdoption(options, run, orphans, passed, emit);
+  return prepareNew(options, run, orphans, passed, emit, signal);
+}
+
+/** The sockets from systemd take precedence, because a refusal would leave the site down. */
+function warnOfOtherPorts({ host, port, redirectPort }: Config, passed: readonly BoundPort[], emit: Emit): void {
+  for (const [at, socket] of passed.entries()) {
+    const wanted = [port, redirectPort][at] ?? null;
+    if (socket.port === wanted && (socket.address === host || isIP(host) === 0)) continue;
+    const instead = wanted === null ? 'which is not served' : `which is served instead of ${host} port ${wanted}`;
+    emit({
+      kind: 'warning',
+      message: `systemd listens on ${socket.address} port ${socket.port}, ${instead}: change the socket unit, for example with limpet service install --host ${host} --port ${port}`,
+    });
+  }
 }
 
 /** Balancers have the same limit as this process, and take no more connections than fit it. */
@@ -57,13 +73,14 @@ async function prepareNew(
   options: Config,
   run: RunDirectory,
   previous: OrphanedCluster,
+  passed: readonly BoundPort[],
   emit: Emit,
   signal: AbortSignal | undefined,
 ): Promise<PreparedCluster> {
   const keys = loadKeys(options.secretFile, run.keys);
   checkTls(options);
   const history = openViews(run, emit);
-  const listeners = await bindPorts(options.host, { clients: options.port, redirect: options.redirectPort });
+  const listeners = await bindPorts(options.host, { clients: options.port, redirect: options.redirectPort }, passed);
   let sessionLog: CurrentLog | null = null;
   try {
     const loaded = await loadSessions({ options, run, keys, newest: history.newest, emit, signal });
@@ -95,7 +112,13 @@ async function prepareNew(
   }
 }
 
-function prepareAdoption(given: Config, run: RunDirectory, orphans: OrphanedCluster, emit: Emit): PreparedCluster {
+async function prepareAdoption(
+  given: Config,
+  run: RunDirectory,
+  orphans: OrphanedCluster,
+  passed: readonly BoundPort[],
+  emit: Emit,
+): Promise<PreparedCluster> {
   const dir = run.path;
   const { sockets } = orphans;
   const unadoptable = () => new LimpetError('LIMPET_ORPHANS', { dir, names: namesOf(orphans.living) });
@@ -123,13 +146,19 @@ function prepareAdoption(given: Config, run: RunDirectory, orphans: OrphanedClus
     { options, run, sockets, sessionLogPath: path, control: new ControlServer(keys.proofKey), emit },
     { ...orphans, starts: path === null ? orphans.starts : startsWithLogs(path, orphans.starts) },
   );
-  const clients = portOf(former?.url) ?? options.port;
+  const ports = {
+    clients: portOf(former?.url) ?? options.port,
+    redirect: portOf(former?.redirectUrl) ?? options.redirectPort,
+  };
+  // If systemd has the sockets of the running balancers, no holder is needed.
+  const isPassed = passed[0]?.port === ports.clients && (passed[1]?.port ?? null) === ports.redirect;
+  const listeners = isPassed ? await bindPorts(options.host, ports, passed) : null;
   return {
     environment,
     keys,
     history,
     term,
-    port: new PublicPort(environment, null, { clients, redirect: portOf(former?.redirectUrl) ?? options.redirectPort }),
+    port: new PublicPort(environment, listeners, ports),
     sessionLog: path === null ? null : new CurrentLog({ path, run, options, clockZeroMs, loaded, loadedBytes }),
     clockZeroMs,
     desired: new DesiredStateFile(run.desiredState, stored, environment.warn),

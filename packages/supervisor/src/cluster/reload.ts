@@ -48,10 +48,11 @@ async function applyConfiguration(cluster: ClusterContext): Promise<readonly Opt
   const kept = valuesAsFields(before, readOnce);
   // A new password for the same repository applies now. Another repository needs a full stop.
   const store = String(given.store) === String(options.store) ? given.store : options.store;
+  const app = given.app && { ...given.app, firstRelease: options.app?.firstRelease ?? options.app?.release };
   // The only place that mutates the shared options object.
   Object.assign(
     options,
-    { ...keepAgreed(given, before), store, secretFile: options.secretFile, nodes: given.nodes },
+    { ...keepAgreed(given, before), app, store, secretFile: options.secretFile, nodes: given.nodes },
     kept,
   );
   const isNewSigner = takesSecrets && !maySign(cluster, givenKeys.macKeys[0]);

@@ -37,6 +37,8 @@ export class RestartPolicy {
   /** A process of this name has been ready. */
   everReady = false;
   starts = 0;
+  /** Processes that ended, or could not be started, without an operator's request. */
+  failures = 0;
   /** When the time limit for failed starts began to count. */
   firstStartAt: number | null = null;
   #shortLives = 0;

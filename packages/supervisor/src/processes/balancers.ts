@@ -120,6 +120,7 @@ export class Balancers {
       outputs.remove(slot.output);
       return;
     }
+    restarts.failures += 1;
     const decision = restarts.decide(slot.readyAt);
     slot.readyAt = null;
     // Retrying is pointless if the port is in use.

@@ -7,6 +7,7 @@ import { LimpetError } from '@limpet/core';
 export interface BoundPort {
   /** Inherited by each balancer as descriptor 3. */
   readonly fd: number;
+  readonly address: string;
   readonly port: number;
   close(): void;
 }
@@ -14,11 +15,15 @@ export interface BoundPort {
 /** The part of Node's internal TCP handle that is used. */
 interface TcpHandle {
   readonly fd: number;
-  getsockname(out: { address?: string; port?: number }): number;
+  /** Absent for a Unix socket. */
+  getsockname?(out: { address?: string; port?: number }): number;
   close(): void;
 }
 
-type CreateServerHandle = (address: string, port: number, addressType: 4 | 6) => TcpHandle | number;
+type CreateServerHandle = (address: string, port: number, addressType: 4 | 6, fd?: number) => TcpHandle | number;
+
+/** The first socket that a service manager passes, as in sd_listen_fds(3). */
+const passedFdFirst = 3;
 
 /**
  * Binds a port without ever accepting on it. The descriptor goes to every balancer; the kernel's queue of connections lives as long as one
@@ -27,17 +32,33 @@ type CreateServerHandle = (address: string, port: number, addressType: 4 | 6) =>
  * but does not listen on yet is found only when a balancer listens. `option`: the flag that chooses another port.
  */
 export async function bindPort(host: string, port: number, option = '--port'): Promise<BoundPort> {
+  const { address, family } = await resolveHost(host, port);
+  return openPort([address, port, family === 6 ? 6 : 4], (why) => portError(why, host, port, option));
+}
+
+/**
+ * The listening sockets that systemd has passed to this process. It keeps them open between two clusters, so clients wait during a
+ * restart. Throws LIMPET_SERVICE for one that is no TCP socket.
+ */
+export function takePassedPorts(count = 0): readonly BoundPort[] {
+  const refuse = (why: string) =>
+    new LimpetError('LIMPET_SERVICE', {
+      problem: `the socket from systemd cannot be used (${why}): give the socket unit a TCP port, as in ListenStream=127.0.0.1:8080`,
+    });
+  return Array.from({ length: count }, (_, at) => openPort(['', 0, 4, passedFdFirst + at], refuse));
+}
+
+function openPort(where: Parameters<CreateServerHandle>, refuse: (why: string) => LimpetError): BoundPort {
   const create = (net as unknown as { _createServerHandle?: CreateServerHandle })._createServerHandle;
   if (typeof create !== 'function') throw new LimpetError('LIMPET_NO_SHARED_PORT', { version: process.version });
-  const { address, family } = await resolveHost(host, port);
-  const handle = create(address, port, family === 6 ? 6 : 4);
-  if (typeof handle === 'number') throw portError(getSystemErrorName(handle), host, port, option);
-  const bound: { port?: number } = {};
+  const handle = create(...where);
+  if (typeof handle === 'number') throw refuse(getSystemErrorName(handle));
+  const bound: { address?: string; port?: number } = {};
   // The handle defers EADDRINUSE, and reports it here at the earliest.
-  const failure = handle.getsockname(bound);
+  const failure = handle.getsockname?.(bound) ?? 0;
   if (failure !== 0 || bound.port === undefined) {
     handle.close();
-    throw portError(failure === 0 ? 'EINVAL' : getSystemErrorName(failure), host, port, option);
+    throw refuse(failure === 0 ? 'EINVAL' : getSystemErrorName(failure));
   }
   if (typeof handle.fd !== 'number' || handle.fd < 0) {
     handle.close();
@@ -48,7 +69,7 @@ export async function bindPort(host: string, port: number, option = '--port'): P
     if (open) handle.close();
     open = false;
   };
-  return { fd: handle.fd, port: bound.port, close };
+  return { fd: handle.fd, address: bound.address ?? '', port: bound.port, close };
 }
 
 /** The balancers' ports: the public one, and the optional one that redirects to HTTPS. */
@@ -64,14 +85,18 @@ export interface BoundPorts {
   close(): void;
 }
 
-/** Binds all of them or none. Rejects as `bindPort` does. */
-export async function bindPorts(host: string, { clients, redirect }: Ports): Promise<BoundPorts> {
-  const bound = [await bindPort(host, clients)];
+/** Binds all of them or none, except for those that were `passed` already. Rejects as `bindPort` does. */
+export async function bindPorts(
+  host: string,
+  { clients, redirect }: Ports,
+  passed: readonly BoundPort[] = [],
+): Promise<BoundPorts> {
+  const bound = [passed[0] ?? (await bindPort(host, clients))];
   const close = () => {
     for (const listener of bound) listener.close();
   };
   try {
-    if (redirect !== null) bound.push(await bindPort(host, redirect, '--redirect-port'));
+    if (redirect !== null) bound.push(passed[1] ?? (await bindPort(host, redirect, '--redirect-port')));
   } catch (error) {
     close();
     throw error;

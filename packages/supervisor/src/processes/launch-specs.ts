@@ -109,11 +109,14 @@ export function withoutPreloads(options: string | undefined): string | undefined
   return flags?.filter((flag) => !appFlagPattern.test(flag) || yarnLoaderPattern.test(flag)).join(' ');
 }
 
-/** This process's environment without the store's URL: a worker learns it, with its password, over the control socket. */
-function inherited(): NodeJS.ProcessEnv {
-  const { LIMPET_STORE: _, ...rest } = process.env;
-  return rest;
-}
+/**
+ * A worker learns the store's URL, with its password, over the control socket. systemd's variables are meant for the supervisor: an app
+ * that knows them, such as SvelteKit's server, would listen on a descriptor that it lacks, or report the service's state.
+ */
+const withheldPattern = /^(?:LIMPET_STORE|LISTEN_(?:PID|PIDFDID|FDS|FDNAMES)|NOTIFY_SOCKET|JOURNAL_STREAM)$/;
+
+const inherited = (): NodeJS.ProcessEnv =>
+  Object.fromEntries(Object.entries(process.env).filter(([name]) => !withheldPattern.test(name)));
 
 /** The process's identity, and where the sockets and the session log are. No secret ever: the environment of a process is easy to read. */
 const runVariable = (environment: ProcessEnvironment, who: object): string =>

@@ -182,12 +182,18 @@ function emptyFolder(folder: string): string {
   return folder;
 }
 
-/** What clusters leave in their sockets folder; `copy` is of contract 1. */
-const socketNamePattern = /^(?:control|n\d+\.\d+\.(?:http|copy|peer|call|death))$/;
+/** Files with these names are removed even if they are no sockets. `copy` is of contract 1, and `l0` is a server that was never published. */
+const socketNamePattern = /^(?:control|n\d+\.\d+\.(?:http|copy|peer|call|death|l\d+))$/;
 
-/** Removes a cluster's sockets, never anything else: with `--run-dir .` the folder may contain the user's files. */
-function removeSockets(folder: string): void {
-  for (const name of readdirSync(folder)) if (socketNamePattern.test(name)) rmSync(join(folder, name), { force: true });
+/**
+ * Removes a cluster's sockets whose names begin with `prefix`, and never anything else: with `--run-dir .` the folder may contain the
+ * user's files.
+ */
+export function removeSockets(folder: string, prefix = ''): void {
+  for (const entry of readdirSync(folder, { withFileTypes: true })) {
+    const isOwn = socketNamePattern.test(entry.name) || (entry.isSocket() && /^n\d+\.\d+\./.test(entry.name));
+    if (isOwn && entry.name.startsWith(prefix)) rmSync(join(folder, entry.name), { force: true });
+  }
 }
 
 /** Removes the folder unless something else is in it. */

@@ -137,6 +137,8 @@ export interface DesiredState {
   readonly lastArm: number;
   /** A deploy or a rollback has chosen the main version, rather than the start. */
   readonly isDeployed?: true;
+  /** The release folder of the version that was rolled back last. The link may still name it. */
+  readonly withdrawn?: string | undefined;
 }
 
 export interface RestartRequest {
@@ -179,7 +181,7 @@ export function initialDesiredState(nodes: number, before: DesiredState | null):
 export function readDesiredState(path: string): DesiredState | null {
   const content = readJson(path);
   if (typeof content !== 'object' || content === null) return null;
-  const { versions, rollout, weights, drained, restarts, lastArm, isDeployed } = content as {
+  const { versions, rollout, weights, drained, restarts, lastArm, isDeployed, withdrawn } = content as {
     readonly [key in keyof DesiredState]?: unknown;
   };
   if (!Array.isArray(versions) || !Array.isArray(drained) || !Array.isArray(restarts)) return null;
@@ -194,6 +196,7 @@ export function readDesiredState(path: string): DesiredState | null {
     restarts: restarts.flatMap(restartOf),
     lastArm: Number.isInteger(lastArm) ? Number(lastArm) : main.arm,
     ...(isDeployed === true && { isDeployed }),
+    ...(typeof withdrawn === 'string' && { withdrawn }),
   };
 }
 

@@ -11,7 +11,7 @@ import { type AppVersion, type DesiredState, initialDesiredState } from './desir
  */
 
 /** All that a worker of one version is started with. */
-export type WorkerProgram = Omit<AppOptions, 'release'>;
+export type WorkerProgram = Omit<AppOptions, 'release' | 'firstRelease'>;
 
 /** Moves a path, or the path in a flag or URL, from the release to `folder`. */
 function inFolder(text: string, release: ReleaseLink | undefined, folder: string | null): string {
@@ -32,7 +32,7 @@ function targetOf(release: ReleaseLink | undefined): string | null {
 
 /** One of Limpet's own files. If it was deleted with its release, the copy in the present release takes its place. */
 export const ownFile = (url: URL, app: AppOptions | null): URL =>
-  existsSync(url) ? url : new URL(inFolder(url.href, app?.release, targetOf(app?.release)));
+  existsSync(url) ? url : new URL(inFolder(url.href, app?.firstRelease ?? app?.release, targetOf(app?.release)));
 
 const releaseOf = (app: AppOptions, { program }: Pick<AppVersion, 'program'>): ReleaseLink | undefined =>
   (program ?? app).release;
@@ -49,7 +49,7 @@ export function programOf(app: AppOptions, version: Pick<AppVersion, 'program' |
   const cwd = program?.cwd === undefined ? shared(app.cwd) : own(program.cwd);
   const missing = [folder, cwd, dirname(file)].find((path) => path !== null && !existsSync(path));
   if (missing !== undefined) throw new Error(`its folder ${missing} is missing: restore it, or deploy again`);
-  const preload = new URL(shared(app.preload.href));
+  const preload = new URL(inFolder(app.preload.href, app.firstRelease ?? app.release, startFolder));
   const fromFiles = (program?.envFiles ?? []).map((path) => readEnvFile(own(path)));
   return {
     file,
@@ -76,6 +76,13 @@ export function resolveLink(app: AppOptions, version: AppVersion): string | unde
   return folder;
 }
 
+/** The release in which a start serves the deployed version: the one that its link names, unless a rollback has withdrawn that. */
+function chooseFolder(app: AppOptions, version: AppVersion, withdrawn: string | undefined): string | undefined {
+  const folder = targetOf(releaseOf(app, version));
+  const isUsable = folder !== null && folder !== withdrawn && existsSync(fileOf(app, { ...version, folder }));
+  return isUsable ? folder : version.folder;
+}
+
 /** The desired state of a start, and what the operator should know about it. `before`: of the last cluster in this run directory. */
 export function planStart(
   { app, nodes, keepDeploy, runDir }: Pick<Config, 'app' | 'nodes' | 'keepDeploy' | 'runDir'>,
@@ -94,13 +101,15 @@ export function planStart(
     );
   if (before?.isDeployed !== true) return { desired: fresh, warnings };
 
-  const { name, program, folder } = before.versions[0];
+  const { withdrawn } = before;
+  const { name, program } = before.versions[0];
+  const folder = chooseFolder(app, before.versions[0], withdrawn);
   const deployed: AppVersion = { ...initial.versions[0], name, program, ...(folder !== undefined && { folder }) };
   const [file, givenFile] = [fileOf(app, deployed), fileOf(app, given)];
   if (keepDeploy && existsSync(file)) {
     if (file !== givenFile)
       warnings.push(`serving ${name} (${file}), which was deployed last, instead of ${givenFile} (--keep-deploy)`);
-    return { desired: { ...initial, versions: [deployed], isDeployed: true }, warnings };
+    return { desired: { ...initial, versions: [deployed], isDeployed: true, withdrawn }, warnings };
   }
   if (file !== givenFile) {
     const why = keepDeploy ? 'that file is missing' : 'only a start with --keep-deploy does that';

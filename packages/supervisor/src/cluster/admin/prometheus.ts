@@ -22,6 +22,7 @@ export interface MetricSource {
   readonly works: ReadonlyMap<string, WorkerCounters>;
   readonly uses: ReadonlyMap<string, ProcessUsage>;
   readonly lagsMs: ReadonlyMap<string, number>;
+  readonly failures: ReadonlyMap<string, number>;
 }
 
 type Labels = Readonly<Record<string, string | number>>;
@@ -181,6 +182,15 @@ export const metrics: Readonly<Record<string, Metric>> = {
     advice: 'At 0, `limpet status` says why.',
     samples: ({ status }) => status.nodes.map(({ id, health }) => [{ node: id }, health === 'alive']),
   },
+  limpet_node_wanted: {
+    help: '0 while the node is drained, paused or leaving on request.',
+    samples: ({ status }) =>
+      status.nodes.map(({ id, mode, paused, leaving }) => [{ node: id }, mode === 'ready' && !paused && !leaving]),
+  },
+  limpet_upstream_wanted: {
+    help: '0 while the upstream of a pool is drained or off on request.',
+    samples: per(upstreams)(({ mode }) => mode === 'serve'),
+  },
   limpet_upstream_up: {
     help: '1 while checks find that the upstream of a pool serves.',
     samples: per(upstreams)(({ health }) => health === 'up'),
@@ -215,6 +225,10 @@ export const metrics: Readonly<Record<string, Metric>> = {
     help: 'Processes started for a node or balancer.',
     samples: ({ status }) =>
       [...status.nodes, ...status.balancers].map(({ id, incarnation }) => [{ process: id }, incarnation]),
+  },
+  limpet_failures_total: {
+    help: 'Processes of a node or balancer that ended without a command.',
+    samples: ({ failures }) => labelled('process', failures),
   },
   limpet_event_loop_lag_seconds: {
     help: 'Longest delay of the event loop in the last 15 s or more.',
