@@ -18,6 +18,7 @@ import {
   type SupervisorMessage,
   watchUsage,
 } from '@limpet/transport';
+import { exceptions } from './connection/exceptions.ts';
 import { Tls } from './connection/tls.ts';
 import { BodyBufferLimit } from './http/request-body.ts';
 import { type BalancerIdentity, listenFd, redirectFd, spawnSibling } from './launch.ts';
@@ -39,7 +40,7 @@ import {
   tunnelsMax,
 } from './limits/limits.ts';
 import { HttpListener } from './listener/http-listener.ts';
-import { ClientRefusals, createLog, type Logger, warnOfIgnoredTls } from './log/log.ts';
+import { ClientRefusals, createLog, type Logger, logException, warnOfIgnoredTls } from './log/log.ts';
 import { Pools } from './pools/pools.ts';
 import { probe } from './proxy/internal-request.ts';
 import type { BalancerContext } from './proxy/route-request.ts';
@@ -143,7 +144,13 @@ export class Balancer {
         return this.#link.connected;
       },
     };
+    const onException = (error: unknown): void => {
+      this.#context.traffic.countException();
+      logException(options.log, error);
+    };
+    exceptions.subscribe(onException);
     this.#stopReports = [
+      () => void exceptions.unsubscribe(onException),
       every(statsMs, () => this.#reportStats()),
       every(trafficMs, () => this.#reportTraffic()),
       every(sessionCheckMs, () => this.#context.sessions.beginInterval()),
@@ -376,7 +383,7 @@ export class Balancer {
   }
 }
 
-/** An uncaught error with one of these codes affects only one connection, so the process continues. */
+/** An uncaught error with one of these codes affects only one connection. See also connection/exceptions.ts. */
 const harmless = new Set(['ECONNRESET', 'EPIPE', 'ECONNABORTED', 'ERR_STREAM_DESTROYED', 'ERR_STREAM_WRITE_AFTER_END']);
 
 /** Runs a balancer in this process, and returns the function for a graceful stop. */

@@ -58,7 +58,7 @@ addText(
   'refused',
   'HTTP/1.1 101 x\r\nlimpet-request: ID\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\nok',
 );
-addText('100 that nobody asked for', 'refused', `HTTP/1.1 100 Continue\r\n\r\n${whole}\r\nok`);
+addText('100 that nobody asked for', ok, `HTTP/1.1 100 Continue\r\n\r\n${whole}\r\nok`);
 
 // Lines that two readers read in two ways.
 addText('a folded line', 'refused', `${whole}X: a\r\n b\r\n\r\nok`);
@@ -172,10 +172,15 @@ addText(
 addText('CR behind the status line', 'refused', `HTTP/1.1 200 OK\rlimpet-request: ID\r\n${body}`);
 addText('a space before the first line', 'refused', `HTTP/1.1 200 OK\r\n limpet-request: ID\r\n${body}`);
 addText('a space within a name', 'refused', `${start}en-US Content-Type: text/xml\r\n${body}`);
-addText('LF at every line', 'refused', `${start}${body}`.replaceAll('\r\n', '\n'));
-addText('LF at every line, to the end', 'refused', `${start}Foo: abc\r\n\r\nBODY\n`.replaceAll('\r\n', '\n'), {
-  isLast: true,
-});
+addText('LF at every line', ok, `${start}${body}`.replaceAll('\r\n', '\n'));
+addText(
+  'LF at every line, to the end',
+  { status: 200, body: 'BODY\n' },
+  `${start}Foo: abc\r\n\r\nBODY\n`.replaceAll('\r\n', '\n'),
+  {
+    isLast: true,
+  },
+);
 addText('CRLF in front', ok, `\r\n${start}${body}`);
 addText('Proxy-Connection', ok, `${start}Proxy-Connection: close\r\n${body}`);
 addText('an underscore in a name', ok, `${start}DCLK_imp: v7;x;1-0;0;0/0;~okv=;dcmt=text/xml\r\n${body}`);
@@ -256,7 +261,7 @@ addText(
 );
 addText(
   '100 before a 404',
-  'refused',
+  { status: 404, body: 'ok' },
   `HTTP/1.1 100 Continue\r\n\r\n${start.replace('200 OK', '404 Not Found')}${body}`,
 );
 for (const [name, framing] of [

@@ -73,6 +73,7 @@ export const rigLimits = {
   ...clientLimitsDefault,
   headBytes: 16 * 1024,
   cookieBytes: 8 * 1024,
+  targetBytes: 8 * 1024,
   answerHeadBytes: 64 * 1024,
   answerTimeMs: 300_000,
 };

@@ -1,4 +1,4 @@
-import { writeSync } from 'node:fs';
+import { readSync, writeSync } from 'node:fs';
 import { Socket } from 'node:net';
 import type { Writable } from 'node:stream';
 import { TLSSocket } from 'node:tls';
@@ -213,6 +213,16 @@ export const messageBuffer = new MessageBuffer();
 function descriptorOf(socket: Socket): number {
   const fd = (socket as { _handle?: { readonly fd?: unknown } | null })._handle?.fd;
   return typeof fd === 'number' ? fd : -1;
+}
+
+/** Call at the end of a socket's input. libuv reports a reset that arrives together with the last bytes as an ordinary end. */
+export function hasUnreadReset(socket: Socket): boolean {
+  try {
+    readSync(descriptorOf(socket), Buffer.alloc(1));
+    return false;
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === 'ECONNRESET';
+  }
 }
 
 /**

@@ -15,6 +15,17 @@ export function lingeringClose(socket: Duplex, last?: Buffer): void {
   socket.resume();
 }
 
+/**
+ * Ends a connection with a reset. A client can tell that from the end of a body that has no other framing, and the kernel frees its send
+ * buffer at once, where after a close it would keep trying to send it.
+ */
+export function resetConnection(socket: Socket): void {
+  // Node resets only a TCP socket, and does not document the one under a TLS socket.
+  const tcp = (socket as { _parent?: Socket | null })._parent ?? socket;
+  if (!socket.destroyed && !tcp.destroyed && tcp.localPort !== undefined) tcp.resetAndDestroy();
+  socket.destroy();
+}
+
 /** A client that still listens ends its half right behind its request. One that does so later than this has most likely left. */
 const promptMs = 250;
 

@@ -25,6 +25,7 @@ export class Tls {
   readonly #log: Logger;
   #certificates: Certificates;
   #stamp: string;
+  #isRefused = false;
   #ticketKey: Buffer | null;
   #server: Server | null = null;
   #timer: NodeJS.Timeout | null = null;
@@ -80,15 +81,18 @@ export class Tls {
 
   #reloadIfChanged(server: Server): void {
     const stamp = stampOf(this.#files);
-    if (stamp === this.#stamp) return;
+    const isChanged = stamp !== this.#stamp;
+    // A file can become readable in ways that its stamp does not show, so refused files are tried at every check.
+    if (!isChanged && !this.#isRefused) return;
     this.#stamp = stamp;
     try {
-      // A certificate whose key is not written yet is refused here, and the files are read again once it is.
       this.#certificates = new Certificates(this.#files);
       server.setSecureContext(this.#context);
+      this.#isRefused = false;
       this.#log.warn({}, 'new certificates are in use');
     } catch (error) {
-      this.#log.error({ err: error }, 'new certificates are refused; the previous ones stay in use');
+      this.#isRefused = true;
+      if (isChanged) this.#log.error({ err: error }, 'new certificates are refused; the previous ones stay in use');
     }
   }
 }

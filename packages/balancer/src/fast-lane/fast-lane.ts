@@ -4,6 +4,7 @@ import { TLSSocket, Server as TlsServer } from 'node:tls';
 import { assert, SwapRemoveSet } from '@limpet/core';
 import { readDirectly, SocketWriter, stopReadingDirectly } from '../connection/bytes.ts';
 import { closeIfStillIdle, lingeringClose, planQuietMs, serveHalfClosed } from '../connection/closing.ts';
+import { endAfter, runGuarded } from '../connection/exceptions.ts';
 import { addressOf } from '../http/addresses.ts';
 import { emptyBody, type RequestBody } from '../http/request-body.ts';
 import { lastPipelined } from '../http1/pipelining.ts';
@@ -64,7 +65,7 @@ export class FastLane {
       if (connection.isBusy) continue;
       const ms = nowMs - connection.sinceMs;
       if (connection.isMidway) {
-        if (ms > timeoutMs) connection.handOver();
+        if (ms > timeoutMs) handOver(connection);
       } else if (ms > keepAliveMs + idleSlackMs) closeIfStillIdle(connection.socket);
     }
   }
@@ -177,8 +178,13 @@ class ClientConnection {
 
   readonly #onData = (chunk: Buffer): void => {
     this.#count += 1;
-    if (this.#response === null && this.#bytes === 0) this.#readRequest(chunk);
-    else this.#append(chunk);
+    try {
+      if (this.#response === null && this.#bytes === 0) this.#readRequest(chunk);
+      else this.#append(chunk);
+    } catch (error) {
+      // `readDirectly` emits no event, so the socket's guard does not see it.
+      endAfter(error, this.#socket);
+    }
   };
 
   #append(chunk: Buffer): void {
@@ -355,7 +361,7 @@ class ClientConnection {
   }
 }
 
-const handOver = (connection: ClientConnection): void => connection.handOver();
+const handOver = (connection: ClientConnection): void => runGuarded(connection.socket, () => connection.handOver());
 
 /** False: the balancer responds itself, which only the careful lane does. */
 function isForwarded({ head, bodyBytes }: PlainHead, { healthPath, clientLimits }: BalancerSettings): boolean {

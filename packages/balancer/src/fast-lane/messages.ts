@@ -10,6 +10,8 @@ import {
   messageBuffer,
   type SocketWriter,
 } from '../connection/bytes.ts';
+import { resetConnection } from '../connection/closing.ts';
+import { runGuarded } from '../connection/exceptions.ts';
 import { isHost } from '../http/addresses.ts';
 import type { Downstream, DownstreamListener } from '../http/downstream.ts';
 import {
@@ -326,6 +328,7 @@ export class ResponseWriter implements Downstream {
   /** The pieces of the body that wait with the head. */
   #waiting: BodyChunk[] | null = null;
   #isChunked = false;
+  #isUntilClose = false;
 
   constructor(
     writer: SocketWriter,
@@ -370,6 +373,7 @@ export class ResponseWriter implements Downstream {
     lines.check();
     const hasBody = !this.#isHead && status !== 204 && status !== 304;
     this.isLast ||= isUntilClose;
+    this.#isUntilClose = isUntilClose;
     this.#isChunked = hasBody && !isUntilClose && !lines.has('content-length');
     this.#statusText = statusText;
     this.#lines = lines;
@@ -381,7 +385,8 @@ export class ResponseWriter implements Downstream {
   }
 
   static #sendWaiting(response: ResponseWriter): void {
-    if (response.#lines !== null && !response.isGone) response.#writer.send(response.#beginMessage());
+    if (response.#lines === null || response.isGone) return;
+    runGuarded(response.connection, () => response.#writer.send(response.#beginMessage()));
   }
 
   write(chunk: Buffer): boolean {
@@ -401,21 +406,22 @@ export class ResponseWriter implements Downstream {
     return this.#isChunked ? this.#writer.send(messageBuffer.begin().text('\r\n')) : hasRoom;
   }
 
-  end(): void {
-    this.#finish(noChunks);
+  end(trailers?: readonly string[]): void {
+    this.#finish(noChunks, trailers);
   }
 
-  #finish(rest: readonly BodyChunk[]): void {
+  #finish(rest: readonly BodyChunk[], trailers?: readonly string[]): void {
     const message = this.#beginMessage();
     for (const chunk of rest) if (chunk.length > 0) this.#addChunk(message, chunk);
-    if (this.#isChunked) message.text('0\r\n\r\n');
+    if (this.#isChunked) message.text(trailers === undefined ? '0\r\n\r\n' : `0\r\n${formatLines(trailers)}\r\n`);
     if (message.length > 0 && !this.isGone) this.#writer.send(message);
     this.isWritten = true;
   }
 
   cut(): void {
     if (this.#waiting !== null) ResponseWriter.#sendWaiting(this);
-    this.#writer.socket.destroy();
+    if (this.#isUntilClose) resetConnection(this.#writer.socket);
+    else this.#writer.socket.destroy();
   }
 
   /** Begins a message with the head and the pieces that wait, if any. */

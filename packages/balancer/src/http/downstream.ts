@@ -1,7 +1,10 @@
 import type { EventEmitter } from 'node:events';
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http';
 import { type BodyChunk, bufferOf } from '../connection/bytes.ts';
-import { lingerMs } from '../limits/limits.ts';
+import { resetConnection } from '../connection/closing.ts';
+import { guardEvents, runGuarded } from '../connection/exceptions.ts';
+import { discardBytesMin, discardMs, lingerMs } from '../limits/limits.ts';
+import { formatLines, HeaderLines } from './header-lines.ts';
 import type { Page } from './page.ts';
 import type { ResponseHead } from './response-head.ts';
 
@@ -31,7 +34,8 @@ export interface Downstream {
   flush(): void;
   /** False: wait for `drained`. */
   write(chunk: Buffer): boolean;
-  end(): void;
+  /** `trailers`: alternating name and value. They are dropped where the response's framing has no place for them. */
+  end(trailers?: readonly string[]): void;
   /** `head` for a received one, where that is cheaper. */
   relay?(head: ResponseHead): void;
   /** `head`, `write` and `end` at once, where that is cheaper. */
@@ -40,6 +44,7 @@ export interface Downstream {
   cut(): void;
 }
 
+const isTrailerField = (name: string): boolean => name === 'trailer';
 const aboveAscii = /[\x80-\xff]/;
 const unknownLength: PropertyDescriptor = { get: () => null, set: () => {} };
 
@@ -51,6 +56,8 @@ export class ClientDownstream implements Downstream {
   isLast = false;
   /** How long the connection is kept after this response, in milliseconds, as its client is told. */
   keptMs = 0;
+  /** The client has been sent 100 Continue. */
+  isInvited = false;
   status = 0;
   sinceMs = 0;
   bytes = 0;
@@ -58,12 +65,16 @@ export class ClientDownstream implements Downstream {
   readonly #request: IncomingMessage;
   readonly #response: ServerResponse;
   #hasBody = false;
+  /** Only the end of the connection shows where the body ends. */
+  #isUntilClose = false;
   #finish: (() => void) | null = null;
 
   constructor(request: IncomingMessage, response: ServerResponse) {
     this.connection = request.socket;
     this.#request = request;
     this.#response = response;
+    guardEvents(request, request.socket);
+    guardEvents(response, request.socket);
     response.on('drain', () => this.listener?.drained?.());
     response.on('close', () => {
       if (response.writableFinished) return;
@@ -89,13 +100,17 @@ export class ClientDownstream implements Downstream {
     // A connection is not kept for HTTP/1.0: the client may be a proxy that forwards `Connection` blindly (RFC 9112 §9.3, C.2.2).
     this.isLast ||= !this.#request.complete || this.#request.httpVersion !== '1.1' || isUntilClose;
     if (isUntilClose) this.#response.useChunkedEncodingByDefault = false;
-    const all = [...lines, ...(this.isLast ? ['Connection', 'close'] : this.#keptLines)];
+    // Node throws if trailers are announced to a client that cannot get chunks.
+    const own = this.#request.httpVersion === '1.1' ? lines : HeaderLines.ofList(lines).without(isTrailerField).list;
+    const all = [...own, ...(this.isLast ? ['Connection', 'close'] : this.#keptLines)];
     // If Node knows the length, it reads a Content-Disposition as UTF-8, and then changes or refuses bytes above 127. It does not need the
     // length to write the response.
     if (all.some((part) => aboveAscii.test(part)))
       Object.defineProperty(this.#response, '_contentLength', unknownLength);
     if (statusText === '') this.#response.writeHead(status, all);
     else this.#response.writeHead(status, statusText, all);
+    this.#isUntilClose =
+      this.isLast && !this.#response.chunkedEncoding && !HeaderLines.ofList(own).has('content-length');
   }
 
   /** `flushHeaders` alone would write the head as UTF-8. It is still needed for a response that has no body. */
@@ -112,7 +127,8 @@ export class ClientDownstream implements Downstream {
   flush(): void {
     // A turn later: a body that came with the head goes out in one piece with it.
     setImmediate(() => {
-      if (!this.#hasBody && !this.isGone && !this.#response.writableEnded) this.#flushHead();
+      if (!this.#hasBody && !this.isGone && !this.#response.writableEnded)
+        runGuarded(this.#request.socket, () => this.#flushHead());
     });
   }
 
@@ -122,20 +138,37 @@ export class ClientDownstream implements Downstream {
     return this.isGone || this.#response.write(chunk);
   }
 
-  end(): void {
-    if (this.#request.complete || this.isGone) {
-      this.#response.end();
-      return;
+  end(trailers: readonly string[] = []): void {
+    const response = this.#response;
+    const isEarly = !this.#request.complete && !this.isGone;
+    // Node would write the last chunk only at `end()`, which also closes the connection.
+    if (response.chunkedEncoding && (isEarly || trailers.length > 0)) {
+      response.chunkedEncoding = false;
+      response.write(`0\r\n${formatLines(trailers)}\r\n`, 'latin1');
     }
-    // An early response: closing now would reset the connection before the client, still sending, has read it (RFC 9112 §9.6). What it
-    // sends is thrown away for a while first.
+    if (isEarly) this.#discardRequest();
+    else response.end();
+  }
+
+  /**
+   * After an early response, closing would reset the connection before a client that is still sending has read it (RFC 9112 §9.6). So its
+   * bytes are thrown away while they keep coming: to their end if it was invited to send them, else for `discardMs` at most.
+   */
+  #discardRequest(): void {
     this.#flushHead();
+    const { socket } = this.#request;
+    const untilMs = this.isInvited ? Number.POSITIVE_INFINITY : performance.now() + discardMs;
+    let { bytesRead } = socket;
+    const check = () => {
+      if (socket.bytesRead - bytesRead < discardBytesMin || performance.now() > untilMs) finish();
+      bytesRead = socket.bytesRead;
+    };
     const finish = () => {
-      clearTimeout(timer);
+      clearInterval(timer);
       this.#finish = null;
       this.#response.end();
     };
-    const timer = setTimeout(finish, lingerMs);
+    const timer = setInterval(check, this.isInvited && !this.#isUntilClose ? discardMs : lingerMs);
     this.#finish = finish;
     this.#request.once('end', finish);
     this.#request.once('close', finish);
@@ -156,7 +189,9 @@ export class ClientDownstream implements Downstream {
   }
 
   cut(): void {
-    this.#response.socket?.destroy();
+    const { socket } = this.#response;
+    if (socket !== null && this.#isUntilClose) resetConnection(socket);
+    socket?.destroy();
     this.#response.destroy();
   }
 }

@@ -48,6 +48,12 @@ export const isProtected = (name: string): boolean =>
 
 export const isInternal = (name: string): boolean => name.startsWith(internalPrefix);
 
+/** Fields that must be known before the body (RFC 9110 §6.5.1). A client may merge trailers into the head. */
+const headOnly =
+  /^(?:content-(?:length|type|encoding|range)|set-cookie|location|(?:.+-)?cache-control|expires|vary|www-authenticate)$/;
+
+export const mayBeTrailer = (name: string): boolean => !isHopByHop(name) && !isInternal(name) && !headOnly.test(name);
+
 /** Fields that say who the client is, or what a proxy in front has done: only a trusted proxy may say it. */
 export const isForwarded = (name: string): boolean =>
   name.startsWith('x-forwarded-') || name === 'forwarded' || name === 'x-real-ip';
@@ -64,6 +70,22 @@ export function isUnderscoreAlias(name: string): boolean {
   const plain = name.replaceAll('_', '-');
   return isInternal(plain) || isForwarded(plain) || isProtected(plain) || isHopByHop(plain);
 }
+
+/**
+ * What servers and frameworks take from a proxy on trust, with dashes for underscores: the path (gunicorn, IIS and PHP frameworks), the user
+ * (CGI), the client's address and TLS (Tomcat's SSLValve, Jetty, ASP.NET, Rails), and a proxy for their own requests (httpoxy).
+ */
+const serverTrusted = new RegExp(
+  `^(?:${[
+    'script-name|path-info|x-script-name|x-rewrite-url|x-original-(?:url|for|proto|host|prefix)',
+    'remote-user|remote-addr|client-ip|ms-aspnetcore-.+',
+    'ssl-(?:client-.+|cipher.*|session-id|secure-protocol)|x-client-cert|x-arr-clientcert|proxy-auth-cert|proxy-ssl-id',
+    'x-proxied-https|front-end-https|x-url-scheme|x-sendfile-type|x-accel-mapping|proxy',
+  ].join('|')})$`.replaceAll('-', '[-_]'),
+);
+
+/** Whether an external upstream gets a line of this name only from a trusted proxy. */
+export const isTrustedByServers = (name: string): boolean => serverTrusted.test(name);
 
 /** A shared empty list, which saves an allocation for each absent header. `withValue` never changes it. */
 export const noValues: string[] = [];

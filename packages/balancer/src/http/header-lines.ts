@@ -1,6 +1,14 @@
 import { assert, idempotencyKeyHeader, internalHeaders } from '@limpet/core';
 import { ByteRange, type ByteSource, type MessageBuffer, spells } from '../connection/bytes.ts';
-import { isForwarded, isHopByHop, isInternal, isRelayedFromProxy, isUnderscoreAlias, withoutSpace } from './fields.ts';
+import {
+  isForwarded,
+  isHopByHop,
+  isInternal,
+  isRelayedFromProxy,
+  isTrustedByServers,
+  isUnderscoreAlias,
+  withoutSpace,
+} from './fields.ts';
 import { viaToCdnLoop } from './forwarded.ts';
 
 const oddInName = /[^!#$%&'*+.^_`|~0-9A-Za-z-]/;
@@ -114,6 +122,12 @@ export class HeaderLines {
     if (this.#scanned === null) return this.list.some((part) => part.includes(text));
     const { source, runs } = this.#scanned;
     return new ByteRange(source, runs[0] ?? 0, runs.at(-1) ?? 0).includes(text);
+  }
+
+  /** The lines whose name, in lower case, does not meet the condition. */
+  without(isDropped: (name: string) => boolean): HeaderLines {
+    if (!this.names.some(isDropped)) return this;
+    return HeaderLines.ofList(this.list.filter((_, at) => !isDropped(this.names[at >> 1] ?? '')));
   }
 
   first(name: string): string | undefined {
@@ -232,6 +246,7 @@ const responseRoles = new Map<string, ResponseRole>([
   ['connection', 'connection'],
   ['keep-alive', 'keep-alive'],
   ['close', 'rebuild'],
+  ['trailer', 'rebuild'],
   [internalHeaders.request, 'echo'],
   [internalHeaders.sessions, 'no-sessions'],
   [internalHeaders.verdict, 'rebuild'],
@@ -240,6 +255,7 @@ const responseRoles = new Map<string, ResponseRole>([
 function otherRequestRole(name: string): RequestRole {
   if (isHopByHop(name)) return 'careful';
   if (isInternal(name) || isUnderscoreAlias(name)) return 'drop';
+  if (isTrustedByServers(name)) return 'rebuild';
   if (isRelayedFromProxy(name)) return 'from-proxy';
   return isForwarded(name) ? 'drop' : 'pass';
 }

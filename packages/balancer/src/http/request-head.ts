@@ -13,6 +13,7 @@ import {
   isInternal,
   isProtected,
   isRelayedFromProxy,
+  isTrustedByServers,
   isUnderscoreAlias,
   noValues,
   withValue,
@@ -70,6 +71,8 @@ export interface RequestHead {
   readonly key: string | null;
   /** What is wrong with its Idempotency-Key. Only a request for the app's nodes is refused for it. */
   readonly keyFault?: string;
+  /** It has a line that only a trusted proxy may send to an external upstream, and comes from none. */
+  readonly hasUntrustedLines?: true;
   /** The protocols of an Upgrade that Connection confirms, lower case; none without one. */
   readonly upgrade: readonly string[];
   /** The client wants the connection to end with the response. Node's parser does not see it in "close\t". */
@@ -162,6 +165,7 @@ export function buildRequestHead(raw: RawHead, options: HeadOptions): RequestHea
   if (target.kind === 'asterisk' || forwards === 0) return { kind: 'options' };
   // An app that calls itself with its visitor's headers repeats the key, which belongs to the outer request.
   const key = isSafe(raw.method) || countPasses(seen.via, options.pseudonym) > 0 ? null : parseKeyHeader(seen.keys);
+  const lines = HeaderLines.ofList(buildLines(raw, host, seen, new Set(named), forwards, options));
 
   return {
     kind: 'head',
@@ -169,7 +173,8 @@ export function buildRequestHead(raw: RawHead, options: HeadOptions): RequestHea
     path: target.path,
     host,
     forwardedHost: forwardedHostOf(host, seen.claimed, seen.claimed.host.length > 0 && options.trust(raw.address)),
-    lines: HeaderLines.ofList(buildLines(raw, host, seen, new Set(named), forwards, options)),
+    lines,
+    ...(lines.names.some(isTrustedByServers) && !options.trust(raw.address) && { hasUntrustedLines: true }),
     framing,
     client: describeClient(raw, seen.claimed, options),
     cookie,

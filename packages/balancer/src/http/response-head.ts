@@ -1,6 +1,15 @@
 import { connectionAuthScheme, internalHeaders, parseViewNumber, type ViewNumber } from '@limpet/core';
 import { ByteRange, type ByteSource } from '../connection/bytes.ts';
-import { connectionTokens, isChunked, isHopByHop, isInternal, noValues, withoutSpace, withValue } from './fields.ts';
+import {
+  connectionTokens,
+  isChunked,
+  isHopByHop,
+  isInternal,
+  mayBeTrailer,
+  noValues,
+  withoutSpace,
+  withValue,
+} from './fields.ts';
 import { HeaderLines } from './header-lines.ts';
 
 /** Marks a head whose framing was repaired before Node's parser read it. Like every internal header, it is not forwarded. */
@@ -30,6 +39,8 @@ export class ResponseHead {
   hasSessions = true;
   /** Why the response is invalid or ambiguous. The text is logged, so it contains no received bytes. */
   fault: string | null = null;
+  /** The fields that its Connection header names, in lower case. */
+  named = nothing;
 
   constructor(status: number, statusText: string, fields: HeaderLines, size: number, bytes: number | null) {
     this.status = status;
@@ -54,9 +65,14 @@ export class ResponseHead {
     return this.bytes === null && this.fields.includes('text/event-stream');
   }
 
+  /** Those of the received trailers that the client may see. Both lists alternate name and value. */
+  forwardedTrailers(received: readonly string[]): readonly string[] {
+    const trailers = HeaderLines.ofList(received.map(withoutSpace));
+    return trailers.without((name) => !mayBeTrailer(name) || this.named.has(name)).list;
+  }
+
   removeCookies(): void {
-    const { lines } = this;
-    this.fields = HeaderLines.ofList(lines.filter((_, at) => lines[at - (at % 2)]?.toLowerCase() !== 'set-cookie'));
+    this.fields = this.fields.without((name) => name === 'set-cookie');
   }
 
   addCookies(cookies: readonly string[]): void {
@@ -122,7 +138,7 @@ export function readResponseHead(
     else if (name === internalHeaders.verdict) verdict = value;
     else if (name === internalHeaders.sessions) hasSessions = false;
     else if (name === repairedHeader) isRepaired = true;
-    if (isInternal(name) || isHopByHop(name)) continue;
+    if (isInternal(name) || (isHopByHop(name) && !(name === 'trailer' && framing.kind === 'chunked'))) continue;
     if (name === 'content-length') {
       if (length !== null) lines.push(spelled, length);
       length = null;
@@ -146,6 +162,7 @@ export function readResponseHead(
   head.verdict = verdict;
   head.view = verdict === undefined ? null : view;
   head.hasSessions = hasSessions;
+  head.named = named;
   head.isRepaired = isRepaired;
   head.isUntilClose = framing.kind === 'until-close';
   head.fault = status < 100 || status > 999 ? 'its status' : framing.kind === 'fault' ? framing.why : null;
@@ -196,6 +213,8 @@ export function frameResponse(
   codings: readonly string[],
 ): ResponseFraming {
   if (isBodiless(method, status)) return none;
+  // RFC 2616 had this name for no coding, and hand-written event streams use it to keep Node from sending chunks.
+  if (codings.length === 1 && lengths.length === 0 && codings[0]?.toLowerCase() === 'identity') return untilClose;
   if (codings.length > 0) {
     // Another coding would have to be undone here: the client has not asked for it.
     const isPlain = codings.length === 1 && isChunked(codings[0] ?? '');
@@ -223,6 +242,18 @@ const token = /^[!#$%&'*+.^_`|~0-9A-Za-z-]+$/;
 const odd = /[\0-\x08\n-\x1f\x7f]/;
 /** Parsers disagree on whether a bare LF ends a line. */
 const bareLineEnd = /(?:^|[^\r])\n/;
+
+/**
+ * Gives a head CRLF as its line ends if its status line ends with a bare LF (RFC 9112 §2.2), as far as it has arrived; the bytes after it
+ * stay. In any other head a bare LF is still refused, because it may come from a value that an attacker has chosen.
+ */
+export function withCrlf(bytes: Buffer): Buffer {
+  const lineEnd = bytes.indexOf(0x0a);
+  if (lineEnd <= 0 || bytes[lineEnd - 1] === 0x0d) return bytes;
+  const text = bytes.toString('latin1');
+  const head = /^.*?\n\r?\n/s.exec(text)?.[0] ?? text;
+  return Buffer.concat([Buffer.from(head.replace(/\r?\n/g, '\r\n'), 'latin1'), bytes.subarray(head.length)]);
+}
 
 /** Whether the bytes can still become a valid head, so that garbage is rejected without waiting for more. */
 export function isHeadPrefix(bytes: Buffer): boolean {

@@ -15,6 +15,7 @@ import { abortConnection } from './refusal.ts';
 export function limitChunkExtensions(
   turn: PipelinedRequest,
   limits: () => Pick<ClientLimits, 'chunkExtensionBytes'>,
+  onRefusal: () => void,
 ): void {
   const { request, body } = turn;
   if (request.headers['transfer-encoding'] === undefined) return;
@@ -34,8 +35,9 @@ export function limitChunkExtensions(
       // Unread content would be mistaken for extensions.
       if (request.readableLength > 0 || socket.readableLength > 0) return;
       const { chunkExtensionBytes } = limits();
-      if (chunkExtensionBytes > 0 && count.bytesAt(socket.bytesRead) > chunkExtensionBytes)
-        abortConnection(socket, 'LIMPET_CHUNK_EXTENSIONS');
+      if (chunkExtensionBytes === 0 || count.bytesAt(socket.bytesRead) <= chunkExtensionBytes) return;
+      onRefusal();
+      abortConnection(socket, 'LIMPET_CHUNK_EXTENSIONS');
     });
   };
 }

@@ -13,12 +13,13 @@ import { TLSSocket } from 'node:tls';
 import { type ClientLimits, clientLimitsDefault } from '@limpet/config/client-limits';
 import type { ErrorCode } from '@limpet/core';
 import { closeIfStillIdle, planQuietMs, serveHalfClosed, setKeepAliveTimeout } from '../connection/closing.ts';
+import { endAfter, runGuarded } from '../connection/exceptions.ts';
 import type { Tls } from '../connection/tls.ts';
 import { bytesOf, isAuthority } from '../http/addresses.ts';
 import { connectionTokens } from '../http/fields.ts';
 import { buildRequestHead, rawHeadOf } from '../http/request-head.ts';
 import { checkEveryMs, clientIdleMs, readAheadBytes } from '../limits/limits.ts';
-import type { ReportedLimit } from '../log/log.ts';
+import { type ReportedLimit, warnOfGrpc } from '../log/log.ts';
 import { handleRequest, type IncomingRequest } from '../proxy/handle-request.ts';
 import type { BalancerContext } from '../proxy/route-request.ts';
 import { isUpgrade, upgrade } from '../websocket/upgrade.ts';
@@ -76,12 +77,19 @@ export function createHttp1Server(
     // Node drops the bytes that it has read after an ignored upgrade, so a following request would be parsed from its middle.
     turn.down.isLast = ignored.has(request);
     turn.down.keptMs = context.cluster.settings?.keepAliveMs ?? clientIdleMs;
-    limitChunkExtensions(turn, () => context.cluster.settings?.clientLimits ?? clientLimitsDefault);
+    limitChunkExtensions(
+      turn,
+      () => context.cluster.settings?.clientLimits ?? clientLimitsDefault,
+      () => context.refusals.record('chunkExtensionBytes'),
+    );
     turn.begin(() => start(context, server, turn, redirectsTo));
   };
-  server.on('request', accept);
-  server.on('checkContinue', accept);
-  server.on('checkExpectation', accept);
+  for (const event of ['request', 'checkContinue', 'checkExpectation'])
+    server.on(event, (request, response) => runGuarded(request.socket, () => accept(request, response)));
+  server.on('tlsClientError', ({ code }: NodeJS.ErrnoException) => {
+    if (code === 'ERR_SSL_NO_APPLICATION_PROTOCOL')
+      warnOfGrpc(context.log, 'a client refused HTTP/1.1, as gRPC clients do');
+  });
   server.on('connect', (request, socket) => {
     socket.on('error', () => {});
     afterPipelined(socket, () => {
@@ -90,6 +98,8 @@ export function createHttp1Server(
     });
   });
   server.on('clientError', (error: ClientError, socket) => {
+    if (error.rawPacket?.toString('latin1', 0, http2Preface.length) === http2Preface)
+      warnOfGrpc(context.log, 'a client began HTTP/2 without negotiating it, as gRPC clients do');
     const isSilent = error.code === 'ERR_HTTP_REQUEST_TIMEOUT' && bytesOf(socket as Socket) === 0;
     if (!isOfHttp(error.code) || !socket.writable || isSilent) socket.destroy();
     // If the `close` before them came in a trailer, only the parser knows of it.
@@ -118,8 +128,7 @@ export function createHttp1Server(
         socket.off('error', ignore);
         serveWithoutUpgrade(server, request, socket, early);
       } catch (error) {
-        context.log.error({ err: error }, 'an upgrade failed');
-        socket.destroy();
+        endAfter(error, socket);
       }
     });
   });
@@ -151,6 +160,9 @@ interface ClientError extends NodeJS.ErrnoException {
   readonly rawPacket?: Buffer;
   readonly bytesParsed?: number;
 }
+
+/** RFC 9113 §3.4. */
+const http2Preface = 'PRI * HTTP/2.0';
 
 const methodLengthMax = Math.max(...METHODS.map((method) => method.length));
 
@@ -209,7 +221,10 @@ function incomingOf(
     body,
     down,
     isOpen,
-    askForBody: () => response.writeContinue(),
+    askForBody: () => {
+      down.isInvited = true;
+      response.writeContinue();
+    },
     beLast: () => {
       down.isLast = true;
     },

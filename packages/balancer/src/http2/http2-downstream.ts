@@ -23,23 +23,37 @@ export class Http2Downstream implements Downstream {
   bytes = 0;
   readonly connection?: EventEmitter;
   readonly #stream: ServerHttp2Stream;
+  readonly #acceptsTrailers: boolean;
+  /** Null: the response has no place for trailers. */
+  #trailers: readonly string[] | null = null;
   #isEnded = false;
   /** When the client last read part of the response; null while nothing is buffered. */
   #waitsSinceMs: number | null = null;
 
-  constructor(stream: ServerHttp2Stream, request: BodySource) {
+  /** `acceptsTrailers`: the client has sent `TE: trailers`. */
+  constructor(stream: ServerHttp2Stream, request: BodySource, acceptsTrailers = false) {
+    this.#acceptsTrailers = acceptsTrailers;
     this.#stream = stream;
     // A stream that was opened and reset in one packet has no session.
     if (stream.session) this.connection = stream.session;
     // Node would merge all buffered writes, and report progress only when all are sent.
     Object.assign(stream, { _writev: null });
     stream.on('drain', () => this.listener?.drained?.());
-    stream.on('finish', () => {
-      this.#waitsSinceMs = null;
-      // An early response: once it is out, the client is told that the rest of its request is not wanted (RFC 9113 §8.1). Not before: on a
-      // stream that is cut while its response waits behind a close(), Node spins for ever and the process with it.
+    // An early response: once it is out, the client is told that the rest of its request is not wanted (RFC 9113 §8.1). Not before: on a
+    // stream that is cut while its response waits behind a close(), Node spins for ever and the process with it.
+    const closeIfEarly = (): void => {
       if (this.#isEnded && !request.isWhole && !stream.destroyed && !stream.closed)
         stream.close(constants.NGHTTP2_NO_ERROR);
+    };
+    stream.on('finish', () => {
+      this.#waitsSinceMs = null;
+      if (this.#trailers === null) closeIfEarly();
+    });
+    stream.on('wantTrailers', () => {
+      if (this.#isOver) return;
+      stream.sendTrailers(fieldsOf(this.status, this.#trailers ?? []));
+      // Node sends them a turn later.
+      setImmediate(closeIfEarly);
     });
     const leave = (): void => {
       if (this.isGone || this.#isEnded) return;
@@ -85,7 +99,12 @@ export class Http2Downstream implements Downstream {
   head(status: number, _statusText: string, lines: readonly string[]): void {
     this.status = status > statusMax ? unknownStatus : status;
     this.sinceMs = performance.now();
-    if (!this.#isOver) this.#stream.respond({ ':status': this.status, ...fieldsOf(status, lines) });
+    if (this.#isOver) return;
+    const fields = fieldsOf(status, lines);
+    // Waiting for trailers costs a frame and a turn, so it needs a sign from one side.
+    const waitForTrailers = fields.trailer !== undefined || (this.#acceptsTrailers && !('content-length' in fields));
+    this.#stream.respond({ ':status': this.status, ...fields }, { waitForTrailers });
+    if (waitForTrailers && !this.#stream.writableEnded) this.#trailers = [];
   }
 
   /** The head is its own frame and has gone out. */
@@ -107,8 +126,9 @@ export class Http2Downstream implements Downstream {
     this.#waitsSinceMs = this.#stream.writableLength > 0 ? performance.now() : null;
   };
 
-  end(): void {
+  end(trailers: readonly string[] = []): void {
     if (this.isGone || this.#isEnded) return;
+    if (this.#trailers !== null) this.#trailers = trailers;
     this.#isEnded = true;
     this.#stream.end();
     if (!this.#stream.writableFinished) this.#waitsSinceMs ??= performance.now();

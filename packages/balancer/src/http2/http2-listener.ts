@@ -7,11 +7,13 @@ import {
 } from 'node:http2';
 import type { TLSSocket } from 'node:tls';
 import { type ClientLimits, clientLimitsDefault } from '@limpet/config/client-limits';
+import { guardEvents, runGuarded } from '../connection/exceptions.ts';
 import { isWriting, ReadProgress, type SendQueues } from '../connection/send-queues.ts';
 import { addressOf } from '../http/addresses.ts';
 import type { RemotePeer } from '../http/forwarded.ts';
 import {
   connectionMegabytesMax,
+  connectionWindowBytes,
   controlFramesMax,
   cookieCrumbsMax,
   http2WindowMs,
@@ -24,13 +26,16 @@ import {
   streamsMax,
   streamWindowBytes,
 } from '../limits/limits.ts';
+import type { ReportedLimit } from '../log/log.ts';
 import { handleRequest } from '../proxy/handle-request.ts';
 import type { BalancerContext } from '../proxy/route-request.ts';
 import type { BalancerSettings } from '../state/cluster-state.ts';
 import { Http2Request, type StreamStart } from './http2-request.ts';
+import { UploadWindow, WindowBudget } from './upload-window.ts';
 
 /** The HTTP/2 connections of the public port. */
 export class Http2Listener {
+  readonly windows = new WindowBudget();
   readonly #context: BalancerContext;
   readonly #queues: SendQueues;
   readonly #connections = new Set<Http2Connection>();
@@ -61,6 +66,16 @@ export class Http2Listener {
     this.#context.log.warn({}, `an HTTP/2 connection was closed: too many ${what}`);
   }
 
+  /** This limit has ended a request. */
+  refused(limit: ReportedLimit): void {
+    this.#context.refusals.record(limit);
+  }
+
+  /** How many responses wait for their clients. */
+  get waiting(): number {
+    return [...this.#connections].reduce((count, { waiting }) => count + waiting, 0);
+  }
+
   closed(connection: Http2Connection): void {
     this.#connections.delete(connection);
   }
@@ -72,7 +87,8 @@ export class Http2Listener {
   ): void {
     const passedMs = nowMs - this.#checkedAtMs;
     this.#checkedAtMs = nowMs;
-    for (const connection of this.#connections) connection.checkTimeouts(clientLimits, keepAliveMs, passedMs, nowMs);
+    for (const connection of this.#connections)
+      runGuarded(connection, () => connection.checkTimeouts(clientLimits, keepAliveMs, passedMs, nowMs));
   }
 
   /** Sends GOAWAY on every connection, so that clients send new requests elsewhere. */
@@ -124,6 +140,7 @@ class Http2Connection {
   readonly #peer: RemotePeer;
   readonly #queues: SendQueues;
   readonly #stallDetector: Http2StallDetector;
+  readonly #window: UploadWindow;
   readonly #open = new Set<Http2Request>();
   /**
    * Requests in progress, including those of reset streams: otherwise resets could cause unlimited work (CVE-2023-44487, CVE-2025-8671).
@@ -132,6 +149,7 @@ class Http2Connection {
   readonly #resets = new TokenBucket(resetsMax, http2WindowMs, performance.now());
   readonly #controls = new TokenBucket(controlFramesMax, http2WindowMs, performance.now());
   #hasServed = false;
+  #hasExceeded = false;
   /** GOAWAY has been sent or queued. */
   #isDrained = false;
   #idleSinceMs = performance.now();
@@ -146,8 +164,11 @@ class Http2Connection {
     const session = performServerHandshake(socket, sessionOptions(limits));
     this.#session = session;
     this.#stallDetector = new Http2StallDetector(session, socket, performance.now());
-    // A stream whose body waits for its worker must not block the bodies of other streams.
-    session.setLocalWindowSize(streamsMax * streamWindowBytes);
+    this.#window = new UploadWindow(session, owner.windows, () => this.#exceed('bytes beyond its window'));
+    deferDestroy(session);
+    guardEvents(socket, socket);
+    guardEvents(session, session);
+    session.setLocalWindowSize(connectionWindowBytes);
     session.on('error', () => {});
     session.on(
       'stream',
@@ -174,6 +195,10 @@ class Http2Connection {
     return this.#open.size === 0;
   }
 
+  get waiting(): number {
+    return [...this.#open].filter(({ down }) => down.waitsSinceMs !== null).length;
+  }
+
   destroy(): void {
     this.#session.destroy();
   }
@@ -187,7 +212,11 @@ class Http2Connection {
       this.#socket.destroy();
       return;
     }
-    for (const request of this.#open) request.checkTimeouts(limits, passedMs, nowMs);
+    for (const request of this.#open) {
+      const limit = request.checkTimeouts(limits, passedMs, nowMs);
+      if (limit !== null) this.#owner.refused(limit);
+    }
+    this.#window.adjust();
     const idleMax = this.#hasServed ? keepAliveMs : limits.headTimeMs;
     if (this.#open.size === 0 && nowMs - this.#idleSinceMs >= idleMax) this.close();
   }
@@ -202,6 +231,7 @@ class Http2Connection {
   #accept(start: StreamStart): void {
     const { stream } = start;
     const request = new Http2Request(start, this.#peer, new ReadProgress(this.#socket, this.#queues));
+    guardEvents(stream, { destroy: () => request.down.cut() });
     stream.on('error', () => {});
     stream.on('priority', () => this.#countControl());
     stream.once('close', () => this.#closed(stream, request));
@@ -215,6 +245,7 @@ class Http2Connection {
       stream.close(constants.NGHTTP2_REFUSED_STREAM);
       return;
     }
+    if (request.mayBeLarge) this.#window.add(stream);
     this.#running += 1;
     void this.#owner.serve(request).finally(() => {
       this.#running -= 1;
@@ -236,10 +267,21 @@ class Http2Connection {
   }
 
   #exceed(what: string): void {
-    if (this.#session.destroyed) return;
+    if (this.#session.destroyed || this.#hasExceeded) return;
+    this.#hasExceeded = true;
+    this.#isDrained = true;
     this.#session.destroy(new Error(what), constants.NGHTTP2_ENHANCE_YOUR_CALM);
     this.#owner.exceeded(what);
   }
+}
+
+/**
+ * Node aborts the process if a session is destroyed in the middle of a packet that goes on with a request and its body (nodejs/node#64850).
+ * Node itself destroys one there at a client's GOAWAY. So a session is destroyed only between turns.
+ */
+function deferDestroy(session: ServerHttp2Session): void {
+  const { destroy } = session;
+  session.destroy = (...reason) => void setImmediate(() => destroy.apply(session, reason));
 }
 
 /**
@@ -269,7 +311,7 @@ export class Http2StallDetector {
 
   /** Call periodically. The time before a PING doubles, so the detection delay is proportional to how long the connection was quiet. */
   isStalled(nowMs: number): boolean {
-    if (this.#session.destroyed || this.#session.closed) return false;
+    if (this.#session.destroyed) return false;
     // If anything has been written since, what is queued now is only waiting for the end of this turn.
     const isUnsent = this.#bytesAtPing !== null && this.#bytesAtPing === this.#socket.bytesWritten;
     // A PING that is queued behind data for a slow client proves nothing.
@@ -277,7 +319,9 @@ export class Http2StallDetector {
     this.#bytesAtPing = null;
     if (isStuck || nowMs - this.#activeAtMs < this.#pingAfterMs) return isStuck;
     this.#pingAfterMs *= 2;
-    if (this.#session.ping(() => {})) this.#bytesAtPing = this.#socket.bytesWritten;
+    // After the client's GOAWAY Node sends no PING, though streams may still be open. An empty SETTINGS frame serves as well.
+    if (this.#session.closed) this.#session.settings({});
+    if (this.#session.closed || this.#session.ping(() => {})) this.#bytesAtPing = this.#socket.bytesWritten;
     return false;
   }
 }

@@ -12,6 +12,8 @@ import {
   type RefusedRequest,
   type RequestHead,
 } from '../http/request-head.ts';
+import { streamWindowBytes } from '../limits/limits.ts';
+import type { ReportedLimit } from '../log/log.ts';
 import type { IncomingRequest } from '../proxy/handle-request.ts';
 import type { LoggedRequest } from '../telemetry/access-log.ts';
 import { Http2Downstream } from './http2-downstream.ts';
@@ -33,6 +35,8 @@ export class Http2Request implements IncomingRequest {
   /** A connection that is drained takes no streams. */
   readonly isOpen = true;
   readonly redirectsTo = null;
+  /** Its body may be larger than the usual window of a stream. */
+  readonly mayBeLarge: boolean;
   readonly #target: string;
   readonly #list: readonly string[];
   readonly #peer: RemotePeer;
@@ -51,6 +55,7 @@ export class Http2Request implements IncomingRequest {
     this.#peer = peer;
     this.#progress = progress;
     this.#isEnded = (flags & constants.NGHTTP2_FLAG_END_STREAM) !== 0;
+    this.mayBeLarge = !this.#isEnded && !(Number(fields['content-length']) <= streamWindowBytes);
     let isWhole = this.#isEnded;
     this.body = {
       stream,
@@ -59,7 +64,7 @@ export class Http2Request implements IncomingRequest {
         return isWhole;
       },
     };
-    this.down = new Http2Downstream(stream, this.body);
+    this.down = new Http2Downstream(stream, this.body, fields.te !== undefined);
     // Node also emits 'end' for a reset stream. A body that ends after its response does not count as complete either.
     stream.once('end', () => {
       isWhole = !stream.closed && !this.down.isEnded;
@@ -83,12 +88,16 @@ export class Http2Request implements IncomingRequest {
   /** Not needed: streams are framed independently. */
   beLast(): void {}
 
-  /** Aborts the request if its client sends or reads too slowly. `passedMs`: time since the last check. */
-  checkTimeouts(limits: ClientLimits, passedMs: number, nowMs: number): void {
+  /** Aborts the request if its client sends or reads too slowly, and returns that limit. `passedMs`: time since the last check. */
+  checkTimeouts(limits: ClientLimits, passedMs: number, nowMs: number): ReportedLimit | null {
     const { waitsSinceMs } = this.down;
-    if (waitsSinceMs !== null && this.#progress.isStalled(waitsSinceMs, limits.writeStallMs, nowMs)) this.down.cut();
-    else if (this.#isLate(limits, nowMs) || this.#isDripping(limits, passedMs))
-      this.down.breakOff(renderPage('LIMPET_REQUEST_TIMEOUT', { accept: this.accept }));
+    if (waitsSinceMs !== null && this.#progress.isStalled(waitsSinceMs, limits.writeStallMs, nowMs)) {
+      this.down.cut();
+      return 'writeStallMs';
+    }
+    const limit = this.#isLate(limits, nowMs) ? 'headTimeMs' : this.#isDripping(limits, passedMs) ? 'bodyRate' : null;
+    if (limit !== null) this.down.breakOff(renderPage('LIMPET_REQUEST_TIMEOUT', { accept: this.accept }));
+    return limit;
   }
 
   #isLate({ requestTimeMs }: ClientLimits, nowMs: number): boolean {

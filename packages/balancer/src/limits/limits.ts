@@ -72,6 +72,12 @@ export const unreadMs = 60_000;
 export const connectionWaitMs = 30_000;
 /** A body that arrives faster than the minimum rate earns credit for a pause of at most this length. */
 export const bodyCreditMs = 30_000;
+/** Without --send-timeout, a client may read nothing for this long. */
+export const stallMs = 3_600_000;
+/** The same while client connections or memory are short. */
+export const shortageStallMs = 30_000;
+/** More responses than this that wait for their clients are a shortage of memory: each may hold megabytes in the kernel. */
+export const waitingResponsesMax = 1_000;
 /** The shorter timeout for clients that do not read, used while other requests wait for an upstream connection. */
 export const crowdedStallMs = 3_000;
 /** The shorter grace period for slow request bodies in the same situation. */
@@ -126,6 +132,10 @@ export const refreshMs = 250;
 export const momentsMs: readonly number[] = [250, 1_000];
 /** A connection whose last response is out is read for this long, so that the client sees the response; then it is destroyed. */
 export const lingerMs = 2_000;
+/** After an early response, the rest of its request is discarded for this long at most. A client that was invited to send it may pause this long. */
+export const discardMs = 30_000;
+/** A client that has sent less than this since the last check is taken to have stopped. */
+export const discardBytesMin = 1024;
 /** Connections to a removed member are destroyed this long after it was removed. */
 export const removedMs = 2_000;
 /** Grace period for running requests when a balancer stops without a supervisor. */
@@ -141,8 +151,12 @@ export const trafficMs = 1_000;
 export const streamsMax = 100;
 /** HTTP/2: header fields that the cookies of a request may come in; they count as one line. */
 export const cookieCrumbsMax = 200;
-/** HTTP/2: the flow-control window of one stream. */
+/** HTTP/2: the flow-control window of one stream, unless `UploadWindow` has widened it. */
 export const streamWindowBytes = 64 * 1024;
+/** HTTP/2: the window of a connection. A stream whose body waits for its worker must not block the bodies of other streams. */
+export const connectionWindowBytes = streamsMax * streamWindowBytes;
+/** HTTP/2: the widened windows of all connections together. */
+export const uploadWindowsBytes = 128 * 1024 * 1024;
 /** HTTP/2: what Node may hold in memory for one connection, in megabytes. */
 export const connectionMegabytesMax = 10;
 /** HTTP/2: the time over which the following are counted. */

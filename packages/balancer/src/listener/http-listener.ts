@@ -1,6 +1,7 @@
 import { type AddressInfo, type ListenOptions, Server, type Socket } from 'node:net';
+import { freemem, totalmem } from 'node:os';
 import { type TLSSocket, Server as TlsServer } from 'node:tls';
-import { clientLimitsDefault } from '@limpet/config/client-limits';
+import { type ClientLimits, clientLimitsDefault } from '@limpet/config/client-limits';
 import { setKeepAliveTimeout } from '../connection/closing.ts';
 import { SendQueues } from '../connection/send-queues.ts';
 import { closeOnTlsError, type Tls } from '../connection/tls.ts';
@@ -9,13 +10,13 @@ import { addressOf } from '../http/addresses.ts';
 import { applyLimits, createHttp1Server, type Http1Server } from '../http1/server.ts';
 import { Http2Listener } from '../http2/http2-listener.ts';
 import type { Semaphore } from '../limits/concurrency.ts';
-import { checkEveryMs, crowdedGraceMs, crowdedStallMs } from '../limits/limits.ts';
+import { checkEveryMs, stallMs, waitingResponsesMax } from '../limits/limits.ts';
 import type { ReportedLimit } from '../log/log.ts';
 import type { BalancerContext } from '../proxy/route-request.ts';
 import type { BalancerSettings } from '../state/cluster-state.ts';
 import { ConnectionCounter, closeUnidentified, limitConnections } from './limit-connections.ts';
 import { acceptProxyProtocol } from './proxy-protocol.ts';
-import { SlowClients } from './slow-clients.ts';
+import { planTimeouts, type Shortage, SlowClients } from './slow-clients.ts';
 
 type ListenTarget = ListenOptions & { readonly fd?: number };
 
@@ -34,7 +35,7 @@ export class HttpListener {
   readonly #fast: FastLane;
   readonly #context: BalancerContext;
   readonly #queues = new SendQueues();
-  readonly #slow = new SlowClients(this.#queues, () => this.#context.refusals.record('bodyRate'));
+  readonly #slow = new SlowClients(this.#queues, (limit) => this.#context.refusals.record(limit));
   /** Shared by both ports, because the limits apply to the process. */
   readonly #connections = new ConnectionCounter();
   #timer: NodeJS.Timeout | null = null;
@@ -148,7 +149,8 @@ export class HttpListener {
     const { settings } = this.#context.cluster;
     const nowMs = performance.now();
     if (settings !== null) {
-      const now = this.#context.isCrowded() ? withCrowdedTimeouts(settings) : settings;
+      const shortage = this.#findShortage(settings.clientLimits);
+      const now = { ...settings, clientLimits: planTimeouts(settings.clientLimits, shortage) };
       this.#slow.checkTimeouts(now.clientLimits, nowMs);
       this.#http2?.checkTimeouts(now, nowMs);
       this.#fast.checkTimeouts(settings.keepAliveMs, nowMs);
@@ -157,24 +159,22 @@ export class HttpListener {
     if (this.#connections.total > 0) this.#scheduleCheck();
   }
 
+  #findShortage({ connections }: ClientLimits): Shortage {
+    if (this.#context.isCrowded()) return 'upstream-connections';
+    const waiting = this.#slow.waiting + (this.#http2?.waiting ?? 0);
+    if (waiting === 0) return 'none';
+    if (this.#connections.total > 0.8 * connections) return 'connections';
+    return waiting > waitingResponsesMax || freemem() < totalmem() / 20 ? 'memory' : 'none';
+  }
+
   #scheduleCheck(): void {
     const { firstByteMs, bodyGraceMs, writeStallMs } =
       this.#context.cluster.settings?.clientLimits ?? clientLimitsDefault;
-    this.#timer = setTimeout(() => this.#checkTimeouts(), checkEveryMs(firstByteMs, bodyGraceMs, writeStallMs)).unref();
+    this.#timer = setTimeout(
+      () => this.#checkTimeouts(),
+      checkEveryMs(firstByteMs, bodyGraceMs, writeStallMs || stallMs),
+    ).unref();
   }
-}
-
-/** Shortens the timeouts, because a slow client holds an upstream connection that other requests wait for. */
-function withCrowdedTimeouts(settings: BalancerSettings): BalancerSettings {
-  const { clientLimits } = settings;
-  return {
-    ...settings,
-    clientLimits: {
-      ...clientLimits,
-      writeStallMs: Math.min(clientLimits.writeStallMs, crowdedStallMs),
-      bodyGraceMs: Math.min(clientLimits.bodyGraceMs, crowdedGraceMs),
-    },
-  };
 }
 
 /** After the TLS handshake, passes each connection to the negotiated HTTP version, unless its client has reset it. */

@@ -1,16 +1,32 @@
 import type { Socket } from 'node:net';
-import { TLSSocket } from 'node:tls';
 import type { ClientLimits } from '@limpet/config';
 import { type SetEntry, SwapRemoveSet } from '@limpet/core';
+import { resetConnection } from '../connection/closing.ts';
+import { guardEvents, runGuarded } from '../connection/exceptions.ts';
 import { ReadProgress, type SendQueues } from '../connection/send-queues.ts';
 import { bytesOf } from '../http/addresses.ts';
 import type { BodySource } from '../http/request-body.ts';
 import { BodyRate } from '../http/request-body.ts';
 import { lastPipelined } from '../http1/pipelining.ts';
 import { abortConnection } from '../http1/refusal.ts';
+import { crowdedGraceMs, crowdedStallMs, shortageStallMs, stallMs } from '../limits/limits.ts';
 import { SocketMark } from './limit-connections.ts';
 
 export type SlowLimits = Pick<ClientLimits, 'firstByteMs' | 'bodyRate' | 'bodyGraceMs' | 'writeStallMs'>;
+
+/** What a balancer is short of. `upstream-connections`: requests wait for one. */
+export type Shortage = 'none' | 'memory' | 'connections' | 'upstream-connections';
+
+/** The timeouts that apply now. They are shorter while slow clients hold something that others need. */
+export function planTimeouts(limits: ClientLimits, shortage: Shortage): ClientLimits {
+  const writeStallMs = limits.writeStallMs || (shortage === 'none' ? stallMs : shortageStallMs);
+  if (shortage !== 'upstream-connections') return { ...limits, writeStallMs };
+  return {
+    ...limits,
+    writeStallMs: Math.min(writeStallMs, crowdedStallMs),
+    bodyGraceMs: Math.min(limits.bodyGraceMs, crowdedGraceMs),
+  };
+}
 
 interface WatchedClient extends SetEntry {
   readonly socket: Socket;
@@ -33,19 +49,20 @@ export class SlowClients {
   readonly #watched = new SwapRemoveSet<WatchedClient>();
   readonly #known = new SocketMark();
   readonly #queues: SendQueues;
-  readonly #slowBody: () => void;
+  readonly #onCut: (limit: 'bodyRate' | 'writeStallMs') => void;
   #checkedAtMs = Number.NaN;
 
-  /** `slowBody`: called when a body has come too slowly. */
-  constructor(queues: SendQueues, slowBody: () => void = () => {}) {
+  /** `onCut`: called with the limit that has ended a request. */
+  constructor(queues: SendQueues, onCut: (limit: 'bodyRate' | 'writeStallMs') => void = () => {}) {
     this.#queues = queues;
-    this.#slowBody = slowBody;
+    this.#onCut = onCut;
   }
 
   /** Idempotent, because a connection is emitted again after each ignored upgrade. */
   watch(socket: Socket, nowMs: number): void {
     if (this.#known.has(socket)) return;
     this.#known.add(socket);
+    guardEvents(socket, socket);
     const watched: WatchedClient = {
       at: 0,
       socket,
@@ -65,16 +82,26 @@ export class SlowClients {
     return this.#watched.size;
   }
 
+  /** How many clients had data waiting for them at the last check. */
+  get waiting(): number {
+    return [...this.#watched].filter(({ acceptedAtMs }) => acceptedAtMs !== null).length;
+  }
+
   checkTimeouts(limits: SlowLimits, nowMs: number): void {
     const passedMs = Number.isNaN(this.#checkedAtMs) ? 0 : nowMs - this.#checkedAtMs;
     this.#checkedAtMs = nowMs;
-    for (const watched of [...this.#watched]) {
-      if (isSilent(watched, limits, nowMs)) watched.socket.destroy();
-      else if (isStalled(watched, limits, nowMs)) reset(watched.socket);
-      else if (isDripping(watched, limits, passedMs)) {
-        this.#slowBody();
-        abortConnection(watched.socket, 'LIMPET_REQUEST_TIMEOUT');
-      }
+    for (const watched of [...this.#watched])
+      runGuarded(watched.socket, () => this.#check(watched, limits, passedMs, nowMs));
+  }
+
+  #check(watched: WatchedClient, limits: SlowLimits, passedMs: number, nowMs: number): void {
+    if (isSilent(watched, limits, nowMs)) watched.socket.destroy();
+    else if (isStalled(watched, limits, nowMs)) {
+      this.#onCut('writeStallMs');
+      resetConnection(watched.socket);
+    } else if (isDripping(watched, limits, passedMs)) {
+      this.#onCut('bodyRate');
+      abortConnection(watched.socket, 'LIMPET_REQUEST_TIMEOUT');
     }
   }
 }
@@ -127,10 +154,4 @@ function isDripping(watched: WatchedClient, limits: SlowLimits, passedMs: number
     return false;
   }
   return watched.rate.isTooSlow(bytesRead, limits, passedMs);
-}
-
-/** A reset frees the kernel's send buffer at once. After a normal close the kernel would keep trying to send it. */
-function reset(socket: Socket): void {
-  if (socket instanceof TLSSocket) socket.destroy();
-  else socket.resetAndDestroy();
 }

@@ -76,6 +76,12 @@ export function warnRateLimited(
   if (untold !== null) log.warn(untold === 0 ? fields : { ...fields, untold }, text);
 }
 
+/** Logs an exception that has ended one request or connection. A client may be able to cause any number of them. */
+export function logException(log: Pick<Logger, 'error'>, err: unknown): void {
+  const untold = throttle(log, 'exception', usual);
+  if (untold !== null) log.error({ err, ...(untold > 0 && { untold }) }, 'an exception has ended a request');
+}
+
 const reasons = {
   headBytes: 'its head is larger than --head-bytes',
   headerLines: 'it has more header lines than --header-lines',
@@ -85,6 +91,10 @@ const reasons = {
   chunkExtensionBytes: 'its chunks have more extensions than --chunk-extension-bytes',
   headTimeMs: 'it did not arrive completely within --head-time or --request-time',
   bodyRate: 'its body came more slowly than --body-rate for longer than --body-grace',
+  writeStallMs:
+    'its client read nothing of the response for longer than --send-timeout, or a shortage of connections or memory,',
+  answerTimeMs: 'its response began later than --response-timeout',
+  answerHeadBytes: 'the head of its response is larger than --max-response-header-bytes',
   sessionRequests: 'its session has more requests at a time than --session-requests',
   addressConnections: 'its address has more connections than --address-connections',
   connections: 'there are more connections than --connections',
@@ -113,6 +123,12 @@ export class ClientRefusals {
   read(): readonly LimitRefusal[] {
     return [...this.#lastAt].map(([limit, at]) => ({ reason: reasonOf(limit), at }));
   }
+}
+
+/** Warns, once an hour, of a gRPC call. `sign`: what shows it. The client sees only a protocol error. */
+export function warnOfGrpc(log: Pick<Logger, 'warn'>, sign: string): void {
+  const text = `${sign}. gRPC is not served, because Limpet speaks only HTTP/1.1 to apps and upstreams: give gRPC a port of its own, or use gRPC-Web or Connect`;
+  warnRateLimited(log, sign, {}, text, hourly);
 }
 
 /** Warns, once an hour, of a response head that proxies and browsers may refuse. */

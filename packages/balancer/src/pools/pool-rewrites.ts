@@ -1,6 +1,7 @@
 import type { PoolPlan } from '@limpet/config';
 import { type ConfiguredHeaders, hostOfUpstream } from '@limpet/core';
 import type { ByteRange } from '../connection/bytes.ts';
+import { isTrustedByServers } from '../http/fields.ts';
 import { HeaderLines } from '../http/header-lines.ts';
 import type { OutgoingHead, RequestHead } from '../http/request-head.ts';
 import type { ResponseHead } from '../http/response-head.ts';
@@ -106,7 +107,8 @@ export class PoolRewrites {
   }
 
   request(head: RequestHead, address: UpstreamAddress): OutgoingHead {
-    const lines = this.#request.apply(head.lines.external);
+    const { external } = head.lines;
+    const lines = this.#request.apply(head.hasUntrustedLines ? external.without(isTrustedByServers) : external);
     if (!this.#isMapped) return new HeadWithLines(head, lines);
     const { client, upstream } = this.#mapping(head, address);
     const path = replacePrefix(head.path, client.prefix, upstream.prefix);

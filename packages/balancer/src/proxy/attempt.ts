@@ -2,6 +2,7 @@ import type { WorkerVerdict } from '@limpet/core';
 import { isSafe } from '@limpet/core';
 import type { BodyChunk } from '../connection/bytes.ts';
 import { bufferOf } from '../connection/bytes.ts';
+import { endAfter, runGuarded } from '../connection/exceptions.ts';
 import type { Downstream, DownstreamListener } from '../http/downstream.ts';
 import { sendHead } from '../http/downstream.ts';
 import type { RequestBody } from '../http/request-body.ts';
@@ -31,6 +32,8 @@ const verdicts: ReadonlySet<string> = new Set<WorkerVerdict>([
   'store-rejected',
   'too-large',
 ]);
+
+const headTooLarge = 'its head is larger than --answer-head-bytes allows';
 
 /** One attempt at one upstream: sends the request, and buffers or streams the response, or opens the tunnel of an upgrade. */
 export class Attempt implements ResponseHandler, DownstreamListener {
@@ -118,7 +121,7 @@ export class Attempt implements ResponseHandler, DownstreamListener {
     this.#back = 'head';
     const why = this.#explainRefusal(head);
     if (why !== null) {
-      this.#finish({ kind: 'malformed', why });
+      this.#finish({ kind: 'malformed', why, ...(why === headTooLarge && { limit: 'answerHeadBytes' }) });
       // Whatever follows on the connection is not to be trusted either.
       this.#controller?.abort(new Error('no answer to this request'));
       return;
@@ -147,7 +150,7 @@ export class Attempt implements ResponseHandler, DownstreamListener {
     else if (this.#isOut && !this.#down.write(bufferOf(chunk))) this.#controller?.pause();
   }
 
-  end() {
+  end(trailers?: readonly string[]) {
     const head = this.#head;
     if (head === null || this.#isDone) return;
     if (this.#isTunnel) {
@@ -156,7 +159,7 @@ export class Attempt implements ResponseHandler, DownstreamListener {
     }
     if (head.verdict !== undefined) return this.#finish(resultOfVerdict(head.verdict, head));
     if (this.#isOut) {
-      this.#down.end();
+      this.#down.end(trailers?.length ? head.forwardedTrailers(trailers) : undefined);
       return this.#finish({ kind: 'relayed' });
     }
     this.#finish({ kind: 'buffered', head, body: this.#chunks });
@@ -182,13 +185,24 @@ export class Attempt implements ResponseHandler, DownstreamListener {
     });
   }
 
+  threw(error: unknown): void {
+    endAfter(error, this);
+  }
+
+  /** Ends the request at both sides, after an exception. */
+  destroy(): void {
+    this.#down.cut();
+    this.#finish({ kind: 'gone' });
+    this.#abandon();
+  }
+
   /** Why the response must be refused, or null: it is ambiguous, belongs to another request, or is too large. */
   #explainRefusal({ fault, echo, size }: ResponseHead): string | null {
     if (fault !== null) return fault;
     const { idBytes, settings } = this.#request;
     if (!this.#upstream.endpoint.isExternal && !echo?.equals(idBytes))
       return echo === undefined ? 'no request id' : 'another request id';
-    return size > settings.clientLimits.answerHeadBytes ? 'its head is larger than --answer-head-bytes allows' : null;
+    return size > settings.clientLimits.answerHeadBytes ? headTooLarge : null;
   }
 
   /** The tunnel opens unless the exchange is aborted now. `end` is called when it has closed. */
@@ -205,6 +219,8 @@ export class Attempt implements ResponseHandler, DownstreamListener {
 
   #interim(head: ResponseHead) {
     if (head.status === 102 && this.#isAdmitAwaited) return this.#admit();
+    // The balancer has invited the client itself, if that had asked for it.
+    if (head.status === 100) return;
     this.#interims += 1;
     if (this.#interims <= interimMax) this.#down.interim(head.status, head.lines);
   }
@@ -215,7 +231,7 @@ export class Attempt implements ResponseHandler, DownstreamListener {
     // A refusal needs no body, and an unread body can still be sent to another node.
     queueMicrotask(() => {
       if (this.#head?.verdict !== undefined || this.#isDone) return;
-      this.#upload?.admit();
+      runGuarded(this, () => this.#upload?.admit());
     });
   }
 

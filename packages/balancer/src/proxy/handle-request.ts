@@ -1,9 +1,11 @@
 import type { ErrorCode } from '@limpet/core';
+import { exceptions } from '../connection/exceptions.ts';
 import { type Downstream, sendPage } from '../http/downstream.ts';
 import { allowedMethods, renderPage } from '../http/page.ts';
 import { type BodySource, readBody } from '../http/request-body.ts';
 import type { HeadOptions, RefusedRequest, RequestHead } from '../http/request-head.ts';
 import { liveBodyMs } from '../limits/limits.ts';
+import { warnOfGrpc } from '../log/log.ts';
 import { choosePool } from '../rules/route.ts';
 import type { LoggedRequest } from '../telemetry/access-log.ts';
 import type { ResponseStats } from '../telemetry/traffic.ts';
@@ -39,7 +41,7 @@ export async function handleRequest(context: BalancerContext, incoming: Incoming
   try {
     recordRequest(context, incoming, incoming.down, await serve(context, incoming), beganMs);
   } catch (error) {
-    context.log.error({ err: error }, 'a request failed');
+    exceptions.publish(error);
     incoming.down.cut();
   }
 }
@@ -56,6 +58,9 @@ export function recordRequest(
   if (accessLog.wants(response.status))
     accessLog.write(incoming.logged, 'careful', response, request, performance.now() - beganMs);
 }
+
+/** Not gRPC-Web, which needs neither HTTP/2 nor trailers. */
+const grpcType = /^application\/grpc(?:$|[+;])/i;
 
 /** Validates the head, buffers the body and forwards the request. Returns null if it ended before routing. */
 async function serve(context: BalancerContext, incoming: IncomingRequest): Promise<ProxyRequest | null> {
@@ -86,6 +91,7 @@ async function serve(context: BalancerContext, incoming: IncomingRequest): Promi
     return null;
   }
   if (head.isLast) incoming.beLast();
+  if (grpcType.test(head.lines.first('content-type') ?? '')) warnOfGrpc(context.log, 'a client made a gRPC call');
   const ownRoute = ownRouteOf(head, settings.healthPath);
   if (ownRoute !== null || incoming.redirectsTo !== null) {
     // Consumes the empty body, so that the connection can be kept alive.

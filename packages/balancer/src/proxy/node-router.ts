@@ -31,7 +31,7 @@ import type { RequestHead } from '../http/request-head.ts';
 import type { ResponseHead } from '../http/response-head.ts';
 import { type CrashQuarantine, holdPermit, isLocalExhaustion, type SessionRequests } from '../limits/concurrency.ts';
 import { deathProofMs, momentsMs, quarantineHoldMs, quarantineWaitMs, refreshMs } from '../limits/limits.ts';
-import { type ClientRefusals, warnRateLimited } from '../log/log.ts';
+import { warnRateLimited } from '../log/log.ts';
 import type { NodeAffinityRequest } from '../pools/node-affinity.ts';
 import { decideRoute, openTo, type RoutingTable } from '../rules/route.ts';
 import type { ClusterState } from '../state/cluster-state.ts';
@@ -45,7 +45,6 @@ import { type FailedAttempt, type FinalResult, failureResult, refusedResult, res
 export interface NodeContext extends MoveContext {
   /** `inFlight` is called without its object. */
   readonly upstreams: { get(member: Member): NodeConnections; readonly inFlight: (member: Member) => number };
-  readonly refusals: ClientRefusals;
   readonly suspects: CrashSuspects;
   readonly quarantine: CrashQuarantine;
   /** Limits the concurrent requests of each session. */
@@ -283,10 +282,11 @@ export class NodeRouter implements Router {
       case 'broken':
         this.#avoid = upstream.member.id;
         this.#context.reportReset(upstream);
-        if (result.out) return this.#cutAfter(upstream);
+        if (result.out) return this.#cutAfter(upstream, result.why);
         return this.#awaitDeath(result.back, upstream).then((end) => this.#retryOrEnd(end, upstream));
       case 'late':
       case 'malformed':
+        if (result.kind === 'late' && this.#request.upgrade === null) this.#context.refusals.record('answerTimeMs');
         return this.#retryOrEnd({ kind: result.kind }, upstream);
       default:
         return unreachable(result);
@@ -294,8 +294,10 @@ export class NodeRouter implements Router {
   }
 
   /** Part of the response is sent, so no retry is possible. A crash is still recorded against the request. */
-  async #cutAfter(upstream: NodeConnections): Promise<FinalResult> {
+  async #cutAfter(upstream: NodeConnections, why: string | undefined): Promise<FinalResult> {
     this.#request.down.cut();
+    const about = { request: this.#request.id, node: this.chosen, why };
+    warnRateLimited(this.#context.log, `cut by ${this.chosen}`, about, 'a node broke off its response');
     const end = await this.#awaitDeath('part', upstream);
     if (end.kind === 'died' && end.suspicion === 'alone') this.#reportCulprit();
     return { kind: 'done' };

@@ -21,6 +21,7 @@ import {
 import type { VersionAssignment } from '../affinity/version-pins.ts';
 import type { BodyChunk } from '../connection/bytes.ts';
 import { ByteRange, ByteSource } from '../connection/bytes.ts';
+import { exceptions } from '../connection/exceptions.ts';
 import type { Downstream } from '../http/downstream.ts';
 import { sendInPieces, sendPage } from '../http/downstream.ts';
 import { renderPage } from '../http/page.ts';
@@ -31,7 +32,7 @@ import type { ResponseHead } from '../http/response-head.ts';
 import type { RetryBudget, SessionPermit } from '../limits/concurrency.ts';
 import { holdPermit } from '../limits/concurrency.ts';
 import { replayBytesMax, retryHoldMs, usualHeadBytesMax } from '../limits/limits.ts';
-import type { Logger } from '../log/log.ts';
+import type { ClientRefusals, Logger } from '../log/log.ts';
 import { warnOfLargeHead, warnRateLimited } from '../log/log.ts';
 import type { RoutingTable, SessionNames } from '../rules/route.ts';
 import { decideRoute, findSessions } from '../rules/route.ts';
@@ -75,6 +76,7 @@ export interface RequestServices {
   readonly cluster: ClusterState;
   readonly retries: RetryBudget;
   readonly log: Logger;
+  readonly refusals: ClientRefusals;
   /** Responses to a GET that may never end, and whose clients reconnect. A balancer that stops closes them. */
   readonly eventStreams: Set<Downstream>;
 }
@@ -267,11 +269,13 @@ export class ProxyRequest {
       case 'gone':
         return done;
       case 'too-large':
+        this.#services.refusals.record('bodyBytes');
         // The app has received a part of the body, and may have acted on it.
         return result.out ? { kind: 'cut' } : { kind: 'page', code: 'LIMPET_BODY_TOO_LARGE', outcome: 'unknown' };
       case 'malformed': {
         const about = { request: this.id, node: this.node, why: result.why };
         warnRateLimited(this.#services.log, `answer ${about.node} ${about.why}`, about, 'refused an answer');
+        if (result.limit !== undefined) this.#services.refusals.record(result.limit);
         this.runs += 1;
         break;
       }
@@ -319,7 +323,7 @@ export class ProxyRequest {
   }
 
   #fail(error: unknown): void {
-    this.#services.log.error({ request: this.id, err: error }, 'a request failed');
+    exceptions.publish(error);
     if (this.#state === 'ended') this.down.cut();
     else this.end({ kind: 'cut', error });
   }

@@ -26,7 +26,7 @@ export type AttemptResult =
     }
   | { readonly kind: 'late' }
   /** `why` is logged, so it contains no received bytes. */
-  | { readonly kind: 'malformed'; readonly why: string }
+  | { readonly kind: 'malformed'; readonly why: string; readonly limit?: 'answerHeadBytes' }
   /** A streamed body exceeded the limit. `out`: part of the response was already sent. */
   | { readonly kind: 'too-large'; readonly out: boolean }
   /** The client left or aborted its body. */

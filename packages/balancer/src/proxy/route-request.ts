@@ -1,4 +1,5 @@
 import { pinLinkPath } from '@limpet/core';
+import { runGuarded } from '../connection/exceptions.ts';
 import { isLoop } from '../http/forwarded.ts';
 import type { BodyBufferLimit } from '../http/request-body.ts';
 import type { RequestHead } from '../http/request-head.ts';
@@ -40,7 +41,10 @@ export function routeRequest(context: BalancerContext, request: ProxyRequest): v
   const pool = choosePool(pools.served, request.head);
   const pinned = request.settings.balancers === 1 ? null : pools.untilPinned(request, pool, cluster.table);
   if (pinned === null) forward(context, pool, request);
-  else void pinned.then(() => forward(context, pool, request));
+  else {
+    const owner = { destroy: () => request.end({ kind: 'cut' }) };
+    void pinned.then(() => runGuarded(owner, () => forward(context, pool, request)));
+  }
 }
 
 function forward(context: BalancerContext, pool: ServedPool | null, request: ProxyRequest): void {

@@ -54,17 +54,25 @@ export class Traffic {
 
   /** Once for each request, when its response is over. `beganMs`: when all of its head was here. `route` null: no node was asked. */
   record(lane: ParserKind, { status, sinceMs }: ResponseStats, route: RouteSummary | null, beganMs: number): void {
-    const node = route?.node ?? null;
-    let counts = this.#byNode.get(node);
-    if (counts === undefined) {
-      counts = new NodeCounter();
-      this.#byNode.set(node, counts);
-    }
+    const counts = this.#counterOf(route?.node ?? null);
     if (status === 0) counts.record(lane, unanswered, performance.now() - beganMs);
     else counts.record(lane, status, sinceMs - beganMs);
     if (route === null || route.retries === 0) return;
     counts.counters.retries += route.retries;
     counts.counters.failovers += route.failovers;
+  }
+
+  countException(): void {
+    this.#counterOf(null).counters.exceptions += 1;
+  }
+
+  #counterOf(node: string | null): NodeCounter {
+    let counts = this.#byNode.get(node);
+    if (counts === undefined) {
+      counts = new NodeCounter();
+      this.#byNode.set(node, counts);
+    }
+    return counts;
   }
 
   /** `loads`: the current requests and tunnels of each node. */

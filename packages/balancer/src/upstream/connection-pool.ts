@@ -5,10 +5,12 @@ import {
   type BodyChunk,
   type ByteRange,
   encode,
+  hasUnreadReset,
   type MessageBuffer,
   messageBuffer,
   SocketWriter,
 } from '../connection/bytes.ts';
+import { guardEvents } from '../connection/exceptions.ts';
 import { notWritableError, splitLines } from '../http/header-lines.ts';
 import type { Upload } from '../http/request-body.ts';
 import type { OutgoingHead } from '../http/request-head.ts';
@@ -57,8 +59,11 @@ export interface ResponseHandler {
   /** Also called for interim responses. */
   head(head: ResponseHead): void;
   data(chunk: BodyChunk): void;
-  end(): void;
+  /** `trailers`: alternating name and value, as received. */
+  end(trailers?: readonly string[]): void;
   failed(error: Error): void;
+  /** One of these methods has thrown, which is no fault of the upstream. */
+  threw(error: unknown): void;
 }
 
 /**
@@ -308,6 +313,8 @@ class UpstreamConnection implements ResponseSink {
   #writer: SocketWriter | null = null;
   /** It is closed after this response. */
   #isLast = false;
+  /** The last final head, if the end of the connection ends its body. */
+  #untilClose: ResponseHead | null = null;
   #keepAlive = '';
   /** How long it may be idle. */
   idleMs: number;
@@ -325,6 +332,7 @@ class UpstreamConnection implements ResponseSink {
     const onread = { buffer: () => this.#buffer, callback: (length: number) => this.#onRead(length) };
     const socket = connect({ ...connectOptionsOf(endpoint), onread });
     this.socket = socket;
+    guardEvents(socket, socket);
     // A turn later: the connection may have been made while this process was busy.
     const timer = setTimeout(
       () => setImmediate(() => this.#writer !== null || this.fail(notConnected)),
@@ -337,12 +345,10 @@ class UpstreamConnection implements ResponseSink {
       this.#sending = null;
       if (sending !== null) this.#write(this.#writer, sending);
     });
-    socket.on('end', () => this.#end());
-    socket.on('error', (error: NodeJS.ErrnoException) => {
-      // A server that closes without having read the whole request ends its response with a reset.
-      if (endpoint.isExternal && error.code === 'ECONNRESET') this.#reader.close();
-      this.fail(error);
-    });
+    socket.on('end', () => this.#end(hasClosed));
+    socket.on('error', (error: NodeJS.ErrnoException) =>
+      endpoint.isExternal && error.code === 'ECONNRESET' ? this.#end(error) : this.fail(error),
+    );
     socket.on('close', () => {
       clearTimeout(timer);
       this.fail(hasClosed);
@@ -371,6 +377,7 @@ class UpstreamConnection implements ResponseSink {
     if (head.status >= 200) {
       this.timeoutMs = 0;
       this.#isLast = isLast;
+      this.#untilClose = head.isUntilClose ? head : null;
       if (this.#endpoint.isExternal) {
         if (keepAlive.length !== this.#keepAlive.length || !keepAlive.startsWith(this.#keepAlive))
           this.#applyKeepAlive(keepAlive.text);
@@ -385,9 +392,9 @@ class UpstreamConnection implements ResponseSink {
     this.#handler?.data(chunk);
   }
 
-  end(): void {
+  end(trailers?: readonly string[]): void {
     if (this.#control?.isPaused) this.socket.resume();
-    this.#leave()?.end();
+    this.#leave()?.end(trailers);
   }
 
   #applyKeepAlive(value: string): void {
@@ -428,6 +435,7 @@ class UpstreamConnection implements ResponseSink {
 
   /** Large pieces are read into memory of their own, and passed on without a copy. */
   #read(length: number): string | null {
+    const handler = this.#handler;
     const bytes = this.#buffer;
     const isLarge = length > readBytes / 2;
     this.#buffer = isLarge ? Buffer.allocUnsafeSlow(readBytes) : sharedBuffer;
@@ -435,14 +443,15 @@ class UpstreamConnection implements ResponseSink {
       if (isLarge && bytes !== sharedBuffer) return this.#reader.read(bytes.subarray(0, length));
       return this.#reader.readBorrowed(bytes, length);
     } catch (error) {
-      // An exception while one response is handled must not end the process.
-      return `it cannot be handled: ${error instanceof Error ? error.message : 'unknown error'}`;
+      handler?.threw(error);
+      this.socket.destroy();
+      return null;
     }
   }
 
-  #end(): void {
-    this.#reader.close();
-    this.fail(hasClosed);
+  #end(error: Error): void {
+    if (this.#untilClose === null || !isCutByReset(this.#untilClose, this.socket, this.#endpoint)) this.#reader.close();
+    this.fail(error);
   }
 
   /** Ends the exchange and returns its handler; null: there is none. */
@@ -456,7 +465,14 @@ class UpstreamConnection implements ResponseSink {
   }
 }
 
-const hasClosed = new Error('the connection has closed');
+/**
+ * Whether a reset has cut off a body that ends with its connection. Call at that end. A server that refuses a request without reading all
+ * of it resets, too, after its whole error page; and a Unix socket loses no byte by a reset.
+ */
+export const isCutByReset = ({ status }: ResponseHead, socket: Socket, { socketPath }: Endpoint): boolean =>
+  status < 400 && socketPath === null && (!socket.readableEnded || hasUnreadReset(socket));
+
+export const hasClosed = new Error('the connection has closed');
 const notConnected = Object.assign(new Error('no connection in time'), { code: 'ETIMEDOUT' });
 
 /** A POST without a body says so; other methods need not (RFC 9110 §8.6). */

@@ -10,6 +10,7 @@ import {
   readLines,
   repairedHeader,
   statusLine,
+  withCrlf,
 } from '../http/response-head.ts';
 import { plainHeadBytesMax } from '../limits/limits.ts';
 
@@ -46,16 +47,18 @@ class HeadNormalizer {
       if (held !== null) this.#push(held);
       return this.#push(null);
     }
-    const bytes = held === null ? chunk : Buffer.concat([held, chunk]);
+    const received = held === null ? chunk : Buffer.concat([held, chunk]);
+    const bytes = withCrlf(received);
     const end = bytes.indexOf(headEnd);
     if (end === -1 && bytes.length <= plainHeadBytesMax && isHeadPrefix(bytes)) {
-      this.#held = bytes;
+      this.#held = received;
       return true;
     }
     const head = end === -1 ? '' : bytes.toString('latin1', 0, end);
     if (interim.test(head)) {
       const nextAt = end + headEnd.length;
-      const isTaken = this.#push(bytes.subarray(0, nextAt));
+      // undici takes a 100 for an invalid response, and the client does not need it.
+      const isTaken = head.startsWith('100', 9) || this.#push(bytes.subarray(0, nextAt));
       return nextAt === bytes.length ? isTaken : this.#read(bytes.subarray(nextAt), method);
     }
     this.#method = null;

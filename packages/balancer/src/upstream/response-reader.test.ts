@@ -31,6 +31,8 @@ describe('a response in the fast lane', () => {
   test.each([
     ['HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok', '200 OK Content-Length=2 | body ok | end'],
     ['HTTP/1.1 200\r\nA:\t b\r\ncontent-length: 0\r\n\r\n', '200  A=b=content-length=0 | end'],
+    ['HTTP/1.1 200 OK\nA: b\r\nContent-Length: 3\n\n\no\n', '200 OK A=b=Content-Length=3 | body \no\n | end'],
+    ['HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 204 No\r\n\r\n', '100 Continue  | 204 No  | end'],
     ['HTTP/1.1 204 No\r\nContent-Length: 5\r\n\r\n', '204 No  | end'],
     [
       'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\nA;b="c"\r\n0123456789\r\n0\r\nX: 1\r\n\r\n',
@@ -91,10 +93,10 @@ describe('a response in the fast lane', () => {
     'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n;a\r\n',
     'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\ng\r\n',
     'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n0000000000002\r\nok\r\n',
-    'HTTP/1.1 100 Continue\r\n\r\n',
+    'HTTP/1.1 101 Switching Protocols\r\n\r\n',
     'HTTP/2.0 200 OK\r\nContent-Length: 0\r\n\r\n',
     'HTTP/1.1 200 OK\r\nX : 1\r\n\r\n',
-    'HTTP/1.1 200 OK\nX: 1\n\n',
+    'HTTP/1.1 200 OK\r\nX: 1\nY: 2\r\n\r\n',
     'SSH-2.0-x\r\n',
   ])('rejects %j', (text) => {
     expect(read([text])).toMatch(/fault: /);

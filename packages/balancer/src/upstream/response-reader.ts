@@ -22,6 +22,7 @@ import {
   readLines,
   readResponseHead,
   statusLine,
+  withCrlf,
 } from '../http/response-head.ts';
 import { responseHeadBytesMax } from '../limits/limits.ts';
 
@@ -29,7 +30,8 @@ export interface ResponseSink {
   /** Also called for an interim response (status below 200), after which another head follows. */
   head(received: ReceivedHead): void;
   data(chunk: BodyChunk): void;
-  end(): void;
+  /** `trailers`: alternating name and value. */
+  end(trailers?: readonly string[]): void;
 }
 
 const sizeDigitsMax = 12;
@@ -178,25 +180,25 @@ export class ResponseReader {
     return 2;
   }
 
-  /** Trailers are dropped, because the client may not accept them (RFC 9110 §6.5.1). */
   #readTrailers(bytes: Buffer): number | string {
     const isNone = bytes[0] === 0x0d && (bytes.length === 1 || bytes[1] === 0x0a);
     const end = isNone ? 0 : bytes.indexOf(headEnd);
     if (end === -1 || (isNone && bytes.length === 1)) return bytes.length > responseHeadBytesMax ? 'its trailers' : 0;
     const lines = isNone ? [] : readLines(bytes.toString('latin1', 0, end), 0);
     if (lines === null) return 'its trailers';
-    this.#finish();
+    this.#finish(lines);
     return isNone ? 2 : end + headEnd.length;
   }
 
-  #finish(): void {
+  #finish(trailers?: readonly string[]): void {
     this.#part = 'over';
-    this.#sink.end();
+    this.#sink.end(trailers);
   }
 }
 
 /** The general parser for heads. Null: the head is incomplete. A string: why it is invalid. */
-export function readAnyResponse(method: string, bytes: Buffer): ReceivedHead | string | null {
+export function readAnyResponse(method: string, received: Buffer): ReceivedHead | string | null {
+  const bytes = withCrlf(received);
   const end = bytes.indexOf(headEnd);
   if (end === -1) {
     if (!isHeadPrefix(bytes)) return 'no head';
@@ -210,8 +212,8 @@ export function readAnyResponse(method: string, bytes: Buffer): ReceivedHead | s
   const lines = lineEnd === -1 ? [] : readLines(text, lineEnd + 2);
   if (lines === null) return 'an invalid header line';
   const status = Number(line[1]);
-  // The balancer never asks for these: what follows them may be meant for another request.
-  if (status === 100 || status === 101) return `a ${status} that was not requested`;
+  // The balancer never asks for it here: what follows it may be meant for another request.
+  if (status === 101) return 'a 101 that was not requested';
   const lengths = valuesOf(lines, 'content-length');
   const codings = valuesOf(lines, 'transfer-encoding');
   const framing = frameResponse(method, status, lengths, codings);
@@ -220,7 +222,7 @@ export function readAnyResponse(method: string, bytes: Buffer): ReceivedHead | s
   const isKept = text.startsWith('HTTP/1.1') || options.includes('keep-alive');
   return {
     head: readResponseHead(method, status, line[2] ?? '', lines),
-    end: end + headEnd.length,
+    end: end + headEnd.length - (bytes.length - received.length),
     isLast: !isKept || options.includes('close') || isConnectionAuthChallenge(status, lines),
     keepAlive: ByteRange.of(valuesOf(lines, 'keep-alive').at(-1) ?? ''),
     namesBody: codings.length > 0 || lengths.some((length) => length !== '0'),

@@ -1,8 +1,9 @@
 import { subscribe } from 'node:diagnostics_channel';
 import type { Socket } from 'node:net';
 import { buildConnector, Client, type Dispatcher, Pool } from 'undici';
+import { guardEvents } from '../connection/exceptions.ts';
 import { Upload } from '../http/request-body.ts';
-import { readResponseHead } from '../http/response-head.ts';
+import { type ResponseHead, readResponseHead } from '../http/response-head.ts';
 import type { BudgetConsumer, ConnectionBudget } from '../limits/concurrency.ts';
 import { poolExhaustedError } from '../limits/concurrency.ts';
 import {
@@ -13,8 +14,14 @@ import {
   idleSlackMs,
   responseHeadBytesMax,
 } from '../limits/limits.ts';
-import type { Endpoint, OutgoingRequest, UpstreamClient } from './connection-pool.ts';
-import { headerListOf } from './connection-pool.ts';
+import type {
+  Endpoint,
+  ExchangeController,
+  OutgoingRequest,
+  ResponseHandler,
+  UpstreamClient,
+} from './connection-pool.ts';
+import { hasClosed, headerListOf, isCutByReset } from './connection-pool.ts';
 import { readHeadsFirst } from './normalize-head.ts';
 
 /**
@@ -27,6 +34,7 @@ import { readHeadsFirst } from './normalize-head.ts';
  */
 export class UndiciClient implements UpstreamClient {
   readonly #dispatcher: Dispatcher;
+  readonly #endpoint: Endpoint;
   readonly #use: 'shared' | 'dedicated' | 'single-use';
   /** Fixed, because undici would open a new TLS connection for each Host that clients send. */
   readonly #servername: string;
@@ -34,7 +42,8 @@ export class UndiciClient implements UpstreamClient {
   constructor(endpoint: Endpoint, budget: ConnectionBudget, use: 'shared' | 'dedicated' | 'single-use') {
     const { origin, socketPath, tls, connectMs, idleMs } = endpoint;
     const connector = buildConnector({ ...tls, ...(socketPath && { socketPath }), timeout: connectMs, allowH2: false });
-    const connect = connectNormalizing(connectWithinBudget(budget, connector));
+    const connect = connectWithinBudget(budget, connector);
+    this.#endpoint = endpoint;
     this.#use = use;
     this.#servername = tls?.servername || origin.hostname;
     this.#dispatcher = new (use === 'single-use' ? Client : Pool)(origin, {
@@ -64,14 +73,7 @@ export class UndiciClient implements UpstreamClient {
       servername: this.#servername,
       ...(this.#use === 'dedicated' && { reset: false }),
     };
-    this.#dispatcher.dispatch(options, {
-      onRequestStart: (controller) => handler.started(controller),
-      onResponseStart: ({ rawHeaders }, status, _, statusText = '') =>
-        handler.head(readResponseHead(head.method, status, statusText, (rawHeaders ?? []) as (string | Buffer)[])),
-      onResponseData: (_, chunk) => handler.data(chunk),
-      onResponseEnd: () => handler.end(),
-      onResponseError: (_, error) => handler.failed(error),
-    });
+    this.#dispatcher.dispatch(options, new UndiciExchange(head.method, handler, this.#endpoint));
     if (this.#use === 'single-use') this.close();
   }
 
@@ -85,15 +87,109 @@ export class UndiciClient implements UpstreamClient {
   }
 }
 
+/** The exchange whose request undici is about to write. It names the connection right after `onRequestStart`, in the same call. */
+let starting: UndiciExchange | null = null;
+
+/** One request that undici sends. */
+class UndiciExchange implements Dispatcher.DispatchHandler, ExchangeController {
+  /** Null once the exchange is over. */
+  connection: UndiciConnection | null = null;
+  readonly #method: string;
+  readonly #handler: ResponseHandler;
+  readonly #endpoint: Endpoint;
+  #controller: Dispatcher.DispatchController | null = null;
+  #head: ResponseHead | null = null;
+
+  constructor(method: string, handler: ResponseHandler, endpoint: Endpoint) {
+    this.#method = method;
+    this.#handler = handler;
+    this.#endpoint = endpoint;
+  }
+
+  abort(reason: Error): void {
+    this.#controller?.abort(reason);
+  }
+
+  pause(): void {
+    this.connection?.pause();
+  }
+
+  resume(): void {
+    this.connection?.resume();
+  }
+
+  onRequestStart(controller: Dispatcher.DispatchController): void {
+    this.#controller = controller;
+    starting = this;
+    this.#handler.started(this);
+  }
+
+  onResponseStart({ rawHeaders }: Dispatcher.DispatchController, status: number, _: unknown, statusText = ''): void {
+    this.#guard(() => {
+      this.#head = readResponseHead(this.#method, status, statusText, (rawHeaders ?? []) as Buffer[]);
+      this.#handler.head(this.#head);
+    });
+  }
+
+  onResponseData(_: unknown, chunk: Buffer): void {
+    this.#guard(() => this.#handler.data(chunk));
+  }
+
+  onResponseEnd({ rawTrailers }: Dispatcher.DispatchController): void {
+    const [head, socket] = [this.#head, this.connection?.socket];
+    this.resume();
+    this.connection = null;
+    this.#guard(() => {
+      if (head?.isUntilClose && socket && isCutByReset(head, socket, this.#endpoint)) this.#handler.failed(hasClosed);
+      else this.#handler.end(((rawTrailers ?? []) as Buffer[]).map((part) => part.toString('latin1')));
+    });
+  }
+
+  onResponseError(_: unknown, error: Error): void {
+    this.connection = null;
+    this.#handler.failed(error);
+  }
+
+  /** undici would take an exception of the handler for a failure of the upstream. */
+  #guard(act: () => void): void {
+    try {
+      act();
+    } catch (error) {
+      this.#handler.threw(error);
+    }
+  }
+}
+
 /** A connection that undici has made, and keeps when it is idle: closed as soon as requests wait for one. */
-class KeepAliveConnection implements BudgetConsumer {
-  readonly #socket: Socket;
+class UndiciConnection implements BudgetConsumer {
+  readonly socket: Socket;
   readonly #budget: ConnectionBudget;
   #isIdle = false;
+  #isPaused = false;
 
   constructor(socket: Socket, budget: ConnectionBudget) {
-    this.#socket = socket;
+    this.socket = socket;
     this.#budget = budget;
+    guardEvents(socket, socket);
+    readHeadsFirst(socket);
+    readAfterFailedWrite(socket);
+    const { push, _read: read } = socket;
+    socket.push = (chunk, encoding) => push.call(socket, chunk, encoding) && !this.#isPaused;
+    socket._read = (bytes) => this.#isPaused || read.call(socket, bytes);
+  }
+
+  /**
+   * Leaves further bytes in the kernel, as `ConnectionPool` does. undici still parses all that has been read: if its own parser is paused
+   * when the connection ends, it throws or loses the rest of the response (nodejs/undici#5360). `socket.pause()` has no effect on it.
+   */
+  pause(): void {
+    this.#isPaused = true;
+  }
+
+  resume(): void {
+    if (!this.#isPaused) return;
+    this.#isPaused = false;
+    if (!this.socket.destroyed) this.socket._read(0);
   }
 
   /** A request is about to be sent on it. */
@@ -111,14 +207,14 @@ class KeepAliveConnection implements BudgetConsumer {
   serve(): void {}
 
   closeIdle(): boolean {
-    if (!this.#isIdle || this.#socket.destroyed) return false;
-    this.#socket.destroy();
+    if (!this.#isIdle || this.socket.destroyed) return false;
+    this.socket.destroy();
     return true;
   }
 }
 
-const bySocket = new WeakMap<object, KeepAliveConnection>();
-const byRequest = new WeakMap<object, KeepAliveConnection>();
+const bySocket = new WeakMap<object, UndiciConnection>();
+const byRequest = new WeakMap<object, UndiciConnection>();
 
 interface SendHeadersEvent {
   readonly request: { readonly reset: boolean | null };
@@ -129,6 +225,8 @@ subscribe('undici:client:sendHeaders', (message) => {
   const { request, socket } = message as SendHeadersEvent;
   const connection = bySocket.get(socket);
   connection?.use();
+  if (starting !== null) starting.connection = connection ?? null;
+  starting = null;
   // `reset: false` marks a dedicated connection. Closing it would sign its client out.
   if (connection !== undefined && request.reset !== false) byRequest.set(request, connection);
 });
@@ -145,7 +243,7 @@ const connectWithinBudget =
         const [error, socket] = result;
         if (error !== null || socket === null) leave();
         else {
-          const connection = new KeepAliveConnection(socket, budget);
+          const connection = new UndiciConnection(socket, budget);
           bySocket.set(socket, connection);
           const forget = budget.join(connection);
           socket.once('close', () => {
@@ -173,15 +271,3 @@ function readAfterFailedWrite(socket: Socket): void {
   socket._write = (chunk, encoding, done) => write.call(socket, chunk, encoding, unlessClosed(done));
   socket._writev = (chunks, done) => writev?.call(socket, chunks, unlessClosed(done));
 }
-
-/** Prepares every connection that undici makes. */
-const connectNormalizing =
-  (connect: buildConnector.connector): buildConnector.connector =>
-  (options, done) =>
-    connect(options, (...result) => {
-      if (result[0] === null) {
-        readHeadsFirst(result[1]);
-        readAfterFailedWrite(result[1]);
-      }
-      done(...result);
-    });

@@ -4,11 +4,11 @@ import type { Socket } from 'node:net';
 import { assert } from '@limpet/core';
 import httpProxy from 'http-proxy';
 import { lingeringClose, serveHalfClosed } from '../connection/closing.ts';
+import { endAfter, guardEvents } from '../connection/exceptions.ts';
 import { ClientDownstream } from '../http/downstream.ts';
 import type { ResponseHead } from '../http/response-head.ts';
 import { readResponseHead } from '../http/response-head.ts';
 import { tunnelHalfClosedMs, tunnelKeepAliveMs } from '../limits/limits.ts';
-import type { Logger } from '../log/log.ts';
 import type { Endpoint, OutgoingRequest, UpstreamClient } from '../upstream/connection-pool.ts';
 import { headerListOf, hostAndPortOf, timeoutError } from '../upstream/connection-pool.ts';
 import { readHeadsFirst } from '../upstream/normalize-head.ts';
@@ -25,25 +25,17 @@ export class WebSocketUpgrade {
   onOpen = (): void => {};
   readonly #request: IncomingMessage;
   readonly #response: ServerResponse;
-  readonly #log: Pick<Logger, 'error'>;
   /** The bytes that arrived with the head, until http-proxy has put them back into the socket. */
   #early: Buffer;
   readonly #onResponded: () => void;
   readonly #onDrain = (): void => void this.#response.emit('drain');
 
   /** `onResponded`: called when its response is with the kernel, or the connection is a tunnel or closed. */
-  constructor(
-    request: IncomingMessage,
-    socket: Socket,
-    early: Buffer,
-    onResponded: () => void,
-    log: Pick<Logger, 'error'>,
-  ) {
+  constructor(request: IncomingMessage, socket: Socket, early: Buffer, onResponded: () => void) {
     this.#request = request;
     this.socket = socket;
     this.#early = early;
     this.#onResponded = onResponded;
-    this.#log = log;
     socket.once('close', onResponded);
     this.#response = new ServerResponse(request);
     this.down = new ClientDownstream(request, this.#response);
@@ -109,6 +101,7 @@ export class WebSocketUpgrade {
       return readResponseHead('GET', message.statusCode ?? 0, message.statusMessage ?? '', message.rawHeaders);
     };
     sent.once('socket', (socket) => {
+      guardEvents(socket, socket);
       readHeadsFirst(socket).begin('GET', true);
       socket.once(connectEvent, () => {
         handler.started({ abort, pause: () => response?.pause(), resume: () => response?.resume() });
@@ -120,15 +113,18 @@ export class WebSocketUpgrade {
     });
     sent.on('information', ({ statusCode, rawHeaders }) => {
       if (statusCode === 101) abort(Object.assign(new Error(noUpgrade), { code: 'LIMPET_NO_ANSWER' }));
-      else if (statusCode !== 100) handler.head(readResponseHead('GET', statusCode, '', rawHeaders));
+      else handler.head(readResponseHead('GET', statusCode, '', rawHeaders));
     });
     sent.on('response', (message) => {
       const head = readHead(message);
       // Node treats a 101 without Connection and Upgrade as a final response.
       if (head.status < 200) head.fault = noUpgrade;
+      guardEvents(message, this.socket);
       message.on('data', (chunk: Buffer) => handler.data(chunk));
       // Emitted whatever ends it. A connection that breaks in the middle leaves it incomplete.
-      message.once('close', () => (message.complete ? handler.end() : handler.failed(new Error('a broken response'))));
+      message.once('close', () =>
+        message.complete ? handler.end(message.rawTrailers) : handler.failed(new Error('a broken response')),
+      );
       handler.head(head);
       // The upgrade is declined. Reads the socket to notice when the client leaves, because the response may never end.
       if (!isAborted && head.verdict === undefined)
@@ -149,8 +145,7 @@ export class WebSocketUpgrade {
         this.socket.setDefaultEncoding('latin1');
         openTunnel?.call(sent, message, upstream, early);
       } catch (error) {
-        this.#log.error({ err: error }, 'a tunnel failed');
-        this.socket.destroy();
+        endAfter(error, this.socket);
       }
     });
   }

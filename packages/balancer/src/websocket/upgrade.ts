@@ -1,5 +1,6 @@
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
+import { endAfter } from '../connection/exceptions.ts';
 import { sendPage } from '../http/downstream.ts';
 import { type Page, renderPage } from '../http/page.ts';
 import { emptyBody } from '../http/request-body.ts';
@@ -32,14 +33,14 @@ export function upgrade(
   if (decision.kind === 'plain') return 'plain';
   // The client left while earlier requests ran, so no 'close' event will follow.
   if (socket.destroyed) return 'handled';
-  const client = new WebSocketUpgrade(request, socket, early, context.responses.begin(), context.log);
+  const client = new WebSocketUpgrade(request, socket, early, context.responses.begin());
   const beganMs = performance.now();
   const record = (response: ResponseStats, routed: ProxyRequest | null): void =>
     recordRequest(context, { logged: rawHeadOf(request) }, response, routed, beganMs);
   if (decision.kind === 'page') {
     sendPage(client.down, decision.page, request.method === 'HEAD');
     record(client.down, null);
-  } else void forwardUpgrade(context, decision.head, client, record);
+  } else forwardUpgrade(context, decision.head, client, record).catch((error) => endAfter(error, socket));
   return 'handled';
 }
 

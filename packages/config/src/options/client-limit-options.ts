@@ -27,7 +27,7 @@ export const clientLimitOptions = allTaking('now', {
   },
   targetBytes: {
     reader: size(64, headBytesCeiling),
-    byDefault: '8k',
+    byDefault: '16k',
     means: 'Maximum size of path and query. A request with a longer target gets 414.',
     effect: 'The target also counts towards --head-bytes.',
   },
@@ -82,9 +82,10 @@ export const clientLimitOptions = allTaking('now', {
   },
   writeStall: {
     alias: 'sendTimeout',
-    reader: duration(100, 24 * hour),
-    byDefault: '30s',
-    means: 'A client that reads none of its pending response data for this long is disconnected.',
+    reader: durationOrNever(100, 24 * hour),
+    byDefault: '0',
+    means:
+      'A client that reads none of its pending response data for this long is disconnected. With 0 it has an hour, and 30s while connections or memory are short.',
     effect: 'A longer time tolerates network outages, and holds more memory for clients that do not read.',
   },
   addressConnections: {

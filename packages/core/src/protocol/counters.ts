@@ -62,6 +62,11 @@ export const requestMetrics = {
     name: 'limpet_failovers_total',
     help: 'Attempts at another node than the one before, by the node that took over.',
   },
+  exceptions: {
+    name: 'limpet_balancer_exceptions_total',
+    help: 'Exceptions in a balancer that have ended one request or connection.',
+    advice: "Each is a bug in Limpet or Node. The balancer's log has the stack.",
+  },
 } satisfies MetricTable;
 
 /** What a worker's store counts. */
@@ -138,7 +143,8 @@ export const addCounts = <Table extends MetricTable>(
   other: Counts<Table>,
 ): Counts<Table> =>
   mapValues(table, (_, key) => {
-    const [a, b] = [one[key], other[key]] as [number, number] | [Distribution, Distribution];
+    // A process of an earlier release does not report the newer counters.
+    const [a = 0, b = 0] = [one[key], other[key]] as [number?, number?] | [Distribution, Distribution];
     return typeof a === 'number' ? a + Number(b) : addDistributions(a, b as Distribution);
   });
 

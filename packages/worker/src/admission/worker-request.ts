@@ -6,6 +6,7 @@ import type { IdempotencyDigests, RequestId, SessionId } from '@limpet/core';
 import { exchangeChannel, type Participant, type SessionRefusal, type WorkerRequestContext } from '@limpet/session';
 import type { ServerInterceptor } from '../http/app-server.ts';
 import {
+  endsWithConnection,
   extractInternalHead,
   findRequestId,
   type InternalHead,
@@ -226,6 +227,7 @@ export class AppRequestHandler implements ServerInterceptor {
       // The connection has taken the whole response: it need not be kept for a retry.
       if (!gate.cut) request.participant?.delivered();
       if (gate.missingBytes > 0) endShort(request.request, gate.missingBytes, socket);
+      else if (endsWithConnection(res)) socket.destroySoon();
     });
     res?.on('close', () => {
       connection.response = null;

@@ -1,4 +1,4 @@
-import type { IncomingMessage } from 'node:http';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import {
   forOneUser,
   type IdempotencyDigests,
@@ -235,7 +235,7 @@ export interface Injected {
 
 /**
  * Inserts `lines` after the first final status line (101 counts as final). 102 and 103 pass unchanged. A 100 is dropped, because the
- * balancer has sent its own and would treat this one as an invalid response. Works on bytes, so the app's ServerResponse never shows a
+ * balancer has sent its own. Works on bytes, so the app's ServerResponse never shows a
  * header that the app did not set.
  */
 export function injectLines(chunks: readonly WriteChunk[], lines: string): Injected {
@@ -248,9 +248,10 @@ export function injectLines(chunks: readonly WriteChunk[], lines: string): Injec
       out.push(chunk);
       continue;
     }
-    const lineEnd = chunk.chunk.indexOf(crlf, headAt);
+    // A head that the app writes by hand may have bare line feeds.
+    const lineEnd = chunk.chunk.indexOf('\n', headAt);
     if (lineEnd < 0) return injectBroken([...out], [chunk, ...chunks.slice(at + 1)], lines);
-    const spliced = splice(chunk, lineEnd + crlf.length, lines);
+    const spliced = splice(chunk, lineEnd + 1, lines);
     for (const one of spliced) out.push(one);
     for (at += 1; at < chunks.length; at++) out.push(chunks[at] as WriteChunk);
     return { chunks: out, head: true, rest: null };
@@ -289,6 +290,12 @@ export function markPrivate(
 export function isInterim(chunks: readonly WriteChunk[]): boolean {
   return chunks.every((chunk) => skipInterim(chunk) === chunk.chunk.length);
 }
+
+const identityLine = /\r\ntransfer-encoding: identity\r/i;
+
+/** Whether only a close can end the body. Node alone leaves that to its keep-alive timeout, which a worker does not have. */
+export const endsWithConnection = (response: ServerResponse & { readonly _header?: string | null }): boolean =>
+  !response.chunkedEncoding && response.req.method !== 'HEAD' && identityLine.test(response._header ?? '');
 
 /** Whether an upgrade is accepted. */
 export const isSwitching = ([first]: readonly WriteChunk[]): boolean =>
@@ -338,9 +345,8 @@ function splice(piece: WriteChunk, at: number, lines: string): readonly WriteChu
 
 function injectBroken(before: readonly WriteChunk[], broken: readonly WriteChunk[], lines: string): Injected {
   const joined: WriteChunk = { chunk: joinChunks(broken), encoding: 'latin1' };
-  const lineEnd = joined.chunk.indexOf(crlf);
-  if (lineEnd >= 0)
-    return { chunks: [...before, ...splice(joined, lineEnd + crlf.length, lines)], head: true, rest: null };
+  const lineEnd = joined.chunk.indexOf('\n');
+  if (lineEnd >= 0) return { chunks: [...before, ...splice(joined, lineEnd + 1, lines)], head: true, rest: null };
   if (joined.chunk.length > unbrokenMax) throw new Error('a response head without a line end');
   return { chunks: before, head: false, rest: joined.chunk as Buffer };
 }
