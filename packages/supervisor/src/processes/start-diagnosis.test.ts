@@ -6,7 +6,8 @@ test.each([
   [['node', '-r', 'dotenv/config', 'my app.js'], `limpet start "node -r dotenv/config 'my app.js'"`],
   [['next-server (v16)\x1b[2J'], 'limpet start <the file that "next-server (v16)\\u001b[2J" runs>'],
 ])('names the direct start of the child %j', (argv, command) => {
-  expect(formatDirectStart({ argv })).toBe(command);
+  expect(formatDirectStart({ argv, cwd: '/app' }, '/app')).toBe(command);
+  expect(formatDirectStart({ argv, cwd: '/app/my build' }, '/app')).toBe(`cd 'my build' && ${command}`);
 });
 
 test.each([

@@ -1,7 +1,7 @@
 /** Explains a start that works with `node` alone but not in a worker. */
 
 import { existsSync, readlinkSync } from 'node:fs';
-import { basename } from 'node:path';
+import { basename, relative } from 'node:path';
 import { printable } from '@limpet/core';
 import { attempt, namesIn, readText } from '../base/files.ts';
 import { allPids, parseSessionOf } from '../base/proc.ts';
@@ -12,6 +12,8 @@ export interface ListeningChild {
   readonly program: string;
   /** Its command line. A process that sets its title overwrites it. */
   readonly argv: readonly string[];
+  /** Its working directory, from which the paths in `argv` count. */
+  readonly cwd: string;
 }
 
 export const hasProc = (): boolean => existsSync('/proc/self/stat');
@@ -28,9 +30,10 @@ export function findListeningChildren(worker: number): readonly ListeningChild[]
       (fd) => listening.get(attempt(() => readlinkSync(`/proc/${pid}/fd/${fd}`), '')) ?? [],
     );
     const program = attempt(() => readlinkSync(`/proc/${pid}/exe`), '');
+    const cwd = attempt(() => readlinkSync(`/proc/${pid}/cwd`), '.');
     return ports.length === 0
       ? []
-      : [{ ports, program, argv: readText(`/proc/${pid}/cmdline`).split('\0').filter(Boolean) }];
+      : [{ ports, program, cwd, argv: readText(`/proc/${pid}/cmdline`).split('\0').filter(Boolean) }];
   });
 }
 
@@ -47,12 +50,17 @@ function readListeningSockets(): ReadonlyMap<string, number> {
   return new Map([...rows].map(([, port = '', inode]) => [`socket:[${inode}]`, Number.parseInt(port, 16)]));
 }
 
-/** The `limpet start` that runs the child's program directly. */
-export function formatDirectStart({ argv: [program = '', ...args] }: Pick<ListeningChild, 'argv'>): string {
-  if (!isNode(program) || args.length === 0) return `limpet start <the file that "${printable(program)}" runs>`;
-  const command = args.length === 1 ? args : ['node', ...args];
-  const words = command.map((word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word}'`));
-  return printable(`limpet start ${args.length === 1 ? words[0] : `"${words.join(' ')}"`}`);
+/** The `limpet start` that runs the child's program directly, in the child's folder. `from`: the folder in which the user works. */
+export function formatDirectStart(
+  { argv: [program = '', ...args], cwd }: Pick<ListeningChild, 'argv' | 'cwd'>,
+  from = process.cwd(),
+): string {
+  const quote = (word: string): string => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word}'`);
+  const folder = relative(from, cwd);
+  const start = `${folder === '' ? '' : `cd ${quote(folder)} && `}limpet start`;
+  if (!isNode(program) || args.length === 0) return printable(`${start} <the file that "${program}" runs>`);
+  const words = args.map(quote);
+  return printable(`${start} ${args.length === 1 ? words[0] : `"node ${words.join(' ')}"`}`);
 }
 
 const remedies: readonly (readonly [RegExp, string])[] = [
