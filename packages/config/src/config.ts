@@ -32,6 +32,8 @@ interface Derived {
   /** Null without `--inspect`. */
   readonly inspectPort: number | null;
   readonly stopMs: number;
+  /** The operator has set `--deadline`, so it also bounds the wait for a worker that is starting. */
+  readonly hasDeadline: boolean;
 }
 
 /** What a cluster runs. The command line finds this out; none of it is an option. */
@@ -102,6 +104,7 @@ export function buildConfig(
     tls: tlsPairs(settings),
     adoptSessions:
       settings.adoptSessions === 'on' ? { hasIdle: isGiven('idle'), hasAbsolute: isGiven('absolute') } : null,
+    hasDeadline: isGiven('deadline'),
     inspectPort: settings.inspect ? settings.inspectPort : null,
     // An operator who gives requests more time in a drain wants that in a stop too.
     stopMs: settings.stopTimeout ?? Math.max(stopMsDefault, isGiven('drainTime') ? settings.drainTime : 0),
@@ -142,6 +145,8 @@ export interface Welcome extends WelcomeKeys, SharedConfig {
   readonly clockZeroMs?: number;
   /** Worker: the folder of all session logs, and their budget. Absent where the store has no log. */
   readonly sessionLog?: { readonly folder: string; readonly bytesMax?: number };
+  /** Balancer: how long requests wait for a start while no node is ready, in addition to their deadline. */
+  readonly startWaitMs?: number;
   /** Balancer: which version of the app new users see. */
   readonly versions?: VersionPlan;
   /** Balancer and port holder: descriptor 4 is a second listening socket, which redirects plain HTTP to TLS on port `to`. */

@@ -121,8 +121,10 @@ async function serve(context: BalancerContext, incoming: IncomingRequest): Promi
     // A client that waits for a 100 is not asked for its body before there is a worker to take it (RFC 9110 §10.1.1).
     const startMs = performance.now();
     const { cluster } = context;
-    if (isForNodes() && !(await cluster.until(() => cluster.hasReadyNodes, settings.deadlineMs))) return noNode();
-    waitedMs = performance.now() - startMs;
+    const { startWaitMs = 0 } = settings;
+    if (isForNodes() && !(await cluster.until(() => cluster.hasReadyNodes, settings.deadlineMs + startWaitMs)))
+      return noNode();
+    waitedMs = Math.max(0, performance.now() - startMs - startWaitMs);
     incoming.askForBody();
   }
   // The digest for an Idempotency-Key covers the body, so a slow body is buffered too.

@@ -10,7 +10,9 @@ import {
   implicatesRequest,
   internalHeaders,
   isForSharedCaches,
+  isIdempotent,
   isStoreRejection,
+  logKeptMs,
   type Member,
   type NodeId,
   type PriorResponse,
@@ -87,6 +89,7 @@ export class NodeRouter implements Router {
   #releaseQuarantine: (() => void) | null = null;
   /** The request has been in the crash quarantine, so all further attempts must be too. */
   #isSerial = false;
+  #hasAwaitedStart = false;
 
   constructor(context: NodeContext, request: ProxyRequest, affinityRequest: NodeAffinityRequest | null) {
     this.#context = context;
@@ -201,9 +204,21 @@ export class NodeRouter implements Router {
 
   async #awaitNodes(): Promise<FinalResult | null> {
     const { cluster } = this.#context;
+    await this.#awaitStart();
     return (await this.#request.waitUntil(() => cluster.hasReadyNodes))
       ? this.#chooseNow()
       : this.#request.giveUp('LIMPET_NO_NODE');
+  }
+
+  /** While no node is ready, waits as long as the app needs to start. That is not charged to the deadline, and is granted once. */
+  async #awaitStart(): Promise<void> {
+    const { cluster } = this.#context;
+    if (cluster.hasReadyNodes || this.#hasAwaitedStart) return;
+    this.#hasAwaitedStart = true;
+    const { settings, prior } = this.#request;
+    // A write that may have run has to come back while the session log remembers its id.
+    const maxMs = prior === null || isIdempotent(this.#request.head.method) ? Infinity : logKeptMs(settings) / 2;
+    await cluster.until(() => cluster.hasReadyNodes, Math.min(settings.startWaitMs ?? 0, maxMs));
   }
 
   #chooseNow(): FinalResult | null {
@@ -364,6 +379,7 @@ export class NodeRouter implements Router {
     this.#releaseQuarantine?.();
     this.#releaseQuarantine = null;
     this.#request.isRetry = true;
+    await this.#awaitStart();
     if (!(await this.#delay.until(next.wait, upstream.member, named)))
       return this.#request.giveUp('LIMPET_NOT_EXECUTED');
     // A suspected request stays in the crash quarantine for all further attempts, also after a 421.

@@ -258,7 +258,8 @@ const table = {
     reader: duration(100, 600 * second),
     byDefault: '10s',
     takes: 'stop',
-    means: 'Longest time that Limpet makes a request wait while a node is replaced.',
+    means:
+      'Longest time that Limpet makes a request wait while a node is replaced. Unless you set it, requests also wait for the app to start while no node is ready.',
     effect: 'With a longer time, fewer requests fail in an outage, but they fail later. Keep it above 5s.',
   },
   adoptSessions: {
