@@ -8,6 +8,7 @@ import { Charts } from './charts/charts.tsx';
 import { apiPost, token } from './live/api.ts';
 import { useFollowed } from './live/follow-session.ts';
 import type { LiveState } from './live/stream.ts';
+import { AppMemory } from './panels/app-memory.tsx';
 import { LostLink, NoCluster, NoNode } from './panels/disconnected.tsx';
 import { FailoverPanel } from './panels/failover.tsx';
 import { HeadroomPanel } from './panels/headroom.tsx';
@@ -125,6 +126,7 @@ function Cluster({
       <AppVersions status={status} operate={operate} />
       {charts}
       <NodeTable snapshot={snapshot} operate={operate} />
+      <AppMemory lines={status.appMemory ?? []} />
       {pools}
       <div class="last">
         <HeadroomPanel headroom={snapshot.headroom} />

@@ -2,6 +2,7 @@ import { url as inspectorUrl } from 'node:inspector';
 import { beatMs, numberOf, type View } from '@limpet/core';
 import { every, processPace, watchUsage } from '@limpet/transport';
 import type { RunningRequests } from './admission/admission.ts';
+import type { MemoryFindings } from './app-memory/memory-findings.ts';
 import type { SessionFindings } from './app-sessions/session-findings.ts';
 import type { ControlClient, ViewFeed } from './control/control-client.ts';
 import { sweepBuffersBySessions } from './process/node-settings.ts';
@@ -18,6 +19,7 @@ export function startReports(
   running: RunningRequests,
   webSockets: { readonly size: number },
   findings: SessionFindings,
+  memory: MemoryFindings,
 ): StoreOptions['done'] {
   const use = watchUsage();
   const adaptSweeping = sweepBuffersBySessions();
@@ -37,10 +39,12 @@ export function startReports(
       use: use(),
       ...stats,
       ...(appSessions && { appSessions }),
+      appMemory: memory.current,
     });
   };
   // At once, so that the supervisor knows before it prints the banner.
   findings.onChange(sendStats);
+  memory.onChange(sendStats);
   every(beatMs, () => {
     if (running.size > 0) processPace.markActive();
     // A client may attach to an open inspector at any time, and its breakpoint stops this timer.

@@ -1,5 +1,3 @@
-import { closeSync, openSync } from 'node:fs';
-import { join } from 'node:path';
 import {
   createFirstRankTest,
   createRank,
@@ -14,7 +12,10 @@ import { createSessionIdGenerator } from '@limpet/session-log';
 import { RunningRequests } from './admission/admission.ts';
 import { LastProcessCookie } from './admission/last-process-cookie.ts';
 import { AppRequestHandler, contextOf } from './admission/worker-request.ts';
+import { MemoryFindings } from './app-memory/memory-findings.ts';
+import { watchAppMemory } from './app-memory/watch-app-memory.ts';
 import { prepareLazyFramework } from './app-sessions/lazy-frameworks.ts';
+import { isAdopted } from './app-sessions/memory-stores.ts';
 import { adoptSessions } from './app-sessions/middleware-hooks.ts';
 import { SessionFindings } from './app-sessions/session-findings.ts';
 import { type ControlClient, connectControl, ViewFeed } from './control/control-client.ts';
@@ -33,7 +34,6 @@ import { AppPeers } from './peers/peers.ts';
 import { flushCompileCache } from './process/compile-cache.ts';
 import { tolerateFullDisk } from './process/full-disk-output.ts';
 import { lowerHelperPriority } from './process/node-settings.ts';
-import { OverwrittenFiles, watchFileWrites } from './process/overwritten-files.ts';
 import { startReports } from './reports.ts';
 import { GracefulStop } from './stop.ts';
 import { findHeaviest, findSession, SessionLocator } from './store/inspect.ts';
@@ -70,7 +70,8 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
   const control = await connectControl(run, views, orphaned).catch(endWithout);
   const { welcome } = control;
   const findings = new SessionFindings(welcome.cookieName);
-  const { store, rank } = await openStore(run, control, views, running, webSockets, findings).catch((error) => {
+  const memory = new MemoryFindings();
+  const { store, rank } = await openStore(run, control, views, running, webSockets, findings, memory).catch((error) => {
     if (error?.code === 'LIMPET_SESSION_LOG') endWithout(error);
     throw error;
   });
@@ -143,6 +144,8 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
       void stopper.stop(message.graceMs, { ...message, last });
     }
   });
+  const ownFolders = [run.sockets, welcome.sessionLog?.folder ?? run.sockets];
+  const findEsModules = watchAppMemory(memory, (store) => isAdopted(store) || findings.isImported, ownFolders);
   const notes = new PortNotices();
   const announce = (text: string): void => {
     notes.add(text);
@@ -150,6 +153,7 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
     process.stdout.write(`limpet: ${text}\n`);
   };
   const readiness = new Readiness(welcome.waitReady, () => {
+    findEsModules();
     flushCompileCache();
     control.send({ kind: 'ready', notes: notes.all });
   });
@@ -167,16 +171,13 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
   };
   const ownPorts = new ExtraPorts(ports);
   shareDatagramPorts(ports);
-  watchFileWrites(
-    new OverwrittenFiles((file) => {
-      if ((views.current?.ring.length ?? 0) > 1) reportOnce(run.sockets, file);
-    }),
-  );
   stopper.beforeStop(() => ownPorts.close());
   const listener = patchListen({
     appSocket: endpoint,
     interceptor: frontOf(admission, welcome.drillEndpoint, formatAddress({ id: node, incarnation })),
     port: readPort(process.env.PORT),
+    publicHost: welcome.host,
+    hasTls: welcome.tls.length > 0,
     graceMs,
     report: announce,
     ownPorts,
@@ -214,6 +215,7 @@ async function openStore(
   running: RunningRequests,
   webSockets: WebSockets,
   findings: SessionFindings,
+  memory: MemoryFindings,
 ) {
   const { welcome } = control;
   const [rankKey, macKeys] = [sipKey(welcome.rankKey), welcome.macKeys.map(sipKey)];
@@ -230,7 +232,7 @@ async function openStore(
   const { sessionLog } = welcome;
   const store = sessionLog === undefined ? await openExternalStore(options) : openLogStore(options, sessionLog, rank);
   reportLoadInSlowStart(views, (message) => control.send(message));
-  reportDone = startReports(control, views, store, running, webSockets, findings);
+  reportDone = startReports(control, views, store, running, webSockets, findings, memory);
   return { store, rank };
 }
 
@@ -238,17 +240,6 @@ async function openStore(
 async function flush(store: WorkerStore, running: RunningRequests, control: ControlClient): Promise<void> {
   await running.idle(flushIdleMs);
   control.send({ kind: 'flushed', ...(await store.flush()) });
-}
-
-/** Warns once per cluster: only the node that creates the marker file prints the line. */
-function reportOnce(sockets: string, file: string): void {
-  try {
-    closeSync(openSync(join(sockets, 'overwritten'), 'wx'));
-  } catch {
-    return;
-  }
-  const what = `${file} is written by several processes, each over what the others wrote, and records are lost`;
-  process.stdout.write(`limpet: ${what}: see docs/compatibility.md, or start with --nodes 1\n`);
 }
 
 function refuseSecondCopy(): void {

@@ -5,7 +5,7 @@ import type { HeavySession, HeldSession } from '../record/budget.ts';
 import type { Pin } from '../upstreams/pin-table.ts';
 import type { UpstreamReport, UpstreamState } from '../upstreams/pool.ts';
 import type { LimitRefusal, LogStats, NodeCounters, ProcessUsage, UserLoad, WorkerCounters } from './counters.ts';
-import type { AppSessions } from './store.ts';
+import type { AppSessions, MemoryFinding } from './store.ts';
 import type { WelcomeKeys } from './welcome.ts';
 
 /** An attribute's value as the codec encoded it. It is never serialised again, so every reader of the log gets the same bytes. */
@@ -228,6 +228,7 @@ export type ToSupervisor =
       readonly work?: WorkerCounters;
       /** Absent while the app has shown no sessions. */
       readonly appSessions?: AppSessions;
+      readonly appMemory?: readonly MemoryFinding[];
     }
   /** From a worker, while the view has a slow start: the utilization of its event loop since the last report, from 0 to 1. */
   | { readonly kind: 'load'; readonly view: ViewNumber; readonly busy: number }

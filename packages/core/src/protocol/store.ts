@@ -191,6 +191,14 @@ export interface AppSessions {
   readonly secrets?: readonly (readonly [cookie: string, digests: readonly string[]])[];
 }
 
+/** Something beside its sessions that an app keeps in each process. */
+export interface MemoryFinding {
+  /** What that means for users, and the remedy. */
+  readonly text: string;
+  /** It goes wrong with a single node too, at a restart or a deploy. */
+  readonly withOneNode: boolean;
+}
+
 /** The finding that promises least; of equal ones, the first. Null if there is none. */
 export function worstOf(findings: Iterable<AppSessions | null | undefined>): AppSessions | null {
   let worst: AppSessions | null = null;

@@ -59,6 +59,7 @@ export interface ShownStatus
     | 'store'
     | 'copies'
     | 'appSessions'
+    | 'appMemory'
     | 'lane'
     | 'pools'
     | 'versions'
@@ -126,6 +127,7 @@ export function formatStatus(status: ShownStatus): readonly string[] {
     ...formatTrouble(status),
     ...formatTight(status),
     ...formatAdvice(status),
+    ...(status.appMemory ?? []),
     ...formatPools(status.pools),
   ];
 }

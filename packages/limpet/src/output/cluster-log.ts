@@ -32,10 +32,10 @@ export type StartFacts = Omit<BannerFacts, 'nodes' | 'wanted' | 'url' | 'redirec
 /** Node counts come from the event, because an adopted cluster may differ from the options of this start. */
 export const readyLines = (
   facts: StartFacts,
-  { nodes, wanted, url, redirectUrl, adminUrl, appSessions }: ClusterEvent & { readonly kind: 'ready' },
+  { nodes, wanted, url, redirectUrl, adminUrl, appSessions, appMemory }: ClusterEvent & { readonly kind: 'ready' },
   columns?: number,
 ): readonly string[] =>
-  formatBanner({ ...facts, nodes: nodes.length, wanted, url, redirectUrl, adminUrl, appSessions }, columns);
+  formatBanner({ ...facts, nodes: nodes.length, wanted, url, redirectUrl, adminUrl, appSessions, appMemory }, columns);
 
 /** The progress line after each of these events. */
 const waitsFor: { readonly [kind in ClusterEvent['kind']]?: string | null } = {

@@ -14,6 +14,8 @@ export interface BannerFacts {
   readonly copies: number;
   /** Null: the app has shown no sessions yet. Absent: they are Limpet's. */
   readonly appSessions?: AppSessions | null | undefined;
+  /** What else the app keeps in each process. */
+  readonly appMemory?: readonly string[] | undefined;
   readonly url: string;
   /** URL of the port that redirects to HTTPS, or null. */
   readonly redirectUrl: string | null;
@@ -36,6 +38,7 @@ export function formatBanner(facts: BannerFacts, columns = Number.POSITIVE_INFIN
     ...formatAddresses(facts.url, facts.adminUrl),
     ...(facts.redirectUrl === null ? [] : [`  http   ${facts.redirectUrl} redirects to https`]),
     ...(tries.length <= columns ? [tries] : facts.tries.map((command) => `  try    ${command}`)),
+    ...(facts.appMemory ?? []).map((line) => `  note   ${line}`),
   ];
 }
 

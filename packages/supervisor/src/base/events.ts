@@ -102,6 +102,8 @@ export type ClusterEvent =
       readonly wanted: number;
       /** Null: the app has shown no sessions yet. */
       readonly appSessions?: AppSessions | null;
+      /** What else the app keeps in each process. */
+      readonly appMemory?: readonly string[];
     }
   /** A worker died that was in the cluster. */
   | { readonly kind: 'died'; readonly report: DeathReport }

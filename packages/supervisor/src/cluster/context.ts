@@ -5,7 +5,7 @@ import { reasonOf } from '../base/files.ts';
 import { bootId, startTimeOf } from '../base/proc.ts';
 import { defer } from '../base/waiting.ts';
 import { ClusterMetrics } from '../metrics/cluster-metrics.ts';
-import { AppSessionsWatch, FullNodes } from '../metrics/findings.ts';
+import { AppMemoryWatch, AppSessionsWatch, FullNodes } from '../metrics/findings.ts';
 import { Rates } from '../metrics/rates.ts';
 import { VersionTotals } from '../metrics/version-totals.ts';
 import { Balancers } from '../processes/balancers.ts';
@@ -120,12 +120,15 @@ export function createContext(prepared: PreparedCluster, owner: ClusterOwner, on
     versionTotals: new VersionTotals(figures),
     fullNodes: new FullNodes(options, warn),
     appSessions: new AppSessionsWatch(warn),
+    appMemory: new AppMemoryWatch({ workers, desired }),
     logWatch: sessionLog && new LogWatch(sessionLog.logs, warn),
     admin: null as { readonly url: string; close(): Promise<void> } | null,
     guard: null as RunDirectoryGuard | null,
     /** The options in effect, with a digest of the app's file by which a reload detects a change. */
     inEffect: recordOptions(options, keys),
     reloading: null as Promise<readonly OptionDifference[]> | null,
+    /** The longest time that a worker has needed to be ready; null before the first. */
+    longestStartMs: null as number | null,
     /** The requests that balancers have cut as they stopped. */
     cutRequests: 0,
     /** The sessions that the workers had before they ended. */

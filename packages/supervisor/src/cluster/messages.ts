@@ -101,6 +101,9 @@ function onWorkerMessage(cluster: ClusterContext, { name, incarnation }: Control
       if (stats.log !== undefined) cluster.logWatch?.record(stats.log, worker.stats.log, performance.now());
       worker.stats = stats;
       cluster.appSessions.record(cluster.workers.all);
+      // What is found earlier is in the banner.
+      if (cluster.phase === 'ready' && stats.appMemory?.length)
+        for (const line of cluster.appMemory.takeNews()) cluster.warn(line);
       cluster.figures.worker(node, incarnation, stats);
       cluster.fullNodes.record(node, incarnation, stats, performance.now());
       return;

@@ -66,6 +66,8 @@ export interface Status {
   readonly copies: number;
   /** Where the app keeps its sessions. Null: it has shown none yet. Absent from the status of an older supervisor. */
   readonly appSessions?: AppSessions | null;
+  /** What else the app keeps in each process, each line with its remedy. Absent from the status of an older supervisor. */
+  readonly appMemory?: readonly string[];
   /** The balancers' request parser. */
   readonly lane: Lane;
   /** The file of the main version, which a deploy replaces. Null: there are only pools. */
@@ -181,6 +183,7 @@ export function describeCluster(cluster: ClusterContext, audience: Audience): St
     store: String(options.store),
     copies: copiesOf(options),
     appSessions: cluster.appSessions.current,
+    appMemory: cluster.appMemory.current,
     lane: options.lane,
     appFile: options.app && fileOf(options.app, desired.main),
     runDir: cluster.run.path,

@@ -7,6 +7,7 @@ import type { WorkerProcess } from '../processes/slot.ts';
 import { versionAt } from '../settings/desired-state.ts';
 import { type ClusterContext, recordAddresses } from './context.ts';
 import type { PublishedView, ViewEffect } from './view-loop.ts';
+import { welcomeBalancers } from './welcome.ts';
 
 /** A balancer that has not confirmed a view within this time is assumed to be paused or dead. */
 const balancerViewMs = 2_000;
@@ -66,6 +67,11 @@ export function joinWorker(cluster: ClusterContext, worker: WorkerProcess): void
   const { slot, incarnation } = worker;
   const ready = { kind: 'ready', node: slot.id, incarnation } as const;
   cluster.workers.markReady(worker);
+  const startMs = performance.now() - worker.startedAt;
+  if (startMs > (cluster.longestStartMs ?? 0)) {
+    cluster.longestStartMs = startMs;
+    welcomeBalancers(cluster);
+  }
   cluster.emit({ kind: 'node-ready', node: slot.id, incarnation, notes: worker.ports });
   cluster.health.step(ready);
   stepMembership(cluster, { ...ready, arm: versionAt(cluster.desired.now, slot.id).arm });
@@ -101,7 +107,9 @@ export function checkServing(cluster: ClusterContext): void {
     nodes: ring,
     wanted: workers.slots.filter(({ id }) => desired.wants(id)).length,
     appSessions: cluster.appSessions.current,
+    appMemory: cluster.appMemory.current,
   });
+  cluster.appMemory.takeNews();
   cluster.serving.resolve();
 }
 

@@ -19,10 +19,17 @@ export function welcomeOf(cluster: ClusterContext, role: ControlRole): Welcome {
     versions: planVersions(cluster),
     accessLogFile: environment.logOf('access'),
     awaitsRun: isWorker,
+    startWaitMs: planStartWait(cluster),
     ...(isWorker && folder !== undefined && { sessionLog: { folder, ...(bytesMax && { bytesMax }) } }),
     ...(port.redirectUrl !== null && { redirect: { to: port.number } }),
     ...(role === 'balancer' && options.tls.length > 0 && { ticketKey: cluster.tickets.key }),
   };
+}
+
+/** Twice the longest start, because waiting clients slow the next one. Before any start is known, as long as one may take. */
+function planStartWait({ options, longestStartMs }: ClusterContext): number {
+  if (options.hasDeadline) return 0;
+  return Math.min(options.readyTimeoutMs, Math.ceil(2 * (longestStartMs ?? Number.POSITIVE_INFINITY)));
 }
 
 /** Sends the settings again. Balancers apply them from the next request. */

@@ -5,7 +5,7 @@ import type { WorkerStats } from '../base/control-server.ts';
 const otherSecrets: AppSessions = {
   keptIn: 'memory',
   warning:
-    'the workers of the app sign their session cookies with different secrets, so users are signed out when their node dies or their session moves. Give the app a fixed secret; to change it, list the old one after the new one',
+    'the workers of the app sign their session cookies with different secrets, so users are signed out when their node dies or restarts, or their session moves. Give the app a fixed secret; to change it, list the old one after the new one',
 };
 
 /** Whether a worker rejects a cookie of the first one that has it, as when the app draws its secret at each start. */
@@ -25,6 +25,9 @@ export class AppSessionsWatch {
   /** A new worker of an app that shows its sessions only in its responses knows nothing of them yet. */
   #last: AppSessions | null = null;
   readonly #warned = new Set<AppSessions['keptIn']>();
+  /** The only worker and its predecessor, whose secrets it should have. */
+  #only: { readonly stats: WorkerStats } | undefined;
+  #former: AppSessions | undefined;
 
   constructor(warn: (message: string) => void) {
     this.#warn = warn;
@@ -33,7 +36,11 @@ export class AppSessionsWatch {
   /** Warns once of each kind of risk, and again if it comes back after all workers were free of it. */
   record(workers: readonly { readonly stats: WorkerStats }[]): void {
     const reports = workers.flatMap(({ stats }) => stats.appSessions ?? []);
-    const worst = worstOf([...reports, hasOtherSecrets(reports) ? otherSecrets : null]);
+    const only = workers.length === 1 ? workers[0] : undefined;
+    if (only !== this.#only) this.#former = only && (this.#only?.stats.appSessions ?? this.#former);
+    this.#only = only;
+    const compared = this.#former === undefined ? reports : [this.#former, ...reports];
+    const worst = worstOf([...reports, hasOtherSecrets(compared) ? otherSecrets : null]);
     if (worst === null) return;
     const found = { keptIn: worst.keptIn, warning: worst.warning };
     const isKnownToAll = workers.every(({ stats }) => stats.appSessions !== undefined);
@@ -47,6 +54,46 @@ export class AppSessionsWatch {
   /** Null while the app has shown no sessions. */
   get current(): AppSessions | null {
     return this.#last;
+  }
+}
+
+const ownMemory = 'each node has its own memory: if the app needs one for all users, start with --nodes 1';
+/** Lines that are remembered as warned of. Some have the name of a file. */
+const warnedMax = 200;
+
+interface MemorySources {
+  readonly workers: { readonly all: readonly { readonly stats: WorkerStats }[] };
+  readonly desired: {
+    readonly now: {
+      readonly versions: readonly { readonly name: string; readonly nodes: readonly string[] }[];
+      readonly rollout: { readonly from: string } | null;
+    };
+  };
+}
+
+/** What the app keeps in each process beside its sessions, from the reports of its workers. */
+export class AppMemoryWatch {
+  readonly #sources: MemorySources;
+  readonly #told = new Set([ownMemory]);
+
+  constructor(sources: MemorySources) {
+    this.#sources = sources;
+  }
+
+  /** One line for each finding that matters with this number of nodes. The version that a deploy is replacing does not count. */
+  get current(): readonly string[] {
+    const { versions, rollout } = this.#sources.desired.now;
+    const isSeveral = versions.flatMap(({ name, nodes }) => (name === rollout?.from ? [] : nodes)).length > 1;
+    const found = this.#sources.workers.all.flatMap(({ stats }) => stats.appMemory ?? []);
+    const lines = found.flatMap(({ text, withOneNode }) => (isSeveral || withOneNode ? text : []));
+    return [...new Set(isSeveral ? [ownMemory, ...lines] : lines)];
+  }
+
+  /** The lines that no earlier call has returned. */
+  takeNews(): readonly string[] {
+    const news = this.#told.size < warnedMax ? this.current.filter((line) => !this.#told.has(line)) : [];
+    for (const line of news) this.#told.add(line);
+    return news;
   }
 }
 

@@ -45,6 +45,7 @@ export class WorkerProcess {
   readonly running: RunningChild;
   readonly incarnation: number;
   readonly startOutput: BufferedOutput;
+  readonly startedAt = performance.now();
   /** Resolves after its end, with the final report; null if the end was no death of a member. */
   readonly deathReport = defer<DeathReport | null>();
   /** Runs until the worker is ready, or has had its time. */

@@ -17,6 +17,11 @@ const namesMax = 32;
 const nameCharactersMax = 64;
 const setCookieLine = /\r\nset-cookie: *([^=;\r]+)=([^;\r]*)/gi;
 const mayHaveId = /set-cookie|session|token|sid|authorization/i;
+/**
+ * A seal of iron with 48 bytes of data, the size of a UUID: hono-sessions and @hapi/yar send their ids so. iron-session, whose cookie has the
+ * data itself, appends `~2`.
+ */
+const sealedId = /^Fe26\.2(?:\*[\w-]*){3}\*[\w-]{64}(?:\*[\w-]*){3}$/;
 const limpetKey = ' limpet';
 
 const shown = (name: string): string => printable(String(name).slice(0, nameCharactersMax));
@@ -48,6 +53,10 @@ export class SessionFindings {
   /** The app calls `session()` or `limpet()`. */
   imported(): void {
     this.#add(limpetKey, { keptIn: 'limpet', warning: null });
+  }
+
+  get isImported(): boolean {
+    return this.#found.get(limpetKey)?.keptIn === 'limpet';
   }
 
   adopted(name: string, isKnown: boolean): void {
@@ -97,7 +106,7 @@ export class SessionFindings {
     // Most responses end here. `matchAll` copies its pattern at each call.
     if (!mayHaveId.test(head)) return;
     for (const [, name = '', value = ''] of head.matchAll(setCookieLine)) {
-      if (this.#isNew(name) && isLikelyId(name, value)) this.#foundId(name, req);
+      if (this.#isNew(name) && (isLikelyId(name, value) || sealedId.test(value))) this.#foundId(name, req);
     }
     if (this.#found.size > 0 || !/session|token|sid|authorization/i.test(head)) return;
     const lines = head.split('\r\n').map((line) => /^([^:]+): *(.*)$/.exec(line) ?? []);

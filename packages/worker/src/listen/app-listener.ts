@@ -72,6 +72,12 @@ export class AppListener {
     this.#options = options;
   }
 
+  /** The fixed port that the app's server has asked for. Before the choice, that of the first candidate. */
+  get askedPort(): number | null {
+    const [first] = this.#candidates;
+    return (this.#app ?? first)?.asked.port || null;
+  }
+
   /** Replaces `net.Server.listen` for TCP ports. */
   listen(server: Server, asked: RequestedPort, args: readonly unknown[]): void {
     if (asked.port === 0) {

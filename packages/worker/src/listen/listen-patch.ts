@@ -8,8 +8,9 @@ import { adaptExpress, adaptFastify } from '../http/proxy-trust.ts';
 import { AppListener, type AppListenerOptions } from './app-listener.ts';
 import { nativeListen } from './app-socket.ts';
 import { readListenArguments } from './listen-arguments.ts';
+import { connectOwnPort, type PublicAddress } from './own-port.ts';
 
-export interface ListenPatchOptions extends AppListenerOptions {
+export interface ListenPatchOptions extends AppListenerOptions, PublicAddress {
   /** Called with the error for an unsupported call, before it is thrown to the app. */
   readonly refused: (error: LimpetError) => void;
 }
@@ -36,6 +37,7 @@ export function patchListen(options: ListenPatchOptions): Pick<AppListener, 'ren
     listener.closing(this);
     return nativeClose.apply(this, args);
   };
+  connectOwnPort(options, () => listener.askedPort);
   keepFraming();
   meetExpress();
   adaptFastify();

@@ -6,44 +6,91 @@ import { fileURLToPath } from 'node:url';
 const bytesMax = 1024 * 1024;
 /** Only the latest files are tracked, because an app may write one per upload. */
 const filesMax = 1_000;
+/** Files that others write too, whose content is remembered. */
+const contestedMax = 16;
+/** A write this soon after a read is taken to build on it. */
+const mergeMs = 10;
 
 type FsFunction = (...args: unknown[]) => unknown;
 
 /**
- * Detects that nodes overwrite each other's file, as when an app keeps its data in memory and saves all of it. A file is reported when it
- * has changed since this process last wrote or read it, and this process replaces it with different content.
+ * Detects that processes overwrite each other's file, as when an app keeps its data in memory and saves all of it. A file is reported when
+ * another process has changed it, and this one replaces it without that change.
  */
 export class OverwrittenFiles {
+  /** How many files the app has read, and whether it has written one whole. */
+  reads = 0;
+  hasWritten = false;
   readonly #found: (file: string) => void;
-  /** The stamp of each file at this process's last write or read. Only files that it writes whole are tracked. */
-  readonly #known = new Map<string, string>();
+  readonly #now: () => number;
+  /** The stamps of the files that this process writes whole: at its last write, and at its last write or read. */
+  readonly #stamps = new Map<string, { readonly written: string; seen: string }>();
+  /** When it last read each file. That needs no `stat`, and most files are never written. */
+  readonly #readAtMs = new Map<string, number>();
+  /** What it last wrote to files that others write too. */
+  readonly #contested = new Map<string, Buffer>();
 
   /** `found` receives the file's path relative to the working directory. */
-  constructor(found: (file: string) => void) {
+  constructor(found: (file: string) => void, now: () => number = Date.now) {
     this.#found = found;
+    this.#now = now;
   }
 
   /** Before the content of `path` is replaced. */
   replaces(path: string, content: () => Uint8Array | null): void {
-    const known = this.#known.get(path);
-    if (known === undefined || known === stampOf(path)) return;
+    const [stamps, readAtMs] = [this.#stamps.get(path), this.#readAtMs.get(path)];
+    if (stamps === undefined && readAtMs === undefined) return;
+    const own = this.#contested.get(path);
+    this.#contested.delete(path);
+    const stamp = stampOf(path);
+    const changedAtMs = Number(stamp.split(' ')[2]) / 1e6;
+    if (stamps === undefined ? !(changedAtMs > Number(readAtMs) + 1) : stamp === stamps.written && !own) return;
     const [old, fresh] = [contentOf(path), content()];
-    if (old === null || fresh === null || Buffer.compare(old, fresh) === 0) return;
-    this.#found(relative(process.cwd(), path));
+    if (old === null || fresh === null) return;
+    remember(this.#contested, path, Buffer.from(fresh), contestedMax);
+    if (stamp === stamps?.written || old.equals(fresh)) return;
+    // A read does not prove a merge: an app may watch its file, and take only a setting from it.
+    const isLost =
+      stamp !== stamps?.seen ||
+      (own !== undefined && this.#now() - Number(readAtMs) > mergeMs && ignoresChange(own, old, Buffer.from(fresh)));
+    if (isLost) this.#found(relative(process.cwd(), path));
   }
 
   /** This process has written the file. */
   wrote(path: string): void {
-    this.#known.delete(path);
-    this.#known.set(path, stampOf(path));
-    const [oldest = path] = this.#known.keys();
-    if (this.#known.size > filesMax) this.#known.delete(oldest);
+    const stamp = stampOf(path);
+    this.hasWritten = true;
+    remember(this.#stamps, path, { written: stamp, seen: stamp }, filesMax);
   }
 
-  /** This process has read the file, so it knows the other nodes' changes. */
-  read(path: string): void {
-    if (this.#known.has(path)) this.#known.set(path, stampOf(path));
+  /** This process adds to the file, so a change of it no longer shows another process. */
+  appends(path: string): void {
+    this.#stamps.delete(path);
+    this.#readAtMs.delete(path);
   }
+
+  read(path: string): void {
+    if (/\/node_modules\/|\.[cm]?[jt]s$/.test(path)) return;
+    this.reads += 1;
+    remember(this.#readAtMs, path, this.#now(), filesMax);
+    const stamps = this.#stamps.get(path);
+    if (stamps !== undefined) stamps.seen = stampOf(path);
+  }
+}
+
+function remember<Value>(map: Map<string, Value>, key: string, value: Value, max: number): void {
+  map.delete(key);
+  map.set(key, value);
+  if (map.size > max) map.delete(map.keys().next().value as string);
+}
+
+/** Whether `fresh` continues `own` and not `others`: it brings back a word that they had removed, lacks one of theirs, and has a new one. */
+function ignoresChange(...versions: readonly [own: Buffer, others: Buffer, fresh: Buffer]): boolean {
+  const wordsOf = (bytes: Buffer): ReadonlySet<string> => new Set(bytes.toString('latin1').match(/[\w\x80-\xff]+/g));
+  const [own, others, fresh] = [wordsOf(versions[0]), wordsOf(versions[1]), wordsOf(versions[2])];
+  const added = [...fresh].filter((word) => !others.has(word));
+  const isLacking = [...others].some((word) => !own.has(word) && !fresh.has(word));
+  return isLacking && added.some((word) => own.has(word)) && added.some((word) => !own.has(word));
 }
 
 /** Returns an empty string if `stat` fails. The app's own call reports any error that concerns it. */
@@ -65,11 +112,16 @@ function contentOf(path: string): Buffer | null {
   }
 }
 
-/** Patches `node:fs`. The caller has to run `syncBuiltinESMExports` afterwards. */
-export function watchFileWrites(files: OverwrittenFiles): void {
+/** Patches `node:fs`. The caller has to run `syncBuiltinESMExports` afterwards. `ignored`: folders that have no data of the app. */
+export function watchFileWrites(files: OverwrittenFiles, ignored: readonly string[]): void {
+  const pathOf = (file: unknown): string | null => {
+    const path = toPath(file);
+    return ignored.some((folder) => path?.startsWith(`${folder}/`)) ? null : path;
+  };
   const write = (args: unknown[]): (() => void) | null => {
     const path = pathOf(args[0]);
-    if (path === null || !isWhole(args[2])) return null;
+    if (path === null) return null;
+    if (!isWhole(args[2])) return () => files.appends(path);
     files.replaces(path, () => bytesOf(args[1], args[2]));
     return () => files.wrote(path);
   };
@@ -83,6 +135,11 @@ export function watchFileWrites(files: OverwrittenFiles): void {
     const path = pathOf(file);
     return path === null ? null : () => files.read(path);
   };
+  // The other two forms of `appendFile` call `writeFile`.
+  wrap(fs.promises, 'appendFile', (call, args) => {
+    files.appends(pathOf(args[0]) ?? '');
+    return call(args);
+  });
   for (const [name, begin] of Object.entries({ writeFile: write, rename, readFile: read })) {
     wrap(fs, `${name}Sync`, (call, args) => {
       const done = begin(args);
@@ -119,7 +176,7 @@ function wrap(module: object, name: string, through: (call: (args: unknown[]) =>
 }
 
 /** Returns null for anything but a string or a file URL. */
-function pathOf(file: unknown): string | null {
+function toPath(file: unknown): string | null {
   if (typeof file === 'string') return resolve(file);
   return file instanceof URL && file.protocol === 'file:' ? fileURLToPath(file) : null;
 }

@@ -1,0 +1,108 @@
+import type { MemoryFinding } from '@limpet/core';
+
+const several = (text: string): MemoryFinding => ({ text, withOneNode: false });
+const always = (text: string): MemoryFinding => ({ text, withOneNode: true });
+
+/** A deploy runs the old and the new version side by side, also with one node. */
+export const dataFileRemedy = 'Use a database such as SQLite, or --nodes 1 and restart instead of deploy';
+
+const limiter = several(
+  'each node counts alone, so a client gets the limit once at each. Give it a Redis or database store',
+);
+const cache = several(
+  'each node has its own cache, and misses what another deletes. Use short lifetimes or limpet/broadcast',
+);
+const scheduler = several('each node runs the jobs, unless they check that NODE_APP_INSTANCE is 0');
+const dataFile = always(`each process saves its own copy of the data, and records are lost. ${dataFileRemedy}`);
+const records = several('each node has its own records. Use a database, or --nodes 1');
+const sessions = always(
+  "its sessions and sign-outs exist at one node only, and end with it. Use a database store, or Limpet's sessions",
+);
+const messages = (remedy: string): MemoryFinding =>
+  several(`messages reach only the clients of the same node. Use ${remedy}, or --nodes 1`);
+const schema = (remedy: string): MemoryFinding =>
+  several(
+    `each node caches the schema and permissions, and misses changes made at another. Use ${remedy}, or --nodes 1`,
+  );
+
+export const socketAdapter = messages(
+  "import { limpetAdapter } from 'limpet/socket.io' and io.adapter(limpetAdapter())",
+);
+
+export interface KnownPackage {
+  readonly finding: MemoryFinding;
+  /** Functions whose call shows that the app uses it so, as `[end of a file's name:]path in the exports`. Without them, loading it does. */
+  readonly uses?: readonly string[];
+  /** Gets the `this` of such a call. */
+  readonly isUsedBy?: (self: { readonly [field: string]: unknown }) => boolean;
+  /** It may load as an ES module. These are seen only when the app listens, so calls before that are missed. */
+  readonly isEsm?: true;
+  /** Such calls come before the app listens, so as an ES module it counts when it is loaded. */
+  readonly isUsedAtStart?: true;
+  /** Many libraries keep derived values in it, so it counts only if the app's package.json names it. */
+  readonly isCommon?: true;
+}
+
+const nedb: KnownPackage = {
+  finding: dataFile,
+  uses: ['prototype.loadDatabase', 'prototype.loadDatabaseAsync'],
+  isUsedBy: ({ inMemoryOnly }) => !inMemoryOnly,
+};
+const memoryStoreUses = ['MemoryStore.prototype.init', 'MemoryStore.prototype.increment'];
+
+/** Packages that keep state in each process, by their names on npm. */
+export const knownPackages: ReadonlyMap<string, KnownPackage> = new Map(
+  Object.entries<KnownPackage>({
+    'express-rate-limit': { finding: limiter, uses: memoryStoreUses, isEsm: true },
+    'hono-rate-limiter': { finding: limiter, uses: memoryStoreUses, isEsm: true },
+    'rate-limiter-flexible': { finding: limiter, uses: ['RateLimiterMemory.prototype.consume'] },
+    '@fastify/rate-limit': { finding: limiter, uses: ['store/LocalStore.js:prototype.incr'] },
+    '@nestjs/throttler': { finding: limiter, uses: ['ThrottlerStorageService.prototype.increment'] },
+    'koa-ratelimit': { finding: limiter, uses: ['limiter/memory.js:prototype.get'] },
+    'express-brute': { finding: limiter, uses: ['MemoryStore.prototype.set'] },
+
+    'node-cache': { finding: cache, uses: ['prototype._checkData'] },
+    'memory-cache': { finding: cache, uses: ['put'] },
+    apicache: { finding: cache, uses: ['memory-cache.js:prototype.add'] },
+    'lru-cache': { finding: cache, uses: ['LRUCache.prototype.set', 'prototype.set'], isEsm: true, isCommon: true },
+    '@hapi/catbox-memory': { finding: cache, uses: ['Engine.prototype.set'] },
+
+    'node-cron': { finding: scheduler, uses: ['schedule', 'default.schedule'], isEsm: true, isUsedAtStart: true },
+    'node-schedule': { finding: scheduler, uses: ['Job.prototype.schedule', 'scheduleJob'] },
+    cron: { finding: scheduler, uses: ['CronJob.prototype.start'] },
+    croner: { finding: scheduler, uses: ['Cron.prototype.schedule'], isEsm: true, isUsedAtStart: true },
+    'toad-scheduler': { finding: scheduler },
+
+    lowdb: { finding: dataFile, isEsm: true },
+    nedb,
+    '@seald-io/nedb': nedb,
+    'node-json-db': { finding: dataFile, uses: ['JsonDB.prototype.load'] },
+    lokijs: { finding: dataFile, uses: ['prototype.loadDatabase', 'prototype.saveDatabase'] },
+    '@feathersjs/memory': { finding: records, uses: ['MemoryAdapter.prototype._create'] },
+
+    'koa-generic-session': { finding: sessions, uses: ['MemoryStore.prototype.set'] },
+    'hono-sessions': { finding: sessions, uses: ['MemoryStore.prototype.createSession'], isEsm: true },
+
+    ws: {
+      finding: messages('limpet/broadcast'),
+      uses: ['websocket-server.js:prototype.completeUpgrade'],
+      // socket.io turns this list off.
+      isUsedBy: ({ clients }) => clients !== undefined,
+    },
+    'graphql-subscriptions': { finding: messages('a PubSub on Redis'), uses: ['PubSub.prototype.publish'] },
+    '@feathersjs/socketio': { finding: messages('feathers-sync') },
+
+    '@directus/api': { finding: schema('its REDIS setting'), isEsm: true },
+    'parse-server': { finding: schema('databaseOptions.enableSchemaHooks') },
+    '@node-red/runtime': {
+      finding: several('each node runs all flows, and a deploy of flows reaches one. Use --nodes 1'),
+    },
+  }),
+);
+
+export const memorystore = sessions;
+
+/** Clients of databases that run in another process. */
+export const databaseClients: ReadonlySet<string> = new Set(
+  'pg postgres mysql mysql2 mariadb tedious oracledb mongodb redis @redis/client ioredis @prisma/client'.split(' '),
+);

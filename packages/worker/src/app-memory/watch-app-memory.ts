@@ -1,0 +1,49 @@
+import { printable } from '@limpet/core';
+import { onModuleLoaded } from '../process/loaded-modules.ts';
+import { OverwrittenFiles, watchFileWrites } from '../process/overwritten-files.ts';
+import { AccountGuard } from './account-guard.ts';
+import { LoadedPackages, observeCalls, packageOf } from './loaded-packages.ts';
+import type { MemoryFindings } from './memory-findings.ts';
+import { dataFileRemedy } from './package-table.ts';
+import { StorageSigns } from './storage-signs.ts';
+
+/**
+ * Call before the app runs, and the returned function when it listens. `isKept`: whether Limpet keeps the sessions of a store of
+ * express-session or @fastify/session. `ownFolders` have Limpet's files.
+ */
+export function watchAppMemory(
+  findings: MemoryFindings,
+  isKept: (store: object) => boolean,
+  ownFolders: readonly string[],
+): () => void {
+  const files = new OverwrittenFiles((file) => {
+    const text = `${printable(file)} is written by several processes, each over what the others wrote, and records are lost. ${dataFileRemedy} (docs/compatibility.md)`;
+    findings.add('data file', { text, withOneNode: true });
+  });
+  const signs = new StorageSigns(files);
+  const guard = new AccountGuard(findings, signs, isKept);
+  const packages = new LoadedPackages(findings, process.argv[1] ?? 'app');
+  watchFileWrites(files, [...ownFolders, '/proc', '/sys']);
+  signs.watchConnections();
+  onModuleLoaded((module, file) => {
+    const name = packageOf(file);
+    const exports = Object(module.exports);
+    signs.onPackage(name);
+    packages.onCommonJs(module, file, name);
+    if (/passport$/.test(name) && /\/authenticator\.js$/i.test(file)) {
+      const { prototype } = exports.Authenticator ?? exports;
+      if (prototype?.deserializeUser) guard.guardPassport(prototype);
+    } else if (name === '@fastify/passport' && /session-?manager\.js$/i.test(file)) {
+      if (exports.SecureSessionManager) guard.guardFastifySignIn(exports.SecureSessionManager.prototype);
+    } else if ((name === 'express-session' || name === '@fastify/session') && file.endsWith('/session.js')) {
+      observeCalls(exports, 'prototype.save', (session) => isKept(storeOf(session)) && guard.onSave(session));
+    }
+  });
+  return () => void packages.findEsModules().catch(() => {});
+}
+
+/** express-session has the request in `req`, and @fastify/session has the store under a symbol. */
+function storeOf(session: { readonly req?: { readonly sessionStore?: object } }): object {
+  const key = Object.getOwnPropertySymbols(session).find(({ description }) => description === 'sessionStore');
+  return Object(key === undefined ? session.req?.sessionStore : Reflect.get(session, key));
+}

@@ -1,0 +1,72 @@
+import { Socket } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
+
+export interface PublicAddress {
+  readonly port: number | null;
+  readonly publicHost: string;
+  readonly hasTls: boolean;
+  /** Logs a line about one of the app's ports. */
+  readonly report: (text: string) => void;
+}
+
+/** A balancer listens soon after the first worker is ready. With `--wait-ready` that may be never, if the app waits for this call. */
+const openingMs = 10_000;
+const probeEveryMs = 20;
+const thisMachine = /^(?:localhost|127\.0\.0\.1|0\.0\.0\.0|::1?)$/;
+
+/**
+ * Lets the app call the port on which it believes to listen, as for a self-test or a warm-up. The public port opens only after the first
+ * worker is ready, and the app may have asked for another one. So such a connection waits, and then goes to the balancer.
+ * `askedPort`: the port of the app's server, or null while it has none.
+ */
+export function connectOwnPort(
+  { port, publicHost, hasTls, report }: PublicAddress,
+  askedPort: () => number | null,
+): void {
+  if (port === null) return;
+  const { connect } = Socket.prototype;
+  const host = publicHost === '0.0.0.0' || publicHost === '::' ? '127.0.0.1' : publicHost;
+  let opening: Promise<void> | null = null;
+  let isOpen = false;
+
+  const accepts = (): Promise<boolean> =>
+    new Promise((resolve) => {
+      const probe = new Socket().on('error', () => resolve(false));
+      Reflect.apply(connect, probe, [port, host, () => resolve(Boolean(probe.destroy()))]);
+    });
+  const awaitOpen = async (): Promise<void> => {
+    const endsAtMs = performance.now() + openingMs;
+    do isOpen = await accepts();
+    while (!isOpen && performance.now() < endsAtMs && (await sleep(probeEveryMs, true)));
+    if (!isOpen) report('the app has called its own port, which opens only when the first node is ready');
+    opening = null;
+  };
+
+  Socket.prototype.connect = function (this: Socket, ...args: unknown[]): Socket {
+    const asked = askedPort();
+    // Node's own callers pass their arguments as one array.
+    const [first, ...rest] = Array.isArray(args[0]) ? args[0] : args;
+    const options =
+      typeof first === 'object' ? first : { port: first, host: rest.find((one) => typeof one === 'string') };
+    const isOwn =
+      asked !== null &&
+      !options?.path &&
+      (Number(options?.port) === port || (Number(options?.port) === asked && !hasTls)) &&
+      (options.host === host || thisMachine.test(options.host || 'localhost'));
+    if (!isOwn) return Reflect.apply(connect, this, args);
+    const redirected = [{ ...options, port, host }, rest.find((one) => typeof one === 'function')];
+    if (isOpen) return Reflect.apply(connect, this, redirected);
+    // Writes and reads then wait for `connect`.
+    Object.assign(this, { connecting: true });
+    opening ??= awaitOpen();
+    void opening.then(() => {
+      Object.assign(this, { connecting: false });
+      try {
+        if (!this.destroyed) Reflect.apply(connect, this, redirected);
+      } catch (error) {
+        this.destroy(error as Error);
+      }
+    });
+    return this;
+  } as Socket['connect'];
+}

@@ -1,0 +1,20 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { startCluster, temporaryFolder } from '../support/cluster.ts';
+
+test.each([
+  ['as long as the app needs to start', [], 200],
+  ['only until a deadline that the operator has set', ['--deadline', '500ms'], 503],
+])('requests wait for the only node %s', async (_, flags, status) => {
+  const folder = temporaryFolder();
+  const app = join(folder, 'app.mjs');
+  const listen = 'createServer((_req, res) => res.end()).listen(process.env.PORT)';
+  // The first start makes the need known. The second takes longer than the default deadline, and far less than the wait that is granted.
+  const delay = "existsSync('started') ? 10_500 : (writeFileSync('started', ''), 6_000)";
+  const imports = "import { existsSync, writeFileSync } from 'node:fs'; import { createServer } from 'node:http';";
+  writeFileSync(app, `${imports} setTimeout(() => ${listen}, ${delay});`);
+  const cluster = await startCluster({ app, folder, nodes: 1, flags });
+  await cluster.kill('n1');
+  expect((await fetch(cluster.url)).status).toBe(status);
+});
