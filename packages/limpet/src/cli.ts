@@ -3,7 +3,7 @@ import { flagOf, namesOf, options } from '@limpet/config';
 import { didYouMean, type ErrorCode, LimpetError } from '@limpet/core';
 import { type FlagKind, parseArguments } from './command-line/arguments.ts';
 import type { Command, ExitCode, Invocation } from './command-line/command.ts';
-import { usageError } from './command-line/command.ts';
+import { clientOptions, usageError } from './command-line/command.ts';
 import { formatCommandHelp, formatHelp } from './command-line/help.ts';
 import { canary } from './commands/canary.ts';
 import { compare } from './commands/compare.ts';
@@ -16,12 +16,14 @@ import { drill } from './commands/drill.ts';
 import { logs } from './commands/logs.ts';
 import { move, scale, weight } from './commands/placement.ts';
 import { restart } from './commands/restart.ts';
+import { service } from './commands/service.ts';
 import { session, sessions, why } from './commands/sessions.ts';
 import { kill, pause, resume } from './commands/signals.ts';
 import { start } from './commands/start.ts';
 import { status } from './commands/status.ts';
 import { stop } from './commands/stop.ts';
 import { top } from './commands/top.ts';
+import { findAddressedService, runInService } from './service/installed-services.ts';
 import { ownInstallation } from './start/installation.ts';
 import { assertPlatform } from './start/plan-start.ts';
 import { formatError, openScreen, printableLines, type Screen } from './terminal/screen.ts';
@@ -44,6 +46,7 @@ export const commands: readonly Command[] = [
   canary,
   move,
   stop,
+  service,
   session,
   sessions,
   why,
@@ -104,8 +107,11 @@ async function runCommand(argv: readonly string[], screen: Screen): Promise<Exit
     return 0;
   }
   assertPlatform(process.platform);
+  const invocation = { ...call, environment: process.env, folder: process.cwd(), screen };
+  const addressed = call.command.options === clientOptions ? await findAddressedService(invocation) : undefined;
+  if (addressed !== undefined) return await runInService(addressed, argv);
   screen.progress(`limpet ${name} is working`);
-  return await call.command.run({ ...call, environment: process.env, folder: process.cwd(), screen });
+  return await call.command.run(invocation);
 }
 
 /** Parses `argv` and collects its problems, but does not validate option values. Throws LIMPET_USAGE for an unknown command. */

@@ -7,6 +7,7 @@ export const packageFiles = {
   manifest: own('../../package.json'),
   dashboard: own('../dashboard/dist/'),
   command: own('bin/limpet.js'),
+  hook: own('../../docs/deploy/post-receive'),
   drillApp: own('bundle/drill-app.js'),
   baselineNode: own('bundle/baseline-node.js'),
 } as const;

@@ -19,7 +19,7 @@ function resolved(path: string): string | null {
 }
 
 /** The working directory as the shell names it, with its links. */
-function logicalFolder({ folder, environment: { PWD } }: Shell): string {
+export function logicalFolder({ folder, environment: { PWD } }: Shell): string {
   return PWD !== undefined && isAbsolute(PWD) && resolved(PWD) === folder ? PWD : folder;
 }
 

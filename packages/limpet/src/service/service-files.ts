@@ -1,0 +1,138 @@
+import { readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { formatCommand } from '../command-line/shell-line.ts';
+import { packageFiles } from '../package-files.ts';
+import { type Service, stateFolderOf, workingFolderOf } from './installed-services.ts';
+import { systemPath } from './machine.ts';
+
+/* The texts of a service's files. docs/limpet.service and docs/limpet.socket are made from them. */
+
+/** A service, with what its units take from the settings. */
+export interface ServicePlan extends Service {
+  /** For the socket unit: the public port, and then the one that redirects. */
+  readonly addresses: readonly string[];
+  readonly stopSeconds: number;
+}
+
+export interface ServiceFile {
+  readonly path: string;
+  readonly text: string;
+}
+
+export const unitsFolder = '/etc/systemd/system';
+
+export const repositoryOf = (name: string): string => join(stateFolderOf(name), 'repo.git');
+
+/** `%` begins a specifier anywhere in a unit. */
+const literal = (text: string): string => text.replaceAll('%', '%%');
+
+/** JSON's escapes are among systemd's. */
+const quoted = (word: string): string => literal(/^[\w@%+=:,./-]+$/.test(word) ? word : JSON.stringify(word));
+
+/** In a command line, `$` begins a variable. */
+const commandLine = (words: readonly string[]): string => words.map(quoted).join(' ').split('$').join('$$');
+
+export const startArguments = ({ start: { words, flags, rest } }: Service): readonly string[] => [
+  ...words,
+  ...Object.entries(flags).flatMap(([flag, values]) => values.map((value) => `${flag}=${value}`)),
+  ...(rest.length === 0 ? [] : ['--', ...rest]),
+];
+
+const header = (name: string): string =>
+  `# Written by limpet service install. Add your own settings with: systemctl edit ${name}`;
+
+/** A supervisor that has ended in good order leaves no process table. */
+const ifOrphans = '[ -e "$$LIMPET_RUN_DIR/processes.json" ] || exit 0';
+
+export function formatServiceUnit(plan: ServicePlan): string {
+  const { name, runDir, node, command } = plan;
+  const limpet = (...words: readonly string[]): string => commandLine([node, command, ...words]);
+  const folder = workingFolderOf(plan);
+  const hasOwnPath = !systemPath.split(':').includes(dirname(node));
+  const variables = [
+    'NODE_ENV=production',
+    `LIMPET_RUN_DIR=${runDir}`,
+    'LIMPET_KEEP_DEPLOY=true',
+    `PWD=${folder}`,
+    ...(hasOwnPath ? [`PATH=${dirname(node)}:${systemPath}`] : []),
+  ];
+  return `${header(name)}
+[Unit]
+Description=${name}, on Limpet
+Requires=${name}.socket
+After=network.target ${name}.socket
+# An app whose database is down at boot is started again until it serves.
+StartLimitIntervalSec=0
+
+[Service]
+# The start is complete when the app serves. Limpet reports that through systemd-notify, a child process.
+Type=notify
+NotifyAccess=all
+TimeoutStartSec=10min
+# A system user: logind deletes the shared memory of other users when they log out, and with it the session log.
+User=${name}
+RemoveIPC=no
+StateDirectory=${name}
+WorkingDirectory=${literal(folder)}
+# With LIMPET_KEEP_DEPLOY a reboot does not undo the last deploy. PWD tells Limpet of links in the working directory.
+Environment=${variables.map(quoted).join(' ')}
+ExecStart=${limpet('start', ...startArguments(plan))}
+ExecReload=${limpet('reload')}
+TimeoutStopSec=${plan.stopSeconds}s
+
+# When the supervisor alone dies, workers and balancers serve on, and the next one takes them over.
+KillMode=process
+Restart=on-failure
+RestartForceExitStatus=SIGHUP
+# Otherwise each start would make the socket blocking, also for the balancers that serve on.
+NonBlocking=yes
+# The pause after a failure is here and not in RestartSec, during which a stop would run no command.
+ExecStopPost=/bin/sh -c '[ "$$SERVICE_RESULT" = success ] || sleep 1'
+# If systemctl has asked for a stop or a restart, this ends the processes of a dead supervisor, and saves their sessions.
+ExecStopPost=/bin/sh -c '${ifOrphans}; ! systemctl list-jobs %n | grep -qE " (stop|restart) " || exec "$$@"' - ${limpet('stop')}
+# One worker that the kernel ends for its memory is replaced; the others are not to be stopped for it.
+OOMPolicy=continue
+
+# Each connection of a client takes a file, and one more to its node.
+LimitNOFILE=65536
+NoNewPrivileges=yes
+ProtectSystem=full
+
+[Install]
+WantedBy=multi-user.target
+`;
+}
+
+export const formatSocketUnit = ({ name, runDir, node, command, addresses }: ServicePlan): string =>
+  `${header(`${name}.socket`)}
+[Unit]
+Description=The port of ${name}, which stays open during a restart
+# Otherwise the next request would undo systemctl stop.
+StopWhenUnneeded=yes
+
+[Socket]
+${addresses.map((address) => `ListenStream=${literal(address)}`).join('\n')}
+FreeBind=yes
+# Clients wait here during a restart. The kernel lowers it to net.core.somaxconn.
+Backlog=65535
+# For a stop that comes just between two starts of the service, when its own ExecStopPost does not run.
+User=${name}
+Environment=${quoted(`LIMPET_RUN_DIR=${runDir}`)}
+ExecStopPost=-/bin/sh -c '${ifOrphans}; exec "$$@"' - ${commandLine([node, command, 'stop'])}
+`;
+
+/** The manual's hook, for this app and this Node. */
+export function formatHook({ start: { words, rest }, node }: Service): string {
+  const line = [...words, ...rest];
+  // `limpet deploy` takes a command as one word.
+  const app = words.length === 1 ? [...words, ...(rest.length === 0 ? [] : ['--', ...rest])] : [formatCommand(line)];
+  return readFileSync(packageFiles.hook, 'utf8')
+    .replace(/^set -- .*$/m, () => `set -- ${formatCommand(app)}`)
+    .replace(/^set -eu$/m, (found) => `${found}\nPATH=${formatCommand([dirname(node)])}:$PATH`);
+}
+
+export const filesOf = (plan: ServicePlan): readonly ServiceFile[] => [
+  { path: join(unitsFolder, `${plan.name}.service`), text: formatServiceUnit(plan) },
+  { path: join(unitsFolder, `${plan.name}.socket`), text: formatSocketUnit(plan) },
+  ...(plan.hasReleases ? [{ path: join(repositoryOf(plan.name), 'hooks/post-receive'), text: formatHook(plan) }] : []),
+];
