@@ -48,6 +48,7 @@ const projects = [
   { name: 'browser', include: [`test/**/{dashboard,open-tabs}${slow}`] },
   { name: 'backends', include: [`test/backends/${slow}`] },
   { name: 'stores', include: [`test/stores/${slow}`, `packages/session/src/{redis,memcached}/${slow}`] },
+  { name: 'service', include: [`test/service/${slow}`] },
   { name: 'install', include: [`test/install/{package,container,page-commands}${slow}`] },
   {
     name: 'promises',

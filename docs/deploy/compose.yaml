@@ -1,13 +1,15 @@
 # Two whole clusters of Limpet behind nginx, with their sessions in one Redis: docs/stores.md.
-#   mkdir -m 700 secrets && openssl rand -base64 32 > secrets/session-keys && openssl rand -hex 24 > secrets/redis-password
-#   REDIS_PASSWORD=$(cat secrets/redis-password) docker compose up --build
+# Copy it to the app's folder, with Dockerfile, Dockerfile.dockerignore and nginx.conf. There:
+#   mkdir -m 700 secrets && openssl rand -base64 32 | sudo install -o 1000 -m 600 /dev/stdin secrets/session-keys
+#   (umask 077 && printf '\nREDIS_PASSWORD=%s\n' "$(openssl rand -hex 24)" >>.env)
+#   docker compose up --build
 x-shop: &shop
   build: .
   # Reaps what a killed node leaves behind.
   init: true
   environment:
     LIMPET_NODES: 2
-    LIMPET_STORE: redis://:${REDIS_PASSWORD:?it stands in secrets/redis-password}@redis:6379
+    LIMPET_STORE: redis://:${REDIS_PASSWORD:?see the head of this file}@redis:6379
     LIMPET_SECRET_FILE: /run/secrets/session-keys
     LIMPET_TRUST_PROXY: uniquelocal
   volumes:

@@ -1,6 +1,6 @@
 // `npm run test:all [-- <part> …]`: runs the parts of parts.ts, goes on after a failure, and ends with `N passed, N failed`.
 // `--ci` runs those of `.ci/run`, `--list` says what each part does and needs. A skipped test counts as failed.
-import { spawn } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { delimiter, resolve } from 'node:path';
@@ -19,6 +19,8 @@ const parts = { ...ciParts, ...otherParts };
 interface PartResult {
   readonly passed: number;
   readonly failures: readonly string[];
+  /** Why this machine cannot run the part. */
+  readonly skipped?: string;
 }
 
 const failed = (why: string): PartResult => ({ passed: 0, failures: [why] });
@@ -37,7 +39,11 @@ function readVitestReport(path: string): PartResult {
   return { passed: tests.length - failures.length, failures: [...failures, ...brokenFiles] };
 }
 
-async function runPart(name: string, { command, isVitest, needs = [], node, isBackground }: Part): Promise<PartResult> {
+async function runPart(name: string, part: Part): Promise<PartResult> {
+  const { command, isVitest, needs = [], probe, node, isBackground } = part;
+  const probed = probe === undefined ? null : spawnSync('bash', ['-c', probe], { encoding: 'utf8' });
+  if (probed !== null && probed.status !== 0)
+    return { passed: 0, failures: [], skipped: (probed.stdout + probed.stderr).trim() };
   const missing = findMissing(needs);
   if (missing.length > 0) return failed(`not run: install ${missing.join(', ')} (names of Debian)`);
   const nodeFolder = node === undefined ? undefined : findNode(node);
@@ -93,12 +99,13 @@ for (const [name, part] of chosen) {
 
 const results = await Promise.all(running);
 console.log(`\n=== sum, after ${Math.round(process.uptime())} s`);
-for (const { name, seconds, passed, failures } of results) {
-  console.log(
-    `${name.padEnd(12)}${seconds.toFixed(0).padStart(5)} s  ${failures.length > 0 ? 'FAILED' : 'ok'} (${passed})`,
-  );
+for (const { name, seconds, passed, failures, skipped } of results) {
+  const outcome =
+    skipped === undefined ? `${failures.length > 0 ? 'FAILED' : 'ok'} (${passed})` : `SKIPPED: ${skipped}`;
+  console.log(`${name.padEnd(12)}${seconds.toFixed(0).padStart(5)} s  ${outcome}`);
   for (const failure of failures) console.log(`  failed: ${failure}`);
 }
 const failures = results.flatMap((result) => result.failures).length;
-console.log(`${results.reduce((sum, { passed }) => sum + passed, 0)} passed, ${failures} failed`);
+const skipped = results.filter((result) => result.skipped !== undefined).map(({ name }) => `, ${name} skipped`);
+console.log(`${results.reduce((sum, { passed }) => sum + passed, 0)} passed, ${failures} failed${skipped.join('')}`);
 process.exitCode = failures === 0 ? 0 : 1;

@@ -8,6 +8,8 @@ export interface Part {
   /** The command ends in vitest, whose tests are counted one by one. */
   readonly isVitest?: boolean;
   readonly needs?: readonly Program[];
+  /** A line for bash. If it fails, this machine cannot run the part, which is skipped with that output as the reason. */
+  readonly probe?: string;
   /** The major version of Node that is first in PATH. */
   readonly node?: number;
   /** It only computes, so it runs beside the other parts, with the lowest priority. */
@@ -86,10 +88,12 @@ export const otherParts: Readonly<Record<string, Part>> = {
   ),
   drill: { about: '25 kills under load', command: 'node bin/limpet.js drill --kills 25 --rate 300 --seconds 600' },
   systemd: {
-    about: 'the unit file',
-    command:
-      'sed "s#/usr/bin/node#$(command -v node)#" docs/limpet.service >$OUT/limpet.service && systemd-analyze verify $OUT/limpet.service',
-    needs: ['systemd-analyze'],
+    ...project(
+      'service --maxWorkers 1',
+      'the pages for production and deploys, on a booted Debian; needs root and the npm registry',
+      ['debootstrap'],
+    ),
+    probe: 'scripts/checks/test-host.sh probe',
   },
   'node-22': onNode(22),
   'node-24': onNode(24),

@@ -6,6 +6,7 @@ import { delimiter, join, resolve } from 'node:path';
 const programs = {
   chromium: ['chromium'],
   curl: ['curl'],
+  debootstrap: ['debootstrap'],
   'django-admin': ['python3-django'],
   haproxy: ['haproxy'],
   ip: ['iproute2'],
@@ -15,7 +16,6 @@ const programs = {
   php: ['php-cli'],
   promtool: ['prometheus'],
   'redis-server': ['redis-server'],
-  'systemd-analyze': ['systemd'],
   tmux: ['tmux'],
   tomcat: ['tomcat10-common', '/usr/share/tomcat10/bin/bootstrap.jar'],
 } satisfies Record<string, [debianPackage: string, file?: string]>;

@@ -145,7 +145,8 @@ function prepareReleases({ name, folder }: Service, account: Account, say: Say):
   if (!shell.isOk) throw serviceError('--git needs git: install it, for example with apt-get install git');
   // This shell lets the user push over SSH, and nothing else.
   if (/(?:nologin|false)$/.test(account.shell)) runProgram(['usermod', '--shell', shell.output, name]);
-  if (!existsSync(repositoryOf(name))) runProgram(['git', '-c', 'init.defaultBranch=main', 'init', '--bare', repositoryOf(name)], { uid, gid });
+  if (!existsSync(repositoryOf(name)))
+    runProgram(['git', '-c', 'init.defaultBranch=main', 'init', '--bare', repositoryOf(name)], { uid, gid });
   if (readPresent(join(state, 'current')) !== null) return;
   // The name sorts before the dates of the hook's releases.
   const first = join(state, 'releases/0-installed');

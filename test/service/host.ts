@@ -1,0 +1,147 @@
+import { spawn } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { expect } from 'vitest';
+import { repositoryRoot } from '../house/tree.ts';
+import { type CommandResult, registryEnv, runCommand } from '../support/command.ts';
+import { readmeApp } from '../support/docs/readme-app.ts';
+import { waitUntil } from '../support/wait-until.ts';
+
+const script = join(repositoryRoot, 'scripts/checks/test-host.sh');
+const cache = join(repositoryRoot, 'node_modules/.cache');
+/** The last release without `limpet service`. */
+const formerCommit = '6861805b';
+/** For a download of Debian, or a build of the former release. */
+export const setupMs = 20 * 60_000;
+const commandMs = 5 * 60_000;
+
+export const tarballName = `limpet-${JSON.parse(readFileSync(join(repositoryRoot, 'package.json'), 'utf8')).version}.tgz`;
+
+/** Runs a line for bash on this machine, with `args` as `$1` and so on. */
+async function prepare(line: string, folder: string, ...args: string[]): Promise<string> {
+  const options = { folder, env: registryEnv, timeoutMs: setupMs };
+  const { code, stdout, stderr } = await runCommand('bash', ['-ec', line, '-', ...args], options);
+  expect(code, `${line}\n${stdout.slice(-2_000)}\n${stderr.slice(-4_000)}`).toBe(0);
+  return stdout.trim();
+}
+
+/** Makes a file once for all runs. */
+async function cached(name: string, make: (file: string) => Promise<unknown>): Promise<string> {
+  const file = join(cache, name);
+  mkdirSync(cache, { recursive: true });
+  if (!existsSync(file)) await make(file);
+  return file;
+}
+
+const buildFormer = (file: string, folder: string): Promise<string> =>
+  prepare(
+    'mkdir former && cd former && git -C "$1" archive "$2" | tar -x && npm ci && npm pack && mv limpet-*.tgz "$3"',
+    folder,
+    repositoryRoot,
+    formerCommit,
+    file,
+  );
+
+/** A booted Debian without a network. `/srv/shop` has the README's app and this Limpet's tarball, `/srv/former.tgz` is the former release. */
+export class TestHost {
+  readonly #folder = mkdtempSync(join(tmpdir(), 'limpet-host-'));
+  #powerOff: () => Promise<unknown> = async () => {};
+
+  async boot(): Promise<void> {
+    const folder = this.#folder;
+    const digest = createHash('sha256').update(readFileSync(script)).digest('hex').slice(0, 12);
+    const image = await cached(`test-host-${digest}.tar`, (file) => prepare('"$1" image "$2"', folder, script, file));
+    await prepare('"$1" create . "$2"', folder, script, image);
+    cpSync(
+      await cached(`limpet-${formerCommit}.tgz`, (file) => buildFormer(file, folder)),
+      this.pathOf('/srv/former.tgz'),
+    );
+    this.write('/srv/shop/app.mjs', readmeApp);
+    this.write('/srv/load.mjs', readFileSync(new URL('load.mjs', import.meta.url), 'utf8'));
+    await prepare('npm run --silent pack -- --out "$1"', repositoryRoot, this.pathOf('/srv/shop'));
+    // npm in the host finds all that it installs in this cache.
+    const fill =
+      'mkdir -p "$1" && cd "$1" && echo {} >package.json && npm install --cache "$2" "$3" express express-session';
+    for (const [name, tarball] of Object.entries({ own: `/srv/shop/${tarballName}`, old: '/srv/former.tgz' }))
+      await prepare(fill, folder, name, this.pathOf('/srv/npm'), this.pathOf(tarball));
+    const registry = await prepare('npm config get registry', folder);
+    this.write('/usr/etc/npmrc', `registry=${registry}\noffline=true\naudit=false\nupdate-notifier=false\n`);
+
+    const child = spawn(script, ['boot', folder], { stdio: ['pipe', 'ignore', 'inherit'] });
+    const ended = once(child, 'exit');
+    this.#powerOff = () => {
+      child.stdin.end();
+      return ended;
+    };
+    await this.#booted();
+    await this.run('cp -a /srv/npm ~/.npm');
+  }
+
+  async remove(): Promise<void> {
+    await this.#powerOff();
+    rmSync(this.#folder, { recursive: true, force: true });
+  }
+
+  /** Where a file of the host is on this machine. */
+  pathOf(path: string): string {
+    return join(this.#folder, 'root', path);
+  }
+
+  write(path: string, text: string): void {
+    mkdirSync(dirname(this.pathOf(path)), { recursive: true });
+    writeFileSync(this.pathOf(path), text);
+  }
+
+  /** Runs lines for bash as root, in `/srv/shop`, until one fails. */
+  attempt(lines: string): Promise<CommandResult> {
+    // `set -e` alone ignores a failure in front of `&&`.
+    const checked = lines.split('\n').map((line) => `${line} || exit`);
+    const text = ['cd /srv/shop', 'set -o pipefail', ...checked].join('\n');
+    return runCommand(script, ['run', this.#folder, text], { timeoutMs: commandMs });
+  }
+
+  /** The same, for lines that must succeed. Returns their output. */
+  async run(lines: string): Promise<string> {
+    const { code, stdout, stderr } = await this.attempt(lines);
+    if (code === 0) return stdout.trim();
+    const journal = await this.attempt('journalctl -n 40 --no-hostname | cut -c -400');
+    throw new Error(`${lines}\nexit code ${code}\n${stdout}${stderr}\n${journal.stdout}`);
+  }
+
+  /** Returns the output of the first run that succeeds. */
+  async until(lines: string): Promise<string> {
+    const { output } = await waitUntil(async () => ({ output: await this.run(lines) }), { every: 200, what: lines });
+    return output;
+  }
+
+  async reboot(): Promise<void> {
+    await this.attempt('touch /run/former-boot && systemctl reboot');
+    await this.#booted();
+  }
+
+  #booted(): Promise<string> {
+    return this.until('test ! -e /run/former-boot\n[[ $(systemctl is-system-running) =~ running|degraded ]]');
+  }
+
+  /** Sends 100 requests a second to `url` while `act` runs, and expects that all succeed, and that each session goes on. */
+  async underLoad(url: string, act: () => Promise<unknown>): Promise<void> {
+    const load = this.run(`NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt node /srv/load.mjs ${url} /run/load`);
+    // Its failure is reported below, unless `act` fails first.
+    load.catch(() => {});
+    try {
+      await this.until('test -e /run/load');
+      await act();
+    } finally {
+      await this.run('rm -f /run/load');
+    }
+    const { requests, failures, slowestMs } = JSON.parse(await load);
+    process.stdout.write(
+      `${requests} requests to ${url}, ${failures.length} failed, the slowest took ${slowestMs} ms\n`,
+    );
+    expect(failures).toEqual([]);
+    expect(requests).toBeGreaterThan(0);
+  }
+}

@@ -1,0 +1,177 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { repositoryRoot } from '../house/tree.ts';
+import { commandBlocks, splitCommands } from '../support/docs/page-commands.ts';
+import { ranElsewhere } from '../support/docs/page-commands-elsewhere.ts';
+import { setupMs, TestHost, tarballName } from './host.ts';
+
+/* The commands of docs/production.md and docs/deploys.md as they stand there. The tests of a host go on from each other. */
+
+/** Caddy makes the certificate for such a name itself. */
+const site = 'https://shop.localhost/';
+const taken = new Set<string>();
+
+/** The commands of each block below the heading, for the test's host name. */
+function blocksOf(heading: string): readonly string[] {
+  const blocks = commandBlocks.filter(
+    (one) => /^docs\/(?:production|deploys)/.test(one.page) && one.heading === heading,
+  );
+  if (blocks.length === 0) throw new Error(`there are no commands below "${heading}"`);
+  for (const command of blocks.flatMap(({ commands }) => commands)) taken.add(command);
+  return blocks.map(({ commands }) => commands.join('\n').replaceAll('shop.example', 'shop.localhost'));
+}
+
+const [startService = ''] = blocksOf('1. Start the service');
+const [startCaddy = ''] = blocksOf('2. Put Caddy in front');
+const [startNginx = ''] = blocksOf('nginx instead of Caddy');
+const [check = ''] = blocksOf('3. Check');
+const [installPrometheus = '', startPrometheus = ''] = blocksOf('4. Monitor');
+const [reload = '', changeFlag = ''] = blocksOf('Change the configuration');
+const [acceptPushes = '', firstPush = '', rollBack = ''] = blocksOf('From a git push to a deploy');
+const [restart = '', replaceUnit = ''] = blocksOf('Upgrade Limpet or Node');
+
+const trustCertificate = (host: TestHost, file: string): Promise<string> =>
+  host.until(`cp ${file} /usr/local/share/ca-certificates/shop.crt\nupdate-ca-certificates`);
+
+const visit = (host: TestHost): Promise<string> => host.run(`curl -fsS -m 60 -b ~/cookies -c ~/cookies ${site}`);
+
+test('the tests take every command that is listed for them, and six lead to TLS', () => {
+  const listed = Object.keys(ranElsewhere).filter((command) => ranElsewhere[command]?.startsWith('test/service/'));
+  expect(listed.filter((command) => !taken.has(command))).toEqual([]);
+  expect(`${startService}\n${startCaddy}`.split('\n').flatMap(splitCommands)).toHaveLength(6);
+});
+
+describe('a new machine', () => {
+  const host = new TestHost();
+  beforeAll(() => host.boot(), setupMs);
+  afterAll(() => host.remove());
+
+  const inWork = (lines: string): Promise<string> => host.run(`cd ~/work\n${lines}`);
+  /** A release greets with its name in place of "visit". */
+  const commit = (name: string): Promise<string> =>
+    inWork(`sed s/'visit '/'${name} '/ /srv/shop/app.mjs >app.mjs\ngit add -A\ngit commit -qm ${name}`);
+  const push = (): Promise<string> => inWork('git push production main 2>&1');
+
+  test('serves with TLS, and keeps a session over a kill and a restart', async () => {
+    expect(await host.run(startService)).toContain('shop serves on 127.0.0.1:8080');
+    expect(await host.run('systemd-analyze verify shop.service shop.socket 2>&1')).toBe('');
+    await host.run(startCaddy);
+    await trustCertificate(host, '/var/lib/caddy/.local/share/caddy/pki/authorities/local/root.crt');
+    await host.until(`curl -fsS ${site}healthz`);
+    const output = await host.run(check);
+    expect(output.match(/^visit \d+$/gm)).toEqual(['visit 1', 'visit 2', 'visit 3']);
+    expect(output).toMatch(/"level":"warn".*"event":"died"/);
+    expect(output).not.toContain('"event":"ready"');
+  });
+
+  test('fails no request during ten restarts, reloads and a change of flags', async () => {
+    await host.underLoad(site, async () => {
+      for (let count = 0; count < 10; count++) await host.run(`${restart}\nsystemctl reload shop`);
+      await host.run(`${reload}\n${changeFlag}`);
+    });
+    expect(await host.run('systemctl show -p ExecStart shop')).toMatch(
+      /app\.mjs --preset=production .* --session-sync=1s/,
+    );
+    expect(await visit(host)).toBe('visit 4');
+  });
+
+  test('is monitored, and a drain raises no alert', async () => {
+    await host.run(installPrometheus);
+    const page = readFileSync(join(repositoryRoot, 'docs/production.md'), 'utf8');
+    host.write('/etc/prometheus/prometheus.yml', /prometheus\.yml`:\n\n```yaml\n(.*?)```/s.exec(page)?.[1] ?? '');
+    await host.until('curl -fsS http://127.0.0.1:9090/-/ready');
+    await host.run(`limpet drain n2\n${startPrometheus}`);
+    const query = (text: string): string => `promtool query instant http://127.0.0.1:9090 '${text}'`;
+    await host.until(`${query('limpet_node_up == 0')} | grep n2`);
+    const rule = await host.run("sed -n '/LimpetNodeDown/{n;s/.*expr: //p}' /etc/prometheus/limpet.yml");
+    expect(await host.run(query(rule))).toBe('');
+    await host.run('promtool test rules node_modules/limpet/docs/alerts/limpet.test.yml');
+    await host.run('limpet undrain n2\nsystemctl disable --now prometheus');
+  });
+
+  test('deploys a push over SSH, and rolls it back, without a failed request', async () => {
+    await host.run(
+      "ssh-keygen -q -t ed25519 -N '' -f ~/.ssh/id_ed25519\ncp ~/.ssh/id_ed25519.pub ~/.ssh/authorized_keys",
+    );
+    await host.run('ssh-keyscan shop.localhost >~/.ssh/known_hosts');
+    await host.underLoad(site, async () => {
+      expect(await host.run(acceptPushes)).toContain('git push shop@');
+      await host.run('cp -a /srv/npm ~shop/.npm\nchown -R shop: ~shop/.npm');
+      await host.run(`git init -qb main ~/work\ncp package*.json ${tarballName} ~/work`);
+      await inWork('git config user.name test\ngit config user.email test@localhost');
+      await commit('second');
+      expect(await inWork(`${firstPush} 2>&1`)).toContain('v2 serves each page load');
+      expect(await visit(host)).toBe('second 5');
+      await host.run(rollBack);
+    });
+    expect(await visit(host)).toBe('visit 6');
+  });
+
+  test('keeps a push while it is stopped or cannot start, and serves it afterwards', async () => {
+    await host.run('systemctl stop shop');
+    await inWork('echo \'throw new Error("no database");\' >app.mjs\ngit commit -qam broken');
+    expect(await push()).toContain('is served from the next start on');
+    expect((await host.attempt('systemctl start shop')).code).toBe(1);
+    await commit('third');
+    expect(await push()).toContain('is served from the next start on');
+    expect(await visit(host)).toBe('third 7');
+  });
+
+  test('installs a release of another contract, and serves it after a restart', async () => {
+    await host.until('systemctl is-active shop');
+    const raise = 'sed -i -E \'s/contract: [0-9]+/contract: 99/; s/\\"contract\\": [0-9]+/\\"contract\\": 99/\'';
+    await inWork(
+      `npm pkg set scripts.build="${raise} node_modules/limpet/package.json node_modules/limpet/packages/limpet/bundle/*.js"`,
+    );
+    await commit('fourth');
+    expect(await push()).toContain('is served from the next start on');
+    expect(await visit(host)).toBe('third 8');
+    await host.underLoad(site, () => host.run(restart));
+    expect(await visit(host)).toBe('fourth 9');
+    await host.run('cd /\nlimpet status');
+  });
+
+  test('serves the release that the link names after a restart, and its sessions after a reboot', async () => {
+    await host.run(rollBack.replace('limpet rollback', restart));
+    expect(await visit(host)).toBe('third 10');
+    await host.reboot();
+    expect(await visit(host)).toBe('third 11');
+  });
+});
+
+describe('a machine with the unit of the former release, behind nginx', () => {
+  const host = new TestHost();
+  beforeAll(() => host.boot(), setupMs);
+  afterAll(() => host.remove());
+
+  test('keeps its sessions and its unit over an upgrade', async () => {
+    const settings = 'preset: production\nnodes: 2\nrunDir: /var/lib/shop/limpet\ntrustProxy: loopback\n';
+    host.write('/srv/shop/limpet.config.yaml', settings);
+    await host.run('useradd --system shop\nnpm install ../former.tgz express express-session');
+    await host.run(
+      'cp node_modules/limpet/docs/limpet.service /etc/systemd/system/shop.service\nsystemctl enable --now shop',
+    );
+    const live = '/etc/letsencrypt/live/shop.localhost';
+    const certify = `mkdir -p ${live} && openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=shop.localhost -addext subjectAltName=DNS:shop.localhost -keyout ${live}/privkey.pem -out ${live}/fullchain.pem`;
+    await host.run(startNginx.replace(/^certbot .*$/m, certify));
+    await trustCertificate(host, `${live}/fullchain.pem`);
+    await host.until(`curl -fsS ${site}`);
+    expect(await visit(host)).toBe('visit 1');
+
+    await host.run(`npm install ./${tarballName}\n${restart}`);
+    await host.until(`curl -fsS ${site}`);
+    await host.run('systemctl reload shop\nnpx limpet service --help');
+    expect(await visit(host)).toBe('visit 2');
+  });
+
+  test('gets the new units only when the old one is moved away, and then fails no request during ten restarts', async () => {
+    const refused = await host.attempt('npx limpet service install app.mjs');
+    expect([refused.code, refused.stderr]).toEqual([1, expect.stringContaining('move it away')]);
+    await host.run(replaceUnit);
+    expect(await visit(host)).toBe('visit 3');
+    await host.underLoad(site, async () => {
+      for (let count = 0; count < 10; count++) await host.run(restart);
+    });
+  });
+});
