@@ -12,6 +12,7 @@ import {
   type DetectedId,
   idsInQuery,
   idsInTarget,
+  invitesSharedCaches,
   isSessionName,
   likelyIdsFromRequest,
   likelyIdsFromResponse,
@@ -199,7 +200,7 @@ export class AffinityResolver {
     if (this.#clientGroup !== null) clientGroup.end(this.#clientGroup, this.#request, moment.nowMs);
     const linked = away && { name: away.name, address: away.address.tag };
     const ofLink = linked === null ? this.#link && link.end(this.#request) : link.renew(this.#request, linked, moment);
-    const linkLines = ofLink === null || isSharedCacheable(response) ? [] : [ofLink];
+    const linkLines = ofLink === null || mayWait(response, moment.nowMs) ? [] : [ofLink];
     this.#opening = opensConnection(this.#request, response) ? '' : null;
     const issued = connectionInHeaders(response);
     // A server may repeat an id that it does not know, in its 404.
@@ -221,7 +222,7 @@ export class AffinityResolver {
       const line = cookie.renew(this.#request, home, moment, cookies);
       if (line !== null) lines.push(line);
     }
-    return lines.length === 0 || isSharedCacheable(response) ? linkLines : [...lines, ...linkLines];
+    return lines.length === 0 || mayWait(response, moment.nowMs) ? linkLines : [...lines, ...linkLines];
   }
 
   /** Whether the browser may have left out an affinity cookie that leads to another upstream. */
@@ -378,13 +379,6 @@ interface ResolvedKeys {
   readonly broken: AffinityMiss | null;
 }
 
-/**
- * Whether a shared cache may serve this response, and Limpet's cookie with it, to other users. A response that sets its own cookies is
- * treated as private.
- */
-function isSharedCacheable(response: AffinityResponse): boolean {
-  const control = response.header('cache-control') ?? '';
-  if (response.setCookies.length > 0 || control === '') return false;
-  if (/\b(?:public|s-maxage)\b/i.test(control)) return true;
-  return /\bmax-age="?0*[1-9]/i.test(control) && !/\b(?:private|no-store)\b/i.test(control);
-}
+/** Whether Limpet's cookie waits for a later response, so that caches may keep this one. With a cookie of the app a session may begin. */
+const mayWait = (response: AffinityResponse, nowMs: number): boolean =>
+  response.setCookies.length === 0 && invitesSharedCaches(response, nowMs);

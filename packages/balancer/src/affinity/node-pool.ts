@@ -10,7 +10,7 @@ import {
 } from '@limpet/core';
 import { openTo, type RoutingTable } from '../rules/route.ts';
 import { tagOf } from './pin-cookie.ts';
-import type { VersionAssignment } from './version-pins.ts';
+import { nodeCookie, type VersionAssignment } from './version-pins.ts';
 
 /**
  * The default affinity for apps that keep their own sessions: by detected session id, otherwise by Limpet's cookie. The cookie wins if both
@@ -18,7 +18,7 @@ import type { VersionAssignment } from './version-pins.ts';
  * that long.
  */
 export const nodeStickiness: readonly Stickiness[] = [
-  { kind: 'insert', cookie: 'limpet-node', lifeMs: null, isSliding: false, sameSite: 'lax' },
+  { kind: 'insert', cookie: nodeCookie, lifeMs: null, isSliding: false, sameSite: 'lax' },
   { kind: 'detect', idleMs: 7 * 24 * 60 * 60 * 1000 },
 ];
 

@@ -15,6 +15,10 @@ export interface WantedVersion {
 
 /** Knows the version of each upstream in a pool, and assigns users to versions. */
 export class PoolVersions {
+  /** The pool has several versions, and its rules send new users to another than the main one. */
+  readonly isSplit: boolean;
+  /** The version for users to whom no rule applies; null: the pool has no other. */
+  readonly usual: string | null;
   readonly #rules: VersionRules;
   /** By upstream. */
   readonly #labels: ReadonlyMap<string, string>;
@@ -22,6 +26,12 @@ export class PoolVersions {
   /** `former`: upstreams that have left the pool. Their users keep their version. */
   constructor({ upstreams, versions = noVersionRules }: PoolPlan, former: readonly UpstreamPlan[]) {
     this.#rules = versions;
+    const present = new Set(upstreams.map(({ version = mainVersion }) => version));
+    const isChosen = (version: string): boolean => version !== mainVersion && (versions.shares[version] ?? 0) > 0;
+    const whole = [...present].find((version) => (versions.shares[version] ?? 0) >= 100);
+    const hasShares = whole === undefined && ([...present].some(isChosen) || !present.has(mainVersion));
+    this.isSplit = present.size > 1 && (hasShares || versions.header !== null || versions.cookie !== null);
+    this.usual = present.size > 1 ? (whole ?? mainVersion) : null;
     this.#labels = new Map(
       [...former, ...upstreams].map(({ name, version = mainVersion }): [string, string] => [name, version]),
     );

@@ -5,6 +5,8 @@ import { InsertedCookie } from './inserted-cookie.ts';
 
 /** Keeps a user on one version until there is a session, whose id contains the version. */
 const cookie = 'limpet-version';
+/** Keeps a user on one node, in an app without Limpet's sessions. */
+export const nodeCookie = 'limpet-node';
 
 /** The version for a user without a session. */
 export interface VersionAssignment {
@@ -25,6 +27,10 @@ export class VersionPins {
   readonly isOpen: boolean;
   /** A deploy keeps an old version for open pages. */
   readonly hasKept: boolean;
+  /** New users are divided among several versions. */
+  readonly isSplit: boolean;
+  /** The version slot for users to whom no rule applies. While a rollout leaves the main version, it is that of its successor. */
+  readonly usualVersionSlot: number;
   /** The main version and the kept ones, the newest first. */
   readonly assetVersionSlots: readonly number[];
   readonly #kept: NonNullable<VersionPlan['kept']>;
@@ -39,6 +45,9 @@ export class VersionPins {
       ...this.#kept.map(({ name, versionSlot }) => [name, versionSlot] as const),
     ]);
     this.hasKept = this.#kept.length > 0;
+    const open = Object.values(plan.versionSlots);
+    this.isSplit = open.length > 1;
+    this.usualVersionSlot = plan.versionSlots[plan.main] ?? open[0] ?? 0;
     this.isOpen = this.#versionSlots.size > 1;
     this.assetVersionSlots = [plan.main, ...this.#kept.map(({ name }) => name)].flatMap(
       (name) => this.#versionSlots.get(name) ?? [],
@@ -74,11 +83,14 @@ export class VersionPins {
     const { main, versionSlots } = this.#plan;
     const oldest = this.#kept.at(-1);
     if (oldest !== undefined && classifyRequest(request) === 'in-page') {
-      // Each page load since the oldest kept version was replaced has set the cookie. A name is used again after a rollback, a version slot is not.
+      // A name is used again after a rollback, a version slot is not.
       const page = this.#cookie
         .find(request, moment.nowMs)
         .find(({ names, address }) => this.#versionSlots.get(names ?? '') === address);
-      return { versionSlot: page?.address ?? oldest.versionSlot, setCookie: null, isDrawn: true };
+      // Each page load since the oldest kept version was replaced has set the cookie, so a browser with only Limpet's other one has an older
+      // page. A request with neither may have lost them on its way, to an asset host or in a CDN.
+      const unnamed = request.header('cookie')?.includes(`${nodeCookie}=`) ? oldest.versionSlot : this.usualVersionSlot;
+      return { versionSlot: page?.address ?? unnamed, setCookie: null, isDrawn: true };
     }
     const isKnown = (name: string): boolean => Object.hasOwn(versionSlots, name);
     const pinned = this.#cookie

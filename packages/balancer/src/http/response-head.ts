@@ -1,4 +1,11 @@
-import { connectionAuthScheme, internalHeaders, parseViewNumber, type ViewNumber } from '@limpet/core';
+import {
+  connectionAuthScheme,
+  forOneUser,
+  internalHeaders,
+  isCdnHeader,
+  parseViewNumber,
+  type ViewNumber,
+} from '@limpet/core';
 import { ByteRange, type ByteSource } from '../connection/bytes.ts';
 import {
   connectionTokens,
@@ -75,9 +82,27 @@ export class ResponseHead {
     this.fields = this.fields.without((name) => name === 'set-cookie');
   }
 
+  /** Every cookie of the balancer is added here, so no shared cache can give one to another user. */
   addCookies(cookies: readonly string[]): void {
-    if (cookies.length === 0) return;
-    this.fields = HeaderLines.ofList([...this.lines, ...cookies.flatMap((cookie) => ['Set-Cookie', cookie])]);
+    if (cookies.length > 0)
+      this.makePrivate(
+        false,
+        cookies.flatMap((cookie) => ['Set-Cookie', cookie]),
+      );
+  }
+
+  /** Keeps the response out of shared caches. `mustRevalidate`: the browser may not use it again without asking either. */
+  makePrivate(mustRevalidate: boolean, moreLines: readonly string[] = []): void {
+    const { fields } = this;
+    // A CDN still has to process the page's includes (ESI).
+    const content = /content="[^"]*"/i.exec(fields.all('surrogate-control').join())?.[0];
+    this.fields = HeaderLines.ofList([
+      ...fields.without((name) => name === 'cache-control' || isCdnHeader(name)).list,
+      ...(content === undefined ? [] : ['Surrogate-Control', `no-store, ${content}`]),
+      'Cache-Control',
+      forOneUser(fields.all('cache-control').join(), mustRevalidate),
+      ...moreLines,
+    ]);
   }
 }
 

@@ -1,5 +1,6 @@
 import {
   familyOf,
+  invitesSharedCaches,
   type Member,
   type PinTarget,
   placementRingOf,
@@ -10,7 +11,7 @@ import {
 import type { VersionPins } from '../affinity/version-pins.ts';
 import type { ResponseHead } from '../http/response-head.ts';
 import { classifyRequest, isAssetMissing, isAssetRequest } from '../rules/page-requests.ts';
-import { choiceInputsNow } from '../state/affinity-request.ts';
+import { choiceInputsNow, ResponseForAffinity } from '../state/affinity-request.ts';
 import type { ProxyRequest, RequestServices } from './request.ts';
 
 export interface MoveContext extends RequestServices {
@@ -26,6 +27,8 @@ export interface MoveContext extends RequestServices {
 export class KeptVersionRoute {
   /** The version in which an asset is being looked up; null for the user's own. */
   lookupVersionSlot: number | null = null;
+  /** The request is for a file of a build. */
+  readonly isAsset: boolean;
   readonly #context: MoveContext;
   readonly #request: ProxyRequest;
   readonly #versions: VersionPins;
@@ -39,9 +42,9 @@ export class KeptVersionRoute {
     this.#request = request;
     this.#versions = request.settings.versions;
     this.#kind = classifyRequest(request.affinityRequest);
-    const isAsset =
+    this.isAsset =
       this.#kind !== 'page-load' && request.body.kind === 'whole' && isAssetRequest(request.affinityRequest);
-    this.#untried = isAsset ? this.#versions.assetVersionSlots : [];
+    this.#untried = this.isAsset ? this.#versions.assetVersionSlots : [];
   }
 
   /** What an attempt has to wait for, or null. When half of the deadline is over, the request goes to whichever version serves. */
@@ -79,11 +82,7 @@ export class KeptVersionRoute {
     if (!head.isFinal) return;
     // That version has seen no session, so its cookie would replace the user's.
     if (this.lookupVersionSlot !== null) head.removeCookies();
-    else if (this.#kind === 'page-load') {
-      // Also on a response for shared caches: the cookie is right for everybody who gets this page.
-      const cookie = this.#versions.pinVersionSlot(this.#request.affinityRequest, versionSlot, choiceInputsNow());
-      if (cookie !== null) head.addCookies([cookie]);
-    }
+    else if (this.#kind === 'page-load') markPage(this.#request, head, versionSlot);
   }
 
   /** The old version serves this page after all, so the move must not happen in the middle of it. */
@@ -109,4 +108,16 @@ export class KeptVersionRoute {
     if (versionSlot === null || settings?.versions.has(versionSlot) !== true) return true;
     return view?.ring.some((node) => (view.members[node]?.arm ?? 0) === versionSlot) === true;
   }
+}
+
+/** Sets the cookie by which the later requests of a page show its version. */
+function markPage({ settings, affinityRequest }: ProxyRequest, head: ResponseHead, versionSlot: number): void {
+  const cookie = settings.versions.pinVersionSlot(affinityRequest, versionSlot, choiceInputsNow());
+  if (cookie !== null) head.addCookies([cookie]);
+}
+
+/** With `--keep-old` in the configuration, a visitor without a session has the cookie before the deploy, unless the page is for caches. */
+export function markPageAhead(request: ProxyRequest, head: ResponseHead, versionSlot: number): void {
+  if (request.session !== null || classifyRequest(request.affinityRequest) !== 'page-load') return;
+  if (!invitesSharedCaches(new ResponseForAffinity(head), Date.now())) markPage(request, head, versionSlot);
 }

@@ -9,7 +9,6 @@ import {
   formatViewNumber,
   implicatesRequest,
   internalHeaders,
-  isForSharedCaches,
   isIdempotent,
   isStoreRejection,
   logKeptMs,
@@ -36,10 +35,11 @@ import { deathProofMs, momentsMs, quarantineHoldMs, quarantineWaitMs, refreshMs 
 import { warnRateLimited } from '../log/log.ts';
 import type { NodeAffinityRequest } from '../pools/node-affinity.ts';
 import { decideRoute, openTo, type RoutingTable } from '../rules/route.ts';
+import { decideCaching } from '../rules/version-caching.ts';
 import type { ClusterState } from '../state/cluster-state.ts';
 import { authenticatedUpstreams, type NodeConnections } from '../upstream/upstream-connections.ts';
 import { Attempt } from './attempt.ts';
-import { KeptVersionRoute, type MoveContext } from './kept-versions.ts';
+import { KeptVersionRoute, type MoveContext, markPageAhead } from './kept-versions.ts';
 import type { ForwardStep, ProxyRequest, Router } from './request.ts';
 import { type FailedAttempt, type FinalResult, failureResult, refusedResult, resultOfOutcome } from './results.ts';
 
@@ -131,13 +131,22 @@ export class NodeRouter implements Router {
 
   readHead(head: ResponseHead): void {
     assert(this.#upstream !== null, 'a node stays chosen until its attempt is concluded');
-    const isLookup = this.#kept !== null && this.#kept.lookupVersionSlot !== null;
-    if (!isLookup) this.#affinityRequest?.readHead(head, this.#upstream.member);
-    this.#kept?.readHead(head, this.#upstream.member);
-    const setCookie = this.#affinityRequest?.keepsVersionCookie ? null : (this.#request.assignment?.setCookie ?? null);
-    if (setCookie === null || !head.isFinal) return;
-    // A shared cache would give the cookie to all users. The client's next request is assigned a version again.
-    if (!isForSharedCaches(head.fields.all('cache-control').join())) head.addCookies([setCookie]);
+    if (!head.isFinal || this.#affinityRequest === null) return;
+    const { member } = this.#upstream;
+    const { settings, assignment, session } = this.#request;
+    const { versions } = settings;
+    // First, because a response that is private anyway need not go without Limpet's cookies.
+    const caching = decideCaching({
+      isSplit: versions.isSplit,
+      isMain: (member.arm ?? 0) === versions.usualVersionSlot,
+      isShown: session !== null || assignment?.isDrawn !== true,
+      dependsOnPage: this.#kept?.isAsset === false,
+    });
+    if (caching !== 'any') head.makePrivate(caching === 'none');
+    if ((this.#kept?.lookupVersionSlot ?? null) === null) this.#affinityRequest.readHead(head, member);
+    this.#kept?.readHead(head, member);
+    if (settings.keepOldMs > 0 && !versions.isOpen) markPageAhead(this.#request, head, member.arm ?? 0);
+    if (assignment?.setCookie && !this.#affinityRequest.keepsVersionCookie) head.addCookies([assignment.setCookie]);
   }
 
   isMiss(head: ResponseHead): boolean {

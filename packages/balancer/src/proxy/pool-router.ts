@@ -14,6 +14,7 @@ import type { PoolUpstream, UpstreamAddress } from '../pools/pool-upstream.ts';
 import type { Pools } from '../pools/pools.ts';
 import type { ServedPool } from '../pools/served-pool.ts';
 import { decidePoolRetry, hungAfterTimeouts, type PoolAttemptEnd } from '../rules/pool-retry.ts';
+import { decideCaching } from '../rules/version-caching.ts';
 import { choiceInputsNow, ResponseForAffinity } from '../state/affinity-request.ts';
 import { authenticatedUpstreams } from '../upstream/upstream-connections.ts';
 import { Attempt } from './attempt.ts';
@@ -111,6 +112,14 @@ export class PoolRouter implements Router {
     if (head.isRepaired) this.#warnOfRepair();
     // First, because a configured Cache-Control decides whether the affinity cookie may be added.
     this.#pool.rewrites.response(head, this.#request.head, address);
+    const { versions } = this.#pool.pins;
+    const caching = decideCaching({
+      isSplit: versions.isSplit,
+      isMain: versions.usual === null || versions.of(upstream.name) === versions.usual,
+      isShown: this.#isPinned,
+      dependsOnPage: false,
+    });
+    if (caching !== 'any') head.makePrivate(caching === 'none');
     const cookies = this.#resolver.onResponse(new ResponseForAffinity(head), choiceInputsNow());
     // Before the client has the response: its next request may reach another balancer.
     this.#context.pools.sendNewPins();

@@ -23,7 +23,9 @@ export function classifyRequest(request: AffinityRequest): 'page-load' | 'in-pag
   }
   // Turbo and similar libraries ask for HTML, too, but only the browser itself sends this header.
   if (isShown && request.header('upgrade-insecure-requests') !== undefined) return 'page-load';
-  return (request.header('referer') ?? request.header('origin')) === undefined ? 'no-page' : 'in-page';
+  if ((request.header('referer') ?? request.header('origin')) !== undefined) return 'in-page';
+  // With `Referrer-Policy: no-referrer`, which is helmet's default, only this tells a page's GET from another program's.
+  return request.header('user-agent')?.startsWith('Mozilla/') ? 'in-page' : 'no-page';
 }
 
 const assetDestination = /^(?:script|style|font|image|audio|video|track|manifest|(?:shared)?worker|\w+worklet|json)$/;

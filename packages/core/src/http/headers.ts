@@ -41,6 +41,7 @@ function trim(text: string, from: number, to: number): string {
 
 /** Directives that let a shared cache store a response (RFC 9111 §5.2.2), or that apply to shared caches only. */
 const forSharedCaches = /^(?:public|s-maxage|proxy-revalidate|private=)/i;
+const freshness = /^(?:max-age|immutable|stale-|no-cache)/i;
 const keepsOut = /^(?:private|no-store)$/i;
 
 const directivesOf = (control: string): readonly string[] =>
@@ -55,14 +56,42 @@ export function isForSharedCaches(control: string): boolean {
 
 /**
  * Makes Cache-Control private for a response that carries a user's session. A shared cache may store a response with Set-Cookie (RFC 9111
- * §7.3) and would serve it to the next user. Directives for the browser are kept.
+ * §7.3) and would serve it to the next user. Directives for the browser are kept, unless it `mustRevalidate`. The caller also removes the
+ * headers of `isCdnHeader`.
  */
-export function forOneUser(control: string): string {
-  const directives = directivesOf(control).filter((directive) => !forSharedCaches.test(directive));
+export function forOneUser(control: string, mustRevalidate = false): string {
+  const own = directivesOf(control).filter((directive) => !forSharedCaches.test(directive));
+  const directives = mustRevalidate ? [...own.filter((directive) => !freshness.test(directive)), 'no-cache'] : own;
   return directives.some((directive) => keepsOut.test(directive))
     ? directives.join(', ')
     : ['private', ...directives].join(', ');
 }
 
-/** Headers that override Cache-Control in CDNs (RFC 9213). */
-export const sharedCacheHeaders: readonly string[] = ['cdn-cache-control', 'surrogate-control'];
+/** Headers that override Cache-Control in a CDN or in nginx, each as a regular expression. RFC 9213 has the first kind. */
+export const sharedCacheHeaders: readonly string[] = [
+  '[a-z0-9-]+-cache-control',
+  'surrogate-control',
+  'edge-control',
+  'x-accel-expires',
+];
+const cdnHeader = new RegExp(`^(?:${sharedCacheHeaders.join('|')})$`, 'i');
+
+export const isCdnHeader = (name: string): boolean => cdnHeader.test(name);
+
+/** The headers of a response. Names are in lower case. */
+export interface CacheHeaders {
+  readonly headerNames: readonly string[];
+  header(name: string): string | undefined;
+}
+
+/**
+ * Whether the app has asked shared caches to keep the response, so that a cookie of Limpet that can wait is left out. A cache may store
+ * other responses, too (RFC 9111 §4.2.2): whichever gets a cookie is made private.
+ */
+export function invitesSharedCaches(response: CacheHeaders, nowMs: number): boolean {
+  const isInviting = (name: string): boolean => /max-?age="?0*[1-9]|^@?0*[1-9]/i.test(response.header(name) ?? '');
+  if (response.headerNames.some((name) => isCdnHeader(name) && isInviting(name))) return true;
+  const control = response.header('cache-control') ?? '';
+  if (control !== '' && isForSharedCaches(control)) return true;
+  return !/private|no-store|no-cache|max-age/i.test(control) && Date.parse(response.header('expires') ?? '') > nowMs;
+}

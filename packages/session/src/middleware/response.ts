@@ -1,5 +1,5 @@
 import type { OutgoingHttpHeaders, ServerResponse } from 'node:http';
-import { forOneUser, sharedCacheHeaders } from '@limpet/core';
+import { forOneUser, isCdnHeader } from '@limpet/core';
 import type { RequestSession } from '../request/request-session.ts';
 
 /** What is added to a response head at the moment it is written. */
@@ -66,9 +66,9 @@ function readCacheControl(res: ServerResponse, given: HeadersArgument): string {
 function keepFromSharedCaches(res: ServerResponse, given: HeadersArgument): HeadersArgument {
   if (typeof res.removeHeader !== 'function') return given;
   const control = forOneUser(readCacheControl(res, given));
-  const replaced = ['cache-control', ...sharedCacheHeaders];
-  for (const name of replaced) res.removeHeader(name);
-  const others = pairsOf(given).filter(([name]) => !replaced.includes(name.toLowerCase()));
+  const isReplaced = (name: string): boolean => name.toLowerCase() === 'cache-control' || isCdnHeader(name);
+  for (const name of res.getHeaderNames?.().filter(isReplaced) ?? []) res.removeHeader(name);
+  const others = pairsOf(given).filter(([name]) => !isReplaced(name));
   // After a `setHeader`, Node would keep only one of two cookies in a header list.
   if (Array.isArray(given)) return [...others.flat(), 'Cache-Control', control];
   res.setHeader('Cache-Control', control);
