@@ -267,18 +267,18 @@ const setsCookie = (head: string, name: string): boolean =>
   anyCookie.test(head) && head.toLowerCase().includes(`set-cookie: ${name.toLowerCase()}`);
 
 /**
- * Keeps a response that sets the session cookie out of shared caches, which the app's own session middleware does not do. `lines` are the
- * headers that Limpet is going to add.
+ * Keeps a response that sets the session cookie out of shared caches, which the app's own session middleware does not do. `cookieLine`:
+ * a cookie that Limpet is going to add, or empty.
  */
 export function markPrivate(
   chunks: readonly WriteChunk[],
   cookieName: string | undefined,
-  lines: string,
+  cookieLine: string,
 ): readonly WriteChunk[] {
   const first = chunks[0];
-  if (cookieName === undefined || typeof first?.chunk !== 'string') return chunks;
+  if ((cookieName === undefined && cookieLine === '') || typeof first?.chunk !== 'string') return chunks;
   const end = first.chunk.indexOf(crlf + crlf, skipInterim(first));
-  if (end < 0 || !(setsCookie(first.chunk.slice(0, end), cookieName) || setsCookie(lines, cookieName))) return chunks;
+  if (end < 0 || (cookieLine === '' && !setsCookie(first.chunk.slice(0, end), cookieName ?? ''))) return chunks;
   const head = first.chunk.slice(0, end).split(crlf);
   const control = head.filter((line) => /^cache-control:/i.test(line)).map((line) => line.slice(line.indexOf(':') + 1));
   const kept = head.filter((line) => !cacheLine.test(line));
