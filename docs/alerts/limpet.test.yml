@@ -33,6 +33,19 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: limpet, instance: a, node: n2 }
             exp_annotations: { summary: n2 has not come back for two minutes. }
+  - name: a balancer that is replaced between two scrapes, and one that hangs
+    interval: 15s
+    input_series:
+      - series: limpet_balancer_up{job="limpet",instance="a",process="b1"}
+        values: 1 1 1 0 1
+      - series: limpet_balancer_up{job="limpet",instance="a",process="b2"}
+        values: 1 1 0 0 0
+    alert_rule_test:
+      - eval_time: 45s
+        alertname: LimpetBalancerDown
+        exp_alerts:
+          - exp_labels: { severity: critical, job: limpet, instance: a, process: b2 }
+            exp_annotations: { summary: "b2 hangs or does not start, and serves nobody." }
   - name: an upstream that is down for a minute, and one that stays down
     interval: 15s
     input_series:

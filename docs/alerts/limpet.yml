@@ -14,6 +14,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.node }} has not come back for two minutes."
+      - alert: LimpetBalancerDown
+        expr: limpet_balancer_up == 0
+        for: 15s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.process }} hangs or does not start, and serves nobody."
       - alert: LimpetUpstreamDown
         expr: limpet_upstream_up == 0 unless limpet_upstream_wanted == 0
         for: 2m

@@ -325,7 +325,8 @@ const table = {
     reader: durationOrNever(2 * second, hour),
     byDefault: '30s',
     takes: 'takeover',
-    means: 'A node whose event loop is blocked for this long is killed, and the buddies take over its sessions.',
+    means:
+      'A node or balancer whose event loop is blocked for this long is replaced. The buddies take over the sessions of a node.',
     effect: 'Users of a hung node wait this long. No node is killed with 0, or while a debugger is open.',
   },
   orphanTimeout: {

@@ -71,7 +71,7 @@ export interface ShownStatus
     | 'refusals'
   > {
   readonly supervisor: Pick<Status['supervisor'], 'pid'>;
-  readonly balancers: readonly Pick<Status['balancers'][number], 'id' | 'pid'>[];
+  readonly balancers: readonly (Pick<Status['balancers'][number], 'id' | 'pid'> & { readonly health?: string })[];
   readonly nodes: readonly ShownNode[];
 }
 
@@ -109,7 +109,7 @@ export function formatStatus(status: ShownStatus): readonly string[] {
     [
       ...(nodes.length === 0 ? [] : [shownView, status.settled ? 'settled' : 'sessions are moving']),
       `supervisor pid ${supervisor.pid}`,
-      ...balancers.map(({ id, pid }) => `${id} pid ${pid ?? '-'}`),
+      ...balancers.map(({ id, pid, health }) => `${id} pid ${pid ?? '-'}${health === 'suspect' ? ' hangs' : ''}`),
       `${status.lane === 'careful' ? 'careful' : 'fast'} lane`,
     ].join(' · '),
     ...(status.appFile === null ? [] : [`version ${status.versions[0]?.name ?? '-'} · ${status.appFile}`]),

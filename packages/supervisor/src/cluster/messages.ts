@@ -130,6 +130,7 @@ function onBalancerMessage(cluster: ClusterContext, peer: ControlPeer, message: 
       return;
     case 'stats':
       peer.seen = message.view;
+      slot.watch?.heard();
       renewTicketKey(cluster);
       return;
     case 'traffic': {

@@ -102,7 +102,8 @@ interface BalancerStatus {
   readonly id: string;
   readonly pid: number | null;
   readonly incarnation: number;
-  readonly health: 'alive' | 'starting' | 'dead';
+  /** `suspect`: it has stopped reporting, and probably hangs. */
+  readonly health: 'alive' | 'starting' | 'suspect' | 'dead';
 }
 
 export interface NodeStatus {
@@ -281,6 +282,7 @@ function healthOf(
 }
 
 function describeBalancer(slot: BalancerSlot): BalancerStatus {
-  const health = slot.running === null ? 'dead' : slot.readyAt === null ? 'starting' : 'alive';
+  const ready = slot.watch?.isSuspect ? 'suspect' : 'alive';
+  const health = slot.running === null ? 'dead' : slot.readyAt === null ? 'starting' : ready;
   return { id: slot.name, pid: slot.running?.pid ?? null, incarnation: slot.incarnation, health };
 }

@@ -2,6 +2,7 @@ import { LimpetError } from '@limpet/core';
 import { LimitRefusals } from '../metrics/findings.ts';
 import type { OutputFile } from '../run-directory/output.ts';
 import { RestartPolicy } from './back-off.ts';
+import { BalancerWatch } from './balancer-watch.ts';
 import { portError } from './bind-port.ts';
 import { formatExit } from './death-watch.ts';
 import type { ProcessEnvironment } from './environment.ts';
@@ -19,6 +20,8 @@ export interface BalancerSlot {
   /** The failure that it has reported. */
   failure: { readonly code: string; readonly message: string } | null;
   running: RunningChild | null;
+  /** Of the last process. */
+  watch?: BalancerWatch;
 }
 
 /** Starts the balancers, and starts them again when they die: they hold no state, and the listening socket outlives them. */
@@ -100,8 +103,10 @@ export class Balancers {
   #attach(slot: BalancerSlot, running: RunningChild): void {
     slot.incarnation = running.incarnation;
     slot.running = running;
+    const watch = new BalancerWatch(this.#environment, running);
+    slot.watch = watch;
     running.onDeath((status) => {
-      const how = formatExit(status);
+      const how = watch.hung === null ? formatExit(status) : `killed for hanging: ${watch.hung}`;
       slot.running = null;
       slot.output.finish();
       if (!this.#isStopping && slot.readyAt !== null) {

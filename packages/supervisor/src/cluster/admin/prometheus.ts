@@ -191,6 +191,10 @@ export const metrics: Readonly<Record<string, Metric>> = {
     help: '0 while the upstream of a pool is drained or off on request.',
     samples: per(upstreams)(({ mode }) => mode === 'serve'),
   },
+  limpet_balancer_up: {
+    help: '1 while the balancer serves, 0 while it starts, hangs or is dead.',
+    samples: ({ status }) => status.balancers.map(({ id, health }) => [{ process: id }, health === 'alive']),
+  },
   limpet_upstream_up: {
     help: '1 while checks find that the upstream of a pool serves.',
     samples: per(upstreams)(({ health }) => health === 'up'),

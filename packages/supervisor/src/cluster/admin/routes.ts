@@ -94,7 +94,7 @@ function checkReady({ ring, pools, appFile, balancers }: Status): { readonly rea
   const isServing = ring.length > 0 || upstreams.some(({ health, mode }) => health === 'up' && mode !== 'off');
   const nobody = appFile === null ? 'no upstream serves' : 'no node serves yet';
   if (isServing && balancers.some(({ health }) => health === 'alive')) return { ready: true };
-  throw new LimpetError('LIMPET_NOT_READY', { why: isServing ? 'no balancer runs' : nobody });
+  throw new LimpetError('LIMPET_NOT_READY', { why: isServing ? 'no balancer serves' : nobody });
 }
 
 function readHistory({ rates }: AdminBackend, { query }: AdminRequest): History {
