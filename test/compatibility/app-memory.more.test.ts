@@ -74,10 +74,24 @@ describe('accounts that an app numbers', () => {
   });
 });
 
-test('warns of a secret that the only node draws at each start', async () => {
-  const cluster = await startCluster({ app: accountsApp, nodes: 1 });
-  await operate(cluster, 'restart', 'n1');
-  await expect.poll(() => warningsOf(cluster)).toEqual([expect.stringContaining('different secrets')]);
+test('warns of a secret that the only node draws at each start, after a restart and after a stop', async () => {
+  const expected = [expect.stringContaining('different secrets')];
+  const first = await startCluster({ app: accountsApp, nodes: 1 });
+  expect(warningsOf(first)).toEqual([]);
+  await operate(first, 'restart', 'n1');
+  await expect.poll(() => warningsOf(first)).toEqual(expected);
+  await first.stop();
+  const second = await startCluster({ app: accountsApp, nodes: 1, folder: first.folder });
+  await expect.poll(() => warningsOf(second)).toEqual(expected);
+});
+
+test('warns of sessions whose id is sealed in a cookie', async () => {
+  const seal = `Fe26.2**${[64, 22, 64, 0, 64, 43].map((length) => 'a'.repeat(length)).join('*')}`;
+  const text = `import { createServer } from 'node:http';
+    createServer((_req, res) => res.setHeader('set-cookie', ['state=${seal}~2', 'session=${seal}']).end()).listen(process.env.PORT);`;
+  const cluster = await startCluster({ ...writeApp({ 'app.mjs': text }), nodes: 1 });
+  await fetch(cluster.url);
+  await expect.poll(() => warningsOf(cluster)).toEqual([expect.stringContaining('sessions of its own (session)')]);
 });
 
 describe('the report on what an app keeps in each process', () => {

@@ -119,7 +119,7 @@ export function createContext(prepared: PreparedCluster, owner: ClusterOwner, on
     rates: new Rates(figures),
     versionTotals: new VersionTotals(figures),
     fullNodes: new FullNodes(options, warn),
-    appSessions: new AppSessionsWatch(warn),
+    appSessions: new AppSessionsWatch(warn, run.appSecrets),
     appMemory: new AppMemoryWatch({ workers, desired }),
     logWatch: sessionLog && new LogWatch(sessionLog.logs, warn),
     admin: null as { readonly url: string; close(): Promise<void> } | null,

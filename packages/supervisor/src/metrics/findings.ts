@@ -1,6 +1,8 @@
+import { rmSync } from 'node:fs';
 import type { Config } from '@limpet/config';
 import { type AppSessions, type LimitRefusal, Repository, worstOf } from '@limpet/core';
 import type { WorkerStats } from '../base/control-server.ts';
+import { attempt, readJson, replaceFile } from '../base/files.ts';
 
 const otherSecrets: AppSessions = {
   keptIn: 'memory',
@@ -8,8 +10,10 @@ const otherSecrets: AppSessions = {
     'the workers of the app sign their session cookies with different secrets, so users are signed out when their node dies or restarts, or their session moves. Give the app a fixed secret; to change it, list the old one after the new one',
 };
 
+type SecretsReport = Pick<AppSessions, 'secrets'>;
+
 /** Whether a worker rejects a cookie of the first one that has it, as when the app draws its secret at each start. */
-function hasOtherSecrets(reports: readonly AppSessions[]): boolean {
+function hasOtherSecrets(reports: readonly SecretsReport[]): boolean {
   const first = new Map<string, readonly string[]>();
   for (const [cookie, digests] of reports.flatMap(({ secrets = [] }) => secrets)) {
     const known = first.get(cookie) ?? digests;
@@ -25,21 +29,19 @@ export class AppSessionsWatch {
   /** A new worker of an app that shows its sessions only in its responses knows nothing of them yet. */
   #last: AppSessions | null = null;
   readonly #warned = new Set<AppSessions['keptIn']>();
-  /** The only worker and its predecessor, whose secrets it should have. */
-  #only: { readonly stats: WorkerStats } | undefined;
-  #former: AppSessions | undefined;
+  /** A single worker is compared with its predecessor, whose digests are in this file, also after a stop. */
+  readonly #secretsFile: string;
+  #only: { readonly worker: object; readonly former: SecretsReport; saved: string } | null = null;
 
-  constructor(warn: (message: string) => void) {
+  constructor(warn: (message: string) => void, secretsFile: string) {
     this.#warn = warn;
+    this.#secretsFile = secretsFile;
   }
 
   /** Warns once of each kind of risk, and again if it comes back after all workers were free of it. */
   record(workers: readonly { readonly stats: WorkerStats }[]): void {
     const reports = workers.flatMap(({ stats }) => stats.appSessions ?? []);
-    const only = workers.length === 1 ? workers[0] : undefined;
-    if (only !== this.#only) this.#former = only && (this.#only?.stats.appSessions ?? this.#former);
-    this.#only = only;
-    const compared = this.#former === undefined ? reports : [this.#former, ...reports];
+    const compared = [this.#swapSecrets(workers), ...reports];
     const worst = worstOf([...reports, hasOtherSecrets(compared) ? otherSecrets : null]);
     if (worst === null) return;
     const found = { keptIn: worst.keptIn, warning: worst.warning };
@@ -49,6 +51,25 @@ export class AppSessionsWatch {
     if (found.warning === null || this.#warned.has(found.keptIn)) return;
     this.#warned.add(found.keptIn);
     this.#warn(found.warning);
+  }
+
+  /** Saves the digests of the only worker, and returns those of its predecessor. Several workers are compared with each other. */
+  #swapSecrets([worker, ...others]: readonly { readonly stats: WorkerStats }[]): SecretsReport {
+    const secrets = worker?.stats.appSessions?.secrets ?? [];
+    if (worker === undefined || secrets.length === 0) return {};
+    if (others.length > 0) {
+      if (this.#only !== null) attempt(() => rmSync(this.#secretsFile), null);
+      this.#only = null;
+      return {};
+    }
+    if (this.#only?.worker !== worker) {
+      const former = attempt(() => [...new Map<string, string[]>(readJson(this.#secretsFile) as [])], []);
+      this.#only = { worker, former: { secrets: former.filter(([, digests]) => Array.isArray(digests)) }, saved: '' };
+    }
+    const text = JSON.stringify(secrets);
+    if (text !== this.#only.saved) attempt(() => replaceFile(this.#secretsFile, text, false), null);
+    this.#only.saved = text;
+    return this.#only.former;
   }
 
   /** Null while the app has shown no sessions. */

@@ -40,6 +40,8 @@ export interface RunDirectory {
   readonly drains: string;
   /** The weights of external upstreams that an operator has set. */
   readonly weights: string;
+  /** Digests of the secrets with which the only worker has signed its cookies. */
+  readonly appSecrets: string;
   readonly adminToken: string;
   /** The folder in which the workers' Node keeps compiled modules. */
   readonly compileCache: string;
@@ -80,6 +82,7 @@ export function runDirectoryAt(path: string): RunDirectory {
     desiredState: at('wishes.json'),
     drains: at('drains.json'),
     weights: at('weights.json'),
+    appSecrets: at('app-secrets.json'),
     compileCache: at('compile-cache'),
     adminToken: at('admin-token'),
   };
