@@ -8,12 +8,12 @@ import { join } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
-import { handle, type Received, receive, send } from '../../fixtures/stream-app.mjs';
 import { Rng } from '../../sim/machine/rng.ts';
 import { type SpawnedCluster, startCluster, temporaryFolder } from '../../support/cluster.ts';
 import { memoryOf } from '../../support/processes.ts';
 import { spanOf, waitUntil } from '../../support/wait-until.ts';
 import { connectHttp2 } from '../rig/http2-rig.ts';
+import { handle, type Received, receive, send } from './stream-app.mjs';
 
 /** Long requests through real clusters, in every combination of the following. The seed draws the sizes, the order and the sample. */
 
@@ -93,7 +93,7 @@ async function start(lane: string, isSecure: boolean): Promise<SpawnedCluster> {
   writeFileSync(join(folder, 'pools.json'), JSON.stringify({ pools }));
   const tls = isSecure ? ['--tls-cert', certFile, '--tls-key', keyFile, '--http2'] : [];
   const flags = ['--config', 'pools.json', '--lane', lane, ...tls];
-  return startCluster({ app: fixture('stream-app.mjs'), nodes: 1, folder, flags });
+  return startCluster({ app: fileURLToPath(new URL('stream-app.mjs', import.meta.url)), nodes: 1, folder, flags });
 }
 
 /** A request of any client. */
