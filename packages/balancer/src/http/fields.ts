@@ -72,13 +72,13 @@ export function isUnderscoreAlias(name: string): boolean {
 }
 
 /**
- * What servers and frameworks take from a proxy on trust, with dashes for underscores: the path (gunicorn, IIS and PHP frameworks), the user
+ * What servers and frameworks take from a proxy on trust (a dash also stands for an underscore): the path (gunicorn, IIS and PHP frameworks), the user
  * (CGI), the client's address and TLS (Tomcat's SSLValve, Jetty, ASP.NET, Rails), and a proxy for their own requests (httpoxy).
  */
 const serverTrusted = new RegExp(
   `^(?:${[
     'script-name|path-info|x-script-name|x-rewrite-url|x-original-(?:url|for|proto|host|prefix)',
-    'remote-user|remote-addr|client-ip|ms-aspnetcore-.+',
+    'remote_user|remote_addr|client-ip|ms-aspnetcore-.+',
     'ssl-(?:client-.+|cipher.*|session-id|secure-protocol)|x-client-cert|x-arr-clientcert|proxy-auth-cert|proxy-ssl-id',
     'x-proxied-https|front-end-https|x-url-scheme|x-sendfile-type|x-accel-mapping|proxy',
   ].join('|')})$`.replaceAll('-', '[-_]'),

@@ -73,7 +73,7 @@ export class PoolRouter implements Router {
   admit(): ForwardStep {
     if (this.#request.head.hasUntrustedLines) {
       const text =
-        'removed a header that servers take from a proxy on trust, such as SCRIPT_NAME or Remote-User. If your own proxy sends it, add --trust-proxy';
+        'removed a header that servers take from a proxy on trust, such as SCRIPT_NAME or X-Original-URL. If your own proxy sends it, add --trust-proxy';
       warnRateLimited(this.#context.log, 'untrusted lines', {}, text, hourly);
     }
     return this.#pool.rewrites.escapes(this.#request.head) ? outsideMapping : null;
