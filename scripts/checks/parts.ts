@@ -77,7 +77,7 @@ export const otherParts: Readonly<Record<string, Part>> = {
   ]),
   stores: project('stores', 'Redis and memcached', ['redis-server', 'memcached']),
   backends: project('backends', 'Tomcat, Jetty, PHP and Django', ['tomcat', 'jetty', 'php', 'django-admin']),
-  browser: project('browser', 'the dashboard, and open tabs through deploys, in Chromium', ['chromium']),
+  browser: project('browser', 'the dashboard, and open tabs through deploys, in Chromium', ['chromium', 'nginx']),
   install: project('install', 'the package, and the commands of the manual; needs the npm registry', ['curl']),
   frameworks: project('frameworks', 'apps of real frameworks; needs the npm registry', ['chromium']),
   fuzzer: project(

@@ -4,6 +4,7 @@ import { fetchOnce, type TestResponse } from './client.ts';
 
 /** The fields of `limpet status --json` that tests read. */
 export interface StatusJson {
+  readonly pools: readonly { readonly upstreams: readonly { readonly inFlight: number }[] }[];
   readonly view: { readonly term: number; readonly number: number } | null;
   /** The nodes that get new sessions. */
   readonly ring: readonly string[];

@@ -1,18 +1,26 @@
-import { type ClientHttp2Session, type ClientHttp2Stream, connect, type OutgoingHttpHeaders } from 'node:http2';
+import {
+  type ClientHttp2Session,
+  type ClientHttp2Stream,
+  type ClientSessionOptions,
+  connect,
+  type OutgoingHttpHeaders,
+} from 'node:http2';
 import { fileURLToPath } from 'node:url';
 import { Rig, type RigOptions } from './rig.ts';
 
 const fixture = (name: string): string => fileURLToPath(new URL(`../../fixtures/tls/${name}`, import.meta.url));
 
+export const http2Welcome = { tls: [{ cert: fixture('one.cert.pem'), key: fixture('one.key.pem') }], http2: true };
+
 /** A rig that speaks TLS, and HTTP/2 in it. */
 export const startHttp2Rig = ({ welcome, ...options }: RigOptions = {}): Promise<Rig> =>
   Rig.start({
     ...options,
-    welcome: { tls: [{ cert: fixture('one.cert.pem'), key: fixture('one.key.pem') }], http2: true, ...welcome },
+    welcome: { ...http2Welcome, ...welcome },
   });
 
-export const connectHttp2 = (port: number): ClientHttp2Session => {
-  const session = connect(`https://127.0.0.1:${port}`, { rejectUnauthorized: false });
+export const connectHttp2 = (port: number, options: ClientSessionOptions = {}): ClientHttp2Session => {
+  const session = connect(`https://127.0.0.1:${port}`, { ...options, rejectUnauthorized: false });
   session.on('error', () => {});
   return session;
 };

@@ -119,11 +119,14 @@ export class Rig {
   }
 
   /** With a program in a pool, and no worker. */
-  static async startPool(welcome: Partial<Welcome> = {}, host = '127.0.0.1'): Promise<Rig> {
+  static async startPool(welcome: Partial<Welcome> = {}, host = '127.0.0.1', log?: Log): Promise<Rig> {
     const upstream = new RecordingUpstream();
     const url = `http://${host}:${await upstream.listenOnPort()}`;
     const upstreams = [{ name: 'n1', url, weight: 1, requestsMax: null }];
-    const rig = new Rig(upstream, { welcome: { pools: [{ ...poolOf([]), upstreams }], hasNodes: false, ...welcome } });
+    const rig = new Rig(upstream, {
+      welcome: { pools: [{ ...poolOf([]), upstreams }], hasNodes: false, ...welcome },
+      ...(log && { log }),
+    });
     rig.port = await rig.cluster.start(null);
     return rig;
   }

@@ -42,6 +42,15 @@ test('prefers header and cookie to the pinned version, and forgets a version tha
   ).toBe(0);
 });
 
+test('gives a request of a page that shows no version the new one, unless its browser has only the cookie of a node', () => {
+  const pins = pinsOf({ main: 'v2', shares: {}, versionSlots: { v2: 7 }, kept: [{ name: 'v1', versionSlot: 0 }] });
+  const slotFor = (cookie: string) =>
+    pins.assign(visitWith({ 'sec-fetch-dest': 'script', cookie }), moment, 0).versionSlot;
+  expect(['', '_ga=1', 'limpet-node=x', pairOf(pins.pin(visitWith(), 'v1', moment))].map(slotFor)).toEqual([
+    7, 7, 0, 0,
+  ]);
+});
+
 test('ignores a forged version cookie', () => {
   const forged = visitWith({ cookie: `limpet-version=${'A'.repeat(36)}` });
   expect(pinsOf().assign(forged, moment, 0.99)).toMatchObject({

@@ -24,6 +24,8 @@ describe('a request during a deploy', () => {
     ['a frame', 'in-page', request('GET /', { ...navigation, 'sec-fetch-dest': 'iframe' })],
     ['a prefetch', 'in-page', request('GET /', { ...navigation, 'sec-purpose': 'prefetch' })],
     ['a visit of Turbo over plain HTTP', 'in-page', request('GET /', { accept: 'text/html', referer })],
+    ['a fetch over plain HTTP without a referrer', 'in-page', request('GET /', { 'user-agent': 'Mozilla/5.0 (X11)' })],
+    ['curl', 'no-page', request('GET /', { 'user-agent': 'curl/8.5.0' })],
     ['a WebSocket', 'in-page', request('GET /', { origin: referer })],
     ["Node's fetch", 'no-page', request('GET /', { 'sec-fetch-mode': 'cors' })],
   ])('classifies %s as %s', (_, kind, given) => {

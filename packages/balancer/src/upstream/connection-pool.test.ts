@@ -11,7 +11,14 @@ function send(budget: ConnectionBudget, path: string, [, host = '', ...lines]: r
     { origin: new URL('http://worker'), socketPath: '/nowhere', tls: null, connectMs: 1, idleMs: 1, isExternal: false },
     budget,
   );
-  const handler = { started() {}, head() {}, data() {}, end() {}, failed: (error: Error) => errors.push(error) };
+  const handler = {
+    started() {},
+    head() {},
+    data() {},
+    end() {},
+    threw() {},
+    failed: (error: Error) => errors.push(error),
+  };
   const head = { method: 'GET', path, host, lines: HeaderLines.ofList(lines) };
   pool.send({ head, requestId: null, lastLines: '', body: Buffer.alloc(0), timeoutMs: 0, handler });
   return errors;

@@ -10,6 +10,7 @@ const tally = (node: string, fast: number, careful: number, more: Partial<NodeCo
   codes: [[200, fast, careful]],
   retries: 0,
   failovers: 0,
+  exceptions: 0,
   latency: { counts: [fast, careful], sum: fast + careful },
   ...more,
 });

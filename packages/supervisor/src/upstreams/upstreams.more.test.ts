@@ -226,7 +226,14 @@ describe('upstreams', () => {
     await until(look, 'n1 up serve, n2 up serve, n3 up serve');
     upstreams.report({ name: 'b1' }, [{ ...seen, name: 'n3', served: 9, users: [1, 2] }]);
     const counted = new ClusterMetrics();
-    const tally = { inFlight: 0, tunnels: 0, retries: 0, failovers: 0, latency: { counts: [0, 10], sum: 15 } };
+    const tally = {
+      inFlight: 0,
+      tunnels: 0,
+      retries: 0,
+      failovers: 0,
+      exceptions: 0,
+      latency: { counts: [0, 10], sum: 15 },
+    };
     const codes = [
       [200, 4, 4],
       [500, 2, 0],
