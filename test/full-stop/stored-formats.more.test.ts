@@ -16,12 +16,16 @@ import { eventOf } from '../support/full-stop.ts';
 
 type Cookies = Readonly<Record<string, string>>;
 
-const stored = (...path: string[]): string =>
-  join(fileURLToPath(new URL('../fixtures/stored-ec1c2bc4', import.meta.url)), ...path);
+type Stored = (...path: string[]) => string;
+
+const storedBy =
+  (commit: string): Stored =>
+  (...path) =>
+    join(fileURLToPath(new URL(`../fixtures/stored-${commit}`, import.meta.url)), ...path);
 const readJson = (file: string) => JSON.parse(readFileSync(file, 'utf8'));
 
 /** A project folder with the keys, and with the run directory of this fixture if it has one. */
-function folderOf(name: string): string {
+function folderOf(stored: Stored, name: string): string {
   const folder = temporaryFolder();
   const runDir = join(folder, '.limpet');
   mkdirSync(runDir, { mode: 0o700 });
@@ -31,7 +35,7 @@ function folderOf(name: string): string {
 }
 
 /** Puts the killed cluster's log into shared memory, as if the cluster had just run in `folder` on this machine. */
-function restoreLog(folder: string): void {
+function restoreLog(stored: Stored, folder: string): void {
   const log = `/dev/shm/limpet-log-${randomBytes(8).toString('hex')}`;
   const namespaces = ['mnt', 'pid'].map((kind) => readlinkSync(`/proc/self/ns/${kind}`));
   const files = ['cluster', 'options', 'processes', 'session-log'].map((name) =>
@@ -50,32 +54,46 @@ function restoreLog(folder: string): void {
   }
 }
 
-async function expectUsers(cluster: SpawnedCluster, name: string): Promise<void> {
-  const users: { ada: Cookies; destroyed: Cookies; counters: Cookies[] } = readJson(stored(name, 'cookies.json'));
-  const clientOf = (cookies: Cookies): Client => {
-    const client = new Client(cluster.url);
-    for (const [cookie, value] of Object.entries(cookies)) client.cookies.set(cookie, value);
-    return client;
-  };
-  const ada = clientOf(users.ada);
-  expect((await ada.get('/types')).json()).toEqual({ changed: [], of: 12 });
-  // A sealed cookie stores no responses, and cannot be revoked.
-  if (name !== 'sealed') {
-    const headers = { 'Idempotency-Key': '"8e03978e-40d5-43dd-bc93-6894a57f9324"' };
-    expect((await ada.post('/api/counter', '', { headers })).json().count).toBe(1);
-    expect((await clientOf(users.destroyed).get('/api/me')).json().name).toBe(null);
+function clientOf({ url }: SpawnedCluster, cookies: Cookies): Client {
+  const client = new Client(url);
+  for (const [cookie, value] of Object.entries(cookies)) client.cookies.set(cookie, value);
+  return client;
+}
+
+/** Starts a Redis with the hashes of the fixture, and returns the flags for it. */
+async function restoreRedis(stored: Stored): Promise<string[]> {
+  const { port } = await forTest(startRedis());
+  const redis = new Redis(port, '127.0.0.1');
+  for (const [key, fields] of Object.entries<Cookies>(readJson(stored('redis', 'hashes.json')))) {
+    for (const [field, value] of Object.entries(fields)) await redis.hset(key, field, Buffer.from(value, 'base64'));
   }
-  expect((await ada.get('/api/me')).json()).toMatchObject({ name: 'Ada', count: 2 });
-  const counts = await Promise.all(
-    users.counters.map(async (one) => (await clientOf(one).post('/api/counter')).json().count),
-  );
-  expect(counts).toEqual([2, 3, 4, 5, 6, 7]);
+  await redis.quit();
+  return ['--store', `redis://127.0.0.1:${port}`];
 }
 
 describe('what commit ec1c2bc4 has stored', () => {
+  const stored = storedBy('ec1c2bc4');
+
+  async function expectUsers(cluster: SpawnedCluster, name: string): Promise<void> {
+    const users: { ada: Cookies; destroyed: Cookies; counters: Cookies[] } = readJson(stored(name, 'cookies.json'));
+    const ada = clientOf(cluster, users.ada);
+    expect((await ada.get('/types')).json()).toEqual({ changed: [], of: 12 });
+    // A sealed cookie stores no responses, and cannot be revoked.
+    if (name !== 'sealed') {
+      const headers = { 'Idempotency-Key': '"8e03978e-40d5-43dd-bc93-6894a57f9324"' };
+      expect((await ada.post('/api/counter', '', { headers })).json().count).toBe(1);
+      expect((await clientOf(cluster, users.destroyed).get('/api/me')).json().name).toBe(null);
+    }
+    expect((await ada.get('/api/me')).json()).toMatchObject({ name: 'Ada', count: 2 });
+    const counts = await Promise.all(
+      users.counters.map(async (one) => (await clientOf(cluster, one).post('/api/counter')).json().count),
+    );
+    expect(counts).toEqual([2, 3, 4, 5, 6, 7]);
+  }
+
   test.each(['saved', 'killed'])('opens from the log of a %s cluster', async (name) => {
-    const folder = folderOf(name);
-    if (name === 'killed') restoreLog(folder);
+    const folder = folderOf(stored, name);
+    if (name === 'killed') restoreLog(stored, folder);
     const cluster = await startCluster({ folder, nodes: 2 });
     expect(eventOf(cluster, 'sessions-loaded')).toMatchObject({ sessions: 7, expired: 0, unverified: 0, missing: 0 });
     await expectUsers(cluster, name);
@@ -83,20 +101,14 @@ describe('what commit ec1c2bc4 has stored', () => {
 
   test('opens from sealed cookies', async () => {
     await expectUsers(
-      await startCluster({ folder: folderOf('sealed'), nodes: 1, flags: ['--store', 'sealed'] }),
+      await startCluster({ folder: folderOf(stored, 'sealed'), nodes: 1, flags: ['--store', 'sealed'] }),
       'sealed',
     );
   });
 
   test('opens from Redis', async () => {
-    const { port } = await forTest(startRedis());
-    const redis = new Redis(port, '127.0.0.1');
-    for (const [key, fields] of Object.entries<Cookies>(readJson(stored('redis', 'hashes.json')))) {
-      for (const [field, value] of Object.entries(fields)) await redis.hset(key, field, Buffer.from(value, 'base64'));
-    }
-    await redis.quit();
-    const flags = ['--store', `redis://127.0.0.1:${port}`];
-    await expectUsers(await startCluster({ folder: folderOf('redis'), nodes: 1, flags }), 'redis');
+    const flags = await restoreRedis(stored);
+    await expectUsers(await startCluster({ folder: folderOf(stored, 'redis'), nodes: 1, flags }), 'redis');
   });
 
   test('opens from memcached', async () => {
@@ -110,6 +122,36 @@ describe('what commit ec1c2bc4 has stored', () => {
     }
     socket.destroy();
     const flags = ['--store', `memcached://127.0.0.1:${port}`];
-    await expectUsers(await startCluster({ folder: folderOf('memcached'), nodes: 1, flags }), 'memcached');
+    await expectUsers(await startCluster({ folder: folderOf(stored, 'memcached'), nodes: 1, flags }), 'memcached');
+  });
+});
+
+describe('the adopted sessions that commit 6861805b has stored', () => {
+  const stored = storedBy('6861805b');
+  const app = fileURLToPath(new URL('../apps/sessions/unchanged.cjs', import.meta.url));
+
+  test.each(['saved', 'killed', 'redis'])('open whole, and can be changed and ended: %s', async (name) => {
+    const folder = folderOf(stored, name);
+    if (name === 'killed') restoreLog(stored, folder);
+    const cluster = await startCluster({
+      app,
+      folder,
+      nodes: 2,
+      flags: name === 'redis' ? await restoreRedis(stored) : [],
+    });
+    const users = Object.entries<{ ada: Cookies; destroyed: Cookies }>(readJson(stored(name, 'cookies.json')));
+    for (const [kind, cookies] of users) {
+      const ada = clientOf(cluster, cookies.ada);
+      const isFastify = kind.startsWith('fastify');
+      const more = isFastify ? {} : { update: 'reserved', list: ['a', 'b'] };
+      expect([kind, (await ada.get(`/${kind}/`)).json()]).toMatchObject([kind, { user: 'ada', count: 2, ...more }]);
+      if (isFastify) expect((await ada.get(`/${kind}/map`)).json()).toEqual({ size: 3, year: 1970 });
+      expect((await ada.get(`/${kind}/count`)).json().count).toBe(3);
+      await ada.get(`/${kind}/logout`);
+      for (const ended of [cookies.ada, cookies.destroyed])
+        expect((await clientOf(cluster, ended).get(`/${kind}/`)).json()).not.toHaveProperty('user');
+    }
+    const record = await new Client(cluster.url).get('/admin/store/get?sid=record-507f1f77bcf86cd799439011');
+    expect(record.json()).toEqual({ cookie: {}, user: 'cy' });
   });
 });
