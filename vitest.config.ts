@@ -55,6 +55,7 @@ const projects = [
     include: [
       'test/{adapters,compatibility,failover,full-stop,parity,retries,session-log,sessions,takeover}/*.more.test.ts',
       'test/operations/{deploy,ending,keep-old,operations,operations-under-load,scale,single-node,slow-start,versions}.more.test.ts',
+      'test/adapters/store-model/*.more.test.ts',
       'test/install/signals-under-load.more.test.ts',
       'test/traffic/websocket.more.test.ts',
       'packages/{core,session,session-log}/src/**/*.more.test.ts',

@@ -133,7 +133,7 @@ describe('an app with sessions in its memory', () => {
       };
       expect(await overlap('slow=1', 'set?fast=1')).toBe(200);
       expect(await read(user, `/${kind}/`)).toMatchObject({ slow: '1', fast: '1' });
-      expect(await overlap('late=1', 'logout')).toBe(409);
+      expect(await overlap('late=1', 'logout')).toBe(200);
       expect(await read(user, `/${kind}/`)).not.toHaveProperty('slow');
     },
   );
@@ -210,7 +210,7 @@ describe('an app with sessions in its memory', () => {
     await cluster.stop();
   });
 
-  test('keeps its users in Redis for their maxAge or 14 days, also for a cluster that has never seen them', async () => {
+  test('keeps its users in Redis for their maxAge, the day of memorystore, or 14 days, also for a cluster that has never seen them', async () => {
     const redis = await startRedis();
     try {
       const flags = ['--store', `redis://127.0.0.1:${redis.port}`];
@@ -222,7 +222,7 @@ describe('an app with sessions in its memory', () => {
         (await client.keys('*')).map(async (key) => Math.round((await client.ttl(key)) / 86_400)),
       );
       client.destroy();
-      expect([...new Set(days)].filter((left) => left > 0).sort()).toEqual([14, 30]);
+      expect([...new Set(days)].filter((left) => left > 0).sort()).toEqual([1, 14, 30]);
       await first.stop();
       const second = await startClusterForFile({ app, nodes: 1, flags, folder: first.folder });
       await click(second.url);

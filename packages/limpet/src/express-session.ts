@@ -8,9 +8,10 @@ import { LimpetError } from '@limpet/core';
 import {
   cookieName,
   currentRuntime,
+  ExplicitStore,
+  inheritBase,
   limpetMark,
   type SchemaOptions,
-  SessionStore,
   type StoredSession,
 } from '@limpet/session';
 import type { Session, SessionData, Store } from 'express-session';
@@ -47,7 +48,7 @@ interface ExpressSessionRequest {
 type Generate = (req: ExpressSessionRequest) => void;
 
 /** Reimplements the methods of express-session's Store class, so that Limpet need not depend on that package. */
-class LimpetStore extends SessionStore {
+class LimpetStore extends ExplicitStore {
   #generate: Generate = () => {
     throw new Error('the store has not been passed to express-session yet');
   };
@@ -77,7 +78,8 @@ class LimpetStore extends SessionStore {
     callback();
   }
 
-  createSession(req: ExpressSessionRequest, { cookie, ...attributes }: StoredSession): Session & SessionData {
+  createSession(req: ExpressSessionRequest, stored: StoredSession): Session & SessionData {
+    const { cookie, ...attributes } = stored;
     this.#restored = req;
     try {
       this.#generate(req);
@@ -92,6 +94,7 @@ class LimpetStore extends SessionStore {
       // As in express-session's constructor, an attribute must not hide a method.
       if (!(name in session)) Reflect.set(session, name, value);
     }
+    inheritBase(stored, session);
     return session;
   }
 

@@ -9,9 +9,9 @@ import type { IncomingMessage } from 'node:http';
 import {
   cookieName,
   currentRuntime,
+  ExplicitStore,
   limpetMark,
   type SchemaOptions,
-  SessionStore,
   type StoreCallback,
   type StoredSession,
 } from '@limpet/session';
@@ -33,7 +33,7 @@ export interface LimpetOptions {
 
 /** Returns the options for @fastify/session. `options` are as for `session()`. */
 export function limpet(options?: SchemaOptions): LimpetOptions {
-  const store = new SessionStore(options);
+  const store = new ExplicitStore(options);
   let isInUse = false;
   const shown: LimpetOptions['store'] = {
     get: (sid, callback) => store.get(sid, callback as StoreCallback<StoredSession | null>),

@@ -1,22 +1,12 @@
-export { decode, encode } from './codec/codec.ts';
+export { decode, encode, isSameEncoding } from './codec/codec.ts';
 export { type CookieOptions, ResponseCookie, type SameSite, type SessionCookie } from './cookie/session-cookie.ts';
 export type * from './engine/engine.ts';
-export { MissingSessionCounter, unloadedBy, warnFailed } from './engine/engine.ts';
-export { refuseUncaught } from './engine/request-errors.ts';
+export { MissingSessionCounter, rejectUnsafe, unloadedBy, warnFailed } from './engine/engine.ts';
+export { refuseUncaught, warnOnce } from './engine/request-errors.ts';
 export { lock } from './middleware/lock.ts';
 export { enterSession, markBegun, type SessionMiddleware, session } from './middleware/middleware.ts';
 export type { SessionOptions } from './middleware/options.ts';
-export { limpetMark, SessionStore, type StoreCallback } from './middleware/session-store.ts';
 export { matcherOf, sessions } from './middleware/sessions.ts';
-export {
-  isHiddenAttribute,
-  type MemoryStoreRules,
-  type StoredSession,
-  sessionOf,
-  sidAttribute,
-  storeAttribute,
-  textOf,
-} from './middleware/stored-session.ts';
 export { withSession } from './middleware/with-session.ts';
 export type { SchemaOptions } from './request/hidden-attributes.ts';
 export { RequestSession } from './request/request-session.ts';
@@ -32,10 +22,18 @@ export {
   loadedFrom,
   peersNow,
   randomRequestId,
+  runInExchange,
   runtimeSymbol,
   trackExchanges,
   version,
 } from './runtime/runtime.ts';
+export { inheritBase } from './store/base.ts';
+export type { StoreCallback } from './store/call-order.ts';
+export { ExplicitStore, limpetMark } from './store/explicit-store.ts';
+export { SessionStore } from './store/session-store.ts';
+export type { StoreRules } from './store/store-rules.ts';
+export { isHiddenAttribute, type StoredSession, storeAttributes, textOf } from './store/stored-session.ts';
+export { jsonValues, typedValues } from './store/values.ts';
 export type { RepositoryEngine, RepositoryEngineOptions } from './stores.ts';
 
 /** Loads the repository and sealed-cookie engines on demand, so that they do not slow down every start. */

@@ -118,7 +118,7 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
     diedAgoMs: (node) => placement.diedAgoMs(node),
   };
   Object.defineProperty(globalThis, runtimeSymbol, { value: runtime });
-  const calls = await adoptSessions({ run, welcome, views, rank, store, findings });
+  const calls = await adoptSessions({ run, welcome, views, rank, store, findings, running });
   stopper.watch(
     admission,
     () => control.connected,

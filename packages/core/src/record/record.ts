@@ -253,6 +253,12 @@ export function refill<Record extends WorkingRecord>(record: Record, source: Rec
   return record;
 }
 
+/** A session that is created under the id of an ended one remembers its requests, so that a retry does not run them again. */
+export function copyRequestLog(from: WorkingRecord, to: WorkingRecord): void {
+  for (const [request, entry] of from.log) to.log.set(request, entry);
+  to.responseBytes = from.responseBytes;
+}
+
 /** A copy that later commits do not change. */
 export function snapshot(record: WorkingRecord): SessionRecord {
   const { id, mark, deleted, createdAt, expiresAt, touchedAt } = record;
@@ -281,6 +287,10 @@ export interface CommitInput {
   readonly keyed: IdempotencyDigests | null;
   /** The old id, which gets a tombstone in the same write (`regenerate`, `renew`). */
   readonly bury: SessionId | null;
+  /** The request has committed to this session before. */
+  readonly isFollowing?: boolean;
+  /** If another process has changed the same attributes meanwhile, this change stays instead of being refused. */
+  readonly overwrites?: boolean;
 }
 
 /** The input of a commit that changes nothing. */

@@ -27,6 +27,7 @@ import { type Engine, MissingSessionCounter, type SessionHandle, safe, unknown, 
 import { isRetiredLog } from '../files/log-set.ts';
 import type { SessionLog } from '../files/session-log.ts';
 import { Ownership } from '../rules/ownership.ts';
+import { isEmptySession } from '../rules/sign-out.ts';
 import { Background } from './background.ts';
 import { EndAll } from './end-all.ts';
 import { Eviction } from './eviction.ts';
@@ -231,7 +232,9 @@ export class LogEngine implements Engine {
     const session = this.#sessions.of(record);
     if (session === null) return unknown;
     const isNew = commit.create !== null && input.bury === null;
-    const [bytesBefore, endedBytes] = [record.bytes, isNew ? this.#endedBytes.get(request) : undefined];
+    // An empty session is a new visitor's, whatever came before. Otherwise signing out again and again would fill the log.
+    const isSuccessor = isNew && !isEmptySession(input.change.set);
+    const [bytesBefore, endedBytes] = [record.bytes, isSuccessor ? this.#endedBytes.get(request) : undefined];
     if (isNew && endedBytes === undefined && !this.#hasRoom(bytesOfAll(input.change.set))) {
       this.#work.refused += 1;
       return { kind: 'full' };
@@ -267,10 +270,7 @@ export class LogEngine implements Engine {
 
   touch(handle: SessionHandle): void {
     const session = this.#sessions.of(handle as WorkingRecord);
-    if (session === null) return;
-    // The request that has created a session must not make it pass for one that came back.
-    if (this.#sessions.isEvictable(session.record) && !this.#log.find(handle.id)?.hasReturned) return;
-    this.#sessions.use(session);
+    if (session !== null) this.#use(session);
   }
 
   close(id: SessionId, request: RequestId): void {
@@ -318,10 +318,13 @@ export class LogEngine implements Engine {
       return null;
     }
     if (!isClosed) beginRequest(session, request);
-    if (isUse?.(session.record) === false) return session.record;
+    if (isUse?.(session.record) !== false) this.#use(session);
+    return session.record;
+  }
+
+  #use(session: LiveSession): void {
     this.#sessions.use(session);
     if (this.#sessions.isEvictable(session.record)) this.#sessions.returned(session);
-    return session.record;
   }
 
   #commitOf(record: WorkingRecord, request: RequestId, input: CommitInput): Commit {

@@ -4,6 +4,7 @@ import {
   bytesAdded,
   type Commit,
   compareViews,
+  copyRequestLog,
   decideCommit,
   dropResponse,
   emptyRecord,
@@ -269,8 +270,14 @@ export class PrimarySessions {
     return isEvictable(attributes.get(idleTimeoutAttribute));
   }
 
+  /** Takes the place of a tombstone that has just been opened, with its request log. Requests that run on that see the session as ended. */
   create(id: SessionId): LiveSession {
+    const ended = this.live.peek(id)?.record;
     const session = this.#liveOf(emptyRecord(id), true);
+    if (ended?.deleted) {
+      copyRequestLog(ended, session.record);
+      this.live.delete(id);
+    }
     this.unborn.set(id, session);
     return session;
   }
@@ -288,7 +295,7 @@ export class PrimarySessions {
   commit(session: LiveSession, old: LiveSession | null, asked: Commit, endedBytes?: number): Verdict {
     const verdict = this.#commit(session, old, asked, asked.destroy, endedBytes);
     if (verdict.kind !== 'unwritable') return verdict;
-    if (!maySignOut(asked, session.record.attributes, old !== null || endedBytes !== undefined)) return verdict;
+    if (!maySignOut(asked, session.record.attributes, old?.record.attributes ?? null)) return verdict;
     // The reserve is small, so the response is not stored for a retry.
     return this.#commit(session, old, { ...asked, response: null }, true, endedBytes);
   }
@@ -301,7 +308,9 @@ export class PrimarySessions {
     const verdict = decideCommit(record, replaced, asked);
     if (verdict.kind !== 'safe') return verdict;
     const commit = inheritResponses(asked, replaced);
-    const mark = this.#nextStamp(record);
+    // Versions go on after a tombstone, so that this one is the newest in every log and cache.
+    const ended = commit.create === null ? null : log.find(id);
+    const mark = this.#nextStamp(ended === null ? record : { mark: { ...noMark, version: ended.version } });
     const keptFrom = logKeptFrom(record, running, commit.at, logKeptMs(this.#options));
     const bytes = record.bytes + bytesAdded(record.attributes, commit.change);
     const size = estimateSizeAfter(record, commit, bytes);
@@ -321,7 +330,7 @@ export class PrimarySessions {
     const apply = (to: WorkingRecord) => applyCommit(to, mark, commit, keptFrom, bounds);
     const replace = (to: WorkingRecord) => markReplaced(to, this.#nextStamp(to), commit, keptFrom, bounds);
     const entries: RecordInput[] = [
-      session.isAdopted
+      session.isAdopted && ended === null
         ? { kind: 'change', id, change: { mark, commit, keptFrom }, bytes, size }
         : wholeAfter(record, apply),
     ];
@@ -335,13 +344,13 @@ export class PrimarySessions {
     session.isAdopted = true;
     session.loggedUseAt = record.touchedAt;
     log.shorten(record);
-    if (mark.version === 1 && this.unborn.delete(id)) this.#add(session, this.#quota.admitsCreated());
+    if (commit.create !== null && this.unborn.delete(id)) this.#add(session, this.#quota.admitsCreated());
     else this.live.grown(record.bytes - bytesBefore + asked.kept.length * responseBytes);
     if (old !== null) this.#options.renewed(id);
     return safe;
   }
 
-  #nextStamp({ mark }: WorkingRecord, by = this.#ownership.address): VersionStamp {
+  #nextStamp({ mark }: Pick<WorkingRecord, 'mark'>, by = this.#ownership.address): VersionStamp {
     return { version: mark.version + 1, view: numberOf(this.#view()), by };
   }
 

@@ -10,20 +10,21 @@ const commitOf = (set: object, remove: readonly string[] = []) => ({
 const before = encoded({ user: { id: 7 }, count: 200, flash: {} });
 
 test.each([[{}], [[]], [null], [undefined], [false], [''], [0]])('takes a change to %j for a sign-out', (user) => {
-  expect(maySignOut(commitOf({ user, $cookie: { expires: 5 } }), before, false)).toBe(true);
+  expect(maySignOut(commitOf({ user, $cookie: { expires: 5 } }), before, null)).toBe(true);
 });
 
 test.each([
-  ['a deletion', commitOf({}, ['user']), false, true],
-  ['an end', { ...commitOf({ count: 1 }), destroy: true }, false, true],
-  ['an empty session in place of another', commitOf({ $cookie: { expires: 5 } }), true, true],
-  ['a sign-in', commitOf({ user: 'a' }), true, false],
-  ['a shorter value', commitOf({ count: 1 }), false, false],
-  ['a date', commitOf({ user: new Date(0) }), false, false],
-  ['a deletion beside a new value', commitOf({ count: 201 }, ['user']), false, false],
-  ['a new empty attribute', commitOf({ cart: [] }), false, false],
-  ['a change from one empty value to another', commitOf({ flash: null }), false, false],
-  ['a later expiry', commitOf({ $cookie: { expires: 5 } }), false, false],
-])('judges %s', (_, commit, replaces, isSignOut) => {
-  expect(maySignOut(commit, before, replaces)).toBe(isSignOut);
+  ['a deletion', commitOf({}, ['user']), null, true],
+  ['an end', { ...commitOf({ count: 1 }), destroy: true }, null, true],
+  ['an empty session in place of another', commitOf({ $cookie: { expires: 5 } }), before, true],
+  ['an empty session in place of an empty one', commitOf({}), encoded({ passport: {} }), false],
+  ['a sign-in', commitOf({ user: 'a' }), before, false],
+  ['a shorter value', commitOf({ count: 1 }), null, false],
+  ['a date', commitOf({ user: new Date(0) }), null, false],
+  ['a deletion beside a new value', commitOf({ count: 201 }, ['user']), null, false],
+  ['a new empty attribute', commitOf({ cart: [] }), null, false],
+  ['a change from one empty value to another', commitOf({ flash: null }), null, false],
+  ['a later expiry', commitOf({ $cookie: { expires: 5 } }), null, false],
+])('judges %s', (_, commit, replaced, isSignOut) => {
+  expect(maySignOut(commit, before, replaced)).toBe(isSignOut);
 });

@@ -11,17 +11,24 @@ function hasValue(encoded: Encoded | undefined): boolean {
   return typeof value === 'object' && value !== null ? Object.keys(value).length > 0 : Boolean(value);
 }
 
+type Attributes = ReadonlyMap<string, Encoded>;
+
+/** Whether these attributes hold nothing of the app. */
+export const isEmptySession = (attributes: Attributes): boolean => [...attributes.keys()].every(isHiddenAttribute);
+
 /**
  * Whether a commit may be part of a sign-out: it ends its session, or takes values away and stores none. Passport, for instance, empties its
- * attribute, ends the session, and begins an empty one. `replaces`: the commit begins a session in place of another.
+ * attribute, ends the session, and begins an empty one. `replaced`: the attributes of a session that the commit ends as it begins this one.
+ * Each such commit takes something away, so a client cannot repeat it.
  */
 export function maySignOut(
   { destroy, change }: Pick<Commit, 'destroy' | 'change'>,
-  before: ReadonlyMap<string, Encoded>,
-  replaces: boolean,
+  before: Attributes,
+  replaced: Attributes | null,
 ): boolean {
   if (destroy) return true;
   const names = [...change.set.keys(), ...change.remove].filter((name) => !isHiddenAttribute(name));
   if (names.some((name) => hasValue(change.set.get(name)))) return false;
-  return replaces || names.some((name) => hasValue(before.get(name)));
+  if (replaced !== null) return [...replaced].some(([name, value]) => !isHiddenAttribute(name) && hasValue(value));
+  return names.some((name) => hasValue(before.get(name)));
 }

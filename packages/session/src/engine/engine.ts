@@ -17,7 +17,7 @@ import {
  * session layer and holds their shared decoded values.
  */
 export type SessionHandle = Readonly<
-  Pick<WorkingRecord, 'id' | 'mark' | 'bytes' | 'deleted' | 'createdAt' | 'expiresAt'>
+  Pick<WorkingRecord, 'id' | 'mark' | 'bytes' | 'deleted' | 'createdAt' | 'expiresAt' | 'touchedAt' | 'lifeMs'>
 > & {
   readonly attributes: ReadonlyMap<string, Encoded>;
   readonly log: ReadonlyMap<RequestId, RequestLogEntry>;
@@ -125,7 +125,10 @@ export interface Engine {
     waitMs?: number,
     isUse?: (handle: SessionHandle) => boolean,
   ): SessionHandle | null | Promise<SessionHandle | null>;
-  /** Creates a session, which other requests cannot see before its first commit. `absoluteMs` replaces the cluster's limit. */
+  /**
+   * Creates a session, which other requests cannot see before its first commit. `absoluteMs` replaces the cluster's limit. The id is new, or
+   * `open` has just returned null for it: then the commit takes the place of a tombstone.
+   */
   create(id: SessionId, request: RequestId, absoluteMs?: number): SessionHandle;
   /**
    * Creates a version from `input` synchronously; the verdict follows when it is stored. An empty change still logs the request. A request
@@ -166,16 +169,8 @@ export function unloadedBy(error: unknown, hasBegun = false): Verdict {
 export const isTooLarge = (error: unknown): boolean =>
   error instanceof LimpetError && (error.code === 'LIMPET_SESSION_TOO_LARGE' || error.code === 'LIMPET_SEAL_TOO_LARGE');
 
-/** The verdict for a change that has thrown this error. */
-export function unsavedBy(error: unknown): Verdict {
-  if (isTooLarge(error)) return { kind: 'too-large' };
-  const code = error instanceof LimpetError ? error.code : null;
-  if (code === 'LIMPET_SESSION_LOG_FULL') return { kind: 'unwritable' };
-  return code === 'LIMPET_SESSION_GONE' ? gone : unstorable;
-}
-
 /** The error with which `save()` and similar methods reject, or null for `safe`. */
-function errorOf(verdict: Verdict): LimpetError | null {
+export function errorOf(verdict: Verdict): LimpetError | null {
   switch (verdict.kind) {
     case 'safe':
       return null;

@@ -5,7 +5,7 @@ import { warnOnce } from '../engine/request-errors.ts';
 import type { WorkerRequestContext } from '../runtime/runtime.ts';
 
 /** Maps an uncaught session error to the client's response. */
-function refusalBy({ code, status }: LimpetError): SessionRefusal {
+export function refusalBy({ code, status }: LimpetError): SessionRefusal {
   switch (code) {
     case 'LIMPET_SESSION_GONE':
       return { kind: 'gone' };

@@ -86,11 +86,19 @@ export class RedisRepository implements RepositoryClient {
     return `${prefix}{${placement}}${digest}`;
   }
 
-  async load(id: SessionId): Promise<StoredVersion | null> {
-    const key = this.nameOf(id);
+  load(id: SessionId): Promise<StoredVersion | null> {
+    return this.#load(this.nameOf(id));
+  }
+
+  async *list(): AsyncGenerator<StoredVersion> {
+    for await (const keys of this.#keys())
+      for (const stored of await Promise.all(keys.map((key) => this.#load(key)))) if (stored !== null) yield stored;
+  }
+
+  async #load(key: string): Promise<StoredVersion | null> {
     const flat = (await this.#read(key, ['HGETALL', key])) as readonly Buffer[];
     const { pendingFlush } = this.#invalidations;
-    if (flat.length === 0 && pendingFlush !== null) return pendingFlush.then(() => this.load(id));
+    if (flat.length === 0 && pendingFlush !== null) return pendingFlush.then(() => this.#load(key));
     const fields = new Map<string, Uint8Array>();
     let mark: string | null = null;
     for (let at = 0; at + 1 < flat.length; at += 2) {

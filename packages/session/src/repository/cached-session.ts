@@ -1,4 +1,5 @@
 import {
+  copyRequestLog,
   type Encoded,
   type KeyName,
   type RequestId,
@@ -112,6 +113,13 @@ export class CachedSession extends OpenRecord {
     this.stored = mark;
     this.#logged = new Set(record.log.keys());
     this.#storedKeys = new Map(record.kept);
+  }
+
+  /** This new session is going to take the place of a tombstone. */
+  succeed(ended: CachedSession): void {
+    copyRequestLog(ended, this);
+    this.stored = ended.stored;
+    this.#logged = new Set(ended.log.keys());
   }
 
   /** The changes to be written next. */

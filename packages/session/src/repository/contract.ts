@@ -71,5 +71,7 @@ export interface RepositoryClient {
   ping(): Promise<unknown>;
   /** Ends every session whose `field` matches, and yields their keys. Only other processes get `changed` for them. */
   endAll(field: string, matches: (value: Uint8Array) => boolean, endsAt: number): AsyncIterable<string>;
+  /** Yields every session, some perhaps twice. Absent if the repository cannot be searched. */
+  list?(): AsyncIterable<StoredVersion>;
   close(): Promise<void>;
 }

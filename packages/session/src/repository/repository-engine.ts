@@ -14,6 +14,7 @@ import {
   type StoreTrouble,
   storeRejections,
   tombstoneKeptMs,
+  workingRecord,
 } from '@limpet/core';
 import { type Engine, gone, MissingSessionCounter, type SessionHandle, type Verdict } from '../engine/engine.ts';
 import { CachedSession } from './cached-session.ts';
@@ -23,7 +24,7 @@ import { Loader } from './loader.ts';
 import { SessionCache, type SessionCacheLimits } from './session-cache.ts';
 import { Rejection, StoreErrors } from './store-errors.ts';
 import { LoopTimeouts, StoreHealth } from './store-health.ts';
-import { attributeField } from './stored-record.ts';
+import { attributeField, decodeRecord } from './stored-record.ts';
 import { VersionBuilder, type VersionBuilderOptions } from './version-builder.ts';
 import { type RepositoryParts, Writer } from './writer.ts';
 
@@ -195,7 +196,10 @@ export class RepositoryEngine implements Engine {
   }
 
   create(id: SessionId, request: RequestId, absoluteMs = this.#options.absoluteMs): SessionHandle {
-    return new CachedSession(id, this.#client.nameOf(id)).begin(request, this.#now(), absoluteMs);
+    const session = new CachedSession(id, this.#client.nameOf(id)).begin(request, this.#now(), absoluteMs);
+    const ended = this.#cache.get(id);
+    if (ended?.deleted) session.succeed(ended);
+    return session;
   }
 
   commit(handle: SessionHandle, request: RequestId, input: CommitInput): Verdict | Promise<Verdict> {
@@ -214,6 +218,7 @@ export class RepositoryEngine implements Engine {
     const verdict = decideCommit(session, old, commit);
     if (verdict.kind !== 'safe') return verdict;
     if (isNew) session.epoch = this.#epoch;
+    if (!input.overwrites) session.rememberBefore([...commit.change.set.keys(), ...commit.change.remove]);
     this.#versions.apply(session, commit, old);
     session.next.carried.push(...commit.carries);
     if (old !== null) this.#cache.put(old);
@@ -273,6 +278,22 @@ export class RepositoryEngine implements Engine {
       sessions += 1;
     }
     return sessions;
+  }
+
+  /**
+   * The live sessions of the whole repository for which `idOf` finds an id in their attributes, since the repository has only a digest of it.
+   * Null if the repository cannot be searched.
+   */
+  async list(idOf: (attributes: SessionHandle['attributes']) => SessionId | null): Promise<SessionHandle[] | null> {
+    if (this.#client.list === undefined) return null;
+    if (this.#health.isSilent) throw this.#notLoaded();
+    const found = new Map<SessionId, SessionHandle>();
+    for await (const stored of this.#client.list()) {
+      const record = decodeRecord('' as SessionId, stored, stored.touchedAt ?? this.#now());
+      const id = record.deleted ? null : idOf(record.attributes);
+      if (id !== null) found.set(id, workingRecord({ ...record, id }));
+    }
+    return [...found.values()];
   }
 
   /** Waits up to `limitMs` for pending writes. Returns the number of sessions still unwritten. */

@@ -43,6 +43,12 @@ export class SessionCache {
 
   /** Adds the session, or updates its size and its LRU position. */
   put(session: CachedSession): void {
+    const known = this.#byId.get(session.id);
+    // A request may still have the tombstone of a session that has been created again.
+    if (known !== undefined && known !== session) {
+      if (session.deleted) return;
+      this.drop(known);
+    }
     this.#byId.delete(session.id);
     this.#byId.set(session.id, session);
     this.#byName.set(session.name, session);
@@ -53,7 +59,8 @@ export class SessionCache {
   }
 
   drop(session: CachedSession): void {
-    if (!this.#byId.delete(session.id)) return;
+    if (this.#byId.get(session.id) !== session) return;
+    this.#byId.delete(session.id);
     this.#byName.delete(session.name);
     this.bytes -= session.weight;
     session.weight = 0;

@@ -10,7 +10,7 @@ import {
   type VersionStamp,
 } from '@limpet/core';
 import type { CachedSession } from './cached-session.ts';
-import { encodeRecord, formatMark } from './stored-record.ts';
+import { encodeRecord, formatMark, parseMark } from './stored-record.ts';
 
 export interface VersionBuilderOptions extends Lifetimes {
   /** A name for this process that no other process ever has. */
@@ -32,11 +32,13 @@ export class VersionBuilder {
   apply(session: CachedSession, commit: Commit, old: CachedSession | null): void {
     const keptFrom = commit.at - logKeptMs(this.#options);
     const changed = [...commit.change.set.keys(), ...commit.change.remove];
-    session.rememberBefore(changed);
     const made = inheritResponses(commit, old);
-    applyCommit(session, this.next(session.mark.version), made, keptFrom);
+    const { next, mark, stored } = session;
+    // Versions go on after a tombstone.
+    const isSuccessor = mark.version === 0 && stored !== null;
+    applyCommit(session, this.next(isSuccessor ? parseMark(stored).version : mark.version), made, keptFrom);
     session.queueCommit(changed, [commit.request, ...commit.carries]);
-    if (session.deleted) session.next.isWhole = true;
+    if (session.deleted || isSuccessor) next.isWhole = true;
     if (old !== null) this.#replace(old, session, made, keptFrom);
   }
 

@@ -19,8 +19,6 @@ export interface ResponseHooks extends AppSettings {
   readonly isHeadSent: () => boolean;
   /** Whether the app's response has an error status, and so acknowledges no change. */
   readonly isErrorResponse?: () => boolean;
-  /** Whether the app has only read, and the request's one change is a later expiry. A full log drops that and serves the read. */
-  readonly isOnlyProlonging?: () => boolean;
   readonly makeCookie: () => ResponseCookie;
   /** Sets `req.session`, to undefined after `destroy`. */
   readonly show: (session: Session | undefined) => void;

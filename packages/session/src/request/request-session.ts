@@ -70,8 +70,6 @@ export class RequestSession implements FacadeOwner {
   /** The combined verdicts of the commits that the app has asked for with `save`. */
   #saving: PendingVerdict = safe;
   #failure: Verdict | null = null;
-  /** Why a change is not saved that the app has tried to save. The app may have ignored the error. */
-  unsaved: Verdict | null = null;
 
   constructor(
     engine: Engine,
@@ -132,11 +130,6 @@ export class RequestSession implements FacadeOwner {
   /** The id of the current `req.session`. */
   get id(): SessionId {
     return this.#renewing ?? this.idOf(this.#scope);
-  }
-
-  /** Gives the new session an id that the caller has chosen. */
-  assignId(id: SessionId): void {
-    this.#scope.id = id;
   }
 
   idOf(scope: SessionScope): SessionId {
@@ -271,11 +264,10 @@ export class RequestSession implements FacadeOwner {
     if (this.#failure !== null) return this.#failure;
     // An error page acknowledges nothing. Any other response leaves only if every change of its request is saved.
     if (isHeadDropped || this.#hooks.isErrorResponse?.()) return this.#commitUsed(response, isHeadDropped);
-    const lost = this.unsaved ?? (this.#scope.accesses.some((use) => use.isDropped) ? unstorable : null);
-    if (lost !== null) {
-      this.#failure = lost;
+    if (this.#scope.accesses.some((use) => use.isDropped)) {
+      this.#failure = unstorable;
       this.rollback();
-      return lost;
+      return unstorable;
     }
     const saving = this.#saving;
     if (!(saving instanceof Promise) && saving.kind !== 'safe') return saving;
@@ -345,7 +337,6 @@ export class RequestSession implements FacadeOwner {
     this.#replaced ??= this.#unreadable;
     this.#unreadable = null;
     this.#renewing = null;
-    this.unsaved = null;
     this.#saving = safe;
     this.#scope = newScope(this.#request, this.#keyed, this.#hooks, former.handle?.id ?? former.sibling);
     this.#scope.former = former;
@@ -476,10 +467,6 @@ export class RequestSession implements FacadeOwner {
     if (isRefused && verdict.kind === 'unwritable') {
       // Its changes and its id are in the log already: only the response is not kept for a retry.
       if (this.#isLogged && replaces === null && isEmpty(change) && handle.mark.version > 0) return safe;
-      if (replaces === null && this.#keyed === null && handle.mark.version > 0 && this.#hooks.isOnlyProlonging?.()) {
-        this.#scope.live?.withdraw(this.#scope.accesses);
-        return safe;
-      }
       abortScope(this.#scope);
       return unwritable;
     }

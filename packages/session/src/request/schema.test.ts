@@ -141,8 +141,8 @@ describe('the stored schema', () => {
 describe('a session of an unreadable schema outside of session()', () => {
   test('is refused and left out of lists by the store for other middleware, which hides the number', async () => {
     const { client, changeAs, schema } = await startApp();
-    const { SessionStore } = await import('../middleware/session-store.ts');
-    const store = new SessionStore({ schema: 2, reads: [1] });
+    const { ExplicitStore } = await import('../store/explicit-store.ts');
+    const store = new ExplicitStore({ schema: 2, reads: [1] });
     const get = () =>
       new Promise<StoredSession | null | undefined>((resolve, reject) =>
         store.get(idOf(client), (error, found) => (error ? reject(error) : resolve(found))),
@@ -176,13 +176,13 @@ describe('a session of an unreadable schema outside of session()', () => {
 describe('the option schema', () => {
   test('may be repeated with the same value, and refuses another or an invalid one', async () => {
     const { session } = await import('../middleware/middleware.ts');
-    const { SessionStore } = await import('../middleware/session-store.ts');
+    const { ExplicitStore } = await import('../store/explicit-store.ts');
     session({ schema: 3, reads: [1, 2] });
     session();
-    new SessionStore({ schema: 3, reads: [1, 2] });
+    new ExplicitStore({ schema: 3, reads: [1, 2] });
     expect(() => session({ schema: 3 })).toThrow('schema, reads');
-    expect(() => new SessionStore({ schema: 4 })).toThrow('schema, reads');
+    expect(() => new ExplicitStore({ schema: 4 })).toThrow('schema, reads');
     expect(() => session({ schema: 0, reads: [1.5] })).toThrow(/schema: wants .*reads: wants/);
-    expect(() => new SessionStore({ shema: 3 } as SchemaOptions)).toThrow('did you mean schema?');
+    expect(() => new ExplicitStore({ shema: 3 } as SchemaOptions)).toThrow('did you mean schema?');
   });
 });

@@ -35,6 +35,8 @@ export interface Participant {
   held(): SessionHandle | null;
   /** Name of the session cookie, also where the app's own session layer writes it. */
   readonly cookieName?: string | undefined;
+  /** The id of the request's session, if another request has ended it. A cookie with it would undo that request's sign-in. */
+  readonly endedSid?: string | undefined;
   /** The response is complete, and `reach` may wait for the end of the event loop's turn. */
   readonly mayCommitLater?: boolean;
 }
@@ -246,6 +248,9 @@ function both(first: Participant, second: Participant): Participant {
     held: () => first.held() ?? second.held(),
     get cookieName() {
       return first.cookieName ?? second.cookieName;
+    },
+    get endedSid() {
+      return first.endedSid ?? second.endedSid;
     },
   };
 }

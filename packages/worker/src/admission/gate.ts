@@ -18,6 +18,7 @@ import {
   limpetResponse,
   markPrivate,
   type WriteChunk,
+  withoutCookie,
 } from '../http/heads.ts';
 
 /** The timer's interval: a deadline fires at most this late. */
@@ -296,8 +297,16 @@ export class Gate {
 
   #applyVerdict(gated: GatedRequest, verdict: Verdict, chunks: readonly WriteChunk[], done: WriteCallback): void {
     if (this.#cut) done();
-    else if (verdict.kind === 'safe') this.#release(gated, chunks, done);
+    else if (verdict.kind === 'safe') this.#release(gated, this.#withoutEndedCookie(gated, chunks), done);
     else this.#withhold(gated, verdict, done);
+  }
+
+  #withoutEndedCookie({ participant }: GatedRequest, chunks: readonly WriteChunk[]): readonly WriteChunk[] {
+    const sid = this.#headOut ? undefined : participant?.endedSid;
+    if (sid === undefined) return chunks;
+    const edited = withoutCookie(chunks, sid);
+    this.#headGrowth += (edited[0]?.chunk.length ?? 0) - (chunks[0]?.chunk.length ?? 0);
+    return edited;
   }
 
   /** Sends the client something other than the app's response. */

@@ -1,30 +1,45 @@
 import { createHash } from 'node:crypto';
-import type { IncomingMessage } from 'node:http';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Welcome } from '@limpet/config';
-import { derivedIdKey, formatSessionId, placementBytes, randomBytes, type SessionId } from '@limpet/core';
+import {
+  derivedIdKey,
+  formatSessionId,
+  isForSharedCaches,
+  placementBytes,
+  randomBytes,
+  type SessionId,
+  sharedCacheHeaders,
+} from '@limpet/core';
 import {
   encode,
-  type MemoryStoreRules,
+  rejectUnsafe,
+  type SessionHandle,
   SessionStore,
   type StoreCallback,
-  type StoredSession,
-  sessionOf,
-  sidAttribute,
-  storeAttribute,
+  type StoreRules,
+  storeAttributes,
   textOf,
+  warnOnce,
 } from '@limpet/session';
+import { contextOf } from '../admission/worker-request.ts';
 import type { WorkerStore } from '../store/store.ts';
 import { ClusterEngine } from './cluster-engine.ts';
 import type { PrimaryCalls } from './primary-calls.ts';
+import { hasName, type StoreIdentity } from './store-identity.ts';
 
-/** How long a session lives after its last use if its cookie has no lifetime, unless `--idle` is given. */
-const idleMsDefault = 14 * 24 * 3_600_000;
 /** In place of no absolute limit. The session log has 32 bits for the second at which a session ends. */
 const absoluteMsDefault = 20 * 365 * 24 * 3_600_000;
 
-export interface AdoptedStoreOptions extends Pick<MemoryStoreRules, 'names' | 'cookieName' | 'keepsJson' | 'lifeOf'> {
-  /** The part of `names` that does not depend on a secret. */
-  readonly place: string;
+/** How the memory store behaves that Limpet stands in for. */
+export interface MemoryStoreRules extends Pick<StoreRules, 'values' | 'sharesObjects' | 'defer' | 'lifeOf'> {
+  /** How long a session lives after its last use if it has no lifetime, unless `--idle` is given. */
+  readonly idleMs: number;
+}
+
+export interface AdoptedStoreOptions {
+  readonly rules: MemoryStoreRules;
+  readonly identity: StoreIdentity;
+  readonly cookieName: string;
   readonly welcome: Welcome;
   readonly store: WorkerStore;
   readonly calls: PrimaryCalls;
@@ -36,69 +51,125 @@ export const isRandomId = (sid: string): boolean =>
 
 const countRuns = (sid: string): number => sid.replace(/[^a-z\d]/gi, '').match(/[a-z]+|[A-Z]+|\d+/g)?.length ?? 0;
 
-/** Limpet's sessions in the place of one memory store of the app. Sessions whose ids it cannot keep stay in that store. */
+const cacheLines = new RegExp(`\\r\\n(cache-control|${sharedCacheHeaders.join('|')}):([^\\r]*)`, 'gi');
+
+/** Reads Node's finished head, because `getHeader` lacks the headers that were passed to `writeHead`. */
+function invitesSharedCaches(response: ServerResponse): boolean {
+  const head = String(Reflect.get(response, '_header'));
+  if (head.search(cacheLines) < 0) return false;
+  return [...head.matchAll(cacheLines)].some(
+    ([, name = '', value = '']) => name.toLowerCase() !== 'cache-control' || isForSharedCaches(value),
+  );
+}
+
+/** Limpet's sessions in the place of one memory store of the app. */
 export class AdoptedStore {
-  readonly #options: AdoptedStoreOptions;
   readonly sessions: SessionStore;
+  readonly identity: StoreIdentity;
+  readonly #options: AdoptedStoreOptions;
   readonly #engine: ClusterEngine;
-  /** Whether the app's generator gives the same id twice; null until it is known. */
-  #repeatsIds: boolean | null = null;
+  /** What the app's own generator has shown. Two workers could give one `short` or `repeated` id to two users. */
+  #ownIds: 'unknown' | 'random' | 'short' | 'repeated' = 'unknown';
 
   constructor(options: AdoptedStoreOptions) {
-    const { welcome, store, calls, place: _, ...rules } = options;
+    const { welcome, store, calls, identity, cookieName } = options;
+    const { idleMs, ...rules } = options.rules;
     const { hasIdle = false, hasAbsolute = false } = welcome.adoptSessions ?? {};
+    const hasPrimaries = welcome.sessionLog !== undefined;
+    const absoluteMs = hasAbsolute ? welcome.absoluteMs : absoluteMsDefault;
+    const engine = new ClusterEngine({ engine: store.engine, calls, hasPrimaries, absoluteMs });
     this.#options = options;
-    this.#engine = new ClusterEngine({
-      engine: store.engine,
-      sessions: store.sessions,
-      calls,
-      hasPrimaries: welcome.sessionLog !== undefined,
-      absoluteMs: hasAbsolute ? welcome.absoluteMs : absoluteMsDefault,
-      parse: (sid) => store.engine.parse(sid) ?? this.#derive(sid),
+    this.#engine = engine;
+    this.identity = identity;
+    this.sessions = new SessionStore({
+      ...rules,
+      engine: () => engine,
+      idOf: (sid) => engine.parse(sid) ?? this.#derive(sid),
+      owns: (attributes, request) => identity.owns(attributes, request),
+      labels({ id, attributes }, sid, request) {
+        const labels = identity.labels(attributes, request);
+        // A repository knows only a digest of Limpet's id.
+        if (attributes.has(storeAttributes.sid) || (hasPrimaries && sid === id)) return labels;
+        return [...labels, [storeAttributes.sid, encode(storeAttributes.sid, sid)]];
+      },
+      idle: { ms: hasIdle ? null : idleMs, isEvictable: true },
+      createsAnyKey: true,
+      afterEnd: { kind: 'safe' },
+      // The headers of an unchanged app stay as they are, unless they would hand its session cookie to other users.
+      privateCookie: (response) => (invitesSharedCaches(response) ? cookieName : undefined),
     });
-    const encodedName = encode(storeAttribute, rules.names[0]);
-    const idleMs = hasIdle ? null : idleMsDefault;
-    this.sessions = new SessionStore({}, { ...rules, encodedName, engine: this.#engine, idleMs });
   }
 
-  /** The id for the request's new session from the app's generator, which is called twice for the first id of a process. */
-  generateOwnId(request: IncomingMessage, generate: () => string): string {
+  /** False for the ids of a generator that is not safe in several processes. Their sessions stay in the memory store. */
+  keeps(sid: string): boolean {
+    if (this.#ownIds === 'unknown' || this.#ownIds === 'random') return true;
+    return this.#engine.parse(sid) !== null || (this.#ownIds === 'short' && isRandomId(sid));
+  }
+
+  /** The id for a new session. It is placed with the one that the balancer has routed by, so that all sessions of a user are on one node. */
+  generateId(request: IncomingMessage | undefined): string {
+    const id = this.#engine.mint((request && contextOf(request)?.session) ?? null);
+    this.sessions.generated(request, id, id);
+    return id;
+  }
+
+  /** The same from the app's generator, which is called twice for the first id of a process. */
+  generateOwnId(request: IncomingMessage | undefined, generate: () => string): string {
     const sid = generate();
-    if (this.#repeatsIds === null && this.sessions.owns(sid)) this.#repeatsIds = generate() === sid;
-    const id = this.#engine.parse(sid);
-    if (id !== null) this.sessions.begin(request, id);
+    if (typeof sid !== 'string') return sid;
+    if (this.#ownIds !== 'repeated' && !isRandomId(sid)) this.#ownIds = 'short';
+    else if (this.#ownIds === 'unknown') this.#ownIds = generate() === sid ? 'repeated' : 'random';
+    if (this.keeps(sid)) this.sessions.generated(request, this.#derive(sid), sid);
     return sid;
   }
 
-  get(sid: string, callback: StoreCallback<StoredSession>): void {
-    this.sessions.get(sid, (error, session) => callback(error, session ? this.#shown(session) : undefined));
+  /** Adds the sessions of all nodes to those of the memory store, the oldest first, by the keys that the app knows. */
+  all(inMemory: Promise<Record<string, unknown>>, callback?: StoreCallback<Record<string, unknown>>): void {
+    this.sessions.list(async (show) => {
+      const [kept, found] = await Promise.all([this.#list(), inMemory]);
+      for (const copy of kept.sort((a, b) => a.createdAt - b.createdAt)) {
+        const session = show(copy);
+        if (session !== null) found[sidOf(copy)] = session;
+      }
+      return found;
+    }, callback);
   }
 
-  /** The sessions of all nodes, by the ids that the app knows. */
-  async all(): Promise<readonly (readonly [sid: string, session: StoredSession])[]> {
-    const { calls, names } = this.#options;
-    return (await calls.list(names)).flatMap(({ id, attributes }) => {
-      const session = sessionOf(attributes, Date.now());
-      return session === null ? [] : [[textOf(attributes, sidAttribute) ?? id, this.#shown(session)] as const];
+  clear(callback?: StoreCallback): void {
+    const { store } = this.#options;
+    const { names, isExclusive } = this.identity;
+    const endEach = async (): Promise<void> => {
+      for (const { id } of await this.#list()) await rejectUnsafe(this.sessions.commits.end(id, null));
+    };
+    const endAll = async (): Promise<void> => {
+      for (const name of names)
+        for (const label of [storeAttributes.name, storeAttributes.formerName])
+          await store.endAll(label, encode(label, name));
+    };
+    this.sessions.clear(isExclusive ? endAll : endEach, callback);
+  }
+
+  /** The sessions with one of the store's names. */
+  async #list(): Promise<SessionHandle[]> {
+    const { store, calls } = this.#options;
+    const { names } = this.identity;
+    const found = await store.list?.((attributes) => {
+      const sid = hasName(attributes, names) ? textOf(attributes, storeAttributes.sid) : null;
+      return sid === null ? null : this.sessions.rules.idOf(sid);
     });
+    if (found === null) warnOnce('LIMPET_STORE_CANNOT', unlisted);
+    return found ?? (await calls.list(names));
   }
 
-  async clear(): Promise<void> {
-    const { store, names } = this.#options;
-    for (const name of names) await store.endAll(storeAttribute, encode(storeAttribute, name));
-  }
-
-  #shown(session: StoredSession): StoredSession {
-    if (this.#options.keepsJson && session.cookie?.expires instanceof Date)
-      session.cookie = JSON.parse(JSON.stringify(session.cookie));
-    return session;
-  }
-
-  /** Uses no secret of the cluster, because each can be replaced. The app's middleware has verified `sid` with its own. */
-  #derive(sid: string): SessionId | null {
-    if (this.#repeatsIds === true || !isRandomId(sid)) return null;
-    const digest = createHash('sha256').update(`${this.#options.place}\n${sid}`).digest();
+  /** Uses no secret of the cluster, because each can be replaced. The app's middleware verifies a cookie with its own. */
+  #derive(sid: string): SessionId {
+    const digest = createHash('sha256').update(`${this.identity.place}\n${sid}`).digest();
     const [placement, random] = [digest.subarray(0, placementBytes), digest.subarray(-randomBytes)];
     return formatSessionId({ versionSlot: 0, placement, random }, derivedIdKey);
   }
 }
+
+const unlisted =
+  'memcached cannot be searched, so store.all and store.length see only the sessions that the workers have cached; use Redis for all of them';
+
+const sidOf = ({ id, attributes }: SessionHandle): string => textOf(attributes, storeAttributes.sid) ?? id;

@@ -1,43 +1,35 @@
 import {
   applyChange,
   type CommitInput,
-  emptyInput,
   type KeyName,
   LimpetError,
   type RecordedRequest,
   type RequestId,
   refill,
   type SessionId,
-  TransientMap,
   WorkingRecord,
 } from '@limpet/core';
 import { type Engine, randomRequestId, type SessionHandle, safe, type Verdict } from '@limpet/session';
-import type { SessionSource } from '@limpet/session-log';
 import type { PrimaryCalls } from './primary-calls.ts';
 
 export interface ClusterEngineOptions {
   readonly engine: Engine;
-  readonly sessions: SessionSource;
   readonly calls: PrimaryCalls;
   /** False with a repository, in which every worker can read and write every session. */
   readonly hasPrimaries: boolean;
   readonly absoluteMs: number;
-  /** Limpet's id for an id of the app; null if its session is not kept. */
-  readonly parse: (sid: string) => SessionId | null;
 }
 
-/** One request's copy of a session that another worker serves. */
-class RemoteSession extends WorkingRecord {
-  /** The result of all commits so far; null before the first. */
-  committed: Promise<Verdict> | null = null;
-}
+/** A copy of a session that another worker serves. */
+class RemoteSession extends WorkingRecord {}
 
-/** An engine that serves every session of the cluster: its own directly, the others through their primaries. */
+/**
+ * An engine that serves every session of the cluster: its own directly, the others through their primaries. Its caller makes one call at a
+ * time on each session, `open` is no use of a session, and no commit replaces one.
+ */
 export class ClusterEngine implements Engine {
   readonly #options: ClusterEngineOptions;
   readonly #local: Engine;
-  /** The sessions that requests have opened at other workers, as `<id> <request>`. */
-  readonly #remote = new TransientMap<string, true>();
 
   constructor(options: ClusterEngineOptions) {
     this.#options = options;
@@ -53,15 +45,16 @@ export class ClusterEngine implements Engine {
   }
 
   parse(sid: string): SessionId | null {
-    return typeof sid === 'string' ? this.#options.parse(sid) : null;
+    return this.#local.parse(sid);
   }
 
   open(...args: Parameters<Engine['open']>): ReturnType<Engine['open']> {
     const [id, request, waitMs] = args;
     const openRemote = async (): Promise<SessionHandle | null> => {
-      const copy = await this.#options.calls.open(id, waitMs);
-      if (copy !== null) this.#remote.set(`${id} ${request}`, true);
-      return copy && refill(new RemoteSession(id), { ...copy, touchedAt: 0, log: [], kept: [] });
+      // If the session has just moved, its new primary waits for the requests that have it open here.
+      this.#local.close(id, request);
+      const copy = await this.#options.calls.read(id, waitMs);
+      return copy && refill(new RemoteSession(id), { ...copy, log: [], kept: [] });
     };
     if (!this.#isLocal(id)) return openRemote();
     const handle = this.#local.open(...args);
@@ -73,49 +66,32 @@ export class ClusterEngine implements Engine {
   }
 
   create(id: SessionId, request: RequestId): SessionHandle {
-    const { absoluteMs, sessions } = this.#options;
-    // The app may have chosen the id. If it is in use, the primary refuses the commit.
-    if (this.#isLocal(id) && sessions.record(id) === null) return this.#local.create(id, request, absoluteMs);
-    this.#remote.set(`${id} ${request}`, true);
-    const session = new RemoteSession(id);
-    session.createdAt = Date.now();
-    session.expiresAt = session.createdAt + absoluteMs;
-    return session;
+    return this.#isLocal(id) ? this.#local.create(id, request, this.#options.absoluteMs) : new RemoteSession(id);
   }
 
   commit(handle: SessionHandle, request: RequestId, input: CommitInput): Verdict | Promise<Verdict> {
-    const { bury } = input;
-    const isRemote = handle instanceof RemoteSession;
-    if (!isRemote && (bury === null || !this.#remote.has(`${bury} ${request}`)))
-      return this.#local.commit(handle, request, input);
-    const alone = { ...input, bury: null };
-    const made = isRemote ? this.#commitRemote(handle, request, alone) : this.#local.commit(handle, request, alone);
-    if (bury === null || (!(made instanceof Promise) && made.kind !== 'safe')) return made;
-    // Two primaries cannot write as one. The old session ends second, so that a crash in between loses nothing.
-    const end = { id: bury, request: randomRequestId(), input: { ...emptyInput, destroy: true }, absoluteMs: null };
-    return Promise.resolve(made).then((verdict) =>
-      verdict.kind === 'safe' ? this.#options.calls.commit(end) : verdict,
-    );
-  }
-
-  #commitRemote(handle: RemoteSession, request: RequestId, input: CommitInput): Promise<Verdict> {
-    const { calls } = this.#options;
-    const { id, committed } = handle;
-    const absoluteMs = handle.mark.version === 0 ? this.#options.absoluteMs : null;
-    applyChange(handle, input.change);
-    handle.mark = { ...handle.mark, version: handle.mark.version + 1 };
-    handle.deleted ||= input.destroy;
-    if (committed === null) handle.committed = calls.commit({ id, request, input, absoluteMs });
-    else if (input.destroy || input.change.set.size + input.change.remove.length > 0) {
-      // The primary would take a second commit with the request's id for one of another attempt.
-      const next = { id, request: randomRequestId(), input: { ...input, answer: null, keyed: null }, absoluteMs };
-      handle.committed = committed.then((verdict) => (verdict.kind === 'safe' ? calls.commit(next) : verdict));
-    }
-    return handle.committed as Promise<Verdict>;
+    const { id, mark } = handle;
+    if (!(handle instanceof RemoteSession) && this.#isLocal(id)) return this.#local.commit(handle, request, input);
+    if (!(handle instanceof RemoteSession)) this.#local.close(id, request);
+    const { change, destroy, isFollowing } = input;
+    if (isFollowing && !destroy && change.set.size + change.remove.length === 0) return safe;
+    const absoluteMs = mark.version === 0 ? this.#options.absoluteMs : null;
+    // The primary would take a second commit with the request's id for one of another attempt.
+    const own = isFollowing
+      ? { request: randomRequestId(), input: { ...input, answer: null, keyed: null } }
+      : { request, input };
+    return this.#options.calls.commit({ id, ...own, absoluteMs }).then((verdict) => {
+      if (verdict.kind !== 'safe' || !(handle instanceof RemoteSession)) return verdict;
+      applyChange(handle, change);
+      handle.mark = { ...mark, version: mark.version + 1 };
+      handle.deleted ||= destroy;
+      handle.touchedAt = Date.now();
+      return verdict;
+    });
   }
 
   safe(handle: SessionHandle, request: RequestId): Verdict | Promise<Verdict> {
-    return handle instanceof RemoteSession ? (handle.committed ?? safe) : this.#local.safe(handle, request);
+    return handle instanceof RemoteSession ? safe : this.#local.safe(handle, request);
   }
 
   findRequest(id: SessionId, request: RequestId, key: KeyName | null): RecordedRequest | Promise<RecordedRequest> {
@@ -126,13 +102,12 @@ export class ClusterEngine implements Engine {
     if (!(handle instanceof RemoteSession)) this.#local.delivered(handle, request);
   }
 
-  /** The primary has counted the opening of a remote session as a use. */
   touch(handle: SessionHandle): void {
-    if (!(handle instanceof RemoteSession)) this.#local.touch(handle);
+    if (handle instanceof RemoteSession || !this.#isLocal(handle.id)) this.#options.calls.touch(handle.id);
+    else this.#local.touch(handle);
   }
 
   close(id: SessionId, request: RequestId): void {
-    this.#remote.delete(`${id} ${request}`);
     this.#local.close(id, request);
   }
 

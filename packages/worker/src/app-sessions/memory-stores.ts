@@ -1,25 +1,51 @@
-import { promisify } from 'node:util';
-import type { MemoryStoreRules, StoreCallback, StoredSession } from '@limpet/session';
-import type { AdoptedStore } from './adopted-store.ts';
+import {
+  inheritBase,
+  jsonValues,
+  type StoreCallback,
+  type StoredSession,
+  typedValues,
+  warnOnce,
+} from '@limpet/session';
+import type { AdoptedStore, MemoryStoreRules } from './adopted-store.ts';
 
 /** The packages whose stores keep sessions in the memory of one process. */
 export type MemoryStoreKind = 'express-session' | 'memorystore' | '@fastify/session';
 
-type Method = (this: object, ...args: unknown[]) => unknown;
-
-/** A call of the app's `store`, whose original method is `inMemory`. */
-interface StoreCall {
-  readonly own: AdoptedStore;
-  readonly inMemory: (...args: unknown[]) => unknown;
-  readonly store: object;
-}
-
 /** What a store of the app is to Limpet. */
 export type StoreVerdict =
-  | ({ readonly kind: 'memory' } & Pick<MemoryStoreRules, 'keepsJson' | 'lifeOf'>)
+  | { readonly kind: 'memory'; readonly rules: MemoryStoreRules }
   /** It is in memory, or may be, and cannot be replaced. */
   | { readonly kind: 'refused'; readonly why: string; readonly isCertain: boolean }
   | { readonly kind: 'own' };
+
+const dayMs = 24 * 3_600_000;
+
+interface MemoryStoreClass {
+  /** The field with its sessions. */
+  readonly field: string;
+  /** The arguments of a callback after a change, and for a missing session. */
+  readonly changed: readonly unknown[];
+  readonly missing: readonly unknown[];
+  readonly rules: MemoryStoreRules;
+}
+
+const keepsJson = { values: jsonValues, sharesObjects: false, defer: setImmediate };
+
+const classes: Readonly<Record<MemoryStoreKind, MemoryStoreClass>> = {
+  'express-session': {
+    field: 'sessions',
+    changed: [],
+    missing: [null, undefined],
+    rules: { ...keepsJson, idleMs: 14 * dayMs },
+  },
+  memorystore: { field: 'store', changed: [null], missing: [], rules: { ...keepsJson, idleMs: dayMs } },
+  '@fastify/session': {
+    field: 'store',
+    changed: [],
+    missing: [null, undefined],
+    rules: { values: typedValues, sharesObjects: true, defer: (callback) => callback(), idleMs: 14 * dayMs },
+  },
+};
 
 /** The fields of the package `memorystore`. */
 interface LruStore {
@@ -27,10 +53,44 @@ interface LruStore {
   readonly serializer?: unknown;
 }
 
-const adopted = new WeakMap<object, AdoptedStore>();
+type Method = (this: object, ...args: unknown[]) => unknown;
+type AnyCallback = (...args: unknown[]) => void;
+
+/** A store of the app whose calls go to Limpet. The memory store itself still has the keys that Limpet cannot keep. */
+interface Adoption {
+  readonly own: AdoptedStore;
+  readonly class: MemoryStoreClass;
+  /** The value of the store's field. */
+  memory: object;
+}
+
+/** A call of the app, whose original method is `inMemory`. */
+interface StoreCall {
+  readonly adoption: Adoption;
+  readonly inMemory: (...args: unknown[]) => unknown;
+}
+
+const adopted = new WeakMap<object, Adoption>();
+/** Limpet, not the app, is using the field of a memory store. */
+let isInside = false;
 
 /** Whether Limpet keeps the sessions of this store of the app. */
 export const isAdopted = (store: object): boolean => adopted.has(store);
+
+export const adoptedBy = (store: object): AdoptedStore | undefined => adopted.get(store)?.own;
+
+/** From now on the store works as without Limpet. */
+export const release = (store: object): void => void adopted.delete(store);
+
+function inside<Result>(work: () => Result): Result {
+  const before = isInside;
+  isInside = true;
+  try {
+    return work();
+  } finally {
+    isInside = before;
+  }
+}
 
 /**
  * Sends the calls of adopted memory stores to Limpet. It replaces the methods of the class, so the app keeps its own store object, and
@@ -38,118 +98,172 @@ export const isAdopted = (store: object): boolean => adopted.has(store);
  */
 export class MemoryStores {
   readonly #kinds = new WeakMap<object, MemoryStoreKind>();
-  readonly #keptInMemory: (store: object) => void;
+  readonly #made: (store: object) => void;
 
-  /** `keptInMemory`: a session of an adopted store has an id that Limpet cannot keep. */
-  constructor(keptInMemory: (store: object) => void) {
-    this.#keptInMemory = keptInMemory;
-  }
-
-  adoptedBy(store: object): AdoptedStore | undefined {
-    return adopted.get(store);
-  }
-
-  adopt(store: object, own: AdoptedStore): void {
-    adopted.set(store, own);
+  /** `made` is called by the constructor of each memory store. */
+  constructor(made: (store: object) => void) {
+    this.#made = made;
   }
 
   classify(store: object): StoreVerdict {
-    let isChanged = false;
-    for (let at = Object.getPrototypeOf(store); at !== null; at = Object.getPrototypeOf(at)) {
-      const kind = this.#kinds.get(at);
-      if (kind !== undefined && !isChanged) return classifyMemoryStore(kind, store);
-      if (kind !== undefined) return { kind: 'refused', why: 'its store extends a memory store', isCertain: false };
-      isChanged ||= ['get', 'set', 'destroy'].some((name) => Object.hasOwn(at, name));
-    }
-    return { kind: 'own' };
+    const { kind, isChanged } = this.#kindOf(store);
+    if (kind === undefined) return { kind: 'own' };
+    if (isChanged) return { kind: 'refused', why: 'its store extends a memory store', isCertain: false };
+    const { rules } = classes[kind];
+    if (kind === '@fastify/session' && Reflect.get(store, 'store')?.constructor !== Map) return { kind: 'own' };
+    if (kind !== 'memorystore') return { kind: 'memory', rules };
+    const { options = {}, serializer = JSON } = store as LruStore;
+    if (serializer !== JSON || options.dispose !== undefined)
+      return { kind: 'refused', why: 'its memorystore has a serializer or a dispose function', isCertain: true };
+    return { kind: 'memory', rules: { ...rules, lifeOf: (session, sid) => lifeInLru(options, session, sid) } };
+  }
+
+  adopt(store: object, own: AdoptedStore): void {
+    const known = classes[this.#kindOf(store).kind as MemoryStoreKind];
+    const adoption = { own, class: known, memory: Reflect.get(store, known.field) };
+    adopted.set(store, adoption);
+    watchField(store, adoption);
   }
 
   intercept(prototype: object, kind: MemoryStoreKind): void {
     if (this.#kinds.has(prototype)) return;
     this.#kinds.set(prototype, kind);
-    for (const [name, replacement] of Object.entries(this.#methods())) {
+    for (const [name, replacement] of Object.entries(methods)) {
       const original: unknown = Reflect.get(prototype, name);
       if (typeof original !== 'function') continue;
       const method: Method = function (...args) {
-        const own = adopted.get(this);
-        const inMemory = (...given: unknown[]): unknown => Reflect.apply(original, this, given);
-        return own === undefined
-          ? inMemory(...args)
-          : Reflect.apply(replacement, null, [{ own, inMemory, store: this }, ...args]);
+        const adoption = adopted.get(this);
+        if (adoption === undefined) return Reflect.apply(original, this, args);
+        const inMemory = (...given: unknown[]): unknown => inside(() => Reflect.apply(original, this, given));
+        return Reflect.apply(replacement, this, [{ adoption, inMemory }, ...args]);
       };
-      Object.defineProperty(prototype, name, { value: method });
+      Object.defineProperty(prototype, name, { value: method, writable: true, configurable: true });
     }
+    const [{ field }, made] = [classes[kind], this.#made];
+    Object.defineProperty(prototype, field, {
+      configurable: true,
+      set(this: object, value: unknown) {
+        Object.defineProperty(this, field, { value, writable: true, enumerable: true, configurable: true });
+        made(this);
+      },
+    });
   }
 
-  /** Each gets the call, and then the app's arguments. */
-  #methods() {
-    const all = (store: object): Promise<object> => promisify<object>(Reflect.get(store, 'all')).call(store);
-    return {
-      get({ own, inMemory }: StoreCall, sid: string, callback: StoreCallback<StoredSession>) {
-        own.get(sid, (error, session) => (error || session ? callback(error, session) : inMemory(sid, callback)));
-      },
-      set: ({ own, inMemory, store }: StoreCall, sid: string, session: StoredSession, callback?: StoreCallback) => {
-        if (own.sessions.owns(sid)) return own.sessions.set(sid, session, plain(callback));
-        this.#keptInMemory(store);
-        return inMemory(sid, session, callback);
-      },
-      touch: ({ own, inMemory }: StoreCall, sid: string, session: StoredSession, callback?: StoreCallback) =>
-        own.sessions.owns(sid) ? own.sessions.touch(sid, session, plain(callback)) : inMemory(sid, session, callback),
-      destroy({ own, inMemory }: StoreCall, sid: string | string[], callback?: StoreCallback) {
-        inMemory(sid, () => {});
-        if (!Array.isArray(sid)) return own.sessions.destroy(sid, plain(callback));
-        const each = sid.map((one) => promisify(own.sessions.destroy).call(own.sessions, one));
-        return settle(Promise.all(each), plain(callback));
-      },
-      clear({ own, inMemory }: StoreCall, callback?: StoreCallback) {
-        inMemory(() => {});
-        settle(own.clear(), plain(callback));
-      },
-      all({ own, inMemory }: StoreCall, callback?: StoreCallback) {
-        inMemory((error: unknown, found: object) => {
-          if (error) callback?.(error);
-          else
-            settle(
-              own.all().then((kept) => Object.assign(found, Object.fromEntries(kept))),
-              callback,
-            );
-        });
-      },
-      length: ({ store }: StoreCall, callback?: StoreCallback) =>
-        settle(
-          all(store).then((found) => Object.keys(found).length),
-          callback,
-        ),
-      ids: ({ store }: StoreCall, callback?: StoreCallback) => settle(all(store).then(Object.keys), callback),
-    };
+  #kindOf(store: object): { readonly kind: MemoryStoreKind | undefined; readonly isChanged: boolean } {
+    let isChanged = false;
+    for (let at = Object.getPrototypeOf(store); at !== null; at = Object.getPrototypeOf(at)) {
+      const kind = this.#kinds.get(at);
+      if (kind !== undefined) return { kind, isChanged };
+      isChanged ||= ['get', 'set', 'destroy'].some((name) => Object.hasOwn(at, name));
+    }
+    return { kind: undefined, isChanged };
   }
 }
 
-function classifyMemoryStore(kind: MemoryStoreKind, store: object): StoreVerdict {
-  if (kind === 'express-session') return { kind: 'memory', keepsJson: true };
-  if (kind === '@fastify/session')
-    return Reflect.get(store, 'store')?.constructor === Map ? { kind: 'memory', keepsJson: false } : { kind: 'own' };
-  const { options = {}, serializer = JSON } = store as LruStore;
-  if (serializer !== JSON || options.dispose !== undefined)
-    return { kind: 'refused', why: 'its memorystore has a serializer or a dispose function', isCertain: true };
+/** As `memorystore` computes it. Null stands for its day where the session has no lifetime, so that it may be evicted. */
+function lifeInLru(options: NonNullable<LruStore['options']>, session: StoredSession, sid: string): number | null {
   const { ttl } = options;
-  const lifeOf = (session: StoredSession, sid: string): number | null => {
-    const ms: unknown = typeof ttl === 'function' ? ttl(options, session, sid) : ttl;
-    return typeof ms === 'number' && ms > 0 ? ms : null;
+  const ms: unknown = typeof ttl === 'function' ? ttl(options, session, sid) : (ttl ?? session?.cookie?.maxAge);
+  if (typeof ms === 'number') return ms === 0 ? null : Math.max(1, ms);
+  return session?.cookie?.expires ? dayMs : null;
+}
+
+/** Warns when the app first reaches past the methods, where it finds none of the sessions. */
+function watchField(store: object, adoption: Adoption): void {
+  const { field } = adoption.class;
+  const warn = (what: string): void => {
+    if (isInside || !adopted.has(store)) return;
+    // The timer of `memorystore` prunes its own field.
+    if (/memorystore[^\\/]*[\\/]lib[\\/]/.test(new Error().stack?.split('\n')[3] ?? '')) return;
+    const methods = 'all' in store ? 'store.all, store.get and store.destroy' : 'store.get and store.destroy';
+    const remedy = `Use ${methods}, or start with --adopt-sessions off --nodes 1`;
+    warnOnce('LIMPET_STORE_FIELD', `the app uses ${what}, which lacks the sessions that Limpet keeps. ${remedy}`);
   };
-  return { kind: 'memory', keepsJson: true, lifeOf };
+  Object.defineProperty(store, field, {
+    get() {
+      warn(`store.${field} of its session store`);
+      return adoption.memory;
+    },
+    set(value) {
+      warn(`store.${field} of its session store`);
+      adoption.memory = value;
+    },
+  });
+  // The app may have passed its own Map.
+  if (Object.getPrototypeOf(adoption.memory) !== Map.prototype) return;
+  const get = (target: object, key: string | symbol, map: unknown): unknown => {
+    warn('the Map of its session store');
+    return Reflect.get(target, key, map);
+  };
+  Object.setPrototypeOf(adoption.memory, new Proxy(Object.create(Map.prototype), { get }));
 }
 
-/** A memory store calls back without arguments after a change. */
-const plain =
-  (callback?: StoreCallback): StoreCallback =>
-  (error) =>
-    error ? callback?.(error) : (callback as (() => void) | undefined)?.();
-
-/** `nextTick` keeps an exception in the callback from becoming a promise rejection. */
-function settle(result: Promise<unknown>, callback: StoreCallback = () => {}): void {
-  result.then(
-    (found) => process.nextTick(callback, null, found),
-    (error: unknown) => process.nextTick(callback, error),
-  );
+/** Limpet cannot keep the id, or the memory store has had the key since before it was adopted. */
+function isInMemory({ own, memory }: Adoption, sid: string): boolean {
+  if (!own.keeps(sid)) return true;
+  return Object.getPrototypeOf(memory) === null ? sid in memory : inside(() => (memory as Set<string>).has(sid));
 }
+
+const afterChange = ({ class: { changed } }: Adoption, callback: AnyCallback | undefined): StoreCallback | undefined =>
+  callback && ((error) => (error ? callback(error) : callback(...changed)));
+
+type AllCallback = StoreCallback<Record<string, unknown>>;
+
+/** Calls back with what `pick` makes of all sessions. */
+const fromAll = (pick: (found: object) => unknown) =>
+  function (this: { all(callback: AllCallback): void }, _: StoreCall, callback?: StoreCallback): void {
+    this.all((error, found = {}) => (error ? callback?.(error) : callback?.(null, pick(found))));
+  };
+
+/** Each gets the call, and then the app's arguments. */
+const methods = {
+  get({ adoption, inMemory }: StoreCall, sid: string, callback: AnyCallback = () => {}): unknown {
+    if (isInMemory(adoption, sid)) return inMemory(sid, callback);
+    return adoption.own.sessions.get(String(sid), (error, session) => {
+      if (error) callback(error);
+      else if (session === null) callback(...adoption.class.missing);
+      else callback(null, session);
+    });
+  },
+  set({ adoption, inMemory }: StoreCall, sid: string, session: StoredSession, callback?: AnyCallback): unknown {
+    if (isInMemory(adoption, sid)) return inMemory(sid, session, callback);
+    const foreign = (): void => {
+      const what =
+        'the app has set a key in one session store that another of its stores has, and Limpet keeps only the first';
+      warnOnce('LIMPET_STORE_KEY', `${what}: the second is in the memory of one worker. Give each store its own keys`);
+      inMemory(sid, session, () => {});
+    };
+    return adoption.own.sessions.set(String(sid), session, afterChange(adoption, callback), foreign);
+  },
+  touch: ({ adoption, inMemory }: StoreCall, sid: string, session: StoredSession, callback?: AnyCallback): unknown =>
+    isInMemory(adoption, sid)
+      ? inMemory(sid, session, callback)
+      : adoption.own.sessions.touch(String(sid), session, afterChange(adoption, callback)),
+  destroy({ adoption, inMemory }: StoreCall, sid: string | string[], callback?: AnyCallback): void {
+    inMemory(sid, () => {});
+    // `memorystore` takes a list. The callbacks come in order, so the last one reports for all.
+    const sids = [sid].flat();
+    let failure: unknown = null;
+    const remember = (error: unknown): void => {
+      failure ??= error;
+    };
+    for (const one of sids.slice(0, -1)) adoption.own.sessions.destroy(String(one), callback && remember);
+    const done = afterChange(adoption, callback);
+    adoption.own.sessions.destroy(String(sids.at(-1)), done && ((error) => done(failure ?? error)));
+  },
+  clear({ adoption, inMemory }: StoreCall, callback?: AnyCallback): void {
+    inMemory(() => {});
+    adoption.own.clear(afterChange(adoption, callback));
+  },
+  all({ adoption, inMemory }: StoreCall, callback?: AllCallback): void {
+    const own = new Promise<Record<string, unknown>>((resolve) => inMemory((_: unknown, found = {}) => resolve(found)));
+    adoption.own.all(own, callback);
+  },
+  length: fromAll((found) => Object.keys(found).length),
+  ids: fromAll(Object.keys),
+  createSession({ inMemory }: StoreCall, request: unknown, found: unknown): unknown {
+    const session = inMemory(request, found) as object;
+    inheritBase(found, session);
+    return session;
+  },
+};

@@ -1,18 +1,20 @@
-import { createHash } from 'node:crypto';
+import { randomBytes } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { createRequire } from 'node:module';
 import type { Welcome } from '@limpet/config';
 import type { Rank } from '@limpet/core';
-import { limpetMark } from '@limpet/session';
+import { type CurrentExchange, currentExchange, inheritBase, limpetMark, runInExchange } from '@limpet/session';
+import type { RunningRequests } from '../admission/admission.ts';
 import { contextOf } from '../admission/worker-request.ts';
 import type { ViewFeed } from '../control/control-client.ts';
 import type { WorkerIdentity } from '../control/identity.ts';
 import { type LoadedModule, onModuleLoaded } from '../process/loaded-modules.ts';
 import type { WorkerStore } from '../store/store.ts';
-import { AdoptedStore, type AdoptedStoreOptions } from './adopted-store.ts';
-import { type MemoryStoreKind, MemoryStores } from './memory-stores.ts';
+import { AdoptedStore } from './adopted-store.ts';
+import { adoptedBy, isAdopted, type MemoryStoreKind, MemoryStores, release } from './memory-stores.ts';
 import { PrimaryCalls } from './primary-calls.ts';
 import type { SessionFindings, SessionPackage } from './session-findings.ts';
+import { cookieKeyOf, digestsOf, type IdentifyingOptions, StoreIdentities } from './store-identity.ts';
 
 export interface AdoptSessionsOptions {
   readonly run: WorkerIdentity;
@@ -21,6 +23,7 @@ export interface AdoptSessionsOptions {
   readonly rank: Rank;
   readonly store: WorkerStore;
   readonly findings: SessionFindings;
+  readonly running: RunningRequests;
 }
 
 /** Call before the app runs. Resolves with the endpoint for calls of other workers, or null if no session is adopted. */
@@ -40,37 +43,40 @@ type AnyFunction = (...args: never[]) => unknown;
 type SessionModule = AnyFunction & { readonly MemoryStore: new () => object };
 
 /** The options that both middlewares have, under the names of express-session. */
-interface MiddlewareOptions {
+interface MiddlewareOptions extends IdentifyingOptions {
   readonly store?: object | undefined;
-  readonly name: string;
   readonly genid?: unknown;
-  readonly cookie?: { readonly path?: string; readonly domain?: string } | undefined;
-  readonly secret?: unknown;
 }
 
 /** The options that replace the app's. */
 interface Adoption {
-  readonly adopted: AdoptedStore;
   readonly store: object;
-  readonly genid: (request: IncomingMessage, given: unknown) => string;
+  readonly genid: (request: IncomingMessage | undefined, given: unknown) => string;
+  /** Runs the middleware for a request. */
+  readonly run: (exchange: CurrentExchange, middleware: () => void) => void;
 }
 
-/** How many names of memory stores are counted. An app may make a middleware for each request. */
-const namesMax = 1_000;
 const ownIdProblem =
   'its own genid makes ids that are short, or the same twice, so that two workers could give one id to two users';
+const alikeProblem =
+  'it has several memory stores with the same cookie and secret, which Limpet cannot tell apart after a restart. Give each middleware its own cookie name, or all the same store';
 
 /** Gives express-session and @fastify/session Limpet's sessions wherever the app has left them in its own memory. */
 class MiddlewareHooks {
   readonly #options: AdoptSessionsOptions;
   readonly #calls: PrimaryCalls | null;
   readonly #wrappers = new WeakSet<object>();
-  readonly #users = new WeakMap<object, { readonly from: SessionPackage; readonly name: string }>();
-  readonly #stores = new MemoryStores((store) => {
-    const user = this.#users.get(store);
-    if (user !== undefined) this.#options.findings.inMemory(user.from, user.name, ownIdProblem);
+  /** Reports that the sessions of a store stay in memory. */
+  readonly #reporters = new WeakMap<object, (why: string) => void>();
+  readonly #stores = new MemoryStores((store) => this.#isLate() || this.#identities.madeAtStart(store));
+  readonly #identities = new StoreIdentities((stores) => {
+    for (const store of stores) {
+      release(store);
+      this.#reporters.get(store)?.(alikeProblem);
+    }
   });
-  readonly #counts = new Map<string, number>();
+  /** Whether the first store was adopted during a request. Requests that began before that are not tracked. Null until then. */
+  #hasBegunLate: boolean | null = null;
 
   constructor(options: AdoptSessionsOptions, calls: PrimaryCalls | null) {
     this.#calls = calls;
@@ -91,6 +97,7 @@ class MiddlewareHooks {
   #loaded(module: LoadedModule, file: string): void {
     const kind = kindOf(module.exports, file);
     const exports = module.exports as SessionModule;
+    if (isFastifySessionClass(exports, file)) module.exports = wrapSessionClass(exports);
     if (kind === null || this.#wrappers.has(exports)) return;
     let wrapper: object;
     if (kind === 'memorystore') wrapper = this.#wrapLruFactory(exports);
@@ -124,9 +131,7 @@ class MiddlewareHooks {
           Reflect.apply(target, self, [inherit(options, replaced)]),
         ) as Middleware;
         const session: Middleware = (req, res, next) =>
-          adoption.adopted.sessions.runMiddleware({ request: req, response: this.#responseOf(req, res) }, () =>
-            middleware(req, res, next),
-          );
+          adoption.run({ request: req, response: this.#responseOf(req, res) }, () => middleware(req, res, next));
         return session;
       },
     });
@@ -143,9 +148,9 @@ class MiddlewareHooks {
         if (adoption === null) return Reflect.apply(target, self, [fastify, options, next]);
         fastify.addHook('onRequest', (request: Request, reply: { readonly raw: ServerResponse }, done: () => void) => {
           const response = this.#responseOf(request.raw, reply.raw);
-          adoption.adopted.sessions.runMiddleware({ request: request.raw, response, sessionOwner: request }, done);
+          adoption.run({ request: request.raw, response, sessionOwner: request }, done);
         });
-        const idGenerator = (request?: Request) => adoption.genid(request?.raw as IncomingMessage, request);
+        const idGenerator = (request?: Request) => adoption.genid(request?.raw, request);
         return Reflect.apply(target, self, [fastify, inherit(options, { store: adoption.store, idGenerator }), next]);
       },
     });
@@ -158,77 +163,84 @@ class MiddlewareHooks {
     return isOpen && contextOf(req)?.isOver !== true ? res : null;
   }
 
+  /** Whether the app is running code for a request. */
+  #isLate(): boolean {
+    return currentExchange() !== null || (this.#hasBegunLate ?? this.#options.running.size > 0);
+  }
+
   /** Returns null if the middleware gets the app's options. */
   #adopt(from: SessionPackage, module: SessionModule, options: MiddlewareOptions): Adoption | null {
-    const { findings, welcome } = this.#options;
-    const calls = this.#calls;
+    const { findings } = this.#options;
     const { name, genid } = options;
     // The middleware refuses these itself.
     if ((genid && typeof genid !== 'function') || (options.store && typeof options.store !== 'object')) return null;
     const store = options.store || new module.MemoryStore();
     const limpetStore: unknown = genid ? Reflect.get(genid as object, limpetMark) : undefined;
-    const verdict = this.#stores.classify(store);
-    if (verdict.kind === 'own') {
-      if (limpetStore === undefined) findings.inOwnStore(name);
-      else if (limpetStore !== store) findings.replaced();
-      return null;
-    }
-    if (verdict.kind === 'refused') findings.inMemory(from, name, verdict.why, verdict.isCertain);
-    else if (welcome.store === 'sealed') findings.sealed(name);
-    else if (calls === null) findings.inMemory(from, name, '--adopt-sessions is off');
-    if (verdict.kind === 'refused' || calls === null) return null;
-    const { kind: _, ...rules } = verdict;
-    const adopted =
-      this.#stores.adoptedBy(store) ??
-      new AdoptedStore({
-        ...rules,
-        welcome,
-        calls,
-        store: this.#options.store,
-        ...this.#namesOf(options),
-        cookieName: name,
-      });
-    this.#stores.adopt(store, adopted);
-    this.#users.set(store, { from, name });
+    const isLate = this.#isLate();
+    const adopted = this.#reporters.has(store)
+      ? adoptedBy(store)
+      : this.#adoptStore(from, store, options, limpetStore, isLate);
+    if (adopted === undefined) return null;
+    this.#identities.addMiddleware(store, adopted.identity, options, isLate);
+    findings.signs(cookieKeyOf(options), digestsOf(options.secret));
     // The generator of `limpet()` belongs to the store that this one has replaced.
     const own = typeof genid === 'function' && limpetStore === undefined ? genid : null;
     findings.adopted(name, own === null);
-    if (own === null) return { adopted, store, genid: (request) => adopted.sessions.begin(request) };
     return {
-      adopted,
       store,
       genid(request, given) {
+        if (!isAdopted(store)) return own?.(given) ?? randomBytes(24).toString('base64url');
+        if (own === null) return adopted.generateId(request);
         const sid = adopted.generateOwnId(request, () => own(given));
-        if (adopted.sessions.owns(sid)) findings.adopted(name, true);
+        if (adopted.keeps(sid)) findings.adopted(name, true);
         else findings.inMemory(from, name, ownIdProblem);
         return sid;
+      },
+      run(exchange, middleware) {
+        adopted.identity.meet?.(options, exchange.request);
+        adopted.sessions.enter(exchange);
+        // Earlier middleware may have lost the async context, or entered another request's.
+        const current = currentExchange();
+        if (current?.request === exchange.request && current.response === exchange.response) middleware();
+        else runInExchange(exchange, middleware);
       },
     };
   }
 
-  /**
-   * Names for the store that are the same in every worker and release of the app, in whatever order the app makes its middlewares. Only
-   * stores with the same cookie and the same secret are told apart by their order.
-   */
-  #namesOf({ name, cookie, secret }: MiddlewareOptions): Pick<AdoptedStoreOptions, 'place' | 'names'> {
-    const cookieKey = `${name} ${cookie?.domain ?? ''}${cookie?.path ?? '/'}`;
-    const digests = digestsOf(secret);
-    const key = `${cookieKey} ${digests[0]}`;
-    const count = (this.#counts.get(key) ?? 0) + 1;
-    if (this.#counts.size < namesMax || count > 1) this.#counts.set(key, count);
-    const place = `${cookieKey} ${count}`;
-    this.#options.findings.signs(cookieKey, digests);
-    return { place, names: digests.map((digest) => `${place} ${digest}`) };
+  #adoptStore(
+    from: SessionPackage,
+    store: object,
+    options: MiddlewareOptions,
+    limpetStore: unknown,
+    isLate: boolean,
+  ): AdoptedStore | undefined {
+    const { findings, welcome } = this.#options;
+    const [calls, { name }] = [this.#calls, options];
+    const verdict = this.#stores.classify(store);
+    if (verdict.kind === 'own') {
+      if (limpetStore === undefined) findings.inOwnStore(name);
+      else if (limpetStore !== store) findings.replaced();
+      return undefined;
+    }
+    if (verdict.kind === 'refused') findings.inMemory(from, name, verdict.why, verdict.isCertain);
+    else if (welcome.store === 'sealed') findings.sealed(name);
+    else if (calls === null) findings.inMemory(from, name, '--adopt-sessions is off');
+    if (verdict.kind === 'refused' || calls === null) return undefined;
+    this.#hasBegunLate ??= isLate && currentExchange() === null;
+    const identity = this.#identities.identify(store, options, isLate);
+    const adopted = new AdoptedStore({
+      rules: verdict.rules,
+      identity,
+      cookieName: name,
+      welcome,
+      calls,
+      store: this.#options.store,
+    });
+    this.#stores.adopt(store, adopted);
+    this.#reporters.set(store, (why) => findings.inMemory(from, name, why));
+    return adopted;
   }
 }
-
-/** Too short to help in finding a secret. A signer, or a secret that comes from cookie-parser, has the empty digest. */
-const digestsOf = (secret: unknown): readonly string[] =>
-  [secret]
-    .flat()
-    .map((one) =>
-      typeof one === 'string' || Buffer.isBuffer(one) ? createHash('sha256').update(one).digest('hex').slice(0, 8) : '',
-    );
 
 /** Leaves the app's object as it is, also if it is frozen or has getters. */
 const inherit = (options: object | undefined, own: object): object =>
@@ -243,6 +255,21 @@ function kindOf(exports: unknown, file: string): MemoryStoreKind | null {
   if (has('fastifySession')) return '@fastify/session';
   return has('Cookie') && has('Session') ? 'express-session' : null;
 }
+
+const isFastifySessionClass = (exports: unknown, file: string): boolean =>
+  typeof exports === 'function' &&
+  /lib[\\/]session\.js$/.test(file) &&
+  'encryptedSessionId' in (exports.prototype ?? {});
+
+/** @fastify/session makes a new object of each result of its store's `get`, which is the sixth argument. */
+const wrapSessionClass = (original: AnyFunction): object =>
+  new Proxy(original, {
+    construct(target, args) {
+      const session = Reflect.construct(target, args) as object;
+      inheritBase(args[5], session);
+      return session;
+    },
+  });
 
 /** In production express-session warns that an instance of MemoryStore leaks and serves one process, which is untrue of an adopted one. */
 function withoutMemoryWarning<Result>({ MemoryStore }: SessionModule, work: () => Result): Result {

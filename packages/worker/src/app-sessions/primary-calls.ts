@@ -1,6 +1,5 @@
 import {
   type CommitInput,
-  type Encoded,
   formatAddress,
   LimpetError,
   type Member,
@@ -11,22 +10,15 @@ import {
   type SessionId,
   type ViewNumber,
 } from '@limpet/core';
-import {
-  type Engine,
-  randomRequestId,
-  type SessionHandle,
-  sessionOf,
-  storeAttribute,
-  textOf,
-  type Verdict,
-} from '@limpet/session';
+import { type Engine, randomRequestId, type SessionHandle, type Verdict } from '@limpet/session';
 import { eachInSlices, type SessionSource } from '@limpet/session-log';
 import { dial, type Link, type LinkListener, listen, socketPath } from '@limpet/transport';
 import type { ViewFeed } from '../control/control-client.ts';
 import type { WorkerIdentity } from '../control/identity.ts';
+import { hasName } from './store-identity.ts';
 
 /** A session as its primary had it at one moment. */
-export type SessionCopy = Omit<SessionHandle, 'live' | 'log'>;
+type SessionCopy = Omit<SessionHandle, 'live' | 'log'>;
 
 /** A commit that another worker asks the session's primary to make. */
 export interface RemoteCommit {
@@ -38,7 +30,8 @@ export interface RemoteCommit {
 }
 
 type Question =
-  | { readonly kind: 'open'; readonly id: SessionId }
+  /** Counts as a use of the session, unless `isRead`. */
+  | { readonly kind: 'open'; readonly id: SessionId; readonly isRead?: boolean }
   | ({ readonly kind: 'commit' } & RemoteCommit)
   | { readonly kind: 'list'; readonly names: readonly string[] };
 
@@ -109,11 +102,17 @@ export class PrimaryCalls {
     return this.#primaryOf(id)?.id === this.#options.run.node;
   }
 
-  /** Counts as a use of the session. Rejects with LIMPET_DEADLINE. */
-  open(id: SessionId, waitMs = this.#options.deadlineMs): Promise<SessionCopy | null> {
-    return this.#repeat(waitMs, (leftMs) =>
-      this.#call<SessionCopy | null>(this.#primaryOf(id), { kind: 'open', id }, leftMs),
+  /** Rejects with LIMPET_DEADLINE. */
+  async read(id: SessionId, waitMs = this.#options.deadlineMs, isRead = true): Promise<SessionHandle | null> {
+    const copy = await this.#repeat(waitMs, (leftMs) =>
+      this.#call<SessionCopy | null>(this.#primaryOf(id), { kind: 'open', id, isRead }, leftMs),
     );
+    return copy && handleOf(copy);
+  }
+
+  /** Records a use. Nothing waits for that, and later calls arrive after it. */
+  touch(id: SessionId): void {
+    this.read(id, undefined, false).catch(() => {});
   }
 
   /** The commit is made once, also if its primary dies before it replies. */
@@ -131,7 +130,7 @@ export class PrimaryCalls {
   }
 
   /** The live sessions of one memory store, from all workers in one view. Rejects with LIMPET_DEADLINE. */
-  list(names: readonly string[]): Promise<readonly SessionCopy[]> {
+  list(names: readonly string[]): Promise<SessionHandle[]> {
     const { views, deadlineMs } = this.#options;
     return this.#repeat(deadlineMs, async (leftMs) => {
       const view = views.current;
@@ -142,7 +141,7 @@ export class PrimaryCalls {
       const members = Object.values(view?.members ?? {});
       const results = await Promise.all(members.map((one) => this.#call(one, { kind: 'list', names }, leftMs, add)));
       const isWhole = view === views.current && members.length > 0 && !results.includes(undefined);
-      return isWhole ? [...found.values()] : undefined;
+      return isWhole ? [...found.values()].map(handleOf) : undefined;
     });
   }
 
@@ -228,7 +227,7 @@ export class PrimaryCalls {
     try {
       await views.waitFor(view, deadlineMs);
       let result: SessionCopy | Verdict | null = null;
-      if (question.kind === 'open') result = await this.#open(question.id);
+      if (question.kind === 'open') result = await this.#open(question.id, question.isRead !== true);
       else if (question.kind === 'commit') result = await this.#commit(question);
       else await this.#list(link, sequence, question.names);
       link.send({ sequence, kind: 'done', result });
@@ -237,10 +236,10 @@ export class PrimaryCalls {
     }
   }
 
-  async #open(id: SessionId): Promise<SessionCopy | null> {
+  async #open(id: SessionId, isUse: boolean): Promise<SessionCopy | null> {
     const [{ engine }, request] = [this.#options, randomRequestId()];
     try {
-      const handle = await engine.open(id, request);
+      const handle = await engine.open(id, request, undefined, () => isUse);
       return handle === null ? null : copyOf(handle);
     } finally {
       engine.close(id, request);
@@ -248,15 +247,10 @@ export class PrimaryCalls {
   }
 
   async #commit({ id, request, input, absoluteMs }: RemoteCommit): Promise<Verdict> {
-    const { engine, sessions } = this.#options;
+    const { engine } = this.#options;
     try {
-      let handle = await engine.open(id, request);
-      if (absoluteMs !== null) {
-        // A new session never replaces one with the same id, live or ended: that one may be another user's.
-        const isTaken = handle === null ? sessions.record(id) !== null : !handle.log.has(request);
-        if (isTaken) return { kind: 'gone' };
-        handle ??= engine.create(id, request, absoluteMs);
-      }
+      let handle = await engine.open(id, request, undefined, () => false);
+      if (absoluteMs !== null) handle ??= engine.create(id, request, absoluteMs);
       if (handle === null) return { kind: input.destroy ? 'safe' : 'gone' };
       const verdict = await engine.commit(handle, request, input);
       if (verdict.kind === 'unknown') throw new LimpetError('LIMPET_MOVED');
@@ -276,7 +270,7 @@ export class PrimaryCalls {
     };
     await eachInSlices(source.ids(), (id) => {
       const record = source.record(id);
-      if (record === null || !isLiveIn(names, record.attributes)) return undefined;
+      if (record === null || !hasName(record.attributes, names)) return undefined;
       sessions.push(copyOf(record));
       bytes += record.bytes;
       return bytes < partBytes ? undefined : send();
@@ -285,9 +279,25 @@ export class PrimaryCalls {
   }
 }
 
-const isLiveIn = (names: readonly string[], attributes: ReadonlyMap<string, Encoded>): boolean =>
-  names.includes(textOf(attributes, storeAttribute) ?? '') && sessionOf(attributes, Date.now()) !== null;
-
-function copyOf({ id, mark, attributes, bytes, deleted, createdAt, expiresAt }: SessionCopy): SessionCopy {
-  return { id, mark, attributes: new Map(attributes), bytes, deleted, createdAt, expiresAt };
+function copyOf({
+  id,
+  mark,
+  attributes,
+  bytes,
+  deleted,
+  createdAt,
+  expiresAt,
+  touchedAt,
+  lifeMs,
+}: SessionCopy): SessionCopy {
+  return { id, mark, attributes: new Map(attributes), bytes, deleted, createdAt, expiresAt, touchedAt, lifeMs };
 }
+
+/** The worker of an earlier release does not send the last use. */
+const handleOf = (copy: SessionCopy): SessionHandle => ({
+  ...copy,
+  touchedAt: copy.touchedAt ?? Date.now(),
+  lifeMs: copy.lifeMs ?? null,
+  log: new Map(),
+  live: null,
+});

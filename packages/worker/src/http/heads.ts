@@ -286,6 +286,17 @@ export function markPrivate(
   return [{ chunk, encoding: first.encoding }, ...chunks.slice(1)];
 }
 
+/** Removes the lines from the head that set a cookie with this session id. */
+export function withoutCookie(chunks: readonly WriteChunk[], sid: string): readonly WriteChunk[] {
+  const first = chunks[0];
+  const end = typeof first?.chunk === 'string' ? first.chunk.indexOf(crlf + crlf, skipInterim(first)) : -1;
+  if (typeof first?.chunk !== 'string' || end < 0) return chunks;
+  const hasId = (line: string): boolean => line.includes(sid) || line.includes(encodeURIComponent(sid));
+  const head = first.chunk.slice(0, end).split(crlf);
+  const kept = head.filter((line) => !(/^set-cookie:/i.test(line) && hasId(line)));
+  return [{ chunk: kept.join(crlf) + first.chunk.slice(end), encoding: first.encoding }, ...chunks.slice(1)];
+}
+
 /** Whether the chunks contain only interim (1xx) responses. */
 export function isInterim(chunks: readonly WriteChunk[]): boolean {
   return chunks.every((chunk) => skipInterim(chunk) === chunk.chunk.length);

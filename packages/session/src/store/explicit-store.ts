@@ -1,0 +1,133 @@
+import { EventEmitter } from 'node:events';
+import type { IncomingMessage } from 'node:http';
+import { LimpetError, type SessionId } from '@limpet/core';
+import { type Engine, gone } from '../engine/engine.ts';
+import { warnOnce } from '../engine/request-errors.ts';
+import { checkSchemaOptions } from '../middleware/options.ts';
+import { declareSchema, isReadable, type SchemaOptions } from '../request/hidden-attributes.ts';
+import { cookieName, currentEngine, currentExchange, currentRuntime, servedIds } from '../runtime/runtime.ts';
+import { baseOf } from './base.ts';
+import type { StoreCallback } from './call-order.ts';
+import { SessionStore } from './session-store.ts';
+import type { StoreRules } from './store-rules.ts';
+import type { StoredSession } from './stored-session.ts';
+import { typedValues } from './values.ts';
+
+/** Marks the store and the id generator that `limpet()` returns. Global, because the worker may have its own copy of this module. */
+export const limpetMark = Symbol.for('limpet.store');
+
+/** How many sessions `all` reads before it yields to the event loop. */
+const readAtOnce = 100;
+
+function clusterEngine(): Engine {
+  const engine = currentEngine();
+  if (engine.sealer === undefined) return engine;
+  throw new LimpetError('LIMPET_STORE_CANNOT', {
+    what: "sessions are sealed in cookies, and the cookie of express-session or similar middleware holds only an id; use limpet's own session()",
+  });
+}
+
+const rules: StoreRules = {
+  engine: clusterEngine,
+  idOf: (sid) => (typeof sid === 'string' ? currentEngine().parse(sid) : null),
+  values: typedValues,
+  sharesObjects: false,
+  defer: setImmediate,
+  owns: () => true,
+  labels: () => [],
+  idle: { ms: null, isEvictable: false },
+  createsAnyKey: false,
+  afterEnd: gone,
+  privateCookie: cookieName,
+};
+
+/**
+ * The store that an app names itself, with `limpet()`. Its sessions are those of `session()`: values keep their types, an ended id is never
+ * valid again, and a session whose primary is another node is refused with LIMPET_MOVED.
+ */
+export class ExplicitStore extends EventEmitter {
+  readonly #store: SessionStore;
+
+  constructor(options: SchemaOptions = {}) {
+    super();
+    checkSchemaOptions(options);
+    declareSchema(options);
+    currentRuntime()?.noteSessions?.();
+    this.#store = new SessionStore(rules);
+  }
+
+  /** Returns the id for a new session. The request's previous session, if any, ends in the same write. */
+  begin(req: IncomingMessage): SessionId {
+    const former = this.#store.joinedBy(req)?.current ?? null;
+    const id = clusterEngine().mint(former?.id ?? currentRuntime()?.contextOf(req)?.session ?? null);
+    const own = this.#store.generated(req, id, id);
+    const replaces = former?.handle?.mark.version && !former.handle.deleted ? former.id : (former?.replaces ?? null);
+    if (former === null || replaces === null) return id;
+    const isUnreadable = former.handle !== null && !isReadable(former.handle);
+    const request = this.#store.joinedBy(req);
+    former.replaces = null;
+    if (own === null) this.#store.destroy(replaces);
+    else own.replaces = replaces;
+    // The new session may never be saved. One that this version cannot read then stays whole.
+    request?.watchers.push(() => {
+      const isDue = own?.replaces && request.deferred === null && (!isUnreadable || request.hasDestroyed(id));
+      if (isDue && !request.hasDestroyed(replaces)) this.#store.destroy(replaces);
+    });
+    return id;
+  }
+
+  /** Whether the id is one of this cluster's. */
+  owns(sid: string): boolean {
+    return rules.idOf(sid) !== null;
+  }
+
+  /** The session, or null when there is none: unknown, ended or expired. The first call of a request opens its own session. */
+  get(sid: string, callback: StoreCallback<StoredSession | null>): void {
+    const request = this.#store.enter(currentExchange());
+    if (request?.current === null && request.context.session === null && this.owns(sid))
+      warnOnce('LIMPET_OTHER_COOKIE', new LimpetError('LIMPET_OTHER_COOKIE', { name: cookieName() }));
+    this.#store.get(sid, callback);
+  }
+
+  set(sid: string, session: StoredSession, callback?: StoreCallback): void {
+    this.#store.set(sid, session, callback);
+  }
+
+  /** Moves the expiry. For the middleware's own object it also stores changes that express-session misses because it compares JSON. */
+  touch(sid: string, session: StoredSession, callback?: StoreCallback): void {
+    this.#store[baseOf(session) === undefined ? 'touch' : 'set'](sid, session, callback);
+  }
+
+  destroy(sid: string, callback?: StoreCallback): void {
+    // @fastify/session destroys the old session between generating the new id and saving it.
+    const isReplaced = this.#store.joinedBy(currentExchange()?.request)?.current?.replaces === sid;
+    if (!isReplaced) this.#store.destroy(sid, callback);
+    else if (callback !== undefined) setImmediate(callback, null, null);
+  }
+
+  /** Lists this node's sessions that this version of the app can read, each with its `id`. */
+  all(callback: StoreCallback<(StoredSession & { readonly id: string })[]>): void {
+    this.#store.list(async (show) => {
+      const found: (StoredSession & { readonly id: string })[] = [];
+      for (const [at, id] of [...servedIds()].entries()) {
+        const session = await this.#store.commits.read(id, null, (handle) => handle && show(handle));
+        if (session !== null) found.push({ ...session, id });
+        if (at % readAtOnce === readAtOnce - 1) await new Promise((resolve) => setImmediate(resolve));
+      }
+      return found;
+    }, callback);
+  }
+
+  /** Counts the sessions that `all` lists. */
+  length(callback: StoreCallback<number>): void {
+    this.all((error, found) => (error ? callback(error) : callback(null, found?.length)));
+  }
+
+  /** Ends the sessions that `all` lists. */
+  clear(callback: StoreCallback = () => {}): void {
+    this.all((error, found = []) => {
+      const end = ({ id }: { readonly id: string }) => new Promise((resolve) => this.#store.destroy(id, resolve));
+      void Promise.all(found.map(end)).then((errors) => setImmediate(callback, error ?? errors.find(Boolean) ?? null));
+    });
+  }
+}

@@ -1,0 +1,440 @@
+import { IncomingMessage } from 'node:http';
+import { type Encoded, LimpetError, type SessionId, TransientMap } from '@limpet/core';
+import { type SessionHandle, safe, unloadedBy, type Verdict } from '../engine/engine.ts';
+import { assignError, warnOnce } from '../engine/request-errors.ts';
+import { warnUncaught } from '../middleware/refusal.ts';
+import { assertReadable, isReadable } from '../request/hidden-attributes.ts';
+import { type CurrentExchange, currentExchange, trackExchanges } from '../runtime/runtime.ts';
+import { advanceBase, type Base, baseOf, markRead, readOf, setBase } from './base.ts';
+import { type Caller, CallOrder, finishInOrder, type Pending, type StoreCallback } from './call-order.ts';
+import { type WantedExpiry, wantExpiry } from './expiry.ts';
+import { type SharedSession, SharedValues } from './shared-values.ts';
+import { attempt, type CallResult, failure, type OwnSession, StoreCommits, type StoreWrite } from './store-commits.ts';
+import { type RequestStore, StoreRequest } from './store-request.ts';
+import type { StoreRules } from './store-rules.ts';
+import { readCells, readCookie, type StoredSession, showSession, storeCells } from './stored-session.ts';
+
+/** How many ids are remembered that were generated outside a request and may never be saved. */
+const unsavedMax = 1_000;
+
+/** How many results of `get` are watched for each session. */
+const storedObjectsMax = 8;
+
+const noValues: ReadonlyMap<string, Encoded> = new Map();
+const atOnce = (callback: () => void): void => callback();
+
+/** A write with what follows from its result. */
+interface PreparedWrite extends StoreWrite {
+  readonly settle?: (verdict: Verdict) => void;
+}
+
+/**
+ * The calls of an express-session store, on Limpet's sessions (packages/session/README.md). Each takes effect at once and in order, and calls
+ * back when it is stored. The response of the request that has made it waits too.
+ */
+export class SessionStore implements RequestStore {
+  readonly rules: StoreRules;
+  readonly commits: StoreCommits;
+  /** The key of this store's StoreRequest on a request. A WeakMap would keep every request in memory until the next full collection. */
+  readonly #key = Symbol('limpet.store-request');
+  readonly #order = new CallOrder();
+  readonly #outside: Caller = { last: null, barrier: null };
+  /** The requests whose write waits for their response. Any other call on the session commits it first. */
+  readonly #deferring = new TransientMap<SessionId, StoreRequest>();
+  readonly #unsaved = new Set<SessionId>();
+  readonly #shared: SharedValues | null;
+
+  constructor(rules: StoreRules) {
+    this.rules = rules;
+    this.commits = new StoreCommits(rules);
+    this.#shared = rules.sharesObjects ? new SharedValues((session) => this.#saveShared(session)) : null;
+    trackExchanges();
+  }
+
+  /** The store's middleware runs for this request. Its next `get` opens the request's own session. */
+  enter(exchange: CurrentExchange | null): StoreRequest | null {
+    const request = this.#requestIn(exchange);
+    if (request !== null) request.owner ??= exchange?.sessionOwner ?? (request.req as object);
+    return request;
+  }
+
+  /** The middleware has generated `sid` for a new session. No other session ends by that. */
+  generated(req: IncomingMessage | undefined, id: SessionId, sid: string): OwnSession | null {
+    const exchange = currentExchange();
+    const request = this.joinedBy(req) ?? (exchange?.request === req ? this.enter(exchange) : null);
+    if (request !== null && !request.isSending) return request.begin(id, sid, true);
+    const [oldest = id] = this.#unsaved;
+    if (this.#unsaved.size >= unsavedMax) this.#unsaved.delete(oldest);
+    this.#unsaved.add(id);
+    return null;
+  }
+
+  /** Calls back with the session, or with null if there is none: unknown, ended or expired. It prolongs nothing. */
+  get(sid: string, callback: StoreCallback<StoredSession | null>): void {
+    const request = this.#requestOf(null);
+    const id = this.#idOf(sid, request);
+    for (const object of (id && this.#shared?.peek(id)?.stored) || []) object.save();
+    if (id === null) this.#call(request, () => null, callback);
+    else if (request?.owner && request.current === null && !request.isSending) this.#open(request, id, sid, callback);
+    else {
+      const read = (): Pending<StoredSession | null> =>
+        this.commits.read(id, request?.ownOf(id) ?? null, (handle) => {
+          assertReadable(handle);
+          return handle && this.#show(handle, sid, request);
+        });
+      this.#call(request, () => this.#onSession(request, id, read), this.#watching(request, callback));
+    }
+  }
+
+  /**
+   * Stores what has changed in a middleware's session object since it was read, unless the session has ended meanwhile. Any other object
+   * replaces the session, or creates it. `foreign` is called instead if the key belongs to another store.
+   */
+  set(sid: string, session: StoredSession, callback?: StoreCallback, foreign?: () => void): void {
+    const request = this.#requestOf(session);
+    this.#write(request, sid, callback, (id) => {
+      const base = this.#baseFor(request, id, sid, session);
+      // As in a memory store, the later of two objects that one request sets stays whole.
+      const isWhole = request?.overwritten === id;
+      if (request !== null && this.#overwrite(request, id, session)) request.overwritten = id;
+      const write = this.#prepare(request, session, base, isWhole);
+      write.foreign = foreign;
+      if (base.shared !== undefined) {
+        base.shared.stored = [{ request, save: () => this.#saveValues(request, session, base) }];
+        request?.share(base.shared);
+      }
+      return write;
+    });
+  }
+
+  /** Moves the expiry, and nothing else. */
+  touch(sid: string, session: StoredSession, callback?: StoreCallback): void {
+    const request = this.#requestOf(session);
+    this.#write(request, sid, callback, (id) => {
+      const [base, own] = [baseOf(session), request?.ownOf(id) ?? null];
+      const expiry = this.#expiryOf(session, sid, own !== null && base?.id === id ? base.cookie : null, own);
+      this.#overwrite(request, id, session);
+      return { kind: 'touch', id, sid, own, isNew: false, set: noValues, remove: [], expiry, carries: [] };
+    });
+  }
+
+  destroy(sid: string, callback?: StoreCallback): void {
+    const request = this.#requestOf(null);
+    const id = this.#idOf(sid, request);
+    if (id === null) this.#call(request, () => true, callback);
+    else {
+      request?.destroyed(id);
+      const own = request?.ownOf(id) ?? null;
+      const end = (): Pending<CallResult> => {
+        this.#shared?.drop(id);
+        return attempt(() => this.commits.end(id, own));
+      };
+      this.#change(request, id, 'change', () => this.#onSession(request, id, end), callback);
+    }
+  }
+
+  /** Runs a listing of all sessions in the order of the calls. `work` gets a function that shows a listed session; null if it has ended. */
+  list<Result>(
+    work: (show: (handle: SessionHandle) => StoredSession | null) => Promise<Result>,
+    callback?: StoreCallback<Result>,
+  ): void {
+    const request = this.#requestOf(null);
+    const { values } = this.rules;
+    const show = (handle: SessionHandle): StoredSession | null => {
+      const now = Date.now();
+      const isIdle = handle.lifeMs !== null && now > handle.touchedAt + handle.lifeMs;
+      if (handle.deleted || isIdle || this.commits.isExpired(handle) || !isReadable(handle)) return null;
+      if (!this.rules.owns(handle.attributes, null)) return null;
+      return showSession(readCells(handle, values), readCookie(handle, now), values);
+    };
+    this.#call(request, () => this.#onAll(request, () => work(show)), callback);
+  }
+
+  /** Runs `work`, which ends all sessions, in the order of the calls. */
+  clear(work: () => Promise<unknown>, callback?: StoreCallback): void {
+    const request = this.#requestOf(null);
+    request?.destroyed(null);
+    const clear = () => attempt(() => this.#onAll(request, work).then(() => safe));
+    this.#change(request, null, 'change', clear, callback);
+  }
+
+  /** Null outside a request, and when the request is over. */
+  joinedBy(req: unknown): StoreRequest | null {
+    const request = (req as Record<symbol, StoreRequest | undefined> | null | undefined)?.[this.#key];
+    return request === undefined || request.isOver ? null : request;
+  }
+
+  /**
+   * Before a commit point. express-session saves only at the end of a response that is sent in pieces, and the app need not save the objects
+   * that a store shares with it.
+   */
+  saveUnsaved(request: StoreRequest): void {
+    const session = request.owner?.session;
+    if (!session || (this.#shared === null && (request.isSending || request.res.writableEnded))) return;
+    const [base, own] = [baseOf(session), request.current];
+    if (own !== null && request.isUnsaved(own.id)) {
+      const hasData = Reflect.get(session, 'id') === own.sid && Object.keys(session).length > 1;
+      if (hasData && !request.hasDestroyed(own.id)) this.set(own.sid, session as StoredSession);
+    } else if (base?.store === this && base.cells !== null) this.#saveValues(request, session, base);
+  }
+
+  // ——— Reading ———
+
+  /** As a memory store does, it lets the other requests of this turn arrive first ("Requests of a store run in three batches" in DESIGN.md). */
+  #open(request: StoreRequest, id: SessionId, sid: string, callback: StoreCallback<StoredSession | null>): void {
+    const own = request.begin(id, sid, false);
+    const read = (): Pending<StoredSession | null> =>
+      this.commits.read(id, own, (handle) => (handle && isReadable(handle) ? this.#show(handle, sid, request) : null));
+    const opened: StoreCallback<StoredSession | null> = (error, session) => {
+      // Nothing has run, so the balancer may retry the request on another node.
+      if (error) request.failed(null, unloadedBy(error), true);
+      callback(error, session);
+    };
+    this.rules.defer(() => this.#call(request, () => this.#onSession(request, id, read), opened, atOnce));
+  }
+
+  #show(handle: SessionHandle, sid: string, request: StoreRequest | null): StoredSession {
+    const { id } = handle;
+    const { values } = this.rules;
+    const shared = this.#shared?.of(id, sid);
+    if (shared !== undefined) request?.share(shared);
+    const cells = readCells(handle, values, shared?.cells);
+    const base: Base = { store: this, id, sid, cells, cookie: readCookie(handle, Date.now()), shared };
+    const session = showSession(cells, base.cookie, values);
+    markRead(session, base);
+    if (request?.current?.id === id && !request.current.isGenerated) request.lastRead = base;
+    return session;
+  }
+
+  /** A store that shares its objects gives the app the stored object itself, so an assignment to it needs no `set`. */
+  #watching(request: StoreRequest | null, callback: StoreCallback<StoredSession | null>): typeof callback {
+    if (this.#shared === null) return callback;
+    return (error, session) => {
+      const read = readOf(session);
+      const shared = read?.shared;
+      if (read === undefined || shared === undefined) return callback(error, session);
+      const base = { ...read };
+      const object = { request, save: () => this.#saveValues(request, session, base) };
+      const save = (): unknown => shared.stored.includes(object) && object.save();
+      shared.stored = [...shared.stored.slice(-storedObjectsMax), object];
+      callback(error, session);
+      save();
+      // For a caller that has awaited the result.
+      if (request === null) setImmediate(save);
+    };
+  }
+
+  // ——— Writing ———
+
+  /** An object that no middleware has made, or whose session the request has destroyed, gets an empty base. */
+  #baseFor(request: StoreRequest | null, id: SessionId, sid: string, session: unknown): Base {
+    const known = baseOf(session);
+    const req = known === undefined ? requestIn(session) : undefined;
+    // Where Limpet does not see the middleware make its object, that was made from the request's latest read.
+    const base = known ?? (req !== undefined && req === request?.req ? request.lastRead : null);
+    if (base?.store === this && base.id === id && !request?.hasDestroyed(id) && !request?.isUnsaved(id)) return base;
+    const empty = { store: this, id, sid, cells: null, cookie: null, shared: undefined };
+    if (known === undefined ? req !== undefined : known.id === id && known.store === this) setBase(session, empty);
+    return empty;
+  }
+
+  #prepare(request: StoreRequest | null, session: StoredSession, base: Base, isWhole: boolean): PreparedWrite {
+    const { id, sid } = base;
+    const own = request?.ownOf(id) ?? null;
+    const kind = base.cells === null ? 'replace' : isWhole ? 'overwrite' : 'merge';
+    const cells = storeCells(session, this.rules.values, base.cells);
+    const expiry = this.#expiryOf(session, sid, kind === 'merge' ? base.cookie : undefined, own);
+    const { changed, removed: remove, isInPlace, undo } = advanceBase(base, cells, expiry.cookie);
+    const stored = kind === 'merge' ? changed : cells;
+    const set = new Map<string, Encoded>();
+    for (const [name, { bytes }] of stored) set.set(name, bytes);
+    if (kind !== 'merge') this.#shared?.drop(id);
+    if (kind !== 'merge') base.shared = this.#shared?.of(id, sid);
+    // A change in place may be that of any request that has the object. Such a request must not run again, and fails with this one.
+    const others = isInPlace ? [...(base.shared?.running ?? [])].filter((other) => other !== request) : [];
+    const carries = others.map(({ context }) => ({ request: context.request, keyed: context.keyed }));
+    const isNew = kind === 'replace' && (request?.isUnsaved(id) || this.#unsaved.delete(id));
+    const settle = (verdict: Verdict): void => {
+      if (verdict.kind === 'safe') {
+        if (stored.size + remove.length > 0) this.#shared?.saved(id, sid, stored, remove);
+        return;
+      }
+      undo();
+      if (isInPlace) this.#shared?.drop(id);
+      for (const other of others) other.failed(id, verdict, false);
+    };
+    return { kind, id, sid, own, isNew, set, remove, expiry, carries, settle, foreign: undefined };
+  }
+
+  /** Whether the request changes its own session through another object than the middleware's. That then has to write its cookie again. */
+  #overwrite(request: StoreRequest | null, id: SessionId, session: unknown): boolean {
+    const own = request?.current?.id === id ? request.owner?.session : session;
+    const base = own === session ? undefined : baseOf(own);
+    if (base !== undefined) base.cookie = null;
+    return base !== undefined;
+  }
+
+  #expiryOf(session: StoredSession, sid: string, read: WantedExpiry['read'], own: OwnSession | null): WantedExpiry {
+    return wantExpiry(session?.cookie, read, own !== null, this.rules.lifeOf?.(session, sid) ?? null, Date.now());
+  }
+
+  /** Like `set`, if a value has changed. */
+  #saveValues(request: StoreRequest | null, session: unknown, base: Base): void {
+    if (request?.hasDestroyed(base.id)) return;
+    this.#write(request, base.sid, undefined, () => {
+      const { cookie } = base;
+      const write = this.#prepare(request, session as StoredSession, base, false);
+      if (hasValues(write)) return write;
+      base.cookie = cookie;
+      return null;
+    });
+  }
+
+  #saveShared(shared: SharedSession): void {
+    const { id, sid, cells } = shared;
+    const base = { store: this, id, sid, cells: new Map(cells), cookie: null, shared };
+    this.#saveValues(null, showSession(cells, null, this.rules.values), base);
+  }
+
+  #write(
+    request: StoreRequest | null,
+    sid: string,
+    callback: StoreCallback | undefined,
+    prepare: (id: SessionId) => PreparedWrite | null,
+  ): void {
+    const id = this.#idOf(sid, request);
+    // express-session splits a response that has to wait for its store. The gate waits instead, and commits the response with the change.
+    const isHeld = id !== null && request?.isHeldBack === true && request.ownOf(id) !== null;
+    const told = isHeld ? undefined : callback;
+    let write: PreparedWrite | null = null;
+    try {
+      if (id === null) throw new LimpetError('LIMPET_FOREIGN_ID');
+      write = prepare(id);
+    } catch (error) {
+      this.#change(request, id, 'change', () => failure(error), told);
+    }
+    if (write !== null) this.#commit(request, write, told, isHeld);
+    if (isHeld) callback?.(null, null);
+  }
+
+  #commit(
+    request: StoreRequest | null,
+    write: PreparedWrite,
+    callback: StoreCallback | undefined,
+    isHeld: boolean,
+  ): void {
+    const { id, kind } = write;
+    const isChange = hasValues(write) || kind === 'replace' || kind === 'overwrite';
+    const commit = (response: Uint8Array | null): void => {
+      const work = () => attempt(() => this.commits.write(write, response), write.settle);
+      const effect = isChange ? 'change' : kind === 'touch' ? 'touch' : 'same';
+      this.#change(request, id, effect, () => this.#onSession(request, id, work), callback);
+    };
+    if (request === null || !isHeld || !isChange) {
+      commit(null);
+      return;
+    }
+    request.flush();
+    this.#deferring.get(id)?.flush();
+    this.#deferring.set(id, request);
+    request.deferred = (response) => {
+      this.#deferring.delete(id);
+      commit(response);
+    };
+  }
+
+  // ——— Order and results ———
+
+  /** Runs a call that changes sessions. Its result goes to the callback, and to the request for its response. */
+  #change(
+    request: StoreRequest | null,
+    id: SessionId | null,
+    effect: 'change' | 'same' | 'touch',
+    call: () => Pending<CallResult>,
+    callback: StoreCallback | undefined,
+  ): void {
+    request?.join(null);
+    finishInOrder(request ?? this.#outside, call, (_, ended, isLate) => {
+      const { verdict, error } = ended as CallResult;
+      if (verdict.kind !== 'safe') request?.failed(id, verdict, callback !== undefined, error);
+      else if (effect !== 'touch') request?.stored(id, effect === 'change');
+      if (callback !== undefined) this.#callBack(request, callback, error, null, isLate ? atOnce : this.rules.defer);
+      // The client learns the other causes from the response, and the operator from the node's reports.
+      else if (error !== null && (request === null || request.isOver || isAppFault(verdict))) warnUnsaved(error);
+    });
+  }
+
+  #call<Result>(
+    request: StoreRequest | null,
+    call: () => Pending<Result>,
+    callback: StoreCallback<Result> | undefined,
+    defer = this.rules.defer,
+  ): void {
+    request?.join(null);
+    finishInOrder(request ?? this.#outside, call, (error, result, isLate) => {
+      if (callback !== undefined) this.#callBack(request, callback, error, result, isLate ? atOnce : defer);
+    });
+  }
+
+  #callBack<Result>(
+    request: StoreRequest | null,
+    callback: StoreCallback<Result>,
+    error: unknown,
+    result: Result | undefined,
+    defer: StoreRules['defer'],
+  ): void {
+    if (error !== null) assignError(error, (own) => (request === null ? warnUncaught(own) : request.refuse(own)));
+    defer(() => (error === null ? callback(null, result) : callback(error)));
+  }
+
+  #onSession<Result>(request: StoreRequest | null, id: SessionId, work: () => Pending<Result>): Pending<Result> {
+    this.#deferring.get(id)?.flush();
+    return this.#order.onSession(request ?? this.#outside, id, work);
+  }
+
+  #onAll<Result>(request: StoreRequest | null, work: () => Promise<Result>): Promise<Result> {
+    for (const deferring of this.#deferring.values()) deferring.flush();
+    return this.#order.onAll(request ?? this.#outside, work);
+  }
+
+  // ——— The caller ———
+
+  /** Admission has verified the id that the request was routed by. */
+  #idOf(sid: string, request: StoreRequest | null): SessionId | null {
+    const own = request?.current;
+    if (own?.sid === sid) return own.id;
+    const routed = request?.context.session;
+    return routed && sid === routed ? routed : this.rules.idOf(sid);
+  }
+
+  /** A session object names its request, also when it is saved from another async context. */
+  #requestOf(session: unknown): StoreRequest | null {
+    return this.joinedBy(requestIn(session)) ?? this.#requestIn(currentExchange());
+  }
+
+  #requestIn(exchange: CurrentExchange | null): StoreRequest | null {
+    if (exchange === null || exchange.response === null) return null;
+    const joined = exchange.request as unknown as Record<symbol, StoreRequest | undefined>;
+    joined[this.#key] ??= new StoreRequest(this, exchange.request, exchange.response);
+    return this.joinedBy(exchange.request);
+  }
+}
+
+const hasValues = ({ set, remove }: StoreWrite): boolean => set.size + remove.length > 0;
+
+const isAppFault = ({ kind }: Verdict): boolean => kind === 'too-large' || kind === 'refused';
+
+function warnUnsaved(error: unknown): void {
+  const { code = 'LIMPET_NOT_COPYABLE', message = String(error) } = error as Partial<LimpetError>;
+  warnOnce(code, `a change to a session is not saved: ${message}`);
+}
+
+/** The session objects of both middlewares refer to their request. Undefined for any other object. */
+function requestIn(session: unknown): unknown {
+  if (typeof session !== 'object' || session === null) return undefined;
+  const { req } = session as { readonly req?: unknown };
+  if (req instanceof IncomingMessage || (req && !Object.keys(session).includes('req'))) return req;
+  const key = Object.getOwnPropertySymbols(session).find(({ description }) => description === 'request');
+  const request = key && (Reflect.get(session, key) as { readonly raw?: unknown } | undefined);
+  return request?.raw ?? request;
+}

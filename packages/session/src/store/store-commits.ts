@@ -1,0 +1,284 @@
+import type { IncomingMessage } from 'node:http';
+import {
+  type CarriedRequest,
+  type Change,
+  type Encoded,
+  emptyInput,
+  LimpetError,
+  type RequestId,
+  type SessionId,
+  sessionLimitsDefault,
+} from '@limpet/core';
+import { assertSessionFits, watchSize } from '../codec/codec.ts';
+import { errorOf, type PendingVerdict, type SessionHandle, safe, unstorable, type Verdict } from '../engine/engine.ts';
+import { refusalBy } from '../middleware/refusal.ts';
+import {
+  assertReadable,
+  schemaAfterChange,
+  schemaAttribute,
+  warnOfCappedTimeout,
+} from '../request/hidden-attributes.ts';
+import { currentRuntime, randomRequestId, type WorkerRequestContext } from '../runtime/runtime.ts';
+import { andThen, type Pending } from './call-order.ts';
+import { changeExpiry, hasExpired, type WantedExpiry } from './expiry.ts';
+import type { StoreRules } from './store-rules.ts';
+import { isHiddenAttribute } from './stored-session.ts';
+
+/** The part of a request's context that a store needs. Without a worker it has only `request` and `keyed`. */
+export type StoreContext = Pick<WorkerRequestContext, 'request' | 'keyed'> & Partial<WorkerRequestContext>;
+
+/** A session that a request has opened or generated. It is committed under the request's id, so that a retry does not run the request again. */
+export interface OwnSession {
+  readonly id: SessionId;
+  readonly sid: string;
+  readonly req: IncomingMessage;
+  readonly context: StoreContext;
+  /** Null while there is none. */
+  handle: SessionHandle | null;
+  /** The request has generated the id. */
+  readonly isGenerated: boolean;
+  /** What the session's request log has of this request. */
+  logged: 'nothing' | 'request' | 'response';
+  /** The request has recorded a use. */
+  isUsed: boolean;
+  /** A write has found that somebody else has ended the session. */
+  hasEnded: boolean;
+  /** The request no longer keeps the session open. */
+  isClosed: boolean;
+  /** The session that ends in the write that creates this one. */
+  replaces: SessionId | null;
+}
+
+/** A `set` or `touch`, with the values as they were at the call. */
+export interface StoreWrite {
+  /** `replace` and `overwrite` remove the attributes that are not in `set`. Only `replace` may create the session. */
+  readonly kind: 'replace' | 'overwrite' | 'merge' | 'touch';
+  readonly id: SessionId;
+  readonly sid: string;
+  readonly own: OwnSession | null;
+  /** The store has generated the id, and nothing is stored under it yet. */
+  readonly isNew: boolean;
+  readonly set: ReadonlyMap<string, Encoded>;
+  readonly remove: readonly string[];
+  readonly expiry: WantedExpiry;
+  readonly carries: readonly CarriedRequest[];
+  /** Called in place of a `replace` whose key is that of a session in another store. */
+  foreign?: (() => void) | undefined;
+}
+
+/** The result of a call that changes sessions: for the gate, and for the callback. */
+export interface CallResult {
+  readonly verdict: Verdict;
+  readonly error: unknown;
+}
+
+const resultOf = (verdict: Verdict): CallResult => ({ verdict, error: errorOf(verdict) });
+
+export const failure = (error: unknown): CallResult => ({
+  verdict: error instanceof LimpetError ? refusalBy(error) : unstorable,
+  error,
+});
+
+/** Never throws or rejects. `settle` gets the verdict before the next call on the session begins. */
+export function attempt(work: () => PendingVerdict, settle?: (verdict: Verdict) => void): Pending<CallResult> {
+  let ended: Pending<CallResult>;
+  try {
+    const result = work();
+    ended = result instanceof Promise ? result.then(resultOf, failure) : resultOf(result);
+  } catch (error) {
+    ended = failure(error);
+  }
+  return andThen(ended, (known) => {
+    settle?.(known.verdict);
+    return known;
+  });
+}
+
+const isNoUse = (): boolean => false;
+
+/** Turns the calls of a store into reads and commits of its engine. The caller runs one at a time for each session. */
+export class StoreCommits {
+  readonly #rules: StoreRules;
+
+  constructor(rules: StoreRules) {
+    this.#rules = rules;
+  }
+
+  /** Passes the stored session to `use`, or null. It is no use of the session. */
+  read<Result>(id: SessionId, own: OwnSession | null, use: (handle: SessionHandle | null) => Result): Pending<Result> {
+    return this.#withSession(id, own, false, (handle, request) => {
+      if (handle === null || !this.#rules.owns(handle.attributes, own?.req ?? null)) return use(null);
+      // The app gets the whole session, so its response may show any commit that is still on its way to a repository.
+      return andThen(this.#rules.engine().safe(handle, request), ({ kind }) => {
+        if (kind === 'unknown') throw new LimpetError('LIMPET_DEADLINE', unconfirmed);
+        return use(handle.deleted || this.isExpired(handle) ? null : handle);
+      });
+    });
+  }
+
+  isExpired(handle: SessionHandle): boolean {
+    return this.#rules.lifeOf === undefined && hasExpired(handle, Date.now());
+  }
+
+  /** `response` is stored with the change, for a retry. Throws LIMPET_SESSION_TOO_LARGE and LIMPET_SESSION_SCHEMA. */
+  write(write: StoreWrite, response: Uint8Array | null): PendingVerdict {
+    const rules = this.#rules;
+    const { kind, id, own } = write;
+    const create = (request: RequestId): PendingVerdict => {
+      const handle = rules.engine().create(id, request);
+      if (own?.isClosed === false) own.handle = handle;
+      return this.#commit(handle, request, write, response);
+    };
+    if (write.isNew && own?.handle === null && !own.isClosed) return create(own.context.request);
+    return this.#withSession(id, own, kind !== 'replace', (handle, request) => {
+      if (handle === null || handle.deleted)
+        return kind === 'replace' && (write.isNew || rules.createsAnyKey) ? create(request) : this.#afterEnd(write);
+      if (!rules.owns(handle.attributes, own?.req ?? null)) {
+        if (kind === 'replace') write.foreign?.();
+        return safe;
+      }
+      assertReadable(handle);
+      return kind === 'touch' && this.isExpired(handle) ? safe : this.#commit(handle, request, write, response);
+    });
+  }
+
+  end(id: SessionId, own: OwnSession | null): PendingVerdict {
+    return this.#withSession(id, own, true, (handle, request) => {
+      if (handle === null || !this.#rules.owns(handle.attributes, own?.req ?? null)) return safe;
+      const engine = this.#rules.engine();
+      // If another request has ended it, the response still waits for that tombstone.
+      if (handle.deleted) return engine.safe(handle, request);
+      const input = { ...emptyInput, destroy: true, keyed: own?.context.keyed ?? null, isFollowing: isLogged(own) };
+      return andThen(engine.commit(handle, request, input), (verdict) => {
+        if (own !== null && verdict.kind === 'safe') own.logged = 'request';
+        return verdict.kind === 'gone' ? safe : verdict;
+      });
+    });
+  }
+
+  /** Adds a request's Idempotency-Key or its response to the request log, where no change has taken them along. */
+  logRequest(own: OwnSession, response: Uint8Array | null): PendingVerdict {
+    const { handle, context, logged } = own;
+    const isNeeded = logged === 'nothing' ? context.keyed !== null : logged === 'request' && response !== null;
+    if (!isNeeded || handle === null || handle.deleted || handle.mark.version === 0) return safe;
+    own.logged = response === null ? 'request' : 'response';
+    const input = { ...emptyInput, answer: response, keyed: context.keyed, isFollowing: logged !== 'nothing' };
+    return andThen(this.#rules.engine().commit(handle, context.request, input), (verdict) =>
+      // The request's changes are stored in both cases. Only its response is not kept for a retry.
+      verdict.kind === 'gone' || (verdict.kind === 'unwritable' && logged !== 'nothing') ? safe : verdict,
+    );
+  }
+
+  #commit(handle: SessionHandle, request: RequestId, write: StoreWrite, answer: Uint8Array | null): PendingVerdict {
+    const engine = this.#rules.engine();
+    const { own, carries } = write;
+    const isNew = handle.mark.version === 0;
+    const { change, isDispensable } = this.#changeOf(handle, write);
+    // The request that has created a session must not make it pass for one that came back.
+    if (!isNew && !own?.isGenerated) engine.touch(handle);
+    if (own !== null) own.isUsed = true;
+    if (change.set.size + change.remove.length === 0) return safe;
+    const limits = currentRuntime()?.sizeLimits ?? sessionLimitsDefault;
+    assertSessionFits(handle, change, limits);
+    const [keyed, bury] = [own?.context.keyed ?? null, own?.replaces ?? null];
+    const input = {
+      change,
+      destroy: false,
+      carries,
+      answer,
+      keyed,
+      bury,
+      isFollowing: isLogged(own),
+      overwrites: true,
+    };
+    return andThen(engine.commit(handle, request, input), (verdict) => {
+      if (verdict.kind === 'gone') return this.#afterEnd(write);
+      if (isDispensable && keyed === null && isLackOfRoom(verdict)) return bury === null ? safe : this.end(bury, null);
+      if (verdict.kind !== 'safe') return verdict;
+      if (own !== null) [own.logged, own.replaces] = [answer === null ? 'request' : 'response', null];
+      watchSize(handle, limits);
+      warnOfCappedTimeout(handle);
+      return verdict;
+    });
+  }
+
+  /**
+   * `isDispensable`: the response is right without this change. It only prolongs the session, or creates one with nothing but a cookie, which
+   * could be evicted at once.
+   */
+  #changeOf(handle: SessionHandle, write: StoreWrite): { readonly change: Change; readonly isDispensable: boolean } {
+    const { attributes } = handle;
+    const set = new Map(write.set);
+    const remove: string[] = [];
+    let isEmpty = set.size === 0;
+    for (const name of attributes.keys()) {
+      if (isHiddenAttribute(name) || set.has(name)) continue;
+      if (write.kind === 'replace' || write.kind === 'overwrite' || write.remove.includes(name)) remove.push(name);
+      else isEmpty = false;
+    }
+    const hasValues = set.size + remove.length > 0;
+    const schema = hasValues ? schemaAfterChange(handle) : undefined;
+    if (schema !== undefined) set.set(schemaAttribute, schema);
+    const expiry = changeExpiry(handle, write.expiry, this.#rules.idle, isEmpty, Date.now());
+    const labels = this.#rules.labels(handle, write.sid, write.own?.req ?? null);
+    for (const [name, value] of labels.length === 0 ? expiry.attributes : [...expiry.attributes, ...labels]) {
+      if (value === null) remove.push(name);
+      else set.set(name, value);
+    }
+    const isDispensable =
+      !hasValues && (handle.mark.version === 0 ? write.isNew && write.own !== null : !expiry.isSetting);
+    return { change: { set, remove }, isDispensable };
+  }
+
+  #afterEnd({ own, set, remove }: StoreWrite): Verdict {
+    if (own === null) return this.#rules.afterEnd;
+    own.hasEnded = true;
+    return set.size + remove.length === 0 ? safe : this.#rules.afterEnd;
+  }
+
+  /** A request keeps its own session open until it ends. With `mayReuse` its handle is not compared with the store again. */
+  #withSession<Result>(
+    id: SessionId,
+    own: OwnSession | null,
+    mayReuse: boolean,
+    act: (handle: SessionHandle | null, request: RequestId) => Pending<Result>,
+  ): Pending<Result> {
+    const engine = this.#rules.engine();
+    if (own === null || own.isClosed) {
+      const request = randomRequestId();
+      engine.doubt?.(id);
+      return closing(
+        () => andThen(engine.open(id, request, undefined, isNoUse), (handle) => act(handle, request)),
+        () => engine.close(id, request),
+      );
+    }
+    const { context, handle } = own;
+    if (mayReuse && handle?.mark.version) return act(handle, context.request);
+    // Admission has checked the cache only for the session that the balancer has routed by.
+    if (context.session !== id) engine.doubt?.(id);
+    const opened = engine.open(id, context.request, context.waitLeftMs, isNoUse);
+    const sinceMs = opened instanceof Promise ? performance.now() : null;
+    return andThen(opened, (found) => {
+      if (sinceMs !== null && context.waitLeftMs !== undefined) context.waitLeftMs -= performance.now() - sinceMs;
+      own.hasEnded ||= found === null && handle !== null;
+      own.handle = found;
+      return act(found, context.request);
+    });
+  }
+}
+
+const unconfirmed = { ms: 'the given', what: 'an earlier change to the session has not been confirmed' };
+
+const isLogged = (own: OwnSession | null): boolean => own !== null && own.logged !== 'nothing';
+
+const isLackOfRoom = ({ kind }: Verdict): boolean => kind === 'full' || kind === 'unwritable' || kind === 'rejected';
+
+function closing<Result>(work: () => Pending<Result>, close: () => void): Pending<Result> {
+  let result: Pending<Result> | undefined;
+  try {
+    result = work();
+    return result instanceof Promise ? result.finally(close) : result;
+  } finally {
+    if (!(result instanceof Promise)) close();
+  }
+}

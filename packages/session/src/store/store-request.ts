@@ -1,0 +1,305 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { LimpetError, SessionId } from '@limpet/core';
+import { asJson } from '../codec/storable.ts';
+import { type PendingVerdict, type SessionHandle, safe, unknown, unstorable, type Verdict } from '../engine/engine.ts';
+import { refuseRequest } from '../middleware/refusal.ts';
+import { lingerMs } from '../middleware/response.ts';
+import { currentRuntime, joinGate, type Participant, randomRequestId } from '../runtime/runtime.ts';
+import type { Base } from './base.ts';
+import { andThen, type Caller } from './call-order.ts';
+import { hasLifetime } from './expiry.ts';
+import type { SharedSession } from './shared-values.ts';
+import type { OwnSession, StoreCommits, StoreContext } from './store-commits.ts';
+import type { StoreRules } from './store-rules.ts';
+
+/** What a request needs of its store. */
+export interface RequestStore {
+  readonly rules: StoreRules;
+  readonly commits: StoreCommits;
+  /** Stores the changes that the middleware would save too late or never. */
+  saveUnsaved(request: StoreRequest): void;
+}
+
+/** A call whose change is not stored. `isTold`: the app has got the error. */
+interface Failure {
+  readonly id: SessionId | null;
+  readonly verdict: Verdict;
+  readonly isTold: boolean;
+}
+
+/** A response waits for the calls that callbacks make, and for theirs, up to this depth. An app may poll its store for ever. */
+const callbackDepthMax = 8;
+
+/** The calls that one request makes on one store. The gate holds its response until they are done, and refuses it if one has failed. */
+export class StoreRequest implements Participant, Caller {
+  readonly req: IncomingMessage;
+  readonly res: ServerResponse;
+  readonly context: StoreContext;
+  /** The object that has `session`: the request, or the framework's own. Null until the store's middleware runs. */
+  owner: { readonly session?: unknown } | null = null;
+  last: Promise<void> | null = null;
+  barrier: Promise<unknown> | null = null;
+  /** What the request has read last of its own session. */
+  lastRead: Base | null = null;
+  /** The write that the middleware has made in `res.end()`. It waits for the response, so that both are in one commit. */
+  deferred: ((response: Uint8Array | null) => void) | null = null;
+  /** Run before each commit point. */
+  readonly watchers: (() => void)[] = [];
+  readonly #store: RequestStore;
+  readonly #isGated: boolean;
+  /** The current one is last. */
+  readonly #own: OwnSession[] = [];
+  readonly #shared: SharedSession[] = [];
+  /** The sessions that this request has destroyed; null stands for all. */
+  readonly #destroyed: (SessionId | null)[] = [];
+  /** Its own session, once it has set that from another object than the middleware's. */
+  overwritten: SessionId | null = null;
+  #failures: readonly Failure[] = [];
+  #hasWritten = false;
+  /** `free`: it has made no call yet. `over`: later calls count as made outside a request. */
+  #state: 'free' | 'joined' | 'over' = 'free';
+  /** `ending`: inside `res.end()`. `sending`: the first commit point has passed. */
+  #phase: 'running' | 'ending' | 'sending' = 'running';
+  /** Set while the client has gone and the handler is still running. */
+  #finish: (() => void) | null = null;
+
+  constructor(store: RequestStore, req: IncomingMessage, res: ServerResponse) {
+    const context = currentRuntime()?.contextOf(req) ?? null;
+    this.#store = store;
+    this.req = req;
+    this.res = res;
+    this.#isGated = context !== null;
+    this.context = context ?? { request: randomRequestId(), keyed: null };
+  }
+
+  // ——— Called by the store ———
+
+  /** Makes the gate wait for this request's calls. `id`: the session that the client has presented. */
+  join(id: SessionId | null): void {
+    if (this.#state !== 'free') return;
+    this.#state = 'joined';
+    if (this.#isGated) joinGate(this.context, this, id);
+    else this.res.once('close', () => this.end());
+  }
+
+  get isOver(): boolean {
+    return this.#state === 'free' ? (this.context.isOver ?? this.res.writableEnded) : this.#state === 'over';
+  }
+
+  get current(): OwnSession | null {
+    return this.#own.at(-1) ?? null;
+  }
+
+  /** Null for any other session, and for all once the head is sent: no retry can follow then. */
+  ownOf(id: SessionId): OwnSession | null {
+    if (this.#phase !== 'sending') for (const own of this.#own) if (own.id === id) return own;
+    return null;
+  }
+
+  /** The middleware opens or generates the request's session. Call it after the middleware has wrapped `res.end`. */
+  begin(id: SessionId, sid: string, isGenerated: boolean): OwnSession {
+    const { req, context } = this;
+    if (this.#own.length === 0) this.#watchEnd();
+    this.join(isGenerated ? null : id);
+    const own: OwnSession = {
+      id,
+      sid,
+      req,
+      context,
+      handle: null,
+      isGenerated,
+      logged: 'nothing',
+      isUsed: false,
+      hasEnded: false,
+      isClosed: false,
+      replaces: null,
+    };
+    this.#own.push(own);
+    return own;
+  }
+
+  /** Whether the request has generated this id, and nothing is stored under it yet. */
+  isUnsaved(id: SessionId): boolean {
+    const own = this.current;
+    return own?.id === id && own.isGenerated && own.logged === 'nothing';
+  }
+
+  share(session: SharedSession): void {
+    if (!session.running.has(this)) this.#shared.push(session);
+    session.running.add(this);
+  }
+
+  /** Whether the whole response is about to pass through the gate. */
+  get isHeldBack(): boolean {
+    return this.#isGated && this.#phase === 'ending' && !this.res.headersSent;
+  }
+
+  get isSending(): boolean {
+    return this.#phase === 'sending';
+  }
+
+  /** `id` is null for all sessions. */
+  destroyed(id: SessionId | null): void {
+    this.#destroyed.push(id);
+  }
+
+  hasDestroyed(id: SessionId): boolean {
+    return this.#destroyed.includes(id) || this.#destroyed.includes(null);
+  }
+
+  /** A `set` or `destroy` is stored, and takes the place of those on the same session that have failed. */
+  stored(id: SessionId | null, hasChanged: boolean): void {
+    this.#hasWritten ||= hasChanged;
+    if (this.#failures.length > 0) this.#failures = this.#failures.filter((failure) => failure.id !== id);
+  }
+
+  failed(id: SessionId | null, verdict: Verdict, isTold: boolean, error: unknown = null): void {
+    this.#failures = [...this.#failures, { id, verdict, isTold }];
+    // Without a gate, nothing else keeps the response from acknowledging the change.
+    if (!this.#isGated && this.#phase === 'ending' && error !== null) this.refuse(error as LimpetError);
+  }
+
+  /** Responds after a session error that the app has not caught. */
+  refuse(error: LimpetError): void {
+    refuseRequest({ req: this.req, res: this.res, context: this.context, commit: () => safe }, error);
+  }
+
+  flush(response: Uint8Array | null = null): void {
+    const { deferred } = this;
+    this.deferred = null;
+    deferred?.(response);
+  }
+
+  // ——— Participant ———
+
+  get cookieName(): string | undefined {
+    return this.#store.rules.privateCookie(this.res);
+  }
+
+  get endedSid(): string | undefined {
+    const own = this.current;
+    const hasEnded = own !== null && !own.isGenerated && (own.hasEnded || own.handle?.deleted === true);
+    return hasEnded && !this.hasDestroyed(own.id) ? own.sid : undefined;
+  }
+
+  get mayCommitLater(): boolean {
+    return this.deferred !== null;
+  }
+
+  reach(response: Uint8Array | null): PendingVerdict {
+    for (const watcher of this.watchers) watcher();
+    for (const { stored } of this.#shared) for (const object of stored) if (object.request === this) object.save();
+    // express-session could never again read a session that has no JSON.
+    if (this.res.writableEnded || this.#jsonError() === null) this.#store.saveUnsaved(this);
+    else this.failed(null, unstorable, false);
+    // A response that may still be refused must not be stored.
+    this.flush(this.last === null && this.#failures.length === 0 ? response : null);
+    if (this.last === null) return this.#conclude(response);
+    return this.#whenDone().then(() => this.#conclude(response));
+  }
+
+  delivered(): void {
+    const own = this.current;
+    if (own?.logged === 'response' && own.handle !== null)
+      this.#store.rules.engine().delivered(own.handle, this.context.request);
+  }
+
+  held(): SessionHandle | null {
+    return this.current?.handle ?? null;
+  }
+
+  /** A handler that still runs keeps its session until it ends the response, `lingerMs` at most. */
+  end(over?: () => void): void {
+    const finish = (): void => {
+      clearTimeout(timer);
+      this.#finish = null;
+      const verdict = this.#phase === 'sending' ? safe : this.reach(null);
+      this.#state = 'over';
+      for (const session of this.#shared) {
+        session.running.delete(this);
+        session.stored = session.stored.filter(({ request }) => request !== this);
+      }
+      void andThen(verdict, () => {
+        this.#close();
+        over?.();
+      });
+    };
+    const isRunning = this.#own.length > 0 && !this.res.writableEnded;
+    const timer = isRunning ? setTimeout(finish, lingerMs).unref() : undefined;
+    if (isRunning) this.#finish = finish;
+    else finish();
+  }
+
+  async #whenDone(): Promise<void> {
+    for (let depth = 0; depth < callbackDepthMax && this.last !== null; depth += 1) await this.last;
+  }
+
+  #conclude(response: Uint8Array | null): PendingVerdict {
+    const refusal = this.#refusal();
+    if (this.#phase === 'sending') return refusal ?? safe;
+    this.#phase = 'sending';
+    const own = this.current;
+    const verdict = refusal ?? (own === null ? safe : this.#store.commits.logRequest(own, response));
+    // An open session does not expire, so an event stream must not keep it open.
+    if (this.res.writableEnded) return verdict;
+    return andThen(verdict, (known) => {
+      this.#close();
+      return known;
+    });
+  }
+
+  /** The app's own error page may leave, because it acknowledges nothing. */
+  #refusal(): Verdict | null {
+    if (this.#failures.length === 0) return null;
+    const isFinal = ({ verdict }: Failure): boolean => verdict.kind === 'duplicate' || verdict.kind === 'unloaded';
+    const final = this.#failures.find(isFinal);
+    if (final === undefined && this.res.statusCode >= 400 && this.#failures.some(({ isTold }) => isTold)) return null;
+    const { verdict } = final ?? (this.#failures[0] as Failure);
+    // These tell the client that nothing was saved.
+    return this.#hasWritten && (verdict.kind === 'unwritable' || verdict.kind === 'rejected') ? unknown : verdict;
+  }
+
+  #close(): void {
+    for (const own of this.#own) {
+      const { id, handle, isUsed, isGenerated, isClosed } = own;
+      if (isClosed) continue;
+      own.isClosed = true;
+      const engine = this.#store.rules.engine();
+      // In a memory store, a session without a lifetime would not need a `touch` to stay.
+      const isIdle = !isUsed && !isGenerated && this.lastRead?.id === id && !hasLifetime(this.lastRead.cookie);
+      if (isIdle && handle !== null && !handle.deleted) engine.touch(handle);
+      engine.close(id, this.context.request);
+    }
+  }
+
+  #watchEnd(): void {
+    const { end } = this.res;
+    const self = this;
+    this.res.end = function (this: ServerResponse, ...args: unknown[]) {
+      const before = self.#phase;
+      if (before === 'running') self.#phase = 'ending';
+      try {
+        return Reflect.apply(end, this, args);
+      } catch (error) {
+        // express-session throws here if the session has no JSON, and ignores every later `end`: the client would wait for ever.
+        const cause = self.#jsonError();
+        if (cause === null) throw error;
+        self.refuse(cause);
+        return this;
+      } finally {
+        if (self.#phase === 'ending') self.#phase = before;
+        self.#finish?.();
+      }
+    } as ServerResponse['end'];
+  }
+
+  #jsonError(): LimpetError | null {
+    try {
+      const session = this.#own.length === 0 ? null : Reflect.get(this.req, 'session');
+      for (const [name, value] of Object.entries(session ?? {})) asJson(name, value);
+      return null;
+    } catch (error) {
+      return error as LimpetError;
+    }
+  }
+}
