@@ -83,7 +83,7 @@ boot() {
     group=$(new_cgroup)
     (echo $BASHPID >"$1/pid" && echo $BASHPID >"$group/cgroup.procs" && exec unshare "${namespaces[@]}" "$self" init "$1") &
     code=0
-    wait $! || code=$?
+    wait $! 2>/dev/null || code=$?
     rm "$1/pid"
     while grep -q 'populated 1' "$group/cgroup.events"; do sleep 0.1; done
     find "$group" -depth -type d -delete

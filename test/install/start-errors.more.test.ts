@@ -1,10 +1,10 @@
-import { rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { fetchOnce } from '../support/client.ts';
 import { counterApp, startCluster, temporaryFolder } from '../support/cluster.ts';
-import { runLimpet } from '../support/command.ts';
+import { runCommand, runLimpet } from '../support/command.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 test('start: the port is in use: names it and the option, exit 1', async () => {
@@ -19,6 +19,23 @@ test('start: the port is in use: names it and the option, exit 1', async () => {
   expect(result.stdout + result.stderr).toContain(
     `port ${port} on 127.0.0.1 is in use by another program: stop that one, or choose another port with --port`,
   );
+});
+
+test('starts a repaired app at once after one that threw behind listen()', async () => {
+  const folder = temporaryFolder();
+  const app = "require('node:http').createServer((_, res) => res.end('ok')).listen(process.env.PORT);";
+  writeFileSync(join(folder, 'app.cjs'), `${app} throw new Error('no database');`);
+  const args = ['start', 'app.cjs', '--nodes', '1', '--port', '0', '--admin-port', '0'];
+  expect((await runLimpet(args, { folder })).code).toBe(1);
+  expect(existsSync(join(folder, '.limpet/sockets'))).toBe(false);
+  // What an earlier release has left, or a power failure.
+  mkdirSync(join(folder, '.limpet/sockets'));
+  const leave =
+    "require('node:net').createServer().listen('.limpet/sockets/n1.1.l0', () => process.kill(process.pid, 9))";
+  await runCommand(process.execPath, ['-e', leave], { folder });
+  writeFileSync(join(folder, 'app.cjs'), app);
+  const cluster = await startCluster({ app: 'app.cjs', nodes: 1, folder });
+  expect((await cluster.status()).nodes).toMatchObject([{ health: 'alive', starts: 1 }]);
 });
 
 test('start: an unknown option: refused with a suggestion, exit 2', async () => {

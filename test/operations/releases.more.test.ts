@@ -8,7 +8,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
 import { fetchOnce } from '../support/client.ts';
@@ -37,17 +37,10 @@ async function killAll(cluster: SpawnedCluster): Promise<void> {
 }
 
 describe('release folders', () => {
-  test('go from a git push to a deploy, a rollback and a reboot with the commands of the manual', async () => {
+  test('go from a git push to a deploy, a rollback and a reboot with the hook of the manual', async () => {
     const [site, work] = [temporaryFolder(), temporaryFolder()];
-    const page = readFileSync(join(repository, 'docs/deploys.md'), 'utf8');
-    const blocks = Array.from(
-      page
-        .split('## From a git push')[1]
-        ?.split('\n## ')[0]
-        ?.matchAll(/```sh\n(.*?)```/gs) ?? [],
-      ([, text = '']) => text.replaceAll('shop@shop.example:', '').replaceAll('/srv/shop', site),
-    );
-    const [prepare = '', connect = '', push = '', rollBack = ''] = blocks;
+    const push = 'git push production main';
+    const rollBack = `ln -sfn "$(readlink ${site}/previous)" ${site}/current && ${site}/current/node_modules/.bin/limpet rollback`;
     const identity = {
       GIT_AUTHOR_NAME: 'a',
       GIT_AUTHOR_EMAIL: 'a@example.com',
@@ -82,11 +75,11 @@ describe('release folders', () => {
       writeRelease(work, release, app);
       return sh(`git add -A && git commit -qm ${release}\n${push}`);
     };
-    await sh(
-      `git init -qb main && npm install --package-lock-only\n${prepare.replace(`${site}/node_modules/limpet/`, repository)}`,
-    );
-    await sh(connect);
-    await commit('one');
+    await sh(`git init -qb main && npm install --package-lock-only
+      git init --bare ${site}/repo.git && git remote add production ${site}/repo.git
+      install ${repository}docs/deploy/post-receive ${site}/repo.git/hooks/`);
+    await commit('first');
+    expect(await commit('one')).toContain('is served from the next start on');
 
     const current = join(site, 'current');
     const first = realpathSync(current);
@@ -113,7 +106,7 @@ describe('release folders', () => {
     const manifest = readFileSync(join(work, 'package.json'), 'utf8');
     writeFileSync(join(work, 'package.json'), JSON.stringify({ ...JSON.parse(manifest), scripts: { build: 'false' } }));
     await commit('unbuilt');
-    expect([await served(cluster), readdirSync(join(site, 'releases')).length]).toEqual(['two two', 2]);
+    expect([await served(cluster), readdirSync(join(site, 'releases')).length]).toEqual(['two two', 3]);
     writeFileSync(join(work, 'package.json'), manifest);
     await commit('three');
     expect(await served(cluster)).toBe('three three');
@@ -122,6 +115,9 @@ describe('release folders', () => {
 
     // The supervisor itself has come from the first release.
     await operate(cluster, 'canary', 'recall', 'v1');
+    await cluster.settled();
+    await operate(cluster, 'reload');
+    await waitUntil(async () => (await cluster.status()).restarts.length === 0);
     await cluster.settled();
     rmSync(first, { recursive: true });
     process.kill((await cluster.status()).balancers[0]?.pid ?? Number.NaN, 'SIGKILL');
@@ -133,6 +129,33 @@ describe('release folders', () => {
     expect(await cluster.stop()).toBe(0);
     cluster = await start('--keep-deploy');
     expect(await served(cluster)).toBe('two two');
+  });
+
+  test('are followed by a start with --keep-deploy, except to a release that was rolled back', async () => {
+    const site = temporaryFolder();
+    const app = join(site, 'current/app.mjs');
+    const point = (name: string): void => {
+      writeRelease(join(site, name), name);
+      rmSync(join(site, 'current'), { force: true });
+      symlinkSync(join(site, name), join(site, 'current'));
+    };
+    const through = (command: readonly string[]) => ['sh', '-c', 'cd "$0" && exec "$@"', dirname(app), ...command];
+    const start = () => startCluster({ app, nodes: 1, folder: site, flags: ['--keep-deploy'], through });
+    point('one');
+    let cluster = await start();
+    const restart = async (): Promise<string> => {
+      await cluster.stop();
+      cluster = await start();
+      return served(cluster);
+    };
+    point('two');
+    await operate(cluster, 'deploy', app, '--over', '0s', '--keep-old', '15m');
+    await operate(cluster, 'rollback');
+    expect([await restart(), await restart()]).toEqual(['one one', 'one one']);
+    point('three');
+    expect(await restart()).toBe('three three');
+    point('one');
+    expect(await restart()).toBe('one one');
   });
 
   test('are followed by a restart but not by a crash, and a deploy outlasts a stop only with --keep-deploy', async () => {

@@ -46,6 +46,8 @@ describe('limpet service install', () => {
     await host.run('echo \'throw new Error("DATABASE_URL is not set");\' >>app.mjs');
     expect(await refusal('npx limpet service install app.mjs --nodes 2')).toMatch(/does not serve.*DATABASE_URL/s);
     expect(await errors()).toContain('LIMPET_ALL_NODES_FAILED');
+    // Neither served later, nor kept waiting until curl's own limit, which has the code 28.
+    expect([7, 52, 56]).toContain((await host.attempt(`curl -m 100 -d order=1 ${url}`)).code);
     await host.run('cp good.mjs app.mjs\numask 077\nnpx limpet service install app.mjs --nodes 2');
     await expectSession();
   });
@@ -87,7 +89,9 @@ describe('limpet service install', () => {
 describe('systemd', () => {
   test('fails a reload that is refused, and has the reason among the errors', async () => {
     await refusal('echo "nodes: [" >limpet.config.yaml\nsystemctl reload shop');
+    expect(await refusal('cd /\nlimpet check')).toContain('/srv/shop/limpet.config.yaml');
     await host.run('rm limpet.config.yaml\nsystemctl is-active shop');
+    expect(await host.run('cd /\nlimpet check')).toMatch(/^nodes +2 +flag$/m);
     expect(await errors()).toContain('limpet.config.yaml');
   });
 
@@ -115,7 +119,7 @@ describe('systemd', () => {
   test('stops all processes and closes the port, although requests keep coming', async () => {
     await host.run(`systemd-run -u visitor sh -c 'while :; do curl -s -m 1 ${url} & sleep 0.05; done'`);
     await host.run('systemctl stop shop');
-    await host.until(`curl -sS ${url} 2>&1 | grep -i "connect" || test \${PIPESTATUS[0]} = 7`);
+    await host.until('test -z "$(ss -Hltn sport = :8080)"');
     await host.run('systemctl stop visitor');
     expect([await host.run('systemctl show --value -p ActiveState shop'), await processes()]).toEqual(['inactive', '']);
     await host.run('systemctl start shop');

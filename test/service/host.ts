@@ -141,7 +141,7 @@ export class TestHost {
     process.stdout.write(
       `${requests} requests to ${url}, ${failures.length} failed, the slowest took ${slowestMs} ms\n`,
     );
-    expect(failures).toEqual([]);
+    expect(failures.slice(0, 5)).toEqual([]);
     expect(requests).toBeGreaterThan(0);
   }
 }

@@ -10,6 +10,8 @@ import { setupMs, TestHost, tarballName } from './host.ts';
 
 /** Caddy makes the certificate for such a name itself. */
 const site = 'https://shop.localhost/';
+/** It returns when the requests that have waited are served. On a busy machine, restarts without it would pile them up. */
+const catchUp = `curl -fsS ${site}`;
 const taken = new Set<string>();
 
 /** The commands of each block below the heading, for the test's host name. */
@@ -67,7 +69,7 @@ describe('a new machine', () => {
 
   test('fails no request during ten restarts, reloads and a change of flags', async () => {
     await host.underLoad(site, async () => {
-      for (let count = 0; count < 10; count++) await host.run(`${restart}\nsystemctl reload shop`);
+      for (let count = 0; count < 10; count++) await host.run(`${restart}\nsystemctl reload shop\n${catchUp}`);
       await host.run(`${reload}\n${changeFlag}`);
     });
     expect(await host.run('systemctl show -p ExecStart shop')).toMatch(
@@ -115,11 +117,11 @@ describe('a new machine', () => {
     expect((await host.attempt('systemctl start shop')).code).toBe(1);
     await commit('third');
     expect(await push()).toContain('is served from the next start on');
+    await host.until('systemctl is-active shop');
     expect(await visit(host)).toBe('third 7');
   });
 
   test('installs a release of another contract, and serves it after a restart', async () => {
-    await host.until('systemctl is-active shop');
     const raise = 'sed -i -E \'s/contract: [0-9]+/contract: 99/; s/\\"contract\\": [0-9]+/\\"contract\\": 99/\'';
     await inWork(
       `npm pkg set scripts.build="${raise} node_modules/limpet/package.json node_modules/limpet/packages/limpet/bundle/*.js"`,
@@ -171,7 +173,7 @@ describe('a machine with the unit of the former release, behind nginx', () => {
     await host.run(replaceUnit);
     expect(await visit(host)).toBe('visit 3');
     await host.underLoad(site, async () => {
-      for (let count = 0; count < 10; count++) await host.run(restart);
+      for (let count = 0; count < 10; count++) await host.run(`${restart}\n${catchUp}`);
     });
   });
 });

@@ -108,7 +108,10 @@ async function runCommand(argv: readonly string[], screen: Screen): Promise<Exit
   }
   assertPlatform(process.platform);
   const invocation = { ...call, environment: process.env, folder: process.cwd(), screen };
-  const addressed = call.command.options === clientOptions ? await findAddressedService(invocation) : undefined;
+  const isForCluster =
+    call.command.options === clientOptions ||
+    (call.command === check && call.words.length === 0 && !call.flags.has('--config'));
+  const addressed = isForCluster ? await findAddressedService(invocation) : undefined;
   if (addressed !== undefined) return await runInService(addressed, argv);
   screen.progress(`limpet ${name} is working`);
   return await call.command.run(invocation);

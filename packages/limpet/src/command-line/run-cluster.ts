@@ -69,14 +69,17 @@ function handleSignals(act: (action: SignalAction['kind'] | 'reopen') => void): 
   process.on('SIGUSR1', () => act('reopen'));
 }
 
-/** Starts a cluster, and resolves with the exit code when it has stopped for any reason. `readAgain` reads the options for a reload. */
+/**
+ * Starts a cluster, and resolves with the exit code when it has stopped, or with `failed` when it could not serve and the log has the
+ * error. `readAgain` reads the options for a reload.
+ */
 export async function runCluster(
   first: StartRequest,
   readAgain: () => Promise<StartRequest>,
   planner: StartPlanner,
   log: ClusterLog,
   screen: Screen,
-): Promise<ExitCode> {
+): Promise<ExitCode | 'failed'> {
   const { startCluster } = await import('@limpet/supervisor');
   const stopping = new AbortController();
   let wanted = first;
@@ -146,7 +149,7 @@ export async function runCluster(
   } catch (error) {
     if (!(error instanceof LimpetError)) throw error;
     log.fail(error);
-    return 1;
+    return 'failed';
   } finally {
     await log.flush();
   }

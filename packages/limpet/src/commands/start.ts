@@ -10,8 +10,8 @@ import {
   readEnvFiles,
   refuseProblems,
 } from '@limpet/config';
-import type { Command, Invocation } from '../command-line/command.ts';
-import { usageError } from '../command-line/command.ts';
+import type { Command, ExitCode, Invocation } from '../command-line/command.ts';
+import { findRunDir, usageError } from '../command-line/command.ts';
 import { runCluster } from '../command-line/run-cluster.ts';
 import { countPassedSockets } from '../command-line/systemd.ts';
 import { consumeEndpoint } from '../drill/endpoint.ts';
@@ -48,21 +48,37 @@ export const start: Command = {
     ['limpet start app.js --node-args "--max-old-space-size=512"', 'arguments for node itself'],
   ],
   async run(call) {
-    const wanted = await readWanted(call);
-    const endpoint = consumeEndpoint(process.env);
-    const planner = await openPlanner(wanted, {
-      folder: call.folder,
-      drillEndpoint: endpoint,
-      passedSockets: countPassedSockets(call.environment),
+    const outcome = await serve(call).catch(async (error: unknown) => {
+      await refuseClients(call);
+      throw error;
     });
-    const log = await openLog(call, wanted, ownInstallation().version);
-    call.screen.progress('preparing the run directory and loading saved sessions');
-    if (planner.notice !== null) log.info(planner.notice);
-    // The release in which the cluster was started may be deleted by now.
-    const readAgain = () => readWanted({ ...call, folder: resolveLink(call.folder, wanted.app?.release) });
-    return await runCluster(wanted, readAgain, planner, log, call.screen);
+    if (outcome !== 'failed') return outcome;
+    await refuseClients(call);
+    return 1;
   },
 };
+
+async function serve(call: Invocation): Promise<ExitCode | 'failed'> {
+  const wanted = await readWanted(call);
+  const endpoint = consumeEndpoint(process.env);
+  const planner = await openPlanner(wanted, {
+    folder: call.folder,
+    drillEndpoint: endpoint,
+    passedSockets: countPassedSockets(call.environment),
+  });
+  const log = await openLog(call, wanted, ownInstallation().version);
+  call.screen.progress('preparing the run directory and loading saved sessions');
+  if (planner.notice !== null) log.info(planner.notice);
+  // The release in which the cluster was started may be deleted by now.
+  const readAgain = () => readWanted({ ...call, folder: resolveLink(call.folder, wanted.app?.release) });
+  return await runCluster(wanted, readAgain, planner, log, call.screen);
+}
+
+async function refuseClients(call: Invocation): Promise<void> {
+  const count = countPassedSockets(call.environment);
+  const runDir = count === 0 ? null : await findRunDir({ ...call, problems: [] }).catch(() => null);
+  if (runDir !== null) await (await import('@limpet/supervisor')).refuseWaiting(runDir, count);
+}
 
 const nothingToStart =
   'limpet start needs a file: limpet start <file> [options]; or a command: limpet start npm start; or programs that run already: limpet start --upstream n1=http://127.0.0.1:8081';

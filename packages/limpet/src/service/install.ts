@@ -16,26 +16,31 @@ import {
 } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { formatCommand } from '../command-line/shell-line.ts';
+import { parseJsonLine } from '../output/log-entries.ts';
 import {
   type InstalledService,
   readServices,
   recordFileOf,
   type Service,
+  startArguments,
   stateFolderOf,
   workingFolderOf,
 } from './installed-services.ts';
 import { type Account, asUser, findAccount, runProgram, serviceError, tryProgram } from './machine.ts';
 import { commandFor } from './plan-service.ts';
-import { filesOf, repositoryOf, type ServicePlan, startArguments, unitsFolder } from './service-files.ts';
+import { filesOf, repositoryOf, type ServicePlan, unitsFolder } from './service-files.ts';
 
 type Say = (line: string) => void;
+type Change = 'none' | 'service' | 'port';
 
 const launcherFile = '/usr/local/bin/limpet';
 /** Users from this id on are people, whose shared memory logind deletes when they log out. */
 const personUidMin = 1_000;
-const journalLines = 25;
+const journalLines = 40;
 
 const digestOf = (text: string): string => createHash('sha256').update(text).digest('hex');
+
+const addressesIn = (unit: string | null): string | undefined => unit?.match(/^ListenStream=.*/gm)?.join();
 
 /** Null if there is no file. A link, such as that of a masked unit, is a person's work, and equals no text. */
 function readPresent(path: string): string | null {
@@ -60,7 +65,7 @@ export function installService(plan: ServicePlan, installed: InstalledService | 
   if (plan.hasReleases) prepareReleases(plan, account, say);
 
   const digests = { ...installed?.digests };
-  const written: string[] = [];
+  let change: Change = 'none';
   for (const { path, text } of filesOf(plan)) {
     const present = readPresent(path);
     if (present !== null && present !== text && digestOf(present) !== digests[path]) {
@@ -71,7 +76,8 @@ export function installService(plan: ServicePlan, installed: InstalledService | 
     if (present === text) continue;
     if (path.startsWith(unitsFolder)) writeWhole(path, text);
     else asUser(account, () => writeWhole(path, text));
-    written.push(path);
+    if (addressesIn(present) !== addressesIn(text)) change = 'port';
+    else if (change === 'none' && path.endsWith('.service')) change = 'service';
     say(`wrote ${path}`);
   }
   const launcher = formatLauncher(plan, account);
@@ -81,14 +87,14 @@ export function installService(plan: ServicePlan, installed: InstalledService | 
     writeWhole(launcherFile, launcher);
     say(`wrote ${launcherFile}`);
   }
-  startUnits(name, written);
+  startUnits(name, change);
 }
 
 /** The name is also that of a user, a folder and two units, none of which may be somebody else's. */
 function assertNameIsFree(plan: ServicePlan, installed: InstalledService | undefined): void {
-  const { name, folder } = plan;
+  const { name } = plan;
   const refuse = (why: string) => serviceError(`${why}: choose another name with --name`);
-  const other = readServices().find((one) => one.name === name && one.folder !== folder);
+  const other = readServices().find((one) => one.name === name);
   if (other !== undefined && installed === undefined) throw refuse(`${name} is the service of ${other.folder}`);
   const account = findAccount(name);
   if (account !== null && (account.uid === 0 || account.uid >= personUidMin))
@@ -168,18 +174,23 @@ function formatLauncher({ name, node, folder }: Service, { uid, gid }: Account):
   return `#!/bin/sh\n# Written by limpet service install.\nexec ${line} "$@"\n`;
 }
 
-function startUnits(name: string, written: readonly string[]): void {
+function startUnits(name: string, change: Change): void {
   const [service, socket] = [`${name}.service`, `${name}.socket`];
-  const isWritten = (unit: string): boolean => written.includes(join(unitsFolder, unit));
   // A socket takes a new address only at its start, and a cluster without one has the port itself.
-  if (isWritten(socket)) for (const unit of [service, socket]) tryProgram(['systemctl', 'stop', unit]);
+  if (change === 'port') for (const unit of [service, socket]) tryProgram(['systemctl', 'stop', unit]);
   runProgram(['systemctl', 'daemon-reload']);
   runProgram(['systemctl', 'enable', service]);
   const since = `--since=@${(Date.now() / 1_000).toFixed(3)}`;
-  if (tryProgram(['systemctl', isWritten(service) ? 'restart' : 'start', service]).isOk) return;
-  const journal = tryProgram(['journalctl', '-u', service, '-u', socket, since, '-n', `${journalLines}`, '-o', 'cat']);
+  if (change === 'none' && tryProgram(['systemctl', 'is-active', service]).isOk) return;
+  // `start` would share the fate of an attempt that systemd has begun before the repair.
+  if (tryProgram(['systemctl', 'restart', service]).isOk) return;
+  const { output } = tryProgram(['journalctl', '-u', service, '-u', socket, since, '-n', '1000', '-o', 'cat']);
+  // Each node fails several times with the same words.
+  const said = new Set(
+    output.split('\n').map((line) => parseJsonLine(line)?.reason ?? parseJsonLine(line)?.msg ?? line),
+  );
   throw serviceError(
-    `${name} is installed, but does not serve. Repair the cause and run this again, or remove it with limpet service uninstall. journalctl -u ${name} ends with:\n${journal.output}`,
+    `${name} is installed, but does not serve. Repair the cause and run this again, or remove it with limpet service uninstall. journalctl -u ${name} says:\n${[...said].slice(-journalLines).join('\n')}`,
   );
 }
 

@@ -40,6 +40,12 @@ export const stateFolderOf = (name: string): string => `/var/lib/${name}`;
 export const workingFolderOf = (service: Pick<Service, 'name' | 'folder' | 'hasReleases'>): string =>
   service.hasReleases ? join(stateFolderOf(service.name), 'current') : service.folder;
 
+export const startArguments = ({ start: { words, flags, rest } }: Pick<Service, 'start'>): readonly string[] => [
+  ...words,
+  ...Object.entries(flags).flatMap(([flag, values]) => values.map((value) => `${flag}=${value}`)),
+  ...(rest.length === 0 ? [] : ['--', ...rest]),
+];
+
 /** A damaged record is left out, so that it does not block the commands of other clusters. The next install writes it again. */
 export function readServices(): readonly InstalledService[] {
   const names = existsSync(recordsFolder) ? readdirSync(recordsFolder) : [];
@@ -68,16 +74,16 @@ export function onlyService<S extends Service>(services: readonly S[], flagOf: (
   throw serviceError(`this machine has several services: run the command in the folder of one, or add ${flags}`);
 }
 
-/** The service that has to run a command for a cluster. A cluster that was started by hand in the working directory comes first. */
+/** The service that has to run a command for a cluster. A cluster or a configuration file of the working directory comes first. */
 export async function findAddressedService(call: Invocation): Promise<Service | undefined> {
   const services = readServices();
   if (services.length === 0) return undefined;
-  const { settings, origins } = await loadSettings(call, clientOptions);
+  const { settings, origins, file } = await loadSettings(call, clientOptions);
   if (origins.runDir !== 'default')
     return isRoot() ? services.find(({ runDir }) => runDir === settings.runDir) : undefined;
   if (existsSync(join(settings.runDir, 'cluster.json'))) return undefined;
   const local = findServiceAt(services, call.folder);
-  if (local !== undefined || existsSync(settings.runDir)) return local;
+  if (local !== undefined || file !== null || existsSync(settings.runDir)) return local;
   return onlyService(services, ({ runDir }) => `--run-dir ${runDir}`);
 }
 
@@ -85,19 +91,25 @@ export async function findAddressedService(call: Invocation): Promise<Service | 
  * Runs a command with the service's own Limpet, which a push may have upgraded. Root runs it as the service's user: that user may have
  * changed the code, and must own what the command leaves in the run directory.
  */
-export async function runInService(service: Service, argv: readonly string[]): Promise<ExitCode> {
+export async function runInService(service: Service, [verb = '', ...others]: readonly string[]): Promise<ExitCode> {
   const account = isRoot() ? findAccount(service.name) : null;
   if (isRoot() && account === null)
     throw serviceError(`the user ${service.name} is missing: run limpet service install again`);
   const command = existsSync(service.command) ? service.command : packageFiles.command;
-  const child = spawn(service.node, [command, ...argv], {
+  // `check` reads what the service would read. Other commands may name files relative to the working directory.
+  const cwd = verb === 'check' ? workingFolderOf(service) : undefined;
+  const given = verb === 'check' ? startArguments({ start: { ...service.start, rest: [] } }) : [];
+  const child = spawn(service.node, [command, verb, ...given, ...others], {
+    cwd,
     stdio: 'inherit',
     env: { ...process.env, LIMPET_RUN_DIR: service.runDir },
     ...(account && { uid: account.uid, gid: account.gid }),
   });
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => child.kill(signal));
   const [code] = await once(child, 'exit').catch((error: Error) => {
-    throw serviceError(`the service's Node cannot be run (${error.message}): run npx limpet service install again`);
+    throw serviceError(
+      `the service's Node or folder is missing (${error.message}): run npx limpet service install again`,
+    );
   });
   return code ?? 130;
 }

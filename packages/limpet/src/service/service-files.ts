@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { formatCommand } from '../command-line/shell-line.ts';
 import { packageFiles } from '../package-files.ts';
-import { type Service, stateFolderOf, workingFolderOf } from './installed-services.ts';
+import { type Service, startArguments, stateFolderOf, workingFolderOf } from './installed-services.ts';
 import { systemPath } from './machine.ts';
 
 /* The texts of a service's files. docs/limpet.service and docs/limpet.socket are made from them. */
@@ -31,12 +31,6 @@ const quoted = (word: string): string => literal(/^[\w@%+=:,./-]+$/.test(word) ?
 
 /** In a command line, `$` begins a variable. */
 const commandLine = (words: readonly string[]): string => words.map(quoted).join(' ').split('$').join('$$');
-
-export const startArguments = ({ start: { words, flags, rest } }: Service): readonly string[] => [
-  ...words,
-  ...Object.entries(flags).flatMap(([flag, values]) => values.map((value) => `${flag}=${value}`)),
-  ...(rest.length === 0 ? [] : ['--', ...rest]),
-];
 
 const header = (name: string): string =>
   `# Written by limpet service install. Add your own settings with: systemctl edit ${name}`;

@@ -23,7 +23,7 @@ interface TcpHandle {
 type CreateServerHandle = (address: string, port: number, addressType: 4 | 6, fd?: number) => TcpHandle | number;
 
 /** The first socket that a service manager passes, as in sd_listen_fds(3). */
-const passedFdFirst = 3;
+export const passedFdFirst = 3;
 
 /**
  * Binds a port without ever accepting on it. The descriptor goes to every balancer; the kernel's queue of connections lives as long as one
@@ -45,7 +45,11 @@ export function takePassedPorts(count = 0): readonly BoundPort[] {
     new LimpetError('LIMPET_SERVICE', {
       problem: `the socket from systemd cannot be used (${why}): give the socket unit a TCP port, as in ListenStream=127.0.0.1:8080`,
     });
-  return Array.from({ length: count }, (_, at) => openPort(['', 0, 4, passedFdFirst + at], refuse));
+  // The descriptors stay open until this process ends, for `refuseWaiting`.
+  return Array.from({ length: count }, (_, at) => ({
+    ...openPort(['', 0, 4, passedFdFirst + at], refuse),
+    close() {},
+  }));
 }
 
 function openPort(where: Parameters<CreateServerHandle>, refuse: (why: string) => LimpetError): BoundPort {

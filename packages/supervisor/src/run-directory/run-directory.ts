@@ -185,8 +185,8 @@ function emptyFolder(folder: string): string {
   return folder;
 }
 
-/** Files with these names are removed even if they are no sockets. `copy` is of contract 1, and `l0` is a server that was never published. */
-const socketNamePattern = /^(?:control|n\d+\.\d+\.(?:http|copy|peer|call|death|l\d+))$/;
+/** What clusters leave in their sockets folder, besides the sockets of a worker with any ending. `copy` is of contract 1. */
+const socketNamePattern = /^(?:control|last-crash|(?:udp-)?port-\d+|n\d+\.\d+\.(?:http|copy|peer|call|death|l\d+))$/;
 
 /**
  * Removes a cluster's sockets whose names begin with `prefix`, and never anything else: with `--run-dir .` the folder may contain the
