@@ -104,6 +104,9 @@ describe("Limpet's adapter for socket.io", () => {
     const cluster = await startCluster({ app, nodes: 1, flags: [...flags, '--drain-time', '10m'] });
     // A drain closes the first WebSocket at once, and the second after half of its time.
     const [first, old] = [await connect(cluster.url, 'first'), await connect(cluster.url, 'old')];
+    const polling = io(cluster.url, { transports: ['polling'], forceNew: true, reconnection: false });
+    onTestFinished(() => void polling.close());
+    await polling.emitWithAck('node');
     const deploy = operate(cluster, 'deploy', app, '--over', '0');
     await waitUntil(() => !first.socket.connected);
     const fresh = await connect(cluster.url, 'fresh', 'n2');
@@ -111,7 +114,9 @@ describe("Limpet's adapter for socket.io", () => {
       await expect.poll(() => run(client, { name: 'list' })).toEqual([['fresh'], ['old']]);
       expect(await run(client, { name: 'ask', value: 'functions' })).toEqual(['fresh {}', 'old {}']);
     }
-    old.socket.close();
+    await waitUntil(() => !polling.connected);
+    old.socket.off('ask').on('ask', () => old.socket.close());
+    expect(await run(fresh, { name: 'ask', value: 'functions' })).toEqual(['fresh {}']);
     await deploy;
     expect(await run(fresh, { name: 'list' })).toEqual([['fresh']]);
   });

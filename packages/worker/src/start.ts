@@ -171,7 +171,10 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
   };
   const ownPorts = new ExtraPorts(ports);
   shareDatagramPorts(ports);
-  stopper.beforeStop(() => ownPorts.close());
+  stopper.beforeStop(() => {
+    ownPorts.close();
+    peers.leave();
+  });
   const listener = patchListen({
     appSocket: endpoint,
     interceptor: frontOf(admission, welcome.drillEndpoint, formatAddress({ id: node, incarnation })),

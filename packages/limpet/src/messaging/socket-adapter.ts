@@ -35,7 +35,10 @@ interface Packet {
 /** The parts of socket.io's `Server` that are used here. */
 interface SocketServer {
   path(): string;
-  readonly engine?: { readonly opts?: { readonly path?: string } };
+  readonly engine?: {
+    readonly opts?: { readonly path?: string };
+    readonly clients?: Record<string, ServerSocket['conn'] & { readonly transport: { readonly name: string } }>;
+  };
   readonly opts?: {
     readonly connectionStateRecovery?: { readonly maxDisconnectionDuration: number };
     readonly pingInterval?: number;
@@ -45,6 +48,10 @@ interface SocketServer {
 
 /** Acknowledges a `serverSideEmit` for a node that has ended or lacks the namespace. The app does not see it. */
 const noNamespace = '\0limpet: no such namespace';
+/** Stands for the acknowledgement of a client that a drain has disconnected. The app does not see it. */
+const drained = '\0limpet: disconnected by a drain';
+/** The callbacks that understand `drained`. */
+const excusingAcks = new WeakSet<object>();
 /** Added to the time after which socket.io notices a dead connection, for a busy process. */
 const graceMarginMs = 15_000;
 /** Minimum interval between reports of failures. */
@@ -71,6 +78,7 @@ export const adapterOver = (peers: Peers | null): (new (namespace: NamespaceLike
 /** Connects one socket.io server with the same server on the other nodes: that with the same path, and of these the same in order. */
 class ServerChannel {
   readonly adapters = new Map<string, PeerAdapter>();
+  isLeaving = false;
   readonly #server: SocketServer;
   readonly #peers: Peers | null;
   readonly #links: PeerLinks;
@@ -84,6 +92,12 @@ class ServerChannel {
     this.#links = peers?.links ?? plainLinks(peers);
     // Not at once, because the app may give the path to `attach`.
     queueMicrotask(() => this.#open());
+    peers?.onLeave?.(() => {
+      this.isLeaving = true;
+      // The next poll of such a client goes to another node, so its socket here would only make acknowledgements time out.
+      for (const connection of Object.values(server.engine?.clients ?? {}))
+        if (connection.transport.name === 'polling') connection.close(true);
+    });
   }
 
   get connected(): number {
@@ -245,7 +259,19 @@ class PeerAdapter extends ClusterAdapter {
 
   receive(message: ClusterMessage, offset: string): void {
     if (message.type === MessageType.SERVER_SIDE_EMIT) this.#onServerSideEmit(message.uid, message.data);
+    else if (message.type === MessageType.BROADCAST && message.data.requestId !== undefined)
+      this.#onBroadcastWithAck(message.uid, message.data.requestId, message.data);
     else this.onMessage(message, offset);
+  }
+
+  #onBroadcastWithAck(asker: string, requestId: string, { packet, opts }: Broadcast['data']): void {
+    const options = { ...opts, rooms: new Set(opts.rooms), except: new Set(opts.except) };
+    const count = (clientCount: number): void =>
+      this.publishResponse(asker, { type: MessageType.BROADCAST_CLIENT_COUNT, data: { requestId, clientCount } });
+    const ack = (value: unknown): void =>
+      this.publishResponse(asker, { type: MessageType.BROADCAST_ACK, data: { requestId, packet: value } });
+    if (asker !== '') excusingAcks.add(ack);
+    Adapter.prototype.broadcastWithAck.call(this, packet, options, count, ack);
   }
 
   receiveResponse(response: ClusterResponse): void {
@@ -309,6 +335,9 @@ class PeerAdapter extends ClusterAdapter {
   override delAll(id: string): void {
     this.#channel.replicator?.onDisconnect(id, false);
     super.delAll(id);
+    if (!this.#channel.isLeaving) return;
+    const acks: Map<number, (value: unknown) => void> = this.nsp.sockets.get(id)?.acks ?? new Map();
+    for (const [packetId, ack] of acks) if (excusingAcks.has(ack) && acks.delete(packetId)) ack(drained);
   }
 
   override persistSession({ sid }: Omit<Session, 'missedPackets'>): void {
@@ -340,6 +369,10 @@ class PeerAdapter extends ClusterAdapter {
     return Promise.resolve();
   }
 
+  /**
+   * A client that a drain disconnects counts as one that had left before the event. socket.io cannot lower its count of clients, so it gets
+   * the count at the end, and one for every node, also for those that a local event does not ask.
+   */
   override broadcastWithAck(
     packet: Packet,
     options: BroadcastOptions,
@@ -347,9 +380,28 @@ class PeerAdapter extends ClusterAdapter {
     ack: (...args: unknown[]) => void,
   ): void {
     this.#assertEncodable(packet);
-    super.broadcastWithAck(packet, options, countClients, ack);
-    // socket.io waits for the count of every node, also of those that it has not asked.
-    if (options.flags?.local) for (let left = this.#channel.connected; left > 0; left--) countClients(0);
+    const nodes = 1 + this.#channel.connected;
+    let [uncounted, awaited, answered] = [options.flags?.local ? 1 : nodes, 0, 0];
+    const finish = (): void => {
+      if (uncounted === 0 && awaited === 0) for (let at = 0; at < nodes; at++) countClients(at === 0 ? answered : 0);
+    };
+    const onCount = (count: number): void => {
+      uncounted -= 1;
+      awaited += count;
+      finish();
+    };
+    const onAck = (response: unknown): void => {
+      // The caller of one remote socket would take a missing response for `undefined`.
+      if (response === drained && Object(options.flags).expectSingleResponse) return;
+      awaited -= 1;
+      if (response !== drained) {
+        answered += 1;
+        ack(response);
+      }
+      finish();
+    };
+    excusingAcks.add(onAck);
+    super.broadcastWithAck(packet, options, onCount, onAck);
   }
 
   #assertEncodable(packet: Packet): void {

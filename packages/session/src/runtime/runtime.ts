@@ -87,6 +87,8 @@ export interface Peers {
   send(topic: string, message: unknown, defaultReply?: unknown): void;
   /** May be called several times for one question. Absent in the worker of an older release, which names no asker. */
   reply?(asker: string, topic: string, message: unknown): void;
+  /** Calls `listener` when this worker has been drained: it gets no more requests, and is about to close its WebSockets. */
+  onLeave?(listener: () => void): void;
   /** One listener for each topic. */
   receive(topic: string, listener: PeerListener): void;
   /** Absent in the worker of an older release. */

@@ -46,18 +46,21 @@ test('delivers all messages in order to the other nodes, and none to a former in
   expect(three.heard).toHaveLength(100);
 });
 
-test('gives the default reply for a node without a listener, and links a node that has left with one that joins later', async () => {
+test('gives the default reply for a node without a listener, and for one that leaves the view before it replies', async () => {
   sockets = mkdtempSync(join(tmpdir(), 'limpet-'));
-  const [leftViews, joinedViews] = [new ViewFeed(), new ViewFeed()];
-  const left = new AppPeers({ node: nodeIdAt(2), incarnation: 1, sockets }, leftViews);
-  left.receive('time', (_, asker = '') => left.reply(asker, 'time', 'noon'));
-  leftViews.apply([viewOf(1, [1, 1])], []);
-  for (const views of [leftViews, joinedViews]) views.apply([viewOf(2, [2])], []);
-  const joined = new AppPeers({ node: nodeIdAt(1), incarnation: 2, sockets }, joinedViews);
-  const replies: unknown[] = [];
-  for (const topic of ['time', 'date']) joined.receive(topic, (reply) => replies.push(reply));
-  await vi.waitUntil(() => joined.connected === 1);
-  for (const topic of ['time', 'date']) joined.send(topic, 'what is it?', `no ${topic}`);
+  const views = new ViewFeed();
+  views.apply([viewOf(1, [1, 1])], []);
+  const asking = new AppPeers({ node: nodeIdAt(1), incarnation: 1, sockets }, views);
+  // It has no view, so it has no link to the asker.
+  const asked = new AppPeers({ node: nodeIdAt(2), incarnation: 1, sockets }, new ViewFeed());
+  asked.receive('time', (_, asker = '') => asked.reply(asker, 'time', 'noon'));
+  asked.receive('year', () => {});
+  const [topics, replies] = [['year', 'time', 'date'], [] as unknown[]];
+  for (const topic of topics) asking.receive(topic, (reply) => replies.push(reply));
+  await vi.waitUntil(() => asking.connected === 1);
+  for (const topic of topics) asking.send(topic, 'what is it?', `no ${topic}`);
   await vi.waitUntil(() => replies.length === 2);
-  expect(replies).toEqual(['noon', 'no date']);
+  views.apply([viewOf(2, [1])], []);
+  await vi.waitUntil(() => replies.length === 3);
+  expect(replies).toEqual(['noon', 'no date', 'no year']);
 });

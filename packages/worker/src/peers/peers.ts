@@ -53,33 +53,27 @@ interface Envelope {
   readonly question?: number;
 }
 
-/** With this topic, a worker that has left the view tells its address to members that have joined since. */
-const leavingTopic = 'leaving';
-
 interface PeerLink {
+  readonly peer: string;
   readonly link: Link<Envelope, Envelope>;
   /** The default replies of the questions that the peer has not answered. */
   readonly questions: Map<number, Envelope>;
+  close(): void;
 }
 
-/**
- * Messages between the apps of the nodes, delivered at most once. The links are opened when the app first subscribes. A worker that has
- * left the view has clients until it ends, so its link is kept until then.
- */
+/** Messages between the apps of the nodes, delivered at most once. The links are opened when the app first subscribes. */
 export class AppPeers implements Peers {
   readonly #run: WorkerIdentity;
   readonly #self: string;
   readonly #views: ViewFeed;
   readonly #listeners = new Map<string, (message: unknown, peer: string, asker?: string) => void>();
   readonly #watchers: PeerWatcher[] = [];
-  /** By peer. */
-  readonly #outgoing = new Map<string, PeerLink>();
+  readonly #links: DialledLinks<PeerLink>;
   /** The latest link from each peer. The close of an earlier one may be noticed after it has opened. */
   readonly #incoming = new Map<string, Link<Envelope, Envelope>>();
   /** All links from peers, by the number with which an asker begins. */
   readonly #accepted = new Map<number, Link<Envelope, Envelope>>();
-  #members: ReadonlySet<string> = new Set();
-  #wasMember = false;
+  readonly #leaveListeners: (() => void)[] = [];
   #lastNumber = 0;
   #isOpen = false;
   #listener: LinkListener | null = null;
@@ -87,16 +81,16 @@ export class AppPeers implements Peers {
 
   readonly links: PeerLinks = {
     send: (topic, message, to) => {
-      for (const [peer, { link }] of this.#outgoing)
+      for (const { peer, link } of this.#links.byNode.values())
         if (to === undefined || to === peer) link.send({ topic, message, from: this.#self });
     },
     flush: () => {
-      for (const { link } of this.#outgoing.values()) link.flush();
+      for (const { link } of this.#links.byNode.values()) link.flush();
     },
     watch: (topic, watcher) => {
       this.#watchers.push(watcher);
       this.#listen(topic, (message, peer) => watcher.message(message, peer));
-      for (const [peer, { link }] of this.#outgoing) if (link.connected) watcher.open(peer);
+      for (const { peer, link } of this.#links.byNode.values()) if (link.connected) watcher.open(peer);
     },
   };
 
@@ -104,16 +98,26 @@ export class AppPeers implements Peers {
     this.#run = run;
     this.#self = formatAddress({ ...run, id: run.node });
     this.#views = views;
+    this.#links = new DialledLinks(run.node, (member) => this.#dial(member));
   }
 
   get connected(): number {
     let count = 0;
-    for (const { link } of this.#outgoing.values()) if (link.connected) count += 1;
+    for (const { link } of this.#links.byNode.values()) if (link.connected) count += 1;
     return count;
   }
 
   receive(topic: string, listener: PeerListener): void {
     this.#listen(topic, (message, _peer, asker) => listener(message, asker));
+  }
+
+  onLeave(listener: () => void): void {
+    this.#leaveListeners.push(listener);
+  }
+
+  /** Call when the worker stops taking requests. */
+  leave(): void {
+    for (const listener of this.#leaveListeners) setImmediate(listener);
   }
 
   /** Recreates the socket if its file was deleted. */
@@ -123,7 +127,7 @@ export class AppPeers implements Peers {
 
   send(topic: string, message: unknown, defaultReply?: unknown): void {
     const envelope: Envelope = { topic, message, ...(defaultReply !== undefined && { question: ++this.#lastNumber }) };
-    for (const [peer, { link, questions }] of this.#outgoing) {
+    for (const { peer, link, questions } of this.#links.byNode.values()) {
       if (!link.connected) continue;
       if (link.queuedBytes > waitingBytesMax) this.#report(`${peer} reads its messages too slowly and misses some`);
       else if (link.send(envelope) && envelope.question !== undefined) {
@@ -148,23 +152,8 @@ export class AppPeers implements Peers {
       },
       (error: unknown) => this.#report(`no messages from other nodes reach this one: ${error}`),
     );
-    if (this.#views.current !== null) this.#applyView(this.#views.current);
-    this.#views.subscribe((views) => this.#applyView(views.at(-1) as View));
-  }
-
-  #applyView(view: View): void {
-    this.#members = new Set(Object.values(view.members).map(formatAddress));
-    this.#wasMember ||= this.#members.has(this.#self);
-    for (const peer of this.#outgoing.keys()) this.#dropIfGone(peer);
-    for (const peer of this.#members) this.#dial(peer);
-  }
-
-  #dropIfGone(peer: string): void {
-    const link = this.#outgoing.get(peer)?.link;
-    const isReplaced = Object.hasOwn(this.#views.current?.members ?? {}, peer.slice(0, peer.indexOf('.')));
-    if (link === undefined || this.#members.has(peer) || (link.connected && !isReplaced)) return;
-    link.close();
-    this.#outgoing.delete(peer);
+    if (this.#views.current !== null) this.#links.applyView(this.#views.current);
+    this.#views.subscribe((views) => this.#links.applyView(views.at(-1) as View));
   }
 
   /** Catches what a listener throws, because one bad message would otherwise end every node that gets it. */
@@ -187,8 +176,7 @@ export class AppPeers implements Peers {
           peer = from;
           this.#incoming.set(peer, link);
         }
-        if (topic === leavingTopic) this.#dial(peer);
-        else if (question === undefined) this.#deliver(envelope, peer);
+        if (question === undefined) this.#deliver(envelope, peer);
         else if (this.#listeners.has(topic)) this.#deliver(envelope, peer, `${number} ${question}`);
         else link.send({ topic, message: undefined, question });
       },
@@ -201,13 +189,11 @@ export class AppPeers implements Peers {
     };
   }
 
-  #dial(peer: string): void {
-    if (peer === this.#self || this.#outgoing.has(peer)) return;
+  #dial(member: Member): PeerLink {
+    const peer = formatAddress(member);
     const questions: PeerLink['questions'] = new Map();
     const handlers: LinkHandlers<Envelope> = {
       open: () => {
-        if (this.#wasMember && !this.#members.has(this.#self))
-          link.send({ topic: leavingTopic, message: null, from: this.#self });
         for (const watcher of this.#watchers) watcher.open(peer);
       },
       message: (envelope) => {
@@ -216,13 +202,12 @@ export class AppPeers implements Peers {
         if (reply !== undefined) this.#deliver(reply, peer);
       },
       close: () => {
-        this.#dropIfGone(peer);
         for (const reply of questions.values()) this.#deliver(reply, peer);
         questions.clear();
       },
     };
     const link = dial<Envelope, Envelope>(this.#pathOf(peer), handlers, { unref: true });
-    this.#outgoing.set(peer, { link, questions });
+    return { peer, link, questions, close: () => link.close() };
   }
 
   #pathOf(peer: string): string {
