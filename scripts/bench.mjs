@@ -4,6 +4,7 @@ import { spawn } from 'node:child_process';
 import { Agent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { tsImport } from 'tsx/esm/api';
+import { benchAdopted } from './bench/adopted.mjs';
 import { benchAfterKill } from './bench/after-kill.mjs';
 import { benchBalancers } from './bench/balancers.mjs';
 import { benchBuddy } from './bench/buddy.mjs';
@@ -171,6 +172,7 @@ const parts = {
   deploy: benchDeploy,
   'slow-clients': benchSlowClients,
   sessions: benchSessions,
+  adopted: benchAdopted,
   'session-log': benchSessionLog,
   'log-room': benchLogRoom,
   express: benchExpress,

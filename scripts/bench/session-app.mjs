@@ -1,5 +1,6 @@
-// An app with one number in its session: POST counts on, GET shows it. With the sessions that SESSIONS names (limpet, redis, memory);
+// An app with one number in its session: POST counts on, GET shows it. With the sessions that SESSIONS names (limpet, redis, memory, appending);
 // under Express, or with APP=plain as a plain node:http server.
+import { openSync, writeSync } from 'node:fs';
 import { createServer } from 'node:http';
 
 async function makeSessions() {
@@ -7,7 +8,18 @@ async function makeSessions() {
   if (process.env.SESSIONS === undefined) return null;
   const { default: session } = await import('express-session');
   const options = { secret: 'bench', resave: false, saveUninitialized: false, name: 'JSESSIONID' };
+  if (process.env.SESSIONS === 'appending') return session({ ...options, store: appendingStore(session) });
   return session(process.env.SESSIONS === 'redis' ? { ...options, store: await openRedis() } : options);
+}
+
+/** The least that a store can do for sessions that survive its process: a memory store that appends each `set` to a file. */
+function appendingStore({ MemoryStore }) {
+  const [store, file] = [new MemoryStore(), openSync(`${process.env.APPEND_TO}.${process.pid}`, 'a')];
+  store.set = (sid, session, done) => {
+    MemoryStore.prototype.set.call(store, sid, session, done);
+    writeSync(file, `${sid} ${store.sessions[sid]}\n`);
+  };
+  return store;
 }
 
 async function openRedis() {

@@ -22,14 +22,16 @@ export const throughputText = `${users} users, ${shortRounds} rounds of ${perSho
 export const loadText = `${users} users, ${rounds} rounds of ${perRound} requests, ${connections} at a time`;
 export const lightLoadText = `${rounds} rounds of ${perLightRound} requests, one at a time`;
 
-function createLoad({ url, hasSessions = true }) {
+/** One request in `writeEvery` writes, and so does each user's first. */
+function createLoad({ url, hasSessions = true, writeEvery = 1 }) {
   const agent = new Agent({ keepAlive: true, maxSockets: connections });
   const target = new URL(url);
   const waiting = Array.from({ length: users }, () => ({ cookie: undefined, count: 0 }));
   const write = async (user) => {
-    const { status, set, text } = await exchange(target, { method: 'POST', cookie: user.cookie, agent });
+    const method = user.count === 0 || Math.random() * writeEvery < 1 ? 'POST' : 'GET';
+    const { status, set, text } = await exchange(target, { method, cookie: user.cookie, agent });
     user.cookie ??= set?.split(';')[0];
-    user.count = hasSessions ? user.count + 1 : 1;
+    user.count = hasSessions ? user.count + Number(method === 'POST') : 1;
     if (text !== `{"count":${user.count}}`) throw new Error(`expected count ${user.count}, got ${status} ${text}`);
   };
   const run = (count, atOnce = connections) => {
@@ -81,6 +83,12 @@ async function sumOfRounds(setups, count, measures) {
 export async function compareWrites(setups) {
   const sums = await sumOfRounds(setups, rounds, [costOf(perRound, connections), costOf(perLightRound, 1)]);
   return new Map(sums.map(([name, [us, lightUs]]) => [name, { us: us / rounds, lightUs: lightUs / rounds }]));
+}
+
+/** The same at full load only. */
+export async function compareAtFullLoad(setups) {
+  const sums = await sumOfRounds(setups, rounds, [costOf(perRound, connections)]);
+  return new Map(sums.map(([name, [us]]) => [name, us / rounds]));
 }
 
 function costOf(requests, atOnce) {

@@ -2,9 +2,11 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { Client, type TestResponse } from '../support/client.ts';
+import { Client, fetchOnce, type TestResponse } from '../support/client.ts';
 import { type SpawnedClusterOptions, startCluster, temporaryFolder } from '../support/cluster.ts';
 import { waitUntil } from '../support/wait-until.ts';
+
+const signOutApp = fileURLToPath(new URL('../fixtures/sign-out-app.mjs', import.meta.url));
 
 /** A cluster whose session log is on a file system of 8 MB. `fill` fills that to the last block, as another program would. */
 async function startOnSmallDisk(options: SpawnedClusterOptions = {}) {
@@ -54,9 +56,7 @@ test('serves reads and sign-outs on a file system that another program has fille
 });
 
 test('an unchanged app signs users out on a full file system, also with a change, and they stay out after a kill', async () => {
-  const { cluster, fill } = await startOnSmallDisk({
-    app: fileURLToPath(new URL('../fixtures/sign-out-app.mjs', import.meta.url)),
-  });
+  const { cluster, fill } = await startOnSmallDisk({ app: signOutApp });
   const paths = Array.from({ length: 5 }, () => ['/logout', '/destroy', '/delete', '/null']).flat();
   const users = paths.map((path) => ({ path, client: new Client(cluster.url), copy: new Client(cluster.url) }));
   const stays = new Client(cluster.url);
@@ -71,4 +71,30 @@ test('an unchanged app signs users out on a full file system, also with a change
   await cluster.settled();
   expect(await namesOfCopies()).toEqual(paths.map(() => null));
   expect((await stays.get('/me')).json().user).toBe('ada');
+});
+
+test('a client that signs out again and again on a full file system leaves the room for the sign-outs of others', async () => {
+  const { cluster, fill } = await startOnSmallDisk({ app: signOutApp });
+  const [repeater, ...users] = Array.from({ length: 21 }, () => new Client(cluster.url)) as [Client, ...Client[]];
+  for (const client of [repeater, ...users]) await client.post('/login');
+  fill();
+  await waitUntil(async () => (await repeater.post('/count')).status === 503, { what: 'a refused change' });
+  for (let count = 0; count < 400; count += 1) expect((await repeater.post('/logout')).status).toBe(200);
+  for (const client of users) {
+    const headers = { cookie: client.cookieHeader };
+    expect((await client.post('/logout')).status).toBe(200);
+    expect((await client.get('/me', { headers })).json().user).toBe(null);
+  }
+});
+
+test('crawlers that each get a session with a maxAge make room, for new visitors and for sign-ins', async () => {
+  const flags = ['--node-sessions', '20'];
+  const cluster = await startCluster({ app: signOutApp, nodes: 1, flags, env: { SAVE_UNINITIALIZED: '1' } });
+  const users = Array.from({ length: 10 }, () => new Client(cluster.url));
+  for (const client of users) {
+    for (let crawler = 0; crawler < 10; crawler += 1) expect((await fetchOnce(`${cluster.url}/me`)).status).toBe(200);
+    await client.get('/me');
+    expect((await client.post('/login')).status).toBe(200);
+  }
+  for (const client of users) expect((await client.get('/me')).json().user).toBe('ada');
 });

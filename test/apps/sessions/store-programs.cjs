@@ -24,8 +24,8 @@ function describe(found) {
   const shown = Object.fromEntries(Object.entries(values).map(([name, value]) => [name, describe(value)]));
   if (cookie === undefined) return shown;
   const { expires, originalMaxAge, path } = cookie;
-  const left = expires && `${typeof expires} ${tenths(new Date(expires) - Date.now())}`;
-  return { ...shown, cookie: { left, maxAge: tenths(originalMaxAge), path } };
+  const left = expires ? `${typeof expires} ${tenths(new Date(expires) - Date.now())}` : null;
+  return { ...shown, cookie: { left, maxAge: tenths(originalMaxAge ?? null), path } };
 }
 
 const cookieFor = (hours) =>
