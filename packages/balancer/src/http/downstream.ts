@@ -140,14 +140,21 @@ export class ClientDownstream implements Downstream {
 
   end(trailers: readonly string[] = []): void {
     const response = this.#response;
-    const isEarly = !this.#request.complete && !this.isGone;
-    // Node would write the last chunk only at `end()`, which also closes the connection.
-    if (response.chunkedEncoding && (isEarly || trailers.length > 0)) {
-      response.chunkedEncoding = false;
-      response.write(`0\r\n${formatLines(trailers)}\r\n`, 'latin1');
+    if (trailers.length > 0)
+      response.addTrailers(
+        trailers.flatMap((name, at) => (at % 2 === 0 ? [[name, trailers[at + 1] ?? ''] as [string, string]] : [])),
+      );
+    if (this.#request.complete || this.isGone) {
+      response.end();
+      return;
     }
-    if (isEarly) this.#discardRequest();
-    else response.end();
+    this.#discardRequest();
+    // Node would write the last chunk only at `end()`, which also closes the connection. A turn later, because v26 frames chunks only then.
+    setImmediate(() => {
+      if (!this.isLingering || !response.chunkedEncoding) return;
+      response.chunkedEncoding = false;
+      runGuarded(this.#request.socket, () => response.write(`0\r\n${formatLines(trailers)}\r\n`, 'latin1'));
+    });
   }
 
   /**
