@@ -30,8 +30,12 @@ export interface Received {
 
 const varying = /^(?:date|connection|keep-alive|set-cookie: limpet)/i;
 
-const linesOf = (raw: readonly string[]): readonly string[] =>
-  raw.flatMap((name, at) => (at % 2 === 0 ? `${name}: ${raw[at + 1]}` : [])).filter((line) => !varying.test(line));
+/** Without Limpet's affinity cookie, and the `private` that comes with it. */
+function linesOf(raw: readonly string[]): readonly string[] {
+  const lines = raw.flatMap((name, at) => (at % 2 === 0 ? `${name}: ${raw[at + 1]}` : []));
+  const hasCookie = lines.some((line) => line.startsWith('Set-Cookie: limpet'));
+  return lines.filter((line) => !varying.test(line) && !(hasCookie && line === 'Cache-Control: private'));
+}
 
 export function open({ port }: Pick<Host, 'port'>, path: string, sent: Sent = {}): ClientRequest {
   const { method = 'GET', headers = {}, agent = false, body, write = (outgoing) => outgoing.end(body) } = sent;

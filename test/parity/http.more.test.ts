@@ -108,12 +108,12 @@ describe('a request', () => {
       Promise.all([
         statusOf(host, '/', { method: 'TRACE' }),
         statusOf(host, 'app.example:443', { method: 'CONNECT' }),
-        statusOf(host, `/?${'x'.repeat(9_000)}`),
+        statusOf(host, '/#fragment'),
         statusOf(host, '/', { method: 'POST', headers: { 'Idempotency-Key': 'two words' } }),
       ]);
     await expectDifference('refused requests', hosts, observe, {
       node: [200, 200, 200, 200],
-      limpet: [405, 405, 414, 400],
+      limpet: [405, 405, 400, 400],
     });
   });
 
@@ -207,7 +207,7 @@ describe('a response', () => {
     });
   });
 
-  test('loses its trailers, as a request does', async () => {
+  test('keeps its trailers, which a request loses', async () => {
     const write = (outgoing: ClientRequest): void => {
       outgoing.addTrailers({ Sum: '1' });
       inChunks(outgoing);
@@ -218,7 +218,7 @@ describe('a response', () => {
     ];
     await expectDifference('trailers', hosts, observe, {
       node: [['Server-Timing: total;dur=1'], { sum: '1' }],
-      limpet: [[], {}],
+      limpet: [['Server-Timing: total;dur=1'], {}],
     });
   });
 
