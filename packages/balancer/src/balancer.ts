@@ -73,6 +73,12 @@ export interface BalancerOptions {
 
 /** How long an idle client may take to use its connection once more while stopping, before it is closed. */
 const idleGraceMs = 500;
+/**
+ * That time begins again whenever a connection ends, up to this limit. A proxy in front uses up its pool one request at a time, and would
+ * fail a request that meets the close of an idle connection.
+ */
+const idleGraceMsMax = 2_000;
+const stopCheckMs = 20;
 /** A broken connection to a member is reported to the supervisor at most this often. */
 const resetEveryMs = 5;
 
@@ -210,19 +216,27 @@ export class Balancer {
     const listener = this.#listener;
     listener?.refuseNew();
     const startedAt = performance.now();
+    let connections = 0;
+    // Counted in checks, because a request that arrives during a stall of this process is still unread after it.
+    let quietMs = 0;
+    let isGraceOver = false;
     const timer = setInterval(() => {
       const passedMs = performance.now() - startedAt;
-      if (passedMs >= Math.min(idleGraceMs, graceMs / 2)) listener?.closeIdle();
+      const open = listener?.connections ?? 0;
+      quietMs = open === connections ? quietMs + stopCheckMs : 0;
+      connections = open;
+      isGraceOver ||=
+        (open === 0 ? passedMs : quietMs) >= idleGraceMs || passedMs >= Math.min(idleGraceMsMax, graceMs / 2);
+      if (isGraceOver) listener?.closeIdle();
       for (const stream of this.#context.eventStreams) stream.cut();
       const inFlight = this.#upstreams.inFlightTotal - this.#upstreams.tunnelsTotal + this.#context.pools.inFlight;
-      const isIdle =
-        inFlight <= 0 && listener?.hasResponded !== false && passedMs >= Math.min(idleGraceMs, graceMs / 2);
+      const isIdle = inFlight <= 0 && listener?.hasResponded !== false && isGraceOver;
       if (!isIdle && passedMs < graceMs) return;
       clearInterval(timer);
       if (!isIdle) this.#report({ kind: 'cut', requests: Math.max(1, inFlight, this.#context.responses.count) });
       // The kernel delivers the responses that it has accepted. Only tunnels and slow readers are cut off.
       setTimeout(() => this.#end(0), 20);
-    }, 20);
+    }, stopCheckMs);
   }
 
   /** Ends at once. */

@@ -117,6 +117,11 @@ export class HttpListener {
     return this.#fast.counts;
   }
 
+  /** The open connections of clients. */
+  get connections(): number {
+    return this.#connections.total;
+  }
+
   /** All responses have been passed to the kernel completely. */
   get hasResponded(): boolean {
     return this.#context.responses.count === 0 && this.#http2?.hasResponded !== false;
