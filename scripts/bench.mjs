@@ -4,7 +4,6 @@ import { spawn } from 'node:child_process';
 import { Agent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { tsImport } from 'tsx/esm/api';
-import { benchAdopted } from './bench/adopted.mjs';
 import { benchAfterKill } from './bench/after-kill.mjs';
 import { benchBalancers } from './bench/balancers.mjs';
 import { benchBuddy } from './bench/buddy.mjs';
@@ -33,6 +32,7 @@ import { benchSessions } from './bench/sessions.mjs';
 import { benchSlowClients } from './bench/slow-clients.mjs';
 import { benchSocketRecovery } from './bench/sockets/recovery.mjs';
 import { benchStack } from './bench/stack.mjs';
+import { benchAdopted } from './bench/stacks/adopted.mjs';
 
 const kills = Number(process.env.KILLS ?? 20);
 

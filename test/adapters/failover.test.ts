@@ -40,7 +40,17 @@ class User {
   }
 }
 
-const apps = ['express-session', 'fastify', 'fastify-session', 'hono', 'koa', 'nest-express', 'nest-fastify', 'next'];
+const apps = [
+  'express-session',
+  'fastify',
+  'fastify-session',
+  'fastify-session-11.2',
+  'hono',
+  'koa',
+  'nest-express',
+  'nest-fastify',
+  'next',
+];
 
 /** Signed in, at `node` if given: a new session is born wherever its first request goes. */
 async function signIn(app: string, node: string | null): Promise<{ user: User; node: string }> {

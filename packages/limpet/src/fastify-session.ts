@@ -22,6 +22,8 @@ export interface LimpetOptions {
     // `never` fits any session type that the app declares.
     get(sid: string, callback: (error: unknown, session?: never) => void): void;
     set(sid: string, session: object, callback: (error?: unknown) => void): void;
+    /** For @fastify/session 11.2 and later. */
+    compareAndSet(sid: string, generation: string, session: object, callback: (error?: unknown) => void): void;
     destroy(sid: string, callback: (error?: unknown) => void): void;
   };
   /** Generates ids by which the balancer finds the session's node. */
@@ -38,6 +40,8 @@ export function limpet(options?: SchemaOptions): LimpetOptions {
   const shown: LimpetOptions['store'] = {
     get: (sid, callback) => store.get(sid, callback as StoreCallback<StoredSession | null>),
     set: (sid, session, callback) => store.set(sid, session as StoredSession, callback),
+    compareAndSet: (sid, generation, session, callback) =>
+      store.compareAndSet(sid, generation, session as StoredSession, callback),
     destroy: (sid, callback) => store.destroy(sid, callback),
   };
   const idGenerator: LimpetOptions['idGenerator'] = (request) => {

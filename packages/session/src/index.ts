@@ -32,7 +32,7 @@ export type { StoreCallback } from './store/call-order.ts';
 export { ExplicitStore, limpetMark } from './store/explicit-store.ts';
 export { SessionStore } from './store/session-store.ts';
 export type { StoreRules } from './store/store-rules.ts';
-export { isHiddenAttribute, type StoredSession, storeAttributes, textOf } from './store/stored-session.ts';
+export { isAppData, type StoredSession, storeAttributes, textOf } from './store/stored-session.ts';
 export { jsonValues, typedValues } from './store/values.ts';
 export type { RepositoryEngine, RepositoryEngineOptions } from './stores.ts';
 

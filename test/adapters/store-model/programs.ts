@@ -1,7 +1,9 @@
 import fc from 'fast-check';
 
-export const kinds = ['express', 'lru', 'fastify'] as const;
+export const kinds = ['express', 'lru', 'fastify', 'fastify-11.2'] as const;
 export type Kind = (typeof kinds)[number];
+
+export const isFastify = (kind: Kind): boolean => kind.startsWith('fastify');
 
 /** A change of `req.session` (`act`) or a store call (`call`), as test/apps/sessions/store-programs.cjs runs it. */
 export interface Operation {
@@ -38,7 +40,7 @@ const act = (text: string): fc.Arbitrary<Operation> => fc.constant({ act: text }
 
 function callsOf(kind: Kind, key: fc.Arbitrary<string>): fc.Arbitrary<Operation> {
   // The store of @fastify/session returns an expired session, and leaves the check to its middleware.
-  const hours = kind === 'fastify' ? fc.constantFrom(null, 3) : fc.constantFrom(null, 3, -1);
+  const hours = isFastify(kind) ? fc.constantFrom(null, 3) : fc.constantFrom(null, 3, -1);
   const answered = fc.constantFrom('at once', 'later');
   const common = [
     fc.record({ call: fc.constant('get'), key, wait: answered }),
@@ -46,7 +48,7 @@ function callsOf(kind: Kind, key: fc.Arbitrary<string>): fc.Arbitrary<Operation>
     fc.record({ call: fc.constant('destroy'), key, wait }),
     fc.record({ act: fc.constant('edit'), key, name, value: fc.constant('edited') }),
   ];
-  if (kind === 'fastify') return fc.oneof(...common);
+  if (isFastify(kind)) return fc.oneof(...common);
   return fc.oneof(
     ...common.map((arbitrary) => ({ arbitrary, weight: 3 })),
     { arbitrary: fc.record({ call: fc.constant('touch'), key, hours, wait }), weight: 3 },
@@ -69,7 +71,7 @@ export function programsOf(kind: Kind, hasKills: boolean): fc.Arbitrary<readonly
     'reload',
     'regenerate',
     'destroy',
-    ...(kind === 'fastify' ? [] : ['generate', 'remember']),
+    ...(isFastify(kind) ? [] : ['generate', 'remember']),
   ];
   const some = <Item>(item: fc.Arbitrary<Item>) => fc.array(item, { minLength: 1, maxLength: 4 });
   const variant = fc.constantFrom('sparing', 'eager');
@@ -80,7 +82,7 @@ export function programsOf(kind: Kind, hasKills: boolean): fc.Arbitrary<readonly
   const inRequest = fc.oneof(change, change, fc.oneof(...methods.map(act)), anyCall, callsOf(kind, fc.constant('own')));
   // A socket's session is old. It reloads before it changes, because saving the old values is an overlap.
   const reloaded = fc.tuple(change).map((changes) => [{ act: 'reload' }, ...changes, { act: 'save' }]);
-  const inSocket = fc.oneof(some(anyCall), reloaded, ...(kind === 'fastify' ? [] : [fc.tuple(act('prolong'))]));
+  const inSocket = fc.oneof(some(anyCall), reloaded, ...(isFastify(kind) ? [] : [fc.tuple(act('prolong'))]));
   const overlapping = fc.constantFrom<[Step['by'], Operation]>(
     ['request', { act: 'assign', name: 'fast', value: 1 }],
     ['request', { act: 'remove', name: 'a' }],
@@ -88,7 +90,7 @@ export function programsOf(kind: Kind, hasKills: boolean): fc.Arbitrary<readonly
     ['request', { act: 'destroy' }],
     ['timer', { call: 'destroy', key: 'user', wait: 'never' }],
     ['timer', { act: 'edit', key: 'user', name: 'b', value: 'edited' }],
-    ...(kind === 'fastify' ? [['request', { act: 'push', value: 'fast' }] as [Step['by'], Operation]] : []),
+    ...(isFastify(kind) ? [['request', { act: 'push', value: 'fast' }] as [Step['by'], Operation]] : []),
   );
   const slowChanges = [[], [{ act: 'assign', name: 'slow', value: 1 }], [{ act: 'remove', name: 'early' }]];
   const slow = fc
@@ -98,7 +100,7 @@ export function programsOf(kind: Kind, hasKills: boolean): fc.Arbitrary<readonly
       overlaps: fc.array(overlapping, { minLength: 1, maxLength: 2 }),
       operations: fc.constantFrom<Operation[]>(
         ...slowChanges,
-        ...(kind === 'fastify' ? [[{ act: 'push', value: 'slow' }]] : []),
+        ...(isFastify(kind) ? [[{ act: 'push', value: 'slow' }]] : []),
       ),
     })
     .map(({ overlaps, ...own }): Step => {

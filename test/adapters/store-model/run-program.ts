@@ -7,7 +7,7 @@ import fc from 'fast-check';
 import { expect } from 'vitest';
 import { WebSocket } from 'ws';
 import { Client, keptConnections } from '../../support/client.ts';
-import { type Kind, type Operation, programsOf, type Step } from './programs.ts';
+import { isFastify, type Kind, type Operation, programsOf, type Step } from './programs.ts';
 
 export const programsApp = fileURLToPath(new URL('../../apps/sessions/store-programs.cjs', import.meta.url));
 
@@ -62,7 +62,7 @@ class ProgramRun {
       for (const variant of variants) await this.#step({ by: 'timer', variant, user: 0, operations });
     };
     try {
-      if (this.#kind !== 'fastify') await byTimer([{ call: 'clear', wait: 'at once' }]);
+      if (!isFastify(this.#kind)) await byTimer([{ call: 'clear', wait: 'at once' }]);
       for (const step of program) await this.#step(step);
       const keys = ['key', 'record-507f1f77bcf86cd799439011', ...this.#sids];
       await byTimer(keys.map((key) => ({ call: 'get', key, wait: 'later' })));
@@ -106,7 +106,9 @@ class ProgramRun {
     const meanwhile = async (): Promise<void> => {
       for (const other of step.meanwhile) await this.#step(other);
     };
-    if (this.#isReference) {
+    // From 11.2 on, @fastify/session itself refuses to revive a session.
+    const isRefused = this.#kind === 'fastify-11.2' && /regenerate|destroy/.test(JSON.stringify(step.meanwhile));
+    if (this.#isReference && !isRefused) {
       await meanwhile();
       const found = await this.#request({
         ...step,
@@ -177,7 +179,10 @@ class ProgramRun {
   /** The session id that the user's browser has. */
   #cookieOf(step: Acting): string {
     const cookie = this.#userOf(step).client.cookies.get(this.#nameOf(step)) ?? '';
-    return decodeURIComponent(cookie).replace(/^s:|\..*$/g, '');
+    const [, pair] = /v1\.([\w-]+)/.exec(cookie) ?? [];
+    return pair
+      ? JSON.parse(Buffer.from(pair, 'base64url').toString())[0]
+      : decodeURIComponent(cookie).replace(/^s:|\..*$/g, '');
   }
 
   #closeSockets(): void {

@@ -1,15 +1,16 @@
 // The apps of this folder side by side, each under its own name in the header X-App.
+import fastifySession from '@fastify/session';
 import { getRequestListener } from '@hono/node-server';
+import laterFastifySession from 'fastify-session-11.2';
 import { app as expressSession } from './express-session.mjs';
 import { app as fastify } from './fastify.mjs';
-import { app as fastifySession } from './fastify-session.mjs';
+import { makeApp as withFastifySession } from './fastify-session.mjs';
 import { app as hono } from './hono.mjs';
 import { app as koa } from './koa.mjs';
 import { onExpress, onFastify } from './nest.mjs';
 import { app as next } from './next.mjs';
 
 await fastify.ready();
-await fastifySession.ready();
 await onExpress.init();
 await onFastify.init();
 await onFastify.getHttpAdapter().getInstance().ready();
@@ -17,7 +18,8 @@ await onFastify.getHttpAdapter().getInstance().ready();
 export const apps = {
   'express-session': expressSession,
   fastify: (req, res) => fastify.routing(req, res),
-  'fastify-session': (req, res) => fastifySession.routing(req, res),
+  'fastify-session': await withFastifySession(fastifySession),
+  'fastify-session-11.2': await withFastifySession(laterFastifySession),
   hono: getRequestListener(hono.fetch),
   koa: koa.callback(),
   'nest-express': onExpress.getHttpAdapter().getInstance(),

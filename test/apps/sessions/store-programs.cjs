@@ -1,9 +1,8 @@
-// Runs the operations of test/adapters/store-model on six unchanged memory stores: in requests, sockets and timers.
+// Runs the operations of test/adapters/store-model on eight unchanged memory stores: in requests, sockets and timers.
 const http = require('node:http');
 const express = require('express');
 const session = require('express-session');
 const LruStore = require('memorystore')(session);
-const fastifySession = require('@fastify/session');
 const { WebSocketServer } = require('ws');
 
 const secret = 'a secret of the app, which has more than 32 characters';
@@ -31,7 +30,7 @@ function describe(found) {
 const cookieFor = (hours) =>
   hours === null ? { path: '/', expires: null } : { path: '/', expires: new Date(Date.now() + hours * hourMs) };
 const valueFor = (value) => (value === 'date' ? { since: new Date(7) } : structuredClone(value));
-const sidOf = ({ session: own }) => own?.sessionId ?? own?.id;
+const sidOf = ({ session: own }) => own?.sessionStoreId ?? own?.sessionId ?? own?.id;
 
 /** The arguments of a store call, before its callback. */
 function argumentsOf({ call, key, name, value, hours }, holder) {
@@ -123,8 +122,12 @@ for (const [kind, Store] of Object.entries({ express: session.MemoryStore, lru: 
 }
 
 const fastify = require('fastify')();
-for (const [variant, options] of Object.entries({ sparing, eager })) {
-  const [name, store] = [`fastify-${variant}`, new fastifySession.MemoryStore()];
+const fastifyStores = Object.entries({ fastify: '@fastify/session', 'fastify-11.2': 'fastify-session-11.2' }).flatMap(
+  ([kind, from]) =>
+    Object.entries({ sparing, eager }).map(([variant, options]) => [`${kind}-${variant}`, require(from), options]),
+);
+for (const [name, fastifySession, options] of fastifyStores) {
+  const store = new fastifySession.MemoryStore();
   fastify.register(async (scope) => {
     await scope.register(require('@fastify/cookie'));
     const cookie = { ...options.cookie, secure: false };

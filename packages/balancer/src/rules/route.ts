@@ -2,6 +2,7 @@ import type { PoolPlan } from '@limpet/config';
 import {
   acceptsNewSessions,
   cookieValuesMax,
+  keyOfSignedPair,
   type Member,
   type NodeId,
   parseSessionId,
@@ -222,6 +223,8 @@ const signedId = /[E-H][\w-]{39}\.(?=[\w+/%-]{16})/y;
  * by their MAC under any name, also before the app has loaded its middleware.
  */
 function addSignedIds(cookie: string, macKeys: readonly SipKey[], found: SessionId[]): void {
+  const paired = parseSessionId(keyOfSignedPair(cookie) ?? '', macKeys);
+  if (paired !== null && !found.includes(paired)) found.push(paired);
   let checks = 0;
   for (let dot = cookie.indexOf('.', sessionIdCharacters); dot !== -1; dot = cookie.indexOf('.', dot + 1)) {
     signedId.lastIndex = dot - sessionIdCharacters;

@@ -72,12 +72,24 @@ export function parseSessionId(text: string, macKeys: readonly SipKey[]): Sessio
  */
 const signed = /^(?:s(?::|%3[Aa]))?([A-Za-z0-9_-]{40})\.(?:[A-Za-z0-9+/]|%2[BbFf]){43}$/;
 
+/** From 11.2 on, @fastify/session signs `["<key>","<generation>"]` in base64url. These characters end with the key. */
+const signedPair = /session(?::|%3[Aa])v1\.([\w-]{56})/;
+
+/** The key in the first such value of a cookie or a `Cookie` header. */
+export function keyOfSignedPair(text: string): string | undefined {
+  const pair = text.includes('v1.') ? signedPair.exec(text)?.[1] : undefined;
+  if (pair === undefined) return undefined;
+  const bytes = new Uint8Array(2 + sessionIdCharacters);
+  decode(pair, pair.length, bytes);
+  return String.fromCharCode(...bytes.subarray(2));
+}
+
 /**
  * Strips the signature that an app's session middleware has added to a cookie value. Only the app has the secret to check it; Limpet relies
  * on the id's own MAC.
  */
 export const unsigned = (value: string): string =>
-  value.length === sessionIdCharacters ? value : (signed.exec(value)?.[1] ?? value);
+  value.length === sessionIdCharacters ? value : (signed.exec(value)?.[1] ?? keyOfSignedPair(value) ?? value);
 
 /** The 5 bytes that are ranked. `regenerate` and `renew` keep them, so that the new id has the same primary. */
 export function placementOf(id: SessionId): Uint8Array {

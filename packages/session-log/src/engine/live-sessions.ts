@@ -17,6 +17,8 @@ export interface LiveSession {
   graceMs: number;
   /** Evicted when its last request ends, because too many sessions entered the cache at the same time. */
   isTransient: boolean;
+  /** The log is known to say that its user has come back. */
+  hasReturned: boolean;
 }
 
 const generationSessionsMax = 5_000;

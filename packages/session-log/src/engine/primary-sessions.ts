@@ -259,9 +259,11 @@ export class PrimarySessions {
   }
 
   /** Keeps the order of eviction current. A first return is logged at once: after a crash the user would pass for a crawler. */
-  returned({ record: { id, touchedAt } }: LiveSession): void {
-    const { log } = this.#options;
-    if (log.find(id)?.hasReturned === false) log.write([{ kind: 'touches', sessions: [[id, touchedAt]] }]);
+  returned(session: LiveSession): void {
+    const [{ log }, { id, touchedAt }] = [this.#options, session.record];
+    const isFirst = !session.hasReturned && log.find(id)?.hasReturned === false;
+    session.hasReturned = true;
+    if (isFirst) log.write([{ kind: 'touches', sessions: [[id, touchedAt]] }]);
     log.touch(id, touchedAt);
   }
 
@@ -522,6 +524,7 @@ export class PrimarySessions {
       loggedUseAt: record.touchedAt,
       graceMs: 0,
       isTransient: false,
+      hasReturned: false,
     };
   }
 }

@@ -1,5 +1,5 @@
 import type { Commit, Encoded } from '@limpet/core';
-import { decode, isHiddenAttribute } from '@limpet/session';
+import { decode, isAppData } from '@limpet/session';
 
 /** An empty array has the longest encoding of the empty values. A date, which has no keys either, is longer. */
 const emptyBytesMax = 7;
@@ -14,7 +14,7 @@ function hasValue(encoded: Encoded | undefined): boolean {
 type Attributes = ReadonlyMap<string, Encoded>;
 
 /** Whether these attributes hold nothing of the app. */
-export const isEmptySession = (attributes: Attributes): boolean => [...attributes.keys()].every(isHiddenAttribute);
+export const isEmptySession = (attributes: Attributes): boolean => ![...attributes.keys()].some(isAppData);
 
 /**
  * Whether a commit may be part of a sign-out: it ends its session, or takes values away and stores none. Passport, for instance, empties its
@@ -27,8 +27,8 @@ export function maySignOut(
   replaced: Attributes | null,
 ): boolean {
   if (destroy) return true;
-  const names = [...change.set.keys(), ...change.remove].filter((name) => !isHiddenAttribute(name));
+  const names = [...change.set.keys(), ...change.remove].filter(isAppData);
   if (names.some((name) => hasValue(change.set.get(name)))) return false;
-  if (replaced !== null) return [...replaced].some(([name, value]) => !isHiddenAttribute(name) && hasValue(value));
+  if (replaced !== null) return [...replaced].some(([name, value]) => isAppData(name) && hasValue(value));
   return names.some((name) => hasValue(before.get(name)));
 }

@@ -2,7 +2,7 @@ import type { SessionId } from '@limpet/core';
 import { beforeEach, describe, expect, test, vi } from 'vitest';
 import { encode } from '../codec/codec.ts';
 import type { AppHandler, HarnessClient } from '../middleware/http-harness.test-suite.ts';
-import type { StoredSession } from '../middleware/stored-session.ts';
+import type { StoredSession } from '../store/stored-session.ts';
 import type { SchemaOptions } from './hidden-attributes.ts';
 
 // A schema declaration applies to the whole process, so each test reloads the modules.

@@ -52,22 +52,46 @@ export function advanceBase(base: Base, cells: Map<string, Cell>, cookie: Cookie
   return { changed, removed, isInPlace: overwritten.length > 0, undo };
 }
 
-const [readKey, baseKey] = [Symbol('limpet.read'), Symbol('limpet.base')];
+/** Returns its argument in place of a new object, so that a subclass adds its private fields to that. */
+function given(target: object): object {
+  return target;
+}
 
-type Marked = { readonly [readKey]?: Base; readonly [baseKey]?: Base } | null | undefined;
+/** Private fields, because the app cannot see them, and they are cheaper than properties that are not enumerable. */
+class Marks extends (given as unknown as new (target: object) => object) {
+  #read: Base | undefined;
+  #base: Base | undefined;
 
-function mark(target: unknown, key: symbol, value: Base): void {
-  if (typeof target === 'object' && target !== null) Reflect.defineProperty(target, key, { value, configurable: true });
+  static of(target: unknown): Marks | undefined {
+    return typeof target === 'object' && target !== null && #read in target ? target : undefined;
+  }
+
+  static add(target: unknown): Marks | undefined {
+    const isObject = typeof target === 'object' && target !== null;
+    return Marks.of(target) ?? (isObject && Object.isExtensible(target) ? new Marks(target) : undefined);
+  }
+
+  static get(target: unknown, which: 'read' | 'base'): Base | undefined {
+    const marks = Marks.of(target);
+    return marks && (which === 'read' ? marks.#read : marks.#base);
+  }
+
+  static set(target: unknown, which: 'read' | 'base', base: Base): void {
+    const marks = Marks.add(target);
+    if (marks === undefined) return;
+    if (which === 'read') marks.#read = base;
+    else marks.#base = base;
+  }
 }
 
 /** `found` is the result of a `get`. It has no base of its own: if the app sets it, it replaces the session, as in a memory store. */
-export const markRead = (found: unknown, base: Base): void => mark(found, readKey, base);
+export const markRead = (found: unknown, base: Base): void => Marks.set(found, 'read', base);
 
-export const readOf = (found: unknown): Base | undefined => (found as Marked)?.[readKey];
+export const readOf = (found: unknown): Base | undefined => Marks.get(found, 'read');
 
-export const setBase = (session: unknown, base: Base): void => mark(session, baseKey, base);
+export const setBase = (session: unknown, base: Base): void => Marks.set(session, 'base', base);
 
-export const baseOf = (session: unknown): Base | undefined => (session as Marked)?.[baseKey];
+export const baseOf = (session: unknown): Base | undefined => Marks.get(session, 'base');
 
 /** A middleware has made its session object from the result of a `get`. */
 export function inheritBase(found: unknown, session: object): void {

@@ -10,7 +10,7 @@ import { baseOf } from './base.ts';
 import type { StoreCallback } from './call-order.ts';
 import { SessionStore } from './session-store.ts';
 import type { StoreRules } from './store-rules.ts';
-import type { StoredSession } from './stored-session.ts';
+import { generationAttribute, type StoredSession } from './stored-session.ts';
 import { typedValues } from './values.ts';
 
 /** Marks the store and the id generator that `limpet()` returns. Global, because the worker may have its own copy of this module. */
@@ -62,7 +62,8 @@ export class ExplicitStore extends EventEmitter {
     const id = clusterEngine().mint(former?.id ?? currentRuntime()?.contextOf(req)?.session ?? null);
     const own = this.#store.generated(req, id, id);
     const replaces = former?.handle?.mark.version && !former.handle.deleted ? former.id : (former?.replaces ?? null);
-    if (former === null || replaces === null) return id;
+    // Where the middleware has generations, the client may have presented an earlier one, which must not end the session.
+    if (former === null || replaces === null || former.handle?.attributes.has(generationAttribute)) return id;
     const isUnreadable = former.handle !== null && !isReadable(former.handle);
     const request = this.#store.joinedBy(req);
     former.replaces = null;
@@ -91,6 +92,10 @@ export class ExplicitStore extends EventEmitter {
 
   set(sid: string, session: StoredSession, callback?: StoreCallback): void {
     this.#store.set(sid, session, callback);
+  }
+
+  compareAndSet(sid: string, generation: string, session: StoredSession, callback: StoreCallback): void {
+    this.#store.compareAndSet(sid, generation, session, callback);
   }
 
   /** Moves the expiry. For the middleware's own object it also stores changes that express-session misses because it compares JSON. */

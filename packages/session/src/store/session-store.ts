@@ -12,7 +12,14 @@ import { type SharedSession, SharedValues } from './shared-values.ts';
 import { attempt, type CallResult, failure, type OwnSession, StoreCommits, type StoreWrite } from './store-commits.ts';
 import { type RequestStore, StoreRequest } from './store-request.ts';
 import type { StoreRules } from './store-rules.ts';
-import { readCells, readCookie, type StoredSession, showSession, storeCells } from './stored-session.ts';
+import {
+  generationAttribute,
+  readCells,
+  readCookie,
+  type StoredSession,
+  showSession,
+  storeCells,
+} from './stored-session.ts';
 
 /** How many ids are remembered that were generated outside a request and may never be saved. */
 const unsavedMax = 1_000;
@@ -21,7 +28,10 @@ const unsavedMax = 1_000;
 const storedObjectsMax = 8;
 
 const noValues: ReadonlyMap<string, Encoded> = new Map();
+const none: readonly never[] = [];
 const atOnce = (callback: () => void): void => callback();
+
+type SetOptions = Partial<Pick<StoreWrite, 'generation' | 'skipped'>>;
 
 /** A write with what follows from its result. */
 interface PreparedWrite extends StoreWrite {
@@ -88,23 +98,34 @@ export class SessionStore implements RequestStore {
 
   /**
    * Stores what has changed in a middleware's session object since it was read, unless the session has ended meanwhile. Any other object
-   * replaces the session, or creates it. `foreign` is called instead if the key belongs to another store.
+   * replaces the session, or creates it.
    */
-  set(sid: string, session: StoredSession, callback?: StoreCallback, foreign?: () => void): void {
+  set(sid: string, session: StoredSession, callback?: StoreCallback, { generation, skipped }: SetOptions = {}): void {
     const request = this.#requestOf(session);
     this.#write(request, sid, callback, (id) => {
+      if (session?.[generationAttribute] !== undefined) request?.keepKey(id);
       const base = this.#baseFor(request, id, sid, session);
       // As in a memory store, the later of two objects that one request sets stays whole.
       const isWhole = request?.overwritten === id;
       if (request !== null && this.#overwrite(request, id, session)) request.overwritten = id;
       const write = this.#prepare(request, session, base, isWhole);
-      write.foreign = foreign;
+      write.generation = generation ?? write.generation;
+      write.skipped = skipped;
       if (base.shared !== undefined) {
         base.shared.stored = [{ request, save: () => this.#saveValues(request, session, base) }];
         request?.share(base.shared);
       }
       return write;
     });
+  }
+
+  /** Like `set`, for @fastify/session. Fails as its memory store does unless the session has this generation. */
+  compareAndSet(sid: string, generation: string, session: StoredSession, callback: StoreCallback): void {
+    let outdated: Error | null = null;
+    const skipped = (): void => {
+      outdated = Object.assign(new Error('the session has ended, or has been regenerated'), { code: 'ENOENT' });
+    };
+    this.set(sid, session, (error) => callback(error ?? outdated), { generation, skipped });
   }
 
   /** Moves the expiry, and nothing else. */
@@ -114,7 +135,19 @@ export class SessionStore implements RequestStore {
       const [base, own] = [baseOf(session), request?.ownOf(id) ?? null];
       const expiry = this.#expiryOf(session, sid, own !== null && base?.id === id ? base.cookie : null, own);
       this.#overwrite(request, id, session);
-      return { kind: 'touch', id, sid, own, isNew: false, set: noValues, remove: [], expiry, carries: [] };
+      return {
+        kind: 'touch',
+        id,
+        sid,
+        own,
+        isNew: false,
+        set: noValues,
+        remove: none,
+        expiry,
+        carries: none,
+        generation: undefined,
+        skipped: undefined,
+      };
     });
   }
 
@@ -242,6 +275,7 @@ export class SessionStore implements RequestStore {
     const { id, sid } = base;
     const own = request?.ownOf(id) ?? null;
     const kind = base.cells === null ? 'replace' : isWhole ? 'overwrite' : 'merge';
+    const generation = (base.cells?.get(generationAttribute)?.value as { generation?: unknown } | null)?.generation;
     const cells = storeCells(session, this.rules.values, base.cells);
     const expiry = this.#expiryOf(session, sid, kind === 'merge' ? base.cookie : undefined, own);
     const { changed, removed: remove, isInPlace, undo } = advanceBase(base, cells, expiry.cookie);
@@ -263,7 +297,7 @@ export class SessionStore implements RequestStore {
       if (isInPlace) this.#shared?.drop(id);
       for (const other of others) other.failed(id, verdict, false);
     };
-    return { kind, id, sid, own, isNew, set, remove, expiry, carries, settle, foreign: undefined };
+    return { kind, id, sid, own, isNew, set, remove, expiry, carries, settle, generation, skipped: undefined };
   }
 
   /** Whether the request changes its own session through another object than the middleware's. That then has to write its cookie again. */

@@ -9,7 +9,7 @@ import {
   type SessionId,
   sessionLimitsDefault,
 } from '@limpet/core';
-import { assertSessionFits, watchSize } from '../codec/codec.ts';
+import { assertSessionFits, decode, watchSize } from '../codec/codec.ts';
 import { errorOf, type PendingVerdict, type SessionHandle, safe, unstorable, type Verdict } from '../engine/engine.ts';
 import { refusalBy } from '../middleware/refusal.ts';
 import {
@@ -22,7 +22,7 @@ import { currentRuntime, randomRequestId, type WorkerRequestContext } from '../r
 import { andThen, type Pending } from './call-order.ts';
 import { changeExpiry, hasExpired, type WantedExpiry } from './expiry.ts';
 import type { StoreRules } from './store-rules.ts';
-import { isHiddenAttribute } from './stored-session.ts';
+import { generationAttribute, isAppData, isHiddenAttribute } from './stored-session.ts';
 
 /** The part of a request's context that a store needs. Without a worker it has only `request` and `keyed`. */
 export type StoreContext = Pick<WorkerRequestContext, 'request' | 'keyed'> & Partial<WorkerRequestContext>;
@@ -62,8 +62,10 @@ export interface StoreWrite {
   readonly remove: readonly string[];
   readonly expiry: WantedExpiry;
   readonly carries: readonly CarriedRequest[];
-  /** Called in place of a `replace` whose key is that of a session in another store. */
-  foreign?: (() => void) | undefined;
+  /** The write is made only to a live session of this generation. Undefined for any. */
+  generation: unknown;
+  /** Called in place of the write. `foreign`: the key is that of a session in another store. `outdated`: `generation` has ended. */
+  skipped: ((why: 'foreign' | 'outdated') => void) | undefined;
 }
 
 /** The result of a call that changes sessions: for the gate, and for the callback. */
@@ -123,18 +125,25 @@ export class StoreCommits {
   /** `response` is stored with the change, for a retry. Throws LIMPET_SESSION_TOO_LARGE and LIMPET_SESSION_SCHEMA. */
   write(write: StoreWrite, response: Uint8Array | null): PendingVerdict {
     const rules = this.#rules;
-    const { kind, id, own } = write;
+    const { kind, id, own, generation } = write;
     const create = (request: RequestId): PendingVerdict => {
       const handle = rules.engine().create(id, request);
       if (own?.isClosed === false) own.handle = handle;
       return this.#commit(handle, request, write, response);
     };
     if (write.isNew && own?.handle === null && !own.isClosed) return create(own.context.request);
-    return this.#withSession(id, own, kind !== 'replace', (handle, request) => {
+    return this.#withSession(id, own, kind !== 'replace' && generation === undefined, (handle, request) => {
+      if (
+        generation !== undefined &&
+        (handle === null || handle.deleted || generationOf(handle, write.sid) !== generation)
+      ) {
+        write.skipped?.('outdated');
+        return safe;
+      }
       if (handle === null || handle.deleted)
         return kind === 'replace' && (write.isNew || rules.createsAnyKey) ? create(request) : this.#afterEnd(write);
       if (!rules.owns(handle.attributes, own?.req ?? null)) {
-        if (kind === 'replace') write.foreign?.();
+        if (kind === 'replace') write.skipped?.('foreign');
         return safe;
       }
       assertReadable(handle);
@@ -210,11 +219,12 @@ export class StoreCommits {
     const { attributes } = handle;
     const set = new Map(write.set);
     const remove: string[] = [];
-    let isEmpty = set.size === 0;
+    let isEmpty = true;
+    for (const name of set.keys()) isEmpty &&= !isAppData(name);
     for (const name of attributes.keys()) {
       if (isHiddenAttribute(name) || set.has(name)) continue;
       if (write.kind === 'replace' || write.kind === 'overwrite' || write.remove.includes(name)) remove.push(name);
-      else isEmpty = false;
+      else isEmpty &&= !isAppData(name);
     }
     const hasValues = set.size + remove.length > 0;
     const schema = hasValues ? schemaAfterChange(handle) : undefined;
@@ -226,7 +236,7 @@ export class StoreCommits {
       else set.set(name, value);
     }
     const isDispensable =
-      !hasValues && (handle.mark.version === 0 ? write.isNew && write.own !== null : !expiry.isSetting);
+      handle.mark.version === 0 ? isEmpty && write.isNew && write.own !== null : !hasValues && !expiry.isSetting;
     return { change: { set, remove }, isDispensable };
   }
 
@@ -268,6 +278,11 @@ export class StoreCommits {
 }
 
 const unconfirmed = { ms: 'the given', what: 'an earlier change to the session has not been confirmed' };
+
+function generationOf({ attributes }: SessionHandle, sid: string): unknown {
+  const stored = attributes.get(generationAttribute);
+  return (stored && (decode(stored) as { readonly generation?: unknown } | null))?.generation ?? sid;
+}
 
 const isLogged = (own: OwnSession | null): boolean => own !== null && own.logged !== 'nothing';
 

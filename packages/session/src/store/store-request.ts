@@ -118,6 +118,12 @@ export class StoreRequest implements Participant, Caller {
     return own;
   }
 
+  /** The ids that the middleware has generated since this one are generations of its session, and no keys. */
+  keepKey(id: SessionId): void {
+    const at = this.#own.findIndex((own) => own.id === id);
+    if (at >= 0) for (const own of this.#own.splice(at + 1)) own.replaces = null;
+  }
+
   /** Whether the request has generated this id, and nothing is stored under it yet. */
   isUnsaved(id: SessionId): boolean {
     const own = this.current;

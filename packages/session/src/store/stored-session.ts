@@ -32,6 +32,12 @@ const hidden: ReadonlySet<string> = new Set([
 
 export const isHiddenAttribute = (attribute: string): boolean => hidden.has(attribute);
 
+/** From 11.2 on, @fastify/session keeps a session's key at a sign-in, and changes `generation` in this attribute instead. */
+export const generationAttribute = '__fastifySessionMetadata';
+
+/** False for what Limpet and the middleware keep for themselves. */
+export const isAppData = (attribute: string): boolean => !hidden.has(attribute) && attribute !== generationAttribute;
+
 /** Other middleware allows names that Limpet's sessions reserve, such as `update`. They are stored with this prefix. */
 const escapePrefix = '$app:';
 

@@ -62,6 +62,8 @@ interface Adoption {
   readonly class: MemoryStoreClass;
   /** The value of the store's field. */
   memory: object;
+  /** False while the memory store is known to have no keys. */
+  mayHaveKeys: boolean;
 }
 
 /** A call of the app, whose original method is `inMemory`. */
@@ -120,7 +122,13 @@ export class MemoryStores {
 
   adopt(store: object, own: AdoptedStore): void {
     const known = classes[this.#kindOf(store).kind as MemoryStoreKind];
-    const adoption = { own, class: known, memory: Reflect.get(store, known.field) };
+    const memory = Reflect.get(store, known.field);
+    const adoption = {
+      own,
+      class: known,
+      memory,
+      mayHaveKeys: (memory.size ?? memory.itemCount ?? Object.keys(memory).length) !== 0,
+    };
     adopted.set(store, adoption);
     watchField(store, adoption);
   }
@@ -173,6 +181,7 @@ function watchField(store: object, adoption: Adoption): void {
   const { field } = adoption.class;
   const warn = (what: string): void => {
     if (isInside || !adopted.has(store)) return;
+    adoption.mayHaveKeys = true;
     // The timer of `memorystore` prunes its own field.
     if (/memorystore[^\\/]*[\\/]lib[\\/]/.test(new Error().stack?.split('\n')[3] ?? '')) return;
     const methods = 'all' in store ? 'store.all, store.get and store.destroy' : 'store.get and store.destroy';
@@ -199,8 +208,9 @@ function watchField(store: object, adoption: Adoption): void {
 }
 
 /** Limpet cannot keep the id, or the memory store has had the key since before it was adopted. */
-function isInMemory({ own, memory }: Adoption, sid: string): boolean {
+function isInMemory({ own, memory, mayHaveKeys }: Adoption, sid: string): boolean {
   if (!own.keeps(sid)) return true;
+  if (!mayHaveKeys) return false;
   return Object.getPrototypeOf(memory) === null ? sid in memory : inside(() => (memory as Set<string>).has(sid));
 }
 
@@ -227,14 +237,26 @@ const methods = {
   },
   set({ adoption, inMemory }: StoreCall, sid: string, session: StoredSession, callback?: AnyCallback): unknown {
     if (isInMemory(adoption, sid)) return inMemory(sid, session, callback);
-    const foreign = (): void => {
+    const skipped = (why: string): void => {
+      if (why !== 'foreign') return;
       const what =
         'the app has set a key in one session store that another of its stores has, and Limpet keeps only the first';
       warnOnce('LIMPET_STORE_KEY', `${what}: the second is in the memory of one worker. Give each store its own keys`);
+      adoption.mayHaveKeys = true;
       inMemory(sid, session, () => {});
     };
-    return adoption.own.sessions.set(String(sid), session, afterChange(adoption, callback), foreign);
+    return adoption.own.sessions.set(String(sid), session, afterChange(adoption, callback), { skipped });
   },
+  compareAndSet: (
+    { adoption, inMemory }: StoreCall,
+    sid: string,
+    generation: string,
+    session: StoredSession,
+    callback: AnyCallback,
+  ): unknown =>
+    isInMemory(adoption, sid)
+      ? inMemory(sid, generation, session, callback)
+      : adoption.own.sessions.compareAndSet(sid, generation, session, afterChange(adoption, callback) as StoreCallback),
   touch: ({ adoption, inMemory }: StoreCall, sid: string, session: StoredSession, callback?: AnyCallback): unknown =>
     isInMemory(adoption, sid)
       ? inMemory(sid, session, callback)

@@ -2,10 +2,10 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { printTable, startCluster } from './cluster.mjs';
-import { compareAtFullLoad, loadText } from './write-load.mjs';
+import { printTable, startCluster } from '../cluster.mjs';
+import { compareAtFullLoad, loadText } from '../write-load.mjs';
 
-const file = fileURLToPath(new URL('session-app.mjs', import.meta.url));
+const file = fileURLToPath(new URL('../session-app.mjs', import.meta.url));
 
 export async function benchAdopted() {
   const folder = mkdtempSync('/dev/shm/limpet-bench-');
