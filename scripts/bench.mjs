@@ -1,8 +1,9 @@
-// Figures of this machine, printed as tables; not a test. `npm run bench [-- <part> ...]`; `parts` below has the names.
+// Figures of this machine, printed as tables; not a test. `npm run bench [-- <part> ... --node <program>]`; `parts` below has the names.
 // All processes are real, started by `limpet start`; processor time is read from /proc/<pid>/stat.
-import { spawn } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import { Agent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { parseArgs } from 'node:util';
 import { tsImport } from 'tsx/esm/api';
 import { benchAfterKill } from './bench/after-kill.mjs';
 import { benchBalancers } from './bench/balancers.mjs';
@@ -31,8 +32,8 @@ import { benchLogRoom, benchSessionLog } from './bench/session-log.mjs';
 import { benchSessions } from './bench/sessions.mjs';
 import { benchSlowClients } from './bench/slow-clients.mjs';
 import { benchSocketRecovery } from './bench/sockets/recovery.mjs';
-import { benchStack } from './bench/stack.mjs';
 import { benchAdopted } from './bench/stacks/adopted.mjs';
+import { benchStack } from './bench/stacks/stack.mjs';
 
 const kills = Number(process.env.KILLS ?? 20);
 
@@ -188,7 +189,10 @@ const parts = {
   counting: benchCounting,
   dashboard: async () => (await tsImport('./bench/dashboard.mjs', import.meta.url)).benchDashboard(),
 };
-const wanted = process.argv.slice(2);
+const { values, positionals: wanted } = parseArgs({ options: { node: { type: 'string' } }, allowPositionals: true });
+// Every process of a benchmark is started with this process's Node.
+if (values.node !== undefined)
+  process.exit(spawnSync(values.node, [process.argv[1], ...wanted], { stdio: 'inherit' }).status ?? 1);
 for (const name of wanted.length > 0 ? wanted : Object.keys(parts)) {
   if (!(name in parts)) {
     console.error(`no such part: ${name}; there are ${Object.keys(parts).join(', ')}`);

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 
-const bin = fileURLToPath(new URL('../../packages/limpet/bin/limpet.js', import.meta.url));
+const ownBin = fileURLToPath(new URL('../../packages/limpet/bin/limpet.js', import.meta.url));
 export const app = fileURLToPath(new URL('../../test/fixtures/counter-app.mjs', import.meta.url));
 
 export const percentile = (values, share) =>
@@ -28,7 +28,7 @@ export function cpuOf(pid) {
 }
 
 /** The caller removes `ownRunDir`. `file` is the app, or null if there are only external upstreams. */
-export async function startCluster(env = {}, flags = [], ownRunDir = null, file = app) {
+export async function startCluster(env = {}, flags = [], ownRunDir = null, file = app, bin = ownBin) {
   const runDir = ownRunDir ?? mkdtempSync(join(tmpdir(), 'limpet-bench-'));
   const began = performance.now();
   const args = [

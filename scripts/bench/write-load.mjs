@@ -22,30 +22,46 @@ export const throughputText = `${users} users, ${shortRounds} rounds of ${perSho
 export const loadText = `${users} users, ${rounds} rounds of ${perRound} requests, ${connections} at a time`;
 export const lightLoadText = `${rounds} rounds of ${perLightRound} requests, one at a time`;
 
-/** One request in `writeEvery` writes, and so does each user's first. */
-function createLoad({ url, hasSessions = true, writeEvery = 1 }) {
-  const agent = new Agent({ keepAlive: true, maxSockets: connections });
+/** One request in `writeEvery` writes, and so does each user's first. Every response is checked. */
+export function createLoad({ url, hasSessions = true, writeEvery: usualEvery = 1 }, userCount = users) {
+  const agent = new Agent({ keepAlive: true, maxSockets: 64 });
   const target = new URL(url);
-  const waiting = Array.from({ length: users }, () => ({ cookie: undefined, count: 0 }));
-  const write = async (user) => {
+  const all = Array.from({ length: userCount }, () => ({ cookie: undefined, count: 0, isBusy: false }));
+  let next = 0;
+  const click = async (writeEvery) => {
+    // A user's requests never overlap, so that its count is known.
+    while (all[next % userCount].isBusy) next += 1;
+    const user = all[next++ % userCount];
     const method = user.count === 0 || Math.random() * writeEvery < 1 ? 'POST' : 'GET';
+    user.isBusy = true;
     const { status, set, text } = await exchange(target, { method, cookie: user.cookie, agent });
+    user.isBusy = false;
     user.cookie ??= set?.split(';')[0];
     user.count = hasSessions ? user.count + Number(method === 'POST') : 1;
     if (text !== `{"count":${user.count}}`) throw new Error(`expected count ${user.count}, got ${status} ${text}`);
   };
-  const run = (count, atOnce = connections) => {
+  const run = async (count, atOnce = connections, writeEvery = usualEvery) => {
     let left = count;
     const loop = async () => {
-      while (left-- > 0) {
-        const user = waiting.shift();
-        await write(user);
-        waiting.push(user);
+      while (left-- > 0) await click(writeEvery);
+    };
+    await Promise.all(Array.from({ length: atOnce }, loop));
+    return count;
+  };
+  /** Sends `rate` requests a second, each when it is due, by up to 32 loops. */
+  const runAt = async (rate, ms, writeEvery) => {
+    const [count, sinceMs] = [(rate * ms) / 1_000, performance.now()];
+    let sent = 0;
+    const loop = async () => {
+      while (sent < count) {
+        await sleep(Math.max(1, sinceMs + (1_000 * sent++) / rate - performance.now()));
+        await click(writeEvery);
       }
     };
-    return Promise.all(Array.from({ length: atOnce }, loop));
+    await Promise.all(Array.from({ length: 32 }, loop));
+    return count;
   };
-  return { run, close: () => agent.destroy() };
+  return { run, runAt, close: () => agent.destroy() };
 }
 
 /**
