@@ -1,8 +1,15 @@
+import { randomBytes } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { hasNoLoopInScripts } from '../../packages/session/src/redis/redis-tracking.ts';
-import { begin, read, until, write } from '../../packages/session/src/repository/repository-harness.test-suite.ts';
+import {
+  begin,
+  read,
+  secret,
+  until,
+  write,
+} from '../../packages/session/src/repository/repository-harness.test-suite.ts';
 import { reservePort } from '../../packages/session/testing/ports.ts';
 import { ask } from '../../packages/session/testing/redis-groups.ts';
 import { hasProgram, startRedis, startServer, type TestServer } from '../../packages/session/testing/server.ts';
@@ -78,6 +85,30 @@ describe.skipIf(!hasProgram('redis-server'))('redis setups', () => {
     const id = await begin(node, { user: 'eve' });
     await useSession(writeClientModule(redis, 'ioredis', `new library('${urlOf(redis)}', { keyPrefix: 's[h]op*:' })`));
     expect(await read(node, id)).toEqual({ user: 'eve' });
+  });
+
+  test.each([
+    ['a prefix', '?prefix=forum:', [secret]],
+    ['other keys', '', [randomBytes(16)]],
+  ])('an app with %s neither lists nor ends the sessions of another', async (_, query, keys) => {
+    const redis = await forTest(startRedis());
+    const [shop, forum] = [await openLogged(urlOf(redis)), await openLogged(urlOf(redis) + query, { keys })];
+    const [id] = [await begin(shop.node, { user: 'eve' }), await begin(forum.node, { user: 'eve' })];
+    expect(await forum.node.list(() => forum.node.mint(null))).toHaveLength(1);
+    expect(await forum.node.endAll('user', () => true)).toBe(1);
+    expect(await read((await openLogged(urlOf(redis))).node, id)).toEqual({ user: 'eve' });
+    if (query !== '') expect(await ask(redis, 'KEYS', 'forum:limpet:{*')).not.toBe('');
+    else await until(() => /other session keys/.test([...shop.log, ...forum.log].join()), 'the warning');
+  });
+
+  test('an app ends the sessions that it stored under a key which it has since replaced', async () => {
+    const redis = await forTest(startRedis());
+    const fresh = randomBytes(16);
+    await begin((await openLogged(urlOf(redis))).node, { user: 'eve' });
+    await openLogged(urlOf(redis), { keys: [fresh, secret] });
+    await until(async () => (await ask(redis, 'HLEN', 'limpet:apps')) === '2', 'both keys to be announced');
+    const { node } = await openLogged(urlOf(redis), { keys: [fresh] });
+    expect(await node.endAll('user', () => true)).toBe(1);
   });
 
   test.each([

@@ -22,7 +22,7 @@ export async function openRepository(
     trouble: (why) => (engine === null ? options.report(`the repository: ${why}`) : engine.failed(why)),
     notice: options.report,
   };
-  const client = await connect(place, listener, options.idleMs);
+  const client = await connect(place, listener, options);
   engine = new RepositoryEngine(options, client);
   return engine;
 }
@@ -32,15 +32,20 @@ export function assertStore(store: Store): void {
   if (store instanceof Repository && store.place.kind === 'redis') assertLibrary();
 }
 
+/** What every key of this store begins with. */
+export const keyPrefixOf = (place: Repository['place']): string =>
+  `${place.kind === 'module' ? '' : (place.prefix ?? '')}limpet:`;
+
 /** Expiry refreshes per idle timeout with memcached, where each rewrites the whole session. */
 const usesPerIdle = 20;
 
 async function connect(
   place: Repository['place'],
   listener: RepositoryListener,
-  idleMs: number,
+  { idleMs, keys }: RepositoryEngineOptions,
 ): Promise<RepositoryClient> {
-  if (place.kind === 'module') return new RedisRepository(await loadInjected(place.file), listener);
-  if (place.kind === 'redis') return new RedisRepository(await loadRedis(place), listener);
-  return new MemcachedRepository(place.hosts, idleMs / usesPerIdle, listener.trouble);
+  const prefix = keyPrefixOf(place);
+  if (place.kind === 'module') return new RedisRepository(await loadInjected(place.file), listener, prefix, keys);
+  if (place.kind === 'redis') return new RedisRepository(await loadRedis(place), listener, prefix, keys);
+  return new MemcachedRepository(place.hosts, prefix, idleMs / usesPerIdle, listener.trouble);
 }

@@ -39,6 +39,10 @@ describe('the --store value', () => {
         hosts: [{ host: 'a', port: 26_379 }],
       },
     ],
+    [
+      'redis://a?prefix=shop%3A&cluster',
+      { ...plain, isCluster: true, prefix: 'shop:', hosts: [{ host: 'a', port: 6379 }] },
+    ],
     ['memcached://a', { ...plain, kind: 'memcached', hosts: [{ host: 'a', port: 11_211 }] }],
   ])('accepts %s', (url, place) => {
     expect(placeOf(url)).toEqual(place);
@@ -56,6 +60,9 @@ describe('the --store value', () => {
     'redis://a?sentinel=shop&sentinelPassword=p@hush',
     'redis://a?sentinel=shop&sentinelUsername=hush',
     'redis://a?sentinelPassword=hush',
+    'redis://u:hush@a?prefix={hush}',
+    'redis://u:hush@a?prefix=',
+    'redis://u:hush@a?cluster&sentinel=shop',
     'memcached://u:hush@a/1',
   ])('refuses %s without repeating the password', (url) => {
     const store = parseStore(url);
@@ -64,8 +71,8 @@ describe('the --store value', () => {
   });
 
   test('shows no secret as text, in a log or as JSON', () => {
-    const store = parseStore('rediss://user:hush@a:1,b:2/?sentinel=shop&sentinelPassword=hush');
-    const shown = 'rediss://a:1,b:2?sentinel=shop';
+    const store = parseStore('rediss://user:hush@a:1,b:2/?sentinel=shop&sentinelPassword=hush&prefix=a:');
+    const shown = 'rediss://a:1,b:2?sentinel=shop&prefix=a:';
     expect([String(store), JSON.parse(JSON.stringify(store))]).toEqual([shown, shown]);
     expect(Object.entries(store)).toEqual([]);
   });

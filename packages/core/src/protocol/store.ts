@@ -18,6 +18,8 @@ export interface RepositoryAddress {
   readonly sentinel: string | null;
   /** For Sentinels with another login than the master. */
   readonly sentinelLogin?: { readonly username: string; readonly password: string };
+  /** Goes before every key. */
+  readonly prefix?: string;
 }
 
 const schemes: { readonly [scheme: string]: Pick<RepositoryAddress, 'kind' | 'isTls'> & { readonly port: number } } = {
@@ -66,9 +68,10 @@ export class Repository {
 
   toString(): string {
     if (this.#place.kind === 'module') return this.#place.file;
-    const { kind, isTls, hosts, database, isCluster, sentinel } = this.#place;
+    const { kind, isTls, hosts, database, isCluster, sentinel, prefix } = this.#place;
     const servers = hosts.map(({ host, port }) => `${host.includes(':') ? `[${host}]` : host}:${port}`).join(',');
-    const how = isCluster ? '?cluster' : sentinel === null ? '' : `?sentinel=${sentinel}`;
+    const query = [isCluster && 'cluster', sentinel && `sentinel=${sentinel}`, prefix && `prefix=${prefix}`];
+    const how = query.some(Boolean) ? `?${query.filter(Boolean).join('&')}` : '';
     return `${kind}${isTls ? 's' : ''}://${servers}${database === 0 ? '' : `/${database}`}${how}`;
   }
 
@@ -144,18 +147,31 @@ function parsePlace(url: string): RepositoryAddress | string {
   };
 }
 
-function parseQuery(query: string): Pick<RepositoryAddress, 'isCluster' | 'sentinel' | 'sentinelLogin'> | string {
-  if (query === '') return { isCluster: false, sentinel: null };
-  if (/^cluster(?:=true)?$/.test(query)) return { isCluster: true, sentinel: null };
+function parseQuery(
+  query: string,
+): Pick<RepositoryAddress, 'isCluster' | 'sentinel' | 'sentinelLogin' | 'prefix'> | string {
   // Not URLSearchParams, which reads a + in a password as a space.
-  const pairs = query.split('&').map((pair) => pair.split(/=(.*)/s, 2));
-  const { sentinel = '', sentinelUsername, sentinelPassword, ...others } = Object.fromEntries(pairs);
-  if (!/^[\w.-]{1,100}$/.test(sentinel) || Object.keys(others).length > 0)
-    return 'after the ? of the URL stands cluster or sentinel=<name of the master>, which &sentinelUsername= and &sentinelPassword= may follow';
+  const pairs = query === '' ? [] : query.split('&').map((pair) => pair.split(/=(.*)/s, 2));
+  const given: Record<string, string> = Object.fromEntries(pairs.map(([name, value = '']) => [name, value]));
+  const { cluster, sentinel, sentinelUsername, sentinelPassword, prefix: written, ...others } = given;
+  const isRight =
+    sentinel === undefined
+      ? /^(?:true)?$/.test(cluster ?? '') && (sentinelUsername ?? sentinelPassword) === undefined
+      : /^[\w.-]{1,100}$/.test(sentinel) && cluster === undefined;
+  if (!isRight || Object.keys(others).length > 0)
+    return 'after the ? of the URL stand, joined by &: prefix=<text>, and cluster or sentinel=<name of the master>, which sentinelUsername= and sentinelPassword= may follow';
+  const prefix = decodePart(written);
+  // Braces would choose the slot in a Cluster.
+  if (written !== undefined && !/^[\w.:/-]{1,100}$/.test(prefix ?? ''))
+    return 'a prefix has 1 to 100 letters, digits and characters of _.:/-, as in prefix=shop:';
   const [username, password] = [decodePart(sentinelUsername), decodePart(sentinelPassword)];
-  if (password === null)
-    return username === null ? { isCluster: false, sentinel } : 'sentinelUsername needs a sentinelPassword';
-  return { isCluster: false, sentinel, sentinelLogin: { username: username ?? 'default', password } };
+  if (password === null && username !== null) return 'sentinelUsername needs a sentinelPassword';
+  return {
+    isCluster: cluster !== undefined,
+    sentinel: sentinel ?? null,
+    ...(password !== null && { sentinelLogin: { username: username ?? 'default', password } }),
+    ...(prefix !== null && { prefix }),
+  };
 }
 
 function parseHost(text: string, usual: number): RepositoryHost | null {
@@ -165,7 +181,7 @@ function parseHost(text: string, usual: number): RepositoryHost | null {
   return host === undefined || number < 1 || number > 65_535 ? null : { host, port: number };
 }
 
-/** Decodes a user name or password. Text that is not valid percent-encoding is taken literally. */
+/** Decodes a part of the URL. Text that is not valid percent-encoding is taken literally. */
 function decodePart(text: string | undefined): string | null {
   if (text === undefined || text === '') return null;
   try {

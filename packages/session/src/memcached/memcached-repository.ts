@@ -20,8 +20,6 @@ const relativeSecondsMax = 30 * 86_400;
 /** memcached's clock has whole seconds, and an item must not expire before its session. */
 const spareMs = 2_000;
 
-const prefix = 'limpet:';
-
 interface Item {
   readonly stored: StoredVersion;
   readonly unique: string;
@@ -34,12 +32,14 @@ interface Item {
 export class MemcachedRepository implements RepositoryClient {
   readonly isTracking = false;
   readonly usedEveryMs: number;
+  readonly #prefix: string;
   readonly #trouble: (why: string) => void;
   readonly #servers: readonly { readonly name: string; readonly connection: MemcachedConnection }[];
 
   /** `usedEveryMs`: how often a session's expiry is refreshed, which rewrites the whole item. */
-  constructor(hosts: readonly RepositoryHost[], usedEveryMs: number, trouble: (why: string) => void) {
+  constructor(hosts: readonly RepositoryHost[], prefix: string, usedEveryMs: number, trouble: (why: string) => void) {
     this.usedEveryMs = usedEveryMs;
+    this.#prefix = prefix;
     this.#trouble = trouble;
     this.#servers = hosts.map((host) => ({
       name: `${host.host}:${host.port}`,
@@ -48,7 +48,7 @@ export class MemcachedRepository implements RepositoryClient {
   }
 
   nameOf(id: SessionId): string {
-    return prefix + createHash('sha256').update(id).digest('base64url');
+    return this.#prefix + createHash('sha256').update(id).digest('base64url');
   }
 
   async load(id: SessionId): Promise<StoredVersion | null> {

@@ -8,8 +8,9 @@ import type {
   VersionWrite,
 } from '../repository/contract.ts';
 import { classifyError, Rejection } from '../repository/store-errors.ts';
+import { appField, appKeptMs, RedisApps } from './redis-apps.ts';
 import { Invalidations, type Markers } from './redis-invalidations.ts';
-import { endScript, extendScript, type Script, writeScript } from './redis-scripts.ts';
+import { endScript, extendScript, type Script, tableScript, writeScript } from './redis-scripts.ts';
 import type { SendToServer } from './redis-tracking.ts';
 
 export type RedisArgument = string | Buffer;
@@ -38,10 +39,14 @@ export type ConnectRedis = (listener: RedisListener) => RedisConnection;
 const markerLifeMs = 300_000;
 /** The shortest time between two reconnects to a server that stays read-only. */
 const reconnectEveryMs = 1_000;
-const prefix = 'limpet:';
+/** How often this cluster's keys are announced. */
+const announceEveryMs = 10_000;
 const markField = 'mark';
 /** How many sessions `endAll` checks concurrently. */
 const keysPerScript = 100;
+
+const otherKeys =
+  'another cluster uses this Redis with other session keys, so its users are signed out here: if it runs the same app, give both the same --secret-file; if not, add ?prefix=<name>: to the URL of one';
 
 const word = (value: Uint8Array): Buffer => Buffer.from(value.buffer, value.byteOffset, value.byteLength);
 
@@ -57,17 +62,28 @@ function wordsOf(fields: StoredFields): RedisArgument[] {
  */
 export class RedisRepository implements RepositoryClient {
   readonly usedEveryMs = 1_000;
+  readonly #prefix: string;
+  readonly #apps: RedisApps;
   readonly #redis: RedisConnection;
   readonly #listener: RepositoryListener;
   readonly #invalidations: Invalidations;
   /** Scripts that wait for their reply. */
   readonly #inFlight = new Set<Promise<unknown>>();
   #reconnecting: Promise<void> | null = null;
+  readonly #said = new Set<string>();
+  #announceAtMs = 0;
   #isClosed = false;
   #reconnectedAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(connect: ConnectRedis, listener: RepositoryListener) {
+  constructor(connect: ConnectRedis, listener: RepositoryListener, prefix: string, keys: readonly Uint8Array[]) {
     this.#listener = listener;
+    this.#prefix = prefix;
+    const table = `${prefix}apps`;
+    this.#apps = new RedisApps(keys, {
+      read: async () => new Map([...(await this.#hash(table))].map(([field, value]) => [field, String(value)])),
+      write: (fields) => this.#run(tableScript, [table], [String(Date.now() + appKeptMs), ...fields.flat()]),
+      now: () => Date.now(),
+    });
     this.#invalidations = new Invalidations(listener, {
       servers: () => new Map(this.#redis.tracking?.servers()),
       markers: () => this.#markers(),
@@ -83,7 +99,7 @@ export class RedisRepository implements RepositoryClient {
   nameOf(id: SessionId): string {
     const placement = Buffer.from(placementOf(id)).toString('base64url');
     const digest = createHash('sha256').update(id).digest('base64url').slice(0, 27);
-    return `${prefix}{${placement}}${digest}`;
+    return `${this.#prefix}{${placement}}${digest}`;
   }
 
   load(id: SessionId): Promise<StoredVersion | null> {
@@ -91,23 +107,24 @@ export class RedisRepository implements RepositoryClient {
   }
 
   async *list(): AsyncGenerator<StoredVersion> {
-    for await (const keys of this.#keys())
-      for (const stored of await Promise.all(keys.map((key) => this.#load(key)))) if (stored !== null) yield stored;
+    const owns = await this.#apps.owns();
+    for await (const keys of this.#keys()) {
+      for (const stored of await Promise.all(keys.map((key) => this.#load(key)))) {
+        const app = stored?.fields.get(appField);
+        if (stored !== null && owns(app && word(app).toString())) yield stored;
+      }
+    }
   }
 
   async #load(key: string): Promise<StoredVersion | null> {
-    const flat = (await this.#read(key, ['HGETALL', key])) as readonly Buffer[];
+    const hash = await this.#hash(key);
     const { pendingFlush } = this.#invalidations;
-    if (flat.length === 0 && pendingFlush !== null) return pendingFlush.then(() => this.#load(key));
-    const fields = new Map<string, Uint8Array>();
-    let mark: string | null = null;
-    for (let at = 0; at + 1 < flat.length; at += 2) {
-      const [field, value] = [String(flat[at]), flat[at + 1] as Buffer];
-      if (field === markField) mark = value.toString();
-      // Copied, because a slice would keep the whole reply buffer in memory.
-      else fields.set(field, new Uint8Array(value));
-    }
-    return mark === null ? null : { mark, fields };
+    if (hash.size === 0 && pendingFlush !== null) return pendingFlush.then(() => this.#load(key));
+    const mark = hash.get(markField)?.toString();
+    hash.delete(markField);
+    // Copied, because a slice would keep the whole reply buffer in memory.
+    const fields = new Map([...hash].map(([field, value]) => [field, new Uint8Array(value)]));
+    return mark === undefined ? null : { mark, fields };
   }
 
   async write(id: SessionId, write: VersionWrite): Promise<'done' | 'conflict'> {
@@ -115,24 +132,46 @@ export class RedisRepository implements RepositoryClient {
     const keys = [this.nameOf(id), ...(replaces === null ? [] : [this.nameOf(replaces.id)])];
     const words = [from ?? '', mark, String(endsAt), isWhole ? '1' : '0', String(remove.size), ...remove];
     const replaced = replaces === null ? [] : [replaces.mark, String(replaces.endsAt), ...wordsOf(replaces.set)];
-    const reply = await this.#run(writeScript, keys, [...words, String(set.size), ...wordsOf(set), ...replaced]);
+    const reply = await this.#run(writeScript, keys, [
+      ...words,
+      String(set.size + 1),
+      ...this.#labelled(set),
+      ...replaced,
+    ]);
     return reply === 1 ? 'done' : 'conflict';
   }
 
   async extend(id: SessionId, endsAt: number, set: StoredFields): Promise<string | null> {
-    const reply = await this.#run(extendScript, [this.nameOf(id)], [String(endsAt), ...wordsOf(set)]);
+    const reply = await this.#run(extendScript, [this.nameOf(id)], [String(endsAt), ...this.#labelled(set)]);
     return reply === null || reply === undefined ? null : String(reply);
   }
 
   async ping(): Promise<void> {
     await this.#redis.ping().catch(this.#fail);
     if (this.#redis.tracking !== null) this.#invalidations.check();
+    if (performance.now() >= this.#announceAtMs) this.#announce().catch(() => {});
+  }
+
+  async #announce(): Promise<void> {
+    this.#announceAtMs = performance.now() + announceEveryMs;
+    if (await this.#apps.announce()) this.#sayOnce(otherKeys);
+  }
+
+  #sayOnce(text: string): void {
+    if (!this.#said.has(text)) this.#listener.notice(text);
+    this.#said.add(text);
+  }
+
+  #labelled(fields: StoredFields): RedisArgument[] {
+    return [...wordsOf(fields), appField, this.#apps.own];
   }
 
   async *endAll(field: string, matches: (value: Uint8Array) => boolean, endsAt: number): AsyncGenerator<string> {
+    const owns = await this.#apps.owns();
     const end = async (key: string): Promise<boolean> => {
       const value = (await this.#read(key, ['HGET', key, field])) as Buffer | null;
       if (value === null || !matches(value)) return false;
+      if (!owns(((await this.#read(key, ['HGET', key, appField])) as Buffer | null)?.toString())) return false;
       // A unique version stamp, so that every process that has cached the session notices the change.
       const mark = `0 ended-${randomBytes(12).toString('hex')}`;
       return (await this.#run(endScript, [key], [mark, String(endsAt)])) === 1;
@@ -162,9 +201,16 @@ export class RedisRepository implements RepositoryClient {
     return this.#redis.send(key, true, words).catch(this.#fail);
   }
 
+  async #hash(key: string): Promise<Map<string, Buffer>> {
+    const flat = (await this.#read(key, ['HGETALL', key])) as readonly Buffer[];
+    const hash = new Map<string, Buffer>();
+    for (let at = 0; at + 1 < flat.length; at += 2) hash.set(String(flat[at]), flat[at + 1] as Buffer);
+    return hash;
+  }
+
   async *#keys(): AsyncGenerator<readonly string[]> {
     try {
-      yield* this.#redis.keys(prefix);
+      yield* this.#redis.keys(`${this.#prefix}{`);
     } catch (error) {
       this.#fail(error);
     }
@@ -175,7 +221,7 @@ export class RedisRepository implements RepositoryClient {
     const endsAt = (): string => String(Date.now() + markerLifeMs);
     return {
       create: async () => {
-        const key = `${prefix}marker:${randomBytes(12).toString('base64url')}`;
+        const key = `${this.#prefix}marker:${randomBytes(12).toString('base64url')}`;
         // A whole write that removes a field runs every command of the script, so a missing permission is logged at the start.
         await this.#run(writeScript, [key], ['', 'marker', endsAt(), '1', '1', markField, '0']);
         return key;

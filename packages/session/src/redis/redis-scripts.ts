@@ -83,6 +83,14 @@ put(KEYS[1], 2, #ARGV)
 call('PEXPIREAT', KEYS[1], ARGV[1])
 return call('HGET', KEYS[1], 'mark')`);
 
+/** ARGV: expiry, fields. An empty value deletes its field. */
+export const tableScript = script(`
+for at = 2, #ARGV, 2 do
+  if ARGV[at + 1] == '' then call('HDEL', KEYS[1], ARGV[at])
+  elseif call('HGET', KEYS[1], ARGV[at]) ~= ARGV[at + 1] then call('HSET', KEYS[1], ARGV[at], ARGV[at + 1]) end
+end
+return call('PEXPIREAT', KEYS[1], ARGV[1])`);
+
 /** Ends a session whatever its version. ARGV: new version, expiry. Returns 1 if the session was live. */
 export const endScript = script(`${clear}
 local head = call('HGET', KEYS[1], 'head')

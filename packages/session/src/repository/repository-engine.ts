@@ -32,6 +32,8 @@ export interface RepositoryEngineOptions extends VersionBuilderOptions {
   readonly generateId: (sibling: SessionId | null) => SessionId;
   readonly parse: (text: string) => SessionId | null;
   readonly absoluteMs: number;
+  /** The session keys, the signing one first. They tell this app from others in the same repository. */
+  readonly keys: readonly Uint8Array[];
   /** The limits of this process's cache. */
   readonly cache: SessionCacheLimits;
   readonly trouble: StoreTrouble;

@@ -15,7 +15,8 @@ import type { SessionHandle, Verdict } from '../engine/engine.ts';
 import { nextRequest } from '../engine/engine-compliance.test-suite.ts';
 import { openRepository, type RepositoryEngine, type RepositoryEngineOptions } from '../stores.ts';
 
-const key = sipKey(randomBytes(16));
+export const secret = randomBytes(16);
+const key = sipKey(secret);
 export const lifetimes = { idleMs: 60_000, absoluteMs: 300_000, keyLifeMs: 40_000, deadlineMs: 2_000 };
 
 const mint = (sibling: SessionId | null): SessionId =>
@@ -34,6 +35,7 @@ export async function openNode(url: string, options: Partial<RepositoryEngineOpt
   return openRepository(repository.place, {
     ...{
       writer: `n${nodes}.test`,
+      keys: [secret],
       generateId: mint,
       parse: (text) => parseSessionId(text, [key]),
       trouble: 'fail',

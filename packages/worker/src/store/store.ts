@@ -197,6 +197,7 @@ async function openRepositoryStore(
   const { nodeSessions, nodeBytes } = sessionLimits;
   const options: RepositoryEngineOptions = {
     writer: `${node}.${incarnation}.${process.pid.toString(36)}${Date.now().toString(36)}`,
+    keys: welcome.macKeys,
     generateId,
     parse,
     deadlineMs,

@@ -1,0 +1,80 @@
+import { createHmac } from 'node:crypto';
+
+/** Reads and writes the hash `limpet:apps`. An empty value deletes its field. */
+export interface AppTable {
+  read(): Promise<ReadonlyMap<string, string>>;
+  write(fields: readonly (readonly [field: string, value: string])[]): Promise<unknown>;
+  /** Milliseconds since the epoch, by the clock of Redis. */
+  now(): number;
+}
+
+/** The field of a session that has the fingerprint of its app's signing key. */
+export const appField = 'app';
+
+/** Names a session key without revealing it. */
+export const fingerprintOf = (key: Uint8Array): string =>
+  createHmac('sha256', key).update('limpet app').digest('hex').slice(0, 16);
+
+/** A cluster that has not announced itself for this long counts as stopped. */
+const runningMs = 30_000;
+/** A key that no cluster has had for this long is forgotten. */
+export const appKeptMs = 400 * 86_400_000;
+
+const endedField = (app: string): string => `ended:${app}`;
+
+/**
+ * Tells apart the apps that share a Redis and a prefix, by their session keys. The table has a line for each key: its app, when a cluster
+ * last had it, and whether that signed with it. A key that is added beside a known one joins its app, so an app outlives each of its keys.
+ */
+export class RedisApps {
+  /** The fingerprint of the signing key. */
+  readonly own: string;
+  readonly #fingerprints: readonly string[];
+  readonly #table: AppTable;
+
+  constructor(keys: readonly Uint8Array[], table: AppTable) {
+    this.#fingerprints = keys.map(fingerprintOf);
+    this.own = this.#fingerprints[0] ?? '';
+    this.#table = table;
+  }
+
+  /** Enters this cluster's keys. Returns whether a running cluster signs with a key that this one lacks. */
+  async announce(): Promise<boolean> {
+    const { app, keys } = await this.#read();
+    const now = this.#table.now();
+    await this.#table.write([
+      ...keys.filter(({ at }) => now - at > appKeptMs).map(({ fingerprint }) => [fingerprint, ''] as const),
+      ...this.#fingerprints.map((one) => [one, `${app} ${now} ${one === this.own ? 'signs' : 'verifies'}`] as const),
+    ]);
+    return keys.some((key) => key.signs && now - key.at < runningMs && !this.#fingerprints.includes(key.fingerprint));
+  }
+
+  /** Returns a test of a session's `appField`. Earlier releases wrote none, and such a session may be any app's. */
+  async owns(): Promise<(fingerprint: string | undefined) => boolean> {
+    const { app, keys } = await this.#read();
+    const own = new Set([...this.#fingerprints, ...keys.flatMap((key) => (key.app === app ? [key.fingerprint] : []))]);
+    return (fingerprint) => fingerprint === undefined || own.has(fingerprint);
+  }
+
+  /** Records that this app searches for sessions to end. */
+  async markEnding(): Promise<void> {
+    await this.#table.write([[endedField((await this.#read()).app), String(this.#table.now())]]);
+  }
+
+  /** The time since the last `markEnding` of any process of this app; infinite if Redis knows of none. */
+  async sinceEndingMs(): Promise<number> {
+    const { app, fields } = await this.#read();
+    return this.#table.now() - Number(fields.get(endedField(app)) ?? Number.NEGATIVE_INFINITY);
+  }
+
+  async #read() {
+    const fields = await this.#table.read();
+    const keys = [...fields].flatMap(([fingerprint, line]) => {
+      const [app = '', at, use] = line.split(' ');
+      return at === undefined ? [] : [{ fingerprint, app, at: Number(at), signs: use === 'signs' }];
+    });
+    const known = keys.filter(({ fingerprint }) => this.#fingerprints.includes(fingerprint)).map(({ app }) => app);
+    const [app = ''] = (known.length > 0 ? known : [...this.#fingerprints]).sort();
+    return { app, keys, fields };
+  }
+}
