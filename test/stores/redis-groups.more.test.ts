@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { SessionId } from '@limpet/core';
 import { afterEach, describe, expect, test } from 'vitest';
 import { nextRequest } from '../../packages/session/src/engine/engine-compliance.test-suite.ts';
@@ -9,6 +10,7 @@ import {
   until,
   write,
 } from '../../packages/session/src/repository/repository-harness.test-suite.ts';
+import { silentMs } from '../../packages/session/src/repository/store-health.ts';
 import type { RepositoryEngine } from '../../packages/session/src/stores.ts';
 import {
   ask,
@@ -132,6 +134,43 @@ describe.skipIf(!hasProgram('redis-server'))('store redis: several servers', () 
     const group = await startRedisWithSentinels();
     ends.push(() => group.stop());
     await outlive(group);
+  });
+
+  test('sentinel: no error is reported while all is calm or one hangs, and the master stays in use when all are dead', async () => {
+    const group = await startRedisWithSentinels();
+    ends.push(() => group.stop());
+    const [, , first, ...others] = group.servers;
+    const [a] = await openNodes(group);
+    const id = await begin(a, { n: 0 });
+    first?.signal('SIGSTOP');
+    const late = await openNode(group.url);
+    ends.push(() => late.stop());
+    // Longer than a silent connection is kept.
+    for (let n = 1; n <= 20; n += 1) {
+      expect(await write(n % 2 === 0 ? a : late, id, { [n]: n })).toBe('safe');
+      await sleep(silentMs / 16);
+    }
+    expect([a.troubles.lastError, late.troubles.lastError]).toEqual([undefined, undefined]);
+    for (const sentinel of [first, ...others]) sentinel?.signal('SIGKILL');
+    await until(() => /no Sentinel/.test(a.troubles.lastError?.text ?? ''), 'the error');
+    await ask(group.servers[0] as TestServer, 'CLIENT', 'KILL', 'TYPE', 'normal');
+    expect(await write(a, id, { n: 1 })).toBe('safe');
+  });
+
+  test('sentinel: one hangs, and the master dies: the next one is found', async () => {
+    const group = await startRedisWithSentinels();
+    ends.push(() => group.stop());
+    const [a] = await openNodes(group);
+    const id = await begin(a, { n: 1 });
+    const [master, , hung, ...others] = group.servers as readonly [TestServer, TestServer, TestServer, ...TestServer[]];
+    for (const sentinel of others)
+      await until(
+        async () => /num-other-sentinels\n2/.test(await ask(sentinel, 'SENTINEL', 'MASTER', 'shop')),
+        'the Sentinels to meet',
+      );
+    hung.signal('SIGSTOP');
+    master.signal('SIGKILL');
+    await until(async () => (await write(a, id, { n: 2 }).catch(() => null)) === 'safe', 'the successor');
   });
 
   test('sentinel: a node starts when the master is dead: it serves once there is a successor', async () => {

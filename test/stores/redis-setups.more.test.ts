@@ -1,7 +1,10 @@
 import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { describe, expect, test } from 'vitest';
+import { createServer } from 'node:tls';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { hasNoLoopInScripts } from '../../packages/session/src/redis/redis-tracking.ts';
 import {
   begin,
@@ -50,6 +53,48 @@ describe.skipIf(!hasProgram('redis-server'))('redis setups', () => {
     );
     expect(log).toEqual([]);
   });
+
+  test('ACL: the rules of earlier releases are enough, and the log names what they lack', async () => {
+    const redis = await forTest(startRedis());
+    const url = await addUser(redis, '-time', '-pttl');
+    expect(await (await openLogged(url)).node.findSetupFault()).toBeNull();
+    expect(await useSession(url)).toEqual([expect.stringContaining('+time'), expect.stringContaining('+pttl')]);
+  });
+
+  test.each(['eval', 'evalsha', 'hgetall', 'hget', 'hset', 'hdel', 'hkeys', 'exists', 'pexpireat', 'ping'])(
+    'ACL without %s: the check at the start names it',
+    async (command) => {
+      const { node } = await openLogged(await addUser(await forTest(startRedis()), `-${command}`));
+      expect(await node.findSetupFault()).toMatch(new RegExp(`^NOPERM .*'${command}'`));
+    },
+  );
+
+  test.each([
+    ['--rename-command HELLO', '', /unknown command 'HELLO'/],
+    ['--rename-command EVALSHA', '', /unknown command 'EVALSHA'/],
+    ['--requirepass pw --logfile', '?cluster', /NOAUTH/],
+    ['--logfile', '?cluster', /cluster support/],
+  ])('Redis with %s "" and the URL ending "%s": the check at the start says why', async (flags, query, why) => {
+    const { node } = await openLogged(urlOf(await forTest(startRedis([...flags.split(' '), '']))) + query);
+    expect(await node.findSetupFault()).toMatch(why);
+  });
+
+  test('an evicting policy is warned of', async () => {
+    const redis = await forTest(startRedis(['--maxmemory', '100mb', '--maxmemory-policy', 'volatile-lru']));
+    await (await openLogged(urlOf(redis))).logged(/volatile-lru.*noeviction/);
+  });
+
+  test.each(['', '?cluster', '?sentinel=shop'])(
+    'TLS sends the server name, with the URL ending "%s"',
+    async (query) => {
+      const names: string[] = [];
+      const server = createServer({ SNICallback: (name, done) => done(new Error(`${names.push(name)}`)) });
+      await once(server.listen(0, 'localhost'), 'listening');
+      onTestFinished(() => void server.close());
+      await openLogged(`rediss://localhost:${(server.address() as AddressInfo).port}${query}`);
+      await until(() => names.includes('localhost'), 'a handshake with the name');
+    },
+  );
 
   test('Cluster: the rules of the page are enough, and an ioredis client with keyPrefix works', async () => {
     const options = ['--cluster-enabled', 'yes', '--cluster-announce-ip', '127.0.0.1'];

@@ -19,13 +19,13 @@ const filesUnder = (folder: string): readonly string[] =>
     .map((entry) => readFileSync(join(entry.parentPath, entry.name), 'latin1'));
 
 describe.skipIf(!hasProgram('redis-server'))('store redis', () => {
-  test('store redis: a node is killed under load, then Redis stands still: nothing is lost, every answer comes within 2 s, and it heals', async () => {
+  test('store redis: a node is killed under load, then Redis stands still: nothing is lost, requests fail at their deadline, and it heals', async () => {
     const redis = await startRedisOverTls(tlsFile('cert'), tlsFile('key'), ['--requirepass', password]);
     const env = {
       LIMPET_STORE: `rediss://:${password}@localhost:${redis.port}`,
       NODE_EXTRA_CA_CERTS: tlsFile('cert'),
     };
-    const cluster = await startCluster({ nodes: 3, env });
+    const cluster = await startCluster({ nodes: 3, env, flags: ['--deadline', '5s'] });
     const users = await createUsers(cluster.url, 40);
     const load = startLoad(users);
     await waitUntil(() => load.requests > 150, { what: 'the load to go on' });
@@ -45,8 +45,8 @@ describe.skipIf(!hasProgram('redis-server'))('store redis', () => {
       }),
     );
     expect(outcomes.filter((_, at) => at % 2 === 1).map(({ outcome }) => outcome)).not.toContain(null);
-    // Now the nodes know of it, and refuse at once.
-    for (const { client } of users) expect((await client.get('/api/counter')).outcome).toBe('not-executed');
+    const reads = await Promise.all(users.map(({ client }) => client.get('/api/counter')));
+    expect(new Set(reads.map(({ outcome }) => outcome))).toEqual(new Set(['not-executed']));
     const refused = outcomes.filter(({ outcome }) => outcome !== null).length;
     await waitUntil(async () => ((await cluster.status()).repository?.refused ?? 0) >= refused, {
       what: 'the refused requests to be counted',

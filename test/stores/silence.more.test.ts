@@ -6,8 +6,11 @@ import {
   until,
   write,
 } from '../../packages/session/src/repository/repository-harness.test-suite.ts';
+import { reservePort } from '../../packages/session/testing/ports.ts';
+import { ask } from '../../packages/session/testing/redis-groups.ts';
 import { hasProgram, startMemcached, startRedis } from '../../packages/session/testing/server.ts';
 import { startSlowLink } from '../../packages/session/testing/slow-link.ts';
+import { forTest, openLogged, urlOf } from './servers.ts';
 
 const ends: (() => unknown)[] = [];
 afterEach(async () => {
@@ -43,3 +46,35 @@ describe.each([
     },
   );
 });
+
+test.skipIf(!hasProgram('redis-server'))(
+  'the link to one master of a Cluster goes silent: its ended sessions are not served, and the link is replaced',
+  async () => {
+    const masters = [];
+    for (const slots of [
+      ['0', '8191'],
+      ['8192', '16383'],
+    ]) {
+      const bus = String(await reservePort());
+      const server = await forTest(startRedis(['--cluster-enabled', 'yes', '--cluster-port', bus]));
+      const link = await forTest(startSlowLink(server.port, 0));
+      await ask(server, 'CONFIG', 'SET', 'cluster-announce-port', String(link.port));
+      await ask(server, 'CLUSTER', 'ADDSLOTSRANGE', ...slots);
+      masters.push({ server, link, bus });
+    }
+    const [first, second] = masters;
+    if (first === undefined || second === undefined) throw new Error('broken invariant: there are two masters');
+    await ask(first.server, 'CLUSTER', 'MEET', '127.0.0.1', String(second.link.port), second.bus);
+    for (const { server } of masters)
+      await until(async () => (await ask(server, 'CLUSTER', 'INFO')).includes('state:ok'), 'the Cluster');
+    const url = `${urlOf(first.link)}?cluster`;
+    const { node, logged } = await openLogged(url, { timeoutMs: 30_000 });
+    const ids = await Promise.all(Array.from({ length: 30 }, () => begin(node, { n: 1 })));
+    await Promise.all(ids.map((id) => read(node, id)));
+    second.link.lose();
+    const { node: other } = await openLogged(url);
+    await Promise.all(ids.map((id) => write(other, id, {}, { destroy: true })));
+    expect(new Set(await Promise.all(ids.map((id) => read(node, id))))).toEqual(new Set([null]));
+    await logged(/does not answer, so the connections are replaced/);
+  },
+);

@@ -1,5 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { ask, isReplicated, startRedisCluster } from '../../packages/session/testing/redis-groups.ts';
 import { hasProgram, startRedis } from '../../packages/session/testing/server.ts';
@@ -89,6 +90,27 @@ describe.skipIf(!hasProgram('redis-server'))('store redis: two clusters', () => 
       }
     }
     await loaded(300, () => Promise.resolve());
+  });
+
+  test('an unchanged app behind round robin: parallel reads and changes of one attribute are all served', async () => {
+    const redis = await startRedis();
+    ends.push(() => redis.stop());
+    const app = fileURLToPath(new URL('../apps/sessions/unchanged.cjs', import.meta.url));
+    const flags = ['--secret-file', secretFile(), '--store', `redis://127.0.0.1:${redis.port}`];
+    const clusters = await Promise.all([0, 1].map(() => startCluster({ app, nodes: 1, flags })));
+    const urls = [...clusters, ...clusters].map(({ url }) => url);
+    const user = new Client(urls[0] ?? '');
+    let { count } = (await user.get('/rolling/count')).json();
+    for (let round = 0; round < 20; round += 1) {
+      const paths = urls.flatMap((url) => [`${url}/rolling/`, `${url}/rolling/count`]);
+      const responses = await Promise.all(paths.map((path) => user.get(path)));
+      expect(new Set(responses.map(({ status }) => status))).toEqual(new Set([200]));
+      const seen = [];
+      for (const url of urls) seen.push((await user.get(`${url}/rolling/`)).json().count);
+      expect(new Set(seen).size).toBe(1);
+      expect(seen[0]).toBeGreaterThan(count);
+      [count] = seen;
+    }
   });
 
   test('two clusters with different secrets on one Redis: to each of them the users of the other are strangers', async () => {

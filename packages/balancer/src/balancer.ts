@@ -271,6 +271,9 @@ export class Balancer {
       case 'suspects':
         this.#cluster.onMessage(message);
         return;
+      case 'cut-off':
+        this.#cluster.isCutOff = message.isCutOff;
+        return;
       case 'upstreams':
         this.#context.pools.applyStates(message.states);
         return;

@@ -1,9 +1,12 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 
 /** A TCP proxy that adds latency. */
 export interface SlowLink {
   readonly port: number;
+  /** Changes the delay of further replies. */
+  delay(ms: number): void;
   /** Ends its connections; new ones can be made. */
   cut(): void;
   /** Silently drops all further data on the open connections. New connections work. */
@@ -16,6 +19,7 @@ export interface SlowLink {
 /** Forwards requests to `port` at once, and delays replies by `delayMs`, in order. */
 export async function startSlowLink(port: number, delayMs: number): Promise<SlowLink> {
   let target = port;
+  let lateMs = delayMs;
   const sockets = new Set<Socket>();
   const lost = new WeakSet<Socket>();
   const keep = (socket: Socket): Socket => {
@@ -25,7 +29,10 @@ export async function startSlowLink(port: number, delayMs: number): Promise<Slow
   const server = createServer((near) => {
     const far = connect(target, '127.0.0.1');
     keep(near).pipe(keep(far));
-    far.on('data', (piece) => setTimeout(() => lost.has(near) || near.write(piece), delayMs));
+    let sent: Promise<unknown> = Promise.resolve();
+    far.on('data', (piece) => {
+      sent = Promise.all([sent, sleep(lateMs)]).then(() => lost.has(near) || near.write(piece));
+    });
     far.once('close', () => near.destroy());
     near.once('close', () => far.destroy());
   });
@@ -37,6 +44,9 @@ export async function startSlowLink(port: number, delayMs: number): Promise<Slow
   return {
     port: (server.address() as AddressInfo).port,
     cut,
+    delay(ms) {
+      lateMs = ms;
+    },
     redirect(next) {
       target = next;
     },

@@ -72,7 +72,7 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
   const findings = new SessionFindings(welcome.cookieName);
   const memory = new MemoryFindings();
   const { store, rank } = await openStore(run, control, views, running, webSockets, findings, memory).catch((error) => {
-    if (error?.code === 'LIMPET_SESSION_LOG') endWithout(error);
+    if (error?.code === 'LIMPET_SESSION_LOG' || error?.code === 'LIMPET_STORE_SETUP') endWithout(error);
     throw error;
   });
   const { node, incarnation } = run;

@@ -96,7 +96,8 @@ async function serve(context: BalancerContext, incoming: IncomingRequest): Promi
   if (ownRoute !== null || incoming.redirectsTo !== null) {
     // Consumes the empty body, so that the connection can be kept alive.
     if (head.framing.kind === 'none') await readBody(incoming.body, head.framing, 0, context.bodies);
-    if (ownRoute === 'health') serveHealth(head, incoming.isOpen && isServing(context), down);
+    if (ownRoute === 'health')
+      serveHealth(head, incoming.isOpen && isServing(context) && !context.cluster.isCutOff, down);
     else if (incoming.redirectsTo !== null) sendRedirect(head, incoming.redirectsTo, down);
     else await servePinLink(context, head, accept, down);
     return null;

@@ -64,6 +64,8 @@ interface StateWaiter {
 export class ClusterState {
   /** Null until the welcome. */
   settings: BalancerSettings | null = null;
+  /** A worker cannot use the repository. */
+  isCutOff = false;
   #rankKey: Uint8Array | null = null;
   #isBest: FirstRankTest | null = null;
   /** The routing table of the newest view. Swapped whole: a request reads it once per attempt. */

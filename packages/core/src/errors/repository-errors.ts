@@ -26,6 +26,12 @@ export const repositoryTable = {
     status: 503,
     text: 'the session store has rejected a command, and the session is unchanged; try again later (operator: limpet status shows its reply)',
   },
+  LIMPET_STORE_SETUP: {
+    fault: 'operator',
+    retryable: false,
+    status: null,
+    text: 'the store {store} cannot be used: {why}; check the URL and its password, and that Redis allows this user the commands that docs/stores.md lists',
+  },
   LIMPET_NO_CLIENT: {
     fault: 'operator',
     retryable: false,

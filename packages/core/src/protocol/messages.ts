@@ -138,6 +138,8 @@ export type FromSupervisor =
   | { readonly kind: 'suspects'; readonly members: readonly Pick<Member, 'id' | 'incarnation'>[] }
   /** To a balancer: the state of all upstreams. Sent after the handshake and on every change. */
   | { readonly kind: 'upstreams'; readonly states: readonly UpstreamState[] }
+  /** To a balancer: whether a worker is cut off from the repository. The health path then fails. */
+  | { readonly kind: 'cut-off'; readonly isCutOff: boolean }
   /** To a balancer: pins from other balancers. `sync`: it now has all that they had sent before it asked with this number. */
   | { readonly kind: 'pins'; readonly pins: readonly Pin[]; readonly sync?: number }
   /** The reply to the `hello` of a process that has the keys. `proof` shows that the supervisor has them too. */
@@ -223,6 +225,8 @@ export type ToSupervisor =
       readonly bytes: number;
       /** Sessions that users requested with a valid id and that no longer existed. */
       readonly unheld: number;
+      /** Requests with a session fail, because the repository cannot be used. */
+      readonly isCutOff?: boolean;
       readonly use?: ProcessUsage;
       /** Totals since the worker started. */
       readonly work?: WorkerCounters;

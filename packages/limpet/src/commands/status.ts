@@ -196,7 +196,10 @@ function formatTrouble({ repository, store }: ShownStatus): readonly string[] {
     ...(lost > 0 ? [`${count(lost, 'change')} lost after being acknowledged`] : []),
     ...(lastError ? [`last error at ${new Date(lastError.at).toISOString().slice(0, 19)}Z: ${lastError.text}`] : []),
   ];
-  return parts.length === 0 ? [] : [`${store}, since the supervisor started: ${parts.join(', ')}`];
+  return [
+    ...(repository.isCutOff ? [`${store} cannot be used: requests with a session and health checks fail`] : []),
+    ...(parts.length === 0 ? [] : [`${store}, since the supervisor started: ${parts.join(', ')}`]),
+  ];
 }
 
 /** Warns if a node could not carry the load after another's death. */

@@ -106,9 +106,9 @@ export interface Engine {
   readonly sealer?: Sealer;
   /**
    * Makes the next `open` revalidate the cached session, because the client may have seen another process's change. Absent if no other
-   * process can change it, or if every `open` reads the store.
+   * process can change it, or if every `open` reads the store. `wasElsewhere`: the client is known to come from another process.
    */
-  doubt?(id: SessionId): void;
+  doubt?(id: SessionId, wasElsewhere?: boolean): void;
   /** Generates an id whose primary is this node, or one with the placement of `sibling`. */
   mint(sibling: SessionId | null): SessionId;
   /** Returns null unless `text` is an id with a valid MAC. */

@@ -3,14 +3,14 @@ import { deserialize } from 'node:v8';
 import { LimpetError, type RepositoryHost, type SessionId } from '@limpet/core';
 import { serialize } from '../codec/codec.ts';
 import type {
+  RecordedUse,
   ReplacedSession,
   RepositoryClient,
-  StoredFields,
   StoredVersion,
   VersionWrite,
 } from '../repository/contract.ts';
 import { classifyError } from '../repository/store-errors.ts';
-import { isOfLiving } from '../repository/stored-record.ts';
+import { countsFor, isOfLiving } from '../repository/stored-record.ts';
 import { MemcachedConnection, type MemcachedReply } from './memcached-connection.ts';
 
 /** The most compare-and-swap attempts while other processes write the same session. */
@@ -31,6 +31,7 @@ interface Item {
  */
 export class MemcachedRepository implements RepositoryClient {
   readonly isTracking = false;
+  readonly leaseMs = 0;
   readonly usedEveryMs: number;
   readonly #prefix: string;
   readonly #trouble: (why: string) => void;
@@ -71,11 +72,12 @@ export class MemcachedRepository implements RepositoryClient {
     return made;
   }
 
-  async extend(id: SessionId, endsAt: number, set: StoredFields, touchedAt: number): Promise<string | null> {
+  async extend(id: SessionId, use: RecordedUse): Promise<string | null> {
+    const { endsAt, set, touchedAt } = use;
     let mark: string | null = null;
     await this.#change(this.nameOf(id), endsAt, (there) => {
       mark = there?.mark ?? null;
-      if (there === null) return 'done';
+      if (there === null || !countsFor(use, there.fields)) return 'done';
       return { ...there, fields: new Map([...there.fields, ...set]), touchedAt };
     });
     return mark;

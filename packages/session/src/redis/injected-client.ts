@@ -81,6 +81,8 @@ function ofIo(client: IoClient, listener: RedisListener): RedisConnection {
   };
   client.on('error', (error) => listener.trouble(reasonOf(error)));
   client.on('close', forget);
+  client.on('ready', () => listener.invalidations.lost());
+  client.on('-node', () => listener.invalidations.lost());
   return {
     tracking: null,
     ...(client.nodes === undefined && { reconnect: () => client.disconnect(true) }),
@@ -103,6 +105,7 @@ function ofIo(client: IoClient, listener: RedisListener): RedisConnection {
 function ofNode(client: NodeClient, listener: RedisListener): RedisConnection {
   const report = (error: unknown): void => listener.trouble(reasonOf(error));
   client.on('error', report);
+  client.on('ready', () => listener.invalidations.lost());
   if (!client.isOpen) client.connect().catch(report);
   const send = afterHandshake(client, (words) => client.sendCommand(words, replies));
   return {

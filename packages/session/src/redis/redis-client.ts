@@ -1,9 +1,10 @@
 import { type EventEmitter, once } from 'node:events';
+import { isIP } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { RepositoryAddress } from '@limpet/core';
+import type { RepositoryAddress, RepositoryHost } from '@limpet/core';
 import { reasonOf } from '../repository/store-errors.ts';
-import { connectMs, silentMs } from '../repository/store-health.ts';
-import type { RedisArgument, RedisListener } from './redis-repository.ts';
+import { connectMs, LivenessProbes, silentMs } from '../repository/store-health.ts';
+import type { RedisArgument, RedisConnection, RedisListener } from './redis-repository.ts';
 
 /** The longest delay between connection attempts. */
 export const reconnectMsMax = 500;
@@ -44,7 +45,13 @@ export function optionsOf(library: RedisLibrary, place: RepositoryAddress, liste
   };
   const login = { ...(username !== null && { username }), ...(password !== null && { password }) };
   return {
-    socket,
+    /** The socket options for one server. Node sends no server name by itself, and TLS allows none for an IP address. */
+    socketTo: ({ host, port }: RepositoryHost) => ({
+      ...socket,
+      host,
+      port,
+      ...(isTls && isIP(host) === 0 && { servername: host }),
+    }),
     // Queued commands would be sent right behind the handshake, into database 0 if SELECT fails. In a Cluster they would wait for a dead master.
     client: { ...login, socket, commandsQueueMaxLength: waitingMax, disableOfflineQueue: true },
     /** Handles connection errors. */
@@ -67,7 +74,7 @@ interface Connecting {
   destroy(): unknown;
 }
 
-/** Retries `connect`. The library does that for a single server, but gives up when it reaches no Cluster node or Sentinel. */
+/** Retries `connect`. The library does that for a single server, but gives up when it reaches no Cluster node. */
 export function stayConnected(
   client: Connecting,
   report: (error: unknown) => void,
@@ -103,6 +110,13 @@ export function stayConnected(
   };
 }
 
+/** Rejects at an error, and when the client is closed. */
+async function nextReady(client: EventEmitter): Promise<void> {
+  const done = new AbortController();
+  const ended = once(client, 'end', done).then(() => Promise.reject(new Error('the connection was replaced')));
+  await Promise.race([once(client, 'ready', done), ended]).finally(() => done.abort());
+}
+
 /** Wraps `send` so that it waits for the handshake of a node-redis client, and fails with the error of that handshake. */
 export function afterHandshake(
   client: EventEmitter & { readonly isReady: boolean },
@@ -111,7 +125,7 @@ export function afterHandshake(
   let ready: Promise<unknown> | null = null;
   return (words) => {
     if (client.isReady) return send(words);
-    ready ??= once(client, 'ready').finally(() => {
+    ready ??= nextReady(client).finally(() => {
       ready = null;
     });
     return ready.then(
@@ -119,6 +133,30 @@ export function afterHandshake(
       // The next handshake goes without tracking, so this one is no reason to reject a write.
       (error) => Promise.reject(trackingRefusal.test(reasonOf(error)) ? new Error('reconnecting') : error),
     );
+  };
+}
+
+/** Connects to one server with node-redis. */
+export function connectServer(
+  library: RedisLibrary,
+  host: RepositoryHost,
+  database: number,
+  { socketTo, client: options, clientSideCache, replies, report }: CommonClientOptions,
+): RedisConnection & { readonly isReady: boolean } {
+  const client = library.createClient({ ...options, database, clientSideCache, socket: socketTo(host) });
+  const { renew, close } = stayConnected(client, report);
+  const send = afterHandshake(client, (words) => client.sendCommand(words, replies));
+  const calls = new LivenessProbes();
+  return {
+    get isReady() {
+      return client.isReady;
+    },
+    tracking: { isCluster: false, servers: () => [['', send]] },
+    reconnect: renew,
+    send: (_, __, words) => send(words),
+    ping: () => calls.ask('', () => send(['PING']), silentMs, renew),
+    keys: (prefix) => scan(send, prefix),
+    close,
   };
 }
 

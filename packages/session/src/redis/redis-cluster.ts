@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { RepositoryAddress } from '@limpet/core';
-import { connectMs, LivenessProbes } from '../repository/store-health.ts';
+import { reasonOf } from '../repository/store-errors.ts';
+import { connectMs, LivenessProbes, silentMs } from '../repository/store-health.ts';
 import { type CommonClientOptions, type RedisLibrary, reconnectMsMax, scan, stayConnected } from './redis-client.ts';
 import type { RedisConnection } from './redis-repository.ts';
 
@@ -11,18 +12,25 @@ const refreshMs = 300;
 export function connectCluster(
   library: RedisLibrary,
   { hosts }: RepositoryAddress,
-  { socket, client: defaults, clientSideCache, replies, report }: CommonClientOptions,
+  { socketTo, client: defaults, clientSideCache, replies, report }: CommonClientOptions,
 ): RedisConnection {
   const client = library.createCluster({
     // Root nodes only provide the slot map, so an unresponsive one gets a short timeout.
-    rootNodes: hosts.map((host) => ({ ...defaults, socket: { ...socket, ...host, socketTimeout: connectMs } })),
+    rootNodes: hosts.map((host) => ({ ...defaults, socket: { ...socketTo(host), socketTimeout: connectMs } })),
     defaults,
+    nodeAddressMap(address) {
+      const at = address.lastIndexOf(':');
+      return socketTo({ host: address.slice(0, at), port: Number(address.slice(at + 1)) });
+    },
     // Otherwise the client would wait for every master, and one dead master would block all sessions.
     minimizeConnections: true,
     topologyRefreshOnReconnectionAttemptStrategy: refreshMs,
     clientSideCache,
   });
-  const { renew, close } = stayConnected(client, report);
+  const { renew, close } = stayConnected(client, (error) => {
+    // Each root node has given its own reason, which this one would replace in the status.
+    if (!/^All the root nodes/.test(reasonOf(error))) report(error);
+  });
   client.on('node-error', report);
   const reach = client.nodeClient.bind(client);
   const reached = new Set<string>();
@@ -65,7 +73,14 @@ export function connectCluster(
       Promise.any(
         client.masters.map((master) => {
           const ask = async () => (await reach(master)).sendCommand(['PING']);
-          return calls.ask(master.address, ask, connectMs, () => void findSuccessor(master.address));
+          let waitedMs = 0;
+          return calls.ask(master.address, ask, connectMs, () => {
+            waitedMs += connectMs;
+            // A master that keeps its slots may be well, and only this connection to it dead.
+            if (waitedMs % silentMs !== 0) return void findSuccessor(master.address);
+            report(`the master ${master.address} does not answer, so the connections are replaced`);
+            renew();
+          });
         }),
       ),
     async *keys(prefix) {

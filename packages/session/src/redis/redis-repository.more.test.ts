@@ -1,5 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { SessionId } from '@limpet/core';
 import { createClient } from '@redis/client';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { hasProgram, startRedis, type TestServer } from '../../testing/server.ts';
@@ -106,9 +108,22 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
       [a, b] = [await openAnother(), await openAnother()];
     });
 
+    /** On a busy machine the usual lease runs out between two steps of a test. */
+    const longLease = { leaseMs: 3_600_000 };
+    const untilCached = (node: RepositoryEngine, id: SessionId): Promise<void> =>
+      until(async () => {
+        const request = nextRequest();
+        const found = node.open(id, request);
+        await found;
+        node.close(id, request);
+        return !(found instanceof Promise);
+      }, 'a read from the cache');
+
     test('near memory: read again and again: Redis is asked once, and again only after another node has written', async () => {
       const id = await begin(a, { n: 1 });
-      const loads = async () => /cmdstat_hgetall:calls=(\d+)/.exec(String(await operator('INFO', 'commandstats')))?.[1];
+      [a, b] = [await openAnother(longLease), await openAnother(longLease)];
+      for (const node of [a, b]) await untilCached(node, id);
+      const loads = async () => /cmdstat_pttl:calls=(\d+)/.exec(String(await operator('INFO', 'commandstats')))?.[1];
       expect(await read(b, id)).toEqual({ n: 1 });
       const before = await loads();
       for (let time = 0; time < 50; time += 1) expect(await read(b, id)).toEqual({ n: 1 });
@@ -121,10 +136,10 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
     test('near memory: the news of a write is still under way: a doubted session is read as it is by now', async () => {
       const link = await startSlowLink(redis.port, 50);
       try {
-        const far = await openNode(`redis://127.0.0.1:${link.port}`);
+        const far = await openNode(`redis://127.0.0.1:${link.port}`, longLease);
         opened.push(far);
         const id = await begin(a, { n: 1 });
-        expect(await read(far, id)).toEqual({ n: 1 });
+        await untilCached(far, id);
         expect(await write(a, id, { n: 2 })).toBe('safe');
         expect(await read(far, id)).toEqual({ n: 1 });
         far.doubt?.(id);
@@ -303,6 +318,21 @@ describe.skipIf(!hasProgram('redis-server'))('redis', () => {
       expect(await a.settle(10_000)).toBe(0);
       const b = await openAnother();
       expect([await read(b, id), await read(b, fresh)]).toEqual([{ n: 20 }, { n: 1 }]);
+    });
+
+    test('serve-from-memory: a user who comes from another process waits for Redis, and sees the change made there', async () => {
+      const a = await openAnother({ trouble: 'serve-from-memory', timeoutMs: undefined, deadlineMs: 20_000 });
+      const [id, stayed] = [await begin(a, { n: 1 }), await begin(a, { n: 1 })];
+      await a.open(id, nextRequest());
+      await write(await openAnother(), id, { n: 2 });
+      redis.signal('SIGSTOP');
+      onTestFinished(() => redis.signal('SIGCONT'));
+      a.doubt?.(id, true);
+      const found = read(a, id);
+      expect(await write(a, stayed, { n: 2 })).toBe('safe');
+      await sleep(200);
+      redis.signal('SIGCONT');
+      expect(await found).toEqual({ n: 2 });
     });
 
     test('lost data: Redis restarts empty: what nodes have in memory is written again, what has ended stays so', async () => {

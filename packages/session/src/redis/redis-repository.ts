@@ -1,6 +1,7 @@
 import { createHash, randomBytes } from 'node:crypto';
-import { placementOf, type SessionId } from '@limpet/core';
+import { placementOf, readIdleTimeout, type SessionId } from '@limpet/core';
 import type {
+  RecordedUse,
   RepositoryClient,
   RepositoryListener,
   StoredFields,
@@ -8,7 +9,9 @@ import type {
   VersionWrite,
 } from '../repository/contract.ts';
 import { classifyError, Rejection } from '../repository/store-errors.ts';
+import { idleTimeoutField, shiftTimes } from '../repository/stored-record.ts';
 import { appField, appKeptMs, RedisApps } from './redis-apps.ts';
+import { RedisClock } from './redis-clock.ts';
 import { Invalidations, type Markers } from './redis-invalidations.ts';
 import { endScript, extendScript, type Script, tableScript, writeScript } from './redis-scripts.ts';
 import type { SendToServer } from './redis-tracking.ts';
@@ -48,13 +51,10 @@ const keysPerScript = 100;
 const otherKeys =
   'another cluster uses this Redis with other session keys, so its users are signed out here: if it runs the same app, give both the same --secret-file; if not, add ?prefix=<name>: to the URL of one';
 
-const word = (value: Uint8Array): Buffer => Buffer.from(value.buffer, value.byteOffset, value.byteLength);
+const evicts = (policy: string): string =>
+  `maxmemory-policy is ${policy}, so a full Redis signs users out and forgets sign-outs: set it to noeviction`;
 
-function wordsOf(fields: StoredFields): RedisArgument[] {
-  const words: RedisArgument[] = [];
-  for (const [field, value] of fields) words.push(field, word(value));
-  return words;
-}
+const word = (value: Uint8Array): Buffer => Buffer.from(value.buffer, value.byteOffset, value.byteLength);
 
 /**
  * Stores each session in Redis or Valkey as a hash with a field per attribute. The write script compares versions on the server. Keys
@@ -62,6 +62,9 @@ function wordsOf(fields: StoredFields): RedisArgument[] {
  */
 export class RedisRepository implements RepositoryClient {
   readonly usedEveryMs = 1_000;
+  /** Every sign-out takes this much longer, and a worker that is further from Redis reads each time. All releases must agree on it. */
+  readonly leaseMs = 50;
+  readonly #clock: RedisClock;
   readonly #prefix: string;
   readonly #apps: RedisApps;
   readonly #redis: RedisConnection;
@@ -78,11 +81,15 @@ export class RedisRepository implements RepositoryClient {
   constructor(connect: ConnectRedis, listener: RepositoryListener, prefix: string, keys: readonly Uint8Array[]) {
     this.#listener = listener;
     this.#prefix = prefix;
+    this.#clock = new RedisClock(
+      (key, words) => this.#redis.send(key ?? prefix, true, words),
+      (text) => this.#sayOnce(text),
+    );
     const table = `${prefix}apps`;
     this.#apps = new RedisApps(keys, {
       read: async () => new Map([...(await this.#hash(table))].map(([field, value]) => [field, String(value)])),
-      write: (fields) => this.#run(tableScript, [table], [String(Date.now() + appKeptMs), ...fields.flat()]),
-      now: () => Date.now(),
+      write: (fields) => this.#run(tableScript, [table], [this.#time(Date.now() + appKeptMs), ...fields.flat()]),
+      now: () => Date.now() + this.#clock.aheadMs,
     });
     this.#invalidations = new Invalidations(listener, {
       servers: () => new Map(this.#redis.tracking?.servers()),
@@ -117,33 +124,51 @@ export class RedisRepository implements RepositoryClient {
   }
 
   async #load(key: string): Promise<StoredVersion | null> {
-    const hash = await this.#hash(key);
+    if (this.#clock.isUnknown) await this.#clock.measure();
+    const [hash, endsAt] = await Promise.all([this.#hash(key), this.#clock.endOf(key)]);
     const { pendingFlush } = this.#invalidations;
     if (hash.size === 0 && pendingFlush !== null) return pendingFlush.then(() => this.#load(key));
     const mark = hash.get(markField)?.toString();
     hash.delete(markField);
     // Copied, because a slice would keep the whole reply buffer in memory.
     const fields = new Map([...hash].map(([field, value]) => [field, new Uint8Array(value)]));
-    return mark === undefined ? null : { mark, fields };
+    return mark === undefined ? null : { mark, fields: shiftTimes(fields, -this.#clock.aheadMs), endsAt };
   }
 
   async write(id: SessionId, write: VersionWrite): Promise<'done' | 'conflict'> {
+    if (this.#clock.isUnknown) await this.#clock.measure();
     const { from, mark, set, remove, isWhole, endsAt, replaces } = write;
     const keys = [this.nameOf(id), ...(replaces === null ? [] : [this.nameOf(replaces.id)])];
-    const words = [from ?? '', mark, String(endsAt), isWhole ? '1' : '0', String(remove.size), ...remove];
-    const replaced = replaces === null ? [] : [replaces.mark, String(replaces.endsAt), ...wordsOf(replaces.set)];
+    const words = [from ?? '', mark, this.#time(endsAt), isWhole ? '1' : '0', String(remove.size), ...remove];
+    const replaced =
+      replaces === null ? [] : [replaces.mark, this.#time(replaces.endsAt), ...this.#words(replaces.set)];
     const reply = await this.#run(writeScript, keys, [
       ...words,
       String(set.size + 1),
-      ...this.#labelled(set),
+      ...this.#words(set),
       ...replaced,
     ]);
     return reply === 1 ? 'done' : 'conflict';
   }
 
-  async extend(id: SessionId, endsAt: number, set: StoredFields): Promise<string | null> {
-    const reply = await this.#run(extendScript, [this.nameOf(id)], [String(endsAt), ...this.#labelled(set)]);
+  async extend(id: SessionId, { endsAt, set, idleTimeout }: RecordedUse): Promise<string | null> {
+    const words = [this.#time(endsAt), idleTimeoutField, idleTimeout ? word(idleTimeout) : '', ...this.#words(set)];
+    const reply = await this.#run(extendScript, [this.nameOf(id)], words);
     return reply === null || reply === undefined ? null : String(reply);
+  }
+
+  confirm(): Promise<unknown> {
+    return Promise.all((this.#redis.tracking?.servers() ?? []).map(([, send]) => send(['PING'])));
+  }
+
+  async check(): Promise<void> {
+    await this.#redis.ping().catch(this.#fail);
+    await this.#announce();
+    await this.#extendMarker(await this.#createMarker(0));
+  }
+
+  sinceEndingMs(): Promise<number> {
+    return this.#apps.sinceEndingMs();
   }
 
   async ping(): Promise<void> {
@@ -152,9 +177,14 @@ export class RedisRepository implements RepositoryClient {
     if (performance.now() >= this.#announceAtMs) this.#announce().catch(() => {});
   }
 
+  /** Also reads what may have changed with the server: its clock and its eviction policy. */
   async #announce(): Promise<void> {
     this.#announceAtMs = performance.now() + announceEveryMs;
+    await this.#clock.measure();
     if (await this.#apps.announce()) this.#sayOnce(otherKeys);
+    const memory = String(await this.#redis.send(this.#prefix, true, ['INFO', 'memory']).catch(() => ''));
+    const policy = /^maxmemory_policy:((?:allkeys|volatile)-\w+)/m.exec(memory)?.[1];
+    if (policy !== undefined && !/^maxmemory:0\b/m.test(memory)) this.#sayOnce(evicts(policy));
   }
 
   #sayOnce(text: string): void {
@@ -162,19 +192,37 @@ export class RedisRepository implements RepositoryClient {
     this.#said.add(text);
   }
 
-  #labelled(fields: StoredFields): RedisArgument[] {
-    return [...wordsOf(fields), appField, this.#apps.own];
+  /** A time of this machine, by the clock of Redis. */
+  #time(ms: number): string {
+    return String(Math.floor(ms + this.#clock.aheadMs));
+  }
+
+  /** The fields as Redis has them, and the one that names the app. */
+  #words(fields: StoredFields): RedisArgument[] {
+    const words: RedisArgument[] = [appField, this.#apps.own];
+    for (const [field, value] of shiftTimes(fields, this.#clock.aheadMs)) words.push(field, word(value));
+    return words;
   }
 
   async *endAll(field: string, matches: (value: Uint8Array) => boolean, endsAt: number): AsyncGenerator<string> {
+    if (this.#clock.isUnknown) await this.#clock.measure();
     const owns = await this.#apps.owns();
+    // A Redis that is out of memory refuses this, and still runs a script that begins by deleting.
+    await this.#apps.markEnding().catch((error: unknown) => {
+      if (!(error instanceof Rejection && error.reason === 'store-full')) throw error;
+    });
     const end = async (key: string): Promise<boolean> => {
       const value = (await this.#read(key, ['HGET', key, field])) as Buffer | null;
       if (value === null || !matches(value)) return false;
-      if (!owns(((await this.#read(key, ['HGET', key, appField])) as Buffer | null)?.toString())) return false;
+      const hash = await this.#hash(key);
+      if (!owns(hash.get(appField)?.toString())) return false;
+      const lifeMs = readIdleTimeout(hash.get(idleTimeoutField)) ?? 0;
       // A unique version stamp, so that every process that has cached the session notices the change.
-      const mark = `0 ended-${randomBytes(12).toString('hex')}`;
-      return (await this.#run(endScript, [key], [mark, String(endsAt)])) === 1;
+      const name = `ended-${randomBytes(12).toString('hex')}`;
+      const reply = await this.#run(endScript, [key], [name, this.#time(endsAt + lifeMs)]);
+      // Redis tells only the others.
+      this.#listener.changed(key);
+      return reply === 1;
     };
     for await (const keys of this.#keys()) {
       for (let at = 0; at < keys.length; at += keysPerScript) {
@@ -218,16 +266,25 @@ export class RedisRepository implements RepositoryClient {
 
   #markers(): Markers | null {
     if (this.#redis.tracking?.isCluster) return null;
-    const endsAt = (): string => String(Date.now() + markerLifeMs);
-    return {
-      create: async () => {
-        const key = `${this.#prefix}marker:${randomBytes(12).toString('base64url')}`;
-        // A whole write that removes a field runs every command of the script, so a missing permission is logged at the start.
-        await this.#run(writeScript, [key], ['', 'marker', endsAt(), '1', '1', markField, '0']);
-        return key;
-      },
-      extend: async (key) => (await this.#run(extendScript, [key], [endsAt()])) !== null,
-    };
+    return { create: () => this.#createMarker(markerLifeMs), extend: (key) => this.#extendMarker(key) };
+  }
+
+  /** A whole write that removes a field runs every command of the script, so it also shows a missing permission. */
+  async #createMarker(lifeMs: number): Promise<string> {
+    if (this.#clock.isUnknown) await this.#clock.measure();
+    const key = `${this.#prefix}marker:${randomBytes(12).toString('base64url')}`;
+    await this.#run(
+      writeScript,
+      [key],
+      ['', 'marker', lifeMs === 0 ? '1' : this.#time(Date.now() + lifeMs), '1', '1', markField, '0'],
+    );
+    return key;
+  }
+
+  async #extendMarker(key: string): Promise<boolean> {
+    return (
+      (await this.#run(extendScript, [key], [this.#time(Date.now() + markerLifeMs), idleTimeoutField, ''])) !== null
+    );
   }
 
   /** After READONLY the script runs once more on a new connection: the DNS name or the proxy may lead to the new master by now. */

@@ -76,11 +76,14 @@ end
 call('HGET', KEYS[1], 'mark')
 return 1`);
 
-/** ARGV: expiry, fields. Returns the stored version. */
+/** ARGV: expiry, the field and the value of the idle timeout that it was computed from, fields. Returns the stored version. */
 export const extendScript = script(`${clear}
 if call('EXISTS', KEYS[1]) == 0 then return false end
-put(KEYS[1], 2, #ARGV)
-call('PEXPIREAT', KEYS[1], ARGV[1])
+local isEnded = string.find(call('HGET', KEYS[1], 'head') or '', 'ended', 1, true)
+if not isEnded and (call('HGET', KEYS[1], ARGV[2]) or '') == ARGV[3] then
+  put(KEYS[1], 4, #ARGV)
+  call('PEXPIREAT', KEYS[1], ARGV[1])
+end
 return call('HGET', KEYS[1], 'mark')`);
 
 /** ARGV: expiry, fields. An empty value deletes its field. */
@@ -91,11 +94,12 @@ for at = 2, #ARGV, 2 do
 end
 return call('PEXPIREAT', KEYS[1], ARGV[1])`);
 
-/** Ends a session whatever its version. ARGV: new version, expiry. Returns 1 if the session was live. */
+/** Ends a session whatever its version. ARGV: the name of the new version, expiry. Returns 1 if the session was live. */
 export const endScript = script(`${clear}
 local head = call('HGET', KEYS[1], 'head')
 if not head or not string.find(head, 'lives', 1, true) then return 0 end
 clear(KEYS[1])
-call('HSET', KEYS[1], 'head', (string.gsub(head, 'lives', 'ended')), 'mark', ARGV[1])
+local version = string.match(call('HGET', KEYS[1], 'mark'), '^%d+') + 1
+call('HSET', KEYS[1], 'head', (string.gsub(head, 'lives', 'ended')), 'mark', version .. ' ' .. ARGV[1])
 call('PEXPIREAT', KEYS[1], ARGV[2])
 return 1`);

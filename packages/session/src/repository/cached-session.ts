@@ -74,6 +74,11 @@ export class CachedSession extends OpenRecord {
   stored: string | null = null;
   /** The engine's epoch (its count of lost connections) in which this copy was current, or -1 if it may be stale. */
   epoch = -1;
+  /** The engine's epoch, and `performance.now()`, when the repository last showed that it has the session. */
+  seenIn = 0;
+  seenAtMs = 0;
+  /** Another process may have changed or ended the session since it was loaded, or has served its user. */
+  isSuperseded = false;
   /** When it expires in the repository, in milliseconds since the epoch. */
   endsAt = 0;
   /** Requests that were running when a rejected write was rolled back. They may have made or read its changes, so none may succeed. */
@@ -115,10 +120,17 @@ export class CachedSession extends OpenRecord {
     this.#storedKeys = new Map(record.kept);
   }
 
+  markSeen(epoch: number): void {
+    this.seenIn = epoch;
+    this.seenAtMs = performance.now();
+  }
+
   /** This new session is going to take the place of a tombstone. */
   succeed(ended: CachedSession): void {
     copyRequestLog(ended, this);
     this.stored = ended.stored;
+    // Other processes tell the two apart by this time.
+    if (this.createdAt === ended.createdAt) this.createdAt += 1;
     this.#logged = new Set(ended.log.keys());
   }
 

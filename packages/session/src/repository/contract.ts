@@ -1,5 +1,8 @@
 import type { SessionId } from '@limpet/core';
 
+/** Two machines' readings of the repository's clock differ by no more than this. */
+export const skewMsMax = 1_000;
+
 /** A session's fields by name (stored-record.ts). */
 export type StoredFields = ReadonlyMap<string, Uint8Array>;
 
@@ -10,6 +13,8 @@ export interface StoredVersion {
   readonly fields: StoredFields;
   /** The last recorded use, in milliseconds since the epoch. Undefined if the repository enforces the idle timeout itself. */
   readonly touchedAt?: number | undefined;
+  /** When it expires in a repository that does, by this machine's clock. Undefined if that is unknown. */
+  readonly endsAt?: number | undefined;
 }
 
 /** A session that ends in the write that creates its successor. `set` has the fields of its tombstone. */
@@ -37,6 +42,12 @@ export interface VersionWrite {
   readonly replaces: ReplacedSession | null;
 }
 
+/** A use of a session. It counts only while the session lives and has the idle timeout that `endsAt` was computed from. */
+export interface RecordedUse extends Pick<VersionWrite, 'set' | 'touchedAt' | 'endsAt'> {
+  /** The attribute with the session's own idle timeout. */
+  readonly idleTimeout: Uint8Array | undefined;
+}
+
 /** Receives the repository's events, in order with the replies on the same connection. */
 export interface RepositoryListener {
   /** The session may have changed or ended. */
@@ -58,6 +69,8 @@ export interface RepositoryListener {
 export interface RepositoryClient {
   /** Whether `changed` reports every change to sessions that this client has loaded or written. If not, each request has to load. */
   readonly isTracking: boolean;
+  /** How long after a change any client may still serve the former version from its cache. */
+  readonly leaseMs: number;
   /** How often the expiry of a session in use is refreshed. */
   readonly usedEveryMs: number;
   /** The session's key in the repository, as passed to `changed`. */
@@ -66,12 +79,21 @@ export interface RepositoryClient {
   /** Atomic and idempotent. Returns `conflict` if the stored version is not `from`, and `too-large` above the server's size limit. */
   write(id: SessionId, write: VersionWrite): Promise<'done' | 'conflict' | 'too-large'>;
   /** Refreshes the expiry without creating a version. Returns the stored version. */
-  extend(id: SessionId, endsAt: number, set: StoredFields, touchedAt: number): Promise<string | null>;
+  extend(id: SessionId, use: RecordedUse): Promise<string | null>;
   /** Resolves if the repository is reachable. */
   ping(): Promise<unknown>;
-  /** Ends every session whose `field` matches, and yields their keys. Only other processes get `changed` for them. */
+  /** Resolves once every server has replied on the connection that carries its invalidations. */
+  confirm?(): Promise<unknown>;
+  /** Tries the commands that sessions need. */
+  check?(): Promise<unknown>;
+  /** The time since any process of this app began `endAll`. Absent if the repository evicts sessions, and has no `endAll`. */
+  sinceEndingMs?(): Promise<number>;
+  /**
+   * Ends every session of this app whose `field` matches, and yields their keys after `changed`. A tombstone expires at `endsAt` plus its session's own idle
+   * timeout.
+   */
   endAll(field: string, matches: (value: Uint8Array) => boolean, endsAt: number): AsyncIterable<string>;
-  /** Yields every session, some perhaps twice. Absent if the repository cannot be searched. */
+  /** Yields every session of this app, some perhaps twice. Absent if the repository cannot be searched. */
   list?(): AsyncIterable<StoredVersion>;
   close(): Promise<void>;
 }

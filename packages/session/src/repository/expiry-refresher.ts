@@ -1,3 +1,4 @@
+import { idleTimeoutAttribute } from '@limpet/core';
 import type { CachedSession } from './cached-session.ts';
 import type { RepositoryParts } from './writer.ts';
 
@@ -42,7 +43,9 @@ export class ExpiryRefresher {
     const { client, health, versions } = this.#options;
     const before = session.endsAt;
     session.endsAt = versions.endOf(session);
-    health.listen(client.extend(session.id, session.endsAt, session.drainDelivered(), session.touchedAt)).then(
+    const { endsAt, touchedAt, attributes } = session;
+    const use = { endsAt, touchedAt, set: session.drainDelivered(), idleTimeout: attributes.get(idleTimeoutAttribute) };
+    health.listen(client.extend(session.id, use)).then(
       (mark) => {
         if (mark !== session.stored && !session.isUnwritten) session.epoch = -1;
       },

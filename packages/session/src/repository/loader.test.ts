@@ -4,7 +4,12 @@ import { Loader, type LoaderOptions } from './loader.ts';
 
 test('gives two requests that wait for a silent repository an error each', async () => {
   const options = {
-    client: { nameOf: (id: string) => id, load: () => Promise.reject(new Error('not connected')) },
+    client: {
+      isTracking: true,
+      leaseMs: Number.POSITIVE_INFINITY,
+      nameOf: (id: string) => id,
+      load: () => Promise.reject(new Error('not connected')),
+    },
     health: { listen: (question: Promise<unknown>) => question },
     timeoutMs: 0,
     epoch: () => 0,

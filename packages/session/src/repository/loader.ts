@@ -6,8 +6,6 @@ import type { RepositoryParts, Writer } from './writer.ts';
 
 export interface LoaderOptions extends RepositoryParts {
   readonly writer: Writer;
-  /** The number of lost connections so far. */
-  readonly epoch: () => number;
   readonly silent: () => LimpetError;
   /** The repository has no such session. */
   readonly missing: (id: SessionId) => void;
@@ -16,13 +14,14 @@ export interface LoaderOptions extends RepositoryParts {
 interface PendingLoad {
   /** The session was invalidated during the load, so the result may be stale. */
   isOutrun: boolean;
+  readonly sentAtMs: number;
   readonly found: Promise<CachedSession | null>;
 }
 
 /** The retry delay after a lost connection. */
 const againMs = 50;
 
-/** Loads sessions from the repository into the cache. Concurrent loads of one session share a query. */
+/** Loads sessions from the repository into the cache. Loads of one session share a query for as long as a cached copy would do. */
 export class Loader {
   readonly #options: LoaderOptions;
   readonly #loads = new Map<string, PendingLoad>();
@@ -41,12 +40,16 @@ export class Loader {
     const { client, cache, writer, epoch, missing } = this.#options;
     const name = client.nameOf(id);
     const known = this.#loads.get(name);
-    if (known !== undefined && !known.isOutrun) return this.#share(known.found);
+    const sentAtMs = performance.now();
+    if (known?.isOutrun === false && client.isTracking && sentAtMs - known.sentAtMs < client.leaseMs)
+      return this.#share(known.found);
     const from = epoch();
     const load: PendingLoad = {
       isOutrun: false,
+      sentAtMs,
       found: this.#ask(id).then((stored) => {
-        if (this.#loads.get(name) === load) this.#loads.delete(name);
+        const isLatest = this.#loads.get(name) === load;
+        if (isLatest) this.#loads.delete(name);
         const handle = cache.get(id);
         if (handle?.isUnwritten) return this.#written(handle);
         const session = writer.adopt(handle ?? null, id, name, stored);
@@ -54,8 +57,13 @@ export class Loader {
           missing(id);
           return null;
         }
-        session.epoch = load.isOutrun ? -1 : from;
+        // An invalidation marks only the latest load.
+        const isCurrent = isLatest && !load.isOutrun;
+        session.epoch = isCurrent ? from : -1;
         cache.put(session);
+        if (stored === null) return Promise.resolve(session.safety).then(() => session);
+        session.isSuperseded = load.isOutrun;
+        session.markSeen(epoch());
         return session;
       }),
     };
@@ -80,7 +88,7 @@ export class Loader {
   async #written(session: CachedSession): Promise<CachedSession | null> {
     await session.safety;
     if (!session.isUnwritten) return this.load(session.id);
-    await session.safety;
+    if ((await session.safety).kind === 'unknown') throw this.#options.silent();
     return session;
   }
 

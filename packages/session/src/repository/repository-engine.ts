@@ -20,9 +20,10 @@ import { type Engine, gone, MissingSessionCounter, type SessionHandle, type Verd
 import { CachedSession } from './cached-session.ts';
 import type { RepositoryClient } from './contract.ts';
 import { ExpiryRefresher } from './expiry-refresher.ts';
+import { Lease, outwaitLeases } from './lease.ts';
 import { Loader } from './loader.ts';
 import { SessionCache, type SessionCacheLimits } from './session-cache.ts';
-import { Rejection, StoreErrors } from './store-errors.ts';
+import { isSetupFault, Rejection, reasonOf, StoreErrors } from './store-errors.ts';
 import { LoopTimeouts, StoreHealth } from './store-health.ts';
 import { attributeField, decodeRecord } from './stored-record.ts';
 import { VersionBuilder, type VersionBuilderOptions } from './version-builder.ts';
@@ -37,16 +38,24 @@ export interface RepositoryEngineOptions extends VersionBuilderOptions {
   /** The limits of this process's cache. */
   readonly cache: SessionCacheLimits;
   readonly trouble: StoreTrouble;
-  /** The timeout of one query. A request makes at most two: a load and a write. */
-  readonly timeoutMs?: number;
+  /** How long a request waits for the repository. Default: `deadlineMs`. */
+  readonly timeoutMs?: number | undefined;
+  /** Replaces the repository's lease for this process's own reads. Above that lease, an end elsewhere is seen late. */
+  readonly leaseMs?: number;
   /** Milliseconds since the epoch. */
   readonly now?: () => number;
   /** Logs a message for the operator. */
   readonly report: (text: string) => void;
+  /** Called when `isCutOff` may have changed. */
+  readonly cutOffChanged?: () => void;
 }
 
-/** Keeps two timeouts plus a typical handler under 2 s. */
-const timeoutMsDefault = 800;
+/** A repository without a reply for this long is reported, and `serve-from-memory` begins. */
+const silentAfterMsDefault = 800;
+/** How long a user counts as moving between processes after a request that shows it. */
+const roamingMs = 10_000;
+/** How long a start waits for the repository, and its pause between two attempts. */
+const [checkMs, checkAgainMs] = [3_000, 50];
 const sweepEveryMs = 1_000;
 
 /**
@@ -58,6 +67,10 @@ export class RepositoryEngine implements Engine {
   readonly #client: RepositoryClient;
   readonly #now: () => number;
   readonly #timeoutMs: number;
+  readonly #silentAfterMs: number;
+  readonly #lease: Lease;
+  /** With `serve-from-memory`: the sessions whose users were last served elsewhere, and when that was seen. */
+  readonly #roaming = new Map<string, number>();
   readonly #cache: SessionCache;
   readonly #versions: VersionBuilder;
   readonly #timeouts = new LoopTimeouts();
@@ -68,7 +81,7 @@ export class RepositoryEngine implements Engine {
   readonly #unheld = new MissingSessionCounter();
   #refused = 0;
   readonly #sweep: NodeJS.Timeout;
-  readonly doubt?: (id: SessionId) => void;
+  readonly doubt?: (id: SessionId, wasElsewhere?: boolean) => void;
   readonly #loader: Loader;
   /** Requests that wait for a load. One that is closed meanwhile is removed, so that it does not count as running. */
   readonly #opening = new Set<string>();
@@ -78,16 +91,21 @@ export class RepositoryEngine implements Engine {
     this.#options = options;
     this.#client = client;
     this.#now = options.now ?? Date.now;
-    this.#timeoutMs = options.timeoutMs ?? timeoutMsDefault;
+    this.#timeoutMs = options.timeoutMs ?? options.deadlineMs;
+    this.#silentAfterMs = options.timeoutMs ?? Math.min(silentAfterMsDefault, options.deadlineMs);
     this.#cache = new SessionCache(options.cache);
     this.#versions = new VersionBuilder(options);
     this.#trouble = new StoreErrors(options.report);
-    this.#health = new StoreHealth(
-      this.#timeouts,
-      this.#timeoutMs,
-      () => client.ping(),
-      (isSilent) => (isSilent ? this.#trouble.silent(options.trouble) : options.report('the repository answers again')),
-    );
+    this.#lease = new Lease(options.leaseMs ?? client.leaseMs, async () => client.confirm?.());
+    this.#health = new StoreHealth({
+      timeouts: this.#timeouts,
+      silentAfterMs: this.#silentAfterMs,
+      cutOffAfterMs: this.#timeoutMs,
+      ping: () => client.ping(),
+      turned: (isSilent) =>
+        isSilent ? this.#trouble.silent(options.trouble) : options.report('the repository answers again'),
+      cutOffChanged: () => options.cutOffChanged?.(),
+    });
     const parts: RepositoryParts = {
       client,
       cache: this.#cache,
@@ -96,6 +114,8 @@ export class RepositoryEngine implements Engine {
       versions: this.#versions,
       timeouts: this.#timeouts,
       timeoutMs: this.#timeoutMs,
+      waitBudgetMs: (session) => this.#waitBudgetMs(session),
+      epoch: () => this.#epoch,
       trouble: this.#trouble,
       idleMs: options.idleMs,
       report: options.report,
@@ -105,16 +125,36 @@ export class RepositoryEngine implements Engine {
     this.#loader = new Loader({
       ...parts,
       writer: this.#writer,
-      epoch: () => this.#epoch,
       silent: () => this.#notLoaded(),
       missing: (id) => this.#unheld.record(id),
     });
     this.#uses = new ExpiryRefresher(parts);
-    if (client.isTracking) this.doubt = (id) => this.#outrun(client.nameOf(id));
-    this.#sweep = setInterval(
-      () => this.#cache.dropOver((session) => this.#isForgotten(session)),
-      sweepEveryMs,
-    ).unref();
+    if (client.isTracking) this.doubt = (id, wasElsewhere = false) => this.#doubt(client.nameOf(id), wasElsewhere);
+    this.#sweep = setInterval(() => {
+      this.#cache.dropOver((session) => this.#isForgotten(session));
+      const nowMs = performance.now();
+      for (const [name, atMs] of this.#roaming) if (nowMs - atMs > roamingMs) this.#roaming.delete(name);
+    }, sweepEveryMs).unref();
+  }
+
+  /** Requests with a session fail, because the repository has been unusable for longer than they wait. */
+  get isCutOff(): boolean {
+    return this.#health.isCutOff && this.#options.trouble === 'fail';
+  }
+
+  /** Why the repository cannot be used as it is set up. Null if it can, or is not up yet. */
+  async findSetupFault(): Promise<string | null> {
+    const untilMs = performance.now() + checkMs;
+    for (;;) {
+      const tried = this.#client.check?.() ?? Promise.resolve();
+      const failed = await this.#timeouts.within<unknown>(checkMs, tried, () => null).then(() => null, reasonOf);
+      if (failed === null) return null;
+      // While a Cluster or the Sentinels are being reached, only the connection has the reason.
+      const { lastError } = this.troubles;
+      const fault = [lastError?.text ?? '', failed].find(isSetupFault);
+      if (fault !== undefined || lastError !== undefined || performance.now() > untilMs) return fault ?? null;
+      await new Promise((resolve) => setTimeout(resolve, checkAgainMs));
+    }
   }
 
   /** Counts only this process's cache. */
@@ -155,16 +195,23 @@ export class RepositoryEngine implements Engine {
   // ——— Events of the repository ———
 
   changed(name: string): void {
-    const session = this.#outrun(name);
+    const session = this.#outrun(name, true);
     if (session?.running.size === 0 && !session.isUnwritten) this.#cache.drop(session);
   }
 
   /** Marks the cached session, and any load in progress, as possibly stale. */
-  #outrun(name: string): CachedSession | undefined {
+  #outrun(name: string, isSuperseded: boolean): CachedSession | undefined {
     this.#loader.outrun(name);
     const session = this.#cache.named(name);
-    if (session !== undefined) session.epoch = -1;
+    if (session === undefined) return undefined;
+    session.epoch = -1;
+    session.isSuperseded ||= isSuperseded;
     return session;
+  }
+
+  #doubt(name: string, wasElsewhere: boolean): void {
+    this.#outrun(name, wasElsewhere);
+    if (wasElsewhere && this.#options.trouble === 'serve-from-memory') this.#roaming.set(name, performance.now());
   }
 
   /** Marks all cached sessions as possibly stale. */
@@ -275,10 +322,8 @@ export class RepositoryEngine implements Engine {
   async endAll(attribute: string, matches: (value: Encoded) => boolean): Promise<number> {
     const endsAt = Math.floor(this.#now()) + tombstoneKeptMs(this.#options);
     let sessions = 0;
-    for await (const name of this.#client.endAll(attributeField(attribute), matches, endsAt)) {
-      this.changed(name);
-      sessions += 1;
-    }
+    for await (const _ of this.#client.endAll(attributeField(attribute), matches, endsAt)) sessions += 1;
+    await outwaitLeases(this.#client.leaseMs);
     return sessions;
   }
 
@@ -288,10 +333,11 @@ export class RepositoryEngine implements Engine {
    */
   async list(idOf: (attributes: SessionHandle['attributes']) => SessionId | null): Promise<SessionHandle[] | null> {
     if (this.#client.list === undefined) return null;
-    if (this.#health.isSilent) throw this.#notLoaded();
+    if (this.#health.isCutOff) throw this.#notLoaded();
     const found = new Map<SessionId, SessionHandle>();
     for await (const stored of this.#client.list()) {
-      const record = decodeRecord('' as SessionId, stored, stored.touchedAt ?? this.#now());
+      const record = decodeRecord('' as SessionId, stored, 0);
+      record.touchedAt = this.#writer.lastUseOf(record, stored);
       const id = record.deleted ? null : idOf(record.attributes);
       if (id !== null) found.set(id, workingRecord({ ...record, id }));
     }
@@ -327,10 +373,11 @@ export class RepositoryEngine implements Engine {
   ): CachedSession | null | Promise<CachedSession | null> {
     const cached = this.#cache.get(id);
     const isServing = this.#options.trouble === 'serve-from-memory';
-    const { isSilent } = this.#health;
-    const isNewest = cached?.epoch === this.#epoch && this.#client.isTracking;
-    if (cached !== undefined && (isSilent ? isServing : isNewest)) return this.#enter(cached, request);
-    if (isSilent) {
+    const { isSilent, isCutOff } = this.#health;
+    const waitBudgetMs = this.#waitBudgetMs(cached);
+    const isNewest = cached?.epoch === this.#epoch && this.#client.isTracking && this.#lease.holds();
+    if (cached !== undefined && (isNewest || (isServing && waitBudgetMs === 0))) return this.#enter(cached, request);
+    if (isSilent && isCutOff) {
       this.#trouble.refused();
       return Promise.reject(this.#notLoaded());
     }
@@ -345,7 +392,7 @@ export class RepositoryEngine implements Engine {
       if (cached !== undefined && isServing) return cached;
       throw new LimpetError(storeRejections[error.reason], {}, error);
     });
-    return this.#timeouts.within(Math.min(waitMs, this.#timeoutMs), loaded, late).then(
+    return this.#timeouts.within(Math.min(waitMs, waitBudgetMs), loaded, late).then(
       (session) => {
         // A request that was closed while it waited must not be registered as running.
         if (session === null || !this.#opening.delete(asking)) return session;
@@ -356,6 +403,15 @@ export class RepositoryEngine implements Engine {
         throw error;
       },
     );
+  }
+
+  /** Two processes that serve one user from memory would lose each other's changes, so such a user waits as without that mode. */
+  #waitBudgetMs(session: CachedSession | undefined): number {
+    const { isSilent, isCutOff } = this.#health;
+    if (isSilent && isCutOff) return 0;
+    if (session === undefined || this.#options.trouble === 'fail' || this.#roaming.has(session.name))
+      return this.#timeoutMs;
+    return isSilent ? 0 : this.#silentAfterMs;
   }
 
   #enter(session: CachedSession, request: RequestId): CachedSession | null {

@@ -27,6 +27,13 @@ const rejections: readonly (readonly [RegExp, StoreRejection])[] = [
   [/\b(?:NOPERM|NOAUTH|WRONGPASS|MISCONF|NOREPLICAS|WRONGTYPE|CLIENT_ERROR)\b/, 'store-rejected'],
   [/^ERR (?:unknown command|DB index|SELECT is not allowed)/, 'store-rejected'],
 ];
+
+/** Whether no wait can mend this error: the login, a permission, a command, the URL or the certificate is wrong. */
+export const isSetupFault = (reason: string): boolean =>
+  /\b(?:NOPERM|NOAUTH|WRONGPASS|NOPROTO|certificate)\b|^ERR (?:unknown command|DB index|SELECT is not|No such master|.*cluster support)/.test(
+    reason,
+  );
+
 const reasonCharactersMax = 300;
 
 /** One printable line. The arguments that Redis echoes are cut off: they can be a password or session data. */
@@ -48,7 +55,7 @@ export function classifyError(error: unknown): Error {
 }
 
 const consequences: { readonly [T in StoreTrouble]: string } = {
-  fail: 'requests with a session are refused until it does',
+  fail: 'requests with a session wait for it, and fail at their deadline',
   'serve-from-memory': 'sessions in memory are served, and written when it does',
 };
 

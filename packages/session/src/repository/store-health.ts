@@ -88,34 +88,42 @@ export class LivenessProbes {
 /** The ping interval. */
 const askEveryMs = 250;
 
+export interface StoreHealthOptions {
+  readonly timeouts: LoopTimeouts;
+  readonly silentAfterMs: number;
+  readonly cutOffAfterMs: number;
+  readonly ping: () => Promise<unknown>;
+  /** Called when the repository stops or resumes responding. */
+  readonly turned: (isSilent: boolean) => void;
+  /** Called when `isCutOff` has changed. */
+  readonly cutOffChanged: () => void;
+}
+
 /** Tracks whether the repository responds, from all queries and a periodic ping. */
 export class StoreHealth {
-  readonly #timeouts: LoopTimeouts;
-  readonly #timeoutMs: number;
-  readonly #turned: (isSilent: boolean) => void;
+  readonly #options: StoreHealthOptions;
   readonly #timer: NodeJS.Timeout;
   #isSilent = false;
+  #isCutOff = false;
   #isAsking = false;
   /** The number of pending queries. */
   #open = 0;
-  /** Cancels the timeout for the next reply. Null if none is set. */
+  /** Cancel the timeouts for the next reply and for the next successful ping. Null if none is set. */
   #cancelTimeout: (() => void) | null = null;
+  #cancelCutOff: (() => void) | null = null;
 
-  /** `turned` is called when the repository stops or resumes responding. */
-  constructor(
-    timeouts: LoopTimeouts,
-    timeoutMs: number,
-    ping: () => Promise<unknown>,
-    turned: (isSilent: boolean) => void,
-  ) {
-    this.#timeouts = timeouts;
-    this.#timeoutMs = timeoutMs;
-    this.#turned = turned;
-    this.#timer = setInterval(() => this.#ask(ping), askEveryMs).unref();
+  constructor(options: StoreHealthOptions) {
+    this.#options = options;
+    this.#timer = setInterval(() => this.#ask(), askEveryMs).unref();
   }
 
   get isSilent(): boolean {
     return this.#isSilent;
+  }
+
+  /** No ping has succeeded for longer than a request waits. A refused login counts too. */
+  get isCutOff(): boolean {
+    return this.#isCutOff;
   }
 
   /** Observes a query and passes on its result. A Rejection counts as a reply; after any other failure the timeout keeps running. */
@@ -142,7 +150,7 @@ export class StoreHealth {
   }
 
   #wait(): void {
-    this.#cancelTimeout ??= this.#timeouts.start(this.#timeoutMs, () => this.#turn(true));
+    this.#cancelTimeout ??= this.#options.timeouts.start(this.#options.silentAfterMs, () => this.#turn(true));
   }
 
   stop(): void {
@@ -150,19 +158,32 @@ export class StoreHealth {
   }
 
   /** One ping at a time: more would only queue up until the repository is back. */
-  #ask(ping: () => Promise<unknown>): void {
+  #ask(): void {
     if (this.#isAsking) return;
     this.#isAsking = true;
+    const { timeouts, cutOffAfterMs, ping } = this.#options;
+    this.#cancelCutOff ??= timeouts.start(cutOffAfterMs, () => this.#setCutOff(true));
     this.listen(ping())
+      .then(() => {
+        this.#cancelCutOff?.();
+        this.#cancelCutOff = null;
+        this.#setCutOff(false);
+      })
       .catch(() => {})
       .finally(() => {
         this.#isAsking = false;
       });
   }
 
+  #setCutOff(isCutOff: boolean): void {
+    if (this.#isCutOff === isCutOff) return;
+    this.#isCutOff = isCutOff;
+    this.#options.cutOffChanged();
+  }
+
   #turn(isSilent: boolean): void {
     if (this.#isSilent === isSilent) return;
     this.#isSilent = isSilent;
-    this.#turned(isSilent);
+    this.#options.turned(isSilent);
   }
 }

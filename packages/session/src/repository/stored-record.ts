@@ -1,4 +1,5 @@
 import {
+  idleTimeoutAttribute,
   noMark,
   parseKeyName,
   parseRequestId,
@@ -9,7 +10,7 @@ import {
   type WorkingRecord,
   workingRecord,
 } from '@limpet/core';
-import type { StoredVersion } from './contract.ts';
+import type { RecordedUse, StoredFields, StoredVersion } from './contract.ts';
 
 /*
  * The fields of a stored session are `head`; each attribute's name as a JSON string, which has one spelling and starts with a quote; `r`
@@ -20,6 +21,7 @@ export const headField = 'head';
 export const attributeField = (name: string): string => JSON.stringify(name);
 export const requestField = (request: string): string => `r${request}`;
 export const keyField = (key: string): string => `k${key}`;
+export const idleTimeoutField = attributeField(idleTimeoutAttribute);
 
 /** Whether the field is deleted when the session ends: an attribute, or a response stored under an Idempotency-Key. */
 export const isOfLiving = (field: string): boolean => field.startsWith('"') || field.startsWith('k');
@@ -55,6 +57,33 @@ function splitResponse(bytes: Uint8Array): { readonly words: readonly string[]; 
 export const encodeHead = ({ createdAt, expiresAt, deleted }: WorkingRecord): Uint8Array =>
   text([createdAt, expiresAt, deleted ? 'ended' : 'lives']);
 
+export function decodeHead(fields: StoredFields): Pick<WorkingRecord, 'createdAt' | 'expiresAt' | 'deleted'> {
+  const [createdAt, expiresAt, state] = splitResponse(fields.get(headField) ?? empty).words;
+  return { createdAt: Number(createdAt), expiresAt: Number(expiresAt), deleted: state === 'ended' };
+}
+
+export const countsFor = ({ idleTimeout = empty }: RecordedUse, fields: StoredFields): boolean =>
+  !decodeHead(fields).deleted && Buffer.compare(fields.get(idleTimeoutField) ?? empty, idleTimeout) === 0;
+
+/** Moves the times that lifetimes count from to a clock that is `ms` ahead. `createdAt` stays: it tells the sessions of one id apart. */
+export function shiftTimes(fields: StoredFields, ms: number): StoredFields {
+  if (ms === 0) return fields;
+  const shifted = new Map(fields);
+  for (const [field, value] of fields) {
+    if (field !== headField && !isOfLog(field) && !field.startsWith('k')) continue;
+    const { words, response } = splitResponse(value);
+    const place = field === headField ? 1 : 3;
+    shifted.set(
+      field,
+      withResponse(
+        words.map((word, at) => (at === place ? Number(word) + ms : word)),
+        response,
+      ),
+    );
+  }
+  return shifted;
+}
+
 export const encodeEntry = ({ state, version, commits, at, response }: RequestLogEntry): Uint8Array =>
   withResponse([state, version, commits, at], response);
 
@@ -75,7 +104,6 @@ export function encodeRecord(record: WorkingRecord): Map<string, Uint8Array> {
 
 /** The caller supplies `touchedAt`, because the fields do not contain the last use. */
 export function decodeRecord(id: SessionId, { mark, fields }: StoredVersion, touchedAt: number): WorkingRecord {
-  const [createdAt, expiresAt, state] = splitResponse(fields.get(headField) ?? empty).words;
   const attributes = new Map<string, Uint8Array>();
   const log: RequestLogEntry[] = [];
   const kept: StoredResponse[] = [];
@@ -86,8 +114,7 @@ export function decodeRecord(id: SessionId, { mark, fields }: StoredVersion, tou
   }
   log.sort((a, b) => a.at - b.at);
   kept.sort((a, b) => a.until - b.until);
-  const times = { createdAt: Number(createdAt), expiresAt: Number(expiresAt), touchedAt };
-  return workingRecord({ id, mark: parseMark(mark), attributes, log, kept, deleted: state === 'ended', ...times });
+  return workingRecord({ id, mark: parseMark(mark), attributes, log, kept, touchedAt, ...decodeHead(fields) });
 }
 
 function decodeEntry(name: string, value: Uint8Array): readonly RequestLogEntry[] {

@@ -8,6 +8,7 @@ import {
   nextStamp,
   tombstoneKeptMs,
   type VersionStamp,
+  type WorkingRecord,
 } from '@limpet/core';
 import type { CachedSession } from './cached-session.ts';
 import { encodeRecord, formatMark, parseMark } from './stored-record.ts';
@@ -62,7 +63,11 @@ export class VersionBuilder {
 
   /** When the session expires in the repository, in milliseconds since the epoch. */
   endOf(record: CachedSession): number {
-    const lifeMs = record.deleted ? tombstoneKeptMs(this.#options) : (record.lifeMs ?? this.#options.idleMs);
-    return Math.floor(Math.min(record.touchedAt + lifeMs, record.expiresAt));
+    return Math.floor(Math.min(record.touchedAt + this.lifeOf(record), record.expiresAt));
+  }
+
+  /** How long the repository keeps the record after its last use. */
+  lifeOf({ deleted, lifeMs }: WorkingRecord): number {
+    return deleted ? tombstoneKeptMs(this.#options) : (lifeMs ?? this.#options.idleMs);
   }
 }

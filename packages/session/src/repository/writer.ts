@@ -1,13 +1,15 @@
-import { markDeleted, type SessionId, workingRecord } from '@limpet/core';
+import { markDeleted, type SessionId, type WorkingRecord, workingRecord } from '@limpet/core';
 import { isSameEncoding } from '../codec/codec.ts';
 import { gone, safe, unknown, type Verdict } from '../engine/engine.ts';
 import { CachedSession, type PendingChanges } from './cached-session.ts';
-import type { RepositoryClient, StoredVersion, VersionWrite } from './contract.ts';
+import { type RepositoryClient, type StoredVersion, skewMsMax, type VersionWrite } from './contract.ts';
+import { outwaitLeases } from './lease.ts';
 import type { SessionCache } from './session-cache.ts';
 import { Rejection, type StoreErrors } from './store-errors.ts';
 import type { LoopTimeouts, StoreHealth } from './store-health.ts';
 import {
   attributeField,
+  decodeHead,
   decodeRecord,
   encodeRecord,
   formatMark,
@@ -24,8 +26,12 @@ export interface RepositoryParts {
   readonly client: RepositoryClient;
   readonly health: StoreHealth;
   readonly timeouts: LoopTimeouts;
-  /** How long a request waits for its write. */
+  /** The longest wait for the repository. */
   readonly timeoutMs: number;
+  /** How long a request on this session waits for the repository at present. */
+  readonly waitBudgetMs: (session: CachedSession) => number;
+  /** The number of lost connections so far. */
+  readonly epoch: () => number;
   /** Whether a write that times out or is rejected is acknowledged anyway (`serve-from-memory`). */
   readonly isPromising: boolean;
   readonly now: () => number;
@@ -53,7 +59,7 @@ export class Writer {
   /** Starts the write synchronously, unless one is in flight. */
   send(session: CachedSession): void {
     const { waiting } = session;
-    if (waiting !== null && !waiting.isAwaited) this.#await(waiting, session.flight?.isPromised === true);
+    if (waiting !== null && !waiting.isAwaited) this.#await(session, waiting);
     if (session.flight === null) void this.#writeAll(session);
   }
 
@@ -62,52 +68,80 @@ export class Writer {
   }
 
   /**
-   * Reconciles the cached session with the loaded one, and returns null if there is no session. If the repository's version is older or
-   * missing, it was lost in a restart or failover and is rewritten from the cache. An ended session is never revived.
+   * Reconciles the cached session with the loaded one, and returns null if there is no session. What the repository has lost in a restart
+   * or a failover is written again from the cache.
    */
   adopt(cached: CachedSession | null, id: SessionId, name: string, stored: StoredVersion | null): CachedSession | null {
-    const now = this.#options.now();
+    const { now, cache, versions, trouble } = this.#options;
     if (cached !== null && cached.stored !== null) {
-      const isBehind = stored !== null && (cached.deleted || parseMark(stored.mark).version < cached.mark.version);
-      if (stored === null ? !cached.deleted && now < cached.endsAt : isBehind && !isEnded(stored)) {
+      if (
+        now() < cached.endsAt &&
+        (stored === null ? this.#isLost(cached) : isBehind(stored, cached, cached.mark.version))
+      ) {
         this.#restore(cached, stored);
         return cached;
       }
+      if (stored === null && !cached.deleted) cache.drop(cached);
       if (stored?.mark === cached.stored) {
-        cached.touchedAt = Math.max(cached.touchedAt, stored.touchedAt ?? now);
+        cached.touchedAt = Math.max(cached.touchedAt, stored.touchedAt ?? this.lastUseOf(cached, stored));
+        cached.endsAt = stored.endsAt ?? cached.endsAt;
         return cached;
       }
       // Each version builds on the previous one, so two with the same number mean that the repository lost the first.
-      if (stored !== null && !isEnded(stored) && parseMark(stored.mark).version === cached.mark.version)
-        this.#options.trouble.lost('the store had lost it, and another process has changed the session since');
+      if (stored !== null && isRival(stored, cached))
+        trouble.lost('the store had lost it, and another process has changed the session since');
     }
     if (stored === null) return null;
-    // The grace period covers uses that another node had not recorded yet.
-    const graceMs = this.#options.client.usedEveryMs;
-    const touchedAt = stored.touchedAt === undefined ? now : Math.min(now, stored.touchedAt + graceMs);
-    const record = decodeRecord(id, stored, touchedAt);
-    // With such a short idle timeout every use is recorded at once (expiry-refresher.ts), so no grace is needed.
-    const isExact = record.lifeMs !== null && record.lifeMs <= 2 * graceMs;
-    if (isExact && stored.touchedAt !== undefined) record.touchedAt = Math.min(now, stored.touchedAt);
+    const record = decodeRecord(id, stored, 0);
+    record.touchedAt = this.lastUseOf(record, stored);
     const session = cached ?? new CachedSession(id, name);
     session.replace(record, stored.mark);
-    session.endsAt = this.#options.versions.endOf(session);
+    session.endsAt = versions.endOf(session);
     return session;
   }
 
+  /** When a loaded session was last used. A load is no use. */
+  lastUseOf(record: WorkingRecord, { touchedAt, endsAt }: StoredVersion): number {
+    const { client, versions } = this.#options;
+    const now = this.#options.now();
+    if (endsAt !== undefined) return Math.min(record.deleted ? endsAt : now, endsAt - versions.lifeOf(record));
+    if (touchedAt === undefined) return now;
+    // The grace covers uses that another node has not recorded yet. With a short idle timeout each is recorded at once (expiry-refresher.ts).
+    const isExact = record.lifeMs !== null && record.lifeMs <= 2 * client.usedEveryMs;
+    return Math.min(now, touchedAt + (isExact ? 0 : client.usedEveryMs));
+  }
+
+  /**
+   * Whether a session that the repository lacks was lost, and has not ended. Redis loses data only with its connections: on an unbroken one
+   * the key has expired, or was evicted or deleted, perhaps as a tombstone.
+   */
+  #isLost({ deleted, isSuperseded, seenIn }: CachedSession): boolean {
+    const { client, epoch } = this.#options;
+    return !deleted && !isSuperseded && (seenIn < epoch() || client.sinceEndingMs === undefined);
+  }
+
+  /** Whether "log out everywhere" may have searched the repository while that lacked the session. */
+  async #hasMissedEnding({ deleted, stored, seenAtMs }: CachedSession, { base }: PendingChanges): Promise<boolean> {
+    if (deleted || stored === null || base.mark.version === 0) return false;
+    const sinceMs = await this.#options.client.sinceEndingMs?.();
+    return sinceMs !== undefined && sinceMs < performance.now() - seenAtMs + skewMsMax;
+  }
+
+  /** The write of a missing session meets a conflict first, and so passes `#hasMissedEnding`. */
   #restore(session: CachedSession, stored: StoredVersion | null): void {
     session.next.written = () => this.#options.trouble.restored();
-    session.stored = stored?.mark ?? null;
+    if (stored !== null) session.stored = stored.mark;
     session.next.isWhole = true;
     this.send(session);
   }
 
   /** Limits how long requests wait. The write itself continues after the timeout. */
-  #await(unwritten: PendingChanges, isBlocked: boolean): void {
-    const { timeouts, timeoutMs, isPromising, health } = this.#options;
+  #await(session: CachedSession, unwritten: PendingChanges): void {
+    const { timeouts, isPromising, waitBudgetMs } = this.#options;
     unwritten.isAwaited = true;
-    if (isPromising && (health.isSilent || isBlocked)) this.#endWait(unwritten);
-    else void unwritten.verdict.then(timeouts.start(timeoutMs, () => this.#endWait(unwritten)));
+    const waitMs = session.flight?.isPromised ? 0 : waitBudgetMs(session);
+    if (isPromising && waitMs === 0) this.#endWait(unwritten);
+    else void unwritten.verdict.then(timeouts.start(waitMs, () => this.#endWait(unwritten)));
   }
 
   #endWait(unwritten: PendingChanges): void {
@@ -129,7 +163,7 @@ export class Writer {
   }
 
   async #write(session: CachedSession, flight: PendingChanges): Promise<Verdict> {
-    const { client, health, versions } = this.#options;
+    const { client, health, versions, epoch } = this.#options;
     // After a merge the version here may be one that is written already.
     if (formatMark(session.mark) === session.stored) session.mark = versions.next(session.mark.version);
     let write = this.#writeOf(session, flight);
@@ -145,8 +179,15 @@ export class Writer {
           session.stored = write.mark;
           session.endsAt = write.endsAt;
           if (isOutrun) session.epoch = -1;
+          session.markSeen(epoch());
+          if (flight.replaces !== null || (flight.isWhole && session.deleted)) await outwaitLeases(client.leaseMs);
           flight.written();
           return safe;
+        }
+        if (stored === null && (await this.#hasMissedEnding(session, flight))) {
+          markDeleted(session);
+          discard(session, flight, gone);
+          return gone;
         }
         const refusal = this.#merge(session, flight, stored);
         if (refusal !== null) return refusal;
@@ -217,8 +258,7 @@ export class Writer {
 
   /** Resolves a version conflict. Returns null if the write can be retried on top of the stored version. */
   #merge(session: CachedSession, flight: PendingChanges, stored: StoredVersion | null): Verdict | null {
-    const isBehind = stored !== null && parseMark(stored.mark).version < versionOf(session.stored);
-    if (stored === null || (isBehind && !isEnded(stored))) {
+    if (stored === null || isBehind(stored, session, versionOf(session.stored))) {
       session.stored = stored?.mark ?? null;
       flight.isWhole = true;
       return null;
@@ -274,4 +314,24 @@ const isIn = ({ fields }: StoredVersion, { set }: PendingChanges): boolean => {
 
 const versionOf = (mark: string | null): number => (mark === null ? 0 : parseMark(mark).version);
 
-const isEnded = ({ fields }: StoredVersion): boolean => Buffer.from(fields.get('head') ?? []).includes('ended');
+const isEnded = ({ fields }: StoredVersion): boolean => decodeHead(fields).deleted;
+
+/**
+ * Whether the repository has gone back to a live version from before the cached one, whose number is `version`. An ended session stays
+ * ended, and one that was created again under the same id is newer, whatever its number.
+ */
+function isBehind(stored: StoredVersion, cached: CachedSession, version: number): boolean {
+  const { createdAt, deleted } = decodeHead(stored.fields);
+  const isLower = versionOf(stored.mark) < version;
+  // The tombstone of a session that was not cached has no time of creation.
+  const isSameSession = createdAt === cached.createdAt || cached.createdAt === 0;
+  return (
+    !deleted &&
+    (isSameSession ? isLower || (cached.deleted && !cached.isUnwritten) : isLower && createdAt < cached.createdAt)
+  );
+}
+
+function isRival(stored: StoredVersion, cached: CachedSession): boolean {
+  const { createdAt, deleted } = decodeHead(stored.fields);
+  return !deleted && createdAt === cached.createdAt && versionOf(stored.mark) === cached.mark.version;
+}

@@ -129,6 +129,8 @@ export function createContext(prepared: PreparedCluster, owner: ClusterOwner, on
     reloading: null as Promise<readonly OptionDifference[]> | null,
     /** The longest time that a worker has needed to be ready; null before the first. */
     longestStartMs: null as number | null,
+    /** A worker cannot use the repository, as the balancers were last told. */
+    isCutOff: false,
     /** The requests that balancers have cut as they stopped. */
     cutRequests: 0,
     /** The sessions that the workers had before they ended. */

@@ -1,4 +1,4 @@
-import { LimpetError } from '@limpet/core';
+import { LimpetError, Repository } from '@limpet/core';
 import type { ControlHandlers, ControlMessage, ControlPeer, Hello } from '../base/control-server.ts';
 import { badCommand } from '../base/events.ts';
 import { reasonOf } from '../base/files.ts';
@@ -57,7 +57,10 @@ function admit(cluster: ClusterContext, hello: Hello, peer: ControlPeer): boolea
     worker?.running.kill('SIGKILL');
     return false;
   }
-  if (hello.role === 'balancer') cluster.health.sendSuspects(peer);
+  if (hello.role === 'balancer') {
+    cluster.health.sendSuspects(peer);
+    if (cluster.options.store instanceof Repository) peer.send({ kind: 'cut-off', isCutOff: cluster.isCutOff });
+  }
   if (worker !== null) {
     worker.isConnected = true;
     cluster.workers.advance();
@@ -100,6 +103,7 @@ function onWorkerMessage(cluster: ClusterContext, { name, incarnation }: Control
       const { kind: _, ...stats } = message;
       if (stats.log !== undefined) cluster.logWatch?.record(stats.log, worker.stats.log, performance.now());
       worker.stats = stats;
+      publishCutOff(cluster);
       cluster.appSessions.record(cluster.workers.all);
       // What is found earlier is in the banner.
       if (cluster.phase === 'ready' && stats.appMemory?.length)
@@ -115,6 +119,14 @@ function onWorkerMessage(cluster: ClusterContext, { name, incarnation }: Control
       worker.failure = message.message;
       return;
   }
+}
+
+function publishCutOff(cluster: ClusterContext): void {
+  const isCutOff = cluster.workers.all.some(({ isConnected, stats }) => isConnected && stats.isCutOff);
+  if (isCutOff === cluster.isCutOff) return;
+  cluster.isCutOff = isCutOff;
+  for (const balancer of cluster.control.of('balancer')) balancer.send({ kind: 'cut-off', isCutOff });
+  if (isCutOff) cluster.warn(`${cluster.options.store} cannot be used: health checks get 503 until it can`);
 }
 
 function onBalancerMessage(cluster: ClusterContext, peer: ControlPeer, message: ControlMessage): void {

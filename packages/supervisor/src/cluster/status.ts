@@ -58,7 +58,7 @@ export interface Status {
   /** Requested sessions that did not exist: lost ones, and those that had ended long before. */
   readonly unheld: number;
   /** The session repository's counters since this supervisor began; null without a repository. */
-  readonly repository: RepositoryCounters | null;
+  readonly repository: (RepositoryCounters & { readonly isCutOff?: true }) | null;
   /** Null: the store has none. */
   readonly sessionLog: SessionLogStatus | null;
   /** `buddy`, `memory` or the URL of a repository, without its secrets. */
@@ -179,7 +179,10 @@ export function describeCluster(cluster: ClusterContext, audience: Audience): St
     lost: losses.total,
     lostIsExact: losses.isExact,
     unheld: workers.all.reduce((sum, { stats }) => sum + stats.unheld, losses.missingAtDead),
-    repository: options.store instanceof Repository ? cluster.figures.repository : null,
+    repository:
+      options.store instanceof Repository
+        ? { ...cluster.figures.repository, ...(cluster.isCutOff && { isCutOff: true }) }
+        : null,
     sessionLog: cluster.logWatch?.status(workers.all) ?? null,
     store: String(options.store),
     copies: copiesOf(options),

@@ -54,6 +54,19 @@ describe('the cookie that names the last process', () => {
     expect(a(id)).toEqual({ isDoubted: false, line: '' });
   });
 
+  test('says that a client comes from another process, also from one that has found no session', () => {
+    const doubts: unknown[] = [];
+    const engine = { doubt: (_: SessionId, wasElsewhere?: boolean) => void doubts.push(wasElsewhere) };
+    const context = { session: id, participant: { held: () => null } } as unknown as WorkerRequestContext;
+    const meet = (cookie?: string): string =>
+      new LastProcessCookie({ engine, cookieName: 'sid', secureCookie: false }).meet(
+        { headers: { cookie } } as IncomingMessage,
+        context,
+      )();
+    meet(/^set-cookie: ([^;]*)/.exec(meet())?.[1]);
+    expect(doubts).toEqual([false, true]);
+  });
+
   test('has the cache checked for every request that lacks it', () => {
     const client = openClient();
     const here = client.openProcess();

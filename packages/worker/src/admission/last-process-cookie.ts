@@ -43,10 +43,12 @@ export class LastProcessCookie {
     const wasHere = process === this.#process;
     const isSettled = wasHere && this.#now() - Number.parseInt(since, 36) * 1_000 >= settlingMs;
     const { session } = context;
-    if (session !== null && !isSettled) engine.doubt?.(session);
+    if (session !== null && !isSettled) engine.doubt?.(session, process !== '' && !wasHere);
     return () => {
       const handle = context.participant?.held() ?? null;
-      if (wasHere || handle === null || handle.deleted || handle.mark.version === 0) return '';
+      // A client that has learnt here that its session is gone must not get it back from another process's cache.
+      const isAsked = session !== null && context.participant != null;
+      if (wasHere || !(isAsked || (handle !== null && !handle.deleted && handle.mark.version > 0))) return '';
       // No other process can have served a session that was created here.
       const from = session === null ? 0 : Math.ceil(this.#now() / 1_000);
       return this.#line(req, `${this.#process}.${from.toString(36)}`);

@@ -139,7 +139,9 @@ export class AdoptedStore {
     const { store } = this.#options;
     const { names, isExclusive } = this.identity;
     const endEach = async (): Promise<void> => {
-      for (const { id } of await this.#list()) await rejectUnsafe(this.sessions.commits.end(id, null));
+      const all = await this.#list();
+      while (all.length > 0)
+        await Promise.all(all.splice(-endsAtOnce).map(({ id }) => rejectUnsafe(this.sessions.commits.end(id, null))));
     };
     const endAll = async (): Promise<void> => {
       for (const name of names)
@@ -168,6 +170,9 @@ export class AdoptedStore {
     return formatSessionId({ versionSlot: 0, placement, random }, derivedIdKey);
   }
 }
+
+/** Each end waits for a repository's other clients to hear of it. */
+const endsAtOnce = 100;
 
 const unlisted =
   'memcached cannot be searched, so store.all and store.length see only the sessions that the workers have cached; use Redis for all of them';

@@ -41,7 +41,7 @@ export interface WorkerStore {
   endAll(attribute: string, value: Encoded): Promise<number>;
   /** Only a repository has it. */
   readonly list?: RepositoryEngine['list'];
-  stats(): Pick<Stats, 'primary' | 'buddy' | 'unadopted' | 'bytes' | 'unheld'> & {
+  stats(): Pick<Stats, 'primary' | 'buddy' | 'unadopted' | 'bytes' | 'unheld' | 'isCutOff'> & {
     readonly log?: LogStats;
     readonly work: WorkerCounters;
   };
@@ -207,9 +207,13 @@ async function openRepositoryStore(
     cache: { sessions: Math.min(nodeSessions, nearSessions), bytes: Math.min(nodeBytes, nearBytes) },
     trouble: storeTrouble ?? 'fail',
     report: createReporter(String(repository)),
+    // An idle worker sends its statistics only every ten seconds.
+    cutOffChanged: () => processPace.markActive(),
   };
   const { openRepository } = await loadStores();
   const engine = await openRepository(repository.place, options);
+  const why = await engine.findSetupFault();
+  if (why !== null) throw new LimpetError('LIMPET_STORE_SETUP', { store: String(repository), why });
   return {
     engine,
     endAll: (attribute, value) => engine.endAll(attribute, matcherOf(value)),
@@ -219,6 +223,7 @@ async function openRepositoryStore(
       primary: engine.counts.sessions,
       bytes: engine.counts.bytes,
       unheld: engine.unheld,
+      isCutOff: engine.isCutOff,
       work: { ...noStats.work, refused: engine.refused, repository: engine.troubles },
     }),
     sessions: engine,

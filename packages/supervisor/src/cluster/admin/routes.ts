@@ -89,7 +89,8 @@ export const routes: readonly AdminRoute[] = [
 ];
 
 /** Throws LIMPET_NOT_READY while no request can be served. */
-function checkReady({ ring, pools, appFile, balancers }: Status): { readonly ready: true } {
+function checkReady({ ring, pools, appFile, balancers, repository }: Status): { readonly ready: true } {
+  if (repository?.isCutOff) throw new LimpetError('LIMPET_NOT_READY', { why: 'the session store cannot be used' });
   const upstreams = pools.flatMap((pool) => pool.upstreams);
   const isServing = ring.length > 0 || upstreams.some(({ health, mode }) => health === 'up' && mode !== 'off');
   const nobody = appFile === null ? 'no upstream serves' : 'no node serves yet';

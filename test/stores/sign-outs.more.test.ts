@@ -1,0 +1,242 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { idleTimeoutAttribute, type SessionId } from '@limpet/core';
+import fc from 'fast-check';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { decode } from '../../packages/session/src/codec/codec.ts';
+import { nextRequest } from '../../packages/session/src/engine/engine-compliance.test-suite.ts';
+import {
+  begin,
+  inputOf,
+  read,
+  until,
+  write,
+} from '../../packages/session/src/repository/repository-harness.test-suite.ts';
+import type { RepositoryEngine, RepositoryEngineOptions } from '../../packages/session/src/stores.ts';
+import { ask } from '../../packages/session/testing/redis-groups.ts';
+import { hasProgram, startRedis } from '../../packages/session/testing/server.ts';
+import { startSlowLink } from '../../packages/session/testing/slow-link.ts';
+import { forTest, openLogged, urlOf, writeClientModule } from './servers.ts';
+
+const machine = fc.nat(3);
+const stepOf = <Kind extends string>(weight: number, kind: Kind) => ({
+  weight,
+  arbitrary: fc.record({ kind: fc.constant(kind), machine, pick: fc.nat(1_000) }),
+});
+const step = fc.oneof(
+  stepOf(6, 'sign in'),
+  stepOf(4, 'write'),
+  stepOf(2, 'sign out'),
+  stepOf(1, 'new id'),
+  stepOf(1, 'log out everywhere'),
+  stepOf(2, 'delay'),
+  stepOf(1, 'silence'),
+  stepOf(3, 'cut'),
+);
+
+interface Modelled {
+  readonly id: SessionId;
+  readonly user: number;
+  /** `ended` once an end is acknowledged. */
+  state: 'lives' | 'ending' | 'ended';
+}
+
+const endUser = (node: RepositoryEngine, user: unknown) => node.endAll('user', (value) => decode(value) === user);
+
+async function replace(node: RepositoryEngine, id: SessionId): Promise<string> {
+  const [request, next] = [nextRequest(), node.mint(id)];
+  const { kind } = await node.commit(node.create(next, request), request, inputOf({ n: 0 }, { bury: id }));
+  node.close(next, request);
+  return kind;
+}
+
+/**
+ * Four machines, the last without client-side caching, run the steps without waiting for each other, and read all the while. A read that
+ * begins after an acknowledged end must find nothing, and a session that nobody has tried to end must be found.
+ */
+async function runModel(seed: number, options: Partial<RepositoryEngineOptions> = {}) {
+  const redis = await forTest(startRedis());
+  const links = await Promise.all([0, 1, 2, 3].map(() => forTest(startSlowLink(redis.port, 0))));
+  const urls = links.map((link, at) =>
+    at < 3 ? urlOf(link) : writeClientModule(redis, 'ioredis', `new library('${urlOf(link)}')`),
+  );
+  const nodes = await Promise.all(
+    urls.map(async (url) => (await openLogged(url, { timeoutMs: 1_000, ...options })).node),
+  );
+  const sessions: Modelled[] = [];
+  const wrong = new Set<string>();
+  const seen = { living: 0, ended: 0 };
+  const running: Promise<unknown>[] = [];
+  const start = (work: Promise<unknown>) => void running.push(work.catch(() => {}));
+
+  async function check(node: RepositoryEngine, session: Modelled): Promise<void> {
+    const hasEnded = session.state === 'ended';
+    const isFound = (await read(node, session.id)) !== null;
+    if (hasEnded && isFound) wrong.add('an ended session was served');
+    if (session.state === 'lives' && !isFound) wrong.add('a live session was not found');
+    seen[isFound ? 'living' : 'ended'] += 1;
+  }
+  async function end(those: readonly Modelled[], work: () => Promise<boolean>): Promise<void> {
+    for (const session of those) if (session.state === 'lives') session.state = 'ending';
+    if (!(await work())) return;
+    for (const session of those) {
+      session.state = 'ended';
+      for (const node of nodes) start(check(node, session));
+    }
+  }
+
+  let nextUser = 0;
+  const users = [nextUser++, nextUser++, nextUser++];
+  for (const { kind, machine: at, pick } of fc.sample(step, { seed, numRuns: 400, unbiased: true })) {
+    const [node, link] = [nodes[at] as RepositoryEngine, links[at]];
+    const recent = sessions.slice(-6);
+    const session = recent[pick % recent.length];
+    const user = users[pick % users.length] as number;
+    if (kind === 'delay') link?.delay([0, 0, 20, 120][pick % 4] as number);
+    else if (kind === 'silence') link?.lose();
+    else if (kind === 'cut') link?.cut();
+    else if (kind === 'sign in' || session === undefined) {
+      // A sign-in that overlaps its user's "log out everywhere" may or may not be ended by it.
+      start(
+        begin(node, { user }).then((id) =>
+          sessions.push({ id, user, state: users.includes(user) ? 'lives' : 'ending' }),
+        ),
+      );
+    } else if (kind === 'write') start(write(node, session.id, { n: pick }));
+    else if (kind === 'new id') start(end([session], async () => (await replace(node, session.id)) === 'safe'));
+    else if (kind === 'sign out')
+      start(end([session], async () => (await write(node, session.id, {}, { destroy: true })) === 'safe'));
+    else {
+      users[pick % users.length] = nextUser++;
+      start(
+        end(
+          sessions.filter((one) => one.user === user),
+          () => endUser(node, user).then(() => true),
+        ),
+      );
+    }
+    for (const one of recent) for (const reader of nodes) start(check(reader, one));
+    await sleep(10);
+  }
+  for (const link of links) {
+    link.delay(0);
+    link.cut();
+  }
+  while (running.length > 0) await Promise.all(running.splice(0));
+  for (const node of nodes)
+    await until(
+      () =>
+        Promise.all(sessions.map((one) => check(node, one))).then(
+          () => true,
+          () => false,
+        ),
+      'the last reads',
+    );
+  return { wrong: [...wrong], seen };
+}
+
+describe.skipIf(!hasProgram('redis-server'))('a sign-out on a Redis that machines share', () => {
+  const firstSeed = Number(process.env.LIMPET_FUZZ_SEED ?? 1);
+
+  test.each([firstSeed, firstSeed + 1])(
+    'holds at once through delays, lost invalidations and silent links, seed %i',
+    async (seed) => {
+      const { wrong, seen } = await runModel(seed);
+      expect(wrong).toEqual([]);
+      expect(Math.min(seen.living, seen.ended)).toBeGreaterThan(50);
+    },
+  );
+
+  test('does not hold in that model if a cache is trusted without a lease', async () => {
+    expect((await runModel(1, { leaseMs: 3_600_000 })).wrong).toEqual(['an ended session was served']);
+  });
+
+  async function startMachines(...more: string[]) {
+    const redis = await forTest(startRedis(more));
+    const [{ node: a }, { node: b }] = [await openLogged(urlOf(redis)), await openLogged(urlOf(redis))];
+    const id = await begin(a, { user: 'ann' });
+    const restart = async (): Promise<void> => {
+      await redis.restart();
+      for (const node of [a, b]) expect(await read(node, node.mint(null))).toBeNull();
+    };
+    return { redis, a, b, id, key: a.record(id)?.name ?? '', restart };
+  }
+
+  async function setIdleTimeout(node: RepositoryEngine, id: SessionId, ms: number): Promise<void> {
+    expect(await write(node, id, { [idleTimeoutAttribute]: String(ms) })).toBe('safe');
+    expect(node.record(id)?.lifeMs).toBe(ms);
+  }
+
+  test('is not undone when its tombstone has gone from a Redis without client-side caching', async () => {
+    const { redis, a, b, id, key } = await startMachines('--rename-command', 'CLIENT', '');
+    await endUser(b, 'ann');
+    await ask(redis, 'DEL', key);
+    expect(await read(a, id)).toBeNull();
+  });
+
+  test("leaves a tombstone that outlasts the session's own idle timeout", async () => {
+    const { redis, a, b, id, key } = await startMachines();
+    await setIdleTimeout(a, id, 200_000);
+    const before = Number(await ask(redis, 'PEXPIRETIME', key));
+    await endUser(b, 'ann');
+    expect(Number(await ask(redis, 'PEXPIRETIME', key))).toBeGreaterThan(before);
+  });
+
+  test('is not undone by a restoration when it has searched an emptied Redis', async () => {
+    const { a, b, id, restart } = await startMachines();
+    await restart();
+    expect(await endUser(b, 'ann')).toBe(0);
+    expect([await read(a, id), await read(b, id)]).toEqual([null, null]);
+  });
+
+  test('is not undone by a restoration when its user has been at another machine since', async () => {
+    const { a, id, restart } = await startMachines();
+    const stayed = await begin(a, { user: 'bob' });
+    await restart();
+    a.doubt?.(id, true);
+    a.doubt?.(stayed);
+    expect([await read(a, id), await read(a, stayed)]).toEqual([null, { user: 'bob' }]);
+  });
+
+  test.each(['destroy', 'log out everywhere'])(
+    'by %s does not end a session that is set again under its id',
+    async (how) => {
+      const { a, b, id } = await startMachines('--rename-command', 'CLIENT', '');
+      await (how === 'destroy' ? write(a, id, {}, { destroy: true }) : endUser(a, 'ann'));
+      const request = nextRequest();
+      expect([await read(a, id), await b.open(id, request)]).toEqual([null, null]);
+      expect(await b.commit(b.create(id, request), request, inputOf({ user: 'bob' }))).toEqual({ kind: 'safe' });
+      expect([await read(a, id), await read(b, id)]).toEqual([{ user: 'bob' }, { user: 'bob' }]);
+    },
+  );
+
+  describe('lifetimes', () => {
+    test('are not prolonged by a load, and not shortened by a late use under a former idle timeout', async () => {
+      const { redis, a, b, id, key } = await startMachines();
+      const handle = await a.open(id, nextRequest());
+      await setIdleTimeout(b, id, 200_000);
+      const [usedAt, endsAt] = [b.record(id)?.touchedAt, await ask(redis, 'PEXPIRETIME', key)];
+      if (handle !== null) a.touch(handle);
+      await a.settle(0);
+      await read(a, a.mint(null));
+      const loaded = await (await openLogged(urlOf(redis))).node.open(id, nextRequest());
+      expect(loaded?.touchedAt).toBeLessThanOrEqual(Number(usedAt) + 1);
+      expect(await ask(redis, 'PEXPIRETIME', key)).toBe(endsAt);
+    });
+
+    test.each([-3_600_000, 3_600_000])('are the same at a machine whose clock is %i ms off', async (offMs) => {
+      const { redis, id } = await startMachines();
+      const { now } = Date;
+      const clock = vi.spyOn(Date, 'now').mockImplementation(() => now() + offMs);
+      onTestFinished(() => clock.mockRestore());
+      const { node } = await openLogged(urlOf(redis));
+      expect(await write(node, id, { n: 1 })).toBe('safe');
+      const fresh = await begin(node, { n: 2 });
+      for (const one of [id, fresh]) {
+        const leftMs = Number(await ask(redis, 'PTTL', node.record(one)?.name ?? ''));
+        expect([leftMs > 0, leftMs < 120_000]).toEqual([true, true]);
+      }
+      clock.mockRestore();
+      expect(await read((await openLogged(urlOf(redis))).node, fresh)).toEqual({ n: 2 });
+    });
+  });
+});
