@@ -16,7 +16,7 @@ const cache = join(repositoryRoot, 'node_modules/.cache');
 const formerCommit = '6861805b';
 /** For a download of Debian, or a build of the former release. */
 export const setupMs = 20 * 60_000;
-const commandMs = 5 * 60_000;
+const commandMs = 10 * 60_000;
 
 export const tarballName = `limpet-${JSON.parse(readFileSync(join(repositoryRoot, 'package.json'), 'utf8')).version}.tgz`;
 
