@@ -2,6 +2,7 @@ import {
   assign,
   differsOnlyInOverrides,
   endedMarginMs,
+  isCrowded,
   isHalfFull,
   type Lifetimes,
   logKeptMs,
@@ -38,6 +39,12 @@ interface SweepCounts {
   /** The table of the index at which it began, and how often it has passed the last table since. */
   readonly firstTable: number;
   wraps: number;
+  readonly sinceMs: number;
+  /** The size of the index, and the number of this worker's sessions, when it began. */
+  readonly size: number;
+  readonly sessions: number;
+  /** It has ended, copied or rewritten a session. */
+  hasWorked: boolean;
   primary: number;
   buddy: number;
   /** This worker's sessions and tombstones that are still in another log. */
@@ -50,6 +57,11 @@ interface SweepCounts {
 const [lookupsPerWrite, bytesPerLookup] = [5, 256];
 /** The pause after a round that has nothing to follow up, in milliseconds. */
 const restMs = 200;
+/**
+ * The pause after a round that has had nothing to do, as a multiple of its duration and within these bounds. It ends when the index has grown
+ * or shrunk by `restShare`, so that the counts stay current.
+ */
+const [quietFactor, quietMsMin, quietMsMax, restShare] = [4, 3_000, 30_000, 1 / 100];
 /** The longest delay of adoption after a view change. A crashed node is usually back by then, and adopts its sessions itself. */
 const adoptAfterMsMax = 1_000;
 /**
@@ -73,6 +85,7 @@ export class Housekeeping {
   #table = 0;
   readonly #keys: Uint8Array[] = [];
   #restUntilMs = 0;
+  #quietUntilMs = 0;
   /** The end of the slow start of the current view's count; null if the index was small. */
   #slowUntilMs: number | null = null;
   /** The rest of `lookupsPerTurn` after a turn that ran out of time. */
@@ -132,7 +145,7 @@ export class Housekeeping {
     const isCurrent = (round: SweepCounts | null) => round?.view === view && round.isComplete === isClear;
     if (isCurrent(this.#round)) return this.#round;
     const isCounted = isCurrent(this.#last);
-    if (isCounted && now() < this.#restUntilMs) return null;
+    if (isCounted && (now() < this.#restUntilMs || this.#isQuiet())) return null;
     this.#keys.length = 0;
     this.#slowUntilMs = !isCounted && log.size >= slowCountFrom ? now() + adoptAfterMsMax : null;
     const counts = { wraps: 0, primary: 0, buddy: 0, unadopted: 0, departed: 0 };
@@ -143,9 +156,20 @@ export class Housekeeping {
       isComplete: isClear,
       adopts: isClear && isCounted,
       firstTable: this.#table,
+      sinceMs: now(),
+      size: log.size,
+      sessions: log.own.sessions,
+      hasWorked: false,
       ...counts,
     };
     return this.#round;
+  }
+
+  #isQuiet(): boolean {
+    const { log, now } = this.#options;
+    const { size = 0, sessions = 0 } = this.#last ?? {};
+    const changed = Math.abs(log.size - size) + Math.abs(log.own.sessions - sessions);
+    return now() < this.#quietUntilMs && changed <= restShare * size && !isCrowded(log.room.usage);
   }
 
   #finish(round: SweepCounts): false {
@@ -161,6 +185,10 @@ export class Housekeeping {
     const pauseMs = isComplete && !adopts && this.done !== view ? Math.min(adoptAfterMsMax, unadopted / 2) : restMs;
     this.#restUntilMs = this.#slowUntilMs ?? this.#options.now() + pauseMs;
     this.#slowUntilMs = null;
+    const nowMs = this.#options.now();
+    const quietMs = Math.min(Math.max(quietFactor * (nowMs - round.sinceMs), quietMsMin), quietMsMax);
+    const isQuiet = adopts && !round.hasWorked && unadopted + round.departed === 0;
+    this.#quietUntilMs = isQuiet ? nowMs + quietMs : 0;
     return false;
   }
 
@@ -190,6 +218,7 @@ export class Housekeeping {
       found.askedUntil > 0 &&
       found.size > found.bytes + restingBytesMax;
     const isDue = expiry !== 'keep' || isToAdopt || isToRest;
+    round.hasWorked ||= isDue;
     if (isToRest) log.rewrite(key, sessions.rewriteSource, 'change');
     else if (isDue) sessions.maintain(key, expiry, 'background');
     if (isToAdopt) this.#unadopted = Math.max(0, this.#unadopted - 1);

@@ -155,7 +155,9 @@ export class LogEngine implements Engine {
   }
 
   isPrimary(id: SessionId): boolean {
-    return this.view !== null && this.#ownership.may(id) !== 'no';
+    const { view } = this;
+    // A session that was served in this view need not be ranked again.
+    return view !== null && (this.#sessions.live.peek(id)?.seen === view || this.#ownership.may(id) !== 'no');
   }
 
   /** The caller must pass every view, in order. */

@@ -27,7 +27,6 @@ const unsavedMax = 1_000;
 /** How many results of `get` are watched for each session. */
 const storedObjectsMax = 8;
 
-const noValues: ReadonlyMap<string, Encoded> = new Map();
 const none: readonly never[] = [];
 const atOnce = (callback: () => void): void => callback();
 
@@ -141,7 +140,7 @@ export class SessionStore implements RequestStore {
         sid,
         own,
         isNew: false,
-        set: noValues,
+        set: new Map(),
         remove: none,
         expiry,
         carries: none,

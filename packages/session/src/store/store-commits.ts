@@ -58,7 +58,7 @@ export interface StoreWrite {
   readonly own: OwnSession | null;
   /** The store has generated the id, and nothing is stored under it yet. */
   readonly isNew: boolean;
-  readonly set: ReadonlyMap<string, Encoded>;
+  readonly set: Map<string, Encoded>;
   readonly remove: readonly string[];
   readonly expiry: WantedExpiry;
   readonly carries: readonly CarriedRequest[];
@@ -217,7 +217,8 @@ export class StoreCommits {
    */
   #changeOf(handle: SessionHandle, write: StoreWrite): { readonly change: Change; readonly isDispensable: boolean } {
     const { attributes } = handle;
-    const set = new Map(write.set);
+    // A write is committed once, so its map is completed in place.
+    const set = write.set;
     const remove: string[] = [];
     let isEmpty = true;
     for (const name of set.keys()) isEmpty &&= !isAppData(name);
@@ -243,7 +244,7 @@ export class StoreCommits {
   #afterEnd({ own, set, remove }: StoreWrite): Verdict {
     if (own === null) return this.#rules.afterEnd;
     own.hasEnded = true;
-    return set.size + remove.length === 0 ? safe : this.#rules.afterEnd;
+    return remove.length === 0 && ![...set.keys()].some(isAppData) ? safe : this.#rules.afterEnd;
   }
 
   /** A request keeps its own session open until it ends. With `mayReuse` its handle is not compared with the store again. */

@@ -6,22 +6,24 @@ import { type Pace, processPace } from '@limpet/transport';
 import { attempt } from '../base/files.ts';
 import { isDead, isGone, type ProcStat, parseProcStat } from '../base/proc.ts';
 
-/** How often every process is polled. One poll costs about 8 µs. */
-const pollMs = 5;
-/** The interval above `manyProcesses`, so that watching stays below one per cent of a core. */
+/**
+ * How often children are polled, in the turns that the supervisor has anyway. Usually a closed link or the exit event shows a death first;
+ * both come only when the kernel has freed the process's memory, which takes long for a large heap.
+ */
+const pollMs = 50;
+/** The interval while there are no requests; one that hits a dead process triggers a poll at once. */
+const pollCalmMs = 100;
+/** The interval if some processes are not children: their exit status is visible only briefly. One poll costs about 8 µs. */
+const pollOthersMs = 5;
+/** The same above `manyProcesses`, so that watching stays below one per cent of a core. */
 const pollManyMs = 20;
 const manyProcesses = 16;
-/**
- * The interval while there are no requests; one that hits a dead process triggers a poll at once. Used only if all processes are children,
- * because the exit status of others is visible only briefly.
- */
-const pollCalmMs = 100;
 /** How long to wait for a dead process's exit status before reporting it as unknown. */
 const statusWaitMs = 50;
 
 /**
  * Proves deaths by a descriptor of /proc/<pid>/stat opened at the start and kept. It is bound to that process, so a reused pid cannot
- * deceive it, and it shows a death within milliseconds at any size of the heap, where the exit event waits until the memory has been freed.
+ * deceive it, and it shows a death within one poll at any size of the heap, where the exit event waits until the memory has been freed.
  */
 export class DeathWatch {
   readonly #watches = new Set<ProcessWatch>();
@@ -66,9 +68,9 @@ export class DeathWatch {
   }
 
   #schedule(): void {
-    const isCalm = this.#isCalm && [...this.#watches].every(({ isChild }) => isChild);
-    const busyMs = this.#watches.size > manyProcesses ? pollManyMs : pollMs;
-    const everyMs = this.#watches.size === 0 ? 0 : isCalm ? pollCalmMs : busyMs;
+    const hasOthers = [...this.#watches].some(({ isChild }) => !isChild);
+    const othersMs = this.#watches.size > manyProcesses ? pollManyMs : pollOthersMs;
+    const everyMs = this.#watches.size === 0 ? 0 : hasOthers ? othersMs : this.#isCalm ? pollCalmMs : pollMs;
     if (everyMs === this.#everyMs) return;
     this.#everyMs = everyMs;
     this.#stopPolls?.();
