@@ -1,6 +1,7 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { placementOf, readIdleTimeout, type SessionId } from '@limpet/core';
 import type {
+  FormerStoreSessions,
   RecordedUse,
   RepositoryClient,
   RepositoryListener,
@@ -10,8 +11,10 @@ import type {
 } from '../repository/contract.ts';
 import { classifyError, Rejection } from '../repository/store-errors.ts';
 import { idleTimeoutField, shiftTimes } from '../repository/stored-record.ts';
+import { connectRedisSessions } from './connect-redis.ts';
 import { appField, appKeptMs, RedisApps } from './redis-apps.ts';
 import { RedisClock } from './redis-clock.ts';
+import { idField, sealId, unsealId } from './redis-ids.ts';
 import { Invalidations, type Markers } from './redis-invalidations.ts';
 import { endScript, extendScript, type Script, tableScript, writeScript } from './redis-scripts.ts';
 import type { SendToServer } from './redis-tracking.ts';
@@ -64,6 +67,8 @@ export class RedisRepository implements RepositoryClient {
   readonly usedEveryMs = 1_000;
   /** Every sign-out takes this much longer, and a worker that is further from Redis reads each time. All releases must agree on it. */
   readonly leaseMs = 50;
+  readonly former: FormerStoreSessions;
+  readonly #macKeys: readonly Uint8Array[];
   readonly #clock: RedisClock;
   readonly #prefix: string;
   readonly #apps: RedisApps;
@@ -81,6 +86,11 @@ export class RedisRepository implements RepositoryClient {
   constructor(connect: ConnectRedis, listener: RepositoryListener, prefix: string, keys: readonly Uint8Array[]) {
     this.#listener = listener;
     this.#prefix = prefix;
+    this.#macKeys = keys;
+    this.former = connectRedisSessions(
+      (...call) => this.#redis.send(...call).catch((error) => Promise.reject(classifyError(error))),
+      prefix,
+    );
     this.#clock = new RedisClock(
       (key, words) => this.#redis.send(key ?? prefix, true, words),
       (text) => this.#sayOnce(text),
@@ -116,9 +126,10 @@ export class RedisRepository implements RepositoryClient {
   async *list(): AsyncGenerator<StoredVersion> {
     const owns = await this.#apps.owns();
     for await (const keys of this.#keys()) {
-      for (const stored of await Promise.all(keys.map((key) => this.#load(key)))) {
-        const app = stored?.fields.get(appField);
-        if (stored !== null && owns(app && word(app).toString())) yield stored;
+      for (const [at, stored] of (await Promise.all(keys.map((key) => this.#load(key)))).entries()) {
+        const [app, sealed, key = ''] = [stored?.fields.get(appField), stored?.fields.get(idField), keys[at]];
+        const id = sealed && unsealId(sealed, key, this.#macKeys).find((one) => this.nameOf(one) === key);
+        if (stored !== null && owns(app && word(app).toString())) yield { ...stored, id };
       }
     }
   }
@@ -144,7 +155,8 @@ export class RedisRepository implements RepositoryClient {
       replaces === null ? [] : [replaces.mark, this.#time(replaces.endsAt), ...this.#words(replaces.set)];
     const reply = await this.#run(writeScript, keys, [
       ...words,
-      String(set.size + 1),
+      String(set.size + 2),
+      ...this.#idWords(id, keys[0] as string),
       ...this.#words(set),
       ...replaced,
     ]);
@@ -153,7 +165,8 @@ export class RedisRepository implements RepositoryClient {
 
   async extend(id: SessionId, { endsAt, set, idleTimeout }: RecordedUse): Promise<string | null> {
     const words = [this.#time(endsAt), idleTimeoutField, idleTimeout ? word(idleTimeout) : '', ...this.#words(set)];
-    const reply = await this.#run(extendScript, [this.nameOf(id)], words);
+    const key = this.nameOf(id);
+    const reply = await this.#run(extendScript, [key], [...words, ...this.#idWords(id, key)]);
     return reply === null || reply === undefined ? null : String(reply);
   }
 
@@ -195,6 +208,11 @@ export class RedisRepository implements RepositoryClient {
   /** A time of this machine, by the clock of Redis. */
   #time(ms: number): string {
     return String(Math.floor(ms + this.#clock.aheadMs));
+  }
+
+  /** Written each time, so that it follows a new key, and the sessions of earlier releases get it. */
+  #idWords(id: SessionId, key: string): RedisArgument[] {
+    return [idField, sealId(id, key, this.#macKeys[0] ?? new Uint8Array())];
   }
 
   /** The fields as Redis has them, and the one that names the app. */

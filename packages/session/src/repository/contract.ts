@@ -8,6 +8,8 @@ export type StoredFields = ReadonlyMap<string, Uint8Array>;
 
 /** A session as a repository has it: one version, whole. */
 export interface StoredVersion {
+  /** Only in a list, and only if the repository has it. */
+  readonly id?: SessionId | undefined;
   /** Identifies this version uniquely. */
   readonly mark: string;
   readonly fields: StoredFields;
@@ -46,6 +48,16 @@ export interface VersionWrite {
 export interface RecordedUse extends Pick<VersionWrite, 'set' | 'touchedAt' | 'endsAt'> {
   /** The attribute with the session's own idle timeout. */
   readonly idleTimeout: Uint8Array | undefined;
+}
+
+/** The sessions that the app's former store has left on the same server. `store` is the name of an adopted store. */
+export interface FormerStoreSessions {
+  find(
+    sid: string,
+    stores: readonly string[],
+  ): Promise<{ json: string; leftMs: number; remove(): Promise<unknown> } | null>;
+  /** `find` returns none for this store any more. */
+  close(store: string): Promise<unknown>;
 }
 
 /** Receives the repository's events, in order with the replies on the same connection. */
@@ -95,5 +107,6 @@ export interface RepositoryClient {
   endAll(field: string, matches: (value: Uint8Array) => boolean, endsAt: number): AsyncIterable<string>;
   /** Yields every session of this app, some perhaps twice. Absent if the repository cannot be searched. */
   list?(): AsyncIterable<StoredVersion>;
+  readonly former?: FormerStoreSessions;
   close(): Promise<void>;
 }

@@ -14,7 +14,6 @@ import {
   type StoreTrouble,
   storeRejections,
   tombstoneKeptMs,
-  workingRecord,
 } from '@limpet/core';
 import { type Engine, gone, MissingSessionCounter, type SessionHandle, type Verdict } from '../engine/engine.ts';
 import { CachedSession } from './cached-session.ts';
@@ -25,7 +24,8 @@ import { Loader } from './loader.ts';
 import { SessionCache, type SessionCacheLimits } from './session-cache.ts';
 import { isSetupFault, Rejection, reasonOf, StoreErrors } from './store-errors.ts';
 import { LoopTimeouts, StoreHealth } from './store-health.ts';
-import { attributeField, decodeRecord } from './stored-record.ts';
+import { attributeField } from './stored-record.ts';
+import { Transfer } from './transfer.ts';
 import { VersionBuilder, type VersionBuilderOptions } from './version-builder.ts';
 import { type RepositoryParts, Writer } from './writer.ts';
 
@@ -327,21 +327,26 @@ export class RepositoryEngine implements Engine {
     return sessions;
   }
 
-  /**
-   * The live sessions of the whole repository for which `idOf` finds an id in their attributes, since the repository has only a digest of it.
-   * Null if the repository cannot be searched.
-   */
-  async list(idOf: (attributes: SessionHandle['attributes']) => SessionId | null): Promise<SessionHandle[] | null> {
+  /** The live sessions of the whole repository whose attributes `isWanted` accepts. Null if it cannot be searched. */
+  async list(isWanted: (attributes: SessionHandle['attributes']) => boolean): Promise<SessionHandle[] | null> {
     if (this.#client.list === undefined) return null;
     if (this.#health.isCutOff) throw this.#notLoaded();
     const found = new Map<SessionId, SessionHandle>();
-    for await (const stored of this.#client.list()) {
-      const record = decodeRecord('' as SessionId, stored, 0);
-      record.touchedAt = this.#writer.lastUseOf(record, stored);
-      const id = record.deleted ? null : idOf(record.attributes);
-      if (id !== null) found.set(id, workingRecord({ ...record, id }));
-    }
+    for await (const one of this.transfer.read())
+      if (one !== null && isWanted(one[0].attributes)) found.set(one[0].id, one[0]);
     return [...found.values()];
+  }
+
+  get transfer(): Transfer {
+    return new Transfer({
+      client: this.#client,
+      endOf: (record) => this.#versions.endOf(record),
+      lastUseOf: (record, stored) => this.#writer.lastUseOf(record, stored),
+    });
+  }
+
+  get former(): RepositoryClient['former'] {
+    return this.#client.former;
   }
 
   /** Waits up to `limitMs` for pending writes. Returns the number of sessions still unwritten. */

@@ -62,7 +62,7 @@ export class VersionBuilder {
   }
 
   /** When the session expires in the repository, in milliseconds since the epoch. */
-  endOf(record: CachedSession): number {
+  endOf(record: WorkingRecord): number {
     return Math.floor(Math.min(record.touchedAt + this.lifeOf(record), record.expiresAt));
   }
 

@@ -33,6 +33,8 @@ export interface RunDirectory {
   readonly saved: string;
   /** Names the folder of the session log. */
   readonly sessionLog: string;
+  /** Names the Redis that the cluster has used last. */
+  readonly formerStore: string;
   /** The options of the running processes. */
   readonly options: string;
   readonly desiredState: string;
@@ -78,6 +80,7 @@ export function runDirectoryAt(path: string): RunDirectory {
     cluster: at('cluster.json'),
     saved: at('sessions'),
     sessionLog: at('session-log.json'),
+    formerStore: at('former-store.json'),
     options: at('options.json'),
     desiredState: at('wishes.json'),
     drains: at('drains.json'),

@@ -1,13 +1,24 @@
-import { basename, dirname } from 'node:path';
+import { randomBytes } from 'node:crypto';
+import { mkdirSync, rmSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
 import { type Config, hasSessionLog } from '@limpet/config';
-import { derivedIdKey, LimpetError, sipKey, type View } from '@limpet/core';
-import { bytesOfLogs, type CopyReport, copyLogs, importSavedSessions, type SessionFilter } from '@limpet/session-log';
+import { derivedIdKey, LimpetError, Repository, sipKey, type View } from '@limpet/core';
+import {
+  bytesOfLogs,
+  type CopyReport,
+  copyLogs,
+  importSavedSessions,
+  type SessionFilter,
+  transferFromRepository,
+  transferToRepository,
+} from '@limpet/session-log';
 import { clockZeroNow } from '@limpet/transport';
 import type { ClusterEvent } from '../base/events.ts';
 import { reasonOf, syncFolder, syncTree } from '../base/files.ts';
 import type { RunDirectory } from '../run-directory/run-directory.ts';
 import type { Keys } from '../settings/keys.ts';
 import { CurrentLog } from './current-log.ts';
+import { type FormerStore, readFormerStore, writeFormerStore } from './former-store.ts';
 import {
   type LogFolder,
   logsIn,
@@ -42,6 +53,8 @@ interface LoadSource {
 interface LoadSummary extends CopyReport {
   readonly missing: number;
   readonly isIncomplete?: boolean;
+  /** To be called once the new log is the current one. */
+  readonly commit?: () => void;
   readonly damaged: readonly { readonly path: string; readonly why: string }[];
 }
 
@@ -52,14 +65,83 @@ interface LoadSummary extends CopyReport {
 export async function loadSessions(
   parts: LoadParts,
 ): Promise<{ readonly log: CurrentLog | null; readonly term: number }> {
-  const { options, run, emit } = parts;
+  const { options, emit } = parts;
   const source = await findSource(parts);
   const term = Math.max(0, ...source.files.map(({ view }) => view.term));
   if (hasSessionLog(options)) return { log: await openLog(source, parts), term };
-  const sessions = sumOf(source.files, 'sessions');
-  const message = `saved sessions are not loaded (${sessions}): they were kept in memory, the store is ${options.store} now; they stay in ${run.saved}`;
-  if (sessions > 0) emit({ kind: 'warning', message });
+  const { store } = options;
+  if (store instanceof Repository && store.place.kind !== 'memcached') await moveToRedis(store, source, parts);
+  else if (sumOf(source.files, 'sessions') > 0) {
+    const message = `the saved sessions (${sumOf(source.files, 'sessions')}) cannot be carried over to ${options.store}, so their users are signed out`;
+    emit({ kind: 'warning', message });
+  }
   return { log: null, term };
+}
+
+/** How long Redis may take to reply while sessions are carried to it, and from it. */
+const [toRedisMs, fromRedisMs] = [10_000, 3_000];
+
+/** The saved sessions stay valid until the first view, so a start that fails or is interrupted loses none. */
+async function moveToRedis(repository: Repository, source: LoadSource, parts: LoadParts): Promise<void> {
+  const { options, run, keys, signal } = parts;
+  const begin = performance.now();
+  const former = readFormerStore(run.formerStore, keys.macKeys);
+  const isLogNewer = source.files.length > 0 || former?.newestIn === 'log';
+  let copies = isLogNewer && String(former?.repository) === String(repository) ? (former?.copies ?? {}) : {};
+  const record = (newestIn: FormerStore['newestIn']): void =>
+    writeFormerStore(run.formerStore, { repository, newestIn, copies }, keys.macKeys);
+  if (source.files.length + Object.keys(copies).length > 0) {
+    const draft = join(run.saved, `saved-${randomBytes(8).toString('hex')}.part`);
+    const aheadMs = source.files[0]?.aheadMs ?? 0;
+    try {
+      const loaded = await copy(source, logsIn(draft), filterOf(parts, null, aheadMs), signal);
+      if (loaded.error !== null) throw new Error(loaded.error);
+      const transfer = { ...options, repository, keys: keys.macKeys, waitMs: toRedisMs };
+      await transferToRepository(transfer, { folder: logsIn(draft), aheadMs, copies }, (all) => {
+        copies = all;
+        record('log');
+      });
+      report(source, loaded, Math.round(performance.now() - begin), parts);
+    } catch (error) {
+      signal?.throwIfAborted();
+      const why = `the saved sessions cannot be carried over to it, and stay in ${run.saved}: ${reasonOf(error)}`;
+      throw new LimpetError('LIMPET_STORE_SETUP', { store: String(repository), why }, error);
+    } finally {
+      rmSync(draft, { recursive: true, force: true });
+    }
+  }
+  record('repository');
+}
+
+/** For a start with a log. Copies the sessions of the Redis that the last run has used, unless a log has a newer state. */
+async function copyOrReturn(
+  source: LoadSource,
+  to: string,
+  filter: SessionFilter,
+  parts: LoadParts,
+): Promise<LoadSummary> {
+  const { options, run, keys, emit, signal } = parts;
+  const former = readFormerStore(run.formerStore, keys.macKeys);
+  if (former?.newestIn !== 'repository') return await copy(source, to, filter, signal);
+  const { repository } = former;
+  const record = (newestIn: FormerStore['newestIn'], copies: FormerStore['copies']): void =>
+    writeFormerStore(run.formerStore, { repository, newestIn, copies }, keys.macKeys);
+  if (source.left !== null || source.files.length > 0 || !options.keepSessions) {
+    record('log', source.left !== null || source.files.length > 0 ? former.copies : {});
+    return await copy(source, to, filter, signal);
+  }
+  try {
+    const transfer = { ...options, repository, keys: keys.macKeys, waitMs: fromRedisMs };
+    const { copies, unreadable, ...loaded } = await transferFromRepository(transfer, to, filter);
+    return { ...loaded, missing: unreadable, damaged: [], commit: () => record('log', copies) };
+  } catch (error) {
+    const message = `the sessions stay in ${repository}, and their users are signed out here: ${reasonOf(error)}. A start with that store serves them again`;
+    emit({ kind: 'warning', message });
+    record('log', {});
+    rmSync(to, { recursive: true, force: true });
+    mkdirSync(to, { mode: 0o700 });
+    return await copy(source, to, filter, signal);
+  }
 }
 
 async function findSource({ options, run, newest, emit }: LoadParts): Promise<LoadSource> {
@@ -72,7 +154,7 @@ async function findSource({ options, run, newest, emit }: LoadParts): Promise<Lo
   if (left !== null) {
     removeSavedFiles(run.saved, left.loaded);
     if (options.keepSessions && hasSessionLog(options)) return { left, files: [] };
-    // This run does not load them. As a saved log they become outdated with its first view.
+    // As a saved log they can be carried over, and become outdated with this run's first view.
     const { keptIn, why } = await saveLog(left, run, 0);
     if (keptIn !== undefined)
       throw new LimpetError('LIMPET_RUN_DIRECTORY', {
@@ -116,17 +198,18 @@ async function openLog(source: LoadSource, parts: LoadParts): Promise<CurrentLog
   try {
     log.claim();
     const { bytesMax } = log;
-    loaded = await copy(
+    loaded = await copyOrReturn(
       source,
       logsIn(path),
       { ...filterOf(parts, left, aheadMs), ...(bytesMax && { bytesMax }) },
-      signal,
+      parts,
     );
     if (loaded.error !== null) throw new Error(loaded.error);
     log.recordLoadedBytes(loaded.liveBytes);
     await syncTree(path);
     syncFolder(directory);
     writeCurrent(run, path);
+    loaded.commit?.();
   } catch (error) {
     if (readCurrent(run) !== path) removeLogFolder(path, run);
     signal?.throwIfAborted();

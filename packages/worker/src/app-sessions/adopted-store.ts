@@ -21,9 +21,11 @@ import {
   textOf,
   warnOnce,
 } from '@limpet/session';
+import { LogEngine } from '@limpet/session-log';
 import { contextOf } from '../admission/worker-request.ts';
 import type { WorkerStore } from '../store/store.ts';
 import { ClusterEngine } from './cluster-engine.ts';
+import { FormerSessions } from './former-sessions.ts';
 import type { PrimaryCalls } from './primary-calls.ts';
 import { hasName, type StoreIdentity } from './store-identity.ts';
 
@@ -68,6 +70,7 @@ export class AdoptedStore {
   readonly identity: StoreIdentity;
   readonly #options: AdoptedStoreOptions;
   readonly #engine: ClusterEngine;
+  readonly #former: FormerSessions | undefined;
   /** What the app's own generator has shown. Two workers could give one `short` or `repeated` id to two users. */
   #ownIds: 'unknown' | 'random' | 'short' | 'repeated' = 'unknown';
 
@@ -75,21 +78,21 @@ export class AdoptedStore {
     const { welcome, store, calls, identity, cookieName } = options;
     const { idleMs, ...rules } = options.rules;
     const { hasIdle = false, hasAbsolute = false } = welcome.adoptSessions ?? {};
-    const hasPrimaries = welcome.sessionLog !== undefined;
+    const local = store.engine;
+    const isLocal = local instanceof LogEngine ? (id: SessionId) => local.isPrimary(id) : () => true;
     const absoluteMs = hasAbsolute ? welcome.absoluteMs : absoluteMsDefault;
-    const engine = new ClusterEngine({ engine: store.engine, calls, hasPrimaries, absoluteMs });
+    const engine = new ClusterEngine({ engine: store.engine, calls, isLocal, absoluteMs });
     this.#options = options;
     this.#engine = engine;
     this.identity = identity;
-    this.sessions = new SessionStore({
+    const own: StoreRules = {
       ...rules,
       engine: () => engine,
       idOf: (sid) => engine.parse(sid) ?? this.#derive(sid),
       owns: (attributes, request) => identity.owns(attributes, request),
       labels({ id, attributes }, sid, request) {
         const labels = identity.labels(attributes, request);
-        // A repository knows only a digest of Limpet's id.
-        if (attributes.has(storeAttributes.sid) || (hasPrimaries && sid === id)) return labels;
+        if (attributes.has(storeAttributes.sid) || sid === id) return labels;
         return [...labels, [storeAttributes.sid, encode(storeAttributes.sid, sid)]];
       },
       idle: { ms: hasIdle ? null : idleMs, isEvictable: true },
@@ -97,7 +100,12 @@ export class AdoptedStore {
       afterEnd: { kind: 'safe' },
       // The headers of an unchanged app stay as they are, unless they would hand its session cookie to other users.
       privateCookie: (response) => (invitesSharedCaches(response) ? cookieName : undefined),
-    });
+    };
+    const former = store.repository?.former && new FormerSessions(store.repository, own, identity.names);
+    const withFormer =
+      former && new ClusterEngine({ engine: local, calls, isLocal, absoluteMs, takeOver: (id) => former.takeOver(id) });
+    this.#former = former;
+    this.sessions = new SessionStore({ ...own, engine: () => withFormer ?? engine });
   }
 
   /** False for the ids of a generator that is not safe in several processes. Their sessions stay in the memory store. */
@@ -148,17 +156,17 @@ export class AdoptedStore {
         for (const label of [storeAttributes.name, storeAttributes.formerName])
           await store.endAll(label, encode(label, name));
     };
-    this.sessions.clear(isExclusive ? endAll : endEach, callback);
+    this.sessions.clear(async () => {
+      await this.#former?.close();
+      await (isExclusive ? endAll() : endEach());
+    }, callback);
   }
 
   /** The sessions with one of the store's names. */
   async #list(): Promise<SessionHandle[]> {
     const { store, calls } = this.#options;
     const { names } = this.identity;
-    const found = await store.list?.((attributes) => {
-      const sid = hasName(attributes, names) ? textOf(attributes, storeAttributes.sid) : null;
-      return sid === null ? null : this.sessions.rules.idOf(sid);
-    });
+    const found = await store.repository?.list((attributes) => hasName(attributes, names));
     if (found === null) warnOnce('LIMPET_STORE_CANNOT', unlisted);
     return found ?? (await calls.list(names));
   }
@@ -167,7 +175,9 @@ export class AdoptedStore {
   #derive(sid: string): SessionId {
     const digest = createHash('sha256').update(`${this.identity.place}\n${sid}`).digest();
     const [placement, random] = [digest.subarray(0, placementBytes), digest.subarray(-randomBytes)];
-    return formatSessionId({ versionSlot: 0, placement, random }, derivedIdKey);
+    const id = formatSessionId({ versionSlot: 0, placement, random }, derivedIdKey);
+    this.#former?.derived(id, sid);
+    return id;
   }
 }
 

@@ -15,9 +15,11 @@ import type { PrimaryCalls } from './primary-calls.ts';
 export interface ClusterEngineOptions {
   readonly engine: Engine;
   readonly calls: PrimaryCalls;
-  /** False with a repository, in which every worker can read and write every session. */
-  readonly hasPrimaries: boolean;
+  /** Whether this worker can read and write the session itself. With a repository every worker can. */
+  readonly isLocal: (id: SessionId) => boolean;
   readonly absoluteMs: number;
+  /** Called for a session that a repository does not have. Resolves with true if it may have it now. */
+  readonly takeOver?: (id: SessionId) => Promise<boolean>;
 }
 
 /** A copy of a session that another worker serves. */
@@ -56,9 +58,12 @@ export class ClusterEngine implements Engine {
       const copy = await this.#options.calls.read(id, waitMs);
       return copy && refill(new RemoteSession(id), { ...copy, log: [], kept: [] });
     };
-    if (!this.#isLocal(id)) return openRemote();
+    if (!this.#options.isLocal(id)) return openRemote();
     const handle = this.#local.open(...args);
     if (!(handle instanceof Promise)) return handle;
+    const { takeOver } = this.#options;
+    if (takeOver !== undefined)
+      return handle.then(async (found) => found ?? ((await takeOver(id)) ? this.#local.open(...args) : null));
     return handle.catch((error: unknown) => {
       if (error instanceof LimpetError && error.code === 'LIMPET_MOVED') return openRemote();
       throw error;
@@ -66,12 +71,15 @@ export class ClusterEngine implements Engine {
   }
 
   create(id: SessionId, request: RequestId): SessionHandle {
-    return this.#isLocal(id) ? this.#local.create(id, request, this.#options.absoluteMs) : new RemoteSession(id);
+    return this.#options.isLocal(id)
+      ? this.#local.create(id, request, this.#options.absoluteMs)
+      : new RemoteSession(id);
   }
 
   commit(handle: SessionHandle, request: RequestId, input: CommitInput): Verdict | Promise<Verdict> {
     const { id, mark } = handle;
-    if (!(handle instanceof RemoteSession) && this.#isLocal(id)) return this.#local.commit(handle, request, input);
+    if (!(handle instanceof RemoteSession) && this.#options.isLocal(id))
+      return this.#local.commit(handle, request, input);
     if (!(handle instanceof RemoteSession)) this.#local.close(id, request);
     const { change, destroy, isFollowing } = input;
     if (isFollowing && !destroy && change.set.size + change.remove.length === 0) return safe;
@@ -103,15 +111,11 @@ export class ClusterEngine implements Engine {
   }
 
   touch(handle: SessionHandle): void {
-    if (handle instanceof RemoteSession || !this.#isLocal(handle.id)) this.#options.calls.touch(handle.id);
+    if (handle instanceof RemoteSession || !this.#options.isLocal(handle.id)) this.#options.calls.touch(handle.id);
     else this.#local.touch(handle);
   }
 
   close(id: SessionId, request: RequestId): void {
     this.#local.close(id, request);
-  }
-
-  #isLocal(id: SessionId): boolean {
-    return !this.#options.hasPrimaries || this.#options.calls.isPrimary(id);
   }
 }

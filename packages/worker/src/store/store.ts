@@ -39,8 +39,8 @@ export interface WorkerStore {
   readonly sessions: SessionSource;
   /** Ends all sessions of the cluster that have this value under this name. */
   endAll(attribute: string, value: Encoded): Promise<number>;
-  /** Only a repository has it. */
-  readonly list?: RepositoryEngine['list'];
+  /** The engine, if it is a repository's. */
+  readonly repository?: RepositoryEngine;
   stats(): Pick<Stats, 'primary' | 'buddy' | 'unadopted' | 'bytes' | 'unheld' | 'isCutOff'> & {
     readonly log?: LogStats;
     readonly work: WorkerCounters;
@@ -217,7 +217,7 @@ async function openRepositoryStore(
   return {
     engine,
     endAll: (attribute, value) => engine.endAll(attribute, matcherOf(value)),
-    list: (idOf) => engine.list(idOf),
+    repository: engine,
     stats: () => ({
       ...noStats,
       primary: engine.counts.sessions,

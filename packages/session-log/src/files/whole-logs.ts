@@ -1,0 +1,37 @@
+import type { WorkingRecord } from '@limpet/core';
+import { CompactedLog, type CopyReport, type SessionFilter } from './copy-logs.ts';
+import { SessionLog } from './session-log.ts';
+
+/** The live sessions in the logs of `folder`. No worker may write to them meanwhile. */
+export function* readLiveSessions(folder: string): Generator<WorkingRecord> {
+  const log = new SessionLog({ folder, name: 'reader' });
+  try {
+    while (!log.readOthers(Number.MAX_SAFE_INTEGER).isAtEnd) if (log.whyUnread !== null) throw new Error(log.whyUnread);
+    let table = 0;
+    do {
+      const keys: Uint8Array[] = [];
+      table = log.visit(table, (key, { isDeleted }) => isDeleted || keys.push(key));
+      for (const id of keys.map((key) => log.idOf(key))) {
+        const record = id === null ? null : log.load(id);
+        if (record !== null) yield record;
+      }
+    } while (table !== 0);
+  } finally {
+    log.close();
+  }
+}
+
+/** Writes the sessions to one log in `folder`. */
+export async function writeSessions(
+  folder: string,
+  filter: SessionFilter,
+  sessions: AsyncIterable<WorkingRecord>,
+): Promise<CopyReport> {
+  const log = new CompactedLog(folder, filter);
+  try {
+    for await (const record of sessions) log.add(record, { epoch: Math.floor(record.createdAt), hasReturned: true });
+    return log.report;
+  } finally {
+    log.close();
+  }
+}

@@ -1,0 +1,75 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { markEnded, nextStamp, type SessionId, type WorkingRecord, workingRecord } from '@limpet/core';
+import type { RepositoryClient, StoredVersion } from './contract.ts';
+import { Rejection } from './store-errors.ts';
+import { decodeRecord, encodeRecord, formatMark, parseMark } from './stored-record.ts';
+
+/** Begins the name of a version that a transfer has written. */
+const transferredBy = 'transferred-';
+const againMs = 100;
+
+export interface TransferParts {
+  readonly client: RepositoryClient;
+  /** When the record expires in the repository. */
+  readonly endOf: (record: WorkingRecord) => number;
+  readonly lastUseOf: (record: WorkingRecord, stored: StoredVersion) => number;
+}
+
+/** Copies whole sessions into and out of a repository, for a cluster that changes its store. A change that another machine has made stays. */
+export class Transfer {
+  readonly #parts: TransferParts;
+
+  constructor(parts: TransferParts) {
+    this.#parts = parts;
+  }
+
+  /** Rejects if the repository refuses this client, or has not replied within `waitMs`. */
+  async reach(waitMs: number): Promise<void> {
+    const late = sleep(waitMs, 'late', { ref: false });
+    for (;;) {
+      const ping = this.#parts.client.ping().then(() => 'reached');
+      const result = await Promise.race([late, ping.catch((error) => (error instanceof Rejection ? error : 'again'))]);
+      if (result === 'reached') return;
+      if (result !== 'again') throw result === 'late' ? new Error('it does not reply') : result;
+      await sleep(againMs);
+    }
+  }
+
+  /** Yields each live session of this app with its stored version, and null for one whose id the repository does not have. */
+  async *read(): AsyncGenerator<readonly [record: WorkingRecord, mark: string] | null> {
+    for await (const stored of this.#parts.client.list?.() ?? []) {
+      const record = decodeRecord(stored.id ?? ('' as SessionId), stored, 0);
+      record.touchedAt = this.#parts.lastUseOf(record, stored);
+      if (!record.deleted) yield stored.id === undefined ? null : [record, stored.mark];
+    }
+  }
+
+  /** Stores the session, unless the repository has another version than `copied` or one of a transfer. Null ends it. */
+  async write(id: SessionId, session: WorkingRecord | null, copied: string | undefined): Promise<void> {
+    const { client, endOf } = this.#parts;
+    const stored = await client.load(id);
+    const former = stored === null ? null : parseMark(stored.mark);
+    if (stored !== null && stored.mark !== copied && !former?.by.startsWith(transferredBy)) return;
+    const record = session === null ? stored && decodeRecord(id, stored, Date.now()) : workingRecord(session);
+    if (record === null || record.deleted) return;
+    const version = Math.max(record.mark.version, former?.version ?? 0);
+    if (session === null) markEnded(record, nextStamp(version, `ended-${Date.now().toString(36)}`), Date.now());
+    else record.mark = nextStamp(version, `${transferredBy}${Date.now().toString(36)}`);
+    const [from, mark, set, { touchedAt }] = [
+      stored?.mark ?? null,
+      formatMark(record.mark),
+      encodeRecord(record),
+      record,
+    ];
+    await client.write(id, {
+      from,
+      mark,
+      set,
+      remove: new Set(),
+      isWhole: true,
+      touchedAt,
+      endsAt: endOf(record),
+      replaces: null,
+    });
+  }
+}
