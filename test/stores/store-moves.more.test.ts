@@ -77,7 +77,7 @@ describe('a cluster that changes its store', () => {
     expect(await site.signedIn()).toEqual(['ann', 'cy', 'dan', 'own-eve', 'own-fay']);
     await site.signIn('gus', 'own-hal');
     await site.ask('cy', 'out');
-    await site.start();
+    expect((await site.start()).output()).not.toContain('out of date');
     expect(await site.signedIn()).toEqual(['ann', 'dan', 'own-eve', 'own-fay', 'gus', 'own-hal']);
     await Promise.all([site.ask('dan', 'out'), site.ask('own-fay', 'out'), site.ask('ann', 'in?user=anne')]);
     await site.start(store);

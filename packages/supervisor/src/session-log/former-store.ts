@@ -10,6 +10,8 @@ export interface FormerStore {
   readonly newestIn: 'repository' | 'log';
   /** A sign-out in the log must end these, when the cluster returns to the repository. */
   readonly copies: RepositoryCopies;
+  /** The names of the saved files whose sessions it has got. */
+  readonly carried?: readonly string[];
 }
 
 const [nonceBytes, tagBytes] = [12, 16];
@@ -31,7 +33,7 @@ export function writeFormerStore(
 
 /** Null if there is none, or none that these keys open. */
 export function readFormerStore(path: string, keys: readonly Uint8Array[]): FormerStore | null {
-  const { url, newestIn, copies = {} } = Object(readJson(path));
+  const { url, newestIn, copies = {}, carried = [] } = Object(readJson(path));
   const sealed = Buffer.from(String(url), 'base64');
   const open = (key: Uint8Array): Repository | string => {
     const decipher = createDecipheriv('aes-256-gcm', cipherKeyOf(key), sealed.subarray(0, nonceBytes), {
@@ -43,5 +45,5 @@ export function readFormerStore(path: string, keys: readonly Uint8Array[]): Form
     );
   };
   const repository = keys.map((key) => attempt(() => open(key), '')).find((one) => one instanceof Repository);
-  return repository === undefined ? null : { repository, newestIn, copies };
+  return repository === undefined ? null : { repository, newestIn, copies, carried };
 }

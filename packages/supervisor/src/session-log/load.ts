@@ -32,7 +32,7 @@ import {
 import { decideLogLocation, freeSharedMemory, sharedMemory } from './log-location.ts';
 import { recoverOrphanedLog } from './orphaned-log.ts';
 import { saveLog } from './save.ts';
-import { findSavedFiles, removeSavedFiles, type SavedFile, setAside } from './saved-files.ts';
+import { findSavedFiles, inspectSaved, removeSavedFiles, type SavedFile, setAside } from './saved-files.ts';
 
 export interface LoadParts {
   readonly options: Config;
@@ -88,8 +88,8 @@ async function moveToRedis(repository: Repository, source: LoadSource, parts: Lo
   const former = readFormerStore(run.formerStore, keys.macKeys);
   const isLogNewer = source.files.length > 0 || former?.newestIn === 'log';
   let copies = isLogNewer && String(former?.repository) === String(repository) ? (former?.copies ?? {}) : {};
-  const record = (newestIn: FormerStore['newestIn']): void =>
-    writeFormerStore(run.formerStore, { repository, newestIn, copies }, keys.macKeys);
+  const record = (newestIn: FormerStore['newestIn'], carried: readonly string[] = []): void =>
+    writeFormerStore(run.formerStore, { repository, newestIn, copies, carried }, keys.macKeys);
   if (source.files.length + Object.keys(copies).length > 0) {
     const draft = join(run.saved, `saved-${randomBytes(8).toString('hex')}.part`);
     const aheadMs = source.files[0]?.aheadMs ?? 0;
@@ -110,7 +110,10 @@ async function moveToRedis(repository: Repository, source: LoadSource, parts: Lo
       rmSync(draft, { recursive: true, force: true });
     }
   }
-  record('repository');
+  record(
+    'repository',
+    source.files.map(({ path }) => basename(path)),
+  );
 }
 
 /** For a start with a log. Copies the sessions of the Redis that the last run has used, unless a log has a newer state. */
@@ -144,7 +147,10 @@ async function copyOrReturn(
   }
 }
 
-async function findSource({ options, run, newest, emit }: LoadParts): Promise<LoadSource> {
+async function findSource({ options, run, keys, newest, emit }: LoadParts): Promise<LoadSource> {
+  const carried = readFormerStore(run.formerStore, keys.macKeys)?.carried ?? [];
+  const outdated = carried.filter((name) => inspectSaved(join(run.saved, name), newest).kind === 'old');
+  if (outdated.length > 0) removeSavedFiles(run.saved, outdated);
   const current = readCurrent(run);
   removeAbandoned(
     [sharedMemory, run.saved, options.sessionLog ?? run.saved, ...(current === null ? [] : [dirname(current)])],
