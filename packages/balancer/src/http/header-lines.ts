@@ -1,4 +1,4 @@
-import { assert, idempotencyKeyHeader, internalHeaders } from '@limpet/core';
+import { assert, idempotencyKeyHeader, internalHeaders, outcomeHeader } from '@limpet/core';
 import { ByteRange, type ByteSource, type MessageBuffer, spells } from '../connection/bytes.ts';
 import {
   isForwarded,
@@ -250,6 +250,7 @@ const responseRoles = new Map<string, ResponseRole>([
   [internalHeaders.request, 'echo'],
   [internalHeaders.sessions, 'no-sessions'],
   [internalHeaders.verdict, 'rebuild'],
+  [outcomeHeader, 'rebuild'],
 ]);
 
 function otherRequestRole(name: string): RequestRole {

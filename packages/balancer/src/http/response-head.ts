@@ -3,6 +3,7 @@ import {
   forOneUser,
   internalHeaders,
   isCdnHeader,
+  outcomeHeader,
   parseViewNumber,
   type ViewNumber,
 } from '@limpet/core';
@@ -40,6 +41,8 @@ export class ResponseHead {
   /** The read that its lines are a part of; null if they are strings. */
   source: ByteSource | null = null;
   verdict: string | undefined;
+  /** The `Limpet-Outcome` of an upstream that is a Limpet itself. */
+  outcome: string | undefined;
   /** The view in which the worker gave its verdict. */
   view: ViewNumber | null = null;
   /** False: the app has none of Limpet's sessions. */
@@ -76,6 +79,11 @@ export class ResponseHead {
   forwardedTrailers(received: readonly string[]): readonly string[] {
     const trailers = HeaderLines.ofList(received.map(withoutSpace));
     return trailers.without((name) => !mayBeTrailer(name) || this.named.has(name)).list;
+  }
+
+  /** Not for an app's response: an app that relays this header has run the request itself. */
+  forwardOutcome(): void {
+    if (this.outcome !== undefined) this.fields = HeaderLines.ofList([...this.lines, outcomeHeader, this.outcome]);
   }
 
   removeCookies(): void {
@@ -150,6 +158,7 @@ export function readResponseHead(
   let isOneEcho = true;
   let view: ViewNumber | null = null;
   let verdict: string | undefined;
+  let outcome: string | undefined;
   let hasSessions = true;
   let isRepaired = lengths.length > 0 && (codings.length > 0 || lengths.join().includes(','));
   for (let at = 0; at + 1 < raw.length; at += 2) {
@@ -161,6 +170,7 @@ export function readResponseHead(
       echo = value;
     } else if (name === internalHeaders.view) view = parseViewNumber(value);
     else if (name === internalHeaders.verdict) verdict = value;
+    else if (name === outcomeHeader) outcome = value;
     else if (name === internalHeaders.sessions) hasSessions = false;
     else if (name === repairedHeader) isRepaired = true;
     if (isInternal(name) || (isHopByHop(name) && !(name === 'trailer' && framing.kind === 'chunked'))) continue;
@@ -185,6 +195,7 @@ export function readResponseHead(
   // Conflicting request ids count as a missing one.
   head.echo = isOneEcho && echo !== undefined ? ByteRange.of(echo) : undefined;
   head.verdict = verdict;
+  head.outcome = outcome;
   head.view = verdict === undefined ? null : view;
   head.hasSessions = hasSessions;
   head.named = named;

@@ -102,7 +102,7 @@ export class PoolRouter implements Router {
     return this.#endpoint;
   }
 
-  /** An external upstream gets no internal headers, and `Limpet-*` headers in its responses are ignored and removed. */
+  /** An external upstream gets no internal headers, and `Limpet-*` headers in its responses are removed, except `Limpet-Outcome`. */
   readHead(head: ResponseHead): void {
     head.verdict = undefined;
     if (!head.isFinal || head.fault !== null) return;
@@ -110,6 +110,7 @@ export class PoolRouter implements Router {
     upstream.stats.countResponse(head.status, this.#resolver.user);
     address.timeoutsInRow = 0;
     if (head.isRepaired) this.#warnOfRepair();
+    head.forwardOutcome();
     // First, because a configured Cache-Control decides whether the affinity cookie may be added.
     this.#pool.rewrites.response(head, this.#request.head, address);
     const { versions } = this.#pool.pins;
