@@ -43,12 +43,14 @@ export const planNodePool = (
 /**
  * The candidates for a user without a Limpet session. New users go to nodes of the version in `assignment`. Nodes of another version keep
  * their existing users, except those who have requested the version in `assignment` or are pinned to it. `known`: every node seen so far.
+ * `isClosed`: the version keeps no user either.
  */
 export function nodeCandidates(
   table: RoutingTable,
   known: readonly string[],
   assignment: Pick<VersionAssignment, 'versionSlot' | 'isDrawn'> | null,
   inFlight: (member: Member) => number,
+  isClosed: (versionSlot: number) => boolean = () => false,
 ): readonly UpstreamCandidate[] {
   const { view } = table;
   const open: readonly string[] = openTo(table, assignment?.versionSlot ?? null);
@@ -57,7 +59,7 @@ export function nodeCandidates(
     const weight = placementRingOf(view).rules.weights[name as NodeId] ?? 1;
     if (member === undefined) return { ...gone, name, weight };
     const isOpen = open.includes(name);
-    const isOther = assignment !== null && assignment.isDrawn !== true && !isOpen;
+    const isOther = assignment !== null && (assignment.isDrawn !== true || isClosed(member.arm ?? 0)) && !isOpen;
     const mode = !acceptsNewSessions(view, member.id) || isOther ? 'off' : isOpen ? 'serve' : 'drain';
     const address = new NodeAddress(member, inFlight);
     return new NodeCandidate(name, weight, mode, address);

@@ -1,10 +1,11 @@
-import type { AffinityRequest, ChoiceInputs, SipKey, VersionPlan } from '@limpet/core';
+import type { AffinityRequest, ChoiceInputs, EndpointRef, SipKey, VersionPlan } from '@limpet/core';
 import { chooseVersion, defaultPool } from '@limpet/core';
 import { classifyRequest } from '../rules/page-requests.ts';
 import { InsertedCookie } from './inserted-cookie.ts';
+import { tagOf } from './pin-cookie.ts';
 
 /** Keeps a user on one version until there is a session, whose id contains the version. */
-const cookie = 'limpet-version';
+export const versionCookie = 'limpet-version';
 /** Keeps a user on one node, in an app without Limpet's sessions. */
 export const nodeCookie = 'limpet-node';
 
@@ -27,6 +28,8 @@ export class VersionPins {
   readonly isOpen: boolean;
   /** A deploy keeps an old version for open pages. */
   readonly hasKept: boolean;
+  /** Other machines may have created a user's session and cookie. */
+  readonly isShared: boolean;
   /** New users are divided among several versions. */
   readonly isSplit: boolean;
   /** The version slot for users to whom no rule applies. While a rollout leaves the main version, it is that of its successor. */
@@ -45,6 +48,7 @@ export class VersionPins {
       ...this.#kept.map(({ name, versionSlot }) => [name, versionSlot] as const),
     ]);
     this.hasKept = this.#kept.length > 0;
+    this.isShared = plan.builds !== undefined;
     const open = Object.values(plan.versionSlots);
     this.isSplit = open.length > 1;
     this.usualVersionSlot = plan.versionSlots[plan.main] ?? open[0] ?? 0;
@@ -52,8 +56,8 @@ export class VersionPins {
     this.assetVersionSlots = [plan.main, ...this.#kept.map(({ name }) => name)].flatMap(
       (name) => this.#versionSlots.get(name) ?? [],
     );
-    const upstreams = Array.from(this.#versionSlots.keys(), (name) => ({ name }));
-    const method = { kind: 'insert', cookie, lifeMs: null, isSliding: false, sameSite: 'lax' } as const;
+    const upstreams = Array.from(this.#versionSlots.keys(), (name) => this.#cookieValueOf(name));
+    const method = { kind: 'insert', cookie: versionCookie, lifeMs: null, isSliding: false, sameSite: 'lax' } as const;
     this.#cookie = new InsertedCookie(method, { name: defaultPool, upstreams }, rankKey, macKeys);
   }
 
@@ -73,6 +77,33 @@ export class VersionPins {
     return this.#kept.some((version) => version.versionSlot === versionSlot);
   }
 
+  isCanary(versionSlot: number): boolean {
+    return this.#plan.builds?.[this.nameOf(versionSlot) ?? '']?.isCanary === true;
+  }
+
+  hasShare(versionSlot: number): boolean {
+    return (this.#plan.shares[this.nameOf(versionSlot) ?? ''] ?? 0) > 0;
+  }
+
+  /** The version slot that the request's cookie stands for: null if this machine lacks that version, undefined without a cookie. */
+  findShown(request: AffinityRequest, nowMs: number): number | null | undefined {
+    const [shown] = this.#cookie.find(request, nowMs);
+    if (shown === undefined) return undefined;
+    const alike = [...this.#versionSlots].filter(([name]) => this.#cookieValueOf(name).name === shown.names);
+    const exact = alike.find(([name]) => this.#cookieValueOf(name).address === shown.address);
+    return (exact ?? (this.isShared && alike.length === 1 ? alike[0] : undefined))?.[1] ?? null;
+  }
+
+  /**
+   * On one machine, a name is used again after a rollback, and a version slot is not. Among machines the file tells the version, and
+   * where versions have the same file, the name. A canary has to match in both.
+   */
+  #cookieValueOf(name: string): EndpointRef {
+    const build = this.#plan.builds?.[name];
+    if (build === undefined) return { name, address: this.#versionSlots.get(name) ?? 0 };
+    return { name: build.isCanary ? `${build.digest} ${name}` : build.digest, address: tagOf(name) };
+  }
+
   /** Null if no version has this name, or if its users are being moved to another. */
   versionSlotOf(version: string): number | null {
     return Object.hasOwn(this.#plan.versionSlots, version) ? (this.#plan.versionSlots[version] ?? null) : null;
@@ -83,20 +114,19 @@ export class VersionPins {
     const { main, versionSlots } = this.#plan;
     const oldest = this.#kept.at(-1);
     if (oldest !== undefined && classifyRequest(request) === 'in-page') {
-      // A name is used again after a rollback, a version slot is not.
-      const page = this.#cookie
-        .find(request, moment.nowMs)
-        .find(({ names, address }) => this.#versionSlots.get(names ?? '') === address);
       // Each page load since the oldest kept version was replaced has set the cookie, so a browser with only Limpet's other one has an older
       // page. A request with neither may have lost them on its way, to an asset host or in a CDN.
       const unnamed = request.header('cookie')?.includes(`${nodeCookie}=`) ? oldest.versionSlot : this.usualVersionSlot;
-      return { versionSlot: page?.address ?? unnamed, setCookie: null, isDrawn: true };
+      const page = this.findShown(request, moment.nowMs) ?? null;
+      // The cookie of a node may come from another machine, where that node has another version.
+      if (page !== null && this.isShared) return { versionSlot: page, setCookie: null };
+      return { versionSlot: page ?? unnamed, setCookie: null, isDrawn: true };
     }
     const isKnown = (name: string): boolean => Object.hasOwn(versionSlots, name);
-    const pinned = this.#cookie
-      .find(request, moment.nowMs)
-      .flatMap(({ names }) => names ?? [])
-      .find(isKnown);
+    const shown = this.isShared
+      ? [this.nameOf(this.findShown(request, moment.nowMs) ?? null)]
+      : this.#cookie.find(request, moment.nowMs).map(({ names }) => names);
+    const pinned = shown.flatMap((name) => name ?? []).find(isKnown);
     const header = (name: string): string | undefined => request.header(name);
     const asked = chooseVersion({ ...this.#plan, shares: {} }, header, isKnown, draw);
     const drawn = chooseVersion({ ...this.#plan, header: null, cookie: null }, header, isKnown, draw);
@@ -115,7 +145,7 @@ export class VersionPins {
 
   /** The Set-Cookie line that pins a user to this version. Null if the user is already pinned to it, or the version is unknown. */
   pin(request: AffinityRequest, version: string, moment: ChoiceInputs): string | null {
-    return this.#cookie.renew(request, { name: version, address: this.#versionSlots.get(version) ?? 0 }, moment);
+    return this.#cookie.renew(request, this.#cookieValueOf(version), moment);
   }
 
   pinVersionSlot(request: AffinityRequest, versionSlot: number, moment: ChoiceInputs): string | null {

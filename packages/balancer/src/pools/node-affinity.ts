@@ -121,13 +121,22 @@ export class NodeAffinity {
   /** The nodes that this user may be routed to. */
   candidatesFor(
     routes: RoutingTable,
-    { assignment }: ProxyRequest,
+    { assignment, settings: { versions }, head }: ProxyRequest,
     { upstreams }: NodeSource,
   ): readonly UpstreamCandidate[] {
-    const key = assignment === null ? '' : `${assignment.versionSlot} ${assignment.isDrawn === true}`;
+    // That cookie may name a node of another machine. A canary's own user would have the version's cookie beside it.
+    const hasCookie = assignment !== null && versions.isShared && head.cookie?.includes('limpet-node=') === true;
+    const key = assignment === null ? '' : `${assignment.versionSlot} ${assignment.isDrawn === true} ${hasCookie}`;
     const known = this.#candidates.get(key);
     if (known !== undefined) return known;
-    const candidates = nodeCandidates(routes, this.#nodes, assignment, (member) => upstreams.inFlight(member));
+    const isClosed = (versionSlot: number): boolean => hasCookie && versions.isCanary(versionSlot);
+    const candidates = nodeCandidates(
+      routes,
+      this.#nodes,
+      assignment,
+      (member) => upstreams.inFlight(member),
+      isClosed,
+    );
     this.#candidates.set(key, candidates);
     return candidates;
   }

@@ -2,15 +2,18 @@ import {
   familyOf,
   invitesSharedCaches,
   type Member,
+  overridesMax,
   type PinTarget,
   placementRingOf,
   type SessionFamily,
   type SessionId,
   servingVersionSlot,
+  versionSlotOf,
 } from '@limpet/core';
-import type { VersionPins } from '../affinity/version-pins.ts';
+import { type VersionPins, versionCookie } from '../affinity/version-pins.ts';
 import type { ResponseHead } from '../http/response-head.ts';
 import { classifyRequest, isAssetMissing, isAssetRequest } from '../rules/page-requests.ts';
+import { decideSharedVersion } from '../rules/shared-versions.ts';
 import { choiceInputsNow, ResponseForAffinity } from '../state/affinity-request.ts';
 import type { ProxyRequest, RequestServices } from './request.ts';
 
@@ -110,14 +113,45 @@ export class KeptVersionRoute {
   }
 }
 
+/** Moves a session that another machine may have created to the version in the user's cookie. Returns what to wait for, or null. */
+export function followVersionCookie(
+  { cluster, moveUser }: MoveContext,
+  request: ProxyRequest,
+): Promise<unknown> | null {
+  const { session, affinityRequest, settings } = request;
+  const { versions } = settings;
+  if (session === null || cluster.view === null) return null;
+  const layout = placementRingOf(cluster.view);
+  const served = servingVersionSlot(layout, session);
+  const wanted = decideSharedVersion(versions, {
+    created: versionSlotOf(session),
+    served: versions.has(served) ? served : layout.rules.main,
+    shown: versions.findShown(affinityRequest, Date.now()),
+    isPinned: layout.exceptions.has(familyOf(session)),
+    isInPage: classifyRequest(affinityRequest) === 'in-page',
+  });
+  const name = versions.nameOf(wanted);
+  if (name === null || layout.exceptions.size >= overridesMax) return null;
+  if (!moveUser(familyOf(session), { kind: 'version', name })) return null;
+  const hasMoved = () => cluster.view !== null && servingVersionSlot(placementRingOf(cluster.view), session) !== served;
+  return request.waitUntil(hasMoved, request.waitLeftMs / 2);
+}
+
 /** Sets the cookie by which the later requests of a page show its version. */
 function markPage({ settings, affinityRequest }: ProxyRequest, head: ResponseHead, versionSlot: number): void {
   const cookie = settings.versions.pinVersionSlot(affinityRequest, versionSlot, choiceInputsNow());
   if (cookie !== null) head.addCookies([cookie]);
 }
 
-/** With `--keep-old` in the configuration, a visitor without a session has the cookie before the deploy, unless the page is for caches. */
+/**
+ * With `--keep-old` in the configuration, a visitor without a session has the cookie before the deploy, unless the page is for caches.
+ * Among machines a session does not tell the version either, and the cookie may be of a page that another machine has served.
+ */
 export function markPageAhead(request: ProxyRequest, head: ResponseHead, versionSlot: number): void {
-  if (request.session !== null || classifyRequest(request.affinityRequest) !== 'page-load') return;
+  const { settings, session, affinityRequest } = request;
+  const { versions, keepOldMs } = settings;
+  if (versions.hasKept || (session === null ? versions.isOpen : !versions.isShared)) return;
+  if (keepOldMs === 0 && !(versions.isShared && request.head.cookie?.includes(`${versionCookie}=`))) return;
+  if (classifyRequest(affinityRequest) !== 'page-load') return;
   if (!invitesSharedCaches(new ResponseForAffinity(head), Date.now())) markPage(request, head, versionSlot);
 }

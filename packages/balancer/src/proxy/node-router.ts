@@ -39,7 +39,7 @@ import { decideCaching } from '../rules/version-caching.ts';
 import type { ClusterState } from '../state/cluster-state.ts';
 import { authenticatedUpstreams, type NodeConnections } from '../upstream/upstream-connections.ts';
 import { Attempt } from './attempt.ts';
-import { KeptVersionRoute, type MoveContext, markPageAhead } from './kept-versions.ts';
+import { followVersionCookie, KeptVersionRoute, type MoveContext, markPageAhead } from './kept-versions.ts';
 import type { ForwardStep, ProxyRequest, Router } from './request.ts';
 import { type FailedAttempt, type FinalResult, failureResult, refusedResult, resultOfOutcome } from './results.ts';
 
@@ -109,6 +109,13 @@ export class NodeRouter implements Router {
   }
 
   choose(): ForwardStep {
+    const { isShared, isOpen } = this.#request.settings.versions;
+    const isFirst = this.#view === null && this.#affinityRequest !== null;
+    const moving = isShared && isOpen && isFirst ? followVersionCookie(this.#context, this.#request) : null;
+    return moving?.then(() => this.#chooseVersion()) ?? this.#chooseVersion();
+  }
+
+  #chooseVersion(): ForwardStep {
     return this.#kept?.prepare()?.then(() => this.#chooseNode()) ?? this.#chooseNode();
   }
 
@@ -145,7 +152,7 @@ export class NodeRouter implements Router {
     if (caching !== 'any') head.makePrivate(caching === 'none');
     if ((this.#kept?.lookupVersionSlot ?? null) === null) this.#affinityRequest.readHead(head, member);
     this.#kept?.readHead(head, member);
-    if (settings.keepOldMs > 0 && !versions.isOpen) markPageAhead(this.#request, head, member.arm ?? 0);
+    if (settings.keepOldMs > 0 || versions.isShared) markPageAhead(this.#request, head, member.arm ?? 0);
     if (assignment?.setCookie && !this.#affinityRequest.keepsVersionCookie) head.addCookies([assignment.setCookie]);
   }
 

@@ -11,6 +11,8 @@ export const sessionIdCharacters = 40;
 export const placementBytes = 5;
 export const randomBytes = 16;
 export const versionSlotMax = 15;
+/** With a store that machines can share, the version slots from this one on are for canaries. So no deploy's users are taken for theirs. */
+export const firstCanarySlot = 8;
 
 /** Signs the ids that stand for those of an app's own generator. They never leave a worker, and no request is accepted with this key. */
 export const derivedIdKey: SipKey = sipKey(new Uint8Array(16));

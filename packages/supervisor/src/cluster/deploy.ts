@@ -1,4 +1,4 @@
-import { isVersionName, type NodeId, unreachable } from '@limpet/core';
+import { firstCanarySlot, isVersionName, type NodeId, unreachable } from '@limpet/core';
 import { badCommand, because, ownReason, type Reason } from '../base/events.ts';
 import type { NodeSlot } from '../processes/slot.ts';
 import {
@@ -46,7 +46,7 @@ export interface NewVersion extends Pick<AppVersion, 'errorsMax'> {
 /** Starts a version, and has all users of the main one move to it within `overMs`, or with `keepMs` at their next page load. */
 export function deploy(cluster: ClusterContext, fresh: NewVersion, overMs: number, keepMs: number): AppVersion {
   assertNoRollout(cluster);
-  const version = startVersion(cluster, fresh, 0);
+  const version = startVersion(cluster, fresh, 0, false);
   const { name: from } = cluster.desired.main;
   beginRollout(cluster, { from, to: version.name, overMs, ...(keepMs > 0 && { keepMs }) });
   report(cluster, `${version.name} starts on ${version.nodes.join(' ')} and will replace ${from}`);
@@ -55,13 +55,13 @@ export function deploy(cluster: ClusterContext, fresh: NewVersion, overMs: numbe
 
 /** Starts a version that gets `share` percent of the new users. */
 export function startCanary(cluster: ClusterContext, fresh: NewVersion, share: number): AppVersion {
-  const version = startVersion(cluster, fresh, share);
+  const version = startVersion(cluster, fresh, share, true);
   report(cluster, `${version.name} starts on ${version.nodes.join(' ')} and gets ${share} % of the new users`);
   welcomeBalancers(cluster);
   return version;
 }
 
-function startVersion(cluster: ClusterContext, fresh: NewVersion, share: number): AppVersion {
+function startVersion(cluster: ClusterContext, fresh: NewVersion, share: number, isCanary: boolean): AppVersion {
   assertApp(cluster, 'start beside it');
   const { versions, lastArm } = cluster.desired.now;
   const number = Math.max(...versions.map((one) => Number(/^v(\d{1,6})$/.exec(one.name)?.[1] ?? 0))) + 1;
@@ -80,7 +80,10 @@ function startVersion(cluster: ClusterContext, fresh: NewVersion, share: number)
   cluster.desired.change({ withdrawn: undefined });
   // A stopping node keeps its name until it has ended.
   const nodes = freeNodes([...taken, ...cluster.workers.slots.map(({ id }) => id)], count);
-  const versionSlot = nextVersionSlot(versions, lastArm, versionsMax);
+  const isPreferred = (one: number): boolean => cluster.sessionLog !== null || one >= firstCanarySlot === isCanary;
+  // Each half rotates by itself, or every deploy after a canary would get version slot 0.
+  const last = cluster.sessionLog === null ? (lastArm % firstCanarySlot) + (isCanary ? firstCanarySlot : 0) : lastArm;
+  const versionSlot = nextVersionSlot(versions, last, versionsMax, isPreferred);
   const { program, errorsMax } = fresh;
   const version = {
     name,

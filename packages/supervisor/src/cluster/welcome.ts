@@ -1,6 +1,7 @@
 import { shareConfig, type Welcome } from '@limpet/config';
 import type { ControlRole, VersionPlan } from '@limpet/core';
 import { keptOf } from '../settings/kept-versions.ts';
+import { digestOf } from '../settings/releases.ts';
 import type { ClusterContext } from './context.ts';
 
 /** The settings and keys that a process gets when it has connected. */
@@ -38,12 +39,17 @@ export function welcomeBalancers(cluster: ClusterContext): void {
 }
 
 /** How balancers assign new users to versions. The version that a rollout leaves gets none. */
-function planVersions({ options, desired }: ClusterContext): VersionPlan {
+function planVersions({ options, desired, sessionLog }: ClusterContext): VersionPlan {
   const { versions, rollout } = desired.now;
   const kept = keptOf(versions).map(({ name, arm: versionSlot }) => ({ name, versionSlot }));
   // Page loads leave a kept version for the main one, also while that is being replaced.
   const isLeft = (name: string): boolean => name === rollout?.from && (kept.length === 0 || name !== desired.main.name);
   const open = versions.filter((version) => version.kept === undefined && !isLeft(version.name));
+  const { app } = options;
+  const builds = versions.flatMap((version, at) => {
+    const isCanary = at > 0 && version.kept === undefined && version.name !== rollout?.to;
+    return app === null || sessionLog !== null ? [] : [[version.name, { digest: digestOf(app, version), isCanary }]];
+  });
   return {
     main: desired.main.name,
     header: options.versionHeader,
@@ -51,6 +57,7 @@ function planVersions({ options, desired }: ClusterContext): VersionPlan {
     shares: Object.fromEntries(open.map(({ name, share }) => [name, share])),
     versionSlots: Object.fromEntries(open.map(({ name, arm }) => [name, arm])),
     ...(kept.length > 0 && { kept }),
+    ...(builds.length > 0 && { builds: Object.fromEntries(builds) }),
   };
 }
 

@@ -1,4 +1,5 @@
-import { existsSync, realpathSync } from 'node:fs';
+import { createHash } from 'node:crypto';
+import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { basename, dirname, join, sep } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { type AppOptions, type Config, type ReleaseLink, readEnvFile } from '@limpet/config';
@@ -64,6 +65,24 @@ export function programOf(app: AppOptions, version: Pick<AppVersion, 'program' |
 /** The version's file, in the release that it runs. */
 export const fileOf = (app: AppOptions, version: AppVersion): string =>
   inFolder(version.program?.file ?? app.file, releaseOf(app, version), version.folder ?? null);
+
+/** Read once for each version, because a later build may replace its file. */
+const digests = new WeakMap<object, string>();
+
+/** Of the version's file, by which machines recognise a version that they have named differently. Empty if it cannot be read. */
+export function digestOf(app: AppOptions, version: AppVersion): string {
+  const program = version.program ?? app;
+  try {
+    if (!digests.has(program))
+      digests.set(
+        program,
+        createHash('sha256')
+          .update(readFileSync(fileOf(app, version)))
+          .digest('base64url'),
+      );
+  } catch {}
+  return digests.get(program) ?? '';
+}
 
 /** The release that the version's link points to now; undefined without a link. Throws LIMPET_BAD_COMMAND if the app is not there. */
 export function resolveLink(app: AppOptions, version: AppVersion): string | undefined {

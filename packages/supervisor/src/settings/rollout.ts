@@ -65,9 +65,16 @@ export function placementRulesOf(
   };
 }
 
-/** The number for a new version in session ids: the first unused one after `last`, wrapping around at `count`. */
-export function nextVersionSlot(versions: readonly AppVersion[], last: number, count: number): number {
+/** The number for a new version in session ids: the first unused one after `last`, wrapping around at `count`, and preferred if one is. */
+export function nextVersionSlot(
+  versions: readonly AppVersion[],
+  last: number,
+  count: number,
+  isPreferred: (versionSlot: number) => boolean = () => true,
+): number {
   const taken = new Set(versions.map(({ arm }) => arm));
-  for (let step = 1; step <= count; step++) if (!taken.has((last + step) % count)) return (last + step) % count;
-  throw new Error('broken invariant: there are more versions than version slots');
+  const free = Array.from({ length: count }, (_, step) => (last + 1 + step) % count).filter((one) => !taken.has(one));
+  const next = free.find(isPreferred) ?? free[0];
+  if (next === undefined) throw new Error('broken invariant: there are more versions than version slots');
+  return next;
 }
