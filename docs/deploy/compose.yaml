@@ -11,6 +11,7 @@ x-shop: &shop
     LIMPET_NODES: 2
     LIMPET_STORE: redis://:${REDIS_PASSWORD:?see the head of this file}@redis:6379
     LIMPET_SECRET_FILE: /run/secrets/session-keys
+    LIMPET_ALL_MACHINES: "true"
     LIMPET_TRUST_PROXY: uniquelocal
   volumes:
     # Owned by user 1000, "node" in the image, and readable for nobody else: chmod 600.

@@ -59,6 +59,7 @@ spec:
                 secretKeyRef: { name: shop, key: redis-password }
             - { name: LIMPET_STORE, value: 'redis://:$(REDIS_PASSWORD)@redis:6379' }
             - { name: LIMPET_SECRET_FILE, value: /run/limpet/session-keys }
+            - { name: LIMPET_ALL_MACHINES, value: 'true' }
             - { name: LIMPET_TRUST_PROXY, value: uniquelocal }
             # The kubelet and Prometheus come from outside the pod. Changing anything needs a token, which stays inside.
             - { name: LIMPET_ADMIN_HOST, value: 0.0.0.0 }

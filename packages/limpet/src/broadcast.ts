@@ -102,7 +102,7 @@ const broadcast = shared[key];
 /**
  * Sends `message` to every listener of `channel`, on all nodes and in this process. Returns at once; listeners run later. Each
  * message arrives at most once, those of one process in their order. A node that is starting, or for which more than 8 MiB are
- * waiting, misses it. Without a cluster, only this process gets it.
+ * waiting, misses it. Other machines get it with `--all-machines`. Without a cluster, only this process gets it.
  *
  * `message` may be what a session attribute may be: plain data, dates, maps, sets, buffers. Throws LIMPET_MESSAGE_NOT_COPYABLE
  * for anything else and LIMPET_MESSAGE_TOO_LARGE above 1 MiB; no node gets it then.

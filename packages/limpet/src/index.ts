@@ -23,4 +23,4 @@ export type {
   SessionMiddleware,
   SessionOptions,
 } from '@limpet/session';
-export { lock, session, sessions, withSession } from '@limpet/session';
+export { claimJob, lock, session, sessions, withSession } from '@limpet/session';

@@ -8,9 +8,11 @@ export { enterSession, markBegun, type SessionMiddleware, session } from './midd
 export type { SessionOptions } from './middleware/options.ts';
 export { matcherOf, sessions } from './middleware/sessions.ts';
 export { withSession } from './middleware/with-session.ts';
+export type { RedisSite } from './redis/redis-site.ts';
 export type { SchemaOptions } from './request/hidden-attributes.ts';
 export { RequestSession } from './request/request-session.ts';
 export type { Session, SessionCallback, SessionData, SessionMethods } from './request/types.ts';
+export { claimJob } from './runtime/claim-job.ts';
 export type * from './runtime/runtime.ts';
 export {
   type CurrentExchange,

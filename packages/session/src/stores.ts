@@ -3,6 +3,7 @@ import { MemcachedRepository } from './memcached/memcached-repository.ts';
 import { loadInjected } from './redis/injected-client.ts';
 import { assertLibrary, loadRedis } from './redis/redis-connection.ts';
 import { RedisRepository } from './redis/redis-repository.ts';
+import { RedisSite, type SiteOptions } from './redis/redis-site.ts';
 import type { RepositoryClient, RepositoryListener } from './repository/contract.ts';
 import { RepositoryEngine, type RepositoryEngineOptions } from './repository/repository-engine.ts';
 
@@ -35,6 +36,12 @@ export function assertStore(store: Store): void {
 /** What every key of this store begins with. */
 export const keyPrefixOf = (place: Repository['place']): string =>
   `${place.kind === 'module' ? '' : (place.prefix ?? '')}limpet:`;
+
+/** Connects to what the machines share in the Redis at `place`, without waiting. */
+export async function openSite(place: Repository['place'], options: SiteOptions): Promise<RedisSite> {
+  const connectRedis = place.kind === 'module' ? await loadInjected(place.file) : await loadRedis(place);
+  return new RedisSite(connectRedis, keyPrefixOf(place), place.kind !== 'module', options);
+}
 
 /** Expiry refreshes per idle timeout with memcached, where each rewrites the whole session. */
 const usesPerIdle = 20;

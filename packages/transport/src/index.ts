@@ -1,5 +1,5 @@
 export { dial } from './link/dial.ts';
-export { deserialize } from './link/frame.ts';
+export { deserialize, encodeFrame, FrameReader } from './link/frame.ts';
 export type { Link, LinkHandlers } from './link/link.ts';
 export { socketPath } from './link/link.ts';
 export { type LinkListener, listen } from './link/listen.ts';

@@ -31,6 +31,7 @@ import { ExtraPorts } from './listen/extra-ports.ts';
 import { patchListen } from './listen/listen-patch.ts';
 import { PortNotices, Readiness } from './listen/readiness.ts';
 import { AppPeers } from './peers/peers.ts';
+import { SiteConnection } from './peers/site.ts';
 import { flushCompileCache } from './process/compile-cache.ts';
 import { tolerateFullDisk } from './process/full-disk-output.ts';
 import { lowerHelperPriority } from './process/node-settings.ts';
@@ -78,7 +79,8 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
   const { node, incarnation } = run;
   const { deadlineMs, cookieName, headerName } = welcome;
   const secureCookie = 'auto';
-  const peers = new AppPeers(run, views);
+  const site = SiteConnection.of(run, welcome);
+  const peers = new AppPeers(run, views, site);
   const admission = new AppRequestHandler({
     node,
     incarnation,
@@ -113,6 +115,7 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
     reportReplacedStore: () => findings.replaced(),
     contextOf,
     peers,
+    ...(site !== null && { claimJob: (job, holdMs) => site.claim(job, holdMs) }),
     ids: () => [...store.sessions.ids()].filter((id) => id !== null),
     placement: (req) => placement.of(req),
     diedAgoMs: (node) => placement.diedAgoMs(node),
@@ -140,7 +143,7 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
         .then((session) => control.send({ kind: 'found', sequence, session }));
     }
     if (message.kind === 'stop') {
-      const last = message.flushes ? () => store.flush() : () => store.leave();
+      const last = () => Promise.all([message.flushes ? store.flush() : store.leave(), peers.close()]);
       void stopper.stop(message.graceMs, { ...message, last });
     }
   });

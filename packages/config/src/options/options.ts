@@ -105,6 +105,14 @@ const table = {
     effect:
       'With serve-from-memory, changes are written when the store is back, and are lost if their node dies first.',
   },
+  allMachines: {
+    reader: toggle,
+    byDefault: 'false',
+    takes: 'restart',
+    means:
+      'Makes limpet/socket.io and limpet/broadcast reach all machines that share a Redis store and the session keys.',
+    effect: 'Each message then also goes through Redis, which keeps it for a few seconds. It needs Redis 6.2 or later.',
+  },
   copies: {
     reader: whole(1, 3),
     byDefault: '2',

@@ -6,6 +6,7 @@ import {
   mainVersion,
   noVersionRules,
   type Stickiness,
+  type Store,
   type UpstreamPlan,
   upstreamSocketOf,
   type VersionRules,
@@ -133,8 +134,13 @@ export function findPoolProblems(settings: PoolsInput): readonly string[] {
   return [...problems, ...planPools(settings).flatMap(findVersionProblems)];
 }
 
-/** The app gets the requests that match no pool, so no pool may match everything. */
-export function findAppProblems(settings: PoolsInput): readonly string[] {
+/** The app gets the requests that match no pool, so no pool may match everything. Its messages may need Redis. */
+export function findAppProblems(
+  settings: PoolsInput & { readonly store?: Store; readonly allMachines?: boolean },
+): readonly string[] {
+  const { store, allMachines } = settings;
+  if (allMachines && (typeof store !== 'object' || store.place.kind === 'memcached'))
+    return ['--all-machines sends messages through Redis: give --store redis://…, or leave it out'];
   const greedy = planPools(settings).find(
     ({ hosts, paths }) => hosts.length === 0 && placesOf([], paths).includes(all),
   );

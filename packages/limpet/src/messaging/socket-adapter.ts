@@ -18,7 +18,12 @@ type Broadcast = Extract<ClusterMessage, { type: MessageType.BROADCAST }>;
 
 type AdapterMessage =
   /** `place`: only on a broadcast that is replayed to clients that recover. */
-  | { readonly kind: 'message'; readonly message: ClusterMessage; readonly place?: Stamp }
+  | {
+      readonly kind: 'message';
+      readonly message: ClusterMessage;
+      readonly place?: Stamp;
+      readonly isOtherMachine?: true;
+    }
   | { readonly kind: 'response'; readonly response: ClusterResponse };
 
 /** A namespace of socket.io. */
@@ -135,7 +140,9 @@ class ServerChannel {
       this.adapters.get(envelope.response.nsp)?.receiveResponse(envelope.response);
       return;
     }
-    const { message, place } = envelope;
+    const { message, isOtherMachine } = envelope;
+    const place =
+      envelope.place && (isOtherMachine ? this.#replicator?.recovery.restamp(envelope.place) : envelope.place);
     // The event is stored even without the namespace, because a client that reconnects here creates it.
     const offset = place && this.#replicator?.recovery.addEvent(storedEvent(message as Broadcast, place));
     if (offset === null) return;
@@ -161,7 +168,10 @@ class ServerChannel {
     return this.#attempt(() => {
       const message = asSent(broadcast, true) as Broadcast;
       const event = storedEvent(message, recovery.stamp({ isLocal }));
-      if (!isLocal) this.#links.send(this.#open(), { kind: 'message', message, place: event.stamp });
+      if (isLocal) return event;
+      const envelope = { kind: 'message', message, place: event.stamp } satisfies AdapterMessage;
+      this.#links.send(this.#open(), envelope);
+      this.#peers?.sendToOtherMachines?.(this.#open(), { ...envelope, isOtherMachine: true } satisfies AdapterMessage);
       return event;
     });
   }

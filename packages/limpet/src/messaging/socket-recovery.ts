@@ -122,6 +122,12 @@ export class SocketRecovery {
     return stamp;
   }
 
+  /** Another machine's clock means nothing here, so its event counts as emitted when it arrives. */
+  restamp(stamp: Stamp): Stamp {
+    const at = this.#now();
+    return { ...stamp, at, previousAt: stamp.previousAt === 0 ? 0 : at - (stamp.at - stamp.previousAt) };
+  }
+
   /** Returns the offset to deliver the event with, or null if it has been delivered or overtaken. */
   addEvent(event: StoredEvent): string | null {
     const isNewest = this.#history.add(event);

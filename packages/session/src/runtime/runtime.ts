@@ -85,6 +85,8 @@ export interface Peers {
    * the topic's listener here gets the replies, and `defaultReply` for each node that has no listener or ends before it replies.
    */
   send(topic: string, message: unknown, defaultReply?: unknown): void;
+  /** With `--all-machines`, `send` reaches these too, but `links` do not. Absent in the worker of an older release. */
+  sendToOtherMachines?(topic: string, message: unknown): void;
   /** May be called several times for one question. Absent in the worker of an older release, which names no asker. */
   reply?(asker: string, topic: string, message: unknown): void;
   /** Calls `listener` when this worker has been drained: it gets no more requests, and is about to close its WebSockets. */
@@ -143,6 +145,8 @@ export interface Runtime {
   /** Null for a request that did not come through admission. */
   contextOf(req: IncomingMessage): WorkerRequestContext | null;
   readonly peers: Peers;
+  /** Whether this machine has the job, which it then keeps for `holdMs`. Absent unless the store is Redis. */
+  readonly claimJob?: (job: string, holdMs: number) => Promise<boolean>;
   /** The sessions that this node serves. */
   ids(): Iterable<SessionId>;
   /** Where the session of this request lives, null without one. */

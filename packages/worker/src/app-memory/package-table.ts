@@ -12,7 +12,9 @@ const limiter = several(
 const cache = several(
   'each node has its own cache, and misses what another deletes. Use short lifetimes or limpet/broadcast',
 );
-const scheduler = several('each node runs the jobs, unless they check that NODE_APP_INSTANCE is 0');
+const scheduler = several(
+  'each node runs the jobs, unless they check that NODE_APP_INSTANCE is 0, or on several machines claimJob()',
+);
 const dataFile = always(`each process saves its own copy of the data, and records are lost. ${dataFileRemedy}`);
 const records = several('each node has its own records. Use a database, or --nodes 1');
 const sessions = always(
@@ -26,7 +28,7 @@ const schema = (remedy: string): MemoryFinding =>
   );
 
 export const socketAdapter = messages(
-  "import { limpetAdapter } from 'limpet/socket.io' and io.adapter(limpetAdapter())",
+  "import { limpetAdapter } from 'limpet/socket.io' and io.adapter(limpetAdapter()) (on several machines with --all-machines)",
 );
 
 export interface KnownPackage {

@@ -1,9 +1,12 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { inspect } from 'node:util';
 import { formatAddress, type Member, type NodeId, type View } from '@limpet/core';
 import type { PeerLinks, PeerListener, Peers, PeerWatcher } from '@limpet/session';
 import { dial, type Link, type LinkHandlers, type LinkListener, listen, socketPath } from '@limpet/transport';
 import type { ViewFeed } from '../control/control-client.ts';
 import type { WorkerIdentity } from '../control/identity.ts';
+import { type Envelope, type MachinePeers, questionsMax, waitingBytesMax } from './machine-peers.ts';
+import type { SiteConnection } from './site.ts';
 
 /** Keeps one outgoing link to the current incarnation of each other member. */
 export class DialledLinks<Link extends { close(): void }> {
@@ -37,21 +40,10 @@ export class DialledLinks<Link extends { close(): void }> {
 const isSameMember = (from: View, to: View, id: NodeId): boolean =>
   from.members[id] !== undefined && from.members[id]?.incarnation === to.members[id]?.incarnation;
 
-/** The queue limit for a member that reads slowly. Above it, messages to that member are dropped. */
-const waitingBytesMax = 8 * 1024 * 1024;
-/** Unanswered questions that are remembered for each peer. An app's listener may never reply. */
-const questionsMax = 10_000;
+/** How long a worker that ends waits for its last messages to other machines. */
+const closeMs = 500;
 /** The shortest interval between warnings. */
 const reportedEveryMs = 10_000;
-
-interface Envelope {
-  readonly topic: string;
-  readonly message: unknown;
-  /** The sender, in the messages of `links`. */
-  readonly from?: string;
-  /** The number of a question, also in its replies. These come back on the same connection, because there may be none the other way. */
-  readonly question?: number;
-}
 
 interface PeerLink {
   readonly peer: string;
@@ -74,6 +66,8 @@ export class AppPeers implements Peers {
   /** All links from peers, by the number with which an asker begins. */
   readonly #accepted = new Map<number, Link<Envelope, Envelope>>();
   readonly #leaveListeners: (() => void)[] = [];
+  readonly #site: SiteConnection | null;
+  #machines: MachinePeers | null = null;
   #lastNumber = 0;
   #isOpen = false;
   #listener: LinkListener | null = null;
@@ -94,15 +88,16 @@ export class AppPeers implements Peers {
     },
   };
 
-  constructor(run: WorkerIdentity, views: ViewFeed) {
+  constructor(run: WorkerIdentity, views: ViewFeed, site: SiteConnection | null = null) {
     this.#run = run;
+    this.#site = site;
     this.#self = formatAddress({ ...run, id: run.node });
     this.#views = views;
     this.#links = new DialledLinks(run.node, (member) => this.#dial(member));
   }
 
   get connected(): number {
-    let count = 0;
+    let count = this.#machines?.connected ?? 0;
     for (const { link } of this.#links.byNode.values()) if (link.connected) count += 1;
     return count;
   }
@@ -120,6 +115,11 @@ export class AppPeers implements Peers {
     for (const listener of this.#leaveListeners) setImmediate(listener);
   }
 
+  /** Call just before the worker ends. */
+  async close(): Promise<void> {
+    if (this.#machines !== null) await Promise.race([this.#machines.close(), sleep(closeMs)]);
+  }
+
   /** Recreates the socket if its file was deleted. */
   async renew(): Promise<void> {
     await this.#listener?.renew();
@@ -135,17 +135,29 @@ export class AppPeers implements Peers {
         if (questions.size > questionsMax) questions.delete(questions.keys().next().value as number);
       }
     }
+    this.#machines?.send(envelope, defaultReply);
+  }
+
+  sendToOtherMachines(topic: string, message: unknown): void {
+    this.#machines?.send({ topic, message });
   }
 
   reply(asker: string, topic: string, message: unknown): void {
-    const [link = 0, question = 0] = asker.split(' ').map(Number);
-    this.#accepted.get(link)?.send({ topic, message, question });
+    const [from = '', question, isMachine] = asker.split(' ');
+    const envelope = { topic, message, question: Number(question) };
+    if (isMachine) this.#machines?.reply(from, envelope);
+    else this.#accepted.get(Number(from))?.send(envelope);
   }
 
   #listen(topic: string, listener: (message: unknown, peer: string, asker?: string) => void): void {
     this.#listeners.set(topic, listener);
     if (this.#isOpen) return;
     this.#isOpen = true;
+    const deliver = (envelope: Envelope, asker?: string): boolean => {
+      this.#deliver(envelope, '', asker);
+      return this.#listeners.has(envelope.topic);
+    };
+    this.#machines = this.#site?.join({ deliver, report: (text) => this.#report(text) }) ?? null;
     listen<Envelope, Envelope>(this.#pathOf(this.#self), (link) => this.#accept(link), { unref: true }).then(
       (opened) => {
         this.#listener = opened;
