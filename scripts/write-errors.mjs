@@ -1,7 +1,7 @@
-// Writes docs/errors.md from the one table in packages/core/src/errors/errors.ts; test/house/errors-page.test.ts compares.
+// Writes docs/errors.md from the tables in packages/core/src/errors; test/house/errors-page.test.ts compares.
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { errorTable } from '@limpet/core';
+import { errorTable, warningTable } from '@limpet/core';
 
 const sections = {
   operator: ['For the operator', 'The cause is in the command line, the configuration or the machine.'],
@@ -23,12 +23,21 @@ export function errorsPage(table) {
     const rows = errors.filter(([, error]) => error.fault === fault).map(formatRow);
     return `## ${title}\n\n${about}\n\n| code | status | text |\n|---|---|---|\n${rows.join('\n')}\n`;
   });
+  const warnings = Object.entries(warningTable).map(([code, cause]) => `| \`${code}\` | ${cause} |`);
   return `# Errors
 
 Every error has a stable code. The status is that of the HTTP response, if there is one; _retry_ means that trying again can help.
 Words in braces are filled in. \`npm run docs:errors\` writes this page from the code.
 
-${tables.join('\n')}`;
+${tables.join('\n')}
+## Warnings
+
+These appear in a worker's log and in \`process.on('warning')\`.
+
+| code | cause |
+|---|---|
+${warnings.join('\n')}
+`;
 }
 
 const file = fileURLToPath(new URL('../docs/errors.md', import.meta.url));

@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { errorTable } from '@limpet/core';
+import { errorTable, warningTable } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
 // @ts-expect-error: a script without types
 import { errorsPage } from '../../scripts/write-errors.mjs';
@@ -12,8 +12,8 @@ describe('the table of errors', () => {
   });
 
   test('has no unused code', () => {
-    const sources = listSources().filter((file) => !file.endsWith('packages/core/src/errors/errors.ts'));
+    const sources = listSources().filter((file) => !/packages\/core\/src\/errors\/(?:errors|warnings)\.ts$/.test(file));
     const text = sources.map((file) => readFileSync(file, 'utf8')).join('\n');
-    expect(Object.keys(errorTable).filter((code) => !text.includes(code))).toEqual([]);
+    expect(Object.keys({ ...errorTable, ...warningTable }).filter((code) => !text.includes(code))).toEqual([]);
   });
 });

@@ -9,7 +9,7 @@ import { expectMost } from '../placement/chance.ts';
 import { jumpHash } from '../placement/hashing.ts';
 import { type Movement, type Spread, spreadSessions } from '../placement/spread.ts';
 
-/** What test/tools/placement.md says of placement, on few sessions: `npm run simulate` counts with the same code. */
+/** What `npm run simulate` reports of placement, counted by the same code on few sessions. */
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
 

@@ -10,6 +10,7 @@ import {
   type SessionId,
   type SessionLimits,
   shortHash,
+  type WarningCode,
 } from '@limpet/core';
 import type { SessionHandle } from '../engine/engine.ts';
 
@@ -457,6 +458,6 @@ export function watchSize({ id, bytes, attributes }: SessionHandle, { warnBytes 
   process.emitWarning(
     `session ${shortHash(id)} has ${format(bytes)} bytes, more than ${format(warnBytes)}: ` +
       `its heaviest attribute is "${name}" with ${format(heaviest)}; every change of it travels whole`,
-    { code: 'LIMPET_SESSION_LARGE' },
+    { code: 'LIMPET_SESSION_LARGE' satisfies WarningCode },
   );
 }

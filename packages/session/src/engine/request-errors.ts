@@ -1,4 +1,4 @@
-import type { LimpetError } from '@limpet/core';
+import type { ErrorCode, LimpetError, WarningCode } from '@limpet/core';
 
 /** The key of an error's callback that refuses its request. A global symbol, because the worker may have its own copy of this module. */
 const refusal = Symbol.for('limpet.refusal');
@@ -79,7 +79,7 @@ function guardProcess(): void {
 const warned = new Set<string>();
 
 /** Warns once for each code, because the same mistake usually affects many requests. */
-export function warnOnce(code: string, warning: string | Error, detail?: string): void {
+export function warnOnce(code: WarningCode | ErrorCode, warning: string | Error, detail?: string): void {
   if (warned.has(code)) return;
   warned.add(code);
   process.emitWarning(warning, { code, detail });

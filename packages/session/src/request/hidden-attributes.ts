@@ -5,6 +5,7 @@ import {
   isEvictable,
   LimpetError,
   readIdleTimeout,
+  type WarningCode,
 } from '@limpet/core';
 import { decode, encode, isSameEncoding } from '../codec/codec.ts';
 import type { SessionHandle } from '../engine/engine.ts';
@@ -97,7 +98,7 @@ export function warnOfCappedTimeout({ attributes, createdAt, expiresAt }: Sessio
   const [asked, most] = [lifeMs, expiresAt - createdAt].map(formatHours);
   process.emitWarning(
     `the cookie of a session has a maxAge of ${asked}, and every session ends after ${most}: its user has to sign in again then; raise --absolute, or lower maxAge`,
-    { code: 'LIMPET_SESSION_CUT' },
+    { code: 'LIMPET_SESSION_CUT' satisfies WarningCode },
   );
 }
 
