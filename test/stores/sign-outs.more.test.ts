@@ -223,6 +223,15 @@ describe.skipIf(!hasProgram('redis-server'))('a sign-out on a Redis that machine
       expect(await ask(redis, 'PEXPIRETIME', key)).toBe(endsAt);
     });
 
+    test('do not end while a request runs on the session', async () => {
+      const { redis, a, id, key } = await startMachines();
+      await a.open(id, nextRequest());
+      await setIdleTimeout(a, id, 1);
+      await until(async () => (await ask(redis, 'EXISTS', key)) === '0', 'the key to expire');
+      a.doubt?.(id);
+      expect(await read(a, id)).toMatchObject({ user: 'ann' });
+    });
+
     test.each([-3_600_000, 3_600_000])('are the same at a machine whose clock is %i ms off', async (offMs) => {
       const { redis, id } = await startMachines();
       const { now } = Date;

@@ -100,16 +100,16 @@ describe.skipIf(!hasProgram('redis-server'))('store redis: two clusters', () => 
     const clusters = await Promise.all([0, 1].map(() => startCluster({ app, nodes: 1, flags })));
     const urls = [...clusters, ...clusters].map(({ url }) => url);
     const user = new Client(urls[0] ?? '');
-    let { count } = (await user.get('/rolling/count')).json();
+    let count = Number((await user.get('/rolling/count')).json().count);
     for (let round = 0; round < 20; round += 1) {
       const paths = urls.flatMap((url) => [`${url}/rolling/`, `${url}/rolling/count`]);
       const responses = await Promise.all(paths.map((path) => user.get(path)));
       expect(new Set(responses.map(({ status }) => status))).toEqual(new Set([200]));
-      const seen = [];
-      for (const url of urls) seen.push((await user.get(`${url}/rolling/`)).json().count);
+      const seen: number[] = [];
+      for (const url of urls) seen.push(Number((await user.get(`${url}/rolling/`)).json().count));
       expect(new Set(seen).size).toBe(1);
       expect(seen[0]).toBeGreaterThan(count);
-      [count] = seen;
+      count = Math.max(...seen);
     }
   });
 

@@ -47,7 +47,9 @@ export class ExpiryRefresher {
     const use = { endsAt, touchedAt, set: session.drainDelivered(), idleTimeout: attributes.get(idleTimeoutAttribute) };
     health.listen(client.extend(session.id, use)).then(
       (mark) => {
-        if (mark !== session.stored && !session.isUnwritten) session.epoch = -1;
+        if (mark === session.stored || session.isUnwritten) return;
+        session.epoch = -1;
+        if (mark === null) session.endsAt = before;
       },
       () => {
         session.endsAt = before;

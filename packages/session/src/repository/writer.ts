@@ -43,6 +43,8 @@ export interface RepositoryParts {
 const overtaken: Verdict = { kind: 'overtaken' };
 /** The delay before a failed write is retried. */
 const againMs = 200;
+/** A tombstone outlasts the expiry of its session by more than this. */
+const lapsedMsMax = 30_000;
 
 /**
  * Writes commits to the repository, one write per session at a time. Commits made meanwhile are batched into the next. If another process
@@ -81,7 +83,13 @@ export class Writer {
         this.#restore(cached, stored);
         return cached;
       }
-      if (stored === null && !cached.deleted) cache.drop(cached);
+      if (stored === null && !cached.deleted) {
+        if (!this.#hasLapsedInUse(cached)) cache.drop(cached);
+        else {
+          if (now() < versions.endOf(cached)) this.#restore(cached, null);
+          return cached;
+        }
+      }
       if (stored?.mark === cached.stored) {
         cached.touchedAt = Math.max(cached.touchedAt, stored.touchedAt ?? this.lastUseOf(cached, stored));
         cached.endsAt = stored.endsAt ?? cached.endsAt;
@@ -118,6 +126,13 @@ export class Writer {
   #isLost({ deleted, isSuperseded, seenIn }: CachedSession): boolean {
     const { client, epoch } = this.#options;
     return !deleted && !isSuperseded && (seenIn < epoch() || client.sinceEndingMs === undefined);
+  }
+
+  /** Whether the key has expired under a running request, or before a use was recorded. After an end, its tombstone would still be there. */
+  #hasLapsedInUse(cached: CachedSession): boolean {
+    const now = this.#options.now();
+    const isUsed = cached.running.size > 0 || now < this.#options.versions.endOf(cached);
+    return isUsed && now >= cached.endsAt && now < cached.endsAt + lapsedMsMax;
   }
 
   /** Whether "log out everywhere" may have searched the repository while that lacked the session. */
