@@ -5,7 +5,7 @@ export interface AppTable {
   read(): Promise<ReadonlyMap<string, string>>;
   write(fields: readonly (readonly [field: string, value: string])[]): Promise<unknown>;
   /** Milliseconds since the epoch, by the clock of Redis. */
-  now(): number;
+  now(): Promise<number>;
 }
 
 /** The field of a session that has the fingerprint of its app's signing key. */
@@ -40,8 +40,7 @@ export class RedisApps {
 
   /** Enters this cluster's keys. Returns whether a running cluster signs with a key that this one lacks. */
   async announce(): Promise<boolean> {
-    const { app, keys } = await this.#read();
-    const now = this.#table.now();
+    const { app, keys, now } = await this.#read();
     await this.#table.write([
       ...keys.filter(({ at }) => now - at > appKeptMs).map(({ fingerprint }) => [fingerprint, ''] as const),
       ...this.#fingerprints.map((one) => [one, `${app} ${now} ${one === this.own ? 'signs' : 'verifies'}`] as const),
@@ -58,23 +57,24 @@ export class RedisApps {
 
   /** Records that this app searches for sessions to end. */
   async markEnding(): Promise<void> {
-    await this.#table.write([[endedField((await this.#read()).app), String(this.#table.now())]]);
+    const { app, now } = await this.#read();
+    await this.#table.write([[endedField(app), String(now)]]);
   }
 
   /** The time since the last `markEnding` of any process of this app; infinite if Redis knows of none. */
   async sinceEndingMs(): Promise<number> {
-    const { app, fields } = await this.#read();
-    return this.#table.now() - Number(fields.get(endedField(app)) ?? Number.NEGATIVE_INFINITY);
+    const { app, fields, now } = await this.#read();
+    return now - Number(fields.get(endedField(app)) ?? Number.NEGATIVE_INFINITY);
   }
 
   async #read() {
-    const fields = await this.#table.read();
+    const [fields, now] = await Promise.all([this.#table.read(), this.#table.now()]);
     const keys = [...fields].flatMap(([fingerprint, line]) => {
       const [app = '', at, use] = line.split(' ');
       return at === undefined ? [] : [{ fingerprint, app, at: Number(at), signs: use === 'signs' }];
     });
     const known = keys.filter(({ fingerprint }) => this.#fingerprints.includes(fingerprint)).map(({ app }) => app);
     const [app = ''] = (known.length > 0 ? known : [...this.#fingerprints]).sort();
-    return { app, keys, fields };
+    return { app, keys, fields, now };
   }
 }

@@ -1,8 +1,10 @@
-import { skewMsMax } from '../repository/contract.ts';
 import { classifyError, Rejection } from '../repository/store-errors.ts';
 
 /** Sends a command to the master of `key`, or to any. */
 type Send = (key: string | null, words: string[]) => Promise<unknown>;
+
+/** A smaller difference between the clocks is not corrected. */
+const toleranceMs = 500;
 
 /** What is less exact without each of the commands that a user's ACL may lack. */
 const without = {
@@ -32,6 +34,13 @@ export class RedisClock {
     return this.#measuring;
   }
 
+  /** The time of Redis, in milliseconds since the epoch; this machine's if Redis does not say. */
+  async now(): Promise<number> {
+    const reply = (await this.#ask('TIME', null)) as readonly [unknown, unknown] | undefined;
+    if (reply === undefined) return Date.now();
+    return Number(String(reply[0])) * 1_000 + Math.floor(Number(String(reply[1])) / 1_000);
+  }
+
   /** When the key expires at the earliest, by this machine's clock. Undefined if it does not, or Redis does not say. */
   async endOf(key: string): Promise<number | undefined> {
     const askedAt = Date.now();
@@ -41,13 +50,11 @@ export class RedisClock {
 
   async #measure(): Promise<void> {
     const askedAt = Date.now();
-    const reply = (await this.#ask('TIME', null)) as readonly [unknown, unknown] | undefined;
+    const there = await this.now();
     this.isUnknown = false;
-    if (reply === undefined) return;
-    const there = Number(String(reply[0])) * 1_000 + Math.floor(Number(String(reply[1])) / 1_000);
     const [least, most] = [there - Date.now(), there - askedAt];
     // A question may wait long for its connection, and the reply does not.
-    if (this.aheadMs < least - skewMsMax / 2 || this.aheadMs > most + skewMsMax / 2) this.aheadMs = least;
+    if (this.aheadMs < least - toleranceMs || this.aheadMs > most + toleranceMs) this.aheadMs = least;
   }
 
   async #ask(command: keyof typeof without, key: string | null): Promise<unknown> {

@@ -99,7 +99,7 @@ export class RedisRepository implements RepositoryClient {
     this.#apps = new RedisApps(keys, {
       read: async () => new Map([...(await this.#hash(table))].map(([field, value]) => [field, String(value)])),
       write: (fields) => this.#run(tableScript, [table], [this.#time(Date.now() + appKeptMs), ...fields.flat()]),
-      now: () => Date.now() + this.#clock.aheadMs,
+      now: () => this.#clock.now(),
     });
     this.#invalidations = new Invalidations(listener, {
       servers: () => new Map(this.#redis.tracking?.servers()),

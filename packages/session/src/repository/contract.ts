@@ -1,8 +1,5 @@
 import type { SessionId } from '@limpet/core';
 
-/** Two machines' readings of the repository's clock differ by no more than this. */
-export const skewMsMax = 1_000;
-
 /** A session's fields by name (stored-record.ts). */
 export type StoredFields = ReadonlyMap<string, Uint8Array>;
 

@@ -2,7 +2,7 @@ import { markDeleted, type SessionId, type WorkingRecord, workingRecord } from '
 import { isSameEncoding } from '../codec/codec.ts';
 import { gone, safe, unknown, type Verdict } from '../engine/engine.ts';
 import { CachedSession, type PendingChanges } from './cached-session.ts';
-import { type RepositoryClient, type StoredVersion, skewMsMax, type VersionWrite } from './contract.ts';
+import type { RepositoryClient, StoredVersion, VersionWrite } from './contract.ts';
 import { outwaitLeases } from './lease.ts';
 import type { SessionCache } from './session-cache.ts';
 import { Rejection, type StoreErrors } from './store-errors.ts';
@@ -139,7 +139,7 @@ export class Writer {
   async #hasMissedEnding({ deleted, stored, seenAtMs }: CachedSession, { base }: PendingChanges): Promise<boolean> {
     if (deleted || stored === null || base.mark.version === 0) return false;
     const sinceMs = await this.#options.client.sinceEndingMs?.();
-    return sinceMs !== undefined && sinceMs < performance.now() - seenAtMs + skewMsMax;
+    return sinceMs !== undefined && sinceMs < performance.now() - seenAtMs;
   }
 
   /** The write of a missing session meets a conflict first, and so passes `#hasMissedEnding`. */
