@@ -139,7 +139,7 @@ describe.skipIf(!hasProgram('redis-server'))('redis setups', () => {
     const redis = await forTest(startRedis());
     const [shop, forum] = [await openLogged(urlOf(redis)), await openLogged(urlOf(redis) + query, { keys })];
     const [id] = [await begin(shop.node, { user: 'eve' }), await begin(forum.node, { user: 'eve' })];
-    expect(await forum.node.list(() => forum.node.mint(null))).toHaveLength(1);
+    expect(await forum.node.list(() => true)).toHaveLength(1);
     expect(await forum.node.endAll('user', () => true)).toBe(1);
     expect(await read((await openLogged(urlOf(redis))).node, id)).toEqual({ user: 'eve' });
     if (query !== '') expect(await ask(redis, 'KEYS', 'forum:limpet:{*')).not.toBe('');
