@@ -65,7 +65,7 @@ export const configurationPage = () => `# Options
 \`npm run docs:configuration\` writes this page from the tables that the commands read.
 
 Each option can be a flag (\`--admin-port\`), a variable (\`LIMPET_ADMIN_PORT\`) or a key of the configuration file (\`adminPort\`). A flag overrides the variable, the variable overrides the file,
-and the file overrides a [preset](#presets). Where the tables show two names, both work, and the output of commands uses the second.
+and the file overrides a [preset](#presets). Where the tables show two names, both work, and messages use the first. \`limpet check\` and JSON output use the second.
 
 \`limpet check\` prints every setting with its source, and refuses whatever a start would refuse:
 
@@ -85,6 +85,7 @@ Editors complete and check it by the schema that comes with the package:
 
 \`\`\`yaml
 # yaml-language-server: $schema=./node_modules/limpet/config.schema.json
+app: server.js # or a command; limpet start then needs no argument
 preset: production
 nodes: 6
 port: 3000

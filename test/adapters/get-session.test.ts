@@ -2,7 +2,9 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { getSession } from 'limpet/next';
+import { LimpetError } from 'limpet';
+import { getSession as getSessionOfNext } from 'limpet/next';
+import { getSession } from 'limpet/request';
 import { describe, expect, test } from 'vitest';
 import { Client } from '../support/client.ts';
 
@@ -30,7 +32,22 @@ describe('getSession', () => {
     server.close();
   });
 
+  test('uses the options of the first call in each request, under either name of the module', async () => {
+    const server = createServer(async (req, res) => {
+      await getSession(req.url === '/strict' ? { cookie: { sameSite: 'strict' } } : undefined);
+      ((await getSessionOfNext()) as Counted).count = 1;
+      res.end();
+    }).listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    const cookieAt = async (path: string) =>
+      (await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}${path}`)).headers.get('set-cookie');
+    expect(await cookieAt('/strict')).toContain('SameSite=Strict');
+    expect(await cookieAt('/')).toContain('SameSite=Lax');
+    server.close();
+  });
+
   test('says so when it is called outside a request', async () => {
     await expect(getSession()).rejects.toMatchObject({ code: 'LIMPET_NO_REQUEST' });
+    await expect(getSession()).rejects.toBeInstanceOf(LimpetError);
   });
 });

@@ -123,7 +123,17 @@ test('package: installed with express, it loads both ways, is started by npx, an
   expect([installed.code, installed.stderr]).toEqual([0, expect.not.stringContaining('npm error')]);
 
   // Those that need nothing of their framework but its types.
-  const entries = ['broadcast', 'cluster', 'express-session', 'fastify', 'fastify-session', 'hono', 'koa', 'next'];
+  const entries = [
+    'broadcast',
+    'cluster',
+    'express-session',
+    'fastify',
+    'fastify-session',
+    'hono',
+    'koa',
+    'next',
+    'request',
+  ];
   for (const load of ['import', 'require']) {
     const text = entries.map((entry) => `await ${load}('limpet/${entry}');`).join(' ');
     const loaded = await runCommand('node', ['-e', `(async () => { ${text} })()`], { folder });

@@ -1,5 +1,6 @@
 export * from './config.ts';
 export { type ClientLimits, clientLimitsDefault } from './options/client-limit-options.ts';
+export type { ConfigFile } from './options/config-file.ts';
 export { readErrorPages } from './options/error-pages.ts';
 export * from './options/options.ts';
 export * from './options/resolve-options.ts';

@@ -1,12 +1,12 @@
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { environmentOf, flagOf, optionNames, options, resolveOptions } from '@limpet/config';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { commands, readCommandLine } from './cli.ts';
-import { formatCommandHelp, formatHelp } from './command-line/help.ts';
+import { commandGroups, commands, readCommandLine } from './cli.ts';
+import { formatCommandHelp, formatHelp, screenLines } from './command-line/help.ts';
 
 const bin = fileURLToPath(new URL('../bin/limpet.js', import.meta.url));
 const built = existsSync(fileURLToPath(new URL('../dist/cli.js', import.meta.url)));
@@ -32,7 +32,8 @@ test('prints the version and the help on standard output, and exits 0', () => {
   expect(limpet('--version')).toEqual({ status: 0, stdout: '0.1.0\n', stderr: '' });
   const { status, stdout, stderr } = limpet();
   expect([status, stderr]).toEqual([0, '']);
-  for (const { name } of commands) expect(stdout).toContain(`limpet ${name}`);
+  for (const { name } of commands) expect(stdout).toContain(`\n  ${name} `);
+  expect(stdout).toContain('\nDeploy a version\n  deploy ');
 });
 
 test('has examples in the help of every command', () => {
@@ -58,23 +59,42 @@ test('lists every option of start with flag, variable, default and range, in 100
   const text = start === undefined ? '' : formatCommandHelp(start, { all: true, columns: 200 });
   const flat = text.replace(/\s+/g, ' ');
   for (const name of optionNames) {
-    expect(flat).toContain(`${flagOf(name)} ${options[name].reader.placeholder}`);
+    expect(flat).toContain(`${flagOf(options[name].alias ?? name)} ${options[name].reader.placeholder}`);
+    expect(flat).toContain(flagOf(name));
     expect(flat).toContain(environmentOf(name));
     expect(flat).toContain(`allowed: ${options[name].reader.allowed}`);
   }
   for (const line of text.split('\n')) expect(line.length, line).toBeLessThanOrEqual(100);
 });
 
-test('accepts -h for every command, and shows ten options of start unless all are requested', () => {
+test('accepts -h for every command, and shows twelve options of start unless all are requested', () => {
   for (const { name } of commands) expect(readCommandLine([name, '-h']).flags.has('-h'), name).toBe(true);
   const listed = (...args: string[]) => limpet('start', ...args).stdout.match(/^ {2}--(?!help)[\w-]+(?= [^a-z]|$)/gm);
-  expect(listed('-h')).toHaveLength(10);
+  expect(listed('-h')).toHaveLength(12);
   expect(listed('--help', 'all')).toHaveLength(optionNames.length);
+});
+
+test('fits the -h of every command on a screen', () => {
+  const long = commands.filter((command) => formatCommandHelp(command).trimEnd().split('\n').length > screenLines);
+  expect(long.map(({ name }) => name)).toEqual([]);
+});
+
+test('takes the app from the configuration file, relative to that file, unless the command line names one', () => {
+  mkdirSync(join(folder, 'shop'));
+  writeFileSync(join(folder, 'shop/server.mjs'), '');
+  const check = (text: string, ...words: string[]) => {
+    writeFileSync(join(folder, 'shop/limpet.yaml'), text);
+    return JSON.parse(limpet('check', ...words, '--config', 'shop/limpet.yaml', '--json').stdout);
+  };
+  expect(check('app: server.mjs').app).toMatch(/\/shop\/server\.mjs$/);
+  expect(check('app: node server.mjs --fast').app).toMatch(/\/shop\/server\.mjs$/);
+  expect(check('app: server.mjs', 'app.mjs').app).toMatch(/\/app\.mjs$/);
+  expect(check('app: [a]').error.message).toContain('"app" must be a file or a command');
 });
 
 test.each([60, 80])('fits the help into %i columns', (columns) => {
   const pages = [true, false].flatMap((all) => commands.map((command) => formatCommandHelp(command, { columns, all })));
-  const lines = [formatHelp(commands, '0.1.0', columns), ...pages].flatMap((page) => page.split('\n'));
+  const lines = [formatHelp(commandGroups, '0.1.0', columns), ...pages].flatMap((page) => page.split('\n'));
   expect(lines.filter(({ length }) => length > columns)).toEqual([]);
 });
 

@@ -4,7 +4,7 @@ import { didYouMean, type ErrorCode, LimpetError } from '@limpet/core';
 import { type FlagKind, parseArguments } from './command-line/arguments.ts';
 import type { Command, ExitCode, Invocation } from './command-line/command.ts';
 import { clientOptions, usageError } from './command-line/command.ts';
-import { formatCommandHelp, formatHelp } from './command-line/help.ts';
+import { type CommandGroups, formatCommandHelp, formatHelp } from './command-line/help.ts';
 import { canary } from './commands/canary.ts';
 import { compare } from './commands/compare.ts';
 import { completionOf } from './commands/completion.ts';
@@ -28,35 +28,16 @@ import { ownInstallation } from './start/installation.ts';
 import { assertPlatform } from './start/plan-start.ts';
 import { formatError, openScreen, printableLines, type Screen } from './terminal/screen.ts';
 
-export const commands: readonly Command[] = [
-  start,
-  status,
-  top,
-  kill,
-  pause,
-  resume,
-  drain,
-  undrain,
-  restart,
-  reload,
-  scale,
-  weight,
-  deploy,
-  rollback,
-  canary,
-  move,
-  stop,
-  service,
-  session,
-  sessions,
-  why,
-  curl,
-  logs,
-  check,
-  drill,
-  compare,
-  completionOf(() => commands),
-];
+export const commandGroups: CommandGroups = {
+  'Run an app': [start, stop, restart, reload, check, service],
+  'Deploy a version': [deploy, rollback, canary],
+  'See what happens': [status, top, logs, sessions, session, why, curl],
+  'Move users and load': [scale, drain, undrain, weight, move],
+  'Try failures': [kill, pause, resume, drill, compare],
+  'Set up your shell': [completionOf(() => commands)],
+};
+
+export const commands: readonly Command[] = Object.values(commandGroups).flat();
 
 const helpWords = ['help', '--help', '-h'];
 
@@ -96,7 +77,7 @@ async function runCommand(argv: readonly string[], screen: Screen): Promise<Exit
     const about = others.find((word) => word !== 'all' && !helpWords.includes(word));
     screen.page(
       about === undefined
-        ? formatHelp(commands, ownInstallation().version, layout.columns)
+        ? formatHelp(commandGroups, ownInstallation().version, layout.columns)
         : formatCommandHelp(findCommand(about), layout),
     );
     return 0;

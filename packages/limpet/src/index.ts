@@ -11,6 +11,7 @@ declare module 'http' {
   }
 }
 
+export { type ErrorCode, LimpetError } from '@limpet/core';
 export type {
   CookieOptions,
   SameSite,

@@ -10,7 +10,7 @@ export const cachedHeadBytesMax = 4 * 1024;
 export const pipelinedMax = 100;
 /** Maximum size of a PROXY header, with its TLVs. A longer one closes the connection. */
 export const proxyHeaderBytesMax = 4 * 1024;
-/** Hard limit for a response head, whatever --answer-head-bytes says. */
+/** Hard limit for a response head, whatever --max-response-header-bytes says. */
 export const responseHeadBytesMax = headBytesCeiling;
 /** The largest response head that most proxies and browsers accept. A larger one is logged. */
 export const usualHeadBytesMax = 64 * 1024;

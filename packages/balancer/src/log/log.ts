@@ -89,7 +89,7 @@ const reasons = {
   targetBytes: 'its target is longer than --target-bytes',
   bodyBytes: 'its body is larger than --body-bytes',
   chunkExtensionBytes: 'its chunks have more extensions than --chunk-extension-bytes',
-  headTimeMs: 'it did not arrive completely within --head-time or --request-time',
+  headTimeMs: 'it did not arrive completely within --header-timeout or --request-time',
   bodyRate: 'its body came more slowly than --body-rate for longer than --body-grace',
   writeStallMs:
     'its client read nothing of the response for longer than --send-timeout, or a shortage of connections or memory,',

@@ -64,7 +64,7 @@ export class Attempt implements ResponseHandler, DownstreamListener {
     this.#down = request.down;
   }
 
-  /** `lastLines`: follow those of the head. `timeoutMs`: replaces `--answer-time`; 0: no limit. */
+  /** `lastLines`: follow those of the head. `timeoutMs`: replaces `--response-timeout`; 0: no limit. */
   send(head: OutgoingHead, lastLines: string, timeoutMs?: number, needsNewConnection = false): void {
     const request = this.#request;
     const { endpoint, attempts } = this.#upstream;

@@ -441,6 +441,7 @@ export const configSchema: Schema = {
   type: 'object',
   properties: {
     $schema: { type: 'string' },
+    app: { type: 'string', description: 'File or command that limpet start runs if it is given none.' },
     ...Object.fromEntries(
       configKeys.flatMap((name) => namesOf(name).map((key) => [key, describe(options[name])] as const)),
     ),

@@ -1,4 +1,4 @@
-import type { OptionName, Settings } from '@limpet/config';
+import type { ConfigFile, OptionName, Settings } from '@limpet/config';
 import { loadSettings } from '@limpet/config';
 import { LimpetError } from '@limpet/core';
 import type { Query, QueryBody, QueryResult } from '@limpet/supervisor';
@@ -67,6 +67,12 @@ export const clientCommand = (command: Omit<Command, Defaulted> & Partial<Pick<C
 
 export async function findRunDir(call: Invocation): Promise<Settings['runDir']> {
   return (await loadSettings(call, clientOptions)).settings.runDir;
+}
+
+/** If the command line names no app, the configuration file may: as if it had been typed in the file's folder. */
+export function withAppOfFile(call: Invocation, file: ConfigFile | null): Invocation {
+  if (call.words.length > 0 || file?.app === undefined) return call;
+  return { ...call, words: [file.app], folder: file.folder };
 }
 
 /** Sends a query to the supervisor and resolves with its answer. */

@@ -1,4 +1,4 @@
-import { environmentOf, flagOf, type OptionName, options } from '@limpet/config';
+import { environmentOf, flagOf, namesOf, type OptionName, options } from '@limpet/config';
 import { wrap } from '../terminal/layout.ts';
 import type { Command } from './command.ts';
 
@@ -7,12 +7,18 @@ const widthFor = (columns: number): number => (Number.isFinite(columns) ? Math.m
 
 type HelpEntry = readonly [title: string, ...paragraphs: string[]];
 
-export function formatHelp(commands: readonly Command[], version: string, columns: number): string {
+/** The commands, under the tasks that they serve. */
+export type CommandGroups = Readonly<Record<string, readonly Command[]>>;
+
+export function formatHelp(groups: CommandGroups, version: string, columns: number): string {
   const width = widthFor(columns);
   return [
     ...wrap(`limpet ${version}: sticky sessions for Node that survive kill -9`, width),
-    '',
-    ...commands.flatMap(({ name, summary }) => formatEntry([`limpet ${name}`, summary], 21, width)),
+    ...Object.entries(groups).flatMap(([task, commands]) => [
+      '',
+      task,
+      ...commands.flatMap(({ name, summary }) => formatEntry([name, summary], 14, width)),
+    ]),
     '',
     ...wrap('limpet <command> -h shows options and examples, limpet --version the version.', width, 0),
     ...wrap(
@@ -27,14 +33,24 @@ export function formatHelp(commands: readonly Command[], version: string, column
 const precedence =
   'A flag overrides the environment variable (in brackets), which overrides the configuration file (limpet.config.yaml, .json or .mjs; keys like adminPort), which overrides a --preset.';
 
+/** The lines of a terminal that fills a laptop's screen. */
+export const screenLines = 45;
+
+/** A page that is longer than the screen is shortened, unless `all` is set. */
 export function formatCommandHelp(command: Command, { columns = 80, all = false } = {}): string {
-  const width = widthFor(columns);
-  const common = all ? undefined : command.commonOptions;
+  const isShort = !all && formatPage(command, 80, false).split('\n').length > screenLines;
+  return formatPage(command, widthFor(columns), isShort);
+}
+
+function formatPage(command: Command, width: number, isShort: boolean): string {
   const entries: readonly HelpEntry[] = [
-    ...command.flags.map(({ flag, placeholder, means }): HelpEntry => [`${flag} ${placeholder}`, means]),
-    ...(common?.map(summarizeOption) ?? command.options.map(describeOption)),
-    ['-h, --help', 'Shows this text.'],
-    ...(common === undefined ? [] : [['--help all', `Shows all ${command.options.length} options in full.`] as const]),
+    ...command.flags.map(
+      ({ flag, placeholder, means }): HelpEntry => [`${flag} ${placeholder}`, isShort ? shorten(means) : means],
+    ),
+    ...(isShort
+      ? (command.commonOptions ?? command.options).map(summarizeOption)
+      : command.options.map(describeOption)),
+    isShort ? ['--help all', 'Shows all options and examples in full.'] : ['-h, --help', 'Shows this text.'],
   ];
   return [
     ...wrap(`limpet ${command.usage}`, width),
@@ -44,24 +60,30 @@ export function formatCommandHelp(command: Command, { columns = 80, all = false 
     'Options',
     ...entries.flatMap((entry) => formatEntry(entry, width < 72 ? 6 : 28, width)),
     '',
-    ...(common === undefined && command.options.length > 2 ? [...wrap(precedence, width, 0), ''] : []),
+    ...(!isShort && command.options.length > 2 ? [...wrap(precedence, width, 0), ''] : []),
     'Examples',
     // With the backslashes, a wrapped example can still be pasted into a shell.
-    ...command.examples.flatMap(([line, means]) => [
-      wrap(`  ${line}`, width - 2).join(' \\\n'),
-      ...wrap(`      ${means}`, width, 0),
-    ]),
-    '',
-    ...wrap('Exit codes: 0 success, 1 failure, 2 wrong usage.', width),
+    ...command.examples
+      .slice(0, isShort ? 3 : undefined)
+      .flatMap(([line, means]) => [wrap(`  ${line}`, width - 2).join(' \\\n'), ...wrap(`      ${means}`, width, 0)]),
+    ...(isShort ? [] : ['', ...wrap('Exit codes: 0 success, 1 failure, 2 wrong usage.', width)]),
     '',
   ].join('\n');
 }
 
-const titleOf = (name: OptionName): string => `${flagOf(name)} ${options[name].reader.placeholder}`;
+/** Keeps the first sentence, without a long list after a colon, and the default. */
+const shorten = (text: string): string =>
+  text
+    .split(/(?<=\.) (?=[A-Z])/)
+    .filter((sentence, at) => at === 0 || sentence.startsWith('Default: '))
+    .map((sentence) => sentence.replace(/: .{100,}/, '.'))
+    .join(' ');
+
+const titleOf = (name: OptionName): string => `${flagOf(namesOf(name)[0] ?? name)} ${options[name].reader.placeholder}`;
 
 function summarizeOption(name: OptionName): HelpEntry {
   const { reader, byDefault, means } = options[name];
-  return [titleOf(name), byDefault && !reader.isSwitch ? `${means} Default: ${byDefault}.` : means];
+  return [titleOf(name), shorten(byDefault && !reader.isSwitch ? `${means} Default: ${byDefault}.` : means)];
 }
 
 function describeOption(name: OptionName): HelpEntry {
@@ -75,8 +97,8 @@ function describeOption(name: OptionName): HelpEntry {
     titleOf(name),
     means,
     effect,
-    `${facts.join('; ')} [${environmentOf(name)}]`,
-    ...(alias === undefined ? [] : [`Alias: ${flagOf(alias)} [${environmentOf(alias)}]`]),
+    `${facts.join('; ')} [${environmentOf(alias ?? name)}]`,
+    ...(alias === undefined ? [] : [`Also: ${flagOf(name)} [${environmentOf(name)}]`]),
   ];
 }
 

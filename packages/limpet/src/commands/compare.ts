@@ -48,6 +48,7 @@ export const compare: Command = {
   words: [0, 1],
   wordName: 'a file',
   options: passedOn,
+  commonOptions: ['nodes'],
   flags: [
     ...describeNumbers(numbers),
     flag('--path <path>', 'Additional path of the app to GET in the same session; may be repeated.', 'values'),

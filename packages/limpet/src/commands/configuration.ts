@@ -10,7 +10,7 @@ import {
   refuseProblems,
   type Settings,
 } from '@limpet/config';
-import { type Command, clientCommand, connect, jsonFlag, printResult } from '../command-line/command.ts';
+import { type Command, clientCommand, connect, jsonFlag, printResult, withAppOfFile } from '../command-line/command.ts';
 import { formatReload } from '../output/format-events.ts';
 import { resolveApp } from '../start/app-command.ts';
 import { chooseInstallation, ownInstallation } from '../start/installation.ts';
@@ -32,9 +32,10 @@ export const check: Command = {
     ['limpet check', 'the settings of this folder'],
     ['limpet check app.mjs --nodes auto --json', 'the same for a start with these flags, as JSON'],
   ],
-  async run(call) {
-    const resolved = await loadSettings(call);
+  async run(typed) {
+    const resolved = await loadSettings(typed);
     const { settings, origins, parts, file } = resolved;
+    const call = withAppOfFile(typed, file);
     if (call.words[0] !== undefined)
       refuseProblems([...findAppProblems(settings), ...findUnusedFlags(settings, origins, true)]);
     const app = call.words[0] === undefined ? null : resolveApp(call, settings);

@@ -69,6 +69,7 @@ export const drill: Command = {
   words: [0, 1],
   wordName: 'a file',
   options: passedOn,
+  commonOptions: ['nodes'],
   flags: [
     ...describeNumbers(numbers),
     flag('--only <kinds>', `Faults to inject, separated by commas: ${kindsText}.`),

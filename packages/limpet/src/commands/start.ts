@@ -11,7 +11,7 @@ import {
   refuseProblems,
 } from '@limpet/config';
 import type { Command, ExitCode, Invocation } from '../command-line/command.ts';
-import { findRunDir, usageError } from '../command-line/command.ts';
+import { findRunDir, usageError, withAppOfFile } from '../command-line/command.ts';
 import { runCluster } from '../command-line/run-cluster.ts';
 import { countPassedSockets } from '../command-line/systemd.ts';
 import { consumeEndpoint } from '../drill/endpoint.ts';
@@ -30,11 +30,11 @@ export const start: Command = {
   usage: "start [<file or command>] [options] [-- the app's arguments]",
   summary: 'runs an app in several processes behind one port',
   about:
-    'Runs the app in several worker processes behind a balancer that sends each user to the worker holding their session. Before a worker responds, it writes session changes to a log that outlives it. The command stays in the foreground: Ctrl-C finishes running requests and exits 0; another Ctrl-C, a second or more later, stops everything at once. Give it a file (ESM, CommonJS or TypeScript), a folder with a package.json, or a command such as npm start; the app listens on process.env.PORT. Without a file, Limpet balances the running servers given by --upstream or pools.',
+    'Runs a file, a folder with a package.json, or a command such as npm start in several workers, with sessions that outlive them. The app listens on process.env.PORT. Without an argument, it runs the "app" of the configuration file, or balances the servers of --upstream or pools. Ctrl-C finishes running requests and exits 0; another, a second later, stops everything at once.',
   words: [0, Number.POSITIVE_INFINITY],
   wordName: 'a file',
   options: optionNames,
-  commonOptions,
+  commonOptions: [...commonOptions, 'preset', 'adminPort'],
   flags: [],
   examples: [
     ['limpet start app.mjs', 'four nodes on http://127.0.0.1:8080'],
@@ -83,8 +83,9 @@ async function refuseClients(call: Invocation): Promise<void> {
 const nothingToStart =
   'limpet start needs a file: limpet start <file> [options]; or a command: limpet start npm start; or programs that run already: limpet start --upstream n1=http://127.0.0.1:8081';
 
-async function readWanted(call: Invocation): Promise<StartRequest> {
-  const { settings, origins } = await loadSettings(call);
+async function readWanted(typed: Invocation): Promise<StartRequest> {
+  const { settings, origins, file } = await loadSettings(typed);
+  const call = withAppOfFile(typed, file);
   const hasPools = planPools(settings).length > 0;
   const hasApp = call.words.length > 0 || (call.rest.length > 0 && !hasPools);
   if (!hasApp && !hasPools) throw usageError(nothingToStart);

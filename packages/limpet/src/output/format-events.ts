@@ -1,4 +1,4 @@
-import { flagOf, formatValue, type OptionName, options } from '@limpet/config';
+import { flagOf, formatValue, namesOf, type OptionName, options } from '@limpet/config';
 import type { ClusterEvent, DeathReport } from '@limpet/supervisor';
 import { ownSessionsText } from './format-banner.ts';
 import { count, formatWhole, ms } from './units.ts';
@@ -96,7 +96,7 @@ function formatChange({ option, running, given }: ShownDifference): string {
   if (!(option in options)) return `${option}: was ${running}, now ${given}`;
   const { reader } = options[option as OptionName];
   const format = (value: string): string => (/^[1-9]\d*$/.test(value) ? formatValue(reader, Number(value)) : value);
-  return `${flagOf(option)}: was ${format(running)}, now ${format(given)}`;
+  return `${flagOf(namesOf(option as OptionName)[0] ?? option)}: was ${format(running)}, now ${format(given)}`;
 }
 
 type EventOf<Kind extends ClusterEvent['kind']> = ClusterEvent & { readonly kind: Kind };

@@ -49,11 +49,13 @@ export async function planService(
     throw usageError(`"${name}" cannot name a service: give --name a small letter, then up to 30 more, digits or -`);
   if (/[\p{Cc}\\]|\s$/u.test(folder)) throw usageError(`systemd cannot work in "${folder}": rename the folder`);
   const given = Object.fromEntries([...call.flags].filter(([flag]) => !ownFlags.includes(flag)));
-  const { words, rest } = former?.start ?? call;
+  const { words: typed, rest } = former?.start ?? call;
   const flags = { ...former?.start.flags, ...given };
   // The service will not have the variables of this shell.
   const sources = { flags: new Map(Object.entries(flags)), environment: {}, folder, problems: call.problems };
-  const { settings, origins } = await loadSettings(sources);
+  const { settings, origins, file } = await loadSettings(sources);
+  // The deploy hook needs the app's name, relative to the service's folder.
+  const words = typed.length === 0 && file?.app !== undefined && file.folder === folder ? [file.app] : typed;
   const hasApp = words.length + rest.length > 0;
   if (!hasApp && planPools(settings).length === 0)
     throw usageError(
