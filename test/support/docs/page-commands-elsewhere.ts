@@ -40,7 +40,7 @@ export const ranElsewhere: { readonly [command: string]: string } = {
   'npm run kill -- n2': 'test/tools/tour-page.more.test.ts',
   'npm run load': 'test/tools/tour-page.more.test.ts',
   'npx autocannon -c 50 -d 20 http://127.0.0.1:8080/': 'test/tools/tour-page.more.test.ts',
-  'npm install ./limpet-0.1.0.tgz express express-session': 'test/install/package.more.test.ts',
+  'npm install ./limpet-0.2.0.tgz express express-session': 'test/install/package.more.test.ts',
   'npx limpet start app.mjs': 'test/install/package.more.test.ts',
   'npm run drill -- --seed 11 --kills 10': parts,
   'LIMPET_FUZZ_SEED=7 LIMPET_FUZZ_CASES=2500 npx vitest run test/http/parsing/fuzz.more.test.ts':

@@ -11,7 +11,7 @@ export interface ConfigFile {
   /** Relative paths in it are relative to this folder. */
   readonly folder: string;
   readonly values: Readonly<Record<string, unknown>>;
-  /** The file or command that `limpet start` runs if it is given none. It is not an option, so `values` lacks it. */
+  /** The file or command that `limpet start` runs if it is given none. */
   readonly app?: string;
   /** Returns the line of the deepest key of a key path that exists in the file, or null. */
   readonly lineOf?: LineOf;
@@ -42,8 +42,8 @@ export async function readConfigFile(named: string | null, folder: string): Prom
   if (typeof values !== 'object' || values === null || Array.isArray(values)) {
     throw refuse(path, `it must hold one object with options as keys, such as { "nodes": 4 }`);
   }
-  const { app = null, ...others } = values as ConfigFile['values'];
-  const file = { path, folder: dirname(path), values: others, ...lines };
+  const file: ConfigFile = { path, folder: dirname(path), values: { ...values }, ...lines };
+  const { app = null } = file.values;
   if (app === null) return file;
   if (typeof app === 'string' && app.trim() !== '') return { ...file, app };
   throw refuse(path, '"app" must be a file or a command, such as "server.js" or "npm start"');

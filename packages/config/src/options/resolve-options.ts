@@ -173,8 +173,8 @@ function findPreset(name: OptionName, chosen: readonly PresetName[], folder: str
 const concerns = (suggestion: string | null, wanted: readonly OptionName[]): boolean =>
   wanted.length === optionNames.length || wanted.flatMap(namesOf).some((name) => name === suggestion);
 
-/** Limpet ignores `$schema`, which is for editors, and `x-` keys, which hold YAML anchors. */
-const isNoOption = (key: string): boolean => key === '$schema' || key.startsWith('x-');
+/** Limpet ignores `$schema`, which is for editors, and `x-` keys, which hold YAML anchors. `readConfigFile` reads `app`. */
+const isNoOption = (key: string): boolean => key === '$schema' || key === 'app' || key.startsWith('x-');
 
 /** Normalizes the file's keys to option names. */
 function nameKeys(file: ConfigFile | null, wanted: readonly OptionName[]) {

@@ -30,7 +30,7 @@ function completeLine(...line: readonly string[]): readonly string[] {
 const complete = (...line: readonly string[]) => completeLine('limpet', ...line);
 
 test('completes commands, options and values by their beginning', () => {
-  expect(complete('st')).toEqual(['start', 'status', 'stop']);
+  expect(complete('st')).toEqual(['start', 'stop', 'status']);
   expect(complete('start', '--admin-p')).toEqual(['--admin-port', '--admin-plain']);
   expect(complete('kill', '--s')).toEqual(['--signal']);
   expect(complete('start', '--store', '')).toEqual(['buddy', 'memory', 'sealed', 'redis://', 'memcached://']);

@@ -25,6 +25,8 @@ export const ownInstallation = (): Installation => readCopy(packageFiles.manifes
 
 /** From this contract on, `session()` and the adapters of a copy work in the workers of every other copy with the same version. */
 const sharedRuntimeContract = 2;
+/** Earlier versions whose `session()` and adapters work in this version's workers. */
+const sharedRuntimeVersions: readonly string[] = ['0.1.0'];
 
 /**
  * Workers use the installation that the app imports, so that `session()` and the worker runtime are the same code. They use this command's
@@ -40,7 +42,8 @@ export function chooseInstallation(appFile: string, own: Installation): ChosenIn
     return { preload: found.preload, notice: isSameVersion ? null : notice };
   }
   const contract = found.contract ?? 0;
-  if (isSameVersion && contract >= sharedRuntimeContract && contract <= (own.contract ?? 0))
+  const isShared = isSameVersion || sharedRuntimeVersions.includes(found.version);
+  if (isShared && contract >= sharedRuntimeContract && contract <= (own.contract ?? 0))
     return { preload: null, notice: null };
   const versionOf = (copy: Installation): string =>
     isSameVersion ? `${copy.version}, contract ${copy.contract ?? 'unknown'}` : copy.version;

@@ -157,8 +157,8 @@ export interface Runtime {
 
 export const runtimeSymbol: unique symbol = Symbol.for('limpet.runtime') as never;
 
-/** The version of this copy of limpet. */
-export const { version } = release;
+/** The release that introduced this `contract`. It must not follow the package's version: an app's copy refuses a worker with any other. */
+export const version = '0.1.0';
 
 /** The version of the interface between runtime and middleware. */
 export const contract = 1;
@@ -174,7 +174,7 @@ export const cookieNameDefault = 'JSESSIONID';
 let checked: Runtime | null = null;
 let alone: MemoryEngine | null = null;
 
-/** The worker's runtime, or null outside a worker. Throws LIMPET_TWO_COPIES if its version differs from this copy's. */
+/** The worker's runtime, or null outside a worker. Throws LIMPET_TWO_COPIES if its interface differs from this copy's. */
 export function currentRuntime(): Runtime | null {
   const runtime = (globalThis as { [runtimeSymbol]?: Runtime })[runtimeSymbol];
   if (runtime === undefined) return null;
@@ -182,7 +182,7 @@ export function currentRuntime(): Runtime | null {
   if (runtime.contract !== contract || runtime.version !== version) {
     throw new LimpetError('LIMPET_TWO_COPIES', {
       runtime: `${runtime.version} (${runtime.path})`,
-      app: `${version} (${loadedFrom})`,
+      app: `${release.version} (${loadedFrom})`,
     });
   }
   checked = runtime;
