@@ -25,7 +25,7 @@ import { SessionCache, type SessionCacheLimits } from './session-cache.ts';
 import { isSetupFault, Rejection, reasonOf, StoreErrors } from './store-errors.ts';
 import { LoopTimeouts, StoreHealth } from './store-health.ts';
 import { attributeField } from './stored-record.ts';
-import { Transfer } from './transfer.ts';
+import { SessionTransfer } from './transfer.ts';
 import { VersionBuilder, type VersionBuilderOptions } from './version-builder.ts';
 import { type RepositoryParts, Writer } from './writer.ts';
 
@@ -337,8 +337,8 @@ export class RepositoryEngine implements Engine {
     return [...found.values()];
   }
 
-  get transfer(): Transfer {
-    return new Transfer({
+  get transfer(): SessionTransfer {
+    return new SessionTransfer({
       client: this.#client,
       endOf: (record) => this.#versions.endOf(record),
       lastUseOf: (record, stored) => this.#writer.lastUseOf(record, stored),

@@ -8,7 +8,7 @@ import { decodeRecord, encodeRecord, formatMark, parseMark } from './stored-reco
 const transferredBy = 'transferred-';
 const againMs = 100;
 
-export interface TransferParts {
+export interface SessionTransferParts {
   readonly client: RepositoryClient;
   /** When the record expires in the repository. */
   readonly endOf: (record: WorkingRecord) => number;
@@ -16,10 +16,10 @@ export interface TransferParts {
 }
 
 /** Copies whole sessions into and out of a repository, for a cluster that changes its store. A change that another machine has made stays. */
-export class Transfer {
-  readonly #parts: TransferParts;
+export class SessionTransfer {
+  readonly #parts: SessionTransferParts;
 
-  constructor(parts: TransferParts) {
+  constructor(parts: SessionTransferParts) {
     this.#parts = parts;
   }
 
