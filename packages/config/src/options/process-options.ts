@@ -73,7 +73,7 @@ export const lifecycleOptions = {
     byDefault: '2s',
     takes: 'now',
     means:
-      'Time that the app has to exit before it is killed. It counts from the signal that the app gets after its last request: SIGTERM, or SIGINT if it listens only for that.',
+      'Time that the app has to exit before it is killed. It counts from the signal that the app gets after its last request: SIGTERM, or SIGINT if it has more listeners for that.',
     effect: 'A longer time lets the app close databases and queues, and may delay a stop of the cluster.',
   },
   inspect: {
