@@ -72,7 +72,7 @@ export async function loadSessions(
   const { store } = options;
   if (store instanceof Repository && store.place.kind !== 'memcached') await moveToRedis(store, source, parts);
   else if (sumOf(source.files, 'sessions') > 0) {
-    const message = `the saved sessions (${sumOf(source.files, 'sessions')}) cannot be carried over to ${options.store}, so their users are signed out`;
+    const message = `saved sessions are not loaded (${sumOf(source.files, 'sessions')}): only Redis can take them over, and the store is ${options.store}, so their users are signed out`;
     emit({ kind: 'warning', message });
   }
   return { log: null, term };
