@@ -81,9 +81,10 @@ export class ResponseHead {
     return trailers.without((name) => !mayBeTrailer(name) || this.named.has(name)).list;
   }
 
-  /** Not for an app's response: an app that relays this header has run the request itself. */
-  forwardOutcome(): void {
-    if (this.outcome !== undefined) this.fields = HeaderLines.ofList([...this.lines, outcomeHeader, this.outcome]);
+  /** Not for an app's response: an app that relays this header has run the request itself. `mayHaveRun`: in an earlier attempt. */
+  forwardOutcome(mayHaveRun: boolean): void {
+    const outcome = mayHaveRun && this.outcome === 'not-executed' ? 'unknown' : this.outcome;
+    if (outcome !== undefined) this.fields = HeaderLines.ofList([...this.lines, outcomeHeader, outcome]);
   }
 
   removeCookies(): void {

@@ -13,8 +13,19 @@ const post = (body: string): string => `${get('/', [`Content-Length: ${body.leng
 const insert = { kind: 'insert', cookie: 'pin', lifeMs: null, isSliding: false, sameSite: 'lax' } as const;
 const pinOf = (head: string): string => /^Set-Cookie: (pin=[^;]+)/im.exec(head)?.[1] ?? '';
 
+test("does not pass on an upstream's not-executed if another may have run the request", async () => {
+  let attempts = 0;
+  const start = (name: string) =>
+    rig.run(name, (_, response) => {
+      if (++attempts === 1) response.destroy();
+      else response.writeHead(503, { 'Limpet-Outcome': 'not-executed', 'Content-Length': 0 }).end();
+    });
+  const [port] = await rig.serve([poolOf([await start('n1'), await start('n2')])]);
+  expect((await raw(port, get('/'))).head).toContain('limpet-outcome: unknown');
+});
+
 test.each(['fast', 'careful'] as const)(
-  'pool, %s lane: a program gets the client as it is, told by X-Forwarded-* and CDN-Loop, and nothing internal goes either way',
+  'pool, %s lane: a program gets the client as it is, told by X-Forwarded-* and CDN-Loop, and only Limpet-Outcome comes back',
   async (lane) => {
     const n1 = await rig.run('n1', (_, response) => {
       response.setHeader('Limpet-Outcome', 'executed').setHeader('Limpet-Verdict', 'gone').setHeader('X-Own', '1');
@@ -25,7 +36,7 @@ test.each(['fast', 'careful'] as const)(
     const response = await raw(port, get('/shop?x=1', lines));
     expect(response).toMatchObject({ status: 421, body: 'hello' });
     expect(response.head).toContain('X-Own: 1');
-    expect(response.head.toLowerCase()).not.toContain('limpet');
+    expect(response.head.toLowerCase().match(/limpet.*/g)).toEqual(['limpet-outcome: executed']);
     const { headers, rawHeaders, url } = n1.received[0] ?? { headers: {}, rawHeaders: [], url: '' };
     expect(url).toBe('/shop?x=1');
     expect(headers).toMatchObject({

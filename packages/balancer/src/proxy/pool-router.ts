@@ -110,7 +110,7 @@ export class PoolRouter implements Router {
     upstream.stats.countResponse(head.status, this.#resolver.user);
     address.timeoutsInRow = 0;
     if (head.isRepaired) this.#warnOfRepair();
-    head.forwardOutcome();
+    head.forwardOutcome(this.#request.prior !== null);
     // First, because a configured Cache-Control decides whether the affinity cookie may be added.
     this.#pool.rewrites.response(head, this.#request.head, address);
     const { versions } = this.#pool.pins;
