@@ -1,5 +1,5 @@
 // The slowest click in the five seconds around a kill: Limpet, and nginx with express-session, connect-redis and Redis. Both run the same
-// Express app in four processes, and take turns. The load keeps its rate whatever the responses do, and a wait counts from when the click was due.
+// unchanged Express app in four processes, and take turns. The load keeps its rate whatever the responses do, and a wait counts from when the click was due.
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { rmSync, writeFileSync } from 'node:fs';
@@ -35,7 +35,7 @@ const periods = {
 };
 
 async function startLimpet() {
-  const cluster = await startCluster({ SESSIONS: 'limpet' }, ['--nodes', String(nodes)], null, file);
+  const cluster = await startCluster({ SESSIONS: 'memory' }, ['--nodes', String(nodes)], null, file);
   const prepareKill = async (at) => {
     const { pid } = (await cluster.whole()).nodes[at];
     return () => process.kill(pid, 'SIGKILL');
@@ -113,7 +113,8 @@ async function measureKill(side, round) {
   });
   const slowestIn = ([fromMs, toMs]) =>
     Math.max(...took.filter(({ due }) => due >= killedAt + fromMs && due < killedAt + toMs).map((click) => click.ms));
-  return { slowest: Object.values(periods).map(slowestIn), failed };
+  const calm = took.filter(({ due }) => due >= killedAt - 2_000 && due < killedAt - 100).map((click) => click.ms);
+  return { slowest: Object.values(periods).map(slowestIn), calm: percentile(calm, 0.99), failed };
 }
 
 export async function benchAfterKill() {
@@ -150,12 +151,13 @@ function print(sides) {
       `  ${period}`,
       describe(side.rounds.map(({ slowest }) => slowest[at])),
     ]),
+    ['  99th percentile of the 2 s before', describe(side.rounds.map(({ calm }) => calm))],
     ['  failed clicks, in all', String(side.rounds.reduce((sum, { failed }) => sum + failed, 0))],
   ]);
   const [own, peer] = sides.map((side) => percentile(slowestOf(side), 0.5));
   if (peer !== undefined) rows.push(['Limpet, of the peer', `${(own / peer).toFixed(2)} ×`]);
   printTable(
-    `slowest click in the 5 s around a kill, ${nodes} nodes, ${sessions} users, ${rate} clicks/s: median (each kill)`,
+    `slowest click in the 5 s around a kill, Node ${process.version}, ${nodes} nodes, ${sessions} users, ${rate} clicks/s: median (each kill)`,
     rows,
   );
 }

@@ -43,6 +43,7 @@ export const ciParts: Readonly<Record<string, Part>> = {
     command: 'bash scripts/checks/readme.sh',
   },
   test: { about: 'npm test', command: 'npm test --', isVitest: true },
+  'test-24': { about: 'npm test on Node 24', command: 'npm test --', isVitest: true, node: 24 },
   seeds: { about: 'a short simulation', command: 'node test/sim/dist/main.js --seeds 200', isBackground: true },
   promises: project('promises --project http', 'kills, stops, deploys, unchanged apps and hostile HTTP', [
     'redis-server',

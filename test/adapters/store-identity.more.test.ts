@@ -130,3 +130,16 @@ describe('an app that reaches past the methods of its store', () => {
     await waitUntil(() => /uses store\.store .* Use store\.all/.test(cluster.output()));
   });
 });
+
+describe('an app with its own id generator', () => {
+  test('replaces the session when the generator gives an id that is in use', async () => {
+    const cluster = await startApps({
+      'app.cjs': "app.use(make({ genid: (req) => req.query.sid ?? require('node:crypto').randomUUID() }))",
+    });
+    const [first, second] = [new Client(cluster.url), new Client(cluster.url)];
+    await first.get('/in');
+    const sid = /s%3A([\w-]+)/.exec(first.cookies.get('connect.sid') ?? '')?.[1];
+    expect((await second.get(`/in?sid=${sid}`)).status).toBe(200);
+    expect([(await second.get('/me')).body, (await second.get('/all')).body]).toEqual(['ann', 'ann']);
+  });
+});

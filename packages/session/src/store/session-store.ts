@@ -202,7 +202,8 @@ export class SessionStore implements RequestStore {
    */
   saveUnsaved(request: StoreRequest): void {
     const session = request.owner?.session;
-    if (!session || (this.#shared === null && (request.isSending || request.res.writableEnded))) return;
+    const isTooLate = request.isSending || request.res.writableEnded || request.context.isOver === true;
+    if (!session || (this.#shared === null && isTooLate)) return;
     const [base, own] = [baseOf(session), request.current];
     if (own !== null && request.isUnsaved(own.id)) {
       const hasData = Reflect.get(session, 'id') === own.sid && Object.keys(session).length > 1;

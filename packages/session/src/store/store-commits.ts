@@ -131,7 +131,8 @@ export class StoreCommits {
       if (own?.isClosed === false) own.handle = handle;
       return this.#commit(handle, request, write, response);
     };
-    if (write.isNew && own?.handle === null && !own.isClosed) return create(own.context.request);
+    // An id that Limpet has just generated cannot be in use. One of the app's generator can.
+    if (write.isNew && write.sid === id && own?.handle === null && !own.isClosed) return create(own.context.request);
     return this.#withSession(id, own, kind !== 'replace' && generation === undefined, (handle, request) => {
       if (
         generation !== undefined &&
