@@ -34,6 +34,7 @@ import { AppPeers } from './peers/peers.ts';
 import { SiteConnection } from './peers/site.ts';
 import { flushCompileCache } from './process/compile-cache.ts';
 import { tolerateFullDisk } from './process/full-disk-output.ts';
+import { findMissingInternals } from './process/node-internals.ts';
 import { lowerHelperPriority } from './process/node-settings.ts';
 import { startReports } from './reports.ts';
 import { GracefulStop } from './stop.ts';
@@ -55,6 +56,7 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
   process.stderr.on('error', () => {});
   tolerateFullDisk();
   refuseSecondCopy();
+  for (const warning of findMissingInternals()) process.stderr.write(`${warning}\n`);
   const views = new ViewFeed();
   const running = new RunningRequests();
   const webSockets = new WebSockets();
