@@ -60,7 +60,7 @@ export const otherParts: Readonly<Record<string, Part>> = {
   },
   mutants: {
     about: 'the simulator detects each broken rule',
-    command: 'node test/sim/dist/main.js --mutants --known test/sim/mutants.md --report $OUT/mutants.md',
+    command: 'node test/sim/dist/main.js --mutants --known test/sim/mutants/seeds.json --report $OUT/mutants.md',
     isBackground: true,
   },
   conformance: {

@@ -1,31 +1,25 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { invariants } from '../sim/checkers/invariants.ts';
-import { rules } from '../sim/mutants/mutant.ts';
 import { mutants } from '../sim/mutants/table.ts';
 import { repositoryRoot } from './tree.ts';
 
 const read = (path: string): string => readFileSync(new URL(path, `file://${repositoryRoot}`), 'utf8');
 
 describe('the manual', () => {
-  test('has exactly the rules that the mutants break', () => {
-    const named = [...read('docs/architecture.md').matchAll(/^(?:\d\.|-) \*\*([^*]+)\.\*\*/gm)].map(([, name = '']) =>
+  // The simulator may have further rules, which a first reader does not need.
+  test('states no rule that the simulator does not break with a mutant', () => {
+    const stated = [...read('docs/architecture.md').matchAll(/^(?:\d\.|-) \*\*([^*]+)\.\*\*/gm)].map(([, name = '']) =>
       name.toLowerCase(),
     );
-    expect(named.sort()).toEqual([...rules].sort());
+    expect(stated).not.toEqual([]);
+    expect(stated.filter((name) => !mutants.some(({ rule }) => rule === name))).toEqual([]);
   });
 });
 
-describe('the reports of the simulator', () => {
-  test('list every mutant as caught', () => {
-    const caught = read('test/sim/mutants.md')
-      .split('\n')
-      .filter((row) => /\| \d+ \|$/.test(row));
-    expect(caught.map((row) => row.split(' | ')[1])).toEqual(mutants.map(({ name }) => name));
-  });
-
-  test('list every invariant', () => {
-    const page = read('test/sim/simulation.md');
-    expect(Object.entries(invariants).filter(([name, text]) => !page.includes(`| ${name} | ${text} |`))).toEqual([]);
+describe('the first seeds of the mutants', () => {
+  // Whether a seed still catches its mutant is decided by playing it: `npm run test:all` has the part "mutants".
+  test('name exactly the mutants that exist', () => {
+    const named = Object.keys(JSON.parse(read('test/sim/mutants/seeds.json')));
+    expect(named.sort()).toEqual(mutants.map(({ name }) => name).sort());
   });
 });

@@ -11,7 +11,7 @@ export interface Options {
   readonly mutants: boolean;
   /** Only this mutant, or those of this rule. */
   readonly mutant: string | null;
-  /** An earlier report on mutants: the seed that caught one then is played before the others. */
+  /** A JSON file with the seed to play first, by the name of the mutant. */
   readonly known: string | null;
   /** Where the report goes: Markdown, or JSON by the name's end. */
   readonly report: string | null;
@@ -39,7 +39,7 @@ export const help = `npm run sim -- [options]: the whole cluster in virtual time
   --report FILE  write a report: JSON when the name ends so, else Markdown
   --mutants      break one rule after the other; each must be found out
   --mutant NAME  only this one, or those of this rule
-  --known FILE   a report on mutants: begin with the seed that caught each
+  --known FILE   JSON with the first seed for each mutant, as in mutants/seeds.json
 
   npm run sim -- --seeds 1000 --jobs 2
   npm run sim -- --seed 4711 --seeds 1 --log

@@ -1,3 +1,5 @@
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
 import { copyFileSync, readdirSync, readFileSync } from 'node:fs';
 import { connect as connectHttp2 } from 'node:http2';
 import { Agent, request as httpsRequest } from 'node:https';
@@ -84,7 +86,7 @@ function ask(method: string, path: string, cookie?: string): Promise<{ status: n
   });
 }
 
-test('tls: the address is https, and a session cookie made over it is Secure and, on request, for this host only', async () => {
+test('shows an https address, and makes the session cookie Secure and, on request, for this host only', async () => {
   expect(cluster.url).toMatch(/^https:/);
   const made = await ask('POST', '/api/counter');
   expect(made.status).toBe(200);
@@ -102,7 +104,7 @@ test.each([
   expect(await nameFor(asked)).toBe(given);
 });
 
-test('tls: 1.2 and 1.3 are spoken, 1.1 is not', async () => {
+test('speaks TLS 1.2 and 1.3, but not 1.1', async () => {
   for (const version of ['TLSv1.2', 'TLSv1.3'] as const) {
     const socket = await shake({ minVersion: version, maxVersion: version });
     expect(socket.getProtocol()).toBe(version);
@@ -111,7 +113,7 @@ test('tls: 1.2 and 1.3 are spoken, 1.1 is not', async () => {
   await expect(shake({ minVersion: 'TLSv1.1', maxVersion: 'TLSv1.1', ciphers: 'ALL:@SECLEVEL=0' })).rejects.toThrow();
 });
 
-test('tls: plain HTTP, garbage, and a handshake that breaks off: closed, and the others are served', async () => {
+test('closes plain HTTP, garbage and a broken handshake, and serves the other clients', async () => {
   const before = (await cluster.status()).balancers[0]?.pid;
   for (const bytes of [
     'GET / HTTP/1.1\r\nHost: a\r\n\r\n',
@@ -129,7 +131,7 @@ test('tls: plain HTTP, garbage, and a handshake that breaks off: closed, and the
   expect((await cluster.status()).balancers[0]?.pid).toBe(before);
 });
 
-test('tls: a kill of the session’s node: the user goes on over the same connection', async () => {
+test('keeps the user’s connection when the session’s node is killed', async () => {
   const [cookie = ''] = (await ask('POST', '/api/counter')).cookie.split(';');
   const { node } = JSON.parse((await ask('POST', '/api/counter', cookie)).body) as { node: string };
   await cluster.kill(node);
@@ -138,7 +140,7 @@ test('tls: a kill of the session’s node: the user goes on over the same connec
   await cluster.settled();
 });
 
-test('http2: a session stays at its node, over both versions and through a kill', async () => {
+test('keeps a session at its node over HTTP/1.1 and HTTP/2, and through a kill', async () => {
   const session = connectHttp2(cluster.url, { rejectUnauthorized: false });
   const askHttp2 = (method: string, cookie = ''): Promise<{ status: number; cookie: string; body: string }> =>
     new Promise((resolve, reject) => {
@@ -169,12 +171,12 @@ test('http2: a session stays at its node, over both versions and through a kill'
   await cluster.settled();
 });
 
-test('http2: asked for without TLS: the start ends with the reason', async () => {
+test('refuses to start with HTTP/2 but without TLS, and says why', async () => {
   const { code, stderr } = await runLimpet(['start', 'app.mjs', '--http2', '--port', '0', '--admin-port', '0']);
   expect([code, stderr]).toEqual([2, expect.stringContaining('http2 needs TLS')]);
 });
 
-test('tls: an upgrade to h2c: not taken, and the request is served', async () => {
+test('ignores an upgrade to h2c, and serves the request', async () => {
   const socket = await shake();
   socket.write(
     'GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade, close, http2-settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABk\r\n\r\n',
@@ -186,7 +188,7 @@ test('tls: an upgrade to h2c: not taken, and the request is served', async () =>
   socket.destroy();
 });
 
-test('tls: a ticket of one balancer is resumed at the other, and after both were killed', async () => {
+test('resumes a ticket of one balancer at the other, also after both were killed', async () => {
   const visit = (session?: Buffer): Promise<{ isReused: boolean; session: Buffer }> =>
     new Promise((resolve, reject) => {
       const socket = connect({ host: '127.0.0.1', port, rejectUnauthorized: false, ...(session && { session }) });
@@ -221,7 +223,7 @@ test('tls: a ticket of one balancer is resumed at the other, and after both were
   for (const _ of Array(20)) expect((await visit(session)).isReused).toBe(true);
 });
 
-test('tls: the key of the tickets stands in no arguments, no environment, no log, and in no file of the run directory', async () => {
+test('keeps the key of the tickets out of arguments, environment, logs and the run directory', async () => {
   // A ticket begins with the name of its key, which is the first third of the secret (RFC 5077 §4, as OpenSSL has it).
   const keyName = async (): Promise<Buffer> => {
     const socket = await shake({ maxVersion: 'TLSv1.2' });
@@ -256,16 +258,20 @@ test('tls: the key of the tickets stands in no arguments, no environment, no log
   expect(tells.map(([place]) => place)).toEqual([]);
 });
 
-test('tls: a WebSocket', async () => {
+test('carries the messages of a WebSocket both ways', async () => {
   const socket = new WebSocket(`wss://127.0.0.1:${port}/echo`, { rejectUnauthorized: false });
-  await new Promise((resolve, reject) => {
-    socket.once('open', resolve);
-    socket.once('error', reject);
-  });
-  socket.terminate();
+  await once(socket, 'open');
+  // The second message spans several TLS records.
+  for (const sent of [Buffer.from('hello'), randomBytes(100_000)]) {
+    socket.send(sent);
+    const [echoed] = await once(socket, 'message');
+    expect(sent.equals(echoed)).toBe(true);
+  }
+  socket.close(1000);
+  expect((await once(socket, 'close'))[0]).toBe(1000);
 });
 
-test('tls: the files are replaced: new connections get the new certificate, open ones go on, and a broken file changes nothing', async () => {
+test('gives new connections a replaced certificate, keeps open ones, and ignores a broken file', async () => {
   const open = await shake({ servername: 'one.example' });
   const serial = open.getPeerCertificate().serialNumber;
   const serialNow = async (): Promise<string> => {
@@ -297,7 +303,7 @@ test('tls: the files are replaced: new connections get the new certificate, open
   for (const _ of Array(10)) expect(await serialNow()).toBe(serial);
 });
 
-test('tls: files that cannot be used: the start ends with the file and the reason', async () => {
+test('refuses to start with an unusable certificate or key, and names the file', async () => {
   const start = async (...flags: readonly string[]) => {
     const { code, stderr } = await runLimpet(['start', 'app.mjs', '--port', '0', '--admin-port', '0', ...flags]);
     return `${code} ${stderr}`;
@@ -315,6 +321,6 @@ test('tls: files that cannot be used: the start ends with the file and the reaso
   expect(missing.output()).toMatch(/one\.cert\.pem\.old is refused: it does not exist/);
 });
 
-test('tls: a plain client of the admin port', async () => {
+test('serves the admin port without TLS', async () => {
   expect((await fetchOnce(new URL('/api/status', cluster.adminUrl))).status).toBe(200);
 });

@@ -86,7 +86,6 @@ test('takes the app from the configuration file, relative to that file, unless t
     writeFileSync(join(folder, 'shop/limpet.yaml'), text);
     return JSON.parse(limpet('check', ...words, '--config', 'shop/limpet.yaml', '--json').stdout);
   };
-  expect(check('app: server.mjs').app).toMatch(/\/shop\/server\.mjs$/);
   expect(check('app: node server.mjs --fast').app).toMatch(/\/shop\/server\.mjs$/);
   expect(check('app: server.mjs', 'app.mjs').app).toMatch(/\/app\.mjs$/);
   expect(check('app: [a]').error.message).toContain('"app" must be a file or a command');

@@ -1,12 +1,15 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import type { Mutant } from './mutant.ts';
-import { formatReport, type MutantResult, readSeeds } from './report.ts';
+import { formatReport, type MutantResult } from './report.ts';
 import { playTrial, type Trial } from './run.ts';
 import { mutants } from './table.ts';
 
 const { stdout } = process;
 const say = (line: string): void => void stdout.write(`${line}\n`);
 const span = (from: number, to: number): readonly number[] => Array.from({ length: to - from }, (_, at) => from + at);
+
+const readSeeds = (file: string): ReadonlyMap<string, number> =>
+  new Map(Object.entries(JSON.parse(readFileSync(file, 'utf8'))));
 
 /** What is asked of a run of all mutants. */
 export interface MutantRunOptions {
@@ -16,7 +19,7 @@ export interface MutantRunOptions {
   readonly jobs: number;
   /** Only this mutant, or those of this rule; null: all. */
   readonly mutant: string | null;
-  /** An earlier table: the seed that caught a mutant then is played first; null: none. */
+  /** A JSON file with the seed to play first, by the name of the mutant; null: none. */
   readonly known: string | null;
   /** The table is written there as Markdown; null: nowhere. */
   readonly report: string | null;
@@ -29,7 +32,7 @@ export async function tryMutants(desired: MutantRunOptions): Promise<number> {
   if (chosen.length === 0) throw new Error(`there is no mutant "${desired.mutant}", and none of that rule`);
   const { jobs } = desired;
   const control = new ControlRun(desired.ticks);
-  const known = desired.known === null ? new Map<string, number>() : readSeeds(readFileSync(desired.known, 'utf8'));
+  const known = desired.known === null ? new Map<string, number>() : readSeeds(desired.known);
   await control.playAll([...new Set(chosen.flatMap(({ name }) => known.get(name) ?? []))], jobs);
   const tried: MutantResult[] = [];
   const queue = [...chosen];

@@ -21,9 +21,9 @@ export function formatReport(tried: readonly MutantResult[]): string {
   return [
     '# The mutants of the simulator',
     '',
-    'Written by `npm run sim -- --mutants --jobs 2 --report test/sim/mutants.md`; what it means: [the simulator](README.md).',
+    'Written by `npm run sim -- --mutants --report FILE`.',
     '',
-    `${tried.length} mutants of ${covered.length} rules. Each breaks a rule of [the protocol](../../docs/architecture.md), and is caught by an [invariant](simulation.md#invariants) at a seed that passes without it.`,
+    `${tried.length} mutants of ${covered.length} rules. Each breaks a rule of the protocol, and must be caught by an invariant at a seed that passes without it.`,
     '',
     '| rule | broken | what goes wrong | caught by | at seed |',
     '|---|---|---|---|---|',
@@ -34,14 +34,6 @@ export function formatReport(tried: readonly MutantResult[]): string {
     ...elsewhere,
     '',
   ].join('\n');
-}
-
-/** By the name of a mutant: the seed that has caught it, as such a page says. */
-export function readSeeds(page: string): ReadonlyMap<string, number> {
-  const rows = page.split('\n').map((line) => line.split(' | '));
-  return new Map(
-    rows.flatMap(([, name = '', , , seed = '']) => (parseInt(seed, 10) > 0 ? [[name, parseInt(seed, 10)]] : [])),
-  );
 }
 
 function caughtBy(trial: Trial): string {
