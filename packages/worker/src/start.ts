@@ -35,7 +35,7 @@ import { SiteConnection } from './peers/site.ts';
 import { flushCompileCache } from './process/compile-cache.ts';
 import { tolerateFullDisk } from './process/full-disk-output.ts';
 import { findMissingInternals } from './process/node-internals.ts';
-import { lowerHelperPriority } from './process/node-settings.ts';
+import { lowerHelperPriority } from './process/thread-priority.ts';
 import { startReports } from './reports.ts';
 import { GracefulStop } from './stop.ts';
 import { findHeaviest, findSession, SessionLocator } from './store/inspect.ts';

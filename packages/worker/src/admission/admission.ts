@@ -28,7 +28,7 @@ import type { Engine, Participant, SessionHandle, Verdict, WorkerRequestContext 
 import { safe } from '@limpet/session';
 import { processPace } from '@limpet/transport';
 import type { ViewFeed } from '../control/control-client.ts';
-import type { InternalHead } from '../http/heads.ts';
+import type { InternalHead } from '../http/internal-head.ts';
 
 /** Whether this worker may serve a request ("Admission" in docs/architecture.md). */
 export type AdmissionRule =

@@ -5,15 +5,8 @@ import type { Duplex } from 'node:stream';
 import type { IdempotencyDigests, RequestId, SessionId } from '@limpet/core';
 import { exchangeChannel, type Participant, type SessionRefusal, type WorkerRequestContext } from '@limpet/session';
 import type { ServerInterceptor } from '../http/app-server.ts';
-import {
-  endsWithConnection,
-  extractInternalHead,
-  findRequestId,
-  type InternalHead,
-  internalLines,
-  limpetResponse,
-  noSessionsLine,
-} from '../http/heads.ts';
+import { endsWithConnection, internalLines, limpetResponse, noSessionsLine } from '../http/heads.ts';
+import { extractInternalHead, findRequestId, type InternalHead } from '../http/internal-head.ts';
 import { presentPeer, SharedSocket } from '../http/shared-socket.ts';
 import type { WebSockets } from '../http/websockets.ts';
 import {

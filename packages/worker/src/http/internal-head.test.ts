@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer, type IncomingMessage, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
-import { extractInternalHead, findRequestId, type InternalHead } from './heads.ts';
+import { extractInternalHead, findRequestId, type InternalHead } from './internal-head.ts';
 
 const server = createServer();
 afterEach(() => void server.close());
