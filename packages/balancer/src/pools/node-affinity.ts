@@ -16,10 +16,10 @@ import { nodeCandidates, nodeStickiness, nodeTag, planNodePool } from '../affini
 import { type AffinitySettings, createPoolPins, type PoolPins } from '../affinity/pool-pins.ts';
 import { type BodyChunk, bufferOf } from '../connection/bytes.ts';
 import type { ResponseHead } from '../http/response-head.ts';
-import type { ProxyRequest } from '../proxy/request.ts';
 import { findSession, type RoutingTable } from '../rules/route.ts';
 import { choiceInputsNow, ResponseForAffinity } from '../state/affinity-request.ts';
 import type { ClusterState } from '../state/cluster-state.ts';
+import type { RoutedRequest } from '../state/routed-request.ts';
 import type { AffinityMissLog } from './affinity-miss-log.ts';
 
 /** Removed nodes whose names are remembered, to distinguish their users from new ones. */
@@ -85,7 +85,7 @@ export class NodeAffinity {
   }
 
   /** Most apps have Limpet's sessions alone, and their requests are not looked at any further. */
-  concerns(request: ProxyRequest): boolean {
+  concerns(request: RoutedRequest): boolean {
     const { session, head } = request;
     if (session !== null) return false;
     if (
@@ -99,7 +99,7 @@ export class NodeAffinity {
   }
 
   /** The pins that apply to this request; null if only its session or the load decides. */
-  pinsOf(request: ProxyRequest, routes: RoutingTable | null): PoolPins | null {
+  pinsOf(request: RoutedRequest, routes: RoutingTable | null): PoolPins | null {
     return routes !== null && this.concerns(request) ? this.pinsFor(routes) : null;
   }
 
@@ -121,7 +121,7 @@ export class NodeAffinity {
   /** The nodes that this user may be routed to. */
   candidatesFor(
     routes: RoutingTable,
-    { assignment, settings: { versions }, head }: ProxyRequest,
+    { assignment, settings: { versions }, head }: RoutedRequest,
     { upstreams }: NodeSource,
   ): readonly UpstreamCandidate[] {
     // That cookie may name a node of another machine. A canary's own user would have the version's cookie beside it.
@@ -185,7 +185,7 @@ const addressesOf = (
 export class NodeAffinityRequest {
   readonly #affinity: NodeAffinity;
   readonly #source: NodeSource;
-  readonly #request: ProxyRequest;
+  readonly #request: RoutedRequest;
   /** Null: its session, or the load of the nodes, says where it goes. */
   #resolver: AffinityResolver | null = null;
   readonly #isConcerned: boolean;
@@ -194,7 +194,7 @@ export class NodeAffinityRequest {
   /** That node alone has what the app keeps in memory for its user. */
   isPinned = false;
 
-  constructor(affinity: NodeAffinity, source: NodeSource, request: ProxyRequest) {
+  constructor(affinity: NodeAffinity, source: NodeSource, request: RoutedRequest) {
     this.#affinity = affinity;
     this.#source = source;
     this.#request = request;

@@ -12,10 +12,10 @@ import { type AffinitySettings, freshKeys, pinByLink } from '../affinity/pool-pi
 import { ConnectionBudget } from '../limits/concurrency.ts';
 import { reportPauseMs } from '../limits/limits.ts';
 import type { Logger } from '../log/log.ts';
-import type { ProxyRequest } from '../proxy/request.ts';
 import type { RoutingTable } from '../rules/route.ts';
 import { choosePool } from '../rules/route.ts';
 import { choiceInputsNow } from '../state/affinity-request.ts';
+import type { RoutedRequest } from '../state/routed-request.ts';
 import { AffinityMissLog } from './affinity-miss-log.ts';
 import { LatePins } from './late-pins.ts';
 import { NodeAffinity } from './node-affinity.ts';
@@ -97,7 +97,7 @@ export class Pools {
    * Waits for a pin that another balancer may have just learned for this client. Null: there is nothing to wait for. `pool`: null for the
    * nodes.
    */
-  untilPinned(request: ProxyRequest, pool: ServedPool | null, table: RoutingTable | null): Promise<unknown> | null {
+  untilPinned(request: RoutedRequest, pool: ServedPool | null, table: RoutingTable | null): Promise<unknown> | null {
     const pins = pool?.pins ?? this.nodes.pinsOf(request, table);
     if (pins === null) return null;
     const hasSharedNames = pool !== null && pool.addresses > pool.upstreams.length;

@@ -10,13 +10,13 @@ import {
 } from '@limpet/core';
 import { every } from '@limpet/transport';
 import type { Downstream } from '../http/downstream.ts';
-import type { ProxyRequest } from '../proxy/request.ts';
+import type { RoutedRequest } from '../state/routed-request.ts';
 
 /** The lane that parsed a request. */
 export type ParserKind = 'fast' | 'careful';
 
 /** What metrics and the access log read of a request, and of its response. */
-export type RouteSummary = Pick<ProxyRequest, 'id' | 'node' | 'retries' | 'failovers'>;
+export type RouteSummary = Pick<RoutedRequest, 'id' | 'node' | 'retries' | 'failovers'>;
 export type ResponseStats = Pick<Downstream, 'status' | 'sinceMs' | 'bytes'>;
 
 export type InFlightLoad = Pick<NodeCounters, 'inFlight' | 'tunnels'>;

@@ -5,7 +5,7 @@ import { socketPath } from '@limpet/transport';
 import { namesConnectionAuth } from '../http/response-head.ts';
 import { ConnectionBudget } from '../limits/concurrency.ts';
 import { connectTimeoutMs, openAheadMax, queueMax, removedMs, upstreamIdleMs } from '../limits/limits.ts';
-import type { ProxyRequest } from '../proxy/request.ts';
+import type { RoutedRequest } from '../state/routed-request.ts';
 import type { InFlightLoad } from '../telemetry/traffic.ts';
 import type { Endpoint, UpstreamClient } from './connection-pool.ts';
 import { ConnectionPool, expectsBody } from './connection-pool.ts';
@@ -47,7 +47,7 @@ export class UpstreamConnections {
    * Chooses by the request, not by the lane that parsed it, so both lanes share the connections. `needsNewConnection`: a keep-alive
    * connection has broken, and the others may be dead too.
    */
-  clientFor(request: ProxyRequest, needsNewConnection: boolean): UpstreamClient {
+  clientFor(request: RoutedRequest, needsNewConnection: boolean): UpstreamClient {
     const own = this.#dedicatedClientFor(request);
     if (own !== null) return own;
     if (needsNewConnection) return new UndiciClient(this.endpoint, this.#budget, 'single-use');
@@ -69,7 +69,7 @@ export class UpstreamConnections {
     this.#pool.openAhead(count);
   }
 
-  #isUsual({ head: { method }, body, settings }: ProxyRequest): boolean {
+  #isUsual({ head: { method }, body, settings }: RoutedRequest): boolean {
     const { tls, isExternal } = this.endpoint;
     if (tls !== null || body.kind === 'long' || settings.lane === 'careful') return false;
     if (!isExternal || expectsBody(method)) return true;
@@ -78,7 +78,7 @@ export class UpstreamConnections {
   }
 
   /** The client's own connections, opened if this request authenticates. Null: it has none. */
-  #dedicatedClientFor({ down: { connection }, head }: ProxyRequest): UndiciClient | null {
+  #dedicatedClientFor({ down: { connection }, head }: RoutedRequest): UndiciClient | null {
     if (connection === undefined) return null;
     const last = dedicated.get(connection);
     const own = last?.client === head.client ? last.byUpstream : null;
@@ -126,7 +126,7 @@ function closeDedicated(connection: EventEmitter): void {
 }
 
 /** The upstreams to which the client has dedicated connections, or null. Its next request should go to one of them. */
-export function authenticatedUpstreams({ down, head }: ProxyRequest): Pick<ReadonlySet<object>, 'has'> | null {
+export function authenticatedUpstreams({ down, head }: RoutedRequest): Pick<ReadonlySet<object>, 'has'> | null {
   const last = down.connection && dedicated.get(down.connection);
   return last?.client === head.client ? last.byUpstream : null;
 }
