@@ -47,7 +47,7 @@ const frameworkTable = {
     fault: 'app',
     retryable: false,
     status: 500,
-    text: 'getSession() was called outside of any request, or in one that began before limpet/request was loaded: import it before the server listens, or give Node --import=limpet/next, and call it only while handling a request',
+    text: 'getSession() was called outside of any request, or in one that began before limpet/request was loaded: import it before the server listens, or give Node --import=limpet/request, and call it only while handling a request',
   },
   LIMPET_NO_SESSION: {
     fault: 'client',
