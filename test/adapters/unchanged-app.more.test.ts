@@ -219,7 +219,7 @@ describe('an app with sessions in its memory', () => {
       await click(first.url);
       const client = await createClient({ url: flags[1] as string }).connect();
       const days = await Promise.all(
-        (await client.keys('*')).map(async (key) => Math.round((await client.ttl(key)) / 86_400)),
+        (await client.keys('limpet:{*')).map(async (key) => Math.round((await client.ttl(key)) / 86_400)),
       );
       client.destroy();
       expect([...new Set(days)].filter((left) => left > 0).sort()).toEqual([1, 14, 30]);
