@@ -15,7 +15,7 @@ import { emptyBody } from '../http/request-body.ts';
 import type { RequestHead } from '../http/request-head.ts';
 import type { ClusterState } from '../state/cluster-state.ts';
 import type { NodeConnections } from '../upstream/upstream-connections.ts';
-import type { AttemptInfo } from './node-router.ts';
+import type { AttemptInfo } from './internal-lines.ts';
 import { type NodeContext, NodeRouter } from './node-router.ts';
 import { newRequestId, ProxyRequest } from './request.ts';
 import type { FinalResult } from './results.ts';

@@ -2,25 +2,15 @@ import {
   type AttemptEnd,
   assert,
   CrashSuspects,
-  compareViews,
   decideRetry,
   decideSuspicion,
-  formatIdempotencyDigests,
-  formatViewNumber,
   implicatesRequest,
-  internalHeaders,
   isIdempotent,
   isStoreRejection,
   logKeptMs,
   type Member,
   type NodeId,
-  type PriorResponse,
-  planBackoff,
-  type RequestId,
-  type RetryWait,
   type SessionId,
-  type Suspicion,
-  shortHash,
   storeRejections,
   unreachable,
   type View,
@@ -28,20 +18,21 @@ import {
 } from '@limpet/core';
 import { processPace } from '@limpet/transport';
 import type { BodyChunk } from '../connection/bytes.ts';
-import type { RequestHead } from '../http/request-head.ts';
 import type { ResponseHead } from '../http/response-head.ts';
 import { type CrashQuarantine, holdPermit, isLocalExhaustion, type SessionRequests } from '../limits/concurrency.ts';
-import { deathProofMs, momentsMs, quarantineHoldMs, quarantineWaitMs, refreshMs } from '../limits/limits.ts';
+import { deathProofMs, quarantineHoldMs, quarantineWaitMs } from '../limits/limits.ts';
 import { warnRateLimited } from '../log/log.ts';
 import type { NodeAffinityRequest } from '../pools/node-affinity.ts';
-import { decideRoute, openTo, type RoutingTable } from '../rules/route.ts';
+import { decideRoute, type RoutingTable } from '../rules/route.ts';
 import { decideCaching } from '../rules/version-caching.ts';
-import type { ClusterState } from '../state/cluster-state.ts';
 import { authenticatedUpstreams, type NodeConnections } from '../upstream/upstream-connections.ts';
 import { Attempt } from './attempt.ts';
+import { recordCrash, requesterOf, routeHashOf } from './crash-evidence.ts';
+import { type AttemptInfo, internalLines } from './internal-lines.ts';
 import { followVersionCookie, KeptVersionRoute, type MoveContext, markPageAhead } from './kept-versions.ts';
 import type { ForwardStep, ProxyRequest, Router } from './request.ts';
 import { type FailedAttempt, type FinalResult, failureResult, refusedResult, resultOfOutcome } from './results.ts';
+import { RetryDelay } from './retry-delay.ts';
 
 /** The part of a balancer that routing to nodes needs. The simulator has its own. */
 export interface NodeContext extends MoveContext {
@@ -53,14 +44,6 @@ export interface NodeContext extends MoveContext {
   readonly sessions: SessionRequests;
   /** Tells the supervisor that a connection to this node broke. */
   readonly reportReset: (to: NodeConnections) => void;
-}
-
-/** What an attempt tells the worker about itself. */
-export interface AttemptInfo {
-  readonly view: View;
-  readonly attempt: number;
-  readonly prior: PriorResponse | null;
-  readonly deadlineMs: number;
 }
 
 const nowhere: readonly Member[] = [];
@@ -431,156 +414,3 @@ export class NodeRouter implements Router {
     this.#context.log.warn({ ...who, ended: this.#ended }, 'a request ended the node that ran it');
   }
 }
-
-const line = (name: string, value: string | number): string => `${name}: ${value}\r\n`;
-
-/** Nearly all attempts are first ones in the same view, so their lines are formatted once. */
-let formatted: (AttemptInfo & { readonly text: string }) | null = null;
-
-function attemptLines(info: AttemptInfo): string {
-  const { view, attempt, deadlineMs } = info;
-  if (formatted?.view === view && formatted.attempt === attempt && formatted.deadlineMs === deadlineMs)
-    return formatted.text;
-  const lines = [
-    line(internalHeaders.view, formatViewNumber(view)),
-    line(internalHeaders.attempt, attempt),
-    line(internalHeaders.deadline, deadlineMs),
-  ];
-  formatted = { ...info, text: lines.join('') };
-  return formatted.text;
-}
-
-/** The balancer has made or verified each of these values, so none can end a line. */
-function internalLines(
-  { head, session, hasOtherSessions, keyed, body, cache }: ProxyRequest,
-  info: AttemptInfo,
-): string {
-  const first = info.prior === null ? attemptLines(info) : attemptLines(info) + line(internalHeaders.prior, info.prior);
-  let lines = cache.internalLinesOf(first, head.client, session);
-  if (hasOtherSessions) lines += line(internalHeaders.others, 1);
-  if (keyed !== null) lines += line(internalHeaders.key, formatIdempotencyDigests(keyed));
-  if (body.kind === 'long') lines += line(internalHeaders.admit, 1);
-  return lines;
-}
-
-/** The `CrashSuspects.hash` of the request's route. */
-export function routeHashOf(head: Pick<RequestHead, 'method' | 'path' | 'pathBytes'>): number {
-  const { method, pathBytes } = head;
-  if (pathBytes === undefined) return CrashSuspects.hash(CrashSuspects.route(method, head.path));
-  return CrashSuspects.hashBytes(method, pathBytes.source.bytes, pathBytes.from, pathBytes.to);
-}
-
-/** After an attempt that did not run, waits for a change that could let the next one succeed. */
-export class RetryDelay {
-  readonly #cluster: ClusterState;
-  readonly #request: ProxyRequest;
-  readonly #isPinned: () => boolean;
-  /** Number of 421 responses. */
-  reroutes = 0;
-  /** Failed connects in `#unsentView`. `#unsentBefore` counts those in earlier views. */
-  unsent = 0;
-  #unsentBefore = 0;
-  #unsentView: View | null = null;
-
-  /** `isPinned`: whether only one member has the user's state. */
-  constructor(cluster: ClusterState, request: ProxyRequest, isPinned: () => boolean) {
-    this.#cluster = cluster;
-    this.#request = request;
-    this.#isPinned = isPinned;
-  }
-
-  /** A member of this view could not be reached. */
-  countUnsent(view: View): void {
-    if (this.#unsentView !== view) {
-      this.#unsentBefore += this.unsent;
-      this.unsent = 0;
-    }
-    this.unsent += 1;
-    this.#unsentView = view;
-  }
-
-  /** Returns false if the deadline passed without a change. `named`: the view in the worker's 421. */
-  async until(wait: RetryWait, member: Member, named: ViewNumber | null): Promise<boolean> {
-    if (wait === 'none') return true;
-    if (this.#request.waitLeftMs === 0) return false;
-    switch (wait) {
-      case 'refresh':
-        await this.#refresh(named);
-        break;
-      case 'moment':
-        await this.#dropped(member);
-        break;
-      case 'view':
-        if (!(await this.#request.waitUntil(() => this.#cluster.view !== this.#unsentView))) return false;
-        break;
-      default:
-        unreachable(wait);
-    }
-    await this.#request.pause(planBackoff(this.reroutes + this.#unsentBefore + this.unsent, Math.random()));
-    return true;
-  }
-
-  /** After a 421: the view the worker named, or any newer one. */
-  async #refresh(named: ViewNumber | null): Promise<void> {
-    const ours = this.#cluster.view;
-    if (ours === null) return;
-    const isNamed = (): boolean =>
-      named !== null && this.#cluster.view !== null && compareViews(this.#cluster.view, named) >= 0;
-    if (named !== null && compareViews(named, ours) > 0) await this.#request.waitUntil(isNamed);
-    else await this.#request.waitUntil(() => this.#cluster.view !== ours, refreshMs);
-  }
-
-  /** After a failed connect, waits briefly for a view without the member. */
-  async #dropped(member: Member): Promise<void> {
-    const { table } = this.#cluster;
-    const others = table === null ? 0 : openTo(table, null).length - 1;
-    // A request without affinity goes to another member at once; once every one was tried, only waiting helps.
-    if (!this.#isPinned() && this.unsent <= others) return;
-    await this.#request.waitUntil(() => !this.#cluster.isListed(member), momentsMs[this.unsent - 1]);
-  }
-}
-
-interface SuspectRequest {
-  readonly id: RequestId;
-  readonly session: SessionId | null;
-}
-
-/** The worker that died, and how the request ran there. */
-interface CrashContext {
-  readonly route: string;
-  /** It ran as the only suspect. */
-  readonly isSerial: boolean;
-  /** Address of the worker. */
-  readonly ended: string;
-  /** The request whose code ended the worker, if the worker could tell. */
-  readonly thrower: RequestId | undefined;
-  /** Its response was an event stream, which is open at every crash. */
-  readonly isEventStream: boolean;
-}
-
-/**
- * Records that a worker died while it ran this request, and returns how suspect the request is for another attempt. Where requests on the
- * same route are answered, this one is probably not the cause: it is tried again at once, or alone if nothing else ran on that worker.
- */
-export function recordCrash(
-  suspects: CrashSuspects,
-  request: SuspectRequest,
-  suspicion: Suspicion,
-  { route, isSerial, ended, thrower, isEventStream }: CrashContext,
-): Suspicion {
-  if (!implicatesRequest(suspicion)) return suspicion;
-  const isAnswered = !isSerial && suspects.isAnswered(route);
-  const isSingledOut = suspicion === 'alone' || thrower === request.id;
-  const isBystander = !isSingledOut && (thrower !== undefined || isEventStream);
-  const isCertain = isSerial || (isSingledOut && !isAnswered);
-  if (!isBystander) suspects.recordCrash(route, request.session, { ended, isCertain }, performance.now());
-  if (!isAnswered) return suspicion;
-  return suspicion === 'alone' ? 'among' : 'unsure';
-}
-
-/** Identifies the request in the log without revealing the session id. */
-export const requesterOf = ({
-  id,
-  session,
-}: SuspectRequest): { readonly request: RequestId; readonly session?: string } =>
-  session === null ? { request: id } : { request: id, session: shortHash(session) };
