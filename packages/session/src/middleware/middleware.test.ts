@@ -1,5 +1,5 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
-import { LimpetError } from '@limpet/core';
+import { LimpetError, release } from '@limpet/core';
 import express from 'express';
 import { describe, expect, test } from 'vitest';
 import { contract, runtimeSymbol, version } from '../runtime/runtime.ts';
@@ -219,7 +219,7 @@ describe('the options and the runtime of session()', () => {
     const holder = globalThis as { [runtimeSymbol]?: unknown };
     try {
       holder[runtimeSymbol] = { contract, version: '9.9.9', path: '/other/limpet' };
-      expect(problems({})).toMatch(/9\.9\.9 \(\/other\/limpet\) and 0\.1\.0 \(.*version/);
+      expect(problems({})).toContain(`9.9.9 (/other/limpet) and ${release.version} (`);
       holder[runtimeSymbol] = { contract: 2, version, path: '/other/limpet' };
       expect(problems({})).toContain('/other/limpet');
     } finally {
