@@ -25,7 +25,7 @@ test('gives a later supervisor the state that was stored', () => {
   const totals = new DesiredStateFile(path(), initialDesiredState(2, null), expect.unreachable);
   const desired: Partial<DesiredState> = {
     versions: [initialDesiredState(2, null).versions[0], v2],
-    rollout: { from: 'v1', to: 'v2', overMs: 1_000, sinceMs: null, part: 0 },
+    rollout: { kind: 'move', from: 'v1', to: 'v2', overMs: 1_000, sinceMs: null, part: 0 },
     weights: { n1: 2.5 },
     drained: [nodeIdAt(2)],
     restarts: [{ node: nodeIdAt(1), incarnation: 4 }],

@@ -149,8 +149,20 @@ export interface RestartRequest {
   readonly folder?: string;
 }
 
+export type Rollout = MoveRollout | SwitchRollout;
+
 /** Moves the users of the version named `from` to `to`. Afterwards `from` is removed and its nodes are stopped. */
-export interface Rollout {
+export interface MoveRollout extends RolloutCourse {
+  readonly kind: 'move';
+}
+
+/** Sends all page loads to `to` at once, and keeps `from` for `keepMs`. `overMs` is the time in which `to` may be rolled back. */
+export interface SwitchRollout extends RolloutCourse {
+  readonly kind: 'switch';
+  readonly keepMs: number;
+}
+
+interface RolloutCourse {
   readonly from: string;
   readonly to: string;
   /** The planned duration. */
@@ -159,8 +171,6 @@ export interface Rollout {
   readonly sinceMs: number | null;
   /** The share of users that should have moved by now, 0 to 1. */
   readonly part: number;
-  /** Present if `from` is kept for this long. All page loads then go to `to` at once, and `overMs` is the time in which it may be rolled back. */
-  readonly keepMs?: number;
 }
 
 /** One version on `nodes` nodes. `before`: of the last cluster here, whose sessions may come back. */
@@ -220,18 +230,15 @@ function weightsOf(value: unknown): Weights {
   );
 }
 
+/** The file has no `kind`: there, `keepMs` marks a switch. */
 function rolloutOf(value: unknown, versions: readonly AppVersion[]): Rollout | null {
-  const { from, to, overMs, sinceMs, part, keepMs } = Object(value) as { readonly [key in keyof Rollout]?: unknown };
+  const { from, to, overMs, sinceMs, part, keepMs } = Object(value) as {
+    readonly [key in keyof SwitchRollout]?: unknown;
+  };
   const isVersion = (name: unknown): name is string => versions.some((version) => version.name === name);
   if (!isVersion(from) || !isVersion(to) || typeof overMs !== 'number' || typeof part !== 'number') return null;
-  return {
-    from,
-    to,
-    overMs,
-    sinceMs: typeof sinceMs === 'number' ? sinceMs : null,
-    part,
-    ...(typeof keepMs === 'number' && { keepMs }),
-  };
+  const course = { from, to, overMs, sinceMs: typeof sinceMs === 'number' ? sinceMs : null, part };
+  return typeof keepMs === 'number' ? { kind: 'switch', ...course, keepMs } : { kind: 'move', ...course };
 }
 
 export const nodesOf = ({ versions }: Pick<DesiredState, 'versions'>): readonly NodeId[] =>
@@ -261,7 +268,8 @@ export class DesiredStateFile {
   change(some: Partial<DesiredState>): void {
     this.now = { ...this.now, ...some };
     const failure = 'the desired state of the nodes cannot be saved, so a later supervisor will not restore it';
-    saveJson(this.#path, this.now, failure, this.#warn);
+    const rollout = this.now.rollout && { ...this.now.rollout, kind: undefined };
+    saveJson(this.#path, { ...this.now, rollout }, failure, this.#warn);
   }
 
   get main(): AppVersion {

@@ -1,5 +1,5 @@
 import { type NodeId, overridesMax, type PlacementOverride, type SessionId, versionSlotOf } from '@limpet/core';
-import { type AppVersion, type DesiredState, type Rollout, versionsMax } from './desired-state.ts';
+import { type AppVersion, type DesiredState, type SwitchRollout, versionsMax } from './desired-state.ts';
 
 /*
  * The rules of `deploy --keep-old`. A kept version goes on being the primary of its sessions. Each page load pins one user to the main
@@ -110,7 +110,7 @@ export function decideKept({ nodes: wanted, kept }: AppVersion, facts: KeptFacts
 
 /** The next step of a rollout that keeps the old version. `isReady`: all new nodes are in a settled view with the desired rules. */
 export function decideSwitch(
-  { sinceMs, overMs }: Rollout,
+  { sinceMs, overMs }: Pick<SwitchRollout, 'sinceMs' | 'overMs'>,
   { nowMs, isReady }: { readonly nowMs: number; readonly isReady: boolean },
 ): 'wait' | 'switch' | 'end' {
   if (!isReady) return 'wait';

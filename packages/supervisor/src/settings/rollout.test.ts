@@ -1,9 +1,10 @@
 import { nodeIdAt, shiftBuckets } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
-import { type AppVersion, freeNodes, initialDesiredState, type Rollout } from './desired-state.ts';
+import { type AppVersion, freeNodes, initialDesiredState, type MoveRollout } from './desired-state.ts';
 import { decideRollout, nextVersionSlot, placementRulesOf, type RolloutFacts } from './rollout.ts';
 
-const under = (part: number, sinceMs: number | null = 1_000): Rollout => ({
+const under = (part: number, sinceMs: number | null = 1_000): MoveRollout => ({
+  kind: 'move',
   from: 'v1',
   to: 'v2',
   overMs: 20_000,

@@ -1,5 +1,5 @@
 import { type PlacementOverride, type PlacementRules, shiftBuckets } from '@limpet/core';
-import type { AppVersion, DesiredState, Rollout } from './desired-state.ts';
+import type { AppVersion, DesiredState, MoveRollout } from './desired-state.ts';
 import { successorsOf } from './kept-versions.ts';
 
 /** Users move in this many groups, with one view each, so that few sessions move at a time. */
@@ -29,7 +29,7 @@ export type RolloutStep =
   | { readonly kind: 'back'; readonly why: string };
 
 /** `hasNodes`: the old version still has nodes in the desired state. */
-export function decideRollout(rollout: Rollout, hasNodes: boolean, facts: RolloutFacts): RolloutStep {
+export function decideRollout(rollout: MoveRollout, hasNodes: boolean, facts: RolloutFacts): RolloutStep {
   if (!hasNodes) return { kind: facts.isSourceDown && facts.isSettled ? 'end' : 'wait' };
   if (facts.failure !== null) return { kind: 'back', why: facts.failure };
   if (!facts.isTargetReady || !facts.isSettled) return { kind: 'wait' };
@@ -48,7 +48,7 @@ export function placementRulesOf(
   const versionSlotOf = (wanted: string): number =>
     versions.find(({ name }) => name === wanted)?.arm ?? versions[0].arm;
   const shift =
-    rollout === null || rollout.keepMs !== undefined
+    rollout?.kind !== 'move'
       ? null
       : {
           from: versionSlotOf(rollout.from),
