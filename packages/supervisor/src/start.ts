@@ -101,7 +101,7 @@ export async function startCluster(
       restart: (node) => restartNodes(cluster, node),
       reload: () => reloadCluster(cluster),
       reopenLogs: () => cluster.balancers.reopenLogs(),
-      stopped: cluster.stopped.promise,
+      stopped: cluster.stop.saved.promise,
     };
   } catch (error) {
     await lock.release();
@@ -130,7 +130,7 @@ async function serve(cluster: ClusterContext, signal: AbortSignal | undefined): 
       signal?.throwIfAborted();
     } else applyTakeover(cluster, takeover);
     // Pins are only in the views, so an adopted one passes them on.
-    cluster.overrides = cluster.views.view?.homing?.exceptions ?? [];
+    cluster.overrides.replace(cluster.views.view?.homing?.exceptions ?? []);
     publishPlacement(cluster);
     recordAddresses(cluster);
     writeOptions(cluster.run.options, cluster.recorded, cluster.warn);

@@ -1,6 +1,6 @@
 import { type Config, hasSessionLog } from '@limpet/config';
-import { type PlacementOverride, release } from '@limpet/core';
-import type { OptionDifference, Reason, SaveOutcome } from '../base/events.ts';
+import { release } from '@limpet/core';
+import type { OptionDifference } from '../base/events.ts';
 import { reasonOf } from '../base/files.ts';
 import { bootId, startTimeOf } from '../base/proc.ts';
 import { defer } from '../base/waiting.ts';
@@ -27,9 +27,11 @@ import { type RecordedOptions, recordOptions } from '../settings/recorded-option
 import { PinExchange } from '../upstreams/pin-exchange.ts';
 import { Upstreams } from '../upstreams/upstreams.ts';
 import { DeathReports, LostSessions } from './death-reports.ts';
+import { DeployState, Overrides } from './deploy-state.ts';
 import { MoveTracker } from './move-tracker.ts';
 import type { RunDirectoryGuard } from './run-directory-guard.ts';
 import { SessionFinder } from './session-finder.ts';
+import { StopState } from './stop-state.ts';
 import type { TimelineRecorder } from './timeline.ts';
 import { ViewLoop } from './view-loop.ts';
 
@@ -67,9 +69,56 @@ export interface ClusterOwner {
  * All that the supervisor knows of a running cluster. The parts do not call each other: the functions of this folder do, one for each
  * thing that can happen to a cluster.
  */
-export type ClusterContext = ReturnType<typeof createContext>;
+export interface ClusterContext
+  extends PreparedCluster,
+    ClusterOwner,
+    Pick<ProcessEnvironment, 'options' | 'run' | 'control' | 'emit' | 'warn'> {
+  phase: 'starting' | 'ready' | 'failed' | 'stopping';
+  /** Resolves when requests are served or the cluster was stopped before; rejects when the start fails. */
+  readonly serving: ReturnType<typeof defer<void>>;
+  readonly workers: Workers;
+  readonly balancers: Balancers;
+  readonly views: ViewLoop;
+  readonly health: HealthMonitor;
+  readonly deaths: DeathReports;
+  readonly losses: LostSessions;
+  readonly moves: MoveTracker;
+  /** Runs while new pins wait for their view. */
+  pinTimer: NodeJS.Timeout | null;
+  readonly rebalancer: Rebalancer;
+  readonly upstreams: Upstreams;
+  readonly pins: PinExchange;
+  readonly tickets: TicketKeys;
+  readonly finder: SessionFinder;
+  readonly figures: ClusterMetrics;
+  readonly rates: Rates;
+  readonly versionTotals: VersionTotals;
+  readonly fullNodes: FullNodes;
+  readonly appSessions: AppSessionsWatch;
+  readonly appMemory: AppMemoryWatch;
+  readonly logWatch: LogWatch | null;
+  admin: { readonly url: string; close(): Promise<void> } | null;
+  guard: RunDirectoryGuard | null;
+  /** The options in effect, with a digest of the app's file by which a reload detects a change. */
+  inEffect: RecordedOptions;
+  reloading: Promise<readonly OptionDifference[]> | null;
+  /** The longest time that a worker has needed to be ready; null before the first. */
+  longestStartMs: number | null;
+  /** A worker cannot use the repository, as the balancers were last told. */
+  isCutOff: boolean;
+  readonly deploys: DeployState;
+  readonly overrides: Overrides;
+  readonly stop: StopState;
+  /** Ends the periodic tasks. */
+  stopTasks: () => void;
+  readonly stopCrashLog: () => void;
+}
 
-export function createContext(prepared: PreparedCluster, owner: ClusterOwner, onWorkerEnd: (end: WorkerEnd) => void) {
+export function createContext(
+  prepared: PreparedCluster,
+  owner: ClusterOwner,
+  onWorkerEnd: (end: WorkerEnd) => void,
+): ClusterContext {
   const { environment, keys, history, port, sessionLog, desired } = prepared;
   const { options, run, control, emit, warn } = environment;
   const serving = defer<void>();
@@ -84,8 +133,7 @@ export function createContext(prepared: PreparedCluster, owner: ClusterOwner, on
     control,
     emit,
     warn,
-    phase: 'starting' as 'starting' | 'ready' | 'failed' | 'stopping',
-    /** Resolves when requests are served or the cluster was stopped before; rejects when the start fails. */
+    phase: 'starting',
     serving,
     workers,
     balancers: new Balancers(environment, port, serving.reject),
@@ -94,14 +142,7 @@ export function createContext(prepared: PreparedCluster, owner: ClusterOwner, on
     deaths: new DeathReports(),
     losses: new LostSessions(hasSessionLog(options) && membership.copies === 1, sessionLog),
     moves: new MoveTracker(workers.slots),
-    /** The users who are pinned to a node or a version. */
-    overrides: [] as readonly PlacementOverride[],
-    /** Runs while new pins wait for their view. */
-    pinTimer: null as NodeJS.Timeout | null,
-    /** Crashes of the new version's nodes since the rollout began. */
-    rolloutCrashes: 0,
-    /** The version that was rolled back last, and why. */
-    lastRecall: null as { readonly version: string; readonly why: Reason } | null,
+    pinTimer: null,
     rebalancer: new Rebalancer(keys.rankKey),
     upstreams: new Upstreams({
       options,
@@ -122,24 +163,15 @@ export function createContext(prepared: PreparedCluster, owner: ClusterOwner, on
     appSessions: new AppSessionsWatch(warn, run.appSecrets),
     appMemory: new AppMemoryWatch({ workers, desired }),
     logWatch: sessionLog && new LogWatch(sessionLog.logs, warn),
-    admin: null as { readonly url: string; close(): Promise<void> } | null,
-    guard: null as RunDirectoryGuard | null,
-    /** The options in effect, with a digest of the app's file by which a reload detects a change. */
+    admin: null,
+    guard: null,
     inEffect: recordOptions(options, keys),
-    reloading: null as Promise<readonly OptionDifference[]> | null,
-    /** The longest time that a worker has needed to be ready; null before the first. */
-    longestStartMs: null as number | null,
-    /** A worker cannot use the repository, as the balancers were last told. */
+    reloading: null,
+    longestStartMs: null,
     isCutOff: false,
-    /** The requests that balancers have cut as they stopped. */
-    cutRequests: 0,
-    /** The sessions that the workers had before they ended. */
-    sessionsAtStop: 0,
-    stopping: null as Promise<void> | null,
-    /** Interrupts or prevents the save of the sessions. */
-    forcedStop: new AbortController(),
-    stopped: defer<SaveOutcome | null>(),
-    /** Ends the periodic tasks. */
+    deploys: new DeployState(),
+    overrides: new Overrides(),
+    stop: new StopState(),
     stopTasks: (): void => {},
     stopCrashLog: keepCrashLog(environment.logOf('supervisor')),
   };

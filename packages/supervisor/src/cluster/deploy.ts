@@ -57,7 +57,7 @@ function startVersion(cluster: ClusterContext, fresh: NewVersion, share: number,
     throw badCommand(`cannot start ${count} nodes: a version needs at least one, and a cluster has at most 256`);
   }
   assertShare(cluster, name, share);
-  if (cluster.lastRecall?.version === name) cluster.lastRecall = null;
+  cluster.deploys.forgetRecall(name);
   cluster.desired.change({ withdrawn: undefined });
   // A stopping node keeps its name until it has ended.
   const nodes = freeNodes([...taken, ...cluster.workers.slots.map(({ id }) => id)], count);

@@ -131,7 +131,7 @@ function publishCutOff(cluster: ClusterContext): void {
 
 function onBalancerMessage(cluster: ClusterContext, peer: ControlPeer, message: ControlMessage): void {
   // Its last message may be read after its end.
-  if (message.kind === 'cut') cluster.cutRequests += message.requests;
+  if (message.kind === 'cut') cluster.stop.countCut(message.requests);
   const slot = cluster.balancers.find(peer.name, peer.incarnation);
   if (slot === undefined) return;
   switch (message.kind) {

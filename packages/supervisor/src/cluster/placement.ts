@@ -21,7 +21,7 @@ const nodeWeightMax = 100;
 const pinsPerMs = 100;
 
 const desiredRules = ({ desired, overrides }: ClusterContext): PlacementRules =>
-  placementRulesOf(desired.now, overrides);
+  placementRulesOf(desired.now, overrides.all);
 
 export const isPlacementPublished = (cluster: ClusterContext): boolean =>
   isSamePlacementRules(desiredRules(cluster), cluster.views.view?.homing ?? defaultPlacementRules);
@@ -54,14 +54,14 @@ export function pinUserSoon(cluster: ClusterContext, family: SessionFamily, to: 
   cluster.pinTimer ??= setTimeout(() => {
     cluster.pinTimer = null;
     if (!isEnding(cluster)) publishPlacement(cluster);
-  }, cluster.overrides.length / pinsPerMs).unref();
+  }, cluster.overrides.all.length / pinsPerMs).unref();
 }
 
 function changeOverrides(cluster: ClusterContext, users: readonly (readonly [SessionFamily, PinTarget])[]): void {
   for (const [family, to] of users) {
-    const others = cluster.overrides.filter((one) => one.family !== family);
+    const others = cluster.overrides.all.filter((one) => one.family !== family);
     if (to.kind === 'home') {
-      cluster.overrides = others;
+      cluster.overrides.replace(others);
       continue;
     }
     const place = resolveTarget(cluster, to);
@@ -71,7 +71,7 @@ function changeOverrides(cluster: ClusterContext, users: readonly (readonly [Ses
     if (alive.length >= overridesMax) {
       throw badCommand(`${overridesMax} users already have a placement override: remove some with --to home`);
     }
-    cluster.overrides = [...alive, { family, ...place, since: Date.now() }];
+    cluster.overrides.replace([...alive, { family, ...place, since: Date.now() }]);
   }
 }
 
@@ -102,7 +102,7 @@ export function rebalance(cluster: ClusterContext): void {
     isStaying: hasTarget(cluster, { kind: 'node', name: id }),
   }));
   // Half of the placement overrides are reserved for the operator.
-  const mayMove = views.settled && desired.now.rollout === null && cluster.overrides.length < overridesMax / 2;
+  const mayMove = views.settled && desired.now.rollout === null && cluster.overrides.all.length < overridesMax / 2;
   const plan = cluster.rebalancer.sample(nodes, views.view, mayMove, performance.now());
   if (plan === null) return;
   const { node, cpu, moves } = plan;

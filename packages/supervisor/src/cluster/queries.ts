@@ -61,8 +61,8 @@ const queries = {
   /** `cut`: requests that did not finish in time, of which `warning` informs. */
   async stop(cluster) {
     void stopCluster(cluster);
-    const saved = await cluster.stopped.promise;
-    return { saved, cut: cluster.cutRequests, warning: describeCut(cluster) };
+    const saved = await cluster.stop.saved.promise;
+    return { saved, cut: cluster.stop.cutRequests, warning: describeCut(cluster) };
   },
 
   canary: (cluster, body: VersionBody & { readonly share: number }) =>

@@ -1,7 +1,6 @@
 import { type NodeId, unreachable } from '@limpet/core';
 import { ownReason, type Reason } from '../base/events.ts';
 import type { AppVersion, MoveRollout } from '../settings/desired-state.ts';
-import { settlePins } from '../settings/kept-versions.ts';
 import { decideRollout } from '../settings/rollout.ts';
 import type { ClusterContext } from './context.ts';
 import { setNodes } from './operations.ts';
@@ -69,7 +68,7 @@ function promote(cluster: ClusterContext, from: AppVersion, to: AppVersion): voi
     desired.change({ versions: [{ ...to, share: 0 }, from, ...others], isDeployed: true });
     welcomeBalancers(cluster);
   }
-  cluster.overrides = settlePins(cluster.overrides, desired.now.versions, from.arm);
+  cluster.overrides.settle(desired.now.versions, from.arm);
 }
 
 export function rollBack(cluster: ClusterContext, version: AppVersion, why: Reason): void {

@@ -11,13 +11,13 @@ import { welcomeBalancers } from './welcome.ts';
 const crashesMax = 3;
 
 export function beginRollout(cluster: ClusterContext, rollout: Rollout): void {
-  cluster.rolloutCrashes = 0;
+  cluster.deploys.forgetCrashes();
   cluster.desired.change({ rollout });
   publishPlacement(cluster);
 }
 
 export function endRollout(cluster: ClusterContext): void {
-  cluster.rolloutCrashes = 0;
+  cluster.deploys.forgetCrashes();
   cluster.desired.change({ rollout: null });
 }
 
@@ -30,7 +30,7 @@ export function assertNoRollout({ desired }: ClusterContext): void {
 /** Call when a node has crashed or exited by itself. */
 export function countCrash(cluster: ClusterContext, node: NodeId): void {
   const { rollout } = cluster.desired.now;
-  if (rollout !== null && cluster.desired.versionNamed(rollout.to).nodes.includes(node)) cluster.rolloutCrashes += 1;
+  if (rollout !== null && cluster.desired.versionNamed(rollout.to).nodes.includes(node)) cluster.deploys.countCrash();
 }
 
 /** Why the version is unhealthy, or null. The main version is judged only while the one that it replaces is kept. */
@@ -39,9 +39,9 @@ export function findFailure(cluster: ClusterContext, version: AppVersion): Reaso
   const slots = cluster.workers.slots.filter(({ id }) => version.nodes.includes(id));
   const down = slots.find(({ givenUp }) => givenUp);
   if (down !== undefined) return because(`${down.id} does not start`, down.reason);
-  if (cluster.rolloutCrashes >= crashesMax) {
+  if (cluster.deploys.crashes >= crashesMax) {
     const reason = slots.find((slot) => slot.reason !== null)?.reason ?? null;
-    return because(`its nodes have crashed ${cluster.rolloutCrashes} times`, reason);
+    return because(`its nodes have crashed ${cluster.deploys.crashes} times`, reason);
   }
   const failure = cluster.versionTotals.failureOf(version);
   return failure === null ? null : ownReason(failure);
@@ -66,7 +66,7 @@ export function removeVersion(cluster: ClusterContext, name: string): void {
 }
 
 export function recordRecall(cluster: ClusterContext, { name, folder }: AppVersion, why: Reason): void {
-  cluster.lastRecall = { version: name, why };
+  cluster.deploys.recordRecall(name, why);
   cluster.desired.change({ withdrawn: folder });
 }
 

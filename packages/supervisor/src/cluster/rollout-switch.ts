@@ -7,7 +7,7 @@ import {
   nodesOf,
   type SwitchRollout,
 } from '../settings/desired-state.ts';
-import { decideKept, decideSwitch, type KeptFacts, keepMain, keptOf, settlePins } from '../settings/kept-versions.ts';
+import { decideKept, decideSwitch, type KeptFacts, keepMain, keptOf } from '../settings/kept-versions.ts';
 import type { ClusterContext } from './context.ts';
 import { setNodes } from './operations.ts';
 import { isPlacementPublished } from './placement.ts';
@@ -55,7 +55,7 @@ export function advanceKept(cluster: ClusterContext, version: AppVersion): void 
     nodes: workers.slots
       .filter((slot) => slot.version.name === version.name)
       .map((slot) => ({ id: slot.id, state: stateOf(slot) })),
-    pins: overrides.length,
+    pins: overrides.all.length,
     // All nodes stay for as long as the new version may be rolled back.
     isSettled: views.settled && isPlacementPublished(cluster) && desired.now.rollout?.from !== version.name,
     isOldest: version === keptOf(desired.now.versions).at(-1),
@@ -86,7 +86,7 @@ export function endKept(cluster: ClusterContext, version: AppVersion, why: strin
 
 function stopKept(cluster: ClusterContext, versions: DesiredState['versions'], endedVersionSlot: number): void {
   cluster.desired.change({ versions });
-  cluster.overrides = settlePins(cluster.overrides, versions, endedVersionSlot);
+  cluster.overrides.settle(versions, endedVersionSlot);
   // The placement comes first, or each drain would move sessions to the version's next node.
   publishVersions(cluster);
   setNodes(cluster, { versions });

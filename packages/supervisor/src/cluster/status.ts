@@ -211,7 +211,7 @@ function headroomOf(nodes: readonly NodeStatus[], pairs: readonly Pair[]): reado
 }
 
 function describeVersions(
-  { desired, versionTotals, lastRecall, overrides }: ClusterContext,
+  { desired, versionTotals, deploys: { lastRecall }, overrides: { all: overrides } }: ClusterContext,
   nodes: readonly NodeStatus[],
   audience: Audience,
 ): Pick<Status, 'versions' | 'rollout' | 'lastRecall' | 'exceptions'> {

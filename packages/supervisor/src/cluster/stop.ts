@@ -22,19 +22,20 @@ const allFlushed: Unflushed = { unsaved: 0, why: null };
 /** Finishes running requests, ends every process and saves the sessions. A further call gives the same promise. */
 export function stopCluster(cluster: ClusterContext): Promise<void> {
   const { environment } = cluster;
-  cluster.stopping ??= end(cluster, async () => {
-    cluster.cutRequests = 0;
-    // Balancers stop first, because their running requests need the workers.
-    await stopProcesses(environment, cluster.port.processes, holderGraceMs);
-    await stopProcesses(environment, cluster.balancers.processes, cluster.options.stopMs);
-    const cut = describeCut(cluster);
-    if (cut !== null) cluster.warn(cut);
-    const unflushed = await flushWorkers(cluster);
-    countSessions(cluster);
-    await stopProcesses(environment, cluster.workers.processes, workerGraceMs);
-    return unflushed;
-  });
-  return cluster.stopping;
+  return cluster.stop.once(() =>
+    end(cluster, async () => {
+      cluster.stop.forgetCut();
+      // Balancers stop first, because their running requests need the workers.
+      await stopProcesses(environment, cluster.port.processes, holderGraceMs);
+      await stopProcesses(environment, cluster.balancers.processes, cluster.options.stopMs);
+      const cut = describeCut(cluster);
+      if (cut !== null) cluster.warn(cut);
+      const unflushed = await flushWorkers(cluster);
+      countSessions(cluster);
+      await stopProcesses(environment, cluster.workers.processes, workerGraceMs);
+      return unflushed;
+    }),
+  );
 }
 
 /** Ends every process at once, also while a stop is under way. The session log stays for the next start. */
@@ -46,11 +47,10 @@ export async function abortCluster(cluster: ClusterContext): Promise<void> {
   };
   if (cluster.phase !== 'failed') {
     countSessions(cluster);
-    cluster.forcedStop.abort(new Error('the stop was forced'));
+    cluster.stop.forced.abort(new Error('the stop was forced'));
   }
-  if (cluster.stopping !== null) await killAll();
-  cluster.stopping ??= end(cluster, killAll);
-  return cluster.stopping;
+  if (cluster.stop.hasBegun) await killAll();
+  return cluster.stop.once(() => end(cluster, killAll));
 }
 
 async function end(cluster: ClusterContext, endProcesses: () => Promise<Unflushed>): Promise<void> {
@@ -71,11 +71,11 @@ async function end(cluster: ClusterContext, endProcesses: () => Promise<Unflushe
   const outcome =
     sessionLog === null
       ? { sessions: 0, ms: 0, ...unflushed }
-      : await sessionLog.save(cluster.sessionsAtStop, cluster.forcedStop.signal);
+      : await sessionLog.save(cluster.stop.sessions, cluster.stop.forced.signal);
   const saved = outcome !== null && outcome.sessions + outcome.unsaved > 0 ? outcome : null;
   if (saved !== null) emit({ kind: 'sessions-saved', ...saved });
   // Lets `limpet stop` get its result before the control socket closes.
-  cluster.stopped.resolve(saved);
+  cluster.stop.saved.resolve(saved);
   await new Promise((resolve) => setImmediate(resolve));
   await Promise.all([cluster.control.close(), cluster.admin?.close()]);
   await guard?.close();
@@ -121,11 +121,11 @@ async function flushWorkers({ workers, control, options, warn }: ClusterContext)
 
 function countSessions(cluster: ClusterContext): void {
   const reported = cluster.workers.all.reduce((sum, { stats }) => sum + stats.primary, 0);
-  cluster.sessionsAtStop = Math.max(cluster.sessionsAtStop, reported);
+  cluster.stop.noteSessions(reported);
 }
 
 /** What a stop says of the requests that did not finish in time; null if all did. */
-export function describeCut({ cutRequests, options }: ClusterContext): string | null {
+export function describeCut({ stop: { cutRequests }, options }: ClusterContext): string | null {
   if (cutRequests === 0) return null;
   const requests = cutRequests === 1 ? '1 running request was' : `${cutRequests} running requests were`;
   return `${requests} cut after ${options.stopMs / 1_000} s; --stop-timeout of limpet start gives requests more time`;
