@@ -5,7 +5,7 @@ import { Admin } from './cluster/admin/admin.ts';
 import { renderMetrics } from './cluster/admin/prometheus.ts';
 import type { AdminBackend } from './cluster/admin/routes.ts';
 import { type ClusterContext, type ClusterOwner, createContext, recordAddresses } from './cluster/context.ts';
-import { advanceVersions } from './cluster/deploy.ts';
+import { advanceVersions } from './cluster/deploys/deploy.ts';
 import { killNode, onWorkerEnd } from './cluster/failover.ts';
 import { watchIdleness } from './cluster/idle.ts';
 import { controlHandlers } from './cluster/messages.ts';

@@ -27,7 +27,7 @@ import { type RecordedOptions, recordOptions } from '../settings/recorded-option
 import { PinExchange } from '../upstreams/pin-exchange.ts';
 import { Upstreams } from '../upstreams/upstreams.ts';
 import { DeathReports, LostSessions } from './death-reports.ts';
-import { DeployState, Overrides } from './deploy-state.ts';
+import { DeployState, Overrides } from './deploys/deploy-state.ts';
 import { MoveTracker } from './move-tracker.ts';
 import type { RunDirectoryGuard } from './run-directory-guard.ts';
 import { SessionFinder } from './session-finder.ts';

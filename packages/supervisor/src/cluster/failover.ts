@@ -16,8 +16,8 @@ import type { WorkerEnd } from '../processes/workers.ts';
 import { removeSockets } from '../run-directory/run-directory.ts';
 import { type ClusterContext, copiesOf } from './context.ts';
 import { deathReportMs } from './death-reports.ts';
+import { countCrash } from './deploys/rollout-steps.ts';
 import { onNodeDown } from './operations.ts';
-import { countCrash } from './rollout-steps.ts';
 import { stepMembership } from './view-change.ts';
 import type { PublishedView, ViewEffect } from './view-loop.ts';
 

@@ -1,10 +1,11 @@
 import { type NodeId, unreachable } from '@limpet/core';
-import { ownReason, type Reason } from '../base/events.ts';
-import type { AppVersion, MoveRollout } from '../settings/desired-state.ts';
-import { decideRollout } from '../settings/rollout.ts';
-import type { ClusterContext } from './context.ts';
-import { setNodes } from './operations.ts';
-import { isPlacementPublished, publishPlacement } from './placement.ts';
+import { ownReason, type Reason } from '../../base/events.ts';
+import type { AppVersion, MoveRollout } from '../../settings/desired-state.ts';
+import { decideRollout } from '../../settings/rollout.ts';
+import type { ClusterContext } from '../context.ts';
+import { setNodes } from '../operations.ts';
+import { isPlacementPublished, publishPlacement } from '../placement.ts';
+import { welcomeBalancers } from '../welcome.ts';
 import {
   assertNoRollout,
   beginRollout,
@@ -16,7 +17,6 @@ import {
   report,
   reportRecall,
 } from './rollout-steps.ts';
-import { welcomeBalancers } from './welcome.ts';
 
 // A rollout of the kind `move`: users go to another version in steps. Its rollback is a move in the other direction.
 

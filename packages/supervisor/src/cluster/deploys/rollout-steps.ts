@@ -1,9 +1,9 @@
 import type { NodeId } from '@limpet/core';
-import { badCommand, because, ownReason, type Reason } from '../base/events.ts';
-import type { AppVersion, Rollout } from '../settings/desired-state.ts';
-import type { ClusterContext } from './context.ts';
-import { publishPlacement } from './placement.ts';
-import { welcomeBalancers } from './welcome.ts';
+import { badCommand, because, ownReason, type Reason } from '../../base/events.ts';
+import type { AppVersion, Rollout } from '../../settings/desired-state.ts';
+import type { ClusterContext } from '../context.ts';
+import { publishPlacement } from '../placement.ts';
+import { welcomeBalancers } from '../welcome.ts';
 
 // The steps that both kinds of rollout share.
 

@@ -1,16 +1,16 @@
-import { badCommand, ownReason, type Reason } from '../base/events.ts';
-import type { NodeSlot } from '../processes/slot.ts';
+import { badCommand, ownReason, type Reason } from '../../base/events.ts';
+import type { NodeSlot } from '../../processes/slot.ts';
 import {
   type AppVersion,
   type DesiredState,
   freeNodes,
   nodesOf,
   type SwitchRollout,
-} from '../settings/desired-state.ts';
-import { decideKept, decideSwitch, type KeptFacts, keepMain, keptOf } from '../settings/kept-versions.ts';
-import type { ClusterContext } from './context.ts';
-import { setNodes } from './operations.ts';
-import { isPlacementPublished } from './placement.ts';
+} from '../../settings/desired-state.ts';
+import { decideKept, decideSwitch, type KeptFacts, keepMain, keptOf } from '../../settings/kept-versions.ts';
+import type { ClusterContext } from '../context.ts';
+import { setNodes } from '../operations.ts';
+import { isPlacementPublished } from '../placement.ts';
 import { rollBack } from './rollout-move.ts';
 import {
   assertNoRollout,

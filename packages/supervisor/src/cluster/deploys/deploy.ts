@@ -1,15 +1,15 @@
 import { firstCanarySlot, isVersionName } from '@limpet/core';
-import { badCommand, ownReason } from '../base/events.ts';
-import { type AppProgram, type AppVersion, freeNodes, nodesOf, versionsMax } from '../settings/desired-state.ts';
-import { releaseVersionSlot } from '../settings/kept-versions.ts';
-import { nextVersionSlot } from '../settings/rollout.ts';
-import type { ClusterContext } from './context.ts';
-import { assertApp, clusterNodesMax, setNodes } from './operations.ts';
-import { publishPlacement } from './placement.ts';
+import { badCommand, ownReason } from '../../base/events.ts';
+import { type AppProgram, type AppVersion, freeNodes, nodesOf, versionsMax } from '../../settings/desired-state.ts';
+import { releaseVersionSlot } from '../../settings/kept-versions.ts';
+import { nextVersionSlot } from '../../settings/rollout.ts';
+import type { ClusterContext } from '../context.ts';
+import { assertApp, clusterNodesMax, setNodes } from '../operations.ts';
+import { publishPlacement } from '../placement.ts';
+import { welcomeBalancers } from '../welcome.ts';
 import { advanceMove, rollBack } from './rollout-move.ts';
 import { assertNoRollout, beginRollout, changeShare, findFailure, report } from './rollout-steps.ts';
 import { advanceKept, advanceSwitch, endKept } from './rollout-switch.ts';
-import { welcomeBalancers } from './welcome.ts';
 
 // The commands for versions of the app side by side. `deploy` only starts the new nodes and records a rollout. A timer then calls
 // `advanceVersions`, which takes the next step in rollout-move.ts or rollout-switch.ts.

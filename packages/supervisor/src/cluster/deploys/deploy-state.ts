@@ -1,7 +1,7 @@
 import type { PlacementOverride } from '@limpet/core';
-import type { Reason } from '../base/events.ts';
-import type { DesiredState } from '../settings/desired-state.ts';
-import { settlePins } from '../settings/kept-versions.ts';
+import type { Reason } from '../../base/events.ts';
+import type { DesiredState } from '../../settings/desired-state.ts';
+import { settlePins } from '../../settings/kept-versions.ts';
 
 interface Recall {
   readonly version: string;
