@@ -20,6 +20,7 @@ import {
 } from '@limpet/transport';
 import { exceptions } from './connection/exceptions.ts';
 import { Tls } from './connection/tls.ts';
+import { warnOfIgnoredTls } from './http/forwarded.ts';
 import { BodyBufferLimit } from './http/request-body.ts';
 import { type BalancerIdentity, listenFd, redirectFd, spawnSibling } from './launch.ts';
 import {
@@ -40,7 +41,7 @@ import {
   tunnelsMax,
 } from './limits/limits.ts';
 import { HttpListener } from './listener/http-listener.ts';
-import { ClientRefusals, createLog, type Logger, logException, warnOfIgnoredTls } from './log/log.ts';
+import { ClientRefusals, createLog, type Logger, logException } from './log/log.ts';
 import { Pools } from './pools/pools.ts';
 import { probe } from './proxy/internal-request.ts';
 import type { BalancerContext } from './proxy/route-request.ts';

@@ -1,4 +1,5 @@
-import { isHost, parseForwardedAddress, type TrustedProxies } from './addresses.ts';
+import { type Logger, warnRateLimited } from '../log/log.ts';
+import { createTrustedProxies, isHost, parseForwardedAddress, type TrustedProxies } from './addresses.ts';
 import { withoutSpace } from './fields.ts';
 
 /** What the X-Forwarded-* lines of a request said, each line's value as it came, in order. */
@@ -115,4 +116,16 @@ export function viaToCdnLoop(via: string): readonly string[] {
   const own = ['CDN-Loop', via.slice(via.lastIndexOf(' ') + 1)];
   const end = via.lastIndexOf(',');
   return end === -1 ? own : ['Via', via.slice(0, end), ...own];
+}
+
+const isPrivate = createTrustedProxies(['loopback', 'linklocal', 'uniquelocal']);
+const once = { most: 1, everyMs: Number.POSITIVE_INFINITY };
+
+/**
+ * Warns once that an address reports TLS without being trusted. Any client can send that header, so public addresses count separately and
+ * cannot use up the warning for the operator's own proxy.
+ */
+export function warnOfIgnoredTls(log: Pick<Logger, 'warn'>, address: string): void {
+  const text = `X-Forwarded-Proto: https is ignored, so the app sees plain HTTP and may withhold its Secure cookies. If ${address} is your proxy, add --trust-proxy ${address}`;
+  warnRateLimited(log, `ignored TLS ${isPrivate(address)}`, {}, text, once);
 }

@@ -1,6 +1,5 @@
 import { planRetries, type SessionId } from '@limpet/core';
 import { isOutOfFiles } from '@limpet/transport';
-import type { Downstream } from '../http/downstream.ts';
 import { quarantineMax, retriesWaitingMax } from './limits.ts';
 
 export class OpenCounter {
@@ -179,7 +178,7 @@ export class SessionRequests {
     session: SessionId,
     max: number,
     ms: number,
-    client: Pick<Downstream, 'listener'>,
+    client: { listener: { clientLeft(): void } | null },
   ): Promise<SessionPermit | null> {
     const entered = this.enter(session, max);
     const requests = this.#sessions.get(session);

@@ -2,7 +2,6 @@ import type { ClientLimits } from '@limpet/config';
 import type { LimitRefusal } from '@limpet/core';
 import { processPace, writeLog } from '@limpet/transport';
 import pino from 'pino';
-import { createTrustedProxies } from '../http/addresses.ts';
 
 /** The balancer's own log. It must never contain a cookie, a session id or bytes of a request. */
 export type Logger = Pick<pino.Logger, 'debug' | 'warn' | 'error'>;
@@ -135,16 +134,4 @@ export function warnOfGrpc(log: Pick<Logger, 'warn'>, sign: string): void {
 export function warnOfLargeHead(log: Pick<Logger, 'warn'>, node: string | null, bytes: number): void {
   const text = 'the head of a response is larger than 64 KiB: some browsers and proxies refuse it';
   warnRateLimited(log, `large head ${node}`, { node, bytes }, text, hourly);
-}
-
-const isPrivate = createTrustedProxies(['loopback', 'linklocal', 'uniquelocal']);
-const once = { most: 1, everyMs: Number.POSITIVE_INFINITY };
-
-/**
- * Warns once that an address reports TLS without being trusted. Any client can send that header, so public addresses count separately and
- * cannot use up the warning for the operator's own proxy.
- */
-export function warnOfIgnoredTls(log: Pick<Logger, 'warn'>, address: string): void {
-  const text = `X-Forwarded-Proto: https is ignored, so the app sees plain HTTP and may withhold its Secure cookies. If ${address} is your proxy, add --trust-proxy ${address}`;
-  warnRateLimited(log, `ignored TLS ${isPrivate(address)}`, {}, text, once);
 }

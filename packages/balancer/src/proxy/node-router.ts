@@ -108,7 +108,8 @@ export class NodeRouter implements Router {
 
   send(): void {
     assert(this.#upstream !== null && this.#view !== null, 'a node is chosen before an attempt');
-    const { prior, runs, waitLeftMs } = this.#request;
+    const { attempts, waitLeftMs } = this.#request;
+    const { prior, runs } = attempts;
     // Above 1 the worker checks the session's request log before it runs anything, so attempts at which nothing ran do not count.
     const attempt = prior === null ? 1 : runs + 1;
     this.sendTo(this.#upstream, { view: this.#view, attempt, prior, deadlineMs: waitLeftMs });
@@ -214,9 +215,9 @@ export class NodeRouter implements Router {
     const { cluster } = this.#context;
     if (cluster.hasReadyNodes || this.#hasAwaitedStart) return;
     this.#hasAwaitedStart = true;
-    const { settings, prior } = this.#request;
+    const { settings, attempts, head } = this.#request;
     // A write that may have run has to come back while the session log remembers its id.
-    const maxMs = prior === null || isIdempotent(this.#request.head.method) ? Infinity : logKeptMs(settings) / 2;
+    const maxMs = attempts.prior === null || isIdempotent(head.method) ? Infinity : logKeptMs(settings) / 2;
     await cluster.until(() => cluster.hasReadyNodes, Math.min(settings.startWaitMs ?? 0, maxMs));
   }
 
@@ -276,8 +277,7 @@ export class NodeRouter implements Router {
       case 'ended':
       case 'missing':
         if (result.kind === 'ended') this.#request.skipSession();
-        // This node has not failed, so the next attempt does not count as a failover.
-        this.#request.node = null;
+        this.#request.attempts.excuseNode();
         return null;
       case 'refused':
         this.#delay.reroutes += 1;
@@ -322,7 +322,7 @@ export class NodeRouter implements Router {
     const { cluster } = this.#context;
     const isRemoved = await this.#request.waitUntil(() => !cluster.isListed(upstream.member), deathProofMs);
     if (!isRemoved) {
-      this.#request.mayRun = true;
+      this.#request.attempts.markUnfinished();
       return { kind: 'reset', back };
     }
     const inFlight = upstream.inFlightAtDeath ?? upstream.inFlight;
@@ -356,28 +356,27 @@ export class NodeRouter implements Router {
       replayable: this.#request.replayable,
       out: false,
       end,
-      attempts: this.#request.runs,
+      attempts: this.#request.attempts.runs,
       reroutes: this.#delay.reroutes,
       unsent: this.#delay.unsent,
       deaths: this.#deaths,
       suspected: this.#ended.length,
       cleared: this.#cleared,
-      prior: this.#request.prior,
-      mayRun: this.#request.mayRun,
+      prior: this.#request.attempts.prior,
+      mayRun: this.#request.attempts.mayRun,
     });
     if (next.kind === 'cut') return next;
     if (next.kind === 'respond') {
-      if (next.culprit) await this.#delayCulprit();
+      if (next.culprit) await this.#respondAfterRecovery();
       return end.kind === 'malformed' ? refusedResult(next) : failureResult(next);
     }
     this.#context.log.debug(
       { request: this.#request.id, node: upstream.member.id, end: end.kind },
       'another attempt follows',
     );
-    this.#request.prior = next.prior;
+    this.#request.attempts.planRetry(next.prior);
     this.#releaseQuarantine?.();
     this.#releaseQuarantine = null;
-    this.#request.isRetry = true;
     await this.#awaitStart();
     if (!(await this.#delay.until(next.wait, upstream.member, named)))
       return this.#request.giveUp('LIMPET_NOT_EXECUTED');
@@ -403,7 +402,7 @@ export class NodeRouter implements Router {
   }
 
   /** Delays the error page until the cluster has recovered, so that a client in a loop cannot crash nodes faster than they restart. */
-  async #delayCulprit(): Promise<void> {
+  async #respondAfterRecovery(): Promise<void> {
     this.#reportCulprit();
     const { cluster } = this.#context;
     await this.#request.waitUntil(() => cluster.isWhole);

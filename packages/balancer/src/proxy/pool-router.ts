@@ -110,7 +110,7 @@ export class PoolRouter implements Router {
     upstream.stats.countResponse(head.status, this.#resolver.user);
     address.timeoutsInRow = 0;
     if (head.isRepaired) this.#warnOfRepair();
-    head.forwardOutcome(this.#request.prior !== null);
+    head.forwardOutcome(this.#request.attempts.prior !== null);
     // First, because a configured Cache-Control decides whether the affinity cookie may be added.
     this.#pool.rewrites.response(head, this.#request.head, address);
     const { versions } = this.#pool.pins;
@@ -278,18 +278,18 @@ export class PoolRouter implements Router {
       method: this.#request.head.method,
       replayable: this.#request.replayable,
       end,
-      runs: this.#request.runs - this.#unread,
+      runs: this.#request.attempts.runs - this.#unread,
       unsent: this.#unsent,
       addresses: this.#pool.addresses,
-      prior: this.#request.prior,
+      prior: this.#request.attempts.prior,
     });
-    const { id: request, node } = this.#request;
+    const { id: request, attempts } = this.#request;
+    const { node } = attempts;
     this.#context.log.debug({ request, node, end: end.kind, why, next: next.kind }, 'an attempt got no response');
     if (next.kind === 'cut') return next;
     if (next.kind === 'respond') return end.kind === 'malformed' ? refusedResult(next) : failureResult(next);
-    this.#request.prior = next.prior;
-    this.#request.mayRun = next.prior !== null;
-    this.#request.isRetry = true;
+    attempts.planRetry(next.prior);
+    if (next.prior !== null) attempts.markUnfinished();
     if (next.pause) {
       this.#tried = noAddresses;
       // If all upstreams are known to be down, each is tried only once.

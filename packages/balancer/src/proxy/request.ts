@@ -1,23 +1,6 @@
 import { createHash, randomBytes } from 'node:crypto';
-import type {
-  AffinityRequest,
-  ErrorCode,
-  IdempotencyDigests,
-  Member,
-  PriorResponse,
-  RequestId,
-  SessionId,
-} from '@limpet/core';
-import {
-  assert,
-  decideOutcome,
-  internalHeaders,
-  isHarmless,
-  isIdempotent,
-  isReplayable,
-  Memo,
-  parseIdempotencyDigests,
-} from '@limpet/core';
+import type { AffinityRequest, ErrorCode, IdempotencyDigests, Member, RequestId, SessionId } from '@limpet/core';
+import { assert, internalHeaders, isIdempotent, isReplayable, Memo, parseIdempotencyDigests } from '@limpet/core';
 import type { VersionAssignment } from '../affinity/version-pins.ts';
 import type { BodyChunk } from '../connection/bytes.ts';
 import { ByteRange, ByteSource } from '../connection/bytes.ts';
@@ -38,7 +21,8 @@ import type { RoutingTable, SessionNames } from '../rules/route.ts';
 import { decideRoute, findSessions } from '../rules/route.ts';
 import { affinityRequestOf, choiceInputsNow } from '../state/affinity-request.ts';
 import type { BalancerSettings, ClusterState } from '../state/cluster-state.ts';
-import type { WebSocketUpgrade } from '../websocket/handshake.ts';
+import type { Endpoint, UpstreamClient } from '../upstream/connection-pool.ts';
+import { AttemptHistory } from './attempt-history.ts';
 import type { AttemptResult, FailedAttempt, FinalResult } from './results.ts';
 import { failureResult } from './results.ts';
 
@@ -81,15 +65,29 @@ export interface RequestServices {
   readonly eventStreams: Set<Downstream>;
 }
 
+/** A client that asks for a WebSocket: each attempt is a handshake. */
+export interface Upgrade {
+  readonly socket: { readonly destroyed: boolean };
+  clientFor(endpoint: Endpoint): UpstreamClient;
+}
+
 /** Called once, when the response has been written. */
 export type OnRequestEnd = (request: ProxyRequest, end: FinalResult) => void;
 
 const done: FinalResult = { kind: 'done' };
 
 /**
- * One request from its parsed head to its response, in either lane and to any kind of upstream. `forward` runs the retry loop: admit, then
- * choose, send and conclude until the request has an end. Callbacks drive the loop, so that a request that waits for nothing but its
- * response needs no promise. An exception ends this request only.
+ * One request from its parsed head to its response, in either lane and to any kind of upstream. `forward` runs the retry loop. Callbacks
+ * drive it, so that a request that waits for nothing but its response needs no promise. An exception ends this request only.
+ *
+ * ```text
+ *            Router.admit             Router.choose, send           attemptEnded, Router.served
+ * admitting ─────────────▶ choosing ──────────────────────▶ sent ─────────────────────────────▶ ended
+ *                             ▲                               │
+ *                             └─── Router.failed gives null ──┘
+ * ```
+ *
+ * Each step may wait, or end the request with an error page. `#advance` takes its result and begins the next step.
  */
 export class ProxyRequest {
   idBytes = newRequestId();
@@ -110,23 +108,11 @@ export class ProxyRequest {
   /** False once more of a long body has been read than is kept: it cannot be sent again. */
   replayable = true;
   /** Null unless the request asks for a WebSocket. */
-  upgrade: WebSocketUpgrade | null = null;
+  upgrade: Upgrade | null = null;
   /** Counts it among the concurrent requests of its session. */
   sessionPermit: SessionPermit | null = null;
 
-  /** The node or external upstream of the last attempt; null: none. */
-  node: string | null = null;
-  retries = 0;
-  /** Retries at another upstream than the attempt before. */
-  failovers = 0;
-  /** Failed attempts that an upstream may have run. */
-  runs = 0;
-  /** How much of a response those attempts returned; null if certainly nothing has run. */
-  prior: PriorResponse | null = null;
-  /** An earlier attempt may still be running. */
-  mayRun = false;
-  /** The next attempt counts against the limit of concurrent retries. */
-  isRetry = false;
+  readonly attempts = new AttemptHistory();
 
   readonly #services: RequestServices;
   readonly #onEnd: OnRequestEnd;
@@ -238,7 +224,7 @@ export class ProxyRequest {
     if (this.#state === 'admitting') this.#services.retries.underWay += 1;
     else this.router.release();
     this.#state = 'choosing';
-    this.#advance(this.isRetry ? this.#chooseAgain() : this.router.choose());
+    this.#advance(this.attempts.isRetry ? this.#chooseAgain() : this.router.choose());
   }
 
   async #chooseAgain(): Promise<FinalResult | null> {
@@ -250,9 +236,7 @@ export class ProxyRequest {
 
   #send(): void {
     const { router } = this;
-    if (this.node !== null) this.retries += 1;
-    if (this.node !== null && this.node !== router.chosen) this.failovers += 1;
-    this.node = router.chosen;
+    this.attempts.begin(router.chosen);
     this.#state = 'sent';
     router.send();
   }
@@ -260,7 +244,8 @@ export class ProxyRequest {
   #conclude(result: AttemptResult): ForwardStep {
     switch (result.kind) {
       case 'buffered':
-        if (result.head.size > usualHeadBytesMax) warnOfLargeHead(this.#services.log, this.node, result.head.size);
+        if (result.head.size > usualHeadBytesMax)
+          warnOfLargeHead(this.#services.log, this.attempts.node, result.head.size);
         this.router.served();
         return result;
       case 'relayed':
@@ -273,15 +258,15 @@ export class ProxyRequest {
         // The app has received a part of the body, and may have acted on it.
         return result.out ? { kind: 'cut' } : { kind: 'page', code: 'LIMPET_BODY_TOO_LARGE', outcome: 'unknown' };
       case 'malformed': {
-        const about = { request: this.id, node: this.node, why: result.why };
+        const about = { request: this.id, node: this.attempts.node, why: result.why };
         warnRateLimited(this.#services.log, `answer ${about.node} ${about.why}`, about, 'refused an answer');
         if (result.limit !== undefined) this.#services.refusals.record(result.limit);
-        this.runs += 1;
+        this.attempts.countRun();
         break;
       }
       case 'broken':
       case 'late':
-        this.runs += 1;
+        this.attempts.countRun();
     }
     return this.router.failed(result);
   }
@@ -294,7 +279,7 @@ export class ProxyRequest {
 
   /** The error page when no further attempt is made: `code` if nothing has run, else the outcome of the earlier attempts. */
   giveUp(code: ErrorCode): FinalResult {
-    const failure = decideOutcome(this.prior, isHarmless({ method: this.head.method, mayRun: this.mayRun }));
+    const failure = this.attempts.outcomeOf(this.head.method);
     return failure.outcome === 'not-executed'
       ? { kind: 'page', code, outcome: failure.outcome, retryAfter: 1 }
       : failureResult(failure);

@@ -15,7 +15,5 @@ export interface RoutedRequest {
   readonly session: SessionId | null;
   readonly assignment: VersionAssignment | null;
   readonly affinityRequest: AffinityRequest;
-  readonly node: string | null;
-  readonly retries: number;
-  readonly failovers: number;
+  readonly attempts: { readonly node: string | null; readonly retries: number; readonly failovers: number };
 }

@@ -92,7 +92,8 @@ function lineOf(
   route: RouteSummary | null,
   ms: number,
 ) {
-  const { id: request = null, node = null, retries = 0 } = route ?? {};
+  const request = route?.id ?? null;
+  const { node = null, retries = 0 } = route?.attempts ?? {};
   const referer = valueIn(rawHeaders, 'referer');
   return {
     request,

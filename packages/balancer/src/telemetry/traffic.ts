@@ -16,7 +16,7 @@ import type { RoutedRequest } from '../state/routed-request.ts';
 export type ParserKind = 'fast' | 'careful';
 
 /** What metrics and the access log read of a request, and of its response. */
-export type RouteSummary = Pick<RoutedRequest, 'id' | 'node' | 'retries' | 'failovers'>;
+export type RouteSummary = Pick<RoutedRequest, 'id' | 'attempts'>;
 export type ResponseStats = Pick<Downstream, 'status' | 'sinceMs' | 'bytes'>;
 
 export type InFlightLoad = Pick<NodeCounters, 'inFlight' | 'tunnels'>;
@@ -54,12 +54,12 @@ export class Traffic {
 
   /** Once for each request, when its response is over. `beganMs`: when all of its head was here. `route` null: no node was asked. */
   record(lane: ParserKind, { status, sinceMs }: ResponseStats, route: RouteSummary | null, beganMs: number): void {
-    const counts = this.#counterOf(route?.node ?? null);
+    const counts = this.#counterOf(route?.attempts.node ?? null);
     if (status === 0) counts.record(lane, unanswered, performance.now() - beganMs);
     else counts.record(lane, status, sinceMs - beganMs);
-    if (route === null || route.retries === 0) return;
-    counts.counters.retries += route.retries;
-    counts.counters.failovers += route.failovers;
+    if (route === null || route.attempts.retries === 0) return;
+    counts.counters.retries += route.attempts.retries;
+    counts.counters.failovers += route.attempts.failovers;
   }
 
   countException(): void {

@@ -1,0 +1,78 @@
+import { decideOutcome, isHarmless, type PriorResponse } from '@limpet/core';
+
+/** What the attempts of one request have done so far. Only these methods change it. */
+export class AttemptHistory {
+  #node: string | null = null;
+  #retries = 0;
+  #failovers = 0;
+  #runs = 0;
+  #prior: PriorResponse | null = null;
+  #mayRun = false;
+  #isRetry = false;
+
+  /** The node or external upstream of the last attempt; null: none. */
+  get node(): string | null {
+    return this.#node;
+  }
+
+  get retries(): number {
+    return this.#retries;
+  }
+
+  /** Retries at another upstream than the attempt before. */
+  get failovers(): number {
+    return this.#failovers;
+  }
+
+  /** Failed attempts that an upstream may have run. */
+  get runs(): number {
+    return this.#runs;
+  }
+
+  /** How much of a response those attempts returned; null if certainly nothing has run. */
+  get prior(): PriorResponse | null {
+    return this.#prior;
+  }
+
+  /** An earlier attempt may still be running. */
+  get mayRun(): boolean {
+    return this.#mayRun;
+  }
+
+  /** The next attempt counts against the limit of concurrent retries. */
+  get isRetry(): boolean {
+    return this.#isRetry;
+  }
+
+  begin(node: string): void {
+    if (this.#node !== null) this.#retries += 1;
+    if (this.#node !== null && this.#node !== node) this.#failovers += 1;
+    this.#node = node;
+  }
+
+  /** The last node has not failed, so the next attempt counts neither as a retry nor as a failover. */
+  excuseNode(): void {
+    this.#node = null;
+  }
+
+  /** The last attempt has failed, and its upstream may have run it. */
+  countRun(): void {
+    this.#runs += 1;
+  }
+
+  /** Nothing proves that the last attempt has stopped running. */
+  markUnfinished(): void {
+    this.#mayRun = true;
+  }
+
+  /** Another attempt follows. */
+  planRetry(prior: PriorResponse | null): void {
+    this.#prior = prior;
+    this.#isRetry = true;
+  }
+
+  /** What the client is told if no further attempt is made. */
+  outcomeOf(method: string): ReturnType<typeof decideOutcome> {
+    return decideOutcome(this.#prior, isHarmless({ method, mayRun: this.#mayRun }));
+  }
+}
