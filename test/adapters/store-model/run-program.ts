@@ -179,7 +179,7 @@ class ProgramRun {
   /** The session id that the user's browser has. */
   #cookieOf(step: Acting): string {
     const cookie = this.#userOf(step).client.cookies.get(this.#nameOf(step)) ?? '';
-    const [, pair] = /v1\.([\w-]+)/.exec(cookie) ?? [];
+    const [, pair] = /session(?::|%3A)v1\.([\w-]+)/.exec(cookie) ?? [];
     return pair
       ? JSON.parse(Buffer.from(pair, 'base64url').toString())[0]
       : decodeURIComponent(cookie).replace(/^s:|\..*$/g, '');

@@ -1,4 +1,4 @@
-import { getSession } from 'limpet/next';
+import { getSession } from 'limpet/request';
 
 export const actions = {
   async login(form) {
