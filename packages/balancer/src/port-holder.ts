@@ -3,7 +3,7 @@ import { SupervisorLink } from '@limpet/transport';
 import { type BalancerIdentity, spawnSibling } from './launch.ts';
 
 /**
- * Keeps the listening socket open and starts the next balancer on it, for a supervisor that adopted a cluster and could not inherit the
+ * Keeps the listening socket open and starts the next balancer on it, for a supervisor that took over a cluster and could not inherit the
  * socket. It never accepts connections. If the only balancer dies, clients wait in the backlog instead of being refused.
  */
 export class PortHolder {

@@ -13,7 +13,7 @@ export type { NodeStatus, Snapshot, Status, VersionStatus } from './cluster/stat
 export type { WhyResult } from './cluster/why.ts';
 export type { VersionFigures } from './metrics/version-totals.ts';
 export { stableUptimeMs } from './processes/back-off.ts';
-export * from './rules/adoption.ts';
+export * from './rules/takeover.ts';
 export { listLogs, OutputLogReader } from './run-directory/output-logs.ts';
 export type { SessionLogStatus } from './session-log/log-watch.ts';
 export { type Cluster, startCluster } from './start.ts';

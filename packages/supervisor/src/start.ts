@@ -61,7 +61,7 @@ export interface Cluster {
 /**
  * Starts a cluster and resolves when it serves requests, or when it was stopped before that. Rejects with a LimpetError, leaving nothing
  * behind, when the run directory or a port is in use, the secret file is refused, or no node can be started. When an earlier supervisor has
- * left processes in the run directory they are adopted and keep serving, and dead ones are replaced. Options that all processes must share
+ * left processes in the run directory they are inherited and keep serving, and dead ones are replaced. Options that all processes must share
  * keep their running values; the event `adopted` lists the differences. Rejects with LIMPET_OTHER_VERSION when they are of a release that
  * this one could misunderstand, LIMPET_OTHER_KEYS when they have other keys, LIMPET_ORPHANS where the system has no /proc; then, and for
  * every error above, they go on as before. `signal`: an abort before it is ready ends what was started and rejects with the signal's
@@ -114,13 +114,13 @@ export async function startCluster(
  * those of an earlier supervisor untouched.
  */
 async function serve(cluster: ClusterContext, signal: AbortSignal | undefined): Promise<void> {
-  const { options, environment, adoption } = cluster;
-  let ownsProcesses = adoption === null;
+  const { options, environment, inheritance } = cluster;
+  let ownsProcesses = inheritance === null;
   try {
     signal?.throwIfAborted();
     cluster.emit({ kind: 'starting', nodes: options.nodes, balancers: options.balancers, pid: process.pid });
     cluster.admin = await new Admin(environment, adminBackendOf(cluster)).listen();
-    const takeover = adoption && (await meetOrphans(cluster, adoption.orphans));
+    const takeover = inheritance && (await meetOrphans(cluster, inheritance.orphans));
     signal?.throwIfAborted();
     ownsProcesses = true;
     signal?.addEventListener('abort', () => cluster.serving.reject(signal.reason), { once: true });
@@ -129,7 +129,7 @@ async function serve(cluster: ClusterContext, signal: AbortSignal | undefined): 
       await cluster.control.open(environment.sockets, controlHandlers(cluster));
       signal?.throwIfAborted();
     } else applyTakeover(cluster, takeover);
-    // Pins are only in the views, so an adopted one passes them on.
+    // Pins are only in the views, so an inherited one passes them on.
     cluster.overrides.replace(cluster.views.view?.homing?.exceptions ?? []);
     publishPlacement(cluster);
     recordAddresses(cluster);

@@ -18,7 +18,7 @@ import {
   type View,
   type ViewNumber,
 } from '@limpet/core';
-import { Adoption, type AdoptionEffect, type OrphanProcess } from '@limpet/supervisor';
+import { type OrphanProcess, type TakeoverEffect, TakeoverMachine } from '@limpet/supervisor';
 import type { LinkAcceptor } from '../machine/link.ts';
 import type { Process } from '../machine/process.ts';
 import { Thread } from '../machine/scheduler.ts';
@@ -46,19 +46,19 @@ interface SimPeer {
 
 const membershipTickMs = 250;
 
-/** One life of the supervisor: feeds the membership, health and adoption machines and performs what they say. */
+/** One life of the supervisor: feeds the membership, health and takeover machines and performs what they say. */
 export class Supervisor {
   readonly world: World;
   readonly process: Process;
   readonly thread: Thread;
   readonly term: number;
   membership: Membership | null = null;
-  adoption: Adoption | null = null;
+  takeover: TakeoverMachine | null = null;
   readonly #health = new HealthMachine({ hangKillMs: 4_000 });
   readonly #lives = new Map<string, SupervisedProcess>();
   readonly #peers = new Set<SimPeer>();
   readonly #views: ViewLog;
-  /** Deaths proven while the adoption is not over. */
+  /** Deaths proven while the takeover is not over. */
   readonly #early: Death[] = [];
   readonly #queue: MembershipEffect[] = [];
   #isPerforming = false;
@@ -77,12 +77,12 @@ export class Supervisor {
     this.#views = new ViewLog(processes.length === 0 ? [] : disk.views);
     if (processes.length === 0) {
       const { copies } = settings;
-      this.membership = new Membership({ term: this.term, copies, keyId: 1, wanted: world.wanted, adopt: null });
+      this.membership = new Membership({ term: this.term, copies, keyId: 1, wanted: world.wanted, inherited: null });
       this.#begin();
     } else {
       for (const left of processes) this.#noteLeft(left);
-      this.adoption = new Adoption({ term: this.term, newest: disk.newest, processes }, world.scheduler.nowMs);
-      this.#adopt({ kind: 'tick' });
+      this.takeover = new TakeoverMachine({ term: this.term, newest: disk.newest, processes }, world.scheduler.nowMs);
+      this.#stepTakeover({ kind: 'tick' });
     }
     world.scheduler.every(membershipTickMs, this.thread, () => this.membershipStep({ kind: 'tick' }));
     this.#tickedAt = world.scheduler.nowMs;
@@ -90,7 +90,7 @@ export class Supervisor {
       const { nowMs } = world.scheduler;
       const lagMs = nowMs - this.#tickedAt - beatMs;
       this.#tickedAt = nowMs;
-      this.#adopt({ kind: 'tick' });
+      this.#stepTakeover({ kind: 'tick' });
       for (const { node, incarnation } of this.#health.silent(nowMs)) {
         const isStopped = world.workers.get(formatAddress({ id: node, incarnation }))?.process.isStopped === true;
         this.healthStep({ kind: 'observed', node, incarnation, isStopped, inspected: false });
@@ -133,7 +133,7 @@ export class Supervisor {
     if (this.settled !== null) send({ kind: 'settled', ...this.settled });
     if (role === 'balancer') this.#tellSuspects(peer);
     if (this.#lifeOf(name, incarnation)?.stopped) send({ kind: 'stop', graceMs: 5_000 });
-    this.#adopt({ kind: 'greeted', name, incarnation, view: hello.seen });
+    this.#stepTakeover({ kind: 'greeted', name, incarnation, view: hello.seen });
     return peer;
   }
 
@@ -214,7 +214,7 @@ export class Supervisor {
     const ready = { kind: 'ready', node, incarnation, arm: this.world.versionSlotOf(node) } as const;
     this.healthStep(ready);
     const { view } = this;
-    // A member that was adopted is where it belongs.
+    // A member that was inherited is where it belongs.
     if (view === null || !hasMember(view, node, incarnation)) this.membershipStep(ready);
   }
 
@@ -225,9 +225,9 @@ export class Supervisor {
     if (life === undefined || end === null) return;
     this.#lives.delete(address);
     const death: Death = { node, incarnation, ...end };
-    if (this.adoption !== null && !this.adoption.begun) {
+    if (this.takeover !== null && !this.takeover.begun) {
       this.#early.push(death);
-      this.#adopt({ kind: 'died', name: node, incarnation });
+      this.#stepTakeover({ kind: 'died', name: node, incarnation });
       return;
     }
     const ended = life.stopped ? ({ kind: 'left', node, incarnation } as const) : ({ kind: 'died', death } as const);
@@ -235,15 +235,15 @@ export class Supervisor {
     this.membershipStep(ended);
   }
 
-  // ——— Adoption ———
+  // ——— Takeover ———
 
-  #adopt(event: Parameters<Adoption['step']>[0]): void {
-    const { adoption } = this;
-    if (adoption === null || adoption.begun) return;
-    for (const effect of adoption.step(event, this.world.scheduler.nowMs)) this.#performAdoption(effect);
+  #stepTakeover(event: Parameters<TakeoverMachine['step']>[0]): void {
+    const { takeover } = this;
+    if (takeover === null || takeover.begun) return;
+    for (const effect of takeover.step(event, this.world.scheduler.nowMs)) this.#performTakeover(effect);
   }
 
-  #performAdoption(effect: AdoptionEffect): void {
+  #performTakeover(effect: TakeoverEffect): void {
     switch (effect.kind) {
       case 'learned': {
         const { view } = effect;
@@ -255,14 +255,14 @@ export class Supervisor {
         this.world.killByDecision(`${effect.name}.${effect.incarnation}`, 'silent at a takeover');
         return;
       case 'begin': {
-        const { term, adopt, dead } = effect;
+        const { term, inherited, dead } = effect;
         const { settings, wanted } = this.world;
         const ahead = [...this.#peers].find(
-          ({ seen }) => seen !== null && adopt !== null && compareViews(seen, adopt) > 0,
+          ({ seen }) => seen !== null && inherited !== null && compareViews(seen, inherited) > 0,
         );
         if (ahead !== undefined)
           this.world.fail('views', `term ${term} builds on an older view than ${ahead.name} has`);
-        this.membership = new Membership({ term, copies: settings.copies, keyId: 1, wanted, adopt });
+        this.membership = new Membership({ term, copies: settings.copies, keyId: 1, wanted, inherited });
         this.world.disk.term = Math.max(this.world.disk.term, term);
         const deaths = dead.map(
           ({ id, incarnation }): Death =>
@@ -277,10 +277,10 @@ export class Supervisor {
         for (const peer of this.#peers) this.#catchUp(peer);
         // Whoever is silent from the start is silent all the same: supervisor/apply-takeover.ts.
         for (const { node, incarnation } of this.#lives.values()) {
-          const isMember = adopt !== null && hasMember(adopt, node, incarnation);
+          const isMember = inherited !== null && hasMember(inherited, node, incarnation);
           if (isMember) this.healthStep({ kind: 'ready', node, incarnation });
         }
-        if (adopt !== null) this.membershipStep({ kind: 'adopted', dead: deaths });
+        if (inherited !== null) this.membershipStep({ kind: 'inherited', dead: deaths });
         this.#begin();
       }
     }

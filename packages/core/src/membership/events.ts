@@ -12,10 +12,10 @@ interface ReadyWorker {
 /** What the supervisor saw, or what the operator wants. */
 export type MembershipEvent =
   /**
-   * The takeover of `adopt` is complete, so the first view of the new term is due. `dead` must list all members of the adopted view that
+   * The takeover of `inherited` is complete, so the first view of the new term is due. `dead` must list all members of the inherited view that
    * have died: earlier `died` events do not remove them.
    */
-  | { readonly kind: 'adopted'; readonly dead: readonly Death[] }
+  | { readonly kind: 'inherited'; readonly dead: readonly Death[] }
   /** The worker has read the session logs, and its app listens. */
   | ({ readonly kind: 'ready' } & ReadyWorker)
   /** The kernel has confirmed the death. */
@@ -65,8 +65,8 @@ export interface MembershipOptions {
   /** The nodes that should be in the ring. */
   readonly wanted: readonly NodeId[];
   /**
-   * The previous supervisor's newest view, or null. Its content carries over, and nothing is published before the `adopted` event. Its
+   * The previous supervisor's newest view, or null. Its content carries over, and nothing is published before the `inherited` event. Its
    * nodes that are not `wanted` are drained.
    */
-  readonly adopt: View | null;
+  readonly inherited: View | null;
 }

@@ -3,7 +3,7 @@ import { nodeIdAt } from '../base/ids.ts';
 import { Membership, type MembershipEffect, type MembershipOptions } from './membership.ts';
 
 export const [n1, n2, n3, n4] = [nodeIdAt(1), nodeIdAt(2), nodeIdAt(3), nodeIdAt(4)];
-export const basics = { term: 1, copies: 2, keyId: 7, adopt: null } satisfies Partial<MembershipOptions>;
+export const basics = { term: 1, copies: 2, keyId: 7, inherited: null } satisfies Partial<MembershipOptions>;
 
 export const deathOf = (node: NodeId, incarnation = 1) =>
   ({ node, incarnation, cause: 'killed', how: 'SIGKILL', running: null }) as const;

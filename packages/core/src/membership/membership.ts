@@ -35,7 +35,7 @@ type JoinCandidate = Omit<Member, 'id'>;
 export class Membership {
   readonly #options: MembershipOptions;
   #view: View | null;
-  #awaitsAdoption: boolean;
+  #awaitsTakeover: boolean;
   #wanted: readonly NodeId[];
   /** Nodes that the operator wants out of the ring. This is desired state, kept apart from observed state. */
   readonly #out = new Set<NodeId>();
@@ -64,28 +64,28 @@ export class Membership {
     assert(options.wanted.length > 0, 'a cluster wants at least one node');
     this.#options = options;
     this.#wanted = options.wanted;
-    this.#view = options.adopt;
-    this.#awaitsAdoption = options.adopt !== null;
-    const { adopt } = options;
-    if (adopt === null) return;
-    for (const id of adopt.ring) this.#known.add(id);
+    this.#view = options.inherited;
+    this.#awaitsTakeover = options.inherited !== null;
+    const { inherited } = options;
+    if (inherited === null) return;
+    for (const id of inherited.ring) this.#known.add(id);
     // Drains in progress continue until the caller reports the desired state.
-    for (const id of adopt.leaving) {
+    for (const id of inherited.leaving) {
       this.#out.add(id);
-      const member = adopt.members[id];
+      const member = inherited.members[id];
       if (member !== undefined) this.#ending.add(formatAddress(member));
     }
   }
 
-  /** The newest view published, or adopted; null before the first. */
+  /** The newest view published, or inherited; null before the first. */
   get view(): View | null {
     return this.#view;
   }
 
   step(event: MembershipEvent, nowMs: number): readonly MembershipEffect[] {
     switch (event.kind) {
-      case 'adopted':
-        return [...this.#adopt(event.dead, nowMs), ...this.#move(nowMs)];
+      case 'inherited':
+        return [...this.#inherit(event.dead, nowMs), ...this.#move(nowMs)];
       case 'ready':
         return this.#onReady(event, nowMs);
       case 'died':
@@ -123,14 +123,14 @@ export class Membership {
     }
   }
 
-  /** Publishes the first view of this term: the adopted view without the members that have died since. */
-  #adopt(dead: readonly Death[], nowMs: number): readonly MembershipEffect[] {
-    const adopted = this.#view;
-    assert(adopted !== null && this.#awaitsAdoption, 'a view is adopted once');
-    assert(this.#options.term > adopted.term, 'a new supervisor has a new term');
-    this.#awaitsAdoption = false;
-    const deaths = dead.filter(({ node, incarnation }) => hasMember(adopted, node, incarnation));
-    const rest = deaths.reduce((view, { node }) => withoutMember(view, node), adopted);
+  /** Publishes the first view of this term: the inherited view without the members that have died since. */
+  #inherit(dead: readonly Death[], nowMs: number): readonly MembershipEffect[] {
+    const inherited = this.#view;
+    assert(inherited !== null && this.#awaitsTakeover, 'a view is inherited once');
+    assert(this.#options.term > inherited.term, 'a new supervisor has a new term');
+    this.#awaitsTakeover = false;
+    const deaths = dead.filter(({ node, incarnation }) => hasMember(inherited, node, incarnation));
+    const rest = deaths.reduce((view, { node }) => withoutMember(view, node), inherited);
     if (rest.ring.length === 0) this.#firstReadyAt = nowMs;
     return [this.#publish(rest, nowMs, deaths), ...this.#replan(nowMs)];
   }
@@ -177,7 +177,7 @@ export class Membership {
       if (this.#view?.members[node] === undefined) effects.push({ kind: 'drained', node, incarnation });
     }
     const view = this.#view;
-    if (view === null || this.#awaitsAdoption) return effects;
+    if (view === null || this.#awaitsTakeover) return effects;
     this.#queueLeavers(view, nowMs);
     for (const id of view.leaving) this.#rejoin(view, id);
     return effects;
@@ -205,7 +205,7 @@ export class Membership {
   /** Publishes the next join, drain or placement change that is due. */
   #move(nowMs: number): readonly MembershipEffect[] {
     const view = this.#view;
-    if (this.#awaitsAdoption) return [];
+    if (this.#awaitsTakeover) return [];
     if (view === null || view.ring.length === 0) {
       return this.#candidates.size > 0 && this.#mayStart(nowMs) ? [this.#publishFirst(view, nowMs)] : [];
     }
@@ -240,7 +240,8 @@ export class Membership {
 
   #contentOf(move: Exclude<RingChange, { kind: 'wait' }>, view: View, nowMs: number): View {
     if (move.kind === 'drain') return draining(view, move.node);
-    if (move.kind === 'join') return this.#slowStart.beginJoin(view, this.#joining(view, move.node), move.node, nowMs);
+    if (move.kind === 'join')
+      return this.#slowStart.beginJoin(view, this.#viewWithCandidate(view, move.node), move.node, nowMs);
     return this.#slowStart.beginShift(
       view,
       { ...view, homing: this.#pendingRules?.desired ?? defaultPlacementRules },
@@ -249,11 +250,11 @@ export class Membership {
   }
 
   #stepSlowStart(nowMs: number): readonly MembershipEffect[] {
-    const next = this.#view === null || this.#awaitsAdoption ? null : this.#slowStart.step(this.#view, nowMs);
+    const next = this.#view === null || this.#awaitsTakeover ? null : this.#slowStart.step(this.#view, nowMs);
     return next === null ? [] : [this.#publish(next, nowMs)];
   }
 
-  /** Rules that replace pending rules inherit their waiting time. */
+  /** If earlier placement rules still wait for a view, the new rules replace them and count as waiting since then. */
   #requestPlacementRules(desired: PlacementRules, nowMs: number): void {
     const { homing = defaultPlacementRules } = this.#view ?? {};
     const waiting =
@@ -272,11 +273,11 @@ export class Membership {
     return this.#isWanted(node) && !ring.includes(node) && !this.#givenUp.has(node) && !this.#candidates.has(node);
   }
 
-  #joining(view: View, id: NodeId): View {
+  #viewWithCandidate(view: View, id: NodeId): View {
     const candidate = this.#candidates.get(id);
     assert(candidate !== undefined, 'a joining node is a candidate');
     this.#candidates.delete(id);
-    return joining(view, { id, ...candidate });
+    return withJoinedMember(view, { id, ...candidate });
   }
 
   /** The first view waits for all wanted nodes, at most `firstViewWaitMs`. Late nodes join afterwards. */
@@ -317,7 +318,7 @@ export class Membership {
     if (this.#candidates.get(node)?.incarnation === incarnation) this.#candidates.delete(node);
     this.#drained.delete(formatAddress({ id: node, incarnation }));
     const view = this.#view;
-    if (view === null || this.#awaitsAdoption || !hasMember(view, node, incarnation)) return [];
+    if (view === null || this.#awaitsTakeover || !hasMember(view, node, incarnation)) return [];
     const rest = withoutMember(view, node);
     if (rest.ring.length === 0) this.#firstReadyAt = nowMs;
     return [this.#publish(rest, nowMs, deaths), ...this.#move(nowMs)];
@@ -336,7 +337,7 @@ export class Membership {
   /** When all members are done, the view is settled and the leaving members are drained. */
   #settle(): readonly MembershipEffect[] {
     const view = this.#view;
-    if (view === null || view.ring.length === 0 || this.#awaitsAdoption) return [];
+    if (view === null || view.ring.length === 0 || this.#awaitsTakeover) return [];
     const holders = Object.values(view.members).filter(({ id }) => !this.#isDrained(view, id));
     if (!holders.every(({ id }) => this.#done.has(id))) return [];
     const effects: MembershipEffect[] = [];
@@ -394,7 +395,7 @@ function withoutMember(view: View, node: NodeId): View {
 }
 
 /** With `member` in the ring. It may be one that was leaving. */
-function joining(view: View, member: Member): View {
+function withJoinedMember(view: View, member: Member): View {
   const ring = sorted([...view.ring, member.id]);
   return { ...view, ring, leaving: minus(view.leaving, member.id), members: { ...view.members, [member.id]: member } };
 }

@@ -75,8 +75,8 @@ describe('a change of placement', () => {
     const before = settledWith(three);
     before.step(setRules(heavy), 0);
     for (const dead of [[], [deathOf(n3)]]) {
-      const membership = new Membership({ ...basics, term: 2, wanted: three, adopt: before.view });
-      membership.step({ kind: 'adopted', dead }, 0);
+      const membership = new Membership({ ...basics, term: 2, wanted: three, inherited: before.view });
+      membership.step({ kind: 'inherited', dead }, 0);
       membership.step(ready(n3, 2), 0);
       expect(membership.view?.homing).toEqual(heavy);
     }

@@ -118,8 +118,8 @@ describe('a worker that joins', () => {
   });
 
   test('gets its whole share from a supervisor that takes over', () => {
-    const membership = new Membership({ ...basics, term: 2, wanted: [n1, n2, n3], adopt: viewOf(returned()) });
-    membership.step({ kind: 'adopted', dead: [] }, 0);
+    const membership = new Membership({ ...basics, term: 2, wanted: [n1, n2, n3], inherited: viewOf(returned()) });
+    membership.step({ kind: 'inherited', dead: [] }, 0);
     report(membership, n3, 0);
     expect(viewOf(membership)).not.toHaveProperty('slowStart');
   });

@@ -215,7 +215,10 @@ export type ToSupervisor =
       readonly view: ViewNumber | null;
       readonly primary: number;
       readonly buddy: number;
-      /** Sessions whose primary it is and whose newest record is still in another worker's log. They are served meanwhile. */
+      /**
+       * Sessions whose primary it is and whose newest record is still in another worker's log. They are served meanwhile.
+       * The name, which means "not yet taken over", stays because processes of other releases send it.
+       */
       readonly unadopted: number;
       /** Absent where the store has no session log. */
       readonly log?: LogStats;

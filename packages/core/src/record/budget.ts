@@ -126,7 +126,7 @@ export function isCompactionDue(own: CompactionFacts, all: LogUsage): boolean {
   if (outdated > own.liveBytes + own.slackBytes) return true;
   if (own.isIdle && outdated > own.liveBytes / 16 + 16 * 1024) return true;
   if (!isShortOfRoom(all) || outdated < own.segmentBytes / 2) return false;
-  // While dead workers' logs have most of the outdated records, copying a clean log would only take the processor from adoption.
+  // While dead workers' logs have most of the outdated records, copying a clean log would only take the processor from the takeover of their sessions.
   const sharedRatio = hasFileRoom(all, 'new', 0) ? (all.bytes - all.liveBytes) / all.bytes / 2 : 0;
   return outdated / own.bytes > Math.max(sharedRatio, 1 / 32);
 }

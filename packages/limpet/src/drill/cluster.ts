@@ -51,7 +51,7 @@ export class DrillCluster {
     return this.#status?.url ?? '';
   }
 
-  /** The first call starts the cluster. Later calls start a supervisor that adopts the running processes. */
+  /** The first call starts the cluster. Later calls start a supervisor that inherits the running processes. */
   async start(): Promise<Status> {
     const { app, flags, appArguments, endpoint } = this.#plan;
     const log = openSync(join(this.#folder, 'supervisor.log'), 'a', 0o600);

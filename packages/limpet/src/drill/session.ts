@@ -121,7 +121,7 @@ export class DrillSession {
     return false;
   }
 
-  /** Whether its old cookie shows no session. */
+  /** Whether a request with this session's old cookie finds no session. */
   async isGone(): Promise<boolean> {
     const ending = await this.do({ kind: 'read' });
     return ending.kind === 'answered' && ending.shown === null;

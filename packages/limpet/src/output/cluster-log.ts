@@ -5,12 +5,12 @@ import type { LineWriter } from '../terminal/line-writer.ts';
 import { formatError, ProgressLine, type Screen } from '../terminal/screen.ts';
 import { type BannerFacts, formatBanner, formatReady } from './format-banner.ts';
 import {
-  formatAdoption,
   formatDeath,
   formatDifferences,
   formatPersistence,
   formatReason,
   formatReload,
+  formatTakeover,
 } from './format-events.ts';
 import { formatOutput } from './log-entries.ts';
 import { StartProgress } from './start-progress.ts';
@@ -29,7 +29,7 @@ export interface ClusterLog {
 /** The facts for the banner that are known before the cluster is ready. */
 export type StartFacts = Omit<BannerFacts, 'nodes' | 'wanted' | 'url' | 'redirectUrl' | 'adminUrl'>;
 
-/** Node counts come from the event, because an adopted cluster may differ from the options of this start. */
+/** Node counts come from the event, because an inherited cluster may differ from the options of this start. */
 export const readyLines = (
   facts: StartFacts,
   { nodes, wanted, url, redirectUrl, adminUrl, appSessions, appMemory }: ClusterEvent & { readonly kind: 'ready' },
@@ -94,7 +94,7 @@ function formatEvent(
       return [...readyLines(facts, event, screen.columns()), screen.paint('green', formatReady(sinceStartMs))];
     case 'adopted':
       return [
-        screen.paint('green', formatAdoption(event)),
+        screen.paint('green', formatTakeover(event)),
         ...formatDifferences(event.differences).map((line) => screen.paint('yellow', line)),
       ];
     case 'death':

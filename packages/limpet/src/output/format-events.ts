@@ -59,11 +59,11 @@ export function formatReason(reason: string): string {
   return ownErrorPattern.test(reason) ? 'its own error is shown above' : reason;
 }
 
-type AdoptedEvent = ClusterEvent & { readonly kind: 'adopted' };
-type ShownDifference = AdoptedEvent['differences'][number];
+type TakeoverEvent = ClusterEvent & { readonly kind: 'adopted' };
+type ShownDifference = TakeoverEvent['differences'][number];
 
 /** `took over 3 nodes and 1 balancer whose supervisor was gone`. */
-export function formatAdoption({ nodes, balancers }: AdoptedEvent): string {
+export function formatTakeover({ nodes, balancers }: TakeoverEvent): string {
   const workers = nodes.length === 0 ? '' : `${count(nodes.length, 'node')} and `;
   return `took over ${workers}${count(balancers.length, 'balancer')} whose supervisor was gone`;
 }

@@ -3,12 +3,12 @@ import pino from 'pino';
 import type { LineWriter } from '../terminal/line-writer.ts';
 import { type ClusterLog, levelOf, readyLines, type StartFacts } from './cluster-log.ts';
 import {
-  formatAdoption,
   formatDeath,
   formatDifferences,
   formatPersistence,
   formatReason,
   formatReload,
+  formatTakeover,
 } from './format-events.ts';
 import { parseBalancerLogLine } from './log-entries.ts';
 
@@ -40,7 +40,7 @@ export function openJsonLog(writer: LineWriter, facts: StartFacts): ClusterLog {
         return log[level]({ event: kind, ...event.report }, formatDeath(event.report));
       }
       if (event.kind === 'adopted') {
-        const said = [formatAdoption(event), ...formatDifferences(event.differences)];
+        const said = [formatTakeover(event), ...formatDifferences(event.differences)];
         return log[level]({ event: kind, ...fields }, said.join('\n'));
       }
       if (event.kind === 'reloaded') {

@@ -50,7 +50,7 @@ export interface DeathReport {
   readonly complete: boolean;
 }
 
-/** An option that differs between the running cluster and the start that has adopted it. */
+/** An option that differs between the running cluster and the start that has inherited it. */
 export interface OptionDifference {
   /** As in a configuration file: `adminPort`; `app`, `arguments`, `environment` and `folder` for the app itself. */
   readonly option: string;
@@ -70,7 +70,7 @@ export type ClusterEvent =
   | { readonly kind: 'starting'; readonly nodes: number; readonly balancers: number; readonly pid: number }
   /**
    * The processes of an earlier supervisor have been taken over. `nodes`, `balancers`: those that serve on. `differences`: options of this
-   * start that differ from those of the running cluster.
+   * start that differ from those of the running cluster. The event's name is public, so it does not say "inherited".
    */
   | {
       readonly kind: 'adopted';

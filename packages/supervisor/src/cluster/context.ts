@@ -52,7 +52,7 @@ export interface PreparedCluster {
   /** The options with which the processes were, or will be, started. */
   readonly recorded: RecordedOptions;
   /** The running processes of an earlier supervisor; null for a fresh start. */
-  readonly adoption: { readonly orphans: OrphanedCluster; readonly differences: readonly OptionDifference[] } | null;
+  readonly inheritance: { readonly orphans: OrphanedCluster; readonly differences: readonly OptionDifference[] } | null;
 }
 
 /** What the caller of a start has given, and holds for the whole run. */

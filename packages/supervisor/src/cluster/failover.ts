@@ -44,7 +44,7 @@ export function onWorkerEnd(cluster: ClusterContext, end: WorkerEnd): void {
   const { worker, status } = end;
   const { slot, incarnation } = worker;
   const observed = describeDeath(cluster, worker, status);
-  // The exit status of an adopted process may be unknown.
+  // The exit status of an inherited process may be unknown.
   const isOrderly = status.kind === 'unknown' ? observed.death.running === null : isRequestedExit(status);
   if (worker.leaving && isOrderly) {
     cluster.health.step({ kind: 'left', node: slot.id, incarnation });
@@ -64,7 +64,7 @@ export function onWorkerEnd(cluster: ClusterContext, end: WorkerEnd): void {
 function describeDeath(cluster: ClusterContext, worker: WorkerProcess, status: ExitStatus): ObservedDeath {
   const { slot, incarnation, hung } = worker;
   const crash = consumeCrashReport(cluster.environment.sockets, formatAddress({ id: slot.id, incarnation }));
-  // A blocked event loop counts as a crash, because a request may be the cause; a stopped process does not. An adopted process may have
+  // A blocked event loop counts as a crash, because a request may be the cause; a stopped process does not. An inherited process may have
   // no exit status, but a crash report shows that it ended by itself.
   const isSelf = hung?.clock === 'loop' || (status.kind === 'unknown' && crash !== null);
   // The last output, with V8's out-of-memory line, may still be unread.
@@ -112,7 +112,7 @@ export function failOverUnsupervised(cluster: ClusterContext, members: readonly 
     return { death, thrown: crash?.error ?? null, outOfMemory: null };
   });
   const provenAt = performance.now();
-  const published = findRemoval(stepMembership(cluster, { kind: 'adopted', dead: dead.map(({ death }) => death) }));
+  const published = findRemoval(stepMembership(cluster, { kind: 'inherited', dead: dead.map(({ death }) => death) }));
   return published === undefined ? [] : dead.map((one) => openDeathReport(cluster, one, null, published, provenAt));
 }
 

@@ -41,7 +41,7 @@ export async function prepareCluster(
   const orphans = findOrphans(run);
   const passed = takePassedPorts(options.passedSockets);
   warnOfOtherPorts(options, passed, emit);
-  if (orphans.living.length > 0) return prepareAdoption(options, run, orphans, passed, emit);
+  if (orphans.living.length > 0) return prepareTakeover(options, run, orphans, passed, emit);
   return prepareNew(options, run, orphans, passed, emit, signal);
 }
 
@@ -103,7 +103,7 @@ async function prepareNew(
       clockZeroMs: sessionLog?.clockZeroMs ?? clockZeroNow(),
       desired: new DesiredStateFile(run.desiredState, initial, environment.warn),
       recorded: recordOptions(options, keys),
-      adoption: null,
+      inheritance: null,
     };
   } catch (error) {
     listeners.close();
@@ -112,7 +112,7 @@ async function prepareNew(
   }
 }
 
-async function prepareAdoption(
+async function prepareTakeover(
   given: Config,
   run: RunDirectory,
   orphans: OrphanedCluster,
@@ -121,10 +121,10 @@ async function prepareAdoption(
 ): Promise<PreparedCluster> {
   const dir = run.path;
   const { sockets } = orphans;
-  const unadoptable = () => new LimpetError('LIMPET_ORPHANS', { dir, names: namesOf(orphans.living) });
+  const cannotTakeOver = () => new LimpetError('LIMPET_ORPHANS', { dir, names: namesOf(orphans.living) });
   assertCompatible(run, orphans.release);
   // Without /proc, the death of a process that is not a child cannot be detected.
-  if (startTimeOf(process.pid) === null || sockets === null) throw unadoptable();
+  if (startTimeOf(process.pid) === null || sockets === null) throw cannotTakeOver();
   // Newly generated keys would not match those of the running processes.
   if (given.secretFile === null && !existsSync(run.keys)) throw new LimpetError('LIMPET_OTHER_KEYS', { dir });
   const givenKeys = loadKeys(given.secretFile, run.keys);
@@ -138,7 +138,7 @@ async function prepareAdoption(
   const term = reserveTerm(run, history, 0);
   const former = readClusterFile(run);
   const path = orphans.sessionLog ?? readCurrent(run);
-  if (path === null && hasSessionLog(options)) throw unadoptable();
+  if (path === null && hasSessionLog(options)) throw cannotTakeOver();
   const folder = path === null ? null : readLogFolder(path);
   const clockZeroMs = former?.clockZeroMs ?? folder?.clockZeroMs ?? clockZeroNow();
   const { loaded = [], loadedBytes } = folder ?? {};
@@ -163,7 +163,7 @@ async function prepareAdoption(
     clockZeroMs,
     desired: new DesiredStateFile(run.desiredState, stored, environment.warn),
     recorded,
-    adoption: { orphans, differences },
+    inheritance: { orphans, differences },
   };
 }
 

@@ -3,7 +3,7 @@ import type { ControlMessage, ControlPeer, Hello } from '../base/control-server.
 import { reasonOf } from '../base/files.ts';
 import { defer } from '../base/waiting.ts';
 import { RunningChild, stopProcesses } from '../processes/running-child.ts';
-import { Adoption, type AdoptionEffect, type AdoptionEvent } from '../rules/adoption.ts';
+import { type TakeoverEffect, type TakeoverEvent, TakeoverMachine } from '../rules/takeover.ts';
 import type { OrphanedCluster } from '../run-directory/find-orphans.ts';
 import type { ProcessEntry } from '../run-directory/process-table.ts';
 import { readCurrent, writeCurrent } from '../session-log/log-folder.ts';
@@ -16,7 +16,7 @@ import { resumeOperations } from './operations.ts';
 const tickMs = 10;
 
 /** The state of an earlier supervisor's cluster, after the handshakes. */
-export interface Takeover extends Extract<AdoptionEffect, { readonly kind: 'begin' }> {
+export interface Takeover extends Extract<TakeoverEffect, { readonly kind: 'begin' }> {
   /** All living processes. */
   readonly processes: ReadonlyMap<string, RunningChild>;
   /** The admitted links with their hellos, and the queued queries of commands. Both keep growing until the takeover is applied. */
@@ -31,14 +31,14 @@ export interface Takeover extends Extract<AdoptionEffect, { readonly kind: 'begi
  */
 export async function meetOrphans(cluster: ClusterContext, orphans: OrphanedCluster): Promise<Takeover> {
   const { environment, history, term } = cluster;
-  const adopted = orphans.living.flatMap((entry) => RunningChild.adopt(environment, entry) ?? []);
-  const processes = new Map(adopted.map((running) => [addressOf(running.entry), running]));
+  const inherited = orphans.living.flatMap((entry) => RunningChild.inherit(environment, entry) ?? []);
+  const processes = new Map(inherited.map((running) => [addressOf(running.entry), running]));
   const greeted = new Map<ControlPeer, Hello>();
   const queries: (readonly [ControlPeer, ControlMessage])[] = [];
   const outcome = defer<Takeover>();
-  const entries = adopted.map(({ entry }) => entry);
-  const machine = new Adoption({ term, newest: history.newest, processes: entries }, performance.now());
-  const step = (event: AdoptionEvent): void => {
+  const entries = inherited.map(({ entry }) => entry);
+  const machine = new TakeoverMachine({ term, newest: history.newest, processes: entries }, performance.now());
+  const step = (event: TakeoverEvent): void => {
     for (const effect of machine.step(event, performance.now())) {
       if (effect.kind === 'learned') history.learn(effect.view);
       else if (effect.kind === 'begin') outcome.resolve({ ...effect, processes, greeted, queries });
@@ -81,12 +81,12 @@ export async function meetOrphans(cluster: ClusterContext, orphans: OrphanedClus
 }
 
 /**
- * Registers the adopted processes, sends them the views that they missed, and publishes this supervisor's first view. This is synchronous,
+ * Registers the inherited processes, sends them the views that they missed, and publishes this supervisor's first view. This is synchronous,
  * so no other message comes in between.
  */
 export function applyTakeover(cluster: ClusterContext, takeover: Takeover): void {
   const { workers, balancers, emit } = cluster;
-  const { term, adopt: view } = takeover;
+  const { term, inherited: view } = takeover;
   const handlers = controlHandlers(cluster);
   cluster.control.handlers = handlers;
   cluster.views.begin(term, view);
@@ -103,7 +103,7 @@ export function applyTakeover(cluster: ClusterContext, takeover: Takeover): void
     term,
     nodes: workers.all.map(({ slot }) => slot.id),
     balancers: balancers.processes.map(({ entry }) => entry.name),
-    differences: cluster.adoption?.differences ?? [],
+    differences: cluster.inheritance?.differences ?? [],
   });
   for (const report of reports) emit({ kind: 'died', report });
   for (const [peer, message] of takeover.queries) handlers.message(peer, message);
@@ -125,11 +125,11 @@ function register(
 ): void {
   const { name, role, incarnation } = running.entry;
   const node = parseNodeId(name);
-  if (role === 'balancer') balancers.adopt(running);
+  if (role === 'balancer') balancers.inherit(running);
   else if (role === 'holder') port.attachHolder(running);
   else if (node !== null) {
     const member = view !== null && hasMember(view, node, incarnation) ? (view.members[node] ?? null) : null;
-    workers.adopt(node, running, member);
+    workers.inherit(node, running, member);
     if (member !== null) health.step({ kind: 'ready', node, incarnation });
   }
 }

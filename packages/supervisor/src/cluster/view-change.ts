@@ -94,7 +94,7 @@ export function checkServing(cluster: ClusterContext): void {
   const { options, port, balancers, workers, desired } = cluster;
   const { ring } = cluster.views;
   const ready = balancers.slots.filter(({ readyAt }) => readyAt !== null).length;
-  const hasBalancers = ready === balancers.slots.length || (cluster.adoption !== null && ready > 0);
+  const hasBalancers = ready === balancers.slots.length || (cluster.inheritance !== null && ready > 0);
   if (cluster.phase !== 'starting' || !hasBalancers || (ring.length === 0 && options.app !== null)) return;
   cluster.phase = 'ready';
   recordAddresses(cluster);

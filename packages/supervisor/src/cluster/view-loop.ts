@@ -23,7 +23,7 @@ export interface PublishedView extends Extract<MembershipEffect, { readonly kind
 
 export type ViewEffect = PublishedView | Exclude<MembershipEffect, { readonly kind: 'publish' }>;
 
-type ViewLoopOptions = Omit<MembershipOptions, 'term' | 'adopt'>;
+type ViewLoopOptions = Omit<MembershipOptions, 'term' | 'inherited'>;
 
 /** Feeds events to `Membership`, which has the rules, and writes each new view to disk before it broadcasts it. */
 export class ViewLoop {
@@ -41,12 +41,12 @@ export class ViewLoop {
     this.#warn = warn;
   }
 
-  /** Starts the state machine under a term that is on disk. `adopt`: the newest view of an earlier supervisor. */
-  begin(term: number, adopt: View | null): void {
+  /** Starts the state machine under a term that is on disk. `inherited`: the newest view of an earlier supervisor. */
+  begin(term: number, inherited: View | null): void {
     // Without nodes there is nothing to agree on, and never a view.
     if (this.#options.wanted.length === 0) return;
     this.#settled = null;
-    this.#membership = new Membership({ ...this.#options, term, adopt });
+    this.#membership = new Membership({ ...this.#options, term, inherited });
   }
 
   get view(): View | null {

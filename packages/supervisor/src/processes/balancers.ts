@@ -55,7 +55,7 @@ export class Balancers {
     return this.slots.flatMap(({ running }) => running ?? []);
   }
 
-  /** Adopted balancers above the configured number. They are stopped and not restarted. */
+  /** Inherited balancers above the configured number. They are stopped and not restarted. */
   get surplus(): readonly RunningChild[] {
     return this.slots.slice(this.#environment.options.balancers).flatMap(({ running }) => running ?? []);
   }
@@ -71,7 +71,7 @@ export class Balancers {
   }
 
   /** Takes over a balancer that an earlier supervisor has started. It says itself that it is ready. */
-  adopt(running: RunningChild): void {
+  inherit(running: RunningChild): void {
     const slot = this.slots.find(({ name }) => name === running.entry.name) ?? this.#add(running.entry.name);
     // A balancer has run in this cluster, so failed starts are retried instead of failing the cluster.
     for (const { restarts } of this.slots) restarts.everReady = true;

@@ -184,7 +184,7 @@ describe('a process that another one has started', () => {
   test('proves the death without an exit event', async () => {
     const { pid } = await run('setInterval(() => {}, 1000)');
     const ended = new Promise<ExitStatus>((resolve) => {
-      const watch = new DeathWatch().adopt(pid, startTimeOf(pid)) ?? expect.unreachable();
+      const watch = new DeathWatch().inherit(pid, startTimeOf(pid)) ?? expect.unreachable();
       watch.onDeath = resolve;
       expect(watch.dead).toBe(false);
     });
@@ -195,10 +195,10 @@ describe('a process that another one has started', () => {
 
   test('does not watch a pid that is free or belongs to another process', async () => {
     const { pid, child } = await run('setInterval(() => {}, 1000)');
-    expect(new DeathWatch().adopt(pid, '1')).toBeNull();
+    expect(new DeathWatch().inherit(pid, '1')).toBeNull();
     const startTime = startTimeOf(pid);
     child.kill('SIGKILL');
     await once(child, 'exit');
-    expect(new DeathWatch().adopt(pid, startTime)).toBeNull();
+    expect(new DeathWatch().inherit(pid, startTime)).toBeNull();
   });
 });

@@ -55,7 +55,7 @@ export class DeathWatch {
   }
 
   /** Watches a process that is not a child of this one; null if no process of that start time is there. */
-  adopt(pid: number, startTime: string | null): ProcessWatch | null {
+  inherit(pid: number, startTime: string | null): ProcessWatch | null {
     const watch = this.watch(pid, false);
     // Compared once: the descriptor stays with the process it was opened for.
     if (watch.startTime !== null && (startTime === null || watch.startTime === startTime)) return watch;

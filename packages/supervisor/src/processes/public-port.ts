@@ -19,7 +19,7 @@ type SpawnResult = RunningChild | string;
 
 /**
  * The port that clients connect to, and how a process gets its listening socket. The supervisor that bound it gives it to each balancer
- * itself. One that has adopted a cluster does not have it: a living balancer starts the next one, and a holder keeps the socket open
+ * itself. One that has inherited a cluster does not have it: a living balancer starts the next one, and a holder keeps the socket open
  * meanwhile, so that no client is refused if the only balancer dies.
  */
 export class PublicPort {
@@ -34,7 +34,7 @@ export class PublicPort {
   #isClosed = false;
   readonly #starting = new Set<Promise<unknown>>();
 
-  /** `listeners` is null after a takeover, when only adopted processes have the sockets. */
+  /** `listeners` is null after a takeover, when only inherited processes have the sockets. */
   constructor(environment: ProcessEnvironment, listeners: BoundPorts | null, ports: Ports) {
     this.#environment = environment;
     this.#listeners = listeners;
@@ -96,7 +96,7 @@ export class PublicPort {
       const found = identityOf(reply.pid)?.entry;
       const isRequested = found?.name === name && found.incarnation === incarnation && found.role === role;
       const entry = { name, role, incarnation, pid: reply.pid, startTime: null };
-      return (isRequested && RunningChild.adopt(this.#environment, entry)) || 'it ended at once';
+      return (isRequested && RunningChild.inherit(this.#environment, entry)) || 'it ended at once';
     }
     return null;
   }
@@ -105,7 +105,7 @@ export class PublicPort {
   killLate(pid: number): void {
     const late = identityOf(pid);
     if (late?.sockets !== this.#environment.sockets) return;
-    RunningChild.adopt(this.#environment, { ...late.entry, pid, startTime: null })?.kill('SIGKILL');
+    RunningChild.inherit(this.#environment, { ...late.entry, pid, startTime: null })?.kill('SIGKILL');
   }
 
   /** Makes the process the holder, and replaces it when it dies. */

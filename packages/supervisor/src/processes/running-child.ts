@@ -14,7 +14,7 @@ export interface LaunchSpec extends Pick<ProcessEntry, 'name' | 'role' | 'incarn
   readonly logFd: number;
 }
 
-/** One process of the cluster, from its start or its adoption to the proof of its death. */
+/** One process of the cluster, from its start or its takeover to the proof of its death. */
 export class RunningChild {
   readonly entry: ProcessEntry;
   readonly #watch: ProcessWatch;
@@ -65,8 +65,8 @@ export class RunningChild {
   }
 
   /** Watches a process that an earlier supervisor or a balancer has started. Null if it has ended, or another one has its pid by now. */
-  static adopt({ watch, table }: ProcessEnvironment, entry: ProcessEntry): RunningChild | null {
-    const watched = watch.adopt(entry.pid, entry.startTime);
+  static inherit({ watch, table }: ProcessEnvironment, entry: ProcessEntry): RunningChild | null {
+    const watched = watch.inherit(entry.pid, entry.startTime);
     if (watched !== null) return new RunningChild(entry, watched, table);
     table.remove(entry.pid);
     return null;

@@ -78,7 +78,7 @@ export class Workers {
     return worker?.incarnation === incarnation ? worker : null;
   }
 
-  /** The slot of the node, a new one if there is none. Nothing is started yet. `versionSlot`: of the version that an adopted node runs. */
+  /** The slot of the node, a new one if there is none. Nothing is started yet. `versionSlot`: of the version that an inherited node runs. */
   add(node: NodeId, versionSlot?: number): NodeSlot {
     const slot =
       this.findSlot(node) ?? new NodeSlot(node, versionAt(this.#desired.now, node, versionSlot), this.#environment);
@@ -147,10 +147,10 @@ export class Workers {
   }
 
   /**
-   * Takes over a worker that an earlier supervisor has started. A member of the adopted view is ready and has served; any other worker must
+   * Takes over a worker that an earlier supervisor has started. A member of the inherited view is ready and has served; any other worker must
    * report ready within the usual timeout.
    */
-  adopt(node: NodeId, running: RunningChild, member: Member | null): void {
+  inherit(node: NodeId, running: RunningChild, member: Member | null): void {
     const slot = this.add(node, member?.arm);
     // A node must not have two processes. The earlier supervisor had lost track of this one.
     if (slot.worker !== null) running.kill('SIGKILL');

@@ -23,7 +23,7 @@ export interface PreviousProcessTable {
 }
 
 /**
- * The processes that were started and not yet proven dead, on disk so that they can be adopted or ended when their
+ * The processes that were started and not yet proven dead, on disk so that they can be inherited or ended when their
  * supervisor is gone; and how often each has been started.
  */
 export class ProcessTable {

@@ -96,7 +96,7 @@ export function readStopMs(path: string): number | null {
   return typeof stopTimeout === 'number' ? stopTimeout : null;
 }
 
-export interface Adoptable {
+export interface InheritedOptions {
   /** As given, but with the running values of the options that all processes must share. */
   readonly options: Config;
   readonly keys: Keys;
@@ -109,7 +109,7 @@ export interface Adoptable {
  * Compares what the running cluster was started with to what is given now. Throws LIMPET_OTHER_KEYS when its secrets are
  * not among those given: none of its sessions could be verified.
  */
-export function compareOptions(path: string, dir: string, given: Config, keys: Keys): Adoptable {
+export function compareOptions(path: string, dir: string, given: Config, keys: Keys): InheritedOptions {
   const running = readJson(path);
   if (typeof running !== 'object' || running === null)
     return { options: given, keys, differences: [], recorded: recordOptions(given, keys) };

@@ -14,22 +14,27 @@ export interface OrphanProcess {
 
 type ProcessRef = Pick<OrphanProcess, 'name' | 'incarnation'>;
 
-export type AdoptionEvent =
+export type TakeoverEvent =
   /** The process has reconnected and proven that it knows the cluster's key. */
   | ({ readonly kind: 'greeted'; readonly view: View | null } & ProcessRef)
   /** The kernel has confirmed the death. */
   | ({ readonly kind: 'died' } & ProcessRef)
   | { readonly kind: 'tick' };
 
-export type AdoptionEffect =
+export type TakeoverEffect =
   /** A process has a newer view than the disk. Save it, and send it to the processes that lack it. */
   | { readonly kind: 'learned'; readonly view: View }
   /** The process has not reconnected and is not a member. Send SIGKILL and report `died`. */
   | ({ readonly kind: 'kill' } & ProcessRef)
-  /** The takeover is complete. `dead`: members of `adopt` that have died; the first view of `term` omits them. */
-  | { readonly kind: 'begin'; readonly term: number; readonly adopt: View | null; readonly dead: readonly Member[] };
+  /** The takeover is complete. `dead`: members of `inherited` that have died; the first view of `term` omits them. */
+  | {
+      readonly kind: 'begin';
+      readonly term: number;
+      readonly inherited: View | null;
+      readonly dead: readonly Member[];
+    };
 
-export interface AdoptionOptions {
+export interface TakeoverOptions {
   /** The term that this supervisor has taken on disk. */
   readonly term: number;
   /** The newest view on disk, null when there is none that can be read. */
@@ -44,7 +49,7 @@ export interface AdoptionOptions {
  *
  * A silent member stays a member, because its app may only be busy. The health machine decides about it later.
  */
-export class Adoption {
+export class TakeoverMachine {
   readonly #term: number;
   readonly #startedAt: number;
   readonly #alive = new Map<string, OrphanProcess>();
@@ -54,7 +59,7 @@ export class Adoption {
   #judgedAt: number | null = null;
   #begun = false;
 
-  constructor({ term, newest, processes }: AdoptionOptions, nowMs: number) {
+  constructor({ term, newest, processes }: TakeoverOptions, nowMs: number) {
     this.#term = term;
     this.#newest = newest;
     this.#startedAt = nowMs;
@@ -71,7 +76,7 @@ export class Adoption {
     return this.#begun;
   }
 
-  step(event: AdoptionEvent, nowMs: number): readonly AdoptionEffect[] {
+  step(event: TakeoverEvent, nowMs: number): readonly TakeoverEffect[] {
     if (this.#begun) return [];
     switch (event.kind) {
       case 'greeted':
@@ -86,16 +91,16 @@ export class Adoption {
     }
   }
 
-  #greet(event: AdoptionEvent & { readonly kind: 'greeted' }): readonly AdoptionEffect[] {
+  #greet(event: TakeoverEvent & { readonly kind: 'greeted' }): readonly TakeoverEffect[] {
     this.#greeted.add(nameOf(event));
     if (event.view === null || !isNewer(event.view, this.#newest)) return [];
     this.#newest = event.view;
     return [{ kind: 'learned', view: event.view }];
   }
 
-  #judge(nowMs: number): readonly AdoptionEffect[] {
+  #judge(nowMs: number): readonly TakeoverEffect[] {
     const silent = [...this.#alive.values()].filter((left) => !this.#greeted.has(nameOf(left)));
-    const effects: AdoptionEffect[] = [];
+    const effects: TakeoverEffect[] = [];
     if (this.#judgedAt === null) {
       if (silent.length > 0 && nowMs - this.#startedAt < greetMs) return [];
       this.#judgedAt = nowMs;
@@ -108,7 +113,7 @@ export class Adoption {
     if (dying && nowMs - this.#judgedAt < proofMs) return effects;
     this.#begun = true;
     const term = Math.max(this.#term, (this.#newest?.term ?? 0) + 1);
-    return [...effects, { kind: 'begin', term, adopt: this.#newest, dead: this.#deadMembers() }];
+    return [...effects, { kind: 'begin', term, inherited: this.#newest, dead: this.#deadMembers() }];
   }
 
   #safeToKill(silent: readonly OrphanProcess[]): readonly OrphanProcess[] {

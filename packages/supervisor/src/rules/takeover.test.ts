@@ -1,6 +1,6 @@
 import { nodeIdAt, type View } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
-import { Adoption, type AdoptionEffect, greetMs, type OrphanProcess, proofMs } from './adoption.ts';
+import { greetMs, type OrphanProcess, proofMs, type TakeoverEffect, TakeoverMachine } from './takeover.ts';
 
 const viewOf = (number: number, more: Partial<View> = {}): View => {
   const ring = [nodeIdAt(1), nodeIdAt(2), nodeIdAt(3)];
@@ -24,7 +24,7 @@ const balancer = (index: number): OrphanProcess => ({ role: 'balancer', name: `b
 const all = [worker(1), worker(2), worker(3), balancer(1)];
 
 const begin = (processes: readonly OrphanProcess[] = all, view: View | null = newest, nowMs = 0) =>
-  new Adoption({ term: 4, newest: view, processes }, nowMs);
+  new TakeoverMachine({ term: 4, newest: view, processes }, nowMs);
 
 const greet = (left: OrphanProcess, view: View | null = newest) =>
   ({
@@ -36,40 +36,40 @@ const greet = (left: OrphanProcess, view: View | null = newest) =>
 const died = ({ name, incarnation }: OrphanProcess) => ({ kind: 'died', name, incarnation }) as const;
 
 /** `begin 4 after 3.5 without n2`, `kill n3.1`, `learned 3.6`. */
-const said = (effects: readonly AdoptionEffect[]) =>
+const said = (effects: readonly TakeoverEffect[]) =>
   effects.map((effect) => {
     if (effect.kind === 'kill') return `kill ${effect.name}.${effect.incarnation}`;
     if (effect.kind === 'learned') return `learned ${effect.view.term}.${effect.view.number}`;
-    const after = effect.adopt === null ? 'nothing' : `${effect.adopt.term}.${effect.adopt.number}`;
+    const after = effect.inherited === null ? 'nothing' : `${effect.inherited.term}.${effect.inherited.number}`;
     return `begin ${effect.term} after ${after} without ${effect.dead.map(({ id }) => id).join() || 'nobody'}`;
   });
 
 /** Reconnects these processes, then advances the clock. */
-function after(adoption: Adoption, greeting: readonly OrphanProcess[]) {
-  for (const left of greeting) expect(adoption.step(greet(left, newest), 10)).toEqual([]);
-  expect(adoption.step({ kind: 'tick' }, greetMs - 1)).toEqual([]);
-  return said(adoption.step({ kind: 'tick' }, greetMs));
+function after(takeover: TakeoverMachine, greeting: readonly OrphanProcess[]) {
+  for (const left of greeting) expect(takeover.step(greet(left, newest), 10)).toEqual([]);
+  expect(takeover.step({ kind: 'tick' }, greetMs - 1)).toEqual([]);
+  return said(takeover.step({ kind: 'tick' }, greetMs));
 }
 
-describe('adoption', () => {
+describe('a takeover', () => {
   test('begins at once under the next term when all processes reconnect', () => {
-    const adoption = begin();
-    for (const left of all.slice(0, 3)) expect(adoption.step(greet(left), 10)).toEqual([]);
-    expect(said(adoption.step(greet(balancer(1)), 20))).toEqual(['begin 4 after 3.5 without nobody']);
-    expect(adoption.begun).toBe(true);
-    expect(adoption.step(died(worker(1)), 30)).toEqual([]);
+    const takeover = begin();
+    for (const left of all.slice(0, 3)) expect(takeover.step(greet(left), 10)).toEqual([]);
+    expect(said(takeover.step(greet(balancer(1)), 20))).toEqual(['begin 4 after 3.5 without nobody']);
+    expect(takeover.begun).toBe(true);
+    expect(takeover.step(died(worker(1)), 30)).toEqual([]);
   });
 
   test('does not wait for a member that has died', () => {
-    const adoption = begin([worker(1), worker(3)]);
-    adoption.step(greet(worker(1)), 5);
-    expect(said(adoption.step(greet(worker(3)), 6))).toEqual(['begin 4 after 3.5 without n2']);
+    const takeover = begin([worker(1), worker(3)]);
+    takeover.step(greet(worker(1)), 5);
+    expect(said(takeover.step(greet(worker(3)), 6))).toEqual(['begin 4 after 3.5 without n2']);
   });
 
   test('counts a member as dead if only a later incarnation runs', () => {
-    const adoption = begin([worker(1), worker(2, 2), worker(3)]);
-    for (const left of [worker(1), worker(3)]) adoption.step(greet(left), 5);
-    expect(said(adoption.step(greet(worker(2, 2), null), 6))).toEqual(['begin 4 after 3.5 without n2']);
+    const takeover = begin([worker(1), worker(2, 2), worker(3)]);
+    for (const left of [worker(1), worker(3)]) takeover.step(greet(left), 5);
+    expect(said(takeover.step(greet(worker(2, 2), null), 6))).toEqual(['begin 4 after 3.5 without n2']);
   });
 
   test('keeps a silent member, because its app may be busy', () => {
@@ -78,7 +78,7 @@ describe('adoption', () => {
 
   test('waits a limited time for the death of a killed process', () => {
     const [proven, unproven] = [begin([...all, worker(4)]), begin([...all, worker(4)])];
-    for (const adoption of [proven, unproven]) after(adoption, all);
+    for (const takeover of [proven, unproven]) after(takeover, all);
     expect(said(proven.step(died(worker(4)), greetMs + 2))).toEqual(['begin 4 after 3.5 without nobody']);
     expect(unproven.step({ kind: 'tick' }, greetMs + proofMs - 1)).toEqual([]);
     expect(said(unproven.step({ kind: 'tick' }, greetMs + proofMs))).toEqual(['begin 4 after 3.5 without nobody']);
@@ -90,8 +90,8 @@ describe('adoption', () => {
   });
 
   test('kills a silent worker that is no member', () => {
-    const adoption = begin([...all, worker(4)]);
-    expect(after(adoption, all)).toEqual(['kill n4.1']);
+    const takeover = begin([...all, worker(4)]);
+    expect(after(takeover, all)).toEqual(['kill n4.1']);
   });
 
   test('kills a silent balancer only while another one holds the port', () => {
@@ -100,22 +100,22 @@ describe('adoption', () => {
     expect(after(begin(), [worker(1), worker(2), worker(3)])).toEqual(['begin 4 after 3.5 without nobody']);
   });
 
-  test("adopts a worker's view that is not on disk", () => {
-    const adoption = begin([worker(1), worker(2)]);
+  test("inherits a worker's view that is not on disk", () => {
+    const takeover = begin([worker(1), worker(2)]);
     const { n3: _, ...members } = newest.members;
     const later = viewOf(6, { ring: [nodeIdAt(1), nodeIdAt(2)], members });
-    expect(said(adoption.step(greet(worker(1), later), 5))).toEqual(['learned 3.6']);
-    expect(said(adoption.step(greet(worker(2)), 6))).toEqual(['begin 4 after 3.6 without nobody']);
+    expect(said(takeover.step(greet(worker(1), later), 5))).toEqual(['learned 3.6']);
+    expect(said(takeover.step(greet(worker(2)), 6))).toEqual(['begin 4 after 3.6 without nobody']);
   });
 
   test("takes the workers' newest view and a higher term if the disk has none", () => {
-    const adoption = new Adoption({ term: 1, newest: null, processes: [worker(1), worker(2)] }, 0);
-    expect(said(adoption.step(greet(worker(1), viewOf(4)), 5))).toEqual(['learned 3.4']);
-    expect(said(adoption.step(greet(worker(2), newest), 6))).toEqual(['learned 3.5', 'begin 4 after 3.5 without n3']);
+    const takeover = new TakeoverMachine({ term: 1, newest: null, processes: [worker(1), worker(2)] }, 0);
+    expect(said(takeover.step(greet(worker(1), viewOf(4)), 5))).toEqual(['learned 3.4']);
+    expect(said(takeover.step(greet(worker(2), newest), 6))).toEqual(['learned 3.5', 'begin 4 after 3.5 without n3']);
   });
 
   test('begins without a view if nobody has seen one', () => {
-    const adoption = begin([worker(1)], null);
-    expect(said(adoption.step(greet(worker(1), null), 5))).toEqual(['begin 4 after nothing without nobody']);
+    const takeover = begin([worker(1)], null);
+    expect(said(takeover.step(greet(worker(1), null), 5))).toEqual(['begin 4 after nothing without nobody']);
   });
 });
