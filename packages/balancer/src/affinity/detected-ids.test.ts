@@ -21,6 +21,10 @@ test.each([
   expect(found.length).toBeGreaterThan(0.97 * times);
 });
 
+test('detects a random UUID that has long runs of digits', () => {
+  expect(isLikelyId('koa.sid', '066356a5-bb21-4296-9827-9800550631ea')).toBe(true);
+});
+
 test.each([
   ['theme', 'dark'],
   ['locale', 'en-US-u-ca-gregory-nu-latn'],

@@ -46,6 +46,8 @@ const cookieIdMax = 160;
 /** A random id switches between lower case, upper case and digits at least this often. Words, dates and numbers do not. */
 const changesMin = 4;
 const changesShare = 0.15;
+/** One random UUID in about a thousand switches less often. */
+const randomUuid = /^[\da-f]{8}-[\da-f]{4}-4[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}$/i;
 
 /** Whether a cookie value looks random. Session ids do, and values that many users share do not. */
 export function isLikelyId(name: string, value: string): boolean {
@@ -59,7 +61,7 @@ export function isLikelyId(name: string, value: string): boolean {
     if (last !== 0 && kind !== last) changes += 1;
     last = kind;
   }
-  return changes >= Math.max(changesMin, value.length * changesShare);
+  return changes >= Math.max(changesMin, value.length * changesShare) || randomUuid.test(value);
 }
 
 /** 0: no letter or digit. */
