@@ -82,7 +82,7 @@ describe('the window of HTTP/2', () => {
     session.destroy();
   });
 
-  test('closes a connection whose client goes on using a window that was taken back', async () => {
+  test('stops a client that goes on using a window that was taken back', async () => {
     const client = await FrameClient.open(await startHttp2());
     client.send(headers(1, fieldsOf('POST', '/'), flags.none));
     await until(() => client.of('settings').filter(({ payload }) => payload.length > 0).length === 2);
@@ -91,9 +91,14 @@ describe('the window of HTTP/2', () => {
     const granted = (): number =>
       client.of('windowUpdate', 0).reduce((sum, { payload }) => sum + payload.readUInt32BE(0), 0);
     let sent = 0;
+    // Node 26 stops renewing the connection's window by itself. On earlier ones the balancer has to close the connection.
+    const waitMs = Number.parseInt(process.versions.node, 10) >= 26 ? 3_000 : Number.POSITIVE_INFINITY;
+    const maySend = (): boolean => granted() - sent > 2_000_000;
     for (let stream = 1; stream < 40 && !client.isClosed; stream += 2) {
       if (stream > 1) client.send(headers(stream, fieldsOf('POST', '/'), flags.none));
-      await until(() => client.isClosed || granted() - sent > 2_000_000);
+      const endsAt = performance.now() + waitMs;
+      await until(() => client.isClosed || maySend() || performance.now() > endsAt);
+      if (!client.isClosed && !maySend()) return expect(sent).toBeLessThanOrEqual(3 * connectionWindowBytes);
       client.send(...Array(125).fill(frame('data', stream, Buffer.alloc(16_000))));
       sent += 2_000_000;
     }
