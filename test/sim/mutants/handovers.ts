@@ -5,7 +5,7 @@ export const handoverMutants: readonly Mutant[] = [
   {
     name: 'a late forwarded change is applied',
     rule: 'handover',
-    file: 'packages/session-log/dist/engine/primary-sessions.js',
+    file: 'packages/session-log/dist/engine/forwarded-commit.js',
     find: 'goesOnFrom(record.mark, taken, from, base)',
     replace: 'true',
     also: [
@@ -20,7 +20,7 @@ export const handoverMutants: readonly Mutant[] = [
   {
     name: 'a forwarded change is applied beside a running request',
     rule: 'handover',
-    file: 'packages/session-log/dist/engine/primary-sessions.js',
+    file: 'packages/session-log/dist/engine/forwarded-commit.js',
     find: 'const isUnused = session.running.length === 0;',
     replace: 'const isUnused = true;',
     also: [

@@ -12,6 +12,7 @@ import { safe, unknown, type Verdict } from '@limpet/session';
 import type { ReceivedNote } from '../files/log-set.ts';
 import type { Note } from '../files/record-body.ts';
 import type { CommitName, Ownership } from '../rules/ownership.ts';
+import { commitForwarded } from './forwarded-commit.ts';
 import type { LogEngineOptions, PrimarySessions } from './primary-sessions.ts';
 
 /** How long a session waits for requests that still run at its former primary. Their later changes may be refused. */
@@ -232,7 +233,7 @@ const unsentMax = 256;
 /** Messages (notes) between members: each writes them to its own log and reads those in the other logs. */
 export class NoteExchange {
   readonly #options: LogEngineOptions;
-  readonly #address: string;
+  readonly #ownership: Ownership;
   /** The requests that still run at the former primaries of sessions, as their notes report. */
   readonly #handovers = new Map<SessionId, Handover>();
   /** Notes that the log had no room for yet, in their order. */
@@ -240,9 +241,9 @@ export class NoteExchange {
   /** Forwarded changes and their results, in order. This member may have sent some itself. */
   #forwards: readonly ReceivedNote[] = [];
 
-  constructor(options: LogEngineOptions, address: string) {
+  constructor(options: LogEngineOptions, ownership: Ownership) {
     this.#options = options;
-    this.#address = address;
+    this.#ownership = ownership;
   }
 
   /** Whether received notes await processing. */
@@ -252,7 +253,7 @@ export class NoteExchange {
 
   /** `to` is the recipient's address, if known. It may be this member's. */
   send(note: Note, to: string | null = null): void {
-    if (to === this.#address) this.receive({ log: to, note });
+    if (to === this.#ownership.address) this.receive({ log: to, note });
     else this.#unsent = [...this.#unsent, note];
     this.flush();
   }
@@ -264,7 +265,7 @@ export class NoteExchange {
   }
 
   receive(received: ReceivedNote): void {
-    const address = this.#address;
+    const { address } = this.#ownership;
     const { log, note } = received;
     if (note.kind === 'forward' || (note.kind === 'settled' && note.to === address)) {
       this.#forwards = [...this.#forwards, received];
@@ -312,9 +313,9 @@ export class NoteExchange {
       const { log, note } = received;
       if (note.kind === 'settled') handedOver.settled(note);
       if (note.kind !== 'forward') continue;
-      const settled = sessions.forwarded(log, note);
-      if (settled === undefined) early.push(received);
-      else if (settled !== null) this.send(settled, log);
+      const settled = commitForwarded(sessions, this.#ownership, log, note);
+      if (settled === 'wait') early.push(received);
+      else if (settled !== 'not-mine') this.send(settled, log);
     }
     this.#forwards = [...early, ...this.#forwards];
   }

@@ -82,7 +82,7 @@ export class LogEngine implements Engine {
     const { node, incarnation, rank, log, now, deadlineMs } = options;
     const ownership = new Ownership({ self: { id: node, incarnation }, rank });
     const { address } = ownership;
-    const notes = new NoteExchange(options, address);
+    const notes = new NoteExchange(options, ownership);
     const send: SendNote = (note, to) => {
       notes.send(note, to);
       this.#background.soon();
@@ -243,8 +243,8 @@ export class LogEngine implements Engine {
     }
     const old = this.#replacedBy(input.bury);
     // If the old session has had another primary since the request opened it, the request's data is outdated.
-    if (old === undefined || old?.running.includes(request) === false) return unknown;
-    const verdict = this.#sessions.commit(session, old, commit, endedBytes);
+    if (old === 'wait' || (old !== 'missing' && !old.running.includes(request))) return unknown;
+    const verdict = this.#sessions.commit(session, old === 'missing' ? null : old, commit, endedBytes);
     if (verdict.kind === 'unwritable')
       this.#refusals = { refused: this.#refusals.refused + 1, whyRefused: this.#log.whyRefused };
     if (verdict.kind !== 'safe') return verdict;
@@ -293,7 +293,7 @@ export class LogEngine implements Engine {
   ): Found | Promise<Found> {
     const find = (): Found | undefined => {
       const session = this.#sessions.find(id);
-      return session === undefined ? undefined : use(session);
+      return session === 'wait' ? undefined : use(session === 'missing' ? null : session);
     };
     try {
       const found = find();
@@ -342,13 +342,13 @@ export class LogEngine implements Engine {
     return buildCommit(record, request, ordinal, input, at, keyLifeMs);
   }
 
-  /** Returns null if no session needs a tombstone, and undefined if this worker cannot serve that session now. */
-  #replacedBy(id: SessionId | null): LiveSession | null | undefined {
-    if (id === null || this.#sessions.unborn.has(id)) return null;
+  /** Returns `missing` if no session needs a tombstone, and `wait` if this worker cannot serve that session now. */
+  #replacedBy(id: SessionId | null): LiveSession | 'missing' | 'wait' {
+    if (id === null || this.#sessions.unborn.has(id)) return 'missing';
     try {
       return this.#sessions.find(id);
     } catch {
-      return undefined;
+      return 'wait';
     }
   }
 

@@ -3,7 +3,6 @@ import {
   applyRetention,
   bytesAdded,
   type Commit,
-  compareViews,
   copyRequestLog,
   decideCommit,
   dropResponse,
@@ -43,12 +42,10 @@ import { safe, unwritable, type Verdict } from '@limpet/session';
 import { processPace } from '@limpet/transport';
 import { estimateSize, estimateSizeAfter, type RecordInput } from '../files/entries.ts';
 import { isRetiredLog } from '../files/log-set.ts';
-import type { Note } from '../files/record-body.ts';
 import type { IndexEntry } from '../files/session-index.ts';
 import type { RewriteSource, SessionLog } from '../files/session-log.ts';
 import type { Expiry } from '../rules/expiry.ts';
 import type { Ownership } from '../rules/ownership.ts';
-import { goesOnFrom, hasCommit, takenBy } from '../rules/ownership.ts';
 import { maySignOut } from '../rules/sign-out.ts';
 import { cachedPerTurn } from './background-limits.ts';
 import { CacheQuota, endRequest, type LiveSession, LiveSessions } from './live-sessions.ts';
@@ -76,9 +73,6 @@ export interface LogEngineOptions {
   /** Calls `act` every `ms`, and returns a function that stops it. Default: the process's shared timer. */
   readonly every?: (ms: number, act: () => void) => () => void;
 }
-
-type Forward = Note & { readonly kind: 'forward' };
-type Settled = Note & { readonly kind: 'settled' };
 
 /** What the engine does for its sessions. */
 export interface PrimaryHooks {
@@ -114,7 +108,7 @@ export class PrimarySessions {
   /** The cached sessions whose uses the current batch has yet to log. */
   #unchecked: LiveSession[] = [];
   /** The first view with this member. Changes forwarded in earlier views were meant for another. */
-  #since: ViewNumber | null = null;
+  firstView: ViewNumber | null = null;
   #enteredAtMs = 0;
 
   constructor(options: LogEngineOptions & PrimaryHooks, ownership: Ownership) {
@@ -131,7 +125,7 @@ export class PrimarySessions {
 
   /** Applies a view. Returns the sessions that it moves away while requests run on them. */
   enter(view: View): readonly LiveSession[] {
-    this.#since ??= numberOf(view);
+    this.firstView ??= numberOf(view);
     this.#enteredAtMs = this.#options.now();
     const lost = [...this.live, ...this.unborn.values()].filter((session) => {
       if (session.running.length === 0) return false;
@@ -146,19 +140,19 @@ export class PrimarySessions {
   }
 
   /**
-   * Returns the session or its tombstone, null if there is neither, or undefined if the caller has to wait. Throws LIMPET_MOVED if another
-   * worker is its primary. With `isForwarded` it does not wait for the handover, of which the forwarded change is a part.
+   * Returns the session or its tombstone. Throws LIMPET_MOVED if another worker is its primary. With `isForwarded` it does not wait for
+   * the handover, of which the forwarded change is a part.
    */
-  find(id: SessionId, isForwarded = false): LiveSession | null | undefined {
+  find(id: SessionId, isForwarded = false): LiveSession | 'missing' | 'wait' {
     const { isHandedOver, claimed } = this.#options;
     const known = this.live.get(id);
     const isHeldUp = !isForwarded && isHandedOver(id);
     if (known !== undefined && known.seen === this.#ownership.view && !isHeldUp) return known;
     const permission = this.#ownership.may(id);
     if (permission === 'no') throw new LimpetError('LIMPET_MOVED');
-    if (permission === 'wait' || isHeldUp) return undefined;
+    if (permission === 'wait' || isHeldUp) return 'wait';
     const session = this.#load(id);
-    if (session === null) return null;
+    if (session === null) return 'missing';
     if (!session.isAdopted) claimed();
     return session === known ? session : this.#add(session, this.#quota.admitsLoaded());
   }
@@ -275,13 +269,18 @@ export class PrimarySessions {
   /** Takes the place of a tombstone that has just been opened, with its request log. Requests that run on that see the session as ended. */
   create(id: SessionId): LiveSession {
     const ended = this.live.peek(id)?.record;
-    const session = this.#liveOf(emptyRecord(id), true);
+    const session = this.blank(id);
     if (ended?.deleted) {
       copyRequestLog(ended, session.record);
       this.live.delete(id);
     }
     this.unborn.set(id, session);
     return session;
+  }
+
+  /** An empty session that no request can find yet. */
+  blank(id: SessionId): LiveSession {
+    return this.#liveOf(emptyRecord(id), true);
   }
 
   /** Finds the session of a request's record. Returns null if it has moved away or was reloaded. */
@@ -448,41 +447,6 @@ export class PrimarySessions {
     if (log.write([{ kind: 'touches', sessions: uses }])) {
       for (const session of used) session.loggedUseAt = session.record.touchedAt;
     } else for (const [id, at] of uses) log.touch(id, at);
-  }
-
-  /** Commits a change from the former primary. Returns null if it is meant for another worker, and undefined if it has to wait. */
-  forwarded(
-    from: string,
-    { id, view, sequence, commit, follows, base, replacedBase }: Forward,
-  ): Settled | null | undefined {
-    if (this.#ownership.view === null || compareViews(view, this.#ownership.view) > 0) return undefined;
-    if (this.#since === null || compareViews(view, this.#since) < 0 || this.#ownership.may(id) === 'no') return null;
-    const settled = { kind: 'settled', to: from, sequence } as const;
-    if (commit.replaces !== null && this.#ownership.may(commit.replaces) === 'no')
-      return { ...settled, verdict: 'refused', mark: null };
-    const found = this.find(id, true);
-    const old = commit.replaces === null ? null : this.find(commit.replaces, true);
-    if (found === undefined || old === undefined) return undefined;
-    const session = found ?? (commit.create === null ? null : this.#liveOf(emptyRecord(id), true));
-    if (session === null) return { ...settled, verdict: 'gone', mark: null };
-    const { record, taken } = session;
-    if (hasCommit(record, commit)) {
-      const isNewest = record.log.get(commit.request)?.version === record.mark.version;
-      return { ...settled, verdict: 'safe', mark: isNewest ? record.mark : null };
-    }
-    const mayReplace = old === null || goesOnFrom(old.record.mark, old.taken, from, replacedBase ?? noMark);
-    const isInOrder = follows === null || hasCommit(record, follows);
-    // A request that has begun here has not seen the change, and would overwrite it.
-    const isUnused = session.running.length === 0;
-    // Also refused if the session has changed meanwhile, or lacks the change that this one builds on.
-    if (!(isUnused && isInOrder && mayReplace && goesOnFrom(record.mark, taken, from, base)))
-      return { ...settled, verdict: 'refused', mark: null };
-    const before = record.mark;
-    const { kind } = this.commit(session, old, commit);
-    if (kind !== 'safe') return { ...settled, verdict: kind === 'gone' ? kind : 'refused', mark: null };
-    if (found === null) this.live.add(session);
-    session.taken = takenBy(before, taken, from, base, record.mark);
-    return { ...settled, verdict: kind, mark: record.mark };
   }
 
   /** The newest version, from the cache or from the logs. The caller has checked that this worker may serve it. */

@@ -12,7 +12,7 @@ import {
   type VersionStamp,
 } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
-import { goesOnFrom, takenBy } from './ownership.ts';
+import { extendForwarded, goesOnFrom } from './ownership.ts';
 
 const requestOf = (digit: string) => digit.repeat(32) as RequestId;
 const markOf = (version: number, by = 'n1.1'): VersionStamp => ({ version, view: { term: 1, number: 1 }, by });
@@ -91,18 +91,18 @@ describe('a change from the former primary', () => {
 
   test('is accepted on the version that has moved, and on any that this member has made since', () => {
     expect(goesOnFrom(moved, null, 'n2.1', moved)).toBe(true);
-    const first = takenBy(moved, null, 'n2.1', moved, markOf(5));
-    const second = takenBy(markOf(5), first, 'n2.1', moved, markOf(6));
+    const first = extendForwarded(moved, null, 'n2.1', moved, markOf(5));
+    const second = extendForwarded(markOf(5), first, 'n2.1', moved, markOf(6));
     // Sent before the member knew of the last version, of none, and of both.
     for (const base of [markOf(5), moved, markOf(6)]) expect(goesOnFrom(markOf(6), second, 'n2.1', base)).toBe(true);
   });
 
   test('is refused when another commit came in between', () => {
-    const taken = takenBy(moved, null, 'n2.1', moved, markOf(5));
+    const taken = extendForwarded(moved, null, 'n2.1', moved, markOf(5));
     expect(goesOnFrom(markOf(5), null, 'n2.1', moved)).toBe(false);
     expect(goesOnFrom(markOf(6), taken, 'n2.1', moved)).toBe(false);
     expect(goesOnFrom(markOf(5), taken, 'n3.1', moved)).toBe(false);
     // Another commit came in between, so a new run of versions starts.
-    expect(takenBy(markOf(6), taken, 'n2.1', markOf(6), markOf(7)).base).toEqual(markOf(6));
+    expect(extendForwarded(markOf(6), taken, 'n2.1', markOf(6), markOf(7)).base).toEqual(markOf(6));
   });
 });

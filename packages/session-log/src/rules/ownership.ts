@@ -206,7 +206,7 @@ export const goesOnFrom = (
 ): boolean => sameMark(base, mark) || (isOf(taken, from, mark) && base.version >= taken.base.version);
 
 /** Extends or restarts the run, after a change by `from` on `base` has advanced the session from `mark` to `made`. */
-export const takenBy = (
+export const extendForwarded = (
   mark: VersionStamp,
   taken: ForwardedVersions | null,
   from: string,
