@@ -7,12 +7,13 @@ export type { CopyReport, SessionFilter } from './files/copy-logs.ts';
 export { bytesOfLogs, copyLogs } from './files/copy-logs.ts';
 export { estimateSize, estimateSizeAfter, keyOfId } from './files/entries.ts';
 export type { LogFiles } from './files/log-files.ts';
+export type { RewriteSource } from './files/log-maintenance.ts';
 export { isRetiredLog, type ReceivedNote } from './files/log-set.ts';
 export type { Note } from './files/record-body.ts';
 export { restingBytesMax } from './files/record-head.ts';
 export { hasMissingFiles, holdLogs, logFormat } from './files/segments.ts';
 export type { EvictionCandidate, IndexEntry } from './files/session-index.ts';
-export { type RewriteSource, SessionLog, type SessionLogOptions } from './files/session-log.ts';
+export { SessionLog, type SessionLogOptions } from './files/session-log.ts';
 export { importSavedSessions } from './format-1/import-saved.ts';
 export * from './format-1/session-file.ts';
 export {

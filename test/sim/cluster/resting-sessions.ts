@@ -41,7 +41,7 @@ export function writeRestingSessions(world: World, { budgetBytes, restingShare, 
     record.attributes.set('data', new Uint8Array(dataBytes));
     if (isEvictable) record.attributes.set(idleTimeoutAttribute, Buffer.from(evictableMark));
     if (!log.write([{ kind: 'whole', record: snapshot(record) }], 'reserve'))
-      throw new Error(`the loader failed: ${log.why}`);
+      throw new Error(`the loader failed: ${log.writeFailure}`);
     ledger.loaded(record.id, isEvictable);
   }
   log.close();

@@ -38,6 +38,13 @@ class WatchedLog extends SessionLog {
       bytesMax: world.settings.room?.budgetBytes,
     });
     this.#worker = worker;
+    const compact = this.maintenance.compact.bind(this.maintenance);
+    this.maintenance.compact = (...given) => {
+      const { holdsCompaction } = worker;
+      if (holdsCompaction === null) return compact(...given);
+      holdsCompaction(() => compact(...given));
+      return false;
+    };
   }
 
   override write(entries: readonly WrittenRecord[], priority?: WritePriority, growth?: number): boolean {
@@ -51,13 +58,6 @@ class WatchedLog extends SessionLog {
     }
     for (const [at, entry] of entries.entries()) ledger.written(worker, entry, marks[at] ?? null);
     return true;
-  }
-
-  override compact(...given: Parameters<SessionLog['compact']>): boolean {
-    const { holdsCompaction } = this.#worker;
-    if (holdsCompaction === null) return super.compact(...given);
-    holdsCompaction(() => super.compact(...given));
-    return false;
   }
 
   override publish(state: Parameters<SessionLog['publish']>[0]): void {

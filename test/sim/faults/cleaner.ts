@@ -8,7 +8,9 @@ export const canRestore = ({ living, newestView, fileSystem }: World): boolean =
   fileSystem.room === Number.POSITIVE_INFINITY &&
   newestView?.leaving.length === 0 &&
   newestView.ring.length === living.length &&
-  living.every(({ thread, engine, log }) => !thread.isHeldUp && engine.view === newestView && !log.isRestoreDue);
+  living.every(
+    ({ thread, engine, log }) => !thread.isHeldUp && engine.view === newestView && !log.maintenance.isRestoreDue,
+  );
 
 /** Within this time the files give every session again: from their deletion, or from the view that announces their writer's death. */
 const restoreMs = 1_200;

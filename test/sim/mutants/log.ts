@@ -126,7 +126,7 @@ export const logMutants: readonly Mutant[] = [
     name: 'logs of dead workers stay',
     rule: 'deletion',
     file: 'packages/session-log/dist/engine/background.js',
-    find: 'log.deleteLog(name);',
+    find: 'log.maintenance.deleteLog(name);',
     replace: ';',
     also: [{ file: 'packages/session-log/dist/engine/background.js', find: 'ended === 0', replace: 'true' }],
     why: 'Every crash leaks memory.',

@@ -101,8 +101,8 @@ export const roomMutants: readonly Mutant[] = [
   {
     name: 'readers switch to the copies only once a second',
     rule: 'restoration',
-    file: 'packages/session-log/dist/files/session-log.js',
-    find: 'this.#logs.awaitsRestore ||',
+    file: 'packages/session-log/dist/files/log-maintenance.js',
+    find: 'this.#parts.logs.awaitsRestore ||',
     replace: '',
     why: 'A log that is larger than the free room stays deleted for seconds.',
   },

@@ -79,7 +79,7 @@ export class Background {
   /** Reads the logs at once after a view change, so that a dead worker's users need not wait for a timer. */
   entered(): void {
     this.#waitingSinceMs = this.#options.now();
-    this.#options.log.restartReclamation();
+    this.#options.log.maintenance.restartReclamation();
     this.#turn('view');
   }
 
@@ -89,7 +89,10 @@ export class Background {
     const source = sessions.rewriteSource;
     try {
       if (!handedOver.isFresh)
-        this.#urgently((bytes) => !hasRoom() && this.#options.log.compact(bytes, source), Number.POSITIVE_INFINITY);
+        this.#urgently(
+          (bytes) => !hasRoom() && this.#options.log.maintenance.compact(bytes, source),
+          Number.POSITIVE_INFINITY,
+        );
     } catch (error) {
       this.#fail(error);
     }
@@ -120,7 +123,7 @@ export class Background {
 
   /** Writes back the files that another program has deleted. */
   restore(): void {
-    this.#options.log.restore((name) => this.#hasEnded(name));
+    this.#options.log.maintenance.restore((name) => this.#hasEnded(name));
   }
 
   #hasEnded(name: string): boolean {
@@ -170,7 +173,7 @@ export class Background {
     let [isBehind, isBusy] = [false, false];
     try {
       const isAtEnd = this.#readLogs(startMs, kind === 'extra', kind === 'view' || waiters.size > 0);
-      isBehind = !isAtEnd && log.whyUnread === null;
+      isBehind = !isAtEnd && log.readFailure === null;
       isBusy = maintains && this.#maintain(isAtEnd);
       this.why = null;
     } catch (error) {
@@ -188,7 +191,7 @@ export class Background {
       this.#turnWithin(this.#isShort || this.#compactBacklog > 0 || log.size >= manySessions ? turnSoonMs : turnBusyMs);
     if (ownership.isMember && !ownership.isClear) this.#turnWithin(Math.max(turnBusyMs, backOffMs));
     // These waits rely on the regular turns, of this worker and of the others.
-    if (isBehind || this.#isAwaited || !ownership.isClear || handedOver.isFresh || log.isRestoring)
+    if (isBehind || this.#isAwaited || !ownership.isClear || handedOver.isFresh || log.maintenance.isRestoring)
       processPace.markActive();
   }
 
@@ -215,7 +218,7 @@ export class Background {
       this.#waitingSinceMs = now();
     if (!isQuick) {
       this.#fullPassAtMs = startMs;
-      log.dropFreed((name) => ownership.hasMember(name));
+      log.maintenance.dropFreed((name) => ownership.hasMember(name));
       ownership.read(states, isAtEnd);
     }
     // Forwarded changes are committed before any waiting request gets their session.
@@ -223,8 +226,8 @@ export class Background {
     notes.sweepHandovers((name) => isAtEnd && !isQuick && ownership.hasEnded(name), now());
     for (const one of received) endAll.receive(one);
     if (isTidyDue && isAtEnd) this.#tidy();
-    if (isTidyDue) log.check((name) => this.#hasEnded(name));
-    else if (!isExtra && log.isRestoring) this.restore();
+    if (isTidyDue) log.maintenance.runPeriodicWork((name) => this.#hasEnded(name));
+    else if (!isExtra && log.maintenance.isRestoring) this.restore();
     return isAtEnd;
   }
 
@@ -256,13 +259,13 @@ export class Background {
     const ended = log.others.filter(hasEnded).length;
     if (ended === 0) return false;
     if (!this.#isShort && !isHalfFull(log.room.usage) && ended <= Math.max(endedLogsMax, view.ring.length))
-      return log.reclaim(hasEnded);
+      return log.maintenance.reclaim(hasEnded);
     const adopt = (key: Uint8Array): boolean => {
       const isAdopted = this.#parts.housekeeping.adopt(view, key);
       if (isAdopted) this.#reclaimedAtMs = now();
       return isAdopted;
     };
-    const hasMore = this.#urgently((bytes) => log.reclaim(hasEnded, bytes, adopt));
+    const hasMore = this.#urgently((bytes) => log.maintenance.reclaim(hasEnded, bytes, adopt));
     // The segment is free once the other workers have copied their part, which they do now.
     if (this.#isReclaiming(now())) this.#turnWithin(turnBusyMs);
     return hasMore;
@@ -272,7 +275,7 @@ export class Background {
   #compact(): boolean {
     const { log, now } = this.#options;
     const [source, untilMs] = [this.#parts.sessions.rewriteSource, now() + compactTurnMs];
-    const compact = (bytes: number) => log.compact(bytes, source, now() - log.own.changedAt > idleAfterMs);
+    const compact = (bytes: number) => log.maintenance.compact(bytes, source, now() - log.own.changedAt > idleAfterMs);
     // Compaction has to keep up with the requests, however much they write between two turns.
     const backlog = this.#compactBacklog + 2 * Math.max(0, log.sizes.log - this.#logBytes);
     const owed = compactBacklogShare * backlog;
@@ -304,9 +307,9 @@ export class Background {
     const { ownership } = this.#parts;
     this.#tidiedAtMs = now();
     const hasEnded = (name: string) => this.#hasEnded(name);
-    log.tidy(hasEnded, (name) => ownership.hasMember(name));
+    log.maintenance.closeEndedLogs(hasEnded, (name) => ownership.hasMember(name));
     ownership.keepOnly(log.others);
     if (this.#adopted !== ownership.view || !ownership.haveOthersAdopted) return;
-    for (const name of log.others.filter(hasEnded)) log.deleteLog(name);
+    for (const name of log.others.filter(hasEnded)) log.maintenance.deleteLog(name);
   }
 }

@@ -47,7 +47,7 @@ export class Eviction {
 
   /** If another program fills the file system, or deleted files do until they are restored, ending sessions does not help. */
   isFutile(hasFileRoom: boolean): boolean {
-    return !this.#log.room.isBudget && (!hasFileRoom || this.#log.isRestoring);
+    return !this.#log.room.isBudget && (!hasFileRoom || this.#log.maintenance.isRestoring);
   }
 
   /**
@@ -95,7 +95,7 @@ export class Eviction {
       if (this.#sessions.evict(candidate.key, entry)) evicted += 1;
       else if (!entry.hasReturned) running.push(candidate);
     }
-    // Their first requests still run. They go before any session that has come back.
+    // The first requests of these sessions still run. The sessions are evicted before any session that has come back.
     this.#unreturned.push(...running.reverse());
     this.count += evicted;
   }

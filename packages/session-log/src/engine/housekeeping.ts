@@ -219,7 +219,7 @@ export class Housekeeping {
       found.size > found.bytes + restingBytesMax;
     const isDue = expiry !== 'keep' || isToAdopt || isToRest;
     round.hasWorked ||= isDue;
-    if (isToRest) log.rewrite(key, sessions.rewriteSource, 'change');
+    if (isToRest) log.maintenance.rewrite(key, sessions.rewriteSource, 'change');
     else if (isDue) sessions.maintain(key, expiry, 'background');
     if (isToAdopt) this.#unadopted = Math.max(0, this.#unadopted - 1);
     const entry = isDue ? log.findByKey(key) : found;

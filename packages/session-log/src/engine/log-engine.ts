@@ -148,8 +148,8 @@ export class LogEngine implements Engine {
   }
 
   get logStats(): LogStats {
-    const { sizes, damaged, why, whyUnread } = this.#log;
-    const error = why ?? whyUnread ?? this.#background.why;
+    const { sizes, damaged, writeFailure, readFailure } = this.#log;
+    const error = writeFailure ?? readFailure ?? this.#background.why;
     const [{ usage }, evicted] = [this.#log.room, this.#eviction.count];
     return { bytes: sizes.log, liveBytes: sizes.live, usage, evicted, damaged, ...this.#refusals, error };
   }
@@ -246,7 +246,7 @@ export class LogEngine implements Engine {
     if (old === 'wait' || (old !== 'missing' && !old.running.includes(request))) return unknown;
     const verdict = this.#sessions.commit(session, old === 'missing' ? null : old, commit, endedBytes);
     if (verdict.kind === 'unwritable')
-      this.#refusals = { refused: this.#refusals.refused + 1, whyRefused: this.#log.whyRefused };
+      this.#refusals = { refused: this.#refusals.refused + 1, whyRefused: this.#log.lastRefusal };
     if (verdict.kind !== 'safe') return verdict;
     this.#work.replication.record(0);
     if (input.destroy) this.#endedBytes.set(request, bytesBefore);

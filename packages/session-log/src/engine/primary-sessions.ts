@@ -41,9 +41,10 @@ import {
 import { safe, unwritable, type Verdict } from '@limpet/session';
 import { processPace } from '@limpet/transport';
 import { estimateSize, estimateSizeAfter, type RecordInput } from '../files/entries.ts';
+import type { RewriteSource } from '../files/log-maintenance.ts';
 import { isRetiredLog } from '../files/log-set.ts';
 import type { IndexEntry } from '../files/session-index.ts';
-import type { RewriteSource, SessionLog } from '../files/session-log.ts';
+import type { SessionLog } from '../files/session-log.ts';
 import type { Expiry } from '../rules/expiry.ts';
 import type { Ownership } from '../rules/ownership.ts';
 import { maySignOut } from '../rules/sign-out.ts';

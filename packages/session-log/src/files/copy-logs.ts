@@ -35,7 +35,7 @@ export interface CopyReport {
   readonly expired: number;
   /** Signed with a key that the cluster does not have. They are written, too: no request reaches them until that key is back. */
   readonly unverified: number;
-  /** What they take in the log. */
+  /** The bytes that the sessions take in the log. */
   readonly liveBytes: number;
   /** Why the log could not be written; null when it was. The counts are complete in either case. */
   readonly error: string | null;
@@ -52,7 +52,7 @@ export class CompactedLog {
   constructor(folder: string, filter: SessionFilter, isLinked = false) {
     this.#log = new SessionLog({ folder, name: logName, bytesMax: filter.bytesMax });
     this.#isLinked = isLinked;
-    while (isLinked && !this.#log.readOthers(Number.MAX_SAFE_INTEGER).isAtEnd && this.#log.whyUnread === null);
+    while (isLinked && !this.#log.readOthers(Number.MAX_SAFE_INTEGER).isAtEnd && this.#log.readFailure === null);
     this.#filter = filter;
   }
 
@@ -80,7 +80,8 @@ export class CompactedLog {
   }
 
   #write(entry: RecordInput): void {
-    if (this.#error === null && !this.#log.write([entry], 'reserve')) this.#error = this.#log.why ?? 'there is no room';
+    if (this.#error === null && !this.#log.write([entry], 'reserve'))
+      this.#error = this.#log.writeFailure ?? 'there is no room';
   }
 
   get report(): CopyReport {
@@ -136,10 +137,10 @@ export async function copyLogs(
   };
   try {
     while (!source.readOthers(sliceBytes).isAtEnd) {
-      if (source.whyUnread !== null) throw new Error(source.whyUnread);
+      if (source.readFailure !== null) throw new Error(source.readFailure);
       await pause();
     }
-    source.tidy(() => true);
+    source.maintenance.closeEndedLogs(() => true);
     const isLinked = isLinkNeeded(from, to, source, filter);
     if (isLinked) linkLogs(from, to);
     target = new CompactedLog(to, filter, isLinked);
@@ -155,7 +156,7 @@ export async function copyLogs(
     } while (table !== 0);
     const damage =
       source.unknown[0] ?? (source.damaged > 0 ? `torn or damaged records were skipped (${source.damaged})` : null);
-    const isIncomplete = source.unknown.length > 0 || source.damaged > source.torn;
+    const isIncomplete = source.unknown.length > 0 || source.damaged > source.tornRecords;
     return { ...target.report, damage, isIncomplete, unreadable };
   } finally {
     source.close();
@@ -175,7 +176,7 @@ function isLinkNeeded(
   mkdirSync(to, { recursive: true, mode: 0o700 });
   if (statSync(from).dev !== statSync(to).dev || source.unknown.length > 0) return false;
   const { bsize, blocks, bavail } = statfsSync(to);
-  // Damaged files are set aside, so their room would never be free.
+  // Damaged files are set aside, not deleted, so the room that those files take would never be free.
   const isOverBudget = source.damaged === 0 && bytes + liveBytes > bytesMax;
   return isOverBudget || (blocks > 0 && bavail * bsize < copyMargin * liveBytes);
 }

@@ -58,7 +58,7 @@ test('keeps writing without free file descriptors, and does not take a log for e
   writer.set(id, { n: '0' });
   isOut = true;
   for (let n = 1; n <= 10; n += 1) expect(writer.set(id, { n: String(n) })).toBe(true);
-  expect([reader.log.readOthers(1024 ** 2).isAtEnd, reader.log.whyUnread]).toEqual([false, 'EMFILE']);
+  expect([reader.log.readOthers(1024 ** 2).isAtEnd, reader.log.readFailure]).toEqual([false, 'EMFILE']);
   isOut = false;
   reader.readAllLogs();
   expect(reader.get(id)).toEqual({ n: '10' });
@@ -72,7 +72,7 @@ test('lets no segment outgrow the reserve while file descriptors are lacking', (
   isOut = true;
   while (writer.set(nextId(), { n: 'x'.repeat(1_000) }));
   expect(statSync(firstSegment(folder)).size).toBeLessThan(reserveShare * bytesMax);
-  expect(writer.log.why).toBe('EMFILE');
+  expect(writer.log.writeFailure).toBe('EMFILE');
   isOut = false;
   expect(writer.set(id, { n: '1' })).toBe(true);
 });
@@ -93,10 +93,10 @@ test('frees the deleted files of a living worker although there is no room to re
   const follower = new TestLogOwner(folder, 'n3.1', undefined, { files });
   follower.readAllLogs();
   rmSync(folder, { recursive: true });
-  living.log.check();
+  living.log.maintenance.runPeriodicWork();
   opened.length = 0;
-  follower.log.check((name) => name === 'n1.1');
-  expect(follower.log.whyUnread).toContain('no room to restore');
+  follower.log.maintenance.runPeriodicWork((name) => name === 'n1.1');
+  expect(follower.log.readFailure).toContain('no room to restore');
   expect(opened).toContain(join(folder, 'n2.1', segmentName(1)));
 });
 
@@ -116,30 +116,30 @@ describe('a session log whose files are deleted', () => {
 
   test('is restored by its writer, whose later records still reach a follower', () => {
     const { folder, writer, follower, isWhole } = deletedLog();
-    expect([writer.log.isRestoreDue, isWhole(follower)]).toEqual([true, true]);
-    writer.log.check();
+    expect([writer.log.maintenance.isRestoreDue, isWhole(follower)]).toEqual([true, true]);
+    writer.log.maintenance.runPeriodicWork();
     const later = nextId();
     writer.set(later, { n: 'later' });
     for (const reader of [follower, readerOf(folder)]) {
       expect(reader.log.readOthers(1024 ** 2).states.get('n1.1')?.released).toEqual(view);
       expect([isWhole(reader), reader.get(later), reader.log.damaged]).toEqual([true, { n: 'later' }, 0]);
     }
-    expect(writer.log.isRestoreDue).toBe(false);
+    expect(writer.log.maintenance.isRestoreDue).toBe(false);
   });
 
   test('is restored by a follower once its writer has ended, and not before', () => {
     const { folder, follower, isWhole } = deletedLog();
-    follower.log.check(() => false);
+    follower.log.maintenance.runPeriodicWork(() => false);
     expect(readerOf(folder).log.size).toBe(0);
-    follower.log.check(() => true);
+    follower.log.maintenance.runPeriodicWork(() => true);
     const reader = readerOf(folder);
     expect([isWhole(reader), reader.log.readOthers(1).states.get('n1.1')?.released]).toEqual([true, view]);
   });
 
   test('is not restored after it was deleted on purpose', () => {
     const { folder, follower } = deletedLog();
-    follower.log.deleteLog('n1.1');
-    follower.log.check(() => true);
+    follower.log.maintenance.deleteLog('n1.1');
+    follower.log.maintenance.runPeriodicWork(() => true);
     expect(readerOf(folder).log.size).toBe(0);
   });
 
@@ -148,11 +148,11 @@ describe('a session log whose files are deleted', () => {
     const statfsSync = () => ({ bsize: 1, blocks: 2 ** 30, bavail });
     const { folder, follower, isWhole } = deletedLog({ files: { ...nodeFiles, statfsSync } });
     const releasedView = () => {
-      follower.log.check(() => true);
+      follower.log.maintenance.runPeriodicWork(() => true);
       return readerOf(folder).log.readOthers(1).states.get('n2.1')?.released;
     };
     follower.log.publish({ released: view });
-    expect([releasedView(), follower.log.whyUnread]).toEqual([undefined, expect.stringContaining('ENOSPC')]);
+    expect([releasedView(), follower.log.readFailure]).toEqual([undefined, expect.stringContaining('ENOSPC')]);
     bavail = 2 ** 29;
     expect([releasedView(), isWhole(readerOf(folder))]).toEqual([view, true]);
   });
@@ -166,28 +166,28 @@ describe('a session log whose files are deleted', () => {
     };
     const { writer, follower } = deletedLog({ files });
     const links = () => [...new Set([...open].map((file) => nodeFiles.fstatSync(file).nlink))];
-    writer.log.check();
+    writer.log.maintenance.runPeriodicWork();
     expect(links()).toEqual([0]);
     follower.readAllLogs();
-    follower.log.check();
+    follower.log.maintenance.runPeriodicWork();
     expect(links()).toEqual([1]);
   });
 
   test('keeps a follower looking for the restored files until it has switched to them', () => {
     const { writer, follower } = deletedLog();
-    follower.log.restore();
-    expect([follower.log.isRestoring, follower.log.isRestoreDue]).toEqual([true, false]);
-    writer.log.restore();
-    follower.log.restore();
-    expect(follower.log.isRestoring).toBe(false);
+    follower.log.maintenance.restore();
+    expect([follower.log.maintenance.isRestoring, follower.log.maintenance.isRestoreDue]).toEqual([true, false]);
+    writer.log.maintenance.restore();
+    follower.log.maintenance.restore();
+    expect(follower.log.maintenance.isRestoring).toBe(false);
   });
 
   test('is read again by a reader that has passed a missing segment', () => {
     const { folder, writer, isWhole } = deletedLog();
-    writer.log.check();
+    writer.log.maintenance.runPeriodicWork();
     rmSync(firstSegment(folder));
     const reader = readerOf(folder);
-    writer.log.check();
+    writer.log.maintenance.runPeriodicWork();
     reader.readAllLogs();
     expect([isWhole(reader), reader.log.damaged]).toEqual([true, 0]);
   });

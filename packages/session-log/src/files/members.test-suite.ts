@@ -77,7 +77,7 @@ export class TestLogOwner {
 
   /** Compacts until nothing is left to do. */
   compactAll(): void {
-    while (this.log.compact(4_096));
+    while (this.log.maintenance.compact(4_096));
   }
 
   /** The attributes; null where there is no session. */

@@ -94,7 +94,7 @@ describe('a damaged log', () => {
   const readBy = (folder: string, ids: readonly SessionId[]) => {
     const reader = new TestLogOwner(folder, 'n9.1');
     reader.readAllLogs();
-    reader.log.tidy(() => true);
+    reader.log.maintenance.closeEndedLogs(() => true);
     return { found: ids.filter((id) => reader.get(id) !== null).length, damaged: reader.log.damaged };
   };
 
@@ -153,7 +153,7 @@ describe('compaction', () => {
     for (let change = 0; change < 2_500; change += 1) {
       const id = ids[(change * 7) % 40] as SessionId;
       writer.set(id, { n: String(change) });
-      if (change % 3 === 0) writer.log.compact(4_096);
+      if (change % 3 === 0) writer.log.maintenance.compact(4_096);
       if (change % 50 === 0) follower.log.readOthers(10_000);
     }
     writer.compactAll();

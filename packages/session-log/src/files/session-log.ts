@@ -1,7 +1,6 @@
 import {
   assert,
   bounds as boundsDefault,
-  isCompactionDue,
   isCrowded,
   type LogUsage,
   type RequestLogBounds,
@@ -13,11 +12,11 @@ import {
   type WritePriority,
 } from '@limpet/core';
 import { tombstonesMax } from '../rules/expiry.ts';
-import { Compaction, Reclamation } from './compaction.ts';
 import { estimateSize, headOf, idOf, idOfRecord, loadSession, type RecordInput, rawId, writeBody } from './entries.ts';
 import { type LogFiles, type LogState, nodeFiles, reasonOf } from './log-files.ts';
+import { hasDeparted, LogMaintenance } from './log-maintenance.ts';
 import { LogRoom } from './log-room.ts';
-import { countEntry, type FollowedLog, type FollowResult, isRetiredLog, LogSet } from './log-set.ts';
+import { countEntry, type FollowedLog, type FollowResult, LogSet } from './log-set.ts';
 import { LogWriter } from './log-writer.ts';
 import { ByteReader, ByteWriter } from './record-body.ts';
 import { idAt, parseRecordHead, type RecordHead, recordHeadBytes, recordKinds, sealRecord } from './record-head.ts';
@@ -39,16 +38,6 @@ export interface SessionLogOptions {
   readonly sparePath?: string;
   readonly files?: LogFiles;
 }
-
-/** Where a rewrite gets a session from. */
-export interface RewriteSource {
-  /** The session if it is in memory. */
-  readonly cached: (id: SessionId) => WorkingRecord | null;
-  /** Drops from a session that was read from the log what is no longer asked for. */
-  readonly trim: (record: WorkingRecord) => void;
-}
-
-const keepAll: RewriteSource = { cached: () => null, trim: () => {} };
 
 const segmentBytesMinDefault = 4 * 1024 * 1024;
 const segmentBytesMax = 16 * 1024 * 1024;
@@ -72,22 +61,17 @@ export class SessionLog {
   readonly #logs: LogSet;
   readonly #writer: LogWriter;
   readonly room: LogRoom;
+  readonly maintenance: LogMaintenance;
   readonly #segmentBytesMin: number;
-  readonly #compaction: Compaction;
-  readonly #reclamation: Reclamation;
   readonly #bytes = new ByteWriter();
   #unreadable = 0;
   #shortenGapBytes = 0;
   /** The session that the last write has made much larger than it is in the segment where its chain begins. */
   #outgrown: SessionId | null = null;
-  /** Responses that compaction has had to copy since the last `check`. They are not live, but it would copy them again and again. */
-  #keptResponseBytes = 0;
-  /** The segments that have got notes since the last `check`, and between the two before. */
-  #notesIn = [new Set<number>(), new Set<number>()] as const;
   #lastSync: Promise<void> = Promise.resolve();
   #whyUnsynced: string | null = null;
   /** Why the last write that failed did so. It stays when the log works again. */
-  whyRefused: string | null = null;
+  lastRefusal: string | null = null;
 
   constructor(options: SessionLogOptions) {
     const { folder, name, files = nodeFiles, segmentBytesMin = segmentBytesMinDefault } = options;
@@ -103,15 +87,16 @@ export class SessionLog {
       () => this.#segmentBytes(this.room.usage),
       () => this.room.useSpare('state'),
     );
-    const whenDurable = (done: (isDurable: boolean) => void) => this.#whenDurable(done);
-    const parts = { index: this.#index, whenDurable, freed: () => this.room.measure() };
-    this.#compaction = new Compaction({
-      ...parts,
-      log: own,
+    this.maintenance = new LogMaintenance({
+      log: this,
+      room: this.room,
+      index: this.#index,
+      logs: this.#logs,
       writer: this.#writer,
-      hasFreshNotes: (segment) => this.#notesIn.some((notes) => notes.has(segment)),
+      segmentBytesMin,
+      segmentBytes: (usage) => this.#segmentBytes(usage),
+      whenDurable: (done) => this.#whenDurable(done),
     });
-    this.#reclamation = new Reclamation(parts);
   }
 
   #segmentBytes({ limitBytes }: LogUsage): number {
@@ -141,17 +126,17 @@ export class SessionLog {
   }
 
   /** The damaged records that are the last writes of killed workers, which were never acknowledged. */
-  get torn(): number {
+  get tornRecords(): number {
     return this.#logs.all.filter(({ isTorn }) => isTorn).length;
   }
 
   /** Why this process's log cannot be written or synced; null when it can. */
-  get why(): string | null {
+  get writeFailure(): string | null {
     return this.room.why ?? this.#writer.why ?? this.#whyUnsynced;
   }
 
   /** Why `follow` cannot reach the end of the logs; null when it can. */
-  get whyUnread(): string | null {
+  get readFailure(): string | null {
     return this.#logs.why;
   }
 
@@ -222,7 +207,7 @@ export class SessionLog {
       return { record, head, before, offset: this.#writer.offset + begin };
     });
     if (!this.#writer.append(segment, written)) return this.#refuse(this.#writer.why);
-    if (entries[0]?.kind === 'note') this.#notesIn[0].add(segment.number);
+    if (entries[0]?.kind === 'note') this.maintenance.keepNotesIn(segment.number);
     this.#shortenGapBytes = Math.max(0, this.#shortenGapBytes - written.length);
     // An earlier record of the same write may have changed the entry.
     for (const { record, head, before, offset } of sealed)
@@ -231,11 +216,11 @@ export class SessionLog {
   }
 
   #refuse(why: string | null): false {
-    this.whyRefused = why;
+    this.lastRefusal = why;
     return false;
   }
 
-  /** Tells the other workers of a view that this one has released or adopted. If files may be missing, `restore` does so later. */
+  /** Tells the other workers of a view that this one has released or adopted. If files may be missing, `maintenance.restore` does so later. */
   publish(state: Partial<Pick<LogState, 'released' | 'adopted'>>): void {
     this.#writer.isWithheld ||= this.#logs.hasUnlinked;
     this.#writer.publish(state);
@@ -337,109 +322,6 @@ export class SessionLog {
     return this.#logs.readOthers(bytesMax, isQuick, hasTime, this.#learnRead);
   }
 
-  /** Voids what was read in freed segments (`LogSet.dropFreed`). */
-  dropFreed(isMember: (name: string) => boolean): void {
-    this.#logs.dropFreed(isMember);
-  }
-
-  /** Counts torn records, and closes logs that are gone (`LogSet.tidy`). */
-  tidy(hasEnded: (name: string) => boolean, isMember = (name: string) => !hasEnded(name)): void {
-    this.#logs.tidy(hasEnded, isMember);
-  }
-
-  /** Whether this process has files to restore. */
-  get isRestoreDue(): boolean {
-    return this.#writer.isWithheld || this.#writer.isStateDeleted;
-  }
-
-  /** Whether it has files to restore, or holds deleted ones that their writer restores. That writer may need their room to go on. */
-  get isRestoring(): boolean {
-    return this.#logs.awaitsRestore || this.isRestoreDue;
-  }
-
-  /**
-   * Restores from its open files what another program has deleted of this process's log, and of the logs of workers that have ended.
-   * Switches to the files that others have restored, and measures the free space. Call after `readOthers`.
-   */
-  restore(hasEnded: (name: string) => boolean = isRetiredLog): void {
-    const restored = [this.#writer.restore(), this.#logs.restore(hasEnded)];
-    // Without a free file descriptor nothing can be listed. That alone must not hold up a view.
-    this.#writer.isWithheld = restored.includes(false) && this.#logs.hasUnlinked;
-    this.#writer.publishAgain();
-    this.room.measure();
-  }
-
-  /** The work that is due about once a second. It includes `restore`. */
-  check(hasEnded: (name: string) => boolean = isRetiredLog): void {
-    this.restore(hasEnded);
-    this.room.fillSpare();
-    this.#keptResponseBytes = 0;
-    this.#notesIn = [new Set(), this.#notesIn[0]];
-    this.#reclamation.restart();
-  }
-
-  /** Deletes the log of a worker that has ended. If that fails, the log stays listed and the caller tries again. */
-  deleteLog(name: string): void {
-    const log = this.#logs.all.find((one) => one.name === name);
-    if (log === undefined || log.segments.unknown !== null) return;
-    this.#reclamation.delete(log);
-  }
-
-  /**
-   * Frees the segments of ended workers' logs that no session needs. With `adopt`, which copies a session to this log or returns false if
-   * that has to wait, it also does about `bytesMax` of work to empty one. Returns true if there is more.
-   */
-  reclaim(hasEnded: (name: string) => boolean, bytesMax = 0, adopt?: (key: Uint8Array) => boolean): boolean {
-    const ended = this.#logs.all.filter(
-      ({ name, isAtEnd, segments }) => isAtEnd && segments.unknown === null && hasEnded(name),
-    );
-    this.#reclamation.free(ended);
-    return adopt !== undefined && this.#reclamation.step(bytesMax, ended, adopt);
-  }
-
-  /** Makes reclamation check all sessions of its segment again. */
-  restartReclamation(): void {
-    this.#reclamation.restart();
-  }
-
-  /**
-   * Does about `bytesMax` of compaction work on this process's log, and returns true if there is more. `isIdle`: no request waits for the
-   * processor, so even a few outdated records are worth it.
-   */
-  compact(bytesMax: number, source: RewriteSource = keepAll, isIdle = false): boolean {
-    const isDue = (): boolean => {
-      const [{ own }, { usage }] = [this.#logs, this.room];
-      const segmentBytes = this.#segmentBytes(usage);
-      const slackBytes = Math.min(segmentBytes, this.#segmentBytesMin);
-      // The tombstones in other logs are kept for as long as this one has older records of their sessions.
-      if (hasDeparted(own) && (isCrowded(usage) || this.#logs.all.some(({ tombstones }) => tombstones > tombstonesMax)))
-        return true;
-      return isCompactionDue(
-        {
-          bytes: this.#writer.recordBytes - this.#keptResponseBytes,
-          liveBytes: own.live,
-          segmentBytes,
-          slackBytes,
-          isIdle,
-        },
-        usage,
-      );
-    };
-    return this.#compaction.step(bytesMax, isDue, (key) => this.rewrite(key, source, 'reserve'));
-  }
-
-  /** Writes a session of this process's log whole, without what is no longer asked for. Returns false if there is no room. */
-  rewrite(key: Uint8Array, { cached, trim }: RewriteSource, priority: WritePriority): boolean {
-    const id = this.idOf(key);
-    if (id === null) return true;
-    const known = cached(id);
-    const record = known ?? this.load(id);
-    if (record === null) return true;
-    if (known === null) trim(record);
-    this.#keptResponseBytes += record.responseBytes;
-    return this.write([{ kind: 'whole', record: snapshot(record) }], priority);
-  }
-
   /** Syncs all records written or read so far, because a killed worker cannot sync its own. Rejects if the disk fails. */
   sync(): Promise<void> {
     const sync = this.#lastSync.then(async () => {
@@ -538,5 +420,3 @@ function supersedes(head: RecordHead, log: number, known: IndexEntry): boolean {
 
 /** Rises by one each time that a session doubles. */
 const sizeClass = (size: number): number => 32 - Math.clz32(size);
-
-const hasDeparted = ({ departedIn, firstSegment }: FollowedLog): boolean => departedIn >= Math.max(1, firstSegment);

@@ -6,7 +6,8 @@ import { SessionLog } from './session-log.ts';
 export function* readLiveSessions(folder: string): Generator<WorkingRecord> {
   const log = new SessionLog({ folder, name: 'reader' });
   try {
-    while (!log.readOthers(Number.MAX_SAFE_INTEGER).isAtEnd) if (log.whyUnread !== null) throw new Error(log.whyUnread);
+    while (!log.readOthers(Number.MAX_SAFE_INTEGER).isAtEnd)
+      if (log.readFailure !== null) throw new Error(log.readFailure);
     let table = 0;
     do {
       const keys: Uint8Array[] = [];

@@ -83,7 +83,7 @@ export function openLogStore(
     sparePath: join(dirname(folder), 'spare'),
   });
   // The notes in them are older than this worker, and not meant for it.
-  while (!log.readOthers(startBytes).isAtEnd && log.whyUnread === null);
+  while (!log.readOthers(startBytes).isAtEnd && log.readFailure === null);
   const engine: LogEngine = new LogEngine({
     node,
     incarnation,
@@ -119,7 +119,7 @@ export function openLogStore(
   async function flush() {
     engine.flush();
     // Deleted files end with their last holder. Their room is free once the other workers have switched to the restored ones.
-    for (let waitedMs = 0; log.isRestoreDue && waitedMs < restoreMs; waitedMs += restoreAgainMs) {
+    for (let waitedMs = 0; log.maintenance.isRestoreDue && waitedMs < restoreMs; waitedMs += restoreAgainMs) {
       await sleep(restoreAgainMs);
       engine.flush();
     }

@@ -1,0 +1,177 @@
+import {
+  isCompactionDue,
+  isCrowded,
+  type LogUsage,
+  type SessionId,
+  snapshot,
+  type WorkingRecord,
+  type WritePriority,
+} from '@limpet/core';
+import { tombstonesMax } from '../rules/expiry.ts';
+import { Compaction, Reclamation } from './compaction.ts';
+import type { RecordInput } from './entries.ts';
+import type { LogRoom } from './log-room.ts';
+import { type FollowedLog, isRetiredLog, type LogSet } from './log-set.ts';
+import type { LogWriter } from './log-writer.ts';
+import type { SessionIndex } from './session-index.ts';
+
+/** Where a rewrite gets a session from. */
+export interface RewriteSource {
+  /** The session if it is in memory. */
+  readonly cached: (id: SessionId) => WorkingRecord | null;
+  /** Drops from a session that was read from the log what is no longer asked for. */
+  readonly trim: (record: WorkingRecord) => void;
+}
+
+const keepAll: RewriteSource = { cached: () => null, trim: () => {} };
+
+/** What `SessionLog` shares with its maintenance. */
+interface MaintainedParts {
+  readonly log: {
+    idOf(key: Uint8Array): SessionId | null;
+    load(id: SessionId): WorkingRecord | null;
+    write(entries: readonly RecordInput[], priority: WritePriority): boolean;
+  };
+  readonly room: LogRoom;
+  readonly index: SessionIndex;
+  readonly logs: LogSet;
+  readonly writer: LogWriter;
+  readonly segmentBytesMin: number;
+  readonly segmentBytes: (usage: LogUsage) => number;
+  readonly whenDurable: (done: (isDurable: boolean) => void) => void;
+}
+
+/** Compacts this process's log, frees the logs of workers that have ended, and restores deleted files. */
+export class LogMaintenance {
+  readonly #parts: MaintainedParts;
+  readonly #compaction: Compaction;
+  readonly #reclamation: Reclamation;
+  /** Responses that compaction has had to copy since the last `runPeriodicWork`. They are not live, but it would copy them again and again. */
+  #keptResponseBytes = 0;
+  /** The segments that have got notes since the last `runPeriodicWork`, and between the two before. */
+  #notesIn = [new Set<number>(), new Set<number>()] as const;
+
+  constructor(parts: MaintainedParts) {
+    const { index, logs, writer, room, whenDurable } = parts;
+    const shared = { index, whenDurable, freed: () => room.measure() };
+    const hasFreshNotes = (segment: number) => this.#notesIn.some((notes) => notes.has(segment));
+    this.#parts = parts;
+    this.#compaction = new Compaction({ ...shared, log: logs.own, writer, hasFreshNotes });
+    this.#reclamation = new Reclamation(shared);
+  }
+
+  /** Tells compaction of a note in this segment, which the other workers have yet to read. */
+  keepNotesIn(segment: number): void {
+    this.#notesIn[0].add(segment);
+  }
+
+  /** Voids what was read in freed segments (`LogSet.dropFreed`). */
+  dropFreed(isMember: (name: string) => boolean): void {
+    this.#parts.logs.dropFreed(isMember);
+  }
+
+  /** Counts torn records, and closes logs that are gone (`LogSet.tidy`). */
+  closeEndedLogs(hasEnded: (name: string) => boolean, isMember = (name: string) => !hasEnded(name)): void {
+    this.#parts.logs.tidy(hasEnded, isMember);
+  }
+
+  /** Whether this process has files to restore. */
+  get isRestoreDue(): boolean {
+    return this.#parts.writer.isWithheld || this.#parts.writer.isStateDeleted;
+  }
+
+  /** Whether it has files to restore, or holds deleted ones that their writer restores. That writer may need their room to go on. */
+  get isRestoring(): boolean {
+    return this.#parts.logs.awaitsRestore || this.isRestoreDue;
+  }
+
+  /**
+   * Restores from its open files what another program has deleted of this process's log, and of the logs of workers that have ended.
+   * Switches to the files that others have restored, and measures the free space. Call after `readOthers`.
+   */
+  restore(hasEnded: (name: string) => boolean = isRetiredLog): void {
+    const restored = [this.#parts.writer.restore(), this.#parts.logs.restore(hasEnded)];
+    // Without a free file descriptor nothing can be listed. That alone must not hold up a view.
+    this.#parts.writer.isWithheld = restored.includes(false) && this.#parts.logs.hasUnlinked;
+    this.#parts.writer.publishAgain();
+    this.#parts.room.measure();
+  }
+
+  /** The work that is due about once a second. It includes `restore`. */
+  runPeriodicWork(hasEnded: (name: string) => boolean = isRetiredLog): void {
+    this.restore(hasEnded);
+    this.#parts.room.fillSpare();
+    this.#keptResponseBytes = 0;
+    this.#notesIn = [new Set(), this.#notesIn[0]];
+    this.#reclamation.restart();
+  }
+
+  /** Deletes the log of a worker that has ended. If that fails, the log stays listed and the caller tries again. */
+  deleteLog(name: string): void {
+    const log = this.#parts.logs.all.find((one) => one.name === name);
+    if (log === undefined || log.segments.unknown !== null) return;
+    this.#reclamation.delete(log);
+  }
+
+  /**
+   * Frees the segments of ended workers' logs that no session needs. With `adopt`, which copies a session to this log or returns false if
+   * that has to wait, it also does about `bytesMax` of work to empty one. Returns true if there is more.
+   */
+  reclaim(hasEnded: (name: string) => boolean, bytesMax = 0, adopt?: (key: Uint8Array) => boolean): boolean {
+    const ended = this.#parts.logs.all.filter(
+      ({ name, isAtEnd, segments }) => isAtEnd && segments.unknown === null && hasEnded(name),
+    );
+    this.#reclamation.free(ended);
+    return adopt !== undefined && this.#reclamation.step(bytesMax, ended, adopt);
+  }
+
+  /** Makes reclamation check all sessions of its segment again. */
+  restartReclamation(): void {
+    this.#reclamation.restart();
+  }
+
+  /**
+   * Does about `bytesMax` of compaction work on this process's log, and returns true if there is more. `isIdle`: no request waits for the
+   * processor, so even a few outdated records are worth it.
+   */
+  compact(bytesMax: number, source: RewriteSource = keepAll, isIdle = false): boolean {
+    const isDue = (): boolean => {
+      const [{ own }, { usage }] = [this.#parts.logs, this.#parts.room];
+      const segmentBytes = this.#parts.segmentBytes(usage);
+      const slackBytes = Math.min(segmentBytes, this.#parts.segmentBytesMin);
+      // The tombstones in other logs are kept for as long as this one has older records of their sessions.
+      if (
+        hasDeparted(own) &&
+        (isCrowded(usage) || this.#parts.logs.all.some(({ tombstones }) => tombstones > tombstonesMax))
+      )
+        return true;
+      return isCompactionDue(
+        {
+          bytes: this.#parts.writer.recordBytes - this.#keptResponseBytes,
+          liveBytes: own.live,
+          segmentBytes,
+          slackBytes,
+          isIdle,
+        },
+        usage,
+      );
+    };
+    return this.#compaction.step(bytesMax, isDue, (key) => this.rewrite(key, source, 'reserve'));
+  }
+
+  /** Writes a session of this process's log whole, without what is no longer asked for. Returns false if there is no room. */
+  rewrite(key: Uint8Array, { cached, trim }: RewriteSource, priority: WritePriority): boolean {
+    const id = this.#parts.log.idOf(key);
+    if (id === null) return true;
+    const known = cached(id);
+    const record = known ?? this.#parts.log.load(id);
+    if (record === null) return true;
+    if (known === null) trim(record);
+    this.#keptResponseBytes += record.responseBytes;
+    return this.#parts.log.write([{ kind: 'whole', record: snapshot(record) }], priority);
+  }
+}
+
+/** Whether the log still has older records of sessions that are in another log now. */
+export const hasDeparted = ({ departedIn, firstSegment }: FollowedLog): boolean =>
+  departedIn >= Math.max(1, firstSegment);
