@@ -41,6 +41,18 @@ import type { SessionData } from './types.ts';
 /** The response to store, and the id that gets a tombstone. If that is the session's own id, the commit destroys it. */
 type CommitExtras = Pick<Commit, 'response' | 'replaces'>;
 
+/** What the next commit does with the stored session. */
+type Fate =
+  | { readonly kind: 'kept' }
+  /** After `renew`: the session gets this id. */
+  | { readonly kind: 'renewed'; readonly id: SessionId }
+  /** After `regenerate`: the old session ends in the write that creates the new one. */
+  | { readonly kind: 'replaced'; readonly old: SessionHandle }
+  /** A session of another schema. The app sees none, and it stays whole until the app writes a new one or ends that. */
+  | { readonly kind: 'unreadable'; readonly old: SessionHandle };
+
+const kept: Fate = { kind: 'kept' };
+
 /** Turns one request's use of `req.session` into commits (packages/session/README.md). */
 export class RequestSession implements FacadeOwner {
   readonly #engine: Engine;
@@ -52,16 +64,12 @@ export class RequestSession implements FacadeOwner {
   readonly #opened: SessionId[];
   #scope: SessionScope;
   #cookie: ResponseCookie | null = null;
-  /** After `regenerate`: the old session, which ends in the write that creates the new one. */
-  #replaced: SessionHandle | null = null;
-  /** A session of another schema. The app sees none, and it stays whole until the app writes a new one or ends that. */
-  #unreadable: SessionHandle | null = null;
-  /** After `renew`: the session's new id. */
-  #renewing: SessionId | null = null;
+  #fate: Fate = kept;
+  /** The verdict of a tombstone that is committed already. Like `#isDestroyed` it is no fate, because another session may follow. */
   #destroying: PendingVerdict | null = null;
   #isDestroyed = false;
-  #isHeadDecided = false;
-  #isAnnounced = false;
+  /** What `announce` has decided for the response head. */
+  #head: 'undecided' | 'no-session' | 'announced' = 'undecided';
   /** A commit point has passed, or the response had started before the session was attached. */
   #hasPassedCommitPoint: boolean;
   /** The request has committed at least once. */
@@ -87,7 +95,7 @@ export class RequestSession implements FacadeOwner {
     // The engine may count the request as running on the presented id even if `open` found no session.
     this.#opened = presented === null ? [] : [presented];
     const readable = handle !== null && isReadable(handle) ? handle : null;
-    if (readable === null) this.#unreadable = handle;
+    if (readable === null && handle !== null) this.#fate = { kind: 'unreadable', old: handle };
     this.#scope = newScope(request, keyed, hooks, readable === null ? presented : null);
     if (readable !== null) this.#enter(this.#scope, readable);
     hooks.show(createFacade(this, this.#scope));
@@ -129,11 +137,11 @@ export class RequestSession implements FacadeOwner {
 
   /** The id of the current `req.session`. */
   get id(): SessionId {
-    return this.#renewing ?? this.idOf(this.#scope);
+    return this.idOf(this.#scope);
   }
 
   idOf(scope: SessionScope): SessionId {
-    if (scope === this.#scope && this.#renewing !== null) return this.#renewing;
+    if (scope === this.#scope && this.#fate.kind === 'renewed') return this.#fate.id;
     if (scope.handle !== null) return scope.handle.id;
     scope.id ??= this.#engine.mint(scope.sibling);
     return scope.id;
@@ -164,15 +172,14 @@ export class RequestSession implements FacadeOwner {
     if (handle === null || isDraft) return Promise.resolve();
     this.#assertHeadNotSent('renewed');
     if (handle.deleted) return Promise.reject(new LimpetError('LIMPET_SESSION_GONE', { attribute: 'id' }));
-    this.#renewing ??= this.#engine.mint(handle.id);
+    if (this.#fate.kind !== 'renewed') this.#fate = { kind: 'renewed', id: this.#engine.mint(handle.id) };
     return Promise.resolve();
   }
 
   destroy(): Promise<void> {
     this.#assertHeadNotSent('destroyed');
     this.#leaveScope();
-    const old = this.#replaced;
-    this.#replaced = null;
+    const old = this.#takeReplaced();
     this.#isDestroyed = true;
     this.#hooks.show(undefined);
     if (old === null) return Promise.resolve();
@@ -182,7 +189,7 @@ export class RequestSession implements FacadeOwner {
 
   /** The app has unset `req.session`. The session ends in the commit that stores the response. */
   discard(): void {
-    if ((this.#scope.handle ?? this.#unreadable) !== null) this.#leaveScope();
+    if (this.#scope.handle !== null || this.#fate.kind === 'unreadable') this.#leaveScope();
   }
 
   async save(): Promise<void> {
@@ -220,13 +227,13 @@ export class RequestSession implements FacadeOwner {
    * issued afterwards.
    */
   announce(isRolling: boolean, isRenewing = false): SessionIdUpdate {
-    this.#isHeadDecided = true;
+    if (this.#head === 'undecided') this.#head = 'no-session';
     const { handle, live, isDraft, accesses } = this.#scope;
     if (handle === null || handle.deleted || (isDraft && live?.isEmpty())) {
-      const hasEnded = this.#replaced !== null || this.#isDestroyed;
+      const hasEnded = this.#fate.kind === 'replaced' || this.#isDestroyed;
       return { kind: hasEnded ? 'clear' : 'keep' };
     }
-    this.#isAnnounced = true;
+    this.#head = 'announced';
     const id = this.idOf(this.#scope);
     const isRenewed = isRenewing && live?.hasUnpublished(accesses) === true;
     return id !== this.#presented || isRolling || isRenewed ? { kind: 'give', id } : { kind: 'keep' };
@@ -333,17 +340,23 @@ export class RequestSession implements FacadeOwner {
     const former = this.#scope;
     former.isOver = true;
     former.live?.leave(former.accesses);
-    if (former.handle !== null && !former.isDraft) this.#replaced = former.handle;
-    this.#replaced ??= this.#unreadable;
-    this.#unreadable = null;
-    this.#renewing = null;
+    if (former.handle !== null && !former.isDraft) this.#fate = { kind: 'replaced', old: former.handle };
+    else if (this.#fate.kind === 'unreadable') this.#fate = { kind: 'replaced', old: this.#fate.old };
     this.#saving = safe;
     this.#scope = newScope(this.#request, this.#keyed, this.#hooks, former.handle?.id ?? former.sibling);
     this.#scope.former = former;
   }
 
+  /** Returns the session that was to be replaced, which the caller ends instead. */
+  #takeReplaced(): SessionHandle | null {
+    const fate = this.#fate;
+    if (fate.kind !== 'replaced') return null;
+    this.#fate = kept;
+    return fate.old;
+  }
+
   #liveFor(scope: SessionScope): SharedAttributes {
-    if ((scope.handle === null || scope.isDraft) && this.#hooks.isHeadSent() && !this.#isAnnounced)
+    if ((scope.handle === null || scope.isDraft) && this.#hooks.isHeadSent() && this.#head !== 'announced')
       throw new LimpetError('LIMPET_HEAD_SENT', { action: 'created' });
     if (scope.handle === null) {
       this.#enter(scope, this.#engine.create(this.idOf(scope), this.#request));
@@ -374,14 +387,14 @@ export class RequestSession implements FacadeOwner {
   #commitChanges(response: Uint8Array | null, isEnd: boolean): PendingVerdict | null {
     const { handle, live, isDraft, accesses } = this.#scope;
     if (accesses.isAborted) return unwritable;
-    const isIdUnsent = isEnd && !this.#isHeadDecided;
+    const isIdUnsent = isEnd && this.#head === 'undecided';
     if (handle === null || live === null) return isIdUnsent ? null : this.#deleteAlone(response);
     if (isDraft) return isIdUnsent ? null : this.#commitDraft(handle, live, response);
     if (handle.deleted) {
-      const isRefused = accesses.hasWritten || live.hasUnpublished(accesses) || this.#renewing !== null;
+      const isRefused = accesses.hasWritten || live.hasUnpublished(accesses) || this.#fate.kind === 'renewed';
       return isRefused ? this.#onceSafe(handle, gone) : null;
     }
-    if (this.#renewing !== null && !isIdUnsent) return this.#commitRenewal(handle, live, this.#renewing, response);
+    if (this.#fate.kind === 'renewed' && !isIdUnsent) return this.#commitRenewal(handle, live, this.#fate.id, response);
     const collected = live.collect(accesses);
     if (isEmpty(collected.change) && !this.#needsLogEntry(response !== null, isEnd)) return null;
     return this.#send(handle, collected, { response, replaces: null }, () => live.published(collected));
@@ -396,21 +409,19 @@ export class RequestSession implements FacadeOwner {
   }
 
   #commitDraft(handle: SessionHandle, live: SharedAttributes, response: Uint8Array | null): PendingVerdict | null {
-    if (live.isEmpty() && !this.#isAnnounced) return this.#deleteAlone(response);
+    if (live.isEmpty() && this.#head !== 'announced') return this.#deleteAlone(response);
     const collected = live.collectAll(this.#scope.accesses);
-    const replaces = (this.#replaced ?? this.#unreadable)?.id ?? null;
+    const replaces = 'old' in this.#fate ? this.#fate.old.id : null;
     return this.#send(handle, collected, { response, replaces }, () => {
       live.published(collected);
       this.#scope.isDraft = false;
-      this.#replaced = null;
-      this.#unreadable = null;
+      this.#fate = kept;
     });
   }
 
   /** The session was regenerated and left empty: the old session ends, and no new one begins. */
   #deleteAlone(response: Uint8Array | null): PendingVerdict | null {
-    const old = this.#replaced;
-    this.#replaced = null;
+    const old = this.#takeReplaced();
     if (old === null) return null;
     this.#isDestroyed = true;
     this.#destroying = this.#endOf(old, response);
@@ -437,7 +448,7 @@ export class RequestSession implements FacadeOwner {
       live.leave(this.#scope.accesses);
       this.#enter(this.#scope, next);
       this.#scope.live?.adopt(live);
-      this.#renewing = null;
+      this.#fate = kept;
     });
   }
 
