@@ -62,7 +62,7 @@ class WatchedLog extends SessionLog {
 
   override publish(state: Parameters<SessionLog['publish']>[0]): void {
     const { world, address } = this.#worker;
-    for (const mark of ['released', 'adopted'] as const) {
+    for (const mark of ['released', 'takenOver'] as const) {
       const view = state[mark];
       if (view === undefined) continue;
       world.aim?.sees(mark, this.#worker);

@@ -13,7 +13,7 @@ const marks = {
   takeover: 4,
   rewrite: 3,
   released: 3,
-  adopted: 3,
+  takenOver: 3,
   running: 3,
   forward: 4,
   settled: 4,

@@ -35,7 +35,7 @@ export const roomMutants: readonly Mutant[] = [
     why: 'Outdated records keep writes refused.',
   },
   {
-    name: 'adoption may not use the reserve',
+    name: 'a takeover may not use the reserve',
     rule: 'budget',
     file: 'packages/session-log/dist/engine/housekeeping.js',
     find: "this.#ownExpiryOf(found), 'reserve')",

@@ -15,7 +15,7 @@ export const compactSliceBytes = 12 * 1024;
 export const compactTurnMs = 2;
 /** Compaction that has fallen behind the writes also does this share of its backlog in each turn: longer turns are better than a full log. */
 export const compactBacklogShare = 1 / 64;
-/** The limits while the log is short of room: for compaction, for adoption from dead workers, and for reading each other log. */
+/** The limits while the log is short of room: for compaction, for takeovers from dead workers, and for reading each other log. */
 export const urgentBytes = 2 * 1024 * 1024;
 export const urgentTurnMs = 8;
 /** `readBacklogShare` while the log is short of room. Requests then compact without a time limit, and the readers have to keep up. */

@@ -58,7 +58,7 @@ export class Background {
   #reclaimedAtMs = Number.NEGATIVE_INFINITY;
   #reportedAtMs = 0;
   #reported: View | null = null;
-  #adopted: View | null = null;
+  #takenOver: View | null = null;
   #logBytes = 0;
   /** The end of the last turn if it has left logs unread, else null. */
   #behindAtMs: number | null = null;
@@ -250,7 +250,7 @@ export class Background {
   }
 
   /**
-   * Frees the logs of dead workers. Housekeeping adopts their sessions in its own order and after a delay, which is too slow when room is
+   * Frees the logs of dead workers. Housekeeping takes over their sessions in its own order and after a delay, which is too slow when room is
    * short or workers die one after another. True when there is more to do.
    */
   #reclaim(view: View): boolean {
@@ -260,12 +260,12 @@ export class Background {
     if (ended === 0) return false;
     if (!this.#isShort && !isHalfFull(log.room.usage) && ended <= Math.max(endedLogsMax, view.ring.length))
       return log.maintenance.reclaim(hasEnded);
-    const adopt = (key: Uint8Array): boolean => {
-      const isAdopted = this.#parts.housekeeping.adopt(view, key);
-      if (isAdopted) this.#reclaimedAtMs = now();
-      return isAdopted;
+    const takeOver = (key: Uint8Array): boolean => {
+      const isTakenOver = this.#parts.housekeeping.takeOver(view, key);
+      if (isTakenOver) this.#reclaimedAtMs = now();
+      return isTakenOver;
     };
-    const hasMore = this.#urgently((bytes) => log.maintenance.reclaim(hasEnded, bytes, adopt));
+    const hasMore = this.#urgently((bytes) => log.maintenance.reclaim(hasEnded, bytes, takeOver));
     // The segment is free once the other workers have copied their part, which they do now.
     if (this.#isReclaiming(now())) this.#turnWithin(turnBusyMs);
     return hasMore;
@@ -292,9 +292,9 @@ export class Background {
   #report(view: View): void {
     const { log, now, done } = this.#options;
     const { housekeeping } = this.#parts;
-    if (housekeeping.adopted === view && this.#adopted !== view) {
-      this.#adopted = view;
-      log.publish({ adopted: numberOf(view) });
+    if (housekeeping.takenOver === view && this.#takenOver !== view) {
+      this.#takenOver = view;
+      log.publish({ takenOver: numberOf(view) });
     }
     if (housekeeping.done !== view || (this.#reported === view && now() - this.#reportedAtMs < reportAgainMs)) return;
     this.#reported = view;
@@ -309,7 +309,7 @@ export class Background {
     const hasEnded = (name: string) => this.#hasEnded(name);
     log.maintenance.closeEndedLogs(hasEnded, (name) => ownership.hasMember(name));
     ownership.keepOnly(log.others);
-    if (this.#adopted !== ownership.view || !ownership.haveOthersAdopted) return;
+    if (this.#takenOver !== ownership.view || !ownership.haveOthersTakenOver) return;
     for (const name of log.others.filter(hasEnded)) log.maintenance.deleteLog(name);
   }
 }

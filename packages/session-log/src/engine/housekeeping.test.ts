@@ -53,12 +53,12 @@ test('reaches every entry at the usual pace while views change twice a second', 
   expect(new Set(seen)).toEqual(new Set([1]));
 });
 
-test('adopts a view that comes in the middle of a round once every entry was checked again', () => {
+test('takes over in a view that comes in the middle of a round once every entry was checked again', () => {
   const { housekeeping, turn, seen } = housekeepingOf(1_000, 0);
   const view = viewOf(2);
   turn(viewOf(1), 0);
   seen.fill(0);
-  while (housekeeping.adopted !== view) turn(view, 4);
+  while (housekeeping.takenOver !== view) turn(view, 4);
   expect(new Set(seen)).toEqual(new Set([1]));
 });
 

@@ -33,7 +33,7 @@ interface SweepCounts {
   readonly view: View;
   /** The round began when this worker knew all its sessions, so it misses none. */
   readonly isComplete: boolean;
-  readonly adopts: boolean;
+  readonly takesOver: boolean;
   /** The supervisor waits for it. */
   readonly isAwaited: boolean;
   /** The table of the index at which it began, and how often it has passed the last table since. */
@@ -48,7 +48,7 @@ interface SweepCounts {
   primary: number;
   buddy: number;
   /** This worker's sessions and tombstones that are still in another log. */
-  unadopted: number;
+  toTakeOver: number;
   /** Sessions in this worker's log that have another primary. */
   departed: number;
 }
@@ -62,8 +62,8 @@ const restMs = 200;
  * or shrunk by `restShare`, so that the counts stay current.
  */
 const [quietFactor, quietMsMin, quietMsMax, restShare] = [4, 3_000, 30_000, 1 / 100];
-/** The longest delay of adoption after a view change. A crashed node is usually back by then, and adopts its sessions itself. */
-const adoptAfterMsMax = 1_000;
+/** The longest delay of a takeover after a view change. A crashed node is usually back by then, and takes over its sessions itself. */
+const takeOverAfterMsMax = 1_000;
 /**
  * From this many sessions on, the count keeps the idle pace during that delay: a faster one would take the processors from a node that
  * starts, and from its first users.
@@ -75,7 +75,7 @@ export const placementOfKey = (key: Uint8Array): SessionId => Buffer.from(key).t
 
 /**
  * Sweeps the index in rounds: ends and forgets expired sessions, counts the others, and copies this worker's sessions into its own log
- * (adoption), so that the logs of dead workers can be deleted.
+ * (takeover), so that the logs of dead workers can be deleted.
  */
 export class Housekeeping {
   readonly #options: HousekeepingOptions;
@@ -90,10 +90,10 @@ export class Housekeeping {
   #slowUntilMs: number | null = null;
   /** The rest of `lookupsPerTurn` after a turn that ran out of time. */
   #lookupsLeft = 0;
-  #unadopted = 0;
+  #toTakeOver = 0;
   /** The newest view in which all sessions of this worker were in its log. */
-  adopted: View | null = null;
-  /** Like `adopted`, but also set if a whole round has found no room for the remaining sessions. */
+  takenOver: View | null = null;
+  /** Like `takenOver`, but also set if a whole round has found no room for the remaining sessions. */
   done: View | null = null;
 
   constructor(options: HousekeepingOptions) {
@@ -101,11 +101,11 @@ export class Housekeeping {
   }
 
   /** `buddy` comes from the last round, and so does `primary` while sessions move. */
-  get counts(): Readonly<Record<'primary' | 'buddy' | 'unadopted', number>> {
+  get counts(): Readonly<Record<'primary' | 'buddy' | 'toTakeOver', number>> {
     const last = this.#last;
-    const isMoving = last !== null && last.unadopted + last.departed > 0;
+    const isMoving = last !== null && last.toTakeOver + last.departed > 0;
     const primary = isMoving ? last.primary : this.#options.log.own.sessions;
-    return { primary, buddy: last?.buddy ?? 0, unadopted: Math.min(primary, this.#unadopted) };
+    return { primary, buddy: last?.buddy ?? 0, toTakeOver: Math.min(primary, this.#toTakeOver) };
   }
 
   /** Does one slice; true when the next should follow soon. `isClear`: this worker knows all its sessions. */
@@ -121,7 +121,7 @@ export class Housekeeping {
       const key = this.#keys.at(-1);
       if (key !== undefined) {
         lookups += this.#check(round, key);
-        // Popped last, so that a session whose read throws does not count as adopted.
+        // Popped last, so that a session whose read throws does not count as taken over.
         this.#keys.pop();
       } else if (!this.#queueTable(round)) return this.#finish(round);
     }
@@ -147,14 +147,14 @@ export class Housekeeping {
     const isCounted = isCurrent(this.#last);
     if (isCounted && (now() < this.#restUntilMs || this.#isQuiet())) return null;
     this.#keys.length = 0;
-    this.#slowUntilMs = !isCounted && log.size >= slowCountFrom ? now() + adoptAfterMsMax : null;
-    const counts = { wraps: 0, primary: 0, buddy: 0, unadopted: 0, departed: 0 };
+    this.#slowUntilMs = !isCounted && log.size >= slowCountFrom ? now() + takeOverAfterMsMax : null;
+    const counts = { wraps: 0, primary: 0, buddy: 0, toTakeOver: 0, departed: 0 };
     const isAwaited = isClear && (this.done === null || !differsOnlyInOverrides(this.done, view));
     this.#round = {
       view,
       isAwaited,
       isComplete: isClear,
-      adopts: isClear && isCounted,
+      takesOver: isClear && isCounted,
       firstTable: this.#table,
       sinceMs: now(),
       size: log.size,
@@ -173,21 +173,22 @@ export class Housekeeping {
   }
 
   #finish(round: SweepCounts): false {
-    const { view, isComplete, adopts, unadopted } = round;
-    const hasMoved = unadopted < (this.#last?.unadopted ?? 0);
+    const { view, isComplete, takesOver, toTakeOver } = round;
+    const hasMoved = toTakeOver < (this.#last?.toTakeOver ?? 0);
     this.#round = null;
     this.#last = round;
-    this.#unadopted = unadopted;
-    if (isComplete && unadopted === 0) this.adopted = view;
+    this.#toTakeOver = toTakeOver;
+    if (isComplete && toTakeOver === 0) this.takenOver = view;
     // Without a buddy, the sessions that did not fit would end with the member that leaves: its drain has to wait for room.
     const mayLeaveRest = view.copies > 1 || view.leaving.length === 0;
-    if (this.adopted === view || (adopts && mayLeaveRest && !hasMoved)) this.done = view;
-    const pauseMs = isComplete && !adopts && this.done !== view ? Math.min(adoptAfterMsMax, unadopted / 2) : restMs;
+    if (this.takenOver === view || (takesOver && mayLeaveRest && !hasMoved)) this.done = view;
+    const pauseMs =
+      isComplete && !takesOver && this.done !== view ? Math.min(takeOverAfterMsMax, toTakeOver / 2) : restMs;
     this.#restUntilMs = this.#slowUntilMs ?? this.#options.now() + pauseMs;
     this.#slowUntilMs = null;
     const nowMs = this.#options.now();
     const quietMs = Math.min(Math.max(quietFactor * (nowMs - round.sinceMs), quietMsMin), quietMsMax);
-    const isQuiet = adopts && !round.hasWorked && unadopted + round.departed === 0;
+    const isQuiet = takesOver && !round.hasWorked && toTakeOver + round.departed === 0;
     this.#quietUntilMs = isQuiet ? nowMs + quietMs : 0;
     return false;
   }
@@ -210,26 +211,26 @@ export class Housekeeping {
   #checkOwn(round: SweepCounts, key: Uint8Array, found: IndexEntry): number {
     const { log, sessions } = this.#options;
     const expiry = this.#ownExpiryOf(found);
-    const isToAdopt = round.adopts && !log.isOwn(found) && this.#hasRoomFor(found);
+    const isToTakeOver = round.takesOver && !log.isOwn(found) && this.#hasRoomFor(found);
     const isToRest =
       expiry === 'keep' &&
       log.isOwn(found) &&
       this.#isAtRest(found) &&
       found.askedUntil > 0 &&
       found.size > found.bytes + restingBytesMax;
-    const isDue = expiry !== 'keep' || isToAdopt || isToRest;
+    const isDue = expiry !== 'keep' || isToTakeOver || isToRest;
     round.hasWorked ||= isDue;
     if (isToRest) log.maintenance.rewrite(key, sessions.rewriteSource, 'change');
     else if (isDue) sessions.maintain(key, expiry, 'background');
-    if (isToAdopt) this.#unadopted = Math.max(0, this.#unadopted - 1);
+    if (isToTakeOver) this.#toTakeOver = Math.max(0, this.#toTakeOver - 1);
     const entry = isDue ? log.findByKey(key) : found;
     if (entry?.isDeleted === false) round.primary += 1;
-    if (entry !== null && !log.isOwn(entry)) round.unadopted += 1;
+    if (entry !== null && !log.isOwn(entry)) round.toTakeOver += 1;
     return isDue ? lookupsPerWrite + found.chain / bytesPerLookup : 1;
   }
 
   /** For a session in a segment that is to be freed. Returns false if it is this worker's, and cannot be copied now. */
-  adopt(view: View, key: Uint8Array): boolean {
+  takeOver(view: View, key: Uint8Array): boolean {
     const { log, self, rank, sessions, now } = this.#options;
     const found = log.findByKey(key);
     if (found === null) return true;

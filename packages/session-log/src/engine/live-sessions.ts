@@ -9,7 +9,7 @@ export interface LiveSession {
   /** The view in which it was last checked that no other worker has changed it. */
   seen: View | null;
   /** Whether its newest record is in this worker's log. */
-  isAdopted: boolean;
+  isInOwnLog: boolean;
   taken: ForwardedVersions | null;
   /** The last use that the log has. */
   loggedUseAt: number;

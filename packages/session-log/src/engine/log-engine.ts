@@ -94,7 +94,7 @@ export class LogEngine implements Engine {
       claimed: () => {
         this.#work.claims += 1;
       },
-      adopted: (name) => this.#adopted(name),
+      takenOver: (name) => this.#takenOver(name),
       renewed: (id) => endAll.renewed(id),
     };
     const sessions = new PrimarySessions({ ...options, ...hooks }, ownership);
@@ -125,7 +125,9 @@ export class LogEngine implements Engine {
 
   /** Sessions whose primary or buddy this worker is. */
   count(): Readonly<Record<'primary' | 'buddy' | 'unadopted' | 'bytes', number>> {
-    return { ...this.#housekeeping.counts, bytes: this.#log.own.bytes };
+    const { primary, buddy, toTakeOver } = this.#housekeeping.counts;
+    // The supervisor, which may be of another release, reads this count under its name in the protocol.
+    return { primary, buddy, unadopted: toTakeOver, bytes: this.#log.own.bytes };
   }
 
   /** The names of all logs that there are. */
@@ -383,7 +385,7 @@ export class LogEngine implements Engine {
     this.#eviction.evictUntil(() => excessBytes(room.usage, priority, added) <= leftBytes, sparesReturned);
   }
 
-  #adopted(log: string): void {
+  #takenOver(log: string): void {
     this.#eviction.reset();
     if (!this.#ownership.hasEnded(log)) return;
     this.#took.set(log, (this.#took.get(log) ?? 0) + 1);

@@ -84,7 +84,7 @@ export interface PrimaryHooks {
   /** A request needed a session from another worker's log. */
   readonly claimed: () => void;
   /** A live session was copied from this log. */
-  readonly adopted: (log: string) => void;
+  readonly takenOver: (log: string) => void;
   /** A session has got this new id. */
   readonly renewed: (id: SessionId) => void;
 }
@@ -154,7 +154,7 @@ export class PrimarySessions {
     if (permission === 'wait' || isHeldUp) return 'wait';
     const session = this.#load(id);
     if (session === null) return 'missing';
-    if (!session.isAdopted) claimed();
+    if (!session.isInOwnLog) claimed();
     return session === known ? session : this.#add(session, this.#quota.admitsLoaded());
   }
 
@@ -168,7 +168,12 @@ export class PrimarySessions {
     const session = this.live.peek(id) ?? this.unborn.get(id);
     if (session === undefined || !endRequest(session, request)) return;
     if (session.record.mark.version === 0) this.unborn.delete(id);
-    else if (session.isTransient && session.isAdopted && session.taken === null && session.record.responseBytes === 0) {
+    else if (
+      session.isTransient &&
+      session.isInOwnLog &&
+      session.taken === null &&
+      session.record.responseBytes === 0
+    ) {
       this.logUses([session]);
       this.live.delete(id);
     }
@@ -184,7 +189,7 @@ export class PrimarySessions {
     return record;
   }
 
-  /** For housekeeping: forgets or ends a session that the index shows as expired, or else adopts it. It is not cached by this. */
+  /** For housekeeping: forgets or ends a session that the index shows as expired, or else takes it over. It is not cached by this. */
   maintain(key: Uint8Array, expiry: Expiry, priority: WritePriority): void {
     const { log, isHandedOver } = this.#options;
     const id = log.idOf(key);
@@ -198,7 +203,7 @@ export class PrimarySessions {
     const session = this.#load(id);
     if (session === null) return;
     if (!isInUse) this.endIfOver(session);
-    this.#adopt(session, priority);
+    this.#copyToOwnLog(session, priority);
   }
 
   /** Ends a session to make room, unless a request uses it or it is another worker's. */
@@ -325,14 +330,14 @@ export class PrimarySessions {
     let priority: WritePriority = isEnd ? 'end' : isNew ? 'new' : 'change';
     // A log-out does not copy its session first: that could use up the reserve of a full log.
     if (priority !== 'end') {
-      const copyBytes = session.isAdopted ? 0 : estimateSize(record);
+      const copyBytes = session.isInOwnLog ? 0 : estimateSize(record);
       makeRoom(priority, size + changeBytesMargin + responseBytes + copyBytes, growth);
-      if (!this.#adopt(session)) return unwritable;
+      if (!this.#copyToOwnLog(session)) return unwritable;
     }
     const apply = (to: WorkingRecord) => applyCommit(to, mark, commit, keptFrom, bounds);
     const replace = (to: WorkingRecord) => markReplaced(to, this.#nextStamp(to), commit, keptFrom, bounds);
     const entries: RecordInput[] = [
-      session.isAdopted && ended === null
+      session.isInOwnLog && ended === null
         ? { kind: 'change', id, change: { mark, commit, keptFrom }, bytes, size }
         : wholeAfter(record, apply),
     ];
@@ -343,7 +348,7 @@ export class PrimarySessions {
     if (!log.write(entries, priority, growth)) return unwritable;
     apply(record);
     if (replaced !== null) replace(replaced);
-    session.isAdopted = true;
+    session.isInOwnLog = true;
     session.loggedUseAt = record.touchedAt;
     log.shorten(record);
     if (commit.create !== null && this.unborn.delete(id)) this.#add(session, this.#quota.admitsCreated());
@@ -357,23 +362,23 @@ export class PrimarySessions {
   }
 
   /** Copies the session into this worker's log, unless it is there. Returns false if the log is full. */
-  #adopt(session: LiveSession, priority: WritePriority = 'change'): boolean {
-    if (session.isAdopted) return true;
-    const [{ record }, { log, adopted }] = [session, this.#options];
+  #copyToOwnLog(session: LiveSession, priority: WritePriority = 'change'): boolean {
+    if (session.isInOwnLog) return true;
+    const [{ record }, { log, takenOver }] = [session, this.#options];
     const entry = log.find(record.id);
     const from = entry === null || log.isOwn(entry) ? null : log.logOf(entry).name;
     if (!log.write([{ kind: 'whole', record: snapshot(record) }], priority)) return false;
-    session.isAdopted = true;
+    session.isInOwnLog = true;
     session.loggedUseAt = record.touchedAt;
-    if (from !== null && !record.deleted) adopted(from);
+    if (from !== null && !record.deleted) takenOver(from);
     return true;
   }
 
   /** Ends an expired or lost session. Without a tombstone the next primary, which adds a grace period, could revive it. */
   #end(session: LiveSession, at: number, by?: string): void {
     markEnded(session.record, this.#nextStamp(session.record, by), at);
-    session.isAdopted = false;
-    this.#adopt(session, 'reserve');
+    session.isInOwnLog = false;
+    this.#copyToOwnLog(session, 'reserve');
   }
 
   /** Ends a session that is past a limit. */
@@ -400,8 +405,8 @@ export class PrimarySessions {
     session.graceMs = 0;
     const unloggedMs = record.touchedAt - session.loggedUseAt;
     // By now other workers may have dropped the session from their indexes, and only a whole record restores it.
-    if (unloggedMs > (record.lifeMs ?? idleMs)) session.isAdopted = false;
-    this.#adopt(session);
+    if (unloggedMs > (record.lifeMs ?? idleMs)) session.isInOwnLog = false;
+    this.#copyToOwnLog(session);
     if (unloggedMs > touchGraceMs(this.#options)) this.logUses([session]);
   }
 
@@ -460,14 +465,15 @@ export class PrimarySessions {
     // Another primary has changed the session since it was cached.
     if (known?.record !== record) this.live.delete(id);
     if (entry === null || record === null) return null;
-    const isAdopted = log.isOwn(entry);
+    const isInOwnLog = log.isOwn(entry);
     // The requests stay, however old: one that ran for a long time at a former primary may be retried now.
     if (known?.record !== record)
-      applyRetention(record, { ...this.#retentionOf(isAdopted ? null : log.logOf(entry).changedAt), requestsFrom: 0 });
-    const session = known?.record === record ? known : this.#liveOf(record, isAdopted);
+      applyRetention(record, { ...this.#retentionOf(isInOwnLog ? null : log.logOf(entry).changedAt), requestsFrom: 0 });
+    const session = known?.record === record ? known : this.#liveOf(record, isInOwnLog);
     session.seen = this.#ownership.view;
-    session.isAdopted = isAdopted;
-    if (!isAdopted || (session !== known && entry.formerLifeSeconds > 0)) session.graceMs = touchGraceMs(this.#options);
+    session.isInOwnLog = isInOwnLog;
+    if (!isInOwnLog || (session !== known && entry.formerLifeSeconds > 0))
+      session.graceMs = touchGraceMs(this.#options);
     if (!record.deleted && this.#endsWithItsNode(entry)) this.#end(session, now(), lostBy);
     return session;
   }
@@ -478,13 +484,13 @@ export class PrimarySessions {
     return this.#view().copies < 2 && !isRetiredLog(name) && this.#ownership.hasEnded(name);
   }
 
-  #liveOf(record: WorkingRecord, isAdopted: boolean): LiveSession {
+  #liveOf(record: WorkingRecord, isInOwnLog: boolean): LiveSession {
     const { view: seen } = this.#ownership;
     return {
       record,
       running: [],
       seen,
-      isAdopted,
+      isInOwnLog,
       taken: null,
       loggedUseAt: record.touchedAt,
       graceMs: 0,

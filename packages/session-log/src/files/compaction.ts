@@ -153,10 +153,10 @@ export class Reclamation {
   }
 
   /**
-   * Passes the sessions of one segment to `adopt`, and returns true if more work is ready. All workers choose the segment that has the
+   * Passes the sessions of one segment to `takeOver`, and returns true if more work is ready. All workers choose the segment that has the
    * least left to copy. So they work on the same one, and finish it after a crash instead of filling the reserve with parts of many.
    */
-  step(bytesMax: number, ended: readonly FollowedLog[], adopt: (key: Uint8Array) => boolean): boolean {
+  step(bytesMax: number, ended: readonly FollowedLog[], takeOver: (key: Uint8Array) => boolean): boolean {
     if (this.#scan?.isDone !== false) {
       // Copies go into the reserve. While a segment cannot be freed, more of them would use it up.
       if (ended.some(hasUnneeded)) return false;
@@ -166,7 +166,7 @@ export class Reclamation {
         return false;
       this.#scan = new SegmentScan(this.#parts.index, log.number, firstNeeded(log));
     }
-    return this.#scan.step(bytesMax, adopt);
+    return this.#scan.step(bytesMax, takeOver);
   }
 
   /** Makes the next step look at all sessions of its segment again: some may have got another primary, or have expired. */

@@ -57,21 +57,21 @@ export interface LogState {
   /** The newest view that the worker has entered. It commits no session that this view gives to another. */
   readonly released: ViewNumber;
   /** The newest view in which all its sessions were in its own log. */
-  readonly adopted: ViewNumber;
+  readonly takenOver: ViewNumber;
   /** Segments below this number have nothing live in them. */
   readonly firstSegment: number;
 }
 
 const noView: ViewNumber = { term: 0, number: 0 };
-export const initialState: LogState = { released: noView, adopted: noView, firstSegment: 1 };
+export const initialState: LogState = { released: noView, takenOver: noView, firstSegment: 1 };
 export const stateName = 'state';
 
 const sumAt = 40;
 const bytes = Buffer.alloc(sumAt + 4);
 
 /** The result is valid until the next call in this file. */
-export function formatState({ released, adopted, firstSegment }: LogState): Buffer {
-  const numbers = [released.term, released.number, adopted.term, adopted.number, firstSegment];
+export function formatState({ released, takenOver, firstSegment }: LogState): Buffer {
+  const numbers = [released.term, released.number, takenOver.term, takenOver.number, firstSegment];
   for (const [at, number] of numbers.entries()) bytes.writeDoubleLE(number, 8 * at);
   bytes.writeUInt32LE(crc32(bytes.subarray(0, sumAt)), sumAt);
   return bytes;
@@ -93,5 +93,5 @@ export function readOpenState(files: LogFiles, file: number): LogState | null {
   if (files.readSync(file, bytes, 0, bytes.length, 0) < bytes.length) return null;
   if (bytes.readUInt32LE(sumAt) !== crc32(bytes.subarray(0, sumAt))) return null;
   const viewAt = (at: number) => ({ term: bytes.readDoubleLE(at), number: bytes.readDoubleLE(at + 8) });
-  return { released: viewAt(0), adopted: viewAt(16), firstSegment: bytes.readDoubleLE(32) };
+  return { released: viewAt(0), takenOver: viewAt(16), firstSegment: bytes.readDoubleLE(32) };
 }

@@ -114,15 +114,15 @@ export class LogMaintenance {
   }
 
   /**
-   * Frees the segments of ended workers' logs that no session needs. With `adopt`, which copies a session to this log or returns false if
+   * Frees the segments of ended workers' logs that no session needs. With `takeOver`, which copies a session to this log or returns false if
    * that has to wait, it also does about `bytesMax` of work to empty one. Returns true if there is more.
    */
-  reclaim(hasEnded: (name: string) => boolean, bytesMax = 0, adopt?: (key: Uint8Array) => boolean): boolean {
+  reclaim(hasEnded: (name: string) => boolean, bytesMax = 0, takeOver?: (key: Uint8Array) => boolean): boolean {
     const ended = this.#parts.logs.all.filter(
       ({ name, isAtEnd, segments }) => isAtEnd && segments.unknown === null && hasEnded(name),
     );
     this.#reclamation.free(ended);
-    return adopt !== undefined && this.#reclamation.step(bytesMax, ended, adopt);
+    return takeOver !== undefined && this.#reclamation.step(bytesMax, ended, takeOver);
   }
 
   /** Makes reclamation check all sessions of its segment again. */

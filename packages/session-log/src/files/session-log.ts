@@ -220,8 +220,8 @@ export class SessionLog {
     return false;
   }
 
-  /** Tells the other workers of a view that this one has released or adopted. If files may be missing, `maintenance.restore` does so later. */
-  publish(state: Partial<Pick<LogState, 'released' | 'adopted'>>): void {
+  /** Publishes a view as released or taken over. If files may be missing, `maintenance.restore` does so later. */
+  publish(state: Partial<Pick<LogState, 'released' | 'takenOver'>>): void {
     this.#writer.isWithheld ||= this.#logs.hasUnlinked;
     this.#writer.publish(state);
   }

@@ -30,7 +30,7 @@ function sessionAt(...homes: readonly (readonly [View, NodeId])[]): SessionId {
 }
 
 const states = (view: View, nodes: readonly NodeId[]) =>
-  new Map(nodes.map((node) => [`${node}.1`, { released: view, adopted: view }]));
+  new Map(nodes.map((node) => [`${node}.1`, { released: view, takenOver: view }]));
 
 function n1In(view: View): Ownership {
   const ownership = new Ownership({ self: { id: n1, incarnation: 1 }, rank });

@@ -22,7 +22,7 @@ export type Permission = 'yes' | 'wait' | 'no';
 /** The views that a member has published with its log. */
 export interface PublishedViews {
   readonly released: ViewNumber;
-  readonly adopted: ViewNumber;
+  readonly takenOver: ViewNumber;
 }
 
 export interface OwnershipOptions {
@@ -139,14 +139,14 @@ export class Ownership {
 
   /**
    * Whether every other member has its sessions of the current view in its own log. It has to be this very view: a later one may have
-   * given a session to a member that has not adopted it.
+   * given a session to a member that has not taken it over.
    */
-  get haveOthersAdopted(): boolean {
+  get haveOthersTakenOver(): boolean {
     const view = this.#view;
     if (view === null || view.ring.length === 0) return false;
     return [...this.#members].every((address) => {
-      const adopted = this.#published.get(address)?.adopted;
-      return address === this.address || (adopted !== undefined && compareViews(adopted, view) === 0);
+      const takenOver = this.#published.get(address)?.takenOver;
+      return address === this.address || (takenOver !== undefined && compareViews(takenOver, view) === 0);
     });
   }
 

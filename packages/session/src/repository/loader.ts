@@ -52,7 +52,7 @@ export class Loader {
         if (isLatest) this.#loads.delete(name);
         const handle = cache.get(id);
         if (handle?.isUnwritten) return this.#written(handle);
-        const session = writer.adopt(handle ?? null, id, name, stored);
+        const session = writer.acceptLoaded(handle ?? null, id, name, stored);
         if (session === null) {
           missing(id);
           return null;

@@ -73,7 +73,12 @@ export class Writer {
    * Reconciles the cached session with the loaded one, and returns null if there is no session. What the repository has lost in a restart
    * or a failover is written again from the cache.
    */
-  adopt(cached: CachedSession | null, id: SessionId, name: string, stored: StoredVersion | null): CachedSession | null {
+  acceptLoaded(
+    cached: CachedSession | null,
+    id: SessionId,
+    name: string,
+    stored: StoredVersion | null,
+  ): CachedSession | null {
     const { now, cache, versions, trouble } = this.#options;
     if (cached !== null && cached.stored !== null) {
       if (

@@ -23,14 +23,14 @@ export function updateSession<Result>(
       result.catch(() => {});
       throw new LimpetError('LIMPET_UPDATE_ASYNC');
     }
-    draft.adopt(scope);
+    draft.applyTo(scope);
     return result;
   } finally {
     draft.close();
   }
 }
 
-/** Copies each attribute that `change` reads. The session is unchanged until `adopt`. */
+/** Copies each attribute that `change` reads. The session is unchanged until `applyTo`. */
 class Draft implements AttributeOwner {
   readonly #session: AttributeOwner;
   readonly #own = new Map<string, DraftValue>();
@@ -76,7 +76,7 @@ class Draft implements AttributeOwner {
   }
 
   /** Applies all changes to the session, or none if one is refused. */
-  adopt(scope: SessionScope): void {
+  applyTo(scope: SessionScope): void {
     for (const [name, own] of this.#own) {
       if (own.kind === 'removed') continue;
       const value = shownBy(own);

@@ -447,7 +447,7 @@ export class RequestSession implements FacadeOwner {
       live.published(collected);
       live.leave(this.#scope.accesses);
       this.#enter(this.#scope, next);
-      this.#scope.live?.adopt(live);
+      this.#scope.live?.inheritFrom(live);
       this.#fate = kept;
     });
   }

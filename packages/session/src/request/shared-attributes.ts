@@ -304,7 +304,7 @@ export class SharedAttributes {
    * Takes over the decoded values after `renew`. Objects that another request on the old id refers to are left out: that request's changes
    * are refused, and must not reach the new session through the reference.
    */
-  adopt(former: SharedAttributes): void {
+  inheritFrom(former: SharedAttributes): void {
     const others = former.#running;
     for (const [name, slot] of former.#slots) {
       if (slot.isPresent && !others.some(({ seen }) => seen.get(name)?.isReferenced))
