@@ -87,6 +87,11 @@ export const otherParts: Readonly<Record<string, Part>> = {
     [],
     'LIMPET_FUZZ_CASES=10000 LIMPET_SPELLINGS_STRIDE=5',
   ),
+  'freed-memory': {
+    about: "HTTP/2, with an allocator that overwrites what is freed, so that Node's use of it shows",
+    command: `GLIBC_TUNABLES=glibc.malloc.tcache_count=0:glibc.malloc.mxfast=0:glibc.malloc.perturb=165 ${vitest} http2 uploads.more`,
+    isVitest: true,
+  },
   drill: { about: '25 kills under load', command: 'node bin/limpet.js drill --kills 25 --rate 300 --seconds 600' },
   systemd: {
     ...project(

@@ -122,7 +122,7 @@ describe("a client's GOAWAY", () => {
     await until(() => running === 0);
   });
 
-  // Without `deferDestroy`, Node aborts this process.
+  // Without `deferDestroy` and `#closeAfterGoaway`, Node aborts this process. `test:all -- freed-memory` makes that likely.
   test('may be followed by a request with a body in the same packet', async () => {
     cluster = new TestCluster({ nodes: 1, welcome: http2Welcome });
     const endpoint = { port: await cluster.start(), isSecure: true, hasHttp2: true, isBehindProxies: false };

@@ -152,6 +152,8 @@ class Http2Connection {
   #hasExceeded = false;
   /** GOAWAY has been sent or queued. */
   #isDrained = false;
+  #isClosing = false;
+  readonly #closeSession: () => void;
   #idleSinceMs = performance.now();
   /** Since when the session is over and only its socket is left. */
   #overSinceMs: number | null = null;
@@ -166,6 +168,9 @@ class Http2Connection {
     this.#stallDetector = new Http2StallDetector(session, socket, performance.now());
     this.#window = new UploadWindow(session, owner.windows, () => this.#exceed('bytes beyond its window'));
     deferDestroy(session);
+    this.#closeSession = session.close.bind(session);
+    // Node calls it at a client's GOAWAY.
+    session.close = () => this.close();
     guardEvents(socket, socket);
     guardEvents(session, session);
     session.setLocalWindowSize(connectionWindowBytes);
@@ -188,7 +193,19 @@ class Http2Connection {
 
   /** Closes the connection once no stream is open. */
   close(): void {
-    this.#session.close();
+    if (this.#isClosing) return;
+    this.#isClosing = true;
+    if (!this.#isDrained) this.drain();
+    // Node writes at the end of a turn.
+    setImmediate(() => setImmediate(() => this.#closeAfterGoaway()));
+  }
+
+  /**
+   * Node refuses a stream of a closed session in the middle of its packet, and sends what is queued. If that is a GOAWAY, it frees the
+   * stream that it is reading, and corrupts its memory (nodejs/node#64113). No stream begins after a GOAWAY has been sent.
+   */
+  #closeAfterGoaway(): void {
+    if (!this.#session.destroyed && !this.#session.state.outboundQueueSize) this.#closeSession();
   }
 
   get hasResponded(): boolean {
@@ -212,6 +229,7 @@ class Http2Connection {
       this.#socket.destroy();
       return;
     }
+    if (this.#isClosing) this.#closeAfterGoaway();
     for (const request of this.#open) {
       const limit = request.checkTimeouts(limits, passedMs, nowMs);
       if (limit !== null) this.#owner.refused(limit);
@@ -223,7 +241,7 @@ class Http2Connection {
 
   /** The session ended at least `lingerMs` ago. Node would wait for ever for the client to read and close. */
   #isOver(nowMs: number): boolean {
-    const isEnding = this.#session.destroyed || (this.#session.closed && this.#open.size === 0);
+    const isEnding = this.#session.destroyed || (this.#isClosing && this.#open.size === 0);
     this.#overSinceMs = isEnding ? (this.#overSinceMs ?? nowMs) : null;
     return this.#overSinceMs !== null && nowMs - this.#overSinceMs >= lingerMs;
   }
@@ -242,7 +260,8 @@ class Http2Connection {
     if (stream.closed) return;
     // A stream may arrive before the queued GOAWAY is sent. The client will retry that request, so it must not run here.
     if (this.#isDrained || this.#running >= streamsMax) {
-      stream.close(constants.NGHTTP2_REFUSED_STREAM);
+      // Not in the middle of its packet: see `#closeAfterGoaway`.
+      setImmediate(() => stream.close(constants.NGHTTP2_REFUSED_STREAM));
       return;
     }
     if (request.mayBeLarge) this.#window.add(stream);
