@@ -51,6 +51,14 @@ test('gives a request of a page that shows no version the new one, unless its br
   ]);
 });
 
+test("gives a page's POST without any cookie the old version, unless it comes from another origin", () => {
+  const pins = pinsOf({ main: 'v2', shares: {}, versionSlots: { v2: 7 }, kept: [{ name: 'v1', versionSlot: 0 }] });
+  const slotFor = (site: string) =>
+    pins.assign({ ...visitWith({ 'sec-fetch-dest': 'empty', 'sec-fetch-site': site }), method: 'POST' }, moment, 0)
+      .versionSlot;
+  expect(['same-origin', 'same-site', 'cross-site'].map(slotFor)).toEqual([0, 7, 7]);
+});
+
 test('ignores a forged version cookie', () => {
   const forged = visitWith({ cookie: `limpet-version=${'A'.repeat(36)}` });
   expect(pinsOf().assign(forged, moment, 0.99)).toMatchObject({

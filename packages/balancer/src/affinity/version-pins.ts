@@ -1,6 +1,6 @@
 import type { AffinityRequest, ChoiceInputs, EndpointRef, SipKey, VersionPlan } from '@limpet/core';
 import { chooseVersion, defaultPool } from '@limpet/core';
-import { classifyRequest } from '../rules/page-requests.ts';
+import { classifyRequest, isWriteOfPage } from '../rules/page-requests.ts';
 import { InsertedCookie } from './inserted-cookie.ts';
 import { tagOf } from './pin-cookie.ts';
 
@@ -114,9 +114,10 @@ export class VersionPins {
     const { main, versionSlots } = this.#plan;
     const oldest = this.#kept.at(-1);
     if (oldest !== undefined && classifyRequest(request) === 'in-page') {
-      // Each page load since the oldest kept version was replaced has set the cookie, so a browser with only Limpet's other one has an older
-      // page. A request with neither may have lost them on its way, to an asset host or in a CDN.
-      const unnamed = request.header('cookie')?.includes(`${nodeCookie}=`) ? oldest.versionSlot : this.usualVersionSlot;
+      // Each page load since the oldest kept version was replaced has set the cookie, so a browser without it has an older page. But a read
+      // with no cookie of Limpet may have lost them on its way, to an asset host or in a CDN.
+      const hasAllCookies = request.header('cookie')?.includes(`${nodeCookie}=`) || isWriteOfPage(request);
+      const unnamed = hasAllCookies ? oldest.versionSlot : this.usualVersionSlot;
       const page = this.findShown(request, moment.nowMs) ?? null;
       // The cookie of a node may come from another machine, where that node has another version.
       if (page !== null && this.isShared) return { versionSlot: page, setCookie: null };

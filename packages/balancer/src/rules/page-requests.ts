@@ -28,6 +28,12 @@ export function classifyRequest(request: AffinityRequest): 'page-load' | 'in-pag
   return request.header('user-agent')?.startsWith('Mozilla/') ? 'in-page' : 'no-page';
 }
 
+/** Whether a page writes to its own origin. Such a request has all of the browser's cookies, and no cache or asset host is on its way. */
+export const isWriteOfPage = (request: AffinityRequest): boolean =>
+  request.method !== 'GET' &&
+  request.method !== 'HEAD' &&
+  (request.header('sec-fetch-site') ?? 'same-origin') === 'same-origin';
+
 const assetDestination = /^(?:script|style|font|image|audio|video|track|manifest|(?:shared)?worker|\w+worklet|json)$/;
 const assetPath = /^[^?]*\.(?:[cm]?js|css|map|wasm|woff2?|[ot]tf|svg|png|jpe?g|gif|webp|avif)(?:\?|$)/i;
 
