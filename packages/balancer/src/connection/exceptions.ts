@@ -22,7 +22,7 @@ export function runGuarded(owner: Destroyable, act: () => void): void {
 /** Destroys `owner` if a listener of the emitter throws, including the listeners of Node and of libraries. */
 export function guardEvents(emitter: EventEmitter, owner: Destroyable): void {
   const { emit } = Object.getPrototypeOf(emitter) as EventEmitter;
-  emitter.emit = (...event) => {
+  const emitGuarded: typeof emit = (...event) => {
     try {
       return emit.apply(emitter, event);
     } catch (error) {
@@ -30,6 +30,7 @@ export function guardEvents(emitter: EventEmitter, owner: Destroyable): void {
       return true;
     }
   };
+  emitter.emit = emitGuarded;
 }
 
 export function endAfter(error: unknown, owner: Destroyable): void {

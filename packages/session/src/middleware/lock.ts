@@ -90,11 +90,12 @@ function onceOver(res: ServerResponse, over: () => void): void {
     return { setCookie: null, headers: [], status: null };
   });
   const end = res.end;
-  res.end = function (this: ServerResponse, ...args: unknown[]) {
+  function endLocked(this: ServerResponse, ...args: unknown[]): unknown {
     const result = Reflect.apply(end, this, args);
     finish();
     return result;
-  } as typeof res.end;
+  }
+  res.end = endLocked as typeof res.end;
   const linger = (): void => {
     if (!isOver) setTimeout(finish, lingerMs).unref();
   };

@@ -122,7 +122,7 @@ export class ResponseEnd {
     this.#session = session;
     const { end } = res;
     const self = this;
-    res.end = function (this: ServerResponse, ...args: unknown[]) {
+    function endWithCommit(this: ServerResponse, ...args: unknown[]): unknown {
       if (!this.writableEnded) {
         observer?.beforeCommit();
         session.commitLast();
@@ -130,7 +130,8 @@ export class ResponseEnd {
       const result = Reflect.apply(end, this, args);
       self.#finish?.();
       return result;
-    } as typeof res.end;
+    }
+    res.end = endWithCommit as typeof res.end;
   }
 
   /** The connection is done with the request. A handler that still runs keeps its session until it ends the response, `lingerMs` at most. */

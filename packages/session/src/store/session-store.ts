@@ -371,10 +371,11 @@ export class SessionStore implements RequestStore {
     request.flush();
     this.#deferring.get(id)?.flush();
     this.#deferring.set(id, request);
-    request.deferred = (response) => {
+    const deferred = (response: Uint8Array | null): void => {
       this.#deferring.delete(id);
       commit(response);
     };
+    request.deferred = deferred;
   }
 
   // ——— Order and results ———

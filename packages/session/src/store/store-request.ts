@@ -281,7 +281,7 @@ export class StoreRequest implements Participant, Caller {
   #watchEnd(): void {
     const { end } = this.res;
     const self = this;
-    this.res.end = function (this: ServerResponse, ...args: unknown[]) {
+    function endWatched(this: ServerResponse, ...args: unknown[]): unknown {
       const before = self.#phase;
       if (before === 'running') self.#phase = 'ending';
       try {
@@ -296,7 +296,8 @@ export class StoreRequest implements Participant, Caller {
         if (self.#phase === 'ending') self.#phase = before;
         self.#finish?.();
       }
-    } as ServerResponse['end'];
+    }
+    this.res.end = endWatched as ServerResponse['end'];
   }
 
   #jsonError(): LimpetError | null {

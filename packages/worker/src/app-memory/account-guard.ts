@@ -152,10 +152,11 @@ export class AccountGuard {
   /** The request may rename its user, and be the last one in this process. The session middleware saves when `end` is called. */
   #recordAtEnd(res: ServerResponse, session: SessionData, id: unknown, user: unknown): void {
     const [end, digest] = [res.end, session[attribute]];
-    res.end = ((...args: unknown[]) => {
+    const endRecorded = (...args: unknown[]): unknown => {
       if (session[attribute] === digest) this.#record(session, tryDigest(id, user));
       return Reflect.apply(end, res, args);
-    }) as typeof end;
+    };
+    res.end = endRecorded as typeof end;
   }
 
   #record(session: SessionData, digest: string | null): void {
