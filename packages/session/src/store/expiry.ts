@@ -1,5 +1,5 @@
 import { type Encoded, idleTimeoutAttribute, isEvictable, readIdleTimeout } from '@limpet/core';
-import { decode, encode } from '../codec/codec.ts';
+import { decode, encode, isSameEncoding } from '../codec/codec.ts';
 import { asJson } from '../codec/storable.ts';
 import type { SessionHandle } from '../engine/engine.ts';
 import { idleTimeoutAfterChange } from '../request/hidden-attributes.ts';
@@ -52,9 +52,18 @@ const requestMsMax = 1_000;
 /** Twenty years. The session log has 32 bits for a time in seconds. */
 const lifeMsMax = 20 * 365 * 24 * 3_600_000;
 
+let lastCookie: { readonly bytes: Encoded; readonly cookie: CookieData } | null = null;
+
+/** Most sessions of an app have the same cookie data, so one that comes from the log rarely needs a deserializer. */
+function decodeCookie(bytes: Encoded): CookieData {
+  if (lastCookie === null || !isSameEncoding(lastCookie.bytes, bytes))
+    lastCookie = { bytes, cookie: decode(bytes) as CookieData };
+  return lastCookie.cookie;
+}
+
 const storedCookie = ({ attributes }: Timed): CookieData | null => {
   const bytes = attributes.get(cookieAttribute);
-  return bytes === undefined ? null : (decodeOnce(bytes, decode) as CookieData);
+  return bytes === undefined ? null : decodeOnce(bytes, decodeCookie);
 };
 
 const slides = (stored: CookieData): boolean => stored.expires === undefined && 'expires' in stored;
