@@ -17,8 +17,8 @@ import {
   ms,
   percentile,
   printTable,
-  startAdopted,
   startCluster,
+  startTakenOver,
 } from './bench/cluster.mjs';
 import { benchCounting } from './bench/counting.mjs';
 import { benchDeploy } from './bench/deploy.mjs';
@@ -159,7 +159,7 @@ const parts = {
   'full-stop': benchFullStop,
   kills: () => benchKills(),
   'kills-1gb': () => benchKills({ ballastMb: 1024, what: ', workers of 1024 MB' }),
-  'kills-adopted': () => benchKills({ start: startAdopted, what: ', after an adoption' }),
+  'kills-taken-over': () => benchKills({ start: startTakenOver, what: ', under a second supervisor' }),
   cost: benchCost,
   proxies: benchProxies,
   peers: async () => {

@@ -106,8 +106,8 @@ export async function startCluster(env = {}, flags = [], ownRunDir = null, file 
   return { url: first.url, runDir, child, lines, status, whole, operate, stop, startedMs: performance.now() - began };
 }
 
-/** A cluster whose supervisor was killed and that another start has adopted. */
-export async function startAdopted(env = {}) {
+/** A cluster whose supervisor was killed and that another start has taken over. */
+export async function startTakenOver(env = {}) {
   const first = await startCluster(env);
   const gone = new Promise((resolve) => first.child.once('exit', resolve));
   first.child.kill('SIGKILL');

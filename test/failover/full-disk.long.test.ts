@@ -1,12 +1,12 @@
 import { closeSync, mkdirSync, openSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { checkAll } from '../support/adoption.ts';
 import { Client } from '../support/client.ts';
 import { type SpawnedCluster, startCluster, temporaryFolder } from '../support/cluster.ts';
 import { runLimpet } from '../support/command.ts';
 import { eventOf, savedFiles } from '../support/full-stop.ts';
 import { createUsers, startLoad } from '../support/load/load.ts';
+import { checkAll } from '../support/takeover.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 /** A cluster whose run directory is a disk of its own, of 4 MB: a mount that only its processes see. */

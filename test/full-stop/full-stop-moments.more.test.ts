@@ -1,13 +1,13 @@
 import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { checkAll, killSupervisor } from '../support/adoption.ts';
 import { Client } from '../support/client.ts';
 import { startCluster, temporaryFolder } from '../support/cluster.ts';
 import { runLimpet } from '../support/command.ts';
 import { eventOf, killEveryProcess, movedTo, savedFiles, savedSegment, usersAt } from '../support/full-stop.ts';
 import { createUsers } from '../support/load/load.ts';
 import { logsInSharedMemory } from '../support/shared-memory.ts';
+import { checkAll, killSupervisor } from '../support/takeover.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 /** The supervisor kills itself before or after a file gets a name. `isStop`: during a stop, else during the start. */
@@ -148,7 +148,7 @@ test('the first view cannot be written: the start fails, and the next one has th
   expect((await movedTo(after, client).get('/api/me')).json().name).toBe('Eve');
 });
 
-test('supervisor killed, its workers adopted, then a full stop: the next start has the sessions', async () => {
+test('supervisor killed, its workers taken over, then a full stop: the next start has the sessions', async () => {
   const first = await startCluster({ nodes: 2 });
   const client = new Client(first.url);
   await client.post('/login', 'Nia');

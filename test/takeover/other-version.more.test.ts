@@ -2,11 +2,11 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { release } from '@limpet/core';
 import { expect, test } from 'vitest';
-import { killSupervisor, startAgain } from '../support/adoption.ts';
 import { Client } from '../support/client.ts';
 import { counterApp, type SpawnedCluster, startCluster } from '../support/cluster.ts';
 import { runLimpet } from '../support/command.ts';
 import { createUsers, startLoad } from '../support/load/load.ts';
+import { killSupervisor, startAgain } from '../support/takeover.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 /** An argument for node: limpet takes itself for version 0.0.9. */

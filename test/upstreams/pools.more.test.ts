@@ -2,11 +2,11 @@ import { randomUUID } from 'node:crypto';
 import { Agent, createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
-import { killSupervisor, startAgain } from '../support/adoption.ts';
 import { Client, keptConnections } from '../support/client.ts';
 import { type SpawnedCluster, startCluster } from '../support/cluster.ts';
 import { runLimpet } from '../support/command.ts';
 import { isRunning } from '../support/processes.ts';
+import { killSupervisor, startAgain } from '../support/takeover.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 const servers: Server[] = [];

@@ -66,7 +66,7 @@ class WatchedLog extends SessionLog {
       const view = state[mark];
       if (view === undefined) continue;
       world.aim?.sees(mark, this.#worker);
-      world.log.line(address, `has ${mark} view ${formatViewNumber(view)}`);
+      world.log.line(address, `has ${mark === 'released' ? mark : 'taken over'} view ${formatViewNumber(view)}`);
     }
     super.publish(state);
   }

@@ -94,7 +94,7 @@ export async function killUnderLoad(tour: Tour): Promise<void> {
   output.figure('the death is noticed', time(done.detectedMs));
   const promotedMs = done.detectedMs === null ? null : done.detectedMs + done.publishedMs;
   output.figure('the buddies take over', time(promotedMs), `${done.sessions} sessions: ${took.join(', ')}`);
-  output.figure('all sessions adopted', time(done.copiesAfterMs));
+  output.figure('takeover complete', time(done.copiesAfterMs));
   output.figure(`${node} is back`, time(done.backAfterMs));
   reportCustomer(tour, polls, before);
   reportOthers(tour, others, true);

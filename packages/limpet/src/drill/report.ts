@@ -59,7 +59,7 @@ const deathRows = ({ deaths }: DrillReport): readonly TableRow[] =>
       ['proof to the next view on disk and sent', deaths.published],
       ['of that: writing the view', deaths.disk],
       ["proof to the cluster's own probe served", deaths.probe],
-      ['proof to all sessions adopted', deaths.copies],
+      ['proof to complete takeover', deaths.copies],
       ['proof to the node being back', deaths.back],
     ] as const
   ).map(([name, value]) => [name, ...times(value)]);

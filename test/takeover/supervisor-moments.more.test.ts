@@ -4,12 +4,12 @@ import { join } from 'node:path';
 import { nodeIdAt } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
 import { ViewHistory } from '../../packages/supervisor/src/run-directory/view-history.ts';
-import { checkAll, eventOf, killSupervisor, pidsOf, startAgain } from '../support/adoption.ts';
 import { Client } from '../support/client.ts';
 import { startCluster, temporaryFolder } from '../support/cluster.ts';
 import { runLimpet } from '../support/command.ts';
 import { createUsers, readOnce } from '../support/load/load.ts';
 import { isRunning, killAll } from '../support/processes.ts';
+import { checkAll, eventOf, killSupervisor, pidsOf, startAgain } from '../support/takeover.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 /** Whether nobody listens on the Unix socket. */

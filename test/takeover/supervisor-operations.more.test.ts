@@ -2,11 +2,11 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { ViewHistory } from '../../packages/supervisor/src/run-directory/view-history.ts';
-import { checkAll, eventOf, killSupervisor, pidsOf, startAgain } from '../support/adoption.ts';
 import { type SpawnedCluster, startCluster } from '../support/cluster.ts';
 import { runLimpet } from '../support/command.ts';
 import { createUsers, startLoad } from '../support/load/load.ts';
 import { operate } from '../support/operate.ts';
+import { checkAll, eventOf, killSupervisor, pidsOf, startAgain } from '../support/takeover.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 const modesOf = async (cluster: SpawnedCluster) =>

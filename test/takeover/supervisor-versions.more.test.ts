@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { eventOf, killSupervisor, startAgain } from '../support/adoption.ts';
 import { counterApp, startCluster } from '../support/cluster.ts';
 import { runLimpet } from '../support/command.ts';
 import { createUsers } from '../support/load/load.ts';
+import { eventOf, killSupervisor, startAgain } from '../support/takeover.ts';
 import { countOf, versionsSeen } from '../support/versions.ts';
 import { waitUntil } from '../support/wait-until.ts';
 

@@ -4,11 +4,11 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { checkAll, eventOf, killSupervisor, pidsOf, startAgain } from '../support/adoption.ts';
 import { type SpawnedCluster, startCluster } from '../support/cluster.ts';
 import { runLimpet } from '../support/command.ts';
 import { createUsers } from '../support/load/load.ts';
 import { isRunning, killAll } from '../support/processes.ts';
+import { checkAll, eventOf, killSupervisor, pidsOf, startAgain } from '../support/takeover.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 /** A start that does not come to be, and what it says. */

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { killSupervisor, startAgain } from '../support/adoption.ts';
 import { type SpawnedCluster, startCluster } from '../support/cluster.ts';
 import { runLimpet } from '../support/command.ts';
 import { createUsers, startLoad } from '../support/load/load.ts';
 import { isRunning } from '../support/processes.ts';
+import { killSupervisor, startAgain } from '../support/takeover.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 const pidsOf = async (cluster: SpawnedCluster) => {
@@ -16,7 +16,7 @@ const isFree = (url: string): Promise<boolean> =>
     (error: { cause?: { code?: string } }) => error.cause?.code === 'ECONNREFUSED',
   );
 
-test('supervisor killed, a node dies, another start: adopted, failed over; then everything works that worked before', async () => {
+test('a start after the deaths of the supervisor and of a node takes the cluster over, and everything works as before', async () => {
   const first = await startCluster({ balancers: 1 });
   const before = await first.settled();
   const users = await createUsers(first.url, 40);
