@@ -115,6 +115,8 @@ test('broadcast: the examples of the page at three nodes: event streams get all 
   const [first, ...others] = readers;
   await cluster.kill(first?.node ?? '');
   await waitUntil(() => first?.hasEnded, { what: 'the end of the dead node’s stream' });
+  // Until then the POST could still be sent to the dying process, and get 502.
+  await waitUntil(() => cluster.events.some(({ event }) => event === 'died'), { what: 'the proof of the death' });
   await publish('two');
   await hear(others, ['one', 'two']);
 

@@ -114,6 +114,7 @@ test('gives a node that has waited for its turn the ready timeout, and no more',
   });
   const starts = () => readFileSync(join(folder, 'starts'), 'utf8').trim().split(' ');
   await waitUntil(() => starts().length > 2, { what: 'the third attempt' });
+  await waitUntil(() => messagesOf(cluster, 'start-failed').length > 1, { what: 'the second failure' });
   expect(readFileSync(join(folder, starts()[1] ?? ''), 'utf8').length).toBeLessThan(45);
   expect(messagesOf(cluster, 'start-failed')[1]).toContain('within 3 s');
 });

@@ -73,6 +73,8 @@ const fixture = (name: string): string => fileURLToPath(new URL(`../../fixtures/
 const [certFile, keyFile] = [fixture('tls/localhost.cert.pem'), fixture('tls/localhost.key.pem')];
 
 async function listen(server: http.Server): Promise<number> {
+  // A server that closes an idle connection may meet the next request, which would be logged as its fault.
+  server.keepAliveTimeout = 0;
   await once(server.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => server.close().closeAllConnections());
   return (server.address() as AddressInfo).port;
