@@ -4,6 +4,7 @@ import {
   findUnusedFlags,
   loadSettings,
   type NestedValue,
+  namesOf,
   optionNames,
   planPools,
   poolOptionNames,
@@ -53,11 +54,14 @@ export const check: Command = {
       ...parts.filter(({ path }) => path[1] === undefined || path[0] !== 'pools'),
       ...poolParts(settings, parts),
     ];
-    const rows = all.map(({ path, text, origin }) => [path.join('.'), text, origin ?? '']);
+    const rows = all.map(({ path, text, origin }) => [shownKeyOf(path.join('.')), text, origin ?? '']);
     call.screen.lines(formatTable(['setting', 'value', 'from'], rows));
     return 0;
   },
 };
+
+/** The name that the guides use, where an option has two. */
+const shownKeyOf = (key: string): string => optionNames.filter((name) => name === key).flatMap(namesOf)[0] ?? key;
 
 /** Each pool's own settings, followed by those it inherits. */
 const poolParts = ({ pools }: Settings, parts: readonly NestedValue[]): readonly NestedValue[] =>
