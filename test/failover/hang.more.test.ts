@@ -56,6 +56,19 @@ test('a worker stops for good: suspect, no new sessions, killed, its users go on
   expect(status.lastDeaths.at(-1)?.how).toMatch(/^killed, its process has been silent for (?:[3-9]|\d{2,})\.\d s$/);
 });
 
+test('POSTs that a hung worker has not read run once on another node, unless they are too long to be sure', async () => {
+  const user = new Client(cluster.url);
+  const node = String((await user.post('/api/counter')).json().node);
+  await cluster.kill(node, 'SIGSTOP');
+  await waitUntil(async () => (await healthOf(node)) === 'suspect', { what: `${node} to be suspect` });
+  const bodies = ['', 'x'.repeat(8_000), '', 'x'.repeat(40_000)];
+  const responses = await Promise.all(bodies.map((body) => user.post('/api/counter', body)));
+  expect(responses.map(({ status }) => status)).toEqual([200, 200, 200, 502]);
+  expect(responses.at(-1)?.outcome).toBe('unknown');
+  expect((await user.get('/api/counter')).json().count).toBe(4);
+  await cluster.settled();
+});
+
 test('a loop blocks for longer than the hang limit: killed, its sessions go on, the request that did it hangs no third', async () => {
   const since = cluster.events.length;
   const user = new Client(cluster.url);

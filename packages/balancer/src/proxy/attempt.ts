@@ -1,5 +1,5 @@
 import type { WorkerVerdict } from '@limpet/core';
-import { isSafe } from '@limpet/core';
+import { isIdempotent, isSafe } from '@limpet/core';
 import type { BodyChunk } from '../connection/bytes.ts';
 import { bufferOf } from '../connection/bytes.ts';
 import { endAfter, runGuarded } from '../connection/exceptions.ts';
@@ -11,7 +11,7 @@ import type { OutgoingHead } from '../http/request-head.ts';
 import type { ResponseHead } from '../http/response-head.ts';
 import { bufferedBytesMax, handshakeTimeoutMs, interimMax, unreadMs } from '../limits/limits.ts';
 import type { ExchangeController, ResponseHandler } from '../upstream/connection-pool.ts';
-import { ConnectionPool, timeoutError } from '../upstream/connection-pool.ts';
+import { ConnectionPool, timeoutError, unreadError } from '../upstream/connection-pool.ts';
 import type { UpstreamConnections } from '../upstream/upstream-connections.ts';
 import type { ProxyRequest } from './request.ts';
 import type { AttemptResult } from './results.ts';
@@ -173,6 +173,7 @@ export class Attempt implements ResponseHandler, DownstreamListener {
       return this.#finish({ kind: 'gone' });
     if (codeOf(error) === timeoutError.code) return this.#finish({ kind: 'late' });
     if (this.#controller === null) return this.#finish({ kind: 'unsent', why: codeOf(error) ?? 'no connection' });
+    if (error === unreadError && this.#back === 'nothing') return this.#finish({ kind: 'unsent' });
     // A verdict is complete with its head, so a later error does not matter.
     if (this.#head?.verdict !== undefined) return this.end();
     if (this.#back === 'nothing' && isMalformedResponse(error))
@@ -266,11 +267,16 @@ export class Attempt implements ResponseHandler, DownstreamListener {
     this.#controller?.abort(new Error('the client left'));
   }
 
-  /** Aborts the attempt if no byte of the dead worker's response has arrived. */
+  /**
+   * Aborts the attempt if no byte of the dead worker's response has arrived. A request that must not run twice waits for the kernel to close
+   * its connection instead, which tells whether the worker has read it.
+   */
   upstreamDied(): void {
     if (this.#isDone || this.#back !== 'nothing') return;
+    const { head, declared } = this.#request;
     if (this.#controller === null) this.#finish({ kind: 'unsent' });
-    else this.#controller.abort(new Error('the worker died'));
+    else if (!this.#controller.provesUnread || declared || isIdempotent(head.method))
+      this.#controller.abort(new Error('the worker died'));
   }
 
   #stopTimer(): void {

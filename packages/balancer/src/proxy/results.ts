@@ -15,7 +15,7 @@ export type AttemptResult =
   | { readonly kind: 'missing' }
   /** Limpet answered in the worker. `isLate`: because a deadline passed there. */
   | { readonly kind: 'verdict'; readonly outcome: WorkerVerdict; readonly isLate: boolean }
-  /** No connection could be made. `why`: a code, for the log. */
+  /** No connection could be made, or the worker has not read the request. `why`: a code, for the log. */
   | { readonly kind: 'unsent'; readonly why?: string }
   /** `why`: set if the balancer closed the connection because the response was invalid. */
   | {

@@ -23,6 +23,7 @@ import {
   checkMs,
   connectionWaitMs,
   externalKeepAliveMs,
+  singleReadBytesMax,
 } from '../limits/limits.ts';
 import { type ReceivedHead, ResponseReader, type ResponseSink } from './response-reader.ts';
 
@@ -47,6 +48,8 @@ export interface OutgoingRequest {
 
 /** Controls one exchange. Does nothing once that is over: the connection then carries another one. */
 export interface ExchangeController {
+  /** If the worker dies before it has read the request, the exchange fails with `unreadError`. */
+  readonly provesUnread?: boolean;
   abort(reason: Error): void;
   pause(): void;
   resume(): void;
@@ -236,6 +239,8 @@ function closeIfExpired(connection: UpstreamConnection, nowMs: number): void {
 const closing = new Error('the connection is not needed any more');
 /** Has the same code as undici's error. */
 export const timeoutError = Object.assign(new Error('no answer in time'), { code: 'UND_ERR_HEADERS_TIMEOUT' });
+/** The worker has closed the connection, or has died, without having read a byte of the request. */
+export const unreadError = new Error('the request was not read');
 
 /** Where the connections to a worker, or to one address of an external upstream, go. */
 export interface Endpoint {
@@ -269,6 +274,8 @@ export const connectOptionsOf = ({ origin, socketPath }: Endpoint): NetConnectOp
     ? { ...hostAndPortOf(origin), noDelay: true, keepAlive: true, keepAliveInitialDelay: externalKeepAliveMs }
     : { path: socketPath };
 
+const isLinux = process.platform === 'linux';
+
 const readBytes = 64 * 1024;
 /** All connections read into this: to allocate memory for each read, as Node does otherwise, takes longer than the read. */
 const sharedBuffer = Buffer.allocUnsafeSlow(readBytes);
@@ -277,6 +284,7 @@ class ExchangeControl implements ExchangeController {
   /** Null once the exchange is over. */
   connection: UpstreamConnection | null;
   isPaused = false;
+  provesUnread = false;
 
   constructor(connection: UpstreamConnection) {
     this.connection = connection;
@@ -316,6 +324,8 @@ class UpstreamConnection implements ResponseSink {
   /** The last final head, if the end of the connection ends its body. */
   #untilClose: ResponseHead | null = null;
   #keepAlive = '';
+  /** The length of the last request, of which the worker may have left a part unread. */
+  #lastBytes = 0;
   /** How long it may be idle. */
   idleMs: number;
   /** When it became idle, in the time of `performance.now()`. */
@@ -346,9 +356,7 @@ class UpstreamConnection implements ResponseSink {
       if (sending !== null) this.#write(this.#writer, sending);
     });
     socket.on('end', () => this.#end(hasClosed));
-    socket.on('error', (error: NodeJS.ErrnoException) =>
-      endpoint.isExternal && error.code === 'ECONNRESET' ? this.#end(error) : this.fail(error),
-    );
+    socket.on('error', (error) => this.#onError(error));
     socket.on('close', () => {
       clearTimeout(timer);
       this.fail(hasClosed);
@@ -411,13 +419,25 @@ class UpstreamConnection implements ResponseSink {
     assert(body instanceof Buffer, 'undici sends the long bodies');
     this.checks = 0;
     this.timeoutMs = timeoutMs;
-    this.#control = new ExchangeControl(this);
+    const control = new ExchangeControl(this);
+    this.#control = control;
     this.#reader.begin(head.method);
-    handler.started(this.#control);
+    handler.started(control);
     if (this.#handler === null) return;
     writeRequestHead(messageBuffer.begin(), request, body.length);
     if (body.length > 0) messageBuffer.bytes(body);
+    const { length } = messageBuffer;
+    control.provesUnread =
+      isLinux && !this.#endpoint.isExternal && Math.max(length, this.#lastBytes) <= singleReadBytesMax;
+    this.#lastBytes = length;
     writer.send(messageBuffer);
+  }
+
+  /** Linux resets a Unix socket only if its peer has closed with unread bytes (docs/design.md). After EPIPE no byte was written. */
+  #onError(error: NodeJS.ErrnoException): void {
+    const isReset = error.code === 'ECONNRESET';
+    if (isReset && this.#endpoint.isExternal) this.#end(error);
+    else this.fail(this.#control?.provesUnread && (isReset || error.code === 'EPIPE') ? unreadError : error);
   }
 
   /** True, for Node: go on reading. */

@@ -40,7 +40,7 @@ const backoffMaxMs = 80;
 
 /** How the last attempt ended. */
 export type AttemptEnd =
-  /** No byte was accepted by the kernel: connection refused, no socket. */
+  /** No byte has reached the worker: the connection has failed, or has closed with the request unread. */
   | { readonly kind: 'unsent' }
   /** 421: the worker said that nothing ran. */
   | { readonly kind: 'refused' }
