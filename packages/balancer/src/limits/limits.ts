@@ -128,7 +128,7 @@ export const tunnelHalfClosedMs = 30_000;
 export const deathProofMs = 1_000;
 /** A request of up to this length is one buffer in a Unix socket, so a worker reads all of it or nothing. */
 export const singleReadBytesMax = 16 * 1024;
-/** Wait for a newer view after a 421 that names none. */
+/** Wait for a newer view after a 421 that names no view after that of its attempt. */
 export const refreshMs = 250;
 /** Successive waits for a view without an unreachable member. Its listen backlog may only be full for a moment. */
 export const momentsMs: readonly number[] = [250, 1_000];

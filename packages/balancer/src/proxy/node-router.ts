@@ -378,7 +378,7 @@ export class NodeRouter implements Router {
     this.#releaseQuarantine?.();
     this.#releaseQuarantine = null;
     await this.#awaitStart();
-    if (!(await this.#delay.until(next.wait, upstream.member, named)))
+    if (!(await this.#delay.until(next.wait, upstream.member, this.#view, named)))
       return this.#request.giveUp('LIMPET_NOT_EXECUTED');
     // A suspected request stays in the crash quarantine for all further attempts, also after a 421.
     if ((next.serial || this.#isSerial) && !(await this.#enterQuarantine()))

@@ -41,13 +41,13 @@ export class RetryDelay {
     this.#unsentView = view;
   }
 
-  /** Returns false if the deadline passed without a change. `named`: the view in the worker's 421. */
-  async until(wait: RetryWait, member: Member, named: ViewNumber | null): Promise<boolean> {
+  /** Returns false if the deadline passed without a change. `routed`: the view of the attempt. `named`: the one in the worker's 421. */
+  async until(wait: RetryWait, member: Member, routed: View | null, named: ViewNumber | null): Promise<boolean> {
     if (wait === 'none') return true;
     if (this.#request.waitLeftMs === 0) return false;
     switch (wait) {
       case 'refresh':
-        await this.#refresh(named);
+        await this.#refresh(routed, named);
         break;
       case 'moment':
         await this.#dropped(member);
@@ -62,14 +62,14 @@ export class RetryDelay {
     return true;
   }
 
-  /** After a 421: the view the worker named, or any newer one. */
-  async #refresh(named: ViewNumber | null): Promise<void> {
+  /** After a 421, waits for the view that the worker has named, or for any after `routed`. That may have come during the attempt. */
+  async #refresh(routed: View | null, named: ViewNumber | null): Promise<void> {
     const ours = this.#cluster.view;
     if (ours === null) return;
     const isNamed = (): boolean =>
       named !== null && this.#cluster.view !== null && compareViews(this.#cluster.view, named) >= 0;
     if (named !== null && compareViews(named, ours) > 0) await this.#request.waitUntil(isNamed);
-    else await this.#request.waitUntil(() => this.#cluster.view !== ours, refreshMs);
+    else await this.#request.waitUntil(() => this.#cluster.view !== routed, refreshMs);
   }
 
   /** After a failed connect, waits briefly for a view without the member. */
