@@ -8,7 +8,7 @@ const serverSteps = [
   'sed s/HOST/shop.example/ node_modules/limpet/docs/deploy/Caddyfile >/etc/caddy/Caddyfile',
   'systemctl reload caddy',
   'apt-get update && apt-get install -y nginx certbot',
-  'sed s/shop[.]example/shop.example/ node_modules/limpet/docs/deploy/nginx-tls.conf >/etc/nginx/conf.d/shop.conf',
+  'sed s/HOST/shop.example/ node_modules/limpet/docs/deploy/nginx-tls.conf >/etc/nginx/conf.d/shop.conf',
   "sed -i 's/worker_connections .*/worker_connections 8192;/; 1i worker_rlimit_nofile 8192;' /etc/nginx/nginx.conf",
   'nginx -t && systemctl reload nginx',
   'curl -i -b ~/cookies -c ~/cookies https://shop.example/',
