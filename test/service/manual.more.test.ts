@@ -6,7 +6,7 @@ import { commandBlocks, splitCommands } from '../support/docs/page-commands.ts';
 import { ranElsewhere } from '../support/docs/page-commands-elsewhere.ts';
 import { setupMs, TestHost, tarballName } from './host.ts';
 
-/* The commands of docs/production.md and docs/deploys.md as they stand there. The tests of a host go on from each other. */
+/* The commands of production.md, deploys.md and upgrades.md as they stand there. The tests of a host go on from each other. */
 
 /** Caddy makes the certificate for such a name itself. */
 const site = 'https://shop.localhost/';
@@ -17,7 +17,7 @@ const taken = new Set<string>();
 /** The commands of each block below the heading, for the test's host name. */
 function blocksOf(heading: string): readonly string[] {
   const blocks = commandBlocks.filter(
-    (one) => /^docs\/(?:production|deploys)/.test(one.page) && one.heading === heading,
+    (one) => /^docs\/(?:production|deploys|upgrades)/.test(one.page) && one.heading === heading,
   );
   if (blocks.length === 0) throw new Error(`there are no commands below "${heading}"`);
   for (const command of blocks.flatMap(({ commands }) => commands)) taken.add(command);
@@ -31,7 +31,8 @@ const [check = ''] = blocksOf('3. Check');
 const [installPrometheus = '', startPrometheus = ''] = blocksOf('4. Monitor');
 const [reload = '', changeFlag = ''] = blocksOf('Change the configuration');
 const [acceptPushes = '', firstPush = '', rollBack = ''] = blocksOf('From a git push to a deploy');
-const [restart = '', replaceUnit = ''] = blocksOf('Upgrade Limpet or Node');
+const [restart = ''] = blocksOf('Upgrade Limpet or Node');
+const [replaceUnit = ''] = blocksOf('Replace a copied systemd unit');
 
 const trustCertificate = (host: TestHost, file: string): Promise<string> =>
   host.until(`cp ${file} /usr/local/share/ca-certificates/shop.crt\nupdate-ca-certificates`);
