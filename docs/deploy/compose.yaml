@@ -13,12 +13,13 @@ x-shop: &shop
     LIMPET_SECRET_FILE: /run/secrets/session-keys
     LIMPET_ALL_MACHINES: "true"
     LIMPET_TRUST_PROXY: uniquelocal
+    LIMPET_STOP_TIMEOUT: 25s
   volumes:
     # Owned by user 1000, "node" in the image, and readable for nobody else: chmod 600.
     - ./secrets/session-keys:/run/secrets/session-keys:ro
   depends_on: [redis]
   restart: unless-stopped
-  # A stop takes under 10 s, and --kill-timeout on top.
+  # Covers LIMPET_STOP_TIMEOUT for running requests, and 5 s for the app's own shutdown.
   stop_grace_period: 30s
   # Without LIMPET_STORE the sessions are in a log in shared memory: then add shm_size: 1g.
   read_only: true

@@ -20,7 +20,7 @@ spec:
       enableServiceLinks: false
       # The pause container reaps what a killed node leaves behind.
       shareProcessNamespace: true
-      # Covers the 5 s of preStop, a stop of under 10 s, and --kill-timeout.
+      # Covers the 5 s of preStop, LIMPET_STOP_TIMEOUT for running requests, and 5 s for the app's own shutdown.
       terminationGracePeriodSeconds: 45
       securityContext:
         runAsNonRoot: true
@@ -51,6 +51,8 @@ spec:
           image: *image
           env:
             - { name: LIMPET_NODES, value: '2' }
+            - { name: LIMPET_LOG, value: raw }
+            - { name: LIMPET_STOP_TIMEOUT, value: 35s }
             # With cgroup v2 the kernel kills the whole container at its memory limit, so a node is restarted well before.
             # Two nodes, the supervisor, the balancer and the volume "run" have to fit into limits.memory.
             - { name: LIMPET_MAX_MEMORY, value: 300M }

@@ -69,7 +69,7 @@ export const lifecycleOptions = {
   },
   killTimeout: {
     field: 'ownEndMs' as const,
-    reader: duration(100, 60 * second),
+    reader: duration(100, hour),
     byDefault: '2s',
     takes: 'now',
     means:
@@ -94,11 +94,13 @@ export const lifecycleOptions = {
 
 export const logOptions = {
   log: {
-    reader: choice('pretty', 'json'),
+    reader: choice('pretty', 'json', 'raw'),
     byDefault: null,
     takes: null,
-    means: 'Log format: readable lines or JSON.',
-    effect: 'The default is pretty on a terminal and json elsewhere.',
+    means:
+      "Format of the output. pretty is for people, and json wraps every line in an object. raw passes the app's lines unchanged; Limpet's own lines are then JSON, or readable on a terminal and in systemd's journal.",
+    effect:
+      "The default is pretty on a terminal and json elsewhere. Use raw if a collector reads the app's JSON lines.",
   },
   logLevel: {
     reader: choice('debug', 'info', 'warn', 'error'),

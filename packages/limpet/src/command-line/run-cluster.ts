@@ -118,8 +118,8 @@ export async function runCluster(
     log.event(event);
     if (event.kind === 'reloaded') autoRestart?.applySettings(wanted.settings);
     if (event.kind === 'ready') notifyReady(process.env, warn);
-    // systemd learns the outcome of a stop only from the exit code. Other callers have it from `limpet stop`.
-    if (event.kind === 'sessions-saved' && isUnsaved(event) && process.env.NOTIFY_SOCKET) code ||= 1;
+    // systemd and Docker learn the outcome of a stop only from the exit code.
+    if (event.kind === 'sessions-saved' && isUnsaved(event)) code ||= 1;
     if (event.kind === 'stopped') onStopped();
     if (event.kind !== 'all-failed') return;
     failure = new LimpetError('LIMPET_ALL_NODES_FAILED', {

@@ -18,6 +18,7 @@ import { consumeEndpoint } from '../drill/endpoint.ts';
 import { type ClusterLog, filterByLevel, openPrettyLog, type StartFacts } from '../output/cluster-log.ts';
 import { suggestCommands } from '../output/format-banner.ts';
 import { withPriorities } from '../output/journal-log.ts';
+import { withRawOutput } from '../output/raw-log.ts';
 import { resolveApp } from '../start/app-command.ts';
 import { ownInstallation } from '../start/installation.ts';
 import { openPlanner, type StartRequest, withoutKnown } from '../start/plan-start.ts';
@@ -109,9 +110,12 @@ async function openLog(call: Invocation, { settings, app }: StartRequest, versio
   const writer = new LineWriter(1);
   const facts: StartFacts = { version, upstreams, balancers, store: String(store), copies, tries };
   const kind = settings.log ?? (call.screen.isTerminal ? 'pretty' : 'json');
-  const finish = (log: ClusterLog): ClusterLog =>
-    filterByLevel(isJournal(1, call.environment) ? withPriorities(log, writer) : log, settings.logLevel);
-  if (kind === 'json') {
+  const hasJournal = isJournal(1, call.environment);
+  const finish = (own: ClusterLog): ClusterLog => {
+    const log = kind === 'raw' ? withRawOutput(own, writer) : own;
+    return filterByLevel(hasJournal ? withPriorities(log, writer) : log, settings.logLevel);
+  };
+  if (kind === 'json' || (kind === 'raw' && !hasJournal && !call.screen.isTerminal)) {
     const { openJsonLog } = await import('../output/json-log.ts');
     return finish(openJsonLog(writer, facts));
   }

@@ -4,6 +4,9 @@ import type { LineWriter } from '../terminal/line-writer.ts';
 import { type ClusterLog, levelOf } from './cluster-log.ts';
 import { type OutputEntry, parseOutputEntry } from './log-entries.ts';
 
+/** An app that is written for the journal begins a line with its priority. */
+const ownPriorityPattern = /^<[0-7]>/;
+
 /** Gives each line that `log` writes to `writer` its priority in the journal. The output of a process has the level that `limpet logs` shows. */
 export function withPriorities(log: ClusterLog, writer: Pick<LineWriter, 'prefix'>): ClusterLog {
   const lastEntries = new Map<string, OutputEntry>();
@@ -17,7 +20,13 @@ export function withPriorities(log: ClusterLog, writer: Pick<LineWriter, 'prefix
     return log;
   };
   return {
-    event: (event) => at(event.kind === 'output' ? levelOfOutput(event.node, event.line) : levelOf(event)).event(event),
+    event(event) {
+      if (event.kind !== 'output') return at(levelOf(event)).event(event);
+      const [own] = ownPriorityPattern.exec(event.line) ?? [];
+      if (own === undefined) return at(levelOfOutput(event.node, event.line)).event(event);
+      writer.prefix = own;
+      log.event({ ...event, line: event.line.slice(own.length) });
+    },
     info: (message) => at('info').info(message),
     fail: (error) => at('error').fail(error),
     flush: () => log.flush(),

@@ -10,7 +10,7 @@ import {
   formatReload,
   formatTakeover,
 } from './format-events.ts';
-import { parseBalancerLogLine } from './log-entries.ts';
+import { levelFieldOf, parseBalancerLogLine, parseJsonLine, parseLevel } from './log-entries.ts';
 
 /** One JSON object per line, without control characters. With `hasTime` false, the caller gives each line its time. */
 export function createJsonLogger(destination: pino.DestinationStream, hasTime = true): pino.Logger {
@@ -23,18 +23,33 @@ export function createJsonLogger(destination: pino.DestinationStream, hasTime = 
   return pino(options, destination);
 }
 
+/** `JSON.stringify` throws for a value that is nested more deeply than the stack allows, although `JSON.parse` has read it. */
+function formatJson(value: object, fallback: object): string {
+  try {
+    return JSON.stringify(value);
+  } catch {
+    return JSON.stringify(fallback);
+  }
+}
+
 export function openJsonLog(writer: LineWriter, facts: StartFacts): ClusterLog {
   const log = createJsonLogger(writer);
   writer.onDropped = (message) => log.warn(message);
+  // Not through pino, which would interpret some of the app's fields, such as `err`.
+  const writeAppLine = (node: string, line: string): void => {
+    const json = parseJsonLine(line) ?? {};
+    const own = { level: parseLevel(levelFieldOf(json)), time: new Date().toISOString(), node, msg: line };
+    // Programs recognise Limpet's own lines by `event`, and read the app's whole line from `msg`.
+    writer.write(`${printable(formatJson({ ...own, ...json, ...own, event: undefined }, own))}\n`);
+  };
   return {
     event(event) {
       const { kind, ...fields } = event;
       const level = levelOf(event);
       if (event.kind === 'output') {
         const own = parseBalancerLogLine(event.node, event.line);
-        return own === null
-          ? log.info({ node: event.node }, event.line)
-          : log[own.level]({ node: event.node, ...own.fields }, own.text);
+        if (own !== null) return log[own.level]({ node: event.node, ...own.fields }, own.text);
+        return writeAppLine(event.node, event.line);
       }
       if (event.kind === 'death' || event.kind === 'died') {
         return log[level]({ event: kind, ...event.report }, formatDeath(event.report));

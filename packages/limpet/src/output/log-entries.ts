@@ -38,9 +38,9 @@ export interface OutputEntry {
 
 /** Level names of common loggers, and the numbers of pino and bunyan. */
 const levelNames: readonly (readonly [LogLevel, RegExp])[] = [
-  ['error', /^(?:50|60|err|fatal|crit(?:ical)?|.*(?:error|exception))$/i],
+  ['error', /^(?:50|60|err|fatal|alert|emerg(?:ency)?|crit(?:ical)?|.*(?:error|exception))$/i],
   ['warn', /^(?:40|warn|.*warning)$/i],
-  ['debug', /^(?:10|20|debug|trace|verbose)$/i],
+  ['debug', /^(?:10|20|debug|trace|verbose|silly)$/i],
 ];
 /** `WARN`, `[warn]`, `warn:`, `TypeError:`; but not the word in "no error was found". */
 const levelPattern =
@@ -70,10 +70,18 @@ export function parseOutputEntry(
   const at = Math.max(Math.floor(ownTime || writtenAt), before?.at ?? 0);
   // An indented line, as of a stack trace, continues the line before it.
   if (before !== null && /^\s/.test(line)) return { name, line, at, level: before.level };
-  const written =
-    json === null ? levelPattern.exec(printable(line.slice(0, prefixLength)))?.[0] : (json.level ?? json.severity);
+  const written = json === null ? levelPattern.exec(printable(line.slice(0, prefixLength)))?.[0] : levelFieldOf(json);
+  return { name, line, at, level: parseLevel(written) };
+}
+
+/** Where pino, winston and bunyan, Google's loggers, and the Elastic Common Schema put the level. */
+export const levelFieldOf = (json: { readonly [name: string]: unknown }): unknown =>
+  json.level ?? json.severity ?? json['log.level'];
+
+/** A level that Limpet does not know counts as `info`. */
+export function parseLevel(written: unknown): LogLevel {
   const word = typeof written === 'object' ? '' : String(written);
-  return { name, line, at, level: levelNames.find(([, pattern]) => pattern.test(word))?.[0] ?? 'info' };
+  return levelNames.find(([, pattern]) => pattern.test(word))?.[0] ?? 'info';
 }
 
 const levelStyles = { debug: 'dim', info: 'dim', warn: 'yellow', error: 'red' } as const;

@@ -58,7 +58,7 @@ function writeWhole(path: string, text: string): void {
 
 /** Makes or updates the service, and returns when it serves. Throws LIMPET_SERVICE. */
 export function installService(plan: ServicePlan, installed: InstalledService | undefined, say: Say): void {
-  const { addresses, stopSeconds, ...service } = plan;
+  const { addresses, stopSeconds, defaults, ...service } = plan;
   const { name } = service;
   assertNameIsFree(plan, installed);
   const account = prepareAccount(plan, say);

@@ -18,7 +18,9 @@ import { repositoryOf, type ServicePlan } from './service-files.ts';
 /** Valid for a user and for a unit. */
 const namePattern = /^[a-z][a-z0-9_-]{0,30}$/;
 const ownFlags: readonly string[] = ['--name', '--git', '--print'];
-/** What a stop may take besides the time that requests have. */
+/** The time that running requests have at a stop, unless the user has set one. */
+const requestSeconds = 60;
+/** What a stop may take besides the time that requests and the app's own shutdown have. */
 const saveSeconds = 90;
 const commandInApp = 'node_modules/limpet/bin/limpet.js';
 
@@ -68,6 +70,9 @@ export async function planService(
     throw usageError('--git needs an app that depends on Limpet: run npm install with its tarball in this folder');
   if (hasReleases && words.some((word) => word.startsWith('/')))
     throw usageError('with --git, each release has its own folder: name the app relative to this one');
+  const drainSeconds = origins.drainTime === 'default' ? 0 : Math.ceil(settings.drainTime / 1_000);
+  const stopMs = settings.stopTimeout ?? 1_000 * Math.max(requestSeconds, drainSeconds);
+  const isLogSet = origins.log === 'flag' || origins.log === 'file';
   const place = { name, folder, hasReleases };
   const plan: ServicePlan = {
     ...place,
@@ -76,9 +81,11 @@ export async function planService(
     command: commandFor(folder, workingFolderOf(place)),
     start: { words, flags, rest },
     addresses: await addressesOf(settings),
-    stopSeconds:
-      saveSeconds +
-      Math.ceil((settings.stopTimeout ?? (origins.drainTime === 'default' ? 0 : settings.drainTime)) / 1_000),
+    stopSeconds: saveSeconds + Math.ceil((stopMs + settings.killTimeout) / 1_000),
+    defaults: [
+      ...(isLogSet ? [] : ['LIMPET_LOG=raw']),
+      ...(settings.stopTimeout === null ? [`LIMPET_STOP_TIMEOUT=${stopMs / 1_000}s`] : []),
+    ],
   };
   return { plan, settings };
 }

@@ -10,7 +10,8 @@ const shop: ServicePlan = {
   command: '/srv/shop/node_modules/limpet/bin/limpet.js',
   start: { words: ['app.mjs'], flags: {}, rest: [] },
   addresses: ['127.0.0.1:8080'],
-  stopSeconds: 90,
+  stopSeconds: 152,
+  defaults: ['LIMPET_LOG=raw', 'LIMPET_STOP_TIMEOUT=60s'],
 };
 
 describe('the files of a service', () => {

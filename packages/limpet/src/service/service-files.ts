@@ -12,6 +12,8 @@ export interface ServicePlan extends Service {
   /** For the socket unit: the public port, and then the one that redirects. */
   readonly addresses: readonly string[];
   readonly stopSeconds: number;
+  /** Variables for options whose default does not suit a service, and which the user has not set. */
+  readonly defaults: readonly string[];
 }
 
 export interface ServiceFile {
@@ -50,6 +52,10 @@ export function formatServiceUnit(plan: ServicePlan): string {
     `PWD=${folder}`,
     ...(hasOwnPath ? [`PATH=${dirname(node)}:${systemPath}`] : []),
   ];
+  const defaults =
+    plan.defaults.length === 0
+      ? ''
+      : `# If you set one of these options in the configuration file, run limpet service install again.\nEnvironment=${plan.defaults.join(' ')}\n`;
   return `${header(name)}
 [Unit]
 Description=${name}, on Limpet
@@ -70,6 +76,7 @@ StateDirectory=${name}
 WorkingDirectory=${literal(folder)}
 # With LIMPET_KEEP_DEPLOY a reboot does not undo the last deploy. PWD tells Limpet of links in the working directory.
 Environment=${variables.map(quoted).join(' ')}
+${defaults}SyslogIdentifier=${name}
 ExecStart=${limpet('start', ...startArguments(plan))}
 ExecReload=${limpet('reload')}
 TimeoutStopSec=${plan.stopSeconds}s

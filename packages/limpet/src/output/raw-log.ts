@@ -1,0 +1,19 @@
+import type { LineWriter } from '../terminal/line-writer.ts';
+import type { ClusterLog } from './cluster-log.ts';
+
+/** How a worker begins what it says itself. */
+const ownPrefix = 'limpet: ';
+
+/** Writes the app's lines as the app wrote them, and leaves all other lines to `log`: `--log raw`. */
+export function withRawOutput(log: ClusterLog, writer: Pick<LineWriter, 'write'>): ClusterLog {
+  return {
+    ...log,
+    event(event) {
+      const isApp = event.kind === 'output' && event.node.startsWith('n') && !event.line.startsWith(ownPrefix);
+      if (isApp) writer.write(`${event.line}\n`);
+      else log.event(event);
+      if (event.kind === 'starting')
+        log.info("the app's standard output and standard error both appear in this output");
+    },
+  };
+}
