@@ -40,6 +40,9 @@ export function parseProcStat(text: string): ProcStat | null {
 /** The id of the process's session (setsid(2)), from the same line. */
 export const parseSessionOf = (text: string): number => Number(text.slice(text.lastIndexOf(')') + 2).split(' ')[at(6)]);
 
+/** The id of the process's group, from the same line. */
+const parseGroupOf = (text: string): number => Number(text.slice(text.lastIndexOf(')') + 2).split(' ')[at(5)]);
+
 /** The main thread is a zombie, gone, or exiting. */
 export const isDead = (stat: ProcStat): boolean => isGone(stat) || (stat.flags & exitingFlag) !== 0;
 
@@ -69,6 +72,34 @@ export async function isStopped(pid: number): Promise<boolean> {
     return new Promise<string>((resolve) => {
       execFile('ps', ['-o', 'state=', '-p', String(pid)], { timeout: psMsMax }, (_, state) => resolve(state));
     }).then(isStoppedState, () => false);
+  }
+}
+
+/** A thread that waits for a slow disk stops only afterwards, and is not waited for longer. */
+const pauseWaitMsMax = 200;
+const sleeper = new Int32Array(new SharedArrayBuffer(4));
+
+/** Calls `act` while no thread runs in the process groups of these leaders. A group whose leader was stopped before stays stopped. */
+export function whilePaused(leaders: readonly number[], act: () => void): void {
+  const isHalted = (path: string): boolean => /^[TtZXx]/.test(parseProcStat(readText(path))?.state ?? 'X');
+  const running = leaders.filter((pid) => !/^t/i.test(readProcStat(pid)?.state ?? ''));
+  const members =
+    running.length === 0
+      ? []
+      : allPids().filter((pid) => running.includes(parseGroupOf(readText(`/proc/${pid}/stat`))));
+  const haveHalted = (): boolean =>
+    members.every((pid) =>
+      namesIn(`/proc/${pid}/task`).every((thread) => isHalted(`/proc/${pid}/task/${thread}/stat`)),
+    );
+  for (const pid of running) sendSignal(-pid, 'SIGSTOP');
+  try {
+    const until = performance.now() + pauseWaitMsMax;
+    // The signal takes effect when the kernel next runs a thread. Without /proc, only the first wait allows for that.
+    do Atomics.wait(sleeper, 0, 0, 1);
+    while (!haveHalted() && performance.now() < until);
+    act();
+  } finally {
+    for (const pid of running) sendSignal(-pid, 'SIGCONT');
   }
 }
 

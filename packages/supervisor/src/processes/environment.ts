@@ -46,7 +46,7 @@ export class ProcessEnvironment {
 
   /** Opens the output file of the process `name`, and passes on each new line. */
   openOutput(name: string, onLine: (line: string) => void): OutputFile {
-    const file = new OutputFile(this.logOf(name), onLine);
+    const file = new OutputFile(this.logOf(name), onLine, { writers: () => this.table.pidsOf(name) });
     this.outputs.add(file);
     return file;
   }

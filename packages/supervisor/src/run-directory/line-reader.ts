@@ -28,9 +28,19 @@ export class LineReader {
     const { size } = fstatSync(this.#fd);
     // The file was truncated.
     if (size < this.position) this.position = 0;
-    let left = Math.min(size - this.position, bytesMax);
+    this.#readFrom(this.#fd, Math.min(size - this.position, bytesMax));
+  }
+
+  /** After a truncation: emits what a copy of the former file has beyond the position, and goes on at the start of the file. */
+  readRestFrom(copy: number): void {
+    this.#readFrom(copy, fstatSync(copy).size - this.position);
+    this.position = 0;
+  }
+
+  #readFrom(fd: number, bytes: number): void {
+    let left = bytes;
     while (left > 0) {
-      const count = readSync(this.#fd, this.#buffer, 0, Math.min(left, this.#buffer.length), this.position);
+      const count = readSync(fd, this.#buffer, 0, Math.min(left, this.#buffer.length), this.position);
       if (count === 0) return;
       this.position += count;
       left -= count;

@@ -19,6 +19,16 @@ afterEach(() => rmSync(runDir, { recursive: true }));
 
 const open = (count: number): OutputLogReader => new OutputLogReader(runDir, 'n2', count, (line) => lines.push(line));
 
+test('follows a file through a rotation without missing the lines that came just before it', () => {
+  writeFileSync(path, 'one\n');
+  const reader = open(1);
+  writeFileSync(`${path}.1`, 'one\ntwo\nth');
+  writeFileSync(path, 'r\n');
+  reader.readNew();
+  reader.close();
+  expect(lines).toEqual(['one', 'two', 'thr']);
+});
+
 test.each([
   [0, []],
   [1, ['three']],

@@ -1,5 +1,6 @@
 import { closeSync, fstatSync, openSync, readdirSync, readSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { attempt } from '../base/files.ts';
 import { LineReader } from './line-reader.ts';
 import { readOutputTimes } from './output-times.ts';
 import { findRunDirectory, runDirectoryAt } from './run-directory.ts';
@@ -44,6 +45,7 @@ export class OutputLogReader {
 
   /** Emits new lines, also across a rotation. */
   readNew(): void {
+    if (fstatSync(this.#fd).size < this.#reader.position) this.#readRotated();
     this.#read();
     const now = statSync(this.#path, { throwIfNoEntry: false });
     if (now === undefined || now.ino === fstatSync(this.#fd).ino) return;
@@ -51,6 +53,14 @@ export class OutputLogReader {
     this.#fd = openSync(this.#path, 'r');
     this.#reader = new LineReader(this.#fd, 0, this.#onLine);
     this.#read();
+  }
+
+  /** The file was emptied. The lines that it got since the last read are at the end of its copy. */
+  #readRotated(): void {
+    const copy = attempt(() => openSync(`${this.#path}.1`, 'r'), null);
+    if (copy === null) return;
+    this.#reader.readRestFrom(copy);
+    closeSync(copy);
   }
 
   #read(bytes = Number.MAX_SAFE_INTEGER, writtenAt = fstatSync(this.#fd).mtimeMs): void {

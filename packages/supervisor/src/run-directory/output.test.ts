@@ -1,3 +1,5 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import {
   appendFileSync,
   existsSync,
@@ -12,6 +14,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { sendSignal } from '../base/proc.ts';
 import { StartOutput } from '../processes/start-output.ts';
 import { lineCharactersMax } from './line-reader.ts';
 import { OutputFile, OutputFollower } from './output.ts';
@@ -105,7 +108,7 @@ describe('output', () => {
   test('limits the size of a deleted file that is still written, and closes it when its writer ends', () => {
     const path = join(folder, 'n1.log');
     const lines: string[] = [];
-    const file = new OutputFile(path, (line) => lines.push(line), 1_000);
+    const file = new OutputFile(path, (line) => lines.push(line), { bytesMax: 1_000 });
     const writer = file.fd;
     rmSync(path);
     file.renew();
@@ -122,7 +125,7 @@ describe('output', () => {
   test('rotates a file above its limit without missing a line', async () => {
     const path = join(folder, 'n1.log');
     const lines: string[] = [];
-    const file = new OutputFile(path, (line) => lines.push(line), 1_000);
+    const file = new OutputFile(path, (line) => lines.push(line), { bytesMax: 1_000 });
     for (let number = 0; number < 100; number++) appendFileSync(path, `line ${number} ${'.'.repeat(20)}\n`);
     file.readNew();
     await vi.waitFor(() => expect(statSync(path).size).toBe(0));
@@ -132,6 +135,32 @@ describe('output', () => {
     file.close();
     expect(lines).toHaveLength(101);
     expect(lines.at(-1)).toBe('after');
+  });
+
+  test('keeps every line of a process and its child that write without a break during a rotation', async () => {
+    const path = join(folder, 'n1.log');
+    const lines: string[] = [];
+    const file = new OutputFile(path, (line) => lines.push(line), { writers: () => [writer.pid ?? Number.NaN] });
+    const count = (name: string): string => `i=0; until [ -e end ]; do echo ${name} $i; i=$((i+1)); done`;
+    const script = `(${count('child')}) & ${count('parent')}; wait`;
+    const writer = spawn('sh', ['-c', script], { cwd: folder, detached: true, stdio: ['ignore', file.fd, file.fd] });
+    onTestFinished(() => sendSignal(-(writer.pid ?? Number.NaN), 'SIGKILL'));
+    const beginsWith = (name: string): boolean => readFileSync(path, 'utf8').includes(`${name} 0\n`);
+    await expect.poll(() => beginsWith('child') && beginsWith('parent') && statSync(path).size > 65_536).toBe(true);
+    file.readNew(1);
+    await expect.poll(() => beginsWith('parent')).toBe(false);
+    await expect.poll(() => statSync(path).size).toBeGreaterThan(0);
+    writeFileSync(join(folder, 'end'), '');
+    await once(writer, 'exit');
+    file.finish();
+    const kept = (readFileSync(`${path}.1`, 'utf8') + readFileSync(path, 'utf8')).trimEnd().split('\n');
+    file.close();
+    for (const name of ['parent', 'child']) {
+      const own = kept.filter((line) => line.startsWith(name));
+      expect(own.findIndex((line, at) => line !== `${name} ${at}`)).toBe(-1);
+    }
+    expect(lines).toHaveLength(kept.length);
+    expect(lines.findIndex((line, at) => line !== kept[at])).toBe(-1);
   });
 
   test('rotates a file on a small volume before it has read it all, and misses no line', async () => {

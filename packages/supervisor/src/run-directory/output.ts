@@ -1,7 +1,19 @@
-import { closeSync, copyFile, existsSync, fstatSync, ftruncateSync, openSync, rmSync } from 'node:fs';
+import {
+  appendFileSync,
+  closeSync,
+  copyFile,
+  existsSync,
+  fstatSync,
+  ftruncateSync,
+  openSync,
+  readSync,
+  rmSync,
+  statSync,
+} from 'node:fs';
 import { dirname } from 'node:path';
 import { type Pace, processPace, writeLog } from '@limpet/transport';
 import { freeBytesAt } from '../base/files.ts';
+import { whilePaused } from '../base/proc.ts';
 import { LineReader } from './line-reader.ts';
 import { OutputTimeIndex } from './output-times.ts';
 
@@ -15,8 +27,12 @@ const fileBytesMax = 64 * 1024 * 1024;
 const roomShare = 1 / 8;
 /** Nor is it rotated below this size, unless the volume is full. */
 const fileBytesMin = 64 * 1024;
-/** How often the rest is read before a file is truncated, while its writer adds to it. */
-const lastReadsMax = 8;
+
+export interface OutputFileOptions {
+  /** The pids of the processes that write the file. Each leads a process group. */
+  readonly writers?: () => readonly number[];
+  readonly bytesMax?: number;
+}
 
 /** The output file of one node or balancer. Its processes write it, and the supervisor tails it. */
 export class OutputFile {
@@ -27,16 +43,22 @@ export class OutputFile {
   /** Deleted files that processes still write to. Their new lines are copied to the current file. */
   #deleted: readonly { readonly fd: number; readonly lines: LineReader }[] = [];
   readonly #bytesMax: number;
+  readonly #writers: () => readonly number[];
   readonly #times: OutputTimeIndex;
   #isRotating = false;
   #isClosed = false;
   #wasFull = false;
 
   /** Appends to `path` and gives every line written from now on. */
-  constructor(path: string, onLine: (line: string) => void, bytesMax: number = fileBytesMax) {
+  constructor(
+    path: string,
+    onLine: (line: string) => void,
+    { writers = () => [], bytesMax = fileBytesMax }: OutputFileOptions = {},
+  ) {
     this.path = path;
     this.#onLine = onLine;
     this.#bytesMax = bytesMax;
+    this.#writers = writers;
     this.fd = openSync(path, 'a+', 0o600);
     this.#lines = new LineReader(this.fd, fstatSync(this.fd).size, onLine);
     this.#times = new OutputTimeIndex(path);
@@ -68,7 +90,7 @@ export class OutputFile {
     for (const { fd, lines } of this.#deleted) {
       lines.read(readBytesMax);
       // A deleted file uses disk space until its writer ends, so it is truncated.
-      if (fstatSync(fd).size >= bytesMax) truncate(fd, lines);
+      if (fstatSync(fd).size >= bytesMax) this.#truncate(fd, lines, null);
     }
     const { position } = this.#lines;
     this.#lines.read(readBytesMax);
@@ -105,28 +127,50 @@ export class OutputFile {
   #rotate(): void {
     if (this.#isRotating) return;
     this.#isRotating = true;
-    copyFile(this.path, `${this.path}.1`, (error) => {
+    const [fd, copyPath] = [this.fd, `${this.path}.1`];
+    copyFile(this.path, copyPath, (error) => {
       this.#isRotating = false;
       // The descriptor may be another file's by now.
-      if (this.#isClosed) return;
+      if (this.#isClosed || fd !== this.fd) return;
       try {
         // New output matters more than a part of the old.
-        if (error !== null) rmSync(`${this.path}.1`, { force: true });
-        truncate(this.fd, this.#lines);
+        if (error !== null) rmSync(copyPath, { force: true });
+        this.#truncate(fd, this.#lines, error === null ? copyPath : null);
         this.#recordTime();
       } catch {
         // The disk is not writable, so the file keeps its size.
       }
     });
   }
+
+  /**
+   * Emits and copies the rest of a file, and empties it. A line that came between the last read and the truncation would be lost, and no
+   * process can make another one reopen its output. So the writers are paused for these last steps, which take about a millisecond.
+   */
+  #truncate(fd: number, lines: LineReader, copyPath: string | null): void {
+    const catchUp = (): void => {
+      lines.read(Number.MAX_SAFE_INTEGER);
+      if (copyPath !== null) completeCopy(fd, copyPath);
+    };
+    catchUp();
+    whilePaused(this.#writers(), () => {
+      catchUp();
+      ftruncateSync(fd, 0);
+    });
+    lines.position = 0;
+  }
 }
 
-/** Emits the rest of a file, and empties it. */
-function truncate(fd: number, lines: LineReader): void {
-  for (let reads = 0; reads < lastReadsMax && lines.position !== fstatSync(fd).size; reads += 1)
-    lines.read(Number.MAX_SAFE_INTEGER);
-  ftruncateSync(fd, 0);
-  lines.position = 0;
+/** Adds to the copy what the file has beyond it. If the volume is full the copy goes, because new output matters more than the old. */
+function completeCopy(fd: number, copyPath: string): void {
+  try {
+    const buffer = Buffer.allocUnsafe(readBytesMax);
+    const { size } = fstatSync(fd);
+    for (let at = statSync(copyPath).size; at < size; at += buffer.length)
+      appendFileSync(copyPath, buffer.subarray(0, readSync(fd, buffer, 0, Math.min(buffer.length, size - at), at)));
+  } catch {
+    rmSync(copyPath, { force: true });
+  }
 }
 
 /** Follows a set of files with one timer. */

@@ -56,6 +56,10 @@ export class ProcessTable {
     this.#write();
   }
 
+  pidsOf(name: string): readonly number[] {
+    return [...this.#entries.values()].filter((entry) => entry.name === name).map(({ pid }) => pid);
+  }
+
   restartsOf(name: string): number {
     return Math.max(0, (this.#starts.get(name) ?? 0) - (this.#retired.get(name) ?? 0) - 1);
   }
