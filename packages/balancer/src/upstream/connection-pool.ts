@@ -276,6 +276,10 @@ export const connectOptionsOf = ({ origin, socketPath }: Endpoint): NetConnectOp
 
 const isLinux = process.platform === 'linux';
 
+/** Whether a reset of the connection will prove that the worker has read no byte of a request. `lastBytes`: the request before it. */
+export const canProveUnread = ({ isExternal }: Endpoint, bytes: number, lastBytes: number): boolean =>
+  isLinux && !isExternal && Math.max(bytes, lastBytes) <= singleReadBytesMax;
+
 const readBytes = 64 * 1024;
 /** All connections read into this: to allocate memory for each read, as Node does otherwise, takes longer than the read. */
 const sharedBuffer = Buffer.allocUnsafeSlow(readBytes);
@@ -427,8 +431,7 @@ class UpstreamConnection implements ResponseSink {
     writeRequestHead(messageBuffer.begin(), request, body.length);
     if (body.length > 0) messageBuffer.bytes(body);
     const { length } = messageBuffer;
-    control.provesUnread =
-      isLinux && !this.#endpoint.isExternal && Math.max(length, this.#lastBytes) <= singleReadBytesMax;
+    control.provesUnread = canProveUnread(this.#endpoint, length, this.#lastBytes);
     this.#lastBytes = length;
     writer.send(messageBuffer);
   }

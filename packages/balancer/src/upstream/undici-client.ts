@@ -21,7 +21,7 @@ import type {
   ResponseHandler,
   UpstreamClient,
 } from './connection-pool.ts';
-import { hasClosed, headerListOf, isCutByReset } from './connection-pool.ts';
+import { canProveUnread, hasClosed, headerListOf, isCutByReset, unreadError } from './connection-pool.ts';
 import { readHeadsFirst } from './normalize-head.ts';
 
 /**
@@ -73,7 +73,8 @@ export class UndiciClient implements UpstreamClient {
       servername: this.#servername,
       ...(this.#use === 'dedicated' && { reset: false }),
     };
-    this.#dispatcher.dispatch(options, new UndiciExchange(head.method, handler, this.#endpoint));
+    const bodyBytes = isUpload ? Number.POSITIVE_INFINITY : body.length;
+    this.#dispatcher.dispatch(options, new UndiciExchange(head.method, bodyBytes, handler, this.#endpoint));
     if (this.#use === 'single-use') this.close();
   }
 
@@ -87,6 +88,9 @@ export class UndiciClient implements UpstreamClient {
   }
 }
 
+/** Room for the Content-Length line and the empty line, which undici adds to the head that it announces. */
+const framingBytesMax = 32;
+
 /** The exchange whose request undici is about to write. It names the connection right after `onRequestStart`, in the same call. */
 let starting: UndiciExchange | null = null;
 
@@ -94,16 +98,27 @@ let starting: UndiciExchange | null = null;
 class UndiciExchange implements Dispatcher.DispatchHandler, ExchangeController {
   /** Null once the exchange is over. */
   connection: UndiciConnection | null = null;
+  provesUnread = false;
   readonly #method: string;
+  readonly #bodyBytes: number;
   readonly #handler: ResponseHandler;
   readonly #endpoint: Endpoint;
   #controller: Dispatcher.DispatchController | null = null;
   #head: ResponseHead | null = null;
 
-  constructor(method: string, handler: ResponseHandler, endpoint: Endpoint) {
+  constructor(method: string, bodyBytes: number, handler: ResponseHandler, endpoint: Endpoint) {
     this.#method = method;
+    this.#bodyBytes = bodyBytes;
     this.#handler = handler;
     this.#endpoint = endpoint;
+  }
+
+  /** undici writes the head, its framing line and a buffered body in one call. */
+  sendOn(connection: UndiciConnection, headBytes: number): void {
+    const bytes = headBytes + framingBytesMax + this.#bodyBytes;
+    this.connection = connection;
+    this.provesUnread = canProveUnread(this.#endpoint, bytes, connection.lastBytes);
+    connection.lastBytes = bytes;
   }
 
   abort(reason: Error): void {
@@ -145,9 +160,10 @@ class UndiciExchange implements Dispatcher.DispatchHandler, ExchangeController {
     });
   }
 
-  onResponseError(_: unknown, error: Error): void {
+  onResponseError(_: unknown, error: NodeJS.ErrnoException): void {
+    const isReset = error.code === 'ECONNRESET' || this.connection?.hasFailedWrite === true;
     this.connection = null;
-    this.#handler.failed(error);
+    this.#handler.failed(this.provesUnread && isReset && this.#head === null ? unreadError : error);
   }
 
   /** undici would take an exception of the handler for a failure of the upstream. */
@@ -163,6 +179,10 @@ class UndiciExchange implements Dispatcher.DispatchHandler, ExchangeController {
 /** A connection that undici has made, and keeps when it is idle: closed as soon as requests wait for one. */
 class UndiciConnection implements BudgetConsumer {
   readonly socket: Socket;
+  /** The length of the last request, of which the worker may have left a part unread. */
+  lastBytes = 0;
+  /** The peer had closed when a request was written. */
+  hasFailedWrite = false;
   readonly #budget: ConnectionBudget;
   #isIdle = false;
   #isPaused = false;
@@ -172,7 +192,9 @@ class UndiciConnection implements BudgetConsumer {
     this.#budget = budget;
     guardEvents(socket, socket);
     readHeadsFirst(socket);
-    readAfterFailedWrite(socket);
+    readAfterFailedWrite(socket, () => {
+      this.hasFailedWrite = true;
+    });
     const { push, _read: read } = socket;
     socket.push = (chunk, encoding) => push.call(socket, chunk, encoding) && !this.#isPaused;
     socket._read = (bytes) => this.#isPaused || read.call(socket, bytes);
@@ -219,13 +241,14 @@ const byRequest = new WeakMap<object, UndiciConnection>();
 interface SendHeadersEvent {
   readonly request: { readonly reset: boolean | null };
   readonly socket: object;
+  readonly headers: string;
 }
 
 subscribe('undici:client:sendHeaders', (message) => {
-  const { request, socket } = message as SendHeadersEvent;
+  const { request, socket, headers } = message as SendHeadersEvent;
   const connection = bySocket.get(socket);
   connection?.use();
-  if (starting !== null) starting.connection = connection ?? null;
+  if (connection !== undefined) starting?.sendOn(connection, headers.length);
   starting = null;
   // `reset: false` marks a dedicated connection. Closing it would sign its client out.
   if (connection !== undefined && request.reset !== false) byRequest.set(request, connection);
@@ -260,12 +283,13 @@ const connectWithinBudget =
  * A server that refuses an upload responds and closes, and the next write fails. Node would then destroy the socket with the response
  * unread. So such a write never completes, and reading ends the exchange: with the response, or with the end of the connection.
  */
-function readAfterFailedWrite(socket: Socket): void {
+function readAfterFailedWrite(socket: Socket, onFailed: () => void): void {
   type Done = (error?: NodeJS.ErrnoException | null) => void;
   const unlessClosed =
     (done: Done): Done =>
     (error) => {
       if (socket.destroyed || (error?.code !== 'EPIPE' && error?.code !== 'ECONNRESET')) done(error);
+      else onFailed();
     };
   const { _write: write, _writev: writev } = socket;
   socket._write = (chunk, encoding, done) => write.call(socket, chunk, encoding, unlessClosed(done));
