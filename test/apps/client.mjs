@@ -22,8 +22,8 @@ function serveExpress(name) {
   const app = express();
   if (trusted !== null) app.set('trust proxy', trusted);
   app.get('/', (req, res) => {
-    const { ip, ips, protocol, secure, hostname } = req;
-    res.json({ ip, ips, protocol, secure, hostname, ...peerOf(req.connection) });
+    const { ip, ips, protocol, secure, hostname, headers } = req;
+    res.json({ chain: headers['x-forwarded-for'], ip, ips, protocol, secure, hostname, ...peerOf(req.connection) });
   });
   return app;
 }
@@ -45,13 +45,15 @@ const apps = {
   express4: () => createServer(serveExpress('express4')).listen(port),
   async fastify() {
     const { default: fastify } = await import('fastify');
-    const app = fastify(trusted === null ? {} : { trustProxy: trusted });
+    // Fastify takes a count of hops only as a function.
+    const trustProxy = typeof trusted === 'number' ? (_address, hop) => hop < trusted : trusted;
+    const app = fastify(trusted === null ? {} : { trustProxy });
     app.get('/', ({ ip, protocol, hostname, socket }) => ({ ip, protocol, hostname, ...peerOf(socket) }));
     await app.listen({ port: Number(port) });
   },
   async koa() {
     const { default: Koa } = await import('koa');
-    const app = new Koa({ proxy: trusted === true });
+    const app = new Koa({ proxy: trusted !== null, maxIpsCount: typeof trusted === 'number' ? trusted : 0 });
     app.use((ctx) => {
       const { ip, protocol, secure, hostname } = ctx;
       ctx.body = { ip, protocol, secure, hostname, ...peerOf(ctx.socket) };

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { type IncomingMessage, request } from 'node:http';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, describe, expect, test } from 'vitest';
 import { drawRequest, serveApp, stopWorkers } from '../apps/worker.ts';
 import { startCluster } from '../support/cluster.ts';
 
@@ -49,6 +49,19 @@ test.each(apps)(
     expect(JSON.parse(body)).toEqual(['192.0.2.7', '2001:db8::9', '192.0.2.7']);
   },
 );
+
+describe.each(['express', 'express4', 'fastify', 'koa'])('an app of %s that counts its proxies', (framework) => {
+  /** The client has sent the first address itself, the proxy has added the second, and the balancer the third. */
+  const chain = '198.51.100.1, 192.0.2.7, 10.0.0.5';
+  const proxied = { ...direct, headers: { ...direct.headers, 'x-forwarded-for': chain } };
+
+  test.each(['1', '2'])('sees the client behind one proxy with a count of %s', async (hops) => {
+    const worker = await serveApp('client.mjs', { args: [framework, hops] });
+    for (const client of [proxied, direct])
+      expect(JSON.parse((await worker.ask('/', client)).body)).toMatchObject(named);
+    if (framework === 'express') expect(JSON.parse((await worker.ask('/', proxied)).body).chain).toBe(chain);
+  });
+});
 
 test('client address: a balancer of an earlier release, which does not name the client: what it forwards does', async () => {
   const worker = await serveApp('client.mjs', { args: ['node'] });

@@ -1,4 +1,6 @@
 import { subscribe } from 'node:diagnostics_channel';
+import type { IncomingHttpHeaders } from 'node:http';
+import { onModuleLoaded } from '../process/loaded-modules.ts';
 
 /**
  * Express and Fastify honour X-Forwarded-* only if the peer matches the app's `trust proxy`. The real peer is the local balancer, but
@@ -8,9 +10,25 @@ const judged = ['ip', 'ips', 'protocol', 'host', 'hostname'] as const;
 
 type Getter = () => unknown;
 
-interface ExpressRequest {
-  readonly app: { get(name: 'trust proxy fn'): unknown };
+interface FrameworkRequest {
+  /** Node's request, where the framework wraps it. */
+  readonly raw?: { readonly headers: IncomingHttpHeaders };
+  readonly headers: IncomingHttpHeaders;
 }
+
+interface ExpressRequest extends FrameworkRequest {
+  readonly app: { get(name: 'trust proxy' | 'trust proxy fn'): unknown };
+}
+
+interface KoaRequest extends FrameworkRequest {
+  readonly app: { readonly proxy?: unknown; readonly maxIpsCount?: unknown };
+}
+
+/** What an app trusts: not the balancer, only its nearest peer, or further hops too. */
+type TrustedHops = 'none' | 'one' | 'more';
+
+const balancer = '127.0.0.1';
+const forwardedFor = 'x-forwarded-for';
 
 let isJudging = false;
 
@@ -20,9 +38,12 @@ export const isJudgingProxy = (): boolean => isJudging;
 /** Does nothing unless the listener is an Express app. */
 export function adaptExpress(listener: unknown): void {
   if (typeof listener !== 'function' || !('request' in listener) || !('settings' in listener)) return;
-  adapt(listener.request, ({ app }: ExpressRequest) => {
+  adapt(listener.request, judged, ({ app, headers }: ExpressRequest) => {
     const trust = app.get('trust proxy fn');
-    return typeof trust === 'function' && trust('127.0.0.1', 0) === true;
+    if (typeof trust !== 'function' || trust(balancer, 0) !== true) return 'none';
+    if (trust(balancer, 1) !== true) return 'one';
+    explainHopCount("Express's trust proxy", app.get('trust proxy'), headers);
+    return 'more';
   });
 }
 
@@ -39,34 +60,80 @@ export function adaptFastify(): void {
     const ips = getterOf(made.prototype, 'ips') ?? (() => []);
     // The properties of Fastify's own class cannot be redefined.
     const Judged = class extends (made as Class) {};
-    // If the balancer is trusted, `ips` also contains the client's address.
-    adapt(Judged.prototype, (request: object) => (judge(request, ips) as readonly unknown[]).length > 1);
+    // Fastify keeps the setting to itself. But `ips` has one address more for each hop that it trusts.
+    const probe = {
+      raw: { headers: { [forwardedFor]: `${balancer},${balancer}` }, socket: { remoteAddress: balancer } },
+    };
+    const hops = ['none', 'one', 'more'] as const;
+    adapt(Judged.prototype, judged, () => hops[(ips.call(probe) as readonly unknown[]).length - 1] ?? 'none');
     Reflect.set(fastify, symbol, Judged);
+  });
+}
+
+/** Koa does not look at the peer. It takes the last `maxIpsCount` addresses of X-Forwarded-For. */
+export function adaptKoa(): void {
+  onModuleLoaded(({ exports }, file) => {
+    if (!file.endsWith('/koa/lib/request.js')) return;
+    adapt(exports, ['ips'], ({ app, headers }: KoaRequest) => {
+      if (app.proxy) explainHopCount("Koa's maxIpsCount", app.maxIpsCount, headers);
+      return app.maxIpsCount === 1 ? 'one' : 'none';
+    });
   });
 }
 
 const adapted = new WeakSet<object>();
 
-function adapt<T extends object>(prototype: unknown, trustsBalancer: (request: T) => boolean): void {
+function adapt<T extends FrameworkRequest>(
+  prototype: unknown,
+  names: readonly string[],
+  hopsOf: (request: T) => TrustedHops,
+): void {
   if (typeof prototype !== 'object' || prototype === null || adapted.has(prototype)) return;
   adapted.add(prototype);
-  for (const name of judged) {
+  for (const name of names) {
     const get = getterOf(prototype, name);
     if (get === undefined) continue;
     const getJudged = function judgedByBalancer(this: T): unknown {
-      return isJudging || !trustsBalancer(this) ? get.call(this) : judge(this, get);
+      const hops = isJudging ? 'none' : hopsOf(this);
+      return hops === 'none' ? get.call(this) : judge(this, get, hops);
     };
     Object.defineProperty(prototype, name, { configurable: true, enumerable: true, get: getJudged });
   }
 }
 
-function judge(request: object, get: Getter): unknown {
+/**
+ * An app that trusts one hop means the proxy in front of Limpet, so it does not see the address that the balancer has appended. Only a
+ * proxy of `--trust-proxy` can have written the address before that one: from any other peer the header has a single address.
+ */
+function judge(request: FrameworkRequest, get: Getter, hops: TrustedHops): unknown {
+  const { headers } = request.raw ?? request;
+  const chain = headers[forwardedFor];
+  const end = hops === 'one' && typeof chain === 'string' ? chain.lastIndexOf(',') : -1;
+  if (end > 0) headers[forwardedFor] = chain?.slice(0, end);
   isJudging = true;
   try {
     return get.call(request);
   } finally {
     isJudging = false;
+    if (end > 0) headers[forwardedFor] = chain;
   }
+}
+
+let onHopCount: ((text: string) => void) | null = null;
+
+/** Calls `listener` once, with a text for the operator, if the app counts hops and Limpet may be the reason why it misses the client. */
+export function watchHopCount(listener: (text: string) => void): void {
+  onHopCount = listener;
+}
+
+/** A count above 1 may include Limpet already. If Limpet left itself out there, a client could choose its address. */
+function explainHopCount(setting: string, count: unknown, headers: IncomingHttpHeaders): void {
+  if (onHopCount === null || typeof count !== 'number' || count < 2) return;
+  if (String(headers[forwardedFor]).split(',').length <= count) return;
+  onHopCount(
+    `${setting} is ${count}, and Limpet counts as one of these hops. If ${count} proxies stand in front of Limpet, set it to ${count + 1}: until then, the app takes a proxy's address for the client's`,
+  );
+  onHopCount = null;
 }
 
 function getterOf(object: object, name: string): Getter | undefined {
