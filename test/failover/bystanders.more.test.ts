@@ -57,8 +57,9 @@ describe('a user whose pages crash one worker after the other', () => {
     await waitUntil(() => orders > 2 * others.length);
     let pages = 0;
     for (let status = 0; status !== 503 && pages < 8; pages++) {
-      await cluster.settled(60_000);
-      for (const user of others) statuses.add((await openStream(user)).statusCode ?? 0);
+      // The fourth page follows the third at once, because a later one would be let through as a trial.
+      if (pages < 3) await cluster.settled(60_000);
+      for (const user of pages < 3 ? others : []) statuses.add((await openStream(user)).statusCode ?? 0);
       // A request that is never answered looks like the cause, unless the worker names another one.
       if (how !== 'abort' && pages > 0) for (const user of others) open(user, '/export');
       const headers = hasSession ? {} : { anonymous: '1' };

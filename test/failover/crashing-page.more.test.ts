@@ -1,7 +1,11 @@
+import { rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { Client } from '../support/client.ts';
+import { Client, fetchOnce } from '../support/client.ts';
 import { endClusters, type SpawnedCluster, startClusterForFile } from '../support/cluster.ts';
+import { operate } from '../support/operate.ts';
+import { waitUntil } from '../support/wait-until.ts';
 
 let cluster: SpawnedCluster;
 beforeAll(async () => {
@@ -38,3 +42,35 @@ test.each(['POST', 'GET'])(
     await cluster.settled();
   },
 );
+
+const query = () => fetchOnce(`${cluster.url}/query`);
+const outage = (): string => join(cluster.folder, 'database-is-away');
+
+async function refuseDuringOutage(): Promise<void> {
+  writeFileSync(outage(), '');
+  await waitUntil(async () => (await query()).json().code === 'LIMPET_REFUSED');
+}
+
+test('a refused page is tried by one request of many, and a restart lifts the refusal', async () => {
+  await refuseDuringOutage();
+  const before = deaths();
+  const statuses = await waitUntil(async () => {
+    const all = (await Promise.all(Array.from({ length: 10 }, query))).map(({ status }) => status);
+    return all.includes(502) ? all : null;
+  });
+  expect(statuses?.sort()).toEqual([502, ...Array(9).fill(503)]);
+  expect(deaths() - before).toBe(1);
+  rmSync(outage());
+  await operate(cluster, 'restart', 'n1');
+  const after = await Promise.all(Array.from({ length: 10 }, query));
+  expect(after.map(({ body }) => body)).toEqual(Array(10).fill('rows'));
+});
+
+test('a refused page serves everybody again after the first trial that succeeds', async () => {
+  await refuseDuringOutage();
+  expect(Number((await query()).headers['retry-after'])).toBeLessThanOrEqual(3);
+  rmSync(outage());
+  await waitUntil(async () => (await query()).status === 200);
+  const after = await Promise.all(Array.from({ length: 10 }, query));
+  expect(after.map(({ body }) => body)).toEqual(Array(10).fill('rows'));
+});

@@ -81,10 +81,10 @@ test('a loop blocks for longer than the hang limit: killed, its sessions go on, 
   expect(said('kill', node, since)[0]?.message).toMatch(/its loop has been blocked for (?:[2-9]|\d{2,})\.\d s$/);
   const hung = await blocking;
   expect([hung.status, hung.outcome]).toEqual([502, 'unknown']);
-  await cluster.settled();
-  expect(nodes.flatMap((name) => said('kill', name, since))).toHaveLength(2);
-  // A session is refused for a minute where it ended two nodes, and served everywhere else.
+  // A session is refused where it ended two nodes, and served everywhere else.
   const refused = await user.get('/block?ms=1');
   expect([refused.status, refused.json().code]).toEqual([503, 'LIMPET_REFUSED']);
+  await cluster.settled();
+  expect(nodes.flatMap((name) => said('kill', name, since))).toHaveLength(2);
   expect((await user.get('/api/counter')).status).toBe(200);
 });

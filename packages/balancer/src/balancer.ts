@@ -269,6 +269,9 @@ export class Balancer {
         this.#start();
         return;
       case 'settled':
+        if (message.whole) this.#context.suspects.recordRecovery(performance.now());
+        this.#cluster.onMessage(message);
+        return;
       case 'suspects':
         this.#cluster.onMessage(message);
         return;
@@ -308,6 +311,7 @@ export class Balancer {
     const { rankKey, macKeys, balancers, accessLog: format, accessLogFile: file } = welcome;
     const { pools, accessLog, sessions } = this.#context;
     this.#stopMs = Math.max(orphanGraceMs, welcome.stopMs);
+    if (welcome.codeChanges !== this.#cluster.settings?.codeChanges) this.#context.suspects.clear();
     const settings = this.#cluster.welcome(welcome);
     const common = { rankKey: sipKey(rankKey), macKeys: macKeys.map(sipKey), balancers };
     pools.applySettings(welcome.pools, common, welcome.nodeStickiness);

@@ -147,6 +147,8 @@ export interface Welcome extends WelcomeKeys, SharedConfig {
   readonly sessionLog?: { readonly folder: string; readonly bytesMax?: number };
   /** Balancer: how long requests wait for a start while no node is ready, in addition to their deadline. */
   readonly startWaitMs?: number;
+  /** Balancer: changes when the app's code may have changed. That lifts the refusals of requests that have crashed workers. */
+  readonly codeChanges?: number;
   /** Balancer: which version of the app new users see. */
   readonly versions?: VersionPlan;
   /** Balancer and port holder: descriptor 4 is a second listening socket, which redirects plain HTTP to TLS on port `to`. */

@@ -107,7 +107,7 @@ const errorTexts: { readonly [code in ErrorCode]?: VisitorText } = {
   LIMPET_NO_ANSWER: ['This site took too long to respond', outcomeTexts.unknown[1]],
   LIMPET_REFUSED: [
     'This page is not available right now',
-    'Your last step was not carried out. Please try again in a minute.',
+    'Your last step was not carried out. Please try again in a moment.',
   ],
   LIMPET_NO_POOL: ['There is no page at this address', 'Please check the address.'],
   LIMPET_SESSION_BUSY: ['Too many pages are loading at once', 'Please wait a moment, and try again.'],

@@ -396,6 +396,6 @@ describe('query of death', () => {
     expect(crashes()).toHaveLength(2);
     const refused = await raw(port, get('/crash', cookie));
     expect(refused.status).toBe(503);
-    expect(refused.head).toMatch(/retry-after: (60|59)/i);
+    expect(refused.head).toMatch(/retry-after: [12]\b/i);
   });
 });

@@ -2,6 +2,7 @@ import {
   type AttemptEnd,
   assert,
   CrashSuspects,
+  type CrashTrial,
   decideRetry,
   decideSuspicion,
   implicatesRequest,
@@ -11,6 +12,7 @@ import {
   type Member,
   type NodeId,
   type SessionId,
+  type SuspectStatus,
   storeRejections,
   unreachable,
   type View,
@@ -72,6 +74,9 @@ export class NodeRouter implements Router {
   #releaseQuarantine: (() => void) | null = null;
   /** The request has been in the crash quarantine, so all further attempts must be too. */
   #isSerial = false;
+  /** Set if the request tests whether a refusal is still needed. */
+  #trial: CrashTrial | null = null;
+  #trialTimer: NodeJS.Timeout | undefined;
   #hasAwaitedStart = false;
 
   constructor(context: NodeContext, request: ProxyRequest, affinityRequest: NodeAffinityRequest | null) {
@@ -122,6 +127,8 @@ export class NodeRouter implements Router {
 
   readHead(head: ResponseHead): void {
     assert(this.#upstream !== null, 'a node stays chosen until its attempt is concluded');
+    // A stream may never end, so it has succeeded when its worker has survived for a while.
+    if (this.#trial !== null && head.isFinal) this.#trialTimer = setTimeout(this.#trial.succeed, quarantineHoldMs);
     if (!head.isFinal || this.#affinityRequest === null) return;
     const { member } = this.#upstream;
     const { settings, assignment, session } = this.#request;
@@ -150,6 +157,7 @@ export class NodeRouter implements Router {
 
   served(): void {
     const { suspects } = this.#context;
+    this.#trial?.succeed();
     if (suspects.isEmpty) suspects.recordAnswered(routeHashOf(this.#request.head));
     else suspects.served(this.#route, this.#request.session);
   }
@@ -160,6 +168,12 @@ export class NodeRouter implements Router {
   }
 
   close(): void {
+    if (this.#ended !== noAddresses)
+      this.#context.suspects.restartPause(this.#route, this.#request.session, performance.now());
+    if (this.#trial !== null) {
+      clearTimeout(this.#trialTimer);
+      this.#trial.end(performance.now());
+    }
     this.#releaseQuarantine?.();
     this.#request.sessionPermit?.leave();
   }
@@ -175,17 +189,36 @@ export class NodeRouter implements Router {
   }
 
   #checkSuspicion(): ForwardStep {
-    const standing = this.#context.suspects.standing(this.#route, this.#request.session, performance.now());
+    const standing = this.#standing;
     if (standing.kind === 'free') return null;
-    if (standing.kind === 'watched' && !standing.isCertain)
-      return this.#enterQuarantine(Math.min(quarantineWaitMs, this.#request.waitLeftMs / 2)).then(() => null);
-    if (standing.kind === 'watched')
-      return this.#enterQuarantine().then((isIn) => (isIn ? null : this.#request.giveUp('LIMPET_NOT_EXECUTED')));
-    const whom = standing.why === 'route' ? 'everybody' : 'its session';
-    const text = `requests like one that ended nodes are refused to ${whom} for a minute`;
-    warnRateLimited(this.#context.log, `refused to ${whom}`, requesterOf(this.#request), text);
-    const seconds = Math.ceil(standing.forMs / 1000);
-    return { kind: 'page', code: 'LIMPET_REFUSED', outcome: 'not-executed', retryAfter: seconds };
+    if (standing.kind === 'refused') return this.#tryOrRefuse(standing);
+    const { waitLeftMs } = this.#request;
+    const waitMs = standing.isCertain ? waitLeftMs : Math.min(quarantineWaitMs, waitLeftMs / 2);
+    return this.#enterQuarantine(waitMs).then((isIn) => {
+      // The requests before it in the quarantine may have crashed more workers.
+      const now = this.#standing;
+      if (now.kind === 'refused') return this.#tryOrRefuse(now);
+      return isIn || !standing.isCertain ? null : this.#request.giveUp('LIMPET_NOT_EXECUTED');
+    });
+  }
+
+  /** After the pause, and while all nodes serve, one request is let through as a trial. */
+  #tryOrRefuse({ why, forMs }: SuspectStatus & { readonly kind: 'refused' }): FinalResult | null {
+    const { suspects, cluster, log } = this.#context;
+    if (forMs === 0 && cluster.isWhole) {
+      this.#trial = suspects.beginTrial(this.#route, this.#request.session, performance.now());
+      this.#isSerial = true;
+      return null;
+    }
+    const whom = why === 'route' ? 'everybody' : 'its session';
+    const text = `requests like one that crashed workers are refused to ${whom}, until a trial request succeeds or you restart the app`;
+    warnRateLimited(log, `refused to ${whom}`, requesterOf(this.#request), text);
+    const retryAfter = Math.max(1, Math.ceil(forMs / 1000));
+    return { kind: 'page', code: 'LIMPET_REFUSED', outcome: 'not-executed', retryAfter };
+  }
+
+  get #standing(): SuspectStatus {
+    return this.#context.suspects.standing(this.#route, this.#request.session, performance.now());
   }
 
   get #route(): string {
@@ -320,6 +353,7 @@ export class NodeRouter implements Router {
   /** Waits for the proof of the worker's death: a broken connection alone proves nothing. */
   async #awaitDeath(back: 'nothing' | 'head' | 'part', upstream: NodeConnections): Promise<AttemptEnd> {
     const { cluster } = this.#context;
+    clearTimeout(this.#trialTimer);
     const isRemoved = await this.#request.waitUntil(() => !cluster.isListed(upstream.member), deathProofMs);
     if (!isRemoved) {
       this.#request.attempts.markUnfinished();
@@ -339,7 +373,9 @@ export class NodeRouter implements Router {
     this.#deaths += 1;
     if (implicatesRequest(suspicion)) this.#ended = [...this.#ended, upstream.address];
     else if (suspicion === 'none') this.#cleared += 1;
-    return { kind: 'died', back, suspicion };
+    // A retry of a trial request would crash a second worker.
+    const hasFailed = this.#trial !== null && implicatesRequest(suspicion);
+    return { kind: 'died', back, suspicion: hasFailed ? 'alone' : suspicion };
   }
 
   /** Carries out the decision of `decideRetry`. `named`: the view in the worker's 421. */
@@ -381,9 +417,9 @@ export class NodeRouter implements Router {
     if (!(await this.#delay.until(next.wait, upstream.member, this.#view, named)))
       return this.#request.giveUp('LIMPET_NOT_EXECUTED');
     // A suspected request stays in the crash quarantine for all further attempts, also after a 421.
-    if ((next.serial || this.#isSerial) && !(await this.#enterQuarantine()))
-      return this.#request.giveUp('LIMPET_NOT_EXECUTED');
-    return null;
+    if (!next.serial && !this.#isSerial) return null;
+    const mayRun = (await this.#enterQuarantine()) && (this.#trial !== null || this.#standing.kind !== 'refused');
+    return mayRun ? null : this.#request.giveUp('LIMPET_NOT_EXECUTED');
   }
 
   async #enterQuarantine(waitMs = this.#request.waitLeftMs): Promise<boolean> {

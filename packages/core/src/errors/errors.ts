@@ -261,7 +261,7 @@ export const errorTable = {
     fault: 'app',
     retryable: true,
     status: 503,
-    text: 'this request is refused for a minute, because similar requests or others of this session have crashed the app; nothing was executed',
+    text: 'this request is refused for now, because similar requests or others of this session have crashed the app; nothing was executed',
   },
   ...runDirectoryTable,
   ...broadcastTable,

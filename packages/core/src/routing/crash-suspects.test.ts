@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { SessionId } from '../base/ids.ts';
-import { CrashSuspects, routeDeathsMax, servedMin, suspectsMax, suspicionMs } from './crash-suspects.ts';
+import { CrashSuspects, routeDeathsMax, servedMin, suspectsMax, suspicionMs, trialPausesMs } from './crash-suspects.ts';
 
 const session = 'a session' as SessionId;
 const other = 'another session' as SessionId;
@@ -36,12 +36,12 @@ describe('crash suspicion', () => {
     expect(suspects.standing(bug, null, suspicionMs).kind).toBe('free');
   });
 
-  test('refuses a session on one page for a minute after two deaths there', () => {
+  test('refuses a session on one page after two deaths there', () => {
     const suspects = new CrashSuspects();
     expect(refusalAfter(suspects, bug, session, among('n1.1'), 0)).toBeNull();
     expect(refusalAfter(suspects, bug, session, among('n1.1'), 5)).toBeNull();
     expect(refusalAfter(suspects, bug, session, among('n2.1'), 10)).toBe('session');
-    const refused = { kind: 'refused', why: 'session', forMs: suspicionMs - 10 };
+    const refused = { kind: 'refused', why: 'session', forMs: trialPausesMs[0] - 10 };
     expect(suspects.standing(bug, session, 20)).toEqual(refused);
     expect(suspects.standing('GET /', session, 20)).toEqual({ kind: 'free' });
     expect(suspects.standing(bug, other, 20)).toEqual({ kind: 'watched' });
@@ -94,13 +94,13 @@ describe('crash suspicion', () => {
     expect(suspects.standing('GET /bug/4', session, 4)).toEqual({
       kind: 'refused',
       why: 'session',
-      forMs: suspicionMs - 1,
+      forMs: trialPausesMs[0] - 1,
     });
     expect(suspects.standing('GET /', session, 4).kind).toBe('free');
     expect(suspects.standing('GET /bug/4', other, 4).kind).toBe('free');
   });
 
-  test('refuses a route to everybody for a minute after three deaths under different clients', () => {
+  test('refuses a route to everybody after three deaths under different clients', () => {
     const suspects = new CrashSuspects();
     const refusals = Array.from({ length: routeDeathsMax }, (_, at) =>
       refusalAfter(suspects, bug, `client ${at}` as SessionId, alone(`n${at}.1`), at),
@@ -181,5 +181,63 @@ describe('crash suspicion', () => {
     for (let at = 0; at <= suspectsMax; at++) suspects.recordCrash(`GET /${at}`, null, alone('n1.1'), 0);
     expect(suspects.standing('GET /0', null, 1).kind).toBe('free');
     expect(suspects.standing(`GET /${suspectsMax}`, null, 1).kind).toBe('watched');
+  });
+});
+
+describe.each<[string, (at: number) => string, SessionId | null]>([
+  ['a route', () => bug, null],
+  ['a route for one session', () => bug, session],
+  ['a family of routes', (at) => `GET /report/${at}`, null],
+  ['a session', (at) => `GET /page${at}`, session],
+])('the refusal of %s', (_, routeAt, who) => {
+  const [first, second, third] = trialPausesMs;
+  function refuse(): CrashSuspects {
+    const suspects = new CrashSuspects();
+    for (const at of [1, 2, 3]) suspects.recordCrash(routeAt(at), who, alone(`n${at}.1`), 0);
+    return suspects;
+  }
+  const waitMs = (suspects: CrashSuspects, nowMs: number): number | string => {
+    const standing = suspects.standing(routeAt(9), who, nowMs);
+    return standing.kind === 'refused' ? standing.forMs : standing.kind;
+  };
+
+  test('lets one trial through after a pause that counts from the recovery', () => {
+    const suspects = refuse();
+    suspects.recordRecovery(5_000);
+    suspects.recordRecovery(5_500);
+    expect([waitMs(suspects, 5_000), waitMs(suspects, 5_000 + first)]).toEqual([first, 0]);
+    suspects.beginTrial(routeAt(4), who, 5_000 + first);
+    expect(waitMs(suspects, 30_000)).toBe(first);
+  });
+
+  test('pauses longer after each trial that crashes, but not after one whose client has left', () => {
+    const suspects = refuse();
+    suspects.beginTrial(routeAt(4), who, 3_000).end(3_000);
+    expect(waitMs(suspects, 3_000)).toBe(first);
+    const pauses = [10_000, 20_000].map((nowMs) => {
+      const trial = suspects.beginTrial(routeAt(nowMs), who, nowMs);
+      suspects.recordCrash(routeAt(nowMs), who, alone(`n1.${nowMs}`), nowMs);
+      trial.end(nowMs);
+      return waitMs(suspects, nowMs);
+    });
+    expect(pauses).toEqual([second, third]);
+  });
+
+  test('ends with the first trial that succeeds, and returns with the next crash', () => {
+    const suspects = refuse();
+    const trial = suspects.beginTrial(routeAt(4), who, first);
+    trial.succeed();
+    suspects.served(routeAt(4), who);
+    trial.end(first);
+    expect(waitMs(suspects, first)).toBeTypeOf('string');
+    expect(suspects.standing(routeAt(4), who, first).kind).toBe('free');
+    suspects.recordCrash(routeAt(5), who, alone('n1.2'), first);
+    expect(waitMs(suspects, first)).toBe(second);
+  });
+
+  test('ends with new code', () => {
+    const suspects = refuse();
+    suspects.clear();
+    expect([waitMs(suspects, 1), suspects.isEmpty]).toEqual(['free', true]);
   });
 });

@@ -1,7 +1,9 @@
 import type { SessionId } from '../base/ids.ts';
 
-/** How long a crash is remembered, and how long a refusal lasts. */
+/** How long a crash is remembered. A refusal ends after this time even if no trial request has ended it. */
 export const suspicionMs = 60_000;
+/** The pauses before each trial request of a refusal. The last one repeats. */
+export const trialPausesMs = [2_000, 3_000, 5_000, 8_000, 13_000, 20_000] as const;
 /** The size of each table (by route, and by session and route). The oldest entry is evicted first. */
 export const suspectsMax = 1_000;
 /** After this many crashes within `suspicionMs` by one session on one route, the session is refused on that route. */
@@ -40,11 +42,20 @@ function hashText(text: string): number {
 /**
  * Checked before a request is sent. `watched`: send such requests one at a time, and only while the cluster is settled and whole.
  * Unless the evidence is certain, the request may be innocent, and is sent after a short wait in any case.
+ * `refused`: `forMs` is the time until the next trial request. At 0, the caller may send this request after `beginTrial`.
  */
 export type SuspectStatus =
   | { readonly kind: 'free' }
   | { readonly kind: 'watched'; readonly isCertain?: true }
   | { readonly kind: 'refused'; readonly why: 'route' | 'session'; readonly forMs: number };
+
+/** The one request that tests whether a refusal is still needed, as in the half-open state of a circuit breaker. */
+export interface CrashTrial {
+  /** The request has got a response, so the refusal ends. */
+  succeed(): void;
+  /** The request is over. Unless it has succeeded, the next pause begins. */
+  end(nowMs: number): void;
+}
 
 /** A worker that crashed while running a request. */
 export interface CrashEvidence {
@@ -67,8 +78,20 @@ interface CrashHistory {
   /** By the address of the worker, oldest first. */
   readonly deaths: Map<string, CrashRecord>;
   refusedUntil: number;
+  /** Refusals that have begun, and trial requests that have crashed. Each makes the next pause longer. */
+  trips: number;
+  /** When the pause before the next trial request began. */
+  pausedAtMs: number;
+  /** The crashed worker has not been replaced yet. When it is, the pause begins again. */
+  awaitsRecovery: boolean;
+  hasTrial: boolean;
   /** Requests that a worker has answered since the last death. */
   served: number;
+}
+
+interface CrashRefusal {
+  readonly why: 'route' | 'session';
+  readonly history: CrashHistory;
 }
 
 /**
@@ -82,6 +105,9 @@ export class CrashSuspects {
   readonly #sessionRoutes = new Map<string, CrashHistory>();
   /** By `familyOf` the route, for clients without a session, whom nothing else connects from one path to the next. */
   readonly #families = new Map<string, CrashHistory>();
+  /** By session, once it has crashed workers on `sessionRoutesMax` routes. */
+  readonly #sessions = new Map<string, CrashHistory>();
+  readonly #tables = [this.#routes, this.#sessionRoutes, this.#families, this.#sessions];
   /** The highest likelihood in each recent crash, by the address of the worker. */
   readonly #likeliest = new Map<string, Likelihood>();
   /** Hashes of routes, and of their families while there are suspects. A collision makes a route seem answered, as a harmless request to it would. */
@@ -124,11 +150,14 @@ export class CrashSuspects {
     const isDoubtful = !isCertain && likelihood === 0;
     const death: CrashRecord = { atMs: nowMs, isCertain, weight: isDoubtful ? doubtfulWeight : 1 };
     // Each path counts once, so that one broken page does not close its siblings.
-    const isOfFamily = session === null && family !== null && likelihood > 0 && !this.#routes.has(route);
-    if (isOfFamily) count(this.#families, family, ended, death, routeDeathsMax);
+    const isOfFamily = session === null && family !== null && likelihood > 0;
+    if (isOfFamily && (!this.#routes.has(route) || this.#families.get(family)?.hasTrial))
+      count(this.#families, family, ended, death, routeDeathsMax);
     // If the route works for other clients, the crash counts only against this session.
     if (!isDoubtful) count(this.#routes, route, ended, death, routeDeathsMax);
-    if (session !== null) count(this.#sessionRoutes, sessionRouteKey(session, route), ended, death, sessionDeathsMax);
+    if (session === null) return;
+    count(this.#sessionRoutes, sessionRouteKey(session, route), ended, death, sessionDeathsMax);
+    if (this.#countCrashedRoutes(session, nowMs) >= sessionRoutesMax) count(this.#sessions, session, ended, death, 1);
   }
 
   /** False if a likelier request explains the crash. Otherwise this one does, and clears the less likely ones that were recorded before it. */
@@ -139,6 +168,7 @@ export class CrashSuspects {
       withdraw(this.#routes, ended, routeDeathsMax);
       withdraw(this.#families, ended, routeDeathsMax);
       withdraw(this.#sessionRoutes, ended, sessionDeathsMax);
+      withdraw(this.#sessions, ended, 1);
     }
     this.#likeliest.set(ended, likelihood);
     trim(this.#likeliest, crashesKept);
@@ -164,44 +194,78 @@ export class CrashSuspects {
   }
 
   standing(route: string, session: SessionId | null, nowMs: number): SuspectStatus {
-    if (this.isEmpty) return { kind: 'free' };
+    if (this.isEmpty) return free;
+    const refusals = this.#refusals(route, session, nowMs);
+    if (refusals[0] !== undefined) {
+      const forMs = Math.max(...refusals.map(({ history }) => untilTrialMs(history, nowMs)));
+      return { kind: 'refused', why: refusals[0].why, forMs };
+    }
     const own = session === null ? null : read(this.#sessionRoutes, sessionRouteKey(session, route), nowMs);
     const ofAll = read(this.#routes, route, nowMs);
-    if (own !== null && own.refusedUntil > nowMs)
-      return { kind: 'refused', why: 'session', forMs: own.refusedUntil - nowMs };
-    if (ofAll !== null && ofAll.refusedUntil > nowMs)
-      return { kind: 'refused', why: 'route', forMs: ofAll.refusedUntil - nowMs };
-    if (hasCertain(own) || hasCertain(ofAll)) return this.#standingElsewhere(route, session, nowMs, certain);
-    return this.#standingElsewhere(route, session, nowMs, weigh(own) >= 1 || weigh(ofAll) >= 1 ? watched : free);
+    if (hasCertain(own) || hasCertain(ofAll)) return certain;
+    if (weigh(own) >= 1 || weigh(ofAll) >= 1) return watched;
+    // Crashes on other routes mean nothing for one that has responded lately.
+    if (this.isAnswered(route)) return free;
+    if (session !== null) return this.#countCrashedRoutes(session, nowMs) > 1 ? watched : free;
+    return read(this.#families, familyOf(route) ?? '', nowMs) === null ? free : watched;
   }
 
-  /** Adds to the route's `status` what crashes on other routes mean for it: nothing, if it has responded lately. */
-  #standingElsewhere(route: string, session: SessionId | null, nowMs: number, status: SuspectStatus): SuspectStatus {
-    if (this.isAnswered(route)) return status;
-    const suspected = status === free ? watched : status;
-    if (session === null) {
-      const family = read(this.#families, familyOf(route) ?? '', nowMs);
-      if (family === null) return status;
-      return family.refusedUntil > nowMs
-        ? { kind: 'refused', why: 'route', forMs: family.refusedUntil - nowMs }
-        : suspected;
-    }
-    const lastMs = this.#lastCrashes(session, nowMs);
-    if (lastMs.length < sessionRoutesMax) return lastMs.length > 1 ? suspected : status;
-    return { kind: 'refused', why: 'session', forMs: Math.max(...lastMs) + suspicionMs - nowMs };
+  /** Makes this request the trial of all refusals that apply to it. They let no other request through until it has ended. */
+  beginTrial(route: string, session: SessionId | null, nowMs: number): CrashTrial {
+    let tried = this.#refusals(route, session, nowMs).map(({ history }) => history);
+    for (const history of tried) history.hasTrial = true;
+    const finish = (change: Partial<CrashHistory>): void => {
+      for (const history of tried) Object.assign(history, change, { hasTrial: false });
+      tried = [];
+    };
+    return { succeed: () => finish({ refusedUntil: 0 }), end: (pausedAtMs) => finish({ pausedAtMs }) };
   }
 
-  /** For each route on which the session has crashed a worker, the time of the last crash. */
-  #lastCrashes(session: SessionId, nowMs: number): readonly number[] {
-    const lastMs: number[] = [];
-    for (const [key, record] of this.#sessionRoutes) {
+  /** Call when a request that has crashed a worker gets its error. Its client may send the next one at once, which must not be a trial. */
+  restartPause(route: string, session: SessionId | null, nowMs: number): void {
+    for (const { history } of this.#refusals(route, session, nowMs)) history.pausedAtMs = nowMs;
+  }
+
+  /** Call when all nodes serve. Pauses count from now, or an app that starts slowly would be crashed as soon as it is back. */
+  recordRecovery(nowMs: number): void {
+    for (const table of this.#tables)
+      for (const history of table.values())
+        if (history.awaitsRecovery) Object.assign(history, { awaitsRecovery: false, pausedAtMs: nowMs });
+  }
+
+  /** Forgets all crashes, which say nothing about new code. */
+  clear(): void {
+    for (const table of this.#tables) table.clear();
+  }
+
+  #refusals(route: string, session: SessionId | null, nowMs: number): readonly CrashRefusal[] {
+    const refusals: CrashRefusal[] = [];
+    const add = (why: CrashRefusal['why'], history: CrashHistory | null): void => {
+      if (history !== null && history.refusedUntil > nowMs) refusals.push({ why, history });
+    };
+    if (session !== null) add('session', read(this.#sessionRoutes, sessionRouteKey(session, route), nowMs));
+    add('route', read(this.#routes, route, nowMs));
+    if (this.isAnswered(route)) return refusals;
+    if (session === null) add('route', read(this.#families, familyOf(route) ?? '', nowMs));
+    else if (this.#countCrashedRoutes(session, nowMs) >= sessionRoutesMax)
+      add('session', read(this.#sessions, session, nowMs));
+    return refusals;
+  }
+
+  #countCrashedRoutes(session: SessionId, nowMs: number): number {
+    let routes = 0;
+    for (const key of this.#sessionRoutes.keys()) {
       if (!key.startsWith(sessionRouteKey(session, ''))) continue;
-      forget(record, nowMs);
-      const own = [...record.deaths.values()].filter(({ weight }) => weight === 1);
-      if (own.length > 0) lastMs.push(Math.max(...own.map(({ atMs }) => atMs)));
+      const deaths = read(this.#sessionRoutes, key, nowMs)?.deaths.values() ?? [];
+      if ([...deaths].some(({ weight }) => weight === 1)) routes += 1;
     }
-    return lastMs;
+    return routes;
   }
+}
+
+function untilTrialMs({ trips, pausedAtMs, hasTrial }: CrashHistory, nowMs: number): number {
+  const pauseMs = trialPausesMs[Math.min(trips, trialPausesMs.length) - 1] ?? 0;
+  return hasTrial ? pauseMs : Math.max(0, pausedAtMs + pauseMs - nowMs);
 }
 
 const free: SuspectStatus = { kind: 'free' };
@@ -228,7 +292,7 @@ const weigh = (record: CrashHistory | null): number => {
   return sum;
 };
 
-/** Adds a crash to a history, and begins a refusal at `deathsMax`. */
+/** Adds a crash to a history. A refusal begins at `deathsMax`, or at once if the history has had one. */
 function count(
   table: Map<string, CrashHistory>,
   key: string,
@@ -236,16 +300,28 @@ function count(
   death: CrashRecord,
   deathsMax: number,
 ): void {
-  const record = table.get(key) ?? { deaths: new Map<string, CrashRecord>(), refusedUntil: 0, served: 0 };
-  forget(record, death.atMs);
+  expire(table, key, death.atMs);
+  const record = table.get(key) ?? emptyHistory();
   record.served = 0;
   record.deaths.set(ended, death);
   // Moved to the end, so that the first key is the one least recently noted.
   table.delete(key);
   table.set(key, record);
   trim(table, suspectsMax);
-  if (record.refusedUntil <= death.atMs && weigh(record) >= deathsMax) record.refusedUntil = death.atMs + suspicionMs;
+  if (record.trips === 0 && weigh(record) < deathsMax) return;
+  if (record.refusedUntil <= death.atMs || record.hasTrial) record.trips += 1;
+  Object.assign(record, { refusedUntil: death.atMs + suspicionMs, pausedAtMs: death.atMs, awaitsRecovery: true });
 }
+
+const emptyHistory = (): CrashHistory => ({
+  deaths: new Map(),
+  refusedUntil: 0,
+  trips: 0,
+  pausedAtMs: 0,
+  awaitsRecovery: false,
+  hasTrial: false,
+  served: 0,
+});
 
 function trim(table: Map<string, unknown>, sizeMax: number): void {
   for (const oldest of table.keys()) {
@@ -258,7 +334,7 @@ function trim(table: Map<string, unknown>, sizeMax: number): void {
 function withdraw(table: Map<string, CrashHistory>, ended: string, deathsMax: number): void {
   for (const [key, record] of table) {
     if (!record.deaths.delete(ended)) continue;
-    if (weigh(record) < deathsMax) record.refusedUntil = 0;
+    if (weigh(record) < deathsMax) Object.assign(record, { refusedUntil: 0, trips: 0 });
     if (record.deaths.size === 0) table.delete(key);
   }
 }
@@ -273,18 +349,17 @@ function acquit(table: Map<string, CrashHistory>, key: string): void {
   if (record.deaths.size === 0) table.delete(key);
 }
 
-/** The history without expired crashes; null if nothing is left. */
+/** The history that counts against a request. One whose trial has succeeded does not: it is kept only so that a new crash renews the refusal. */
 function read(table: Map<string, CrashHistory>, key: string, nowMs: number): CrashHistory | null {
+  expire(table, key, nowMs);
   const record = table.get(key);
-  if (record === undefined) return null;
-  forget(record, nowMs);
-  if (record.deaths.size > 0 || record.refusedUntil > nowMs) return record;
-  table.delete(key);
-  return null;
+  return record === undefined || (record.trips > 0 && record.refusedUntil === 0) ? null : record;
 }
 
-function forget(record: CrashHistory, nowMs: number): void {
-  for (const [address, { atMs }] of record.deaths) {
-    if (nowMs - atMs >= suspicionMs) record.deaths.delete(address);
-  }
+/** Forgets the history's old crashes, and the history when nothing is left. */
+function expire(table: Map<string, CrashHistory>, key: string, nowMs: number): void {
+  const record = table.get(key);
+  if (record === undefined) return;
+  for (const [address, { atMs }] of record.deaths) if (nowMs - atMs >= suspicionMs) record.deaths.delete(address);
+  if (record.deaths.size === 0 && record.refusedUntil <= nowMs) table.delete(key);
 }

@@ -104,6 +104,8 @@ export interface ClusterContext
   reloading: Promise<readonly OptionDifference[]> | null;
   /** The longest time that a worker has needed to be ready; null before the first. */
   longestStartMs: number | null;
+  /** Counts the restarts and changes of version that an operator has asked for. */
+  codeChanges: number;
   /** A worker cannot use the repository, as the balancers were last told. */
   isCutOff: boolean;
   readonly deploys: DeployState;
@@ -168,6 +170,7 @@ export function createContext(
     inEffect: recordOptions(options, keys),
     reloading: null,
     longestStartMs: null,
+    codeChanges: 0,
     isCutOff: false,
     deploys: new DeployState(),
     overrides: new Overrides(),

@@ -102,6 +102,7 @@ export function restartNodes(cluster: ClusterContext, name: string | null): void
     if (!desired.wants(slot.id)) throw new LimpetError('LIMPET_NODE_DRAINED', { node: slot.id });
     if (slot.worker === null) workers.queueStart(slot);
     else {
+      slot.expectsNewCode = true;
       const runs = former(slot.id);
       queue.set(slot.id, { node: slot.id, incarnation: slot.incarnation, ...(runs !== undefined && { folder: runs }) });
     }
@@ -137,6 +138,7 @@ export function advanceRestarts(cluster: ClusterContext): NodeId | null {
 /** False: no other node serves, although the cluster has others. */
 function beginRestart(cluster: ClusterContext, worker: WorkerProcess): boolean {
   worker.isRestarting = true;
+  worker.slot.expectsNewCode = true;
   if (leaveRing(cluster, worker.slot.id)) return true;
   if (worker.hasClosedServer) stopLastClosedWorker(cluster, worker);
   else if (nodesOf(cluster.desired.now).length > 1 || cluster.views.view === null) return false;

@@ -7,7 +7,7 @@ import type { WorkerProcess } from '../processes/slot.ts';
 import { versionAt } from '../settings/desired-state.ts';
 import { type ClusterContext, recordAddresses } from './context.ts';
 import type { PublishedView, ViewEffect } from './view-loop.ts';
-import { welcomeBalancers } from './welcome.ts';
+import { announceNewCode, welcomeBalancers } from './welcome.ts';
 
 /** A balancer that has not confirmed a view within this time is assumed to be paused or dead. */
 const balancerViewMs = 2_000;
@@ -66,6 +66,7 @@ export function joinWorker(cluster: ClusterContext, worker: WorkerProcess): void
   if (worker.leaving || worker.readyAt !== null) return;
   const { slot, incarnation } = worker;
   const ready = { kind: 'ready', node: slot.id, incarnation } as const;
+  if (slot.expectsNewCode) announceNewCode(cluster);
   cluster.workers.markReady(worker);
   const startMs = performance.now() - worker.startedAt;
   if (startMs > (cluster.longestStartMs ?? 0)) {

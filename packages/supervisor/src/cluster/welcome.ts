@@ -21,6 +21,7 @@ export function welcomeOf(cluster: ClusterContext, role: ControlRole): Welcome {
     accessLogFile: environment.logOf('access'),
     awaitsRun: isWorker,
     startWaitMs: planStartWait(cluster),
+    codeChanges: cluster.codeChanges,
     ...(isWorker && folder !== undefined && { sessionLog: { folder, ...(bytesMax && { bytesMax }) } }),
     ...(port.redirectUrl !== null && { redirect: { to: port.number } }),
     ...(role === 'balancer' && options.tls.length > 0 && { ticketKey: cluster.tickets.key }),
@@ -36,6 +37,12 @@ function planStartWait({ options, longestStartMs }: ClusterContext): number {
 /** Sends the settings again. Balancers apply them from the next request. */
 export function welcomeBalancers(cluster: ClusterContext): void {
   for (const balancer of cluster.control.of('balancer')) balancer.send(welcomeOf(cluster, 'balancer'));
+}
+
+/** Sends the settings again, and makes the balancers forget which requests have crashed the former code. */
+export function announceNewCode(cluster: ClusterContext): void {
+  cluster.codeChanges += 1;
+  welcomeBalancers(cluster);
 }
 
 /** How balancers assign new users to versions. The version that a rollout leaves gets none. */

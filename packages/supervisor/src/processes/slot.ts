@@ -23,6 +23,8 @@ export class NodeSlot {
   givenUp = false;
   /** It is started when fewer other nodes are starting. */
   isQueued = false;
+  /** The node is new, or an operator has restarted it, so its next worker may run other code than the last one. */
+  expectsNewCode = true;
   /** The present incarnation; null while none runs. */
   worker: WorkerProcess | null = null;
 

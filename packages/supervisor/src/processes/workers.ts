@@ -105,6 +105,7 @@ export class Workers {
     slot.restarts.reset();
     slot.givenUp = false;
     slot.isQueued = true;
+    slot.expectsNewCode = true;
     this.#startQueued();
   }
 
@@ -175,6 +176,7 @@ export class Workers {
     worker.startOutput.release();
     worker.slot.restarts.everReady = true;
     worker.slot.reason = null;
+    worker.slot.expectsNewCode = false;
   }
 
   /** Frees the slot of a dead worker, and shows its last output. */

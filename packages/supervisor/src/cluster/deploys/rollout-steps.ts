@@ -3,7 +3,7 @@ import { badCommand, because, ownReason, type Reason } from '../../base/events.t
 import type { AppVersion, Rollout } from '../../settings/desired-state.ts';
 import type { ClusterContext } from '../context.ts';
 import { publishPlacement } from '../placement.ts';
-import { welcomeBalancers } from '../welcome.ts';
+import { announceNewCode, welcomeBalancers } from '../welcome.ts';
 
 // The steps that both kinds of rollout share.
 
@@ -49,7 +49,7 @@ export function findFailure(cluster: ClusterContext, version: AppVersion): Reaso
 
 export function publishVersions(cluster: ClusterContext): void {
   publishPlacement(cluster);
-  welcomeBalancers(cluster);
+  announceNewCode(cluster);
 }
 
 export function changeShare(cluster: ClusterContext, version: AppVersion, share: number): void {
