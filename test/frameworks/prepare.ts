@@ -1,8 +1,8 @@
-import { createHash } from 'node:crypto';
-import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { registryEnv, runCommand } from '../support/command.ts';
+import { runCommand } from '../support/command.ts';
+import { installLocked } from '../support/locked-packages.ts';
 
 export const suiteFolder = fileURLToPath(new URL('.', import.meta.url));
 const repository = fileURLToPath(new URL('../../', import.meta.url));
@@ -21,16 +21,9 @@ async function run(command: string, folder: string, env: { readonly [name: strin
   if (code !== 0) throw new Error(`${command} failed in ${folder}:\n${stdout}${stderr}`);
 }
 
-/** Installs the packages unless those of this lock file are there, and puts the built Limpet among them. */
+/** Installs the packages, and puts the built Limpet among them. */
 export async function install(): Promise<void> {
-  const digest = createHash('sha256')
-    .update(readFileSync(join(suiteFolder, 'package-lock.json')))
-    .digest('hex');
-  const stamp = join(modules, '.installed-lock');
-  if (!existsSync(stamp) || readFileSync(stamp, 'utf8') !== digest) {
-    await run('npm ci --ignore-scripts --prefer-offline', suiteFolder, registryEnv);
-    writeFileSync(stamp, digest);
-  }
+  await installLocked(suiteFolder);
   // A copy, as npm would install it: bundlers treat a link as the app's own source. An app loads none of Limpet's dependencies but `cookie`.
   const limpet = join(modules, 'limpet');
   rmSync(limpet, { recursive: true, force: true });

@@ -79,6 +79,8 @@ const idleGraceMs = 500;
  * fail a request that meets the close of an idle connection.
  */
 const idleGraceMsMax = 2_000;
+/** At a stop the workers close their WebSockets. The close frames and the clients' replies have this long to pass. */
+const webSocketCloseMs = 2_000;
 const stopCheckMs = 20;
 /** A broken connection to a member is reported to the supervisor at most this often. */
 const resetEveryMs = 5;
@@ -232,7 +234,8 @@ export class Balancer {
       for (const stream of this.#context.eventStreams) stream.cut();
       const inFlight = this.#upstreams.inFlightTotal - this.#upstreams.tunnelsTotal + this.#context.pools.inFlight;
       const isIdle = inFlight <= 0 && listener?.hasResponded !== false && isGraceOver;
-      if (!isIdle && passedMs < graceMs) return;
+      const awaitsCloses = this.#upstreams.tunnelsTotal > 0 && passedMs < webSocketCloseMs;
+      if ((!isIdle || awaitsCloses) && passedMs < graceMs) return;
       clearInterval(timer);
       if (!isIdle) this.#report({ kind: 'cut', requests: Math.max(1, inFlight, this.#context.responses.count) });
       // The kernel delivers the responses that it has accepted. Only tunnels and slow readers are cut off.
@@ -301,6 +304,7 @@ export class Balancer {
       case 'heaviest':
       case 'find':
       case 'flush':
+      case 'close-websockets':
         return;
       default:
         unreachable(message);

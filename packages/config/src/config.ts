@@ -17,6 +17,8 @@ import { poolOptions } from './upstreams/pool-options.ts';
 /** These options are not fields of `Config` themselves, but parts of `clientLimits`, `sessionLimits` and `pools`. */
 const grouped = { ...clientLimitOptions, ...sessionLimitOptions, ...poolOptions };
 
+const serverOptions = ['keepAlive', 'headTime', 'firstByte', 'requestTime', 'headerLines'] as const;
+
 /** The values of `Config` that depend on more than one option. */
 interface Derived {
   readonly clientLimits: ClientLimits;
@@ -34,6 +36,8 @@ interface Derived {
   readonly stopMs: number;
   /** The operator has set `--deadline`, so it also bounds the wait for a worker that is starting. */
   readonly hasDeadline: boolean;
+  /** The options that the operator has set, of those for which the app's server has a setting too. */
+  readonly givenLimits: readonly (typeof serverOptions)[number][];
 }
 
 /** What a cluster runs. The command line finds this out; none of it is an option. */
@@ -105,6 +109,7 @@ export function buildConfig(
     adoptSessions:
       settings.adoptSessions === 'on' ? { hasIdle: isGiven('idle'), hasAbsolute: isGiven('absolute') } : null,
     hasDeadline: isGiven('deadline'),
+    givenLimits: serverOptions.filter(isGiven),
     inspectPort: settings.inspect ? settings.inspectPort : null,
     // An operator who gives requests more time in a drain wants that in a stop too.
     stopMs: settings.stopTimeout ?? Math.max(stopMsDefault, isGiven('drainTime') ? settings.drainTime : 0),

@@ -14,6 +14,7 @@ import { LastProcessCookie } from './admission/last-process-cookie.ts';
 import { AppRequestHandler, contextOf } from './admission/worker-request.ts';
 import { MemoryFindings } from './app-memory/memory-findings.ts';
 import { watchAppMemory } from './app-memory/watch-app-memory.ts';
+import { startAppReports } from './app-reports.ts';
 import { prepareLazyFramework } from './app-sessions/lazy-frameworks.ts';
 import { isAdopted } from './app-sessions/memory-stores.ts';
 import { adoptSessions } from './app-sessions/middleware-hooks.ts';
@@ -34,7 +35,9 @@ import { AppPeers } from './peers/peers.ts';
 import { SiteConnection } from './peers/site.ts';
 import { flushCompileCache } from './process/compile-cache.ts';
 import { tolerateFullDisk } from './process/full-disk-output.ts';
+import { hideInstanceFromConfig } from './process/node-config.ts';
 import { findMissingInternals } from './process/node-internals.ts';
+import { beforeOwnSignal, isFatal } from './process/own-signals.ts';
 import { lowerHelperPriority } from './process/thread-priority.ts';
 import { startReports } from './reports.ts';
 import { GracefulStop } from './stop.ts';
@@ -63,12 +66,17 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
   const endpoint = new AppSocketPath(run);
   const stopper = new GracefulStop(endpoint, running, webSockets);
   const tracer = new CrashTracer(run);
-  writeCrashReportOnExit(
+  const writeCrashReport = writeCrashReportOnExit(
     run,
     () => running.list(),
     () => stopper.stopping,
     tracer,
   );
+  beforeOwnSignal((signal) => {
+    stopper.standAside(signal);
+    if (isFatal(signal)) writeCrashReport(1);
+  });
+  hideInstanceFromConfig();
   const orphaned = (): void => void stopper.stopAlone(orphanGraceMs);
   const control = await connectControl(run, views, orphaned).catch(endWithout);
   const { welcome } = control;
@@ -131,6 +139,7 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
     () => store.flush(),
   );
   control.onMessage((message) => {
+    if (message.kind === 'close-websockets') void webSockets.closeAll(0);
     if (message.kind === 'flush') void flush(store, running, control);
     if (message.kind === 'heaviest') {
       const { kind, sequence, count } = message;
@@ -189,6 +198,7 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
     graceMs,
     report: announce,
     ownPorts,
+    configured: startAppReports(control),
     chosen: (server) => {
       stopper.serves(server);
       readiness.listens();

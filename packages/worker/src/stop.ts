@@ -13,6 +13,8 @@ const onTheirWayMs = 50;
 const recheckMs = 1_000;
 /** A signal may come before the close of a dead supervisor's link. It still counts if the link closes within this time. */
 const linkCloseMs = 1_000;
+/** The time in which a signal that the app has sent to itself reaches its listeners. */
+const ownSignalMs = 1_000;
 /** Requests that a message names. */
 const namedMax = 5;
 
@@ -38,6 +40,8 @@ export class GracefulStop {
   #graceMs = 0;
   /** The signal listeners of preloads, such as tracing agents. */
   #preloaded: ReadonlySet<unknown> = new Set();
+  /** The app has been told to end, and Limpet listens for no signal any more. */
+  #hasSignalled = false;
   readonly #own = (): void => this.#signalled();
   #isSupervised: () => boolean = () => true;
   #flush: () => Promise<unknown> = async () => {};
@@ -74,6 +78,16 @@ export class GracefulStop {
     this.#flush = flush;
     this.#preloaded = new Set(signals.flatMap((signal) => process.listeners(signal)));
     for (const signal of signals) process.on(signal, this.#own);
+  }
+
+  /**
+   * Call before the app sends `signal` to itself. Limpet's listener would swallow it, and libraries such as signal-exit act only if theirs
+   * is the last listener. So Limpet does not listen until the signal has arrived.
+   */
+  standAside(signal: NodeJS.Signals): void {
+    if (!process.listeners(signal).includes(this.#own)) return;
+    process.removeListener(signal, this.#own);
+    setTimeout(() => this.#hasSignalled || process.on(signal, this.#own), ownSignalMs).unref();
   }
 
   #signalled(): void {
@@ -155,6 +169,7 @@ export class GracefulStop {
    * has more listeners.
    */
   #signalApp(ownEndMs: number): void {
+    this.#hasSignalled = true;
     for (const signal of signals) process.removeListener(signal, this.#own);
     const countOwn = (signal: StopSignal): number =>
       process.listeners(signal).filter((one) => !this.#preloaded.has(one)).length;

@@ -125,6 +125,18 @@ export interface SpawnSpec {
   readonly log: string;
 }
 
+/** The properties of Node's HTTP server that concern the connections of clients, which a balancer has. */
+export const serverSettingNames = [
+  'keepAliveTimeout',
+  'headersTimeout',
+  'requestTimeout',
+  'maxHeadersCount',
+  'maxRequestsPerSocket',
+] as const;
+
+/** Those of them that an app has set. */
+export type ServerSettings = { [name in (typeof serverSettingNames)[number]]?: number };
+
 /** Supervisor → worker or balancer. */
 export type FromSupervisor =
   | WelcomeKeys
@@ -152,6 +164,8 @@ export type FromSupervisor =
   | { readonly kind: 'probe'; readonly node: NodeId; readonly sequence: number }
   /** To a worker, before a full stop: write last uses to the session log and pending changes to the repository; answered by `flushed`. */
   | { readonly kind: 'flush' }
+  /** To a worker, when a full stop begins: close the WebSockets, while the balancers still carry their close frames. */
+  | { readonly kind: 'close-websockets' }
   /** To a worker: its `NODE_APP_INSTANCE` from now on. */
   | { readonly kind: 'instance'; readonly number: number }
   /** To a worker: its sockets were deleted and their folder has been made again; listen on new ones. */
@@ -199,6 +213,10 @@ export type ToSupervisor =
     }
   /** The app is listening. `notes` describes its extra ports. */
   | { readonly kind: 'ready'; readonly notes: readonly string[] }
+  /** From a worker: what the app has set on its server, and texts about other settings that do not have their effect. */
+  | { readonly kind: 'app-settings'; readonly server: ServerSettings; readonly warnings: readonly string[] }
+  /** From a worker: all its children that are outside its process group, and must not outlive it. */
+  | { readonly kind: 'children'; readonly pids: readonly number[] }
   /** The process has had work since it last said so: the cluster is not idle. */
   | { readonly kind: 'active' }
   /** The app has closed its server, and its process still runs. */

@@ -8,7 +8,7 @@ import { LimpetError, suggest } from '@limpet/core';
 export interface AppFile {
   /** The absolute path passed to node. */
   readonly file: string;
-  /** Arguments that load the project's tsx, if the file needs it. */
+  /** Arguments that load the project's tsx or ts-node, if the file needs it. */
   readonly nodeArgs: readonly string[];
 }
 
@@ -45,8 +45,10 @@ export function resolveAppFile(
   if (!typescriptEndings.has(ending)) return { file, nodeArgs: [] };
   const tsx = findTsx(file);
   if (native && !neverNative.has(ending) && (tsx === null || !isForTsx(file))) return { file, nodeArgs: [] };
-  if (tsx === null) throw new LimpetError('LIMPET_APP_TYPESCRIPT', { file: shown(file), node: process.version });
-  return { file, nodeArgs: ['--import', tsx] };
+  if (tsx !== null) return { file, nodeArgs: ['--import', tsx] };
+  const tsNode = findModule(file, 'ts-node/register');
+  if (tsNode !== null) return { file, nodeArgs: ['--require', tsNode] };
+  throw new LimpetError('LIMPET_APP_TYPESCRIPT', { file: shown(file), node: process.version });
 }
 
 /**
@@ -128,8 +130,13 @@ export function shown(path: string): string {
 
 /** The tsx that `file` can import, as a URL that `--import` takes wherever the process is started. */
 export function findTsx(file: string): string | null {
+  const path = findModule(file, 'tsx');
+  return path === null ? null : pathToFileURL(path).href;
+}
+
+function findModule(file: string, name: string): string | null {
   try {
-    return pathToFileURL(createRequire(file).resolve('tsx')).href;
+    return createRequire(file).resolve(name);
   } catch {
     return null;
   }

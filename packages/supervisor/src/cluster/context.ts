@@ -21,6 +21,7 @@ import { writeClusterFile } from '../run-directory/run-directory.ts';
 import type { ViewHistory } from '../run-directory/view-history.ts';
 import type { CurrentLog } from '../session-log/current-log.ts';
 import { LogWatch } from '../session-log/log-watch.ts';
+import { AppSettings } from '../settings/app-settings.ts';
 import { type DesiredStateFile, nodesOf } from '../settings/desired-state.ts';
 import { type Keys, TicketKeys } from '../settings/keys.ts';
 import { type RecordedOptions, recordOptions } from '../settings/recorded-options.ts';
@@ -108,6 +109,7 @@ export interface ClusterContext
   codeChanges: number;
   /** A worker cannot use the repository, as the balancers were last told. */
   isCutOff: boolean;
+  readonly appSettings: AppSettings;
   readonly deploys: DeployState;
   readonly overrides: Overrides;
   readonly stop: StopState;
@@ -172,6 +174,7 @@ export function createContext(
     longestStartMs: null,
     codeChanges: 0,
     isCutOff: false,
+    appSettings: new AppSettings(),
     deploys: new DeployState(),
     overrides: new Overrides(),
     stop: new StopState(),

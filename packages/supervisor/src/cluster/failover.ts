@@ -64,9 +64,9 @@ export function onWorkerEnd(cluster: ClusterContext, end: WorkerEnd): void {
 function describeDeath(cluster: ClusterContext, worker: WorkerProcess, status: ExitStatus): ObservedDeath {
   const { slot, incarnation, hung } = worker;
   const crash = consumeCrashReport(cluster.environment.sockets, formatAddress({ id: slot.id, incarnation }));
-  // A blocked event loop counts as a crash, because a request may be the cause; a stopped process does not. An inherited process may have
-  // no exit status, but a crash report shows that it ended by itself.
-  const isSelf = hung?.clock === 'loop' || (status.kind === 'unknown' && crash !== null);
+  // A blocked event loop counts as a crash, because a request may be the cause; a stopped process does not. A crash report shows that the
+  // worker ended by itself, also where it sent itself a signal, or was inherited and has no exit status.
+  const isSelf = hung?.clock === 'loop' || (status.kind !== 'exit' && crash !== null && worker.signalAt === null);
   // The last output, with V8's out-of-memory line, may still be unread.
   if (isCrash(status)) slot.output.finish();
   const outOfMemory = isCrash(status) ? worker.outOfMemory : null;

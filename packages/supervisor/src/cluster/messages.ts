@@ -8,7 +8,7 @@ import { advanceRestarts, replaceClosedWorker } from './operations.ts';
 import { pinUserSoon } from './placement.ts';
 import { runQuery } from './queries.ts';
 import { checkServing, joinWorker, stepMembership } from './view-change.ts';
-import { renewTicketKey, welcomeOf } from './welcome.ts';
+import { applyServerSettings, renewTicketKey, welcomeOf } from './welcome.ts';
 
 /** After this time without a request, processes are polled less often. */
 const calmFromMs = 5_000;
@@ -31,6 +31,7 @@ export const controlHandlers = (cluster: ClusterContext): ControlHandlers => ({
   gone(peer) {
     if (peer.role === 'app' || peer.role === 'balancer') cluster.figures.ended(peer.name);
     if (peer.role === 'balancer') cluster.upstreams.ended(peer.name);
+    if (peer.role === 'app') applyServerSettings(cluster, `${peer.name}.${peer.incarnation}`, null);
     // A closed link does not prove a death, so it only triggers a check of the process.
     findProcess(cluster, peer)?.check();
     cluster.environment.pace.markActive();
@@ -112,6 +113,13 @@ function onWorkerMessage(cluster: ClusterContext, { name, incarnation }: Control
       cluster.fullNodes.record(node, incarnation, stats, performance.now());
       return;
     }
+    case 'app-settings':
+      applyServerSettings(cluster, `${name}.${incarnation}`, message.server);
+      for (const text of message.warnings) if (cluster.appSettings.isNews(text)) cluster.warn(text);
+      return;
+    case 'children':
+      worker.running.tieChildren(message.pids);
+      return;
     case 'flushed':
       worker.flushed = message;
       return;

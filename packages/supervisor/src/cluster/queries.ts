@@ -17,7 +17,7 @@ import { rollBackDeploy } from './deploys/rollout-switch.ts';
 import { killNode } from './failover.ts';
 import { drainNode, restartNodes, scaleNodes, setPaused, undrainNode } from './operations.ts';
 import { hasTarget, type NamedTarget, pinUsers, resolveTarget, weighNode } from './placement.ts';
-import { reloadCluster } from './reload.ts';
+import { reloadCluster, withNewEnvironment } from './reload.ts';
 import { describeCluster } from './status.ts';
 import { describeCut, stopCluster } from './stop.ts';
 import { findId, placeSession, queryWhy, signingKeyOf, type WhyResult } from './why.ts';
@@ -52,8 +52,10 @@ const queries = {
   },
   undrain: (cluster, { node }: NodeBody) =>
     isNode(cluster, readName('undrain', node)) ? undrainNode(cluster, node) : cluster.upstreams.undrain(node),
-  restart: (cluster, { node }: Partial<NodeBody>) =>
-    restartNodes(cluster, node === undefined ? null : readName('restart', node)),
+  async restart(cluster, { node }: Partial<NodeBody>) {
+    const name = node === undefined ? null : readName('restart', node);
+    await withNewEnvironment(cluster, name === null, () => restartNodes(cluster, name));
+  },
   scale: (cluster, { nodes }: { readonly nodes: number }) => scaleNodes(cluster, Number(nodes)),
   pause: (cluster, { node }: NodeBody) => setPaused(cluster, readName('pause', node), true),
   resume: (cluster, { node }: NodeBody) => setPaused(cluster, readName('resume', node), false),
@@ -66,13 +68,17 @@ const queries = {
   },
 
   canary: (cluster, body: VersionBody & { readonly share: number }) =>
-    startCanary(cluster, readNewVersion(body), readNumber('share', body.share)),
+    withNewEnvironment(cluster, false, () =>
+      startCanary(cluster, readNewVersion(body), readNumber('share', body.share)),
+    ),
   deploy: (cluster, body: VersionBody & { readonly overMs: number; readonly keepMs?: number | null }) =>
-    deploy(
-      cluster,
-      readNewVersion(body),
-      readNumber('overMs', body.overMs),
-      readNumber('keepMs', body.keepMs ?? cluster.options.keepOldMs),
+    withNewEnvironment(cluster, true, () =>
+      deploy(
+        cluster,
+        readNewVersion(body),
+        readNumber('overMs', body.overMs),
+        readNumber('keepMs', body.keepMs ?? cluster.options.keepOldMs),
+      ),
     ),
   rollback: (cluster) => rollBackDeploy(cluster),
   share(cluster, { version: name, share }: { readonly version: string; readonly share: number }) {

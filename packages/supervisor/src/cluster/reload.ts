@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import { trustOf } from '@limpet/transport';
 import { badCommand, type OptionDifference } from '../base/events.ts';
 import { reasonOf } from '../base/files.ts';
@@ -12,6 +13,7 @@ import {
 } from '../settings/recorded-options.ts';
 import { type ClusterContext, isEnding } from './context.ts';
 import { restartNodes, scaleNodes } from './operations.ts';
+import { reportOperation } from './view-change.ts';
 import { welcomeBalancers } from './welcome.ts';
 
 /** How often a reload checks whether the rolling restart is complete. */
@@ -49,7 +51,7 @@ async function applyConfiguration(cluster: ClusterContext): Promise<readonly Opt
   // A new password for the same repository applies now. Another repository needs a full stop.
   const store = String(given.store) === String(options.store) ? given.store : options.store;
   const app = given.app && { ...given.app, firstRelease: options.app?.firstRelease ?? options.app?.release };
-  // The only place that mutates the shared options object.
+  // Only this file mutates the shared options object.
   Object.assign(
     options,
     { ...keepAgreed(given, before), app, store, secretFile: options.secretFile, nodes: given.nodes },
@@ -72,6 +74,35 @@ async function applyConfiguration(cluster: ClusterContext): Promise<readonly Opt
   }
   if (isNewSigner) reloadWhenRestarted(cluster);
   return differences;
+}
+
+/**
+ * Begins a deploy or restart with the present values of `--env-file`, as a new `node --env-file` has them. If `begin` refuses, nothing
+ * changes. `isForAll`: the operation replaces all workers, so a later reload has nothing to apply.
+ */
+export async function withNewEnvironment<T>(cluster: ClusterContext, isForAll: boolean, begin: () => T): Promise<T> {
+  const { options, keys, readAgain, warn } = cluster;
+  if (options.envFile.length === 0 || readAgain === null) return begin();
+  const given = await readAgain().catch((error: unknown) =>
+    warn(`new workers get the old values of --env-file until limpet reload succeeds: ${reasonOf(error)}`),
+  );
+  const { app } = options;
+  if (!given?.app || app === null) return begin();
+  Object.assign(options, { app: { ...app, env: given.app.env } });
+  let result: T;
+  try {
+    result = begin();
+  } catch (error) {
+    Object.assign(options, { app });
+    throw error;
+  }
+  if (!isDeepStrictEqual(app.env, given.app.env))
+    reportOperation(cluster, null, 'version', 'the environment has changed, and new workers get the new values');
+  if (isForAll) {
+    cluster.inEffect = { ...cluster.inEffect, environment: recordOptions(options, keys).environment };
+    writeOptions(cluster.run.options, cluster.inEffect, warn);
+  }
+  return result;
 }
 
 /** Whether every node verifies with the key. While a restart runs, some may have the keys of an earlier configuration. */

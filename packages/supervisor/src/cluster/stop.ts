@@ -27,7 +27,9 @@ export function stopCluster(cluster: ClusterContext): Promise<void> {
       cluster.stop.forgetCut();
       // Balancers stop first, because their running requests need the workers.
       await stopProcesses(environment, cluster.port.processes, holderGraceMs);
-      await stopProcesses(environment, cluster.balancers.processes, cluster.options.stopMs);
+      const balancersEnded = stopProcesses(environment, cluster.balancers.processes, cluster.options.stopMs);
+      for (const worker of cluster.control.of('app')) worker.send({ kind: 'close-websockets' });
+      await balancersEnded;
       const cut = describeCut(cluster);
       if (cut !== null) cluster.warn(cut);
       const unflushed = await flushWorkers(cluster);

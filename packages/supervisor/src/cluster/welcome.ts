@@ -1,5 +1,7 @@
+import { isDeepStrictEqual } from 'node:util';
 import { shareConfig, type Welcome } from '@limpet/config';
-import type { ControlRole, VersionPlan } from '@limpet/core';
+import type { ControlRole, ServerSettings, VersionPlan } from '@limpet/core';
+import { planLimits } from '../settings/app-settings.ts';
 import { keptOf } from '../settings/kept-versions.ts';
 import { digestOf } from '../settings/releases.ts';
 import type { ClusterContext } from './context.ts';
@@ -13,6 +15,7 @@ export function welcomeOf(cluster: ClusterContext, role: ControlRole): Welcome {
   return {
     kind: 'welcome',
     ...shareConfig(options, isWorker),
+    ...planLimits(options, cluster.appSettings.servers).limits,
     rankKey,
     macKeys,
     proofKey,
@@ -43,6 +46,19 @@ export function welcomeBalancers(cluster: ClusterContext): void {
 export function announceNewCode(cluster: ClusterContext): void {
   cluster.codeChanges += 1;
   welcomeBalancers(cluster);
+}
+
+/** Passes the settings of a worker's server on to the balancers, and says once what becomes of each. Null: the worker has ended. */
+export function applyServerSettings(cluster: ClusterContext, worker: string, server: ServerSettings | null): void {
+  const { options, appSettings } = cluster;
+  const before = planLimits(options, appSettings.servers).limits;
+  appSettings.record(worker, server);
+  const { limits, notes } = planLimits(options, appSettings.servers);
+  if (!isDeepStrictEqual(limits, before)) welcomeBalancers(cluster);
+  for (const { isApplied, text } of notes.filter(({ text }) => appSettings.isNews(text))) {
+    if (isApplied) cluster.emit({ kind: 'operation', node: null, change: 'version', message: text });
+    else cluster.warn(text);
+  }
 }
 
 /** How balancers assign new users to versions. The version that a rollout leaves gets none. */

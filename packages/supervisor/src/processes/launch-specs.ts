@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { headBytesCeiling, nodeIndexOf, release } from '@limpet/core';
 import { availableProcessors } from '@limpet/transport';
@@ -26,6 +27,22 @@ function helperThreads({ options: { nodes, balancers } }: ProcessEnvironment): r
   return share < helperThreadsDefault ? [`${poolFlag}=${Math.max(1, share)}`] : [];
 }
 
+const requireFlagPattern = /(?:^|[\s"])(?:-r|--require)[\s=]/;
+const importFlagPattern = /(?:^|[\s"])--(?:import|(?:experimental[-_])?loader)[\s=]/;
+/** Commands that compile the app through a hook for `require`, and then have Node run it. */
+const compilerPattern = /\/(?:ts-node(?:-[\w-]+|\/dist\/[\w-]+\.js)?|coffee)$/;
+
+/**
+ * `--import` makes Node load the app as an ES module, past the hooks for `require`. So an app that needs such a hook gets the preload by
+ * `--require`, if its installation of Limpet has that. `flags`: the app's own flags for Node.
+ */
+function preloadFlag(preload: URL, file: string, flags: string): string {
+  const needsHook = compilerPattern.test(file) || (requireFlagPattern.test(flags) && !/\.[cm]?js$/.test(file));
+  const commonJs = fileURLToPath(new URL('../bin/preload.cjs', preload));
+  const isRequired = needsHook && !importFlagPattern.test(flags) && existsSync(commonJs);
+  return isRequired ? `--require=${commonJs}` : `--import=${preload.href}`;
+}
+
 /** How a worker is started: the user's app as it is, with the preload in front of it. Throws if its files are missing. */
 export function workerLaunch(
   environment: ProcessEnvironment,
@@ -42,7 +59,7 @@ export function workerLaunch(
       ? []
       : [`--inspect=127.0.0.1:${environment.options.inspectPort + nodeIndexOf(slot.id) - 1}`]),
     `--max-http-header-size=${headBytesMax}`,
-    `--import=${preload.href}`,
+    preloadFlag(preload, file, `${nodeArgs.join(' ')} ${env.NODE_OPTIONS ?? process.env.NODE_OPTIONS ?? ''}`),
   ];
   const who = { role: 'worker', name: slot.id, incarnation: slot.incarnation };
   return {

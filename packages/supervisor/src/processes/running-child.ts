@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { reasonOf } from '../base/files.ts';
-import { sendSignal } from '../base/proc.ts';
+import { sendSignal, startTimeOf } from '../base/proc.ts';
 import { defer, within } from '../base/waiting.ts';
 import type { ProcessEntry, ProcessTable } from '../run-directory/process-table.ts';
 import type { ExitStatus, ProcessWatch } from './death-watch.ts';
@@ -20,6 +20,8 @@ export class RunningChild {
   readonly #watch: ProcessWatch;
   readonly #ended = defer<void>();
   #status: ExitStatus | null = null;
+  /** Children that lead process groups of their own, with their start times. */
+  #tied: ReadonlyMap<number, string | null> = new Map();
   #listener: (status: ExitStatus) => void = () => {};
 
   private constructor(entry: ProcessEntry, watch: ProcessWatch, table: ProcessTable) {
@@ -31,6 +33,7 @@ export class RunningChild {
       // Kills the children that the process has left in its process group.
       sendSignal(-entry.pid, 'SIGKILL');
       this.#listener(status);
+      for (const [pid, startTime] of this.#tied) if (startTimeOf(pid) === startTime) sendSignal(-pid, 'SIGKILL');
       // Deferred, so that the view without this process is sent before the process table is written.
       setImmediate(() => {
         table.remove(entry.pid);
@@ -93,6 +96,13 @@ export class RunningChild {
   onDeath(listener: (status: ExitStatus) => void): void {
     this.#listener = listener;
     if (this.#status !== null) listener(this.#status);
+  }
+
+  /** These children have left its process group, and are killed with their own groups when it dies. */
+  tieChildren(pids: readonly number[]): void {
+    // To `kill`, the groups 0 and 1 mean this process's group and all processes.
+    const valid = pids.filter((pid) => Number.isInteger(pid) && pid > 1);
+    this.#tied = new Map(valid.map((pid) => [pid, this.#tied.get(pid) ?? startTimeOf(pid)]));
   }
 
   /** Checks at once whether it has died. */

@@ -84,13 +84,14 @@ export class CrashTracer {
 /**
  * Writes the crash report whenever the process exits by itself. It writes a file synchronously, because the event loop would not run again
  * to send a message. A kill from outside leaves no report, which is how the supervisor tells the two apart.
+ * Returns the function that writes it, for an end without an `exit` event.
  */
 export function writeCrashReportOnExit(
   run: WorkerIdentity,
   running: () => readonly RequestId[],
   isStopping: () => boolean,
   tracer: Pick<CrashTracer, 'current'>,
-): void {
+): (code: number) => void {
   // Reserves a file descriptor for the report, since the app may crash because it has none left.
   const spare = openSync(process.execPath, 'r');
   let error: string | null = null;
@@ -102,7 +103,7 @@ export function writeCrashReportOnExit(
     const text = cause instanceof Error ? `${name}: ${cause.message}` : String(cause);
     error = text.split('\n', 1)[0]?.slice(0, errorCharactersMax) ?? '';
   });
-  process.on('exit', (code) => {
+  const write = (code: number): void => {
     if (isStopping()) return;
     const ids = running();
     const thrower = [tracer.current, lastThrower].find((id) => id !== undefined && ids.includes(id));
@@ -119,5 +120,7 @@ export function writeCrashReportOnExit(
     } catch {
       // If the folder is gone, so is the supervisor. The exit code still shows the crash.
     }
-  });
+  };
+  process.on('exit', write);
+  return write;
 }

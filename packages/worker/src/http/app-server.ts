@@ -3,26 +3,6 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 
 /**
- * Server settings that are fixed at 0. Only the balancer closes idle connections, because a close by the worker would race with the next
- * request. 0 also keeps the `Keep-Alive` hint out of responses. The balancer limits headers too: here the internal ones come last and would
- * be dropped first. `timeout` is the app's, and `SharedSocket` applies it while a request runs.
- */
-const pinned = [
-  'keepAliveTimeout',
-  'requestTimeout',
-  'headersTimeout',
-  'maxRequestsPerSocket',
-  'maxHeadersCount',
-] as const;
-
-export function pinTimeouts(server: Server): void {
-  for (const name of pinned) {
-    // A setter that does nothing: frameworks set these after `listen`, and in strict code a read-only property would throw.
-    Object.defineProperty(server, name, { configurable: true, enumerable: true, get: () => 0, set: () => {} });
-  }
-}
-
-/**
  * Keeps the app from removing Transfer-Encoding. The body would then end with the connection, and would look complete even if a kill had
  * truncated it.
  */

@@ -13,12 +13,13 @@ const { _write: nativeWrite } = Socket.prototype;
 const nativeWritev = Socket.prototype._writev as Writev;
 
 /**
- * Closes the open WebSockets during a drain, of which the app knows nothing. Limpet inserts a close frame between two of the app's frames.
+ * Closes the open WebSockets during a drain or a stop, of which the app knows nothing. Limpet inserts a close frame between two of the app's frames.
  * The app's library takes the client's reply for a normal close, and ends the connection.
  */
 export class WebSockets {
   readonly #open = new Set<WebSocketEnd>();
   readonly #waiting = new Set<() => void>();
+  #isClosing = false;
 
   get size(): number {
     return this.#open.size;
@@ -33,6 +34,8 @@ export class WebSockets {
     }
     const end = new WebSocketEnd(socket, head);
     this.#open.add(end);
+    // After the head, which the caller is about to write.
+    if (this.#isClosing) setImmediate(() => end.goAway());
     socket.once('close', () => {
       this.#open.delete(end);
       if (this.#open.size > 0) return;
@@ -43,6 +46,7 @@ export class WebSockets {
 
   /** Spreads the closes over `spreadMs`, so that clients do not all reconnect at once. Resolves when all are closed. */
   async closeAll(spreadMs: number): Promise<void> {
+    this.#isClosing = true;
     const ends = [...this.#open];
     for (const [i, end] of ends.entries()) setTimeout(() => end.goAway(), (spreadMs * i) / ends.length);
     if (this.#open.size > 0) await new Promise<void>((resolve) => this.#waiting.add(resolve));

@@ -172,6 +172,9 @@ test('keeps the timeouts of idle connections and heads at 0, and lets the app se
   server.keepAliveTimeout = 5_000;
   server.setTimeout(10);
   server.requestTimeout = 1;
+  // The app reads its own value back, and Node reads 0 from the next tick on.
+  expect(server.keepAliveTimeout).toBe(5_000);
+  await new Promise((resolve) => process.nextTick(resolve));
   expect([server.keepAliveTimeout, server.timeout, server.requestTimeout, server.headersTimeout]).toEqual([
     0, 10, 0, 0,
   ]);

@@ -2,14 +2,15 @@ import { type EventEmitter, errorMonitor } from 'node:events';
 import { existsSync } from 'node:fs';
 import { Server as HttpServer } from 'node:http';
 import { type AddressInfo, isIPv4, isIPv6, type Server, type Socket } from 'node:net';
+import type { ServerSettings } from '@limpet/core';
 import {
   type ConnectionOrigin,
   fromBalancerUnless,
   type InterceptedServer,
   interceptServer,
-  pinTimeouts,
   type ServerInterceptor,
 } from '../http/app-server.ts';
+import { divertSettings } from '../http/server-settings.ts';
 import { type AppSocketPath, nativeListen, openServer } from './app-socket.ts';
 import type { ExtraPortAddress, ExtraPorts } from './extra-ports.ts';
 import type { ListenRequest } from './listen-arguments.ts';
@@ -40,6 +41,8 @@ export interface AppListenerOptions {
   readonly graceMs: number;
   /** Called when a server listens on the node's socket, and again if a better candidate replaces it. */
   readonly chosen: (server: HttpServer) => void;
+  /** Called with the settings that the app has chosen for that server, and again when they change. */
+  readonly configured?: (settings: ServerSettings) => void;
   /** Called when the app has closed that server, and has opened no other. */
   readonly closed?: () => void;
   /** Logs a line about one of the app's ports. */
@@ -189,7 +192,10 @@ export class AppListener {
     const before = this.#app;
     this.#app = candidate;
     this.#candidates.delete(candidate);
-    pinTimeouts(candidate.server);
+    divertSettings(
+      candidate.server,
+      (settings) => this.#app?.server === candidate.server && this.#options.configured?.(settings),
+    );
     if (candidate.privatePath !== null) appSocket.publish(candidate.privatePath);
     const exposed = [...this.#candidates].map((other) => this.#expose(other));
     this.#candidates.clear();
