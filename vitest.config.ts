@@ -45,6 +45,7 @@ const projects = [
   { name: 'fuzzer', include: ['test/http/parsing/fuzz.more.test.ts'] },
   { name: 'spellings', include: ['test/http/parsing/coding-spellings.more.test.ts'] },
   { name: 'frameworks', include: ['test/frameworks/*.test.ts'] },
+  { name: 'operator', include: ['test/operator/*.test.ts'] },
   { name: 'browser', include: [`test/**/{dashboard,open-tabs,caches}${slow}`] },
   { name: 'backends', include: [`test/backends/${slow}`] },
   { name: 'stores', include: [`test/stores/${slow}`, `packages/session/src/{redis,memcached}/${slow}`] },

@@ -80,6 +80,7 @@ export const otherParts: Readonly<Record<string, Part>> = {
   backends: project('backends', 'Tomcat, Jetty, PHP and Django', ['tomcat', 'jetty', 'php', 'django-admin']),
   browser: project('browser', 'the dashboard, and open tabs through deploys, in Chromium', ['chromium', 'nginx']),
   install: project('install', 'the package, and the commands of the manual; needs the npm registry', ['curl']),
+  operator: project('operator', 'an app under pm2-runtime and under Limpet; needs the npm registry'),
   frameworks: project('frameworks', 'apps of real frameworks; needs the npm registry', ['chromium']),
   fuzzer: project(
     'fuzzer --project spellings',

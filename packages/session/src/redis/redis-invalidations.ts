@@ -4,9 +4,9 @@ import { connectMs } from '../repository/store-health.ts';
 import {
   fieldOf,
   findTrackingFault,
+  type RedisSettings,
   readSettings,
   type SendToServer,
-  type ServerSettings,
   type TrackingFault,
 } from './redis-tracking.ts';
 
@@ -33,7 +33,7 @@ const refreshEveryMs = 10_000;
 export class Invalidations {
   readonly #listener: RepositoryListener;
   readonly #source: InvalidationSource;
-  readonly #settings = new Map<string, ServerSettings>();
+  readonly #settings = new Map<string, RedisSettings>();
   readonly #faults = new Map<string, TrackingFault>();
   /** Addresses with a check under way: a server that hangs does not delay the others. */
   readonly #checking = new Set<string>();

@@ -29,13 +29,13 @@ export function hasNoLoopInScripts(version: string): boolean {
 }
 
 /** The settings of a server that rarely change. */
-export interface ServerSettings {
+export interface RedisSettings {
   readonly version: string;
   /** 0: no limit. */
   readonly tableKeysMax: number;
 }
 
-export async function readSettings(send: SendToServer): Promise<ServerSettings> {
+export async function readSettings(send: SendToServer): Promise<RedisSettings> {
   const limit = 'tracking-table-max-keys';
   const [config, hello] = await Promise.all([send(['CONFIG', 'GET', limit]).catch(() => null), send(['HELLO', '3'])]);
   return { version: fieldOf(hello, 'version') ?? '', tableKeysMax: Number(fieldOf(config, limit) ?? tableKeysDefault) };
@@ -45,7 +45,7 @@ export async function readSettings(send: SendToServer): Promise<ServerSettings> 
  * Null if the server reports every change. With a full tracking table it does not: it evicts keys before a command, and NOLOOP
  * suppresses that message for the client that sent the command.
  */
-export async function findTrackingFault(send: SendToServer, settings: ServerSettings): Promise<TrackingFault | null> {
+export async function findTrackingFault(send: SendToServer, settings: RedisSettings): Promise<TrackingFault | null> {
   const { version, tableKeysMax } = settings;
   if (!hasNoLoopInScripts(version))
     return { why: `it needs Redis 6.2.8, 7.0.5 or later, not ${version}`, isSpurious: true };

@@ -11,11 +11,11 @@ import type { ResponseCookie, SessionCookie } from '../cookie/session-cookie.ts'
 import type { SessionHandle } from '../engine/engine.ts';
 import { assignError, orRefuse } from '../engine/request-errors.ts';
 import { schemaAttribute } from './hidden-attributes.ts';
-import { AccessTracker, type AppSettings, type SharedAttributes } from './shared-attributes.ts';
+import { AccessTracker, type SessionSettings, type SharedAttributes } from './shared-attributes.ts';
 import type { Session, SessionCallback, SessionData } from './types.ts';
 
 /** What the request's session layer needs of the response it belongs to. */
-export interface ResponseHooks extends AppSettings {
+export interface ResponseHooks extends SessionSettings {
   readonly isHeadSent: () => boolean;
   /** Whether the app's response has an error status, and so acknowledges no change. */
   readonly isErrorResponse?: () => boolean;

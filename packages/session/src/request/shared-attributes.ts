@@ -28,7 +28,7 @@ import {
 } from './hidden-attributes.ts';
 
 /** What the app has configured for the sessions of a request. */
-export interface AppSettings {
+export interface SessionSettings {
   readonly sizeLimits?: SizeLimits | undefined;
   /** The idle timeout that the app currently asks for, or null. */
   readonly wantedLife?: () => WantedIdleTimeout | null;
@@ -59,9 +59,9 @@ export class AccessTracker {
   isFresh = false;
   /** The request has made, or may have read, a change that the session log refused. It cannot commit any more. */
   isAborted = false;
-  readonly #hooks: AppSettings;
+  readonly #hooks: SessionSettings;
 
-  constructor(request: RequestId, keyed: IdempotencyDigests | null, hooks: AppSettings) {
+  constructor(request: RequestId, keyed: IdempotencyDigests | null, hooks: SessionSettings) {
     this.request = request;
     this.keyed = keyed;
     this.sizeLimits = hooks.sizeLimits ?? sessionLimitsDefault;

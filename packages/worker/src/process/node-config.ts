@@ -6,27 +6,31 @@ const variable = 'NODE_APP_INSTANCE';
 
 /**
  * The package `config` takes NODE_APP_INSTANCE for a request to load files such as `default-0.json`. Without them it warns, and in strict
- * mode it throws. Limpet has set the variable, not the user, so `config` does not see it unless there is such a file. The package reads it
- * once, after its first module has loaded and before any of the app's code runs. All later reads get the number.
+ * mode it throws. Limpet has set the variable, not the user, so `config` does not see it unless there is such a file. All other code does.
  */
 export function hideInstanceFromConfig(): void {
-  let isMet = false;
+  // From version 5 on the package is an ES module, whose loading Limpet cannot see.
+  let isHidden = process.env.NODE_CONFIG_STRICT_MODE !== undefined;
+  if (isHidden) hideOnce();
   onModuleLoaded((_, file) => {
-    // Apps load `config/defer.js` and its like by themselves, also long before the package.
-    if (isMet || !/\/node_modules\/config\/(?:parser|lib\/util)\.js$/.test(file)) return;
-    isMet = true;
-    if (hasInstanceFile(process.env[variable])) return;
-    const { env } = process;
-    const restore = (): undefined => {
-      if (process.env === hiding) process.env = env;
-    };
-    const hiding = new Proxy(env, {
-      get: (_, name) => (name === variable && process.env === hiding ? restore() : Reflect.get(env, name)),
-      set: (_, name, value) => Reflect.set(env, name, value),
-    });
-    process.env = hiding;
-    setImmediate(restore);
+    if (isHidden || !/\/node_modules\/config\/(?:parser|lib\/util)\.js$/.test(file)) return;
+    isHidden = true;
+    hideOnce();
   });
+}
+
+/** Stands in for `process.env`, which cannot have a getter, until the package's function `initParam` has asked for the variable. */
+function hideOnce(): void {
+  const { env } = process;
+  const watched: NodeJS.ProcessEnv = new Proxy(env, {
+    get(_, name) {
+      if (name !== variable || !String(new Error().stack).includes('initParam')) return Reflect.get(env, name);
+      if (process.env === watched) process.env = env;
+      return hasInstanceFile(env[variable]) ? env[variable] : undefined;
+    },
+    set: (_, name, value) => Reflect.set(env, name, value),
+  });
+  process.env = watched;
 }
 
 function hasInstanceFile(instance: string | undefined): boolean {
