@@ -12,11 +12,15 @@ import { waitUntil } from '../support/wait-until.ts';
 
 const script = join(repositoryRoot, 'scripts/checks/test-host.sh');
 const cache = join(repositoryRoot, 'node_modules/.cache');
-/** The last release without `limpet service`. */
-const formerCommit = '6861805b';
+/** The tarballs of earlier releases in `/srv`, with their commits. `former` is the last without `limpet service`. */
+const earlierReleases = { former: '6861805b', '0.2.0': '41f231de' };
+/** What shop.mjs needs besides the packages of the README's app. libsql is SQLite, and npm has its binaries. */
+const shopPackages = { dotenv: '^17.0.0', libsql: '^0.5.0' };
 /** For a download of Debian, or a build of the former release. */
 export const setupMs = 20 * 60_000;
 const commandMs = 10 * 60_000;
+
+const shopManifest = JSON.stringify({ dependencies: shopPackages });
 
 export const tarballName = `limpet-${JSON.parse(readFileSync(join(repositoryRoot, 'package.json'), 'utf8')).version}.tgz`;
 
@@ -36,12 +40,12 @@ async function cached(name: string, make: (file: string) => Promise<unknown>): P
   return file;
 }
 
-const buildFormer = (file: string, folder: string): Promise<string> =>
+const buildFormer = (file: string, folder: string, commit: string): Promise<string> =>
   prepare(
-    'mkdir former && cd former && git -C "$1" archive "$2" | tar -x && npm ci && npm pack && mv limpet-*.tgz "$3"',
+    'mkdir "$2" && cd "$2" && git -C "$1" archive "$2" | tar -x && npm ci && npm pack && mv limpet-*.tgz "$3"',
     folder,
     repositoryRoot,
-    formerCommit,
+    commit,
     file,
   );
 
@@ -55,18 +59,19 @@ export class TestHost {
     const digest = createHash('sha256').update(readFileSync(script)).digest('hex').slice(0, 12);
     const image = await cached(`test-host-${digest}.tar`, (file) => prepare('"$1" image "$2"', folder, script, file));
     await prepare('"$1" create . "$2"', folder, script, image);
-    cpSync(
-      await cached(`limpet-${formerCommit}.tgz`, (file) => buildFormer(file, folder)),
-      this.pathOf('/srv/former.tgz'),
-    );
+    for (const [name, commit] of Object.entries(earlierReleases))
+      cpSync(
+        await cached(`limpet-${commit}.tgz`, (file) => buildFormer(file, folder, commit)),
+        this.pathOf(`/srv/${name}.tgz`),
+      );
     this.write('/srv/shop/app.mjs', readmeApp);
     this.write('/srv/load.mjs', readFileSync(new URL('load.mjs', import.meta.url), 'utf8'));
     await prepare('npm run --silent pack -- --out "$1"', repositoryRoot, this.pathOf('/srv/shop'));
     // npm in the host finds all that it installs in this cache.
     const fill =
-      'mkdir -p "$1" && cd "$1" && echo {} >package.json && npm install --cache "$2" "$3" express express-session';
+      'mkdir -p "$1" && cd "$1" && echo "$4" >package.json && npm install --cache "$2" "$3" express express-session';
     for (const [name, tarball] of Object.entries({ own: `/srv/shop/${tarballName}`, old: '/srv/former.tgz' }))
-      await prepare(fill, folder, name, this.pathOf('/srv/npm'), this.pathOf(tarball));
+      await prepare(fill, folder, name, this.pathOf('/srv/npm'), this.pathOf(tarball), shopManifest);
     const registry = await prepare('npm config get registry', folder);
     this.write('/usr/etc/npmrc', `registry=${registry}\noffline=true\naudit=false\nupdate-notifier=false\n`);
 
@@ -93,6 +98,15 @@ export class TestHost {
   write(path: string, text: string): void {
     mkdirSync(dirname(this.pathOf(path)), { recursive: true });
     writeFileSync(this.pathOf(path), text);
+  }
+
+  /** Writes an app with a private `.env`, an empty `uploads/` and, from its first use on, `shop.db`. */
+  writeShop(folder: string): void {
+    this.write(`${folder}/app.mjs`, readFileSync(new URL('shop.mjs', import.meta.url), 'utf8'));
+    this.write(`${folder}/package.json`, shopManifest);
+    this.write(`${folder}/.gitignore`, 'node_modules\n.env\nuploads/*\n!uploads/.keep\nshop.db*\n');
+    this.write(`${folder}/uploads/.keep`, '');
+    writeFileSync(this.pathOf(`${folder}/.env`), 'SECRET=private\n', { mode: 0o600 });
   }
 
   /** Runs lines for bash as root, in `/srv/shop`, until one fails. */

@@ -47,8 +47,20 @@ test('the tests take every command that is listed for them, and six lead to TLS'
 
 describe('a new machine', () => {
   const host = new TestHost();
-  beforeAll(() => host.boot(), setupMs);
+  beforeAll(() => host.boot().then(() => host.writeShop('/srv/shop')), setupMs);
   afterAll(() => host.remove());
+
+  const uploads: string[] = [];
+  /** Uploads 200 KB of random bytes and adds a row. Then it expects the secret, and every upload and row so far. */
+  async function expectOwnFiles(name: string): Promise<void> {
+    uploads.push(name);
+    const curl = 'curl -fsS -m 60';
+    await host.run(`mkdir -p ~/sent\nhead -c 200000 /dev/urandom >~/sent/${name}`);
+    await host.run(`${curl} -T ~/sent/${name} ${site}uploads/${name}\n${curl} -X PUT ${site}rows/${name}`);
+    await host.run(uploads.map((one) => `${curl} ${site}uploads/${one} | cmp - ~/sent/${one}`).join('\n'));
+    expect(await host.run(`${curl} ${site}secret\necho\n${curl} ${site}rows`)).toBe(`private\n${uploads.join(' ')}`);
+    await host.run('! runuser -u nobody -- test -r .env');
+  }
 
   const inWork = (lines: string): Promise<string> => host.run(`cd ~/work\n${lines}`);
   /** A release greets with its name in place of "visit". */
@@ -62,6 +74,7 @@ describe('a new machine', () => {
     await host.run(startCaddy);
     await trustCertificate(host, '/var/lib/caddy/.local/share/caddy/pki/authorities/local/root.crt');
     await host.until(`curl -fsS ${site}healthz`);
+    await expectOwnFiles('installed');
     const output = await host.run(check);
     expect(output.match(/^visit \d+$/gm)).toEqual(['visit 1', 'visit 2', 'visit 3']);
     expect(output).toMatch(/"level":"warn".*"event":"died"/);
@@ -103,11 +116,14 @@ describe('a new machine', () => {
       await host.run('cp -a /srv/npm ~shop/.npm\nchown -R shop: ~shop/.npm');
       await host.run(`git init -qb main ~/work\ncp package*.json ${tarballName} ~/work`);
       await inWork('git config user.name test\ngit config user.email test@localhost');
+      await expectOwnFiles('before-push');
       await commit('second');
       expect(await inWork(`${firstPush} 2>&1`)).toContain('v2 serves each page load');
       expect(await visit(host)).toBe('second 5');
+      await expectOwnFiles('pushed');
       await host.run(rollBack);
     });
+    await expectOwnFiles('rolled-back');
     expect(await visit(host)).toBe('visit 6');
   });
 
@@ -135,11 +151,32 @@ describe('a new machine', () => {
     await host.run('cd /\nlimpet status');
   });
 
+  test('prunes old releases, but no file that the app or a person has put there', async () => {
+    const kept = await host.run('readlink /var/lib/shop/current');
+    await host.run(`echo notes >${kept}/notes.txt\necho // >>${kept}/package-lock.json`);
+    // A version that is kept for its open pages keeps its release, and so does the supervisor.
+    await host.run('limpet service install --keep-old 0s');
+    await host.run('echo OVER=0s >>/etc/environment');
+    let output = '';
+    for (let count = 1; count <= 11; count++) {
+      await commit(`push${count}`);
+      if (count === 2) await host.run(restart);
+      output += await push();
+    }
+    await expectOwnFiles('pruned');
+    const left = kept.replace('/releases/', '/left/');
+    expect(output).toContain(`they stay in ${left}`);
+    expect(await host.run(`cd ${left}\nfind . ! -type d | sort`)).toBe('./notes.txt\n./package-lock.json');
+    expect(await host.run('ls /var/lib/shop/releases')).not.toMatch(/0-installed/);
+  });
+
   test('serves the release that the link names after a restart, and its sessions after a reboot', async () => {
     await host.run(rollBack.replace('limpet rollback', restart));
-    expect(await visit(host)).toBe('third 10');
+    expect(await visit(host)).toBe('push10 10');
+    await expectOwnFiles('restarted');
     await host.reboot();
-    expect(await visit(host)).toBe('third 11');
+    expect(await visit(host)).toBe('push10 11');
+    await expectOwnFiles('rebooted');
   });
 });
 

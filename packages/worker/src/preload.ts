@@ -16,4 +16,6 @@ if (run !== null) {
   markMainModule();
   // Imported dynamically, so that the app's threads do not load the whole worker.
   await (await import('./start.ts')).startWorker(run);
+  const service = process.env.LIMPET_SERVICE_NAME;
+  if (service) (await import('./process/refused-files.ts')).reportRefusedFiles(service, process.cwd());
 }

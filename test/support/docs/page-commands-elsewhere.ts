@@ -2,7 +2,7 @@ const parts = 'scripts/checks/parts.ts';
 
 /** The steps of docs/production.md, docs/deploys.md and docs/upgrades.md that change a server. */
 const serverSteps = [
-  'npx limpet service install app.mjs --preset production --nodes auto --trust-proxy loopback --admin-port 9190 --health-path /healthz',
+  'npx limpet service install app.mjs --writable uploads --writable shop.db --preset production --nodes auto --trust-proxy loopback --admin-port 9190 --health-path /healthz',
   'apt-get update',
   'apt-get install -y caddy',
   'sed s/HOST/shop.example/ node_modules/limpet/docs/deploy/Caddyfile >/etc/caddy/Caddyfile',

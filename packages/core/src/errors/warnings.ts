@@ -1,6 +1,8 @@
 /** The codes of an app's process warnings, with their causes. An error that reaches nobody is a warning too, under its own code. */
 export const warningTable = {
   LIMPET_CROSS_SITE: 'a page of another site sent a session id in a header, without `crossSite: true`',
+  LIMPET_FILE_CLOSED: "the service's user may not read a file in the app's folder",
+  LIMPET_FILE_READ_ONLY: 'the app of a service has tried to write a path in its folder that `--writable` does not name',
   LIMPET_LATE_CHANGE: 'the app changed a session after its response had ended, and the change is lost',
   LIMPET_SESSION_CUT: "a cookie's `maxAge` is longer than `--absolute`, so its session ends earlier",
   LIMPET_SESSION_LARGE: 'a session is large enough to slow its requests',

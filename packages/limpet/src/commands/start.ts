@@ -19,6 +19,7 @@ import { type ClusterLog, filterByLevel, openPrettyLog, type StartFacts } from '
 import { suggestCommands } from '../output/format-banner.ts';
 import { withPriorities } from '../output/journal-log.ts';
 import { withRawOutput } from '../output/raw-log.ts';
+import { withDatabaseRemedy } from '../service/refused-database.ts';
 import { resolveApp } from '../start/app-command.ts';
 import { ownInstallation } from '../start/installation.ts';
 import { openPlanner, type StartRequest, withoutKnown } from '../start/plan-start.ts';
@@ -96,7 +97,11 @@ async function readWanted(typed: Invocation): Promise<StartRequest> {
   return { settings, origins, app: app && { ...app, cwd: app.cwd ?? call.folder }, env };
 }
 
-async function openLog(call: Invocation, { settings, app }: StartRequest, version: string): Promise<ClusterLog> {
+async function openLog(
+  call: Invocation,
+  { settings, origins, app }: StartRequest,
+  version: string,
+): Promise<ClusterLog> {
   const { balancers, store, copies } = settings;
   const nodes = app === null ? 0 : settings.nodes;
   const upstreams = planPools(settings).flatMap((pool) => pool.upstreams).length;
@@ -109,11 +114,15 @@ async function openLog(call: Invocation, { settings, app }: StartRequest, versio
   });
   const writer = new LineWriter(1);
   const facts: StartFacts = { version, upstreams, balancers, store: String(store), copies, tries };
-  const kind = settings.log ?? (call.screen.isTerminal ? 'pretty' : 'json');
+  const service = call.environment.LIMPET_SERVICE_NAME;
+  // A unit must not set `raw` itself: after a rollback it may start an earlier Limpet, which would refuse that.
+  const isRaw = service !== undefined && /^(?:default|preset)/.test(origins.log);
+  const kind = isRaw ? 'raw' : (settings.log ?? (call.screen.isTerminal ? 'pretty' : 'json'));
   const hasJournal = isJournal(1, call.environment);
   const finish = (own: ClusterLog): ClusterLog => {
     const log = kind === 'raw' ? withRawOutput(own, writer) : own;
-    return filterByLevel(hasJournal ? withPriorities(log, writer) : log, settings.logLevel);
+    const filtered = filterByLevel(hasJournal ? withPriorities(log, writer) : log, settings.logLevel);
+    return service === undefined ? filtered : withDatabaseRemedy(filtered, service);
   };
   if (kind === 'json' || (kind === 'raw' && !hasJournal && !call.screen.isTerminal)) {
     const { openJsonLog } = await import('../output/json-log.ts');

@@ -1,197 +1,290 @@
 import { createHash } from 'node:crypto';
-import {
-  chmodSync,
-  chownSync,
-  cpSync,
-  existsSync,
-  lstatSync,
-  mkdirSync,
-  readFileSync,
-  realpathSync,
-  renameSync,
-  rmSync,
-  statSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { cpSync, existsSync, readFileSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
-import { formatCommand } from '../command-line/shell-line.ts';
-import { parseJsonLine } from '../output/log-entries.ts';
+import { LimpetError } from '@limpet/core';
+import { messageOf } from '../output/units.ts';
+import { giveTo, may } from './access.ts';
+import { allowPushes, isLogin, lacksHome, prepareAccount } from './account.ts';
+import { isInside, sqliteEndings } from './app-files.ts';
+import { Changes, readPresent, statOf, writeWhole } from './changes.ts';
 import {
   type InstalledService,
   readServices,
   recordFileOf,
-  type Service,
   startArguments,
   stateFolderOf,
+  userOf,
   workingFolderOf,
 } from './installed-services.ts';
-import { type Account, asUser, findAccount, runProgram, serviceError, tryProgram } from './machine.ts';
-import { commandFor } from './plan-service.ts';
-import { filesOf, repositoryOf, type ServicePlan, unitsFolder } from './service-files.ts';
+import { copyFolderOf, launcherFile, prepareLauncher } from './launcher.ts';
+import { type Account, asUser, findAccount, runProgram, serviceError, tryProgram, tryProgramAs } from './machine.ts';
+import { OwnFiles } from './own-files.ts';
+import { commandFor, type InstallRequest } from './plan-service.ts';
+import { addressesIn, assertPortsAreFree } from './ports.ts';
+import { filesOf, repositoryOf, type ServiceFile, type ServicePlan, unitsFolder } from './service-files.ts';
+import { Units } from './units.ts';
 
 type Say = (line: string) => void;
-type Change = 'none' | 'service' | 'port';
 
-const launcherFile = '/usr/local/bin/limpet';
-/** Users from this id on are people, whose shared memory logind deletes when they log out. */
-const personUidMin = 1_000;
-const journalLines = 40;
+/** What the running service says about itself. */
+export interface Served {
+  readonly account: Account;
+  /** Null for a service without an app. */
+  readonly file: string | null;
+  readonly node: string;
+}
 
 const digestOf = (text: string): string => createHash('sha256').update(text).digest('hex');
 
-const addressesIn = (unit: string | null): string | undefined => unit?.match(/^ListenStream=.*/gm)?.join();
+const isUnit = ({ path }: ServiceFile): boolean => path.startsWith(unitsFolder);
 
-/** Null if there is no file. A link, such as that of a masked unit, is a person's work, and equals no text. */
-function readPresent(path: string): string | null {
-  const stat = lstatSync(path, { throwIfNoEntry: false });
-  return stat === undefined ? null : stat.isFile() ? readFileSync(path, 'utf8') : '';
+function isChangedByHand({ path, text }: ServiceFile, installed: InstalledService | undefined): boolean {
+  const present = readPresent(path);
+  return present !== null && present !== text && digestOf(present) !== installed?.digests[path];
 }
 
-/** Replaces the file at once. Its mode does not depend on the umask. */
-function writeWhole(path: string, text: string): void {
-  if (mkdirSync(dirname(path), { recursive: true }) !== undefined) chmodSync(dirname(path), 0o755);
-  writeFileSync(`${path}.new`, text, { flush: true });
-  chmodSync(`${path}.new`, text.startsWith('#!') ? 0o755 : 0o644);
-  renameSync(`${path}.new`, path);
+/** Makes or updates the service, and returns when it serves. Otherwise it undoes its changes, and throws LIMPET_SERVICE. */
+export async function installService(
+  request: InstallRequest,
+  installed: InstalledService | undefined,
+  say: Say,
+): Promise<Served> {
+  const { plan } = request;
+  const [units, changes] = [new Units(plan.name), new Changes()];
+  const former = findFormerUser(plan, installed);
+  assertNameIsFree(plan, installed, former);
+  await assertPortsAreFree(plan, readServices(), units.isWanted);
+  if (plan.hasReleases && !tryProgram(['sh', '-c', 'command -v git-shell']).isOk)
+    throw serviceError('--git needs git: install it, for example with apt-get install git');
+
+  const wasWanted = units.isWanted;
+  // Ctrl-C also ends the program for which this process waits, so the install fails and is undone.
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => {});
+  let served: Served;
+  try {
+    served = applyChanges(request, installed, former, units, changes);
+  } catch (error) {
+    const problem = error instanceof LimpetError ? String(error.detail.problem ?? error.message) : messageOf(error);
+    const warnings = changes.lines.filter((line) => /^warning: .*(?:read-only|cannot (?:read|write))/.test(line));
+    throw serviceError([problem, ...warnings, undoChanges(plan, wasWanted, units, changes)].join('\n'));
+  }
+  changes.commit();
+  for (const line of changes.lines) say(line);
+  return served;
 }
 
-/** Makes or updates the service, and returns when it serves. Throws LIMPET_SERVICE. */
-export function installService(plan: ServicePlan, installed: InstalledService | undefined, say: Say): void {
-  const { addresses, stopSeconds, defaults, ...service } = plan;
-  const { name } = service;
-  assertNameIsFree(plan, installed);
-  const account = prepareAccount(plan, say);
-  if (plan.hasReleases) prepareReleases(plan, account, say);
+function applyChanges(
+  { plan, named, namesApp }: InstallRequest,
+  installed: InstalledService | undefined,
+  former: Account | null,
+  units: Units,
+  changes: Changes,
+): Served {
+  const account = prepareAccount(plan, changes);
+  if (former !== null) {
+    units.pause();
+    for (const path of [stateFolderOf(plan.name), plan.runDir]) giveTo(account, path, changes, former);
+  }
+  const own = new OwnFiles(plan, named, account, changes);
+  const readsMore = own.openForReading(former);
+  assertCanRun(plan, account);
+  // A release may lack a file that only the move brings. Otherwise a refusal does not even interrupt the service.
+  const isCheckedLater = own.needsStop && presentFolderOf(plan) !== plan.folder;
+  let given = isCheckedLater ? null : check(plan, account);
+  if (plan.hasReleases) prepareReleases(plan, account, own, changes);
+  const launcher = prepareLauncher(plan, commandFor(plan.folder), account, changes);
 
-  const digests = { ...installed?.digests };
-  let change: Change = 'none';
-  for (const { path, text } of filesOf(plan)) {
-    const present = readPresent(path);
-    if (present !== null && present !== text && digestOf(present) !== digests[path]) {
-      say(`warning: ${path} was changed by hand, and stays as it is; --print shows what Limpet would write`);
-      continue;
-    }
-    digests[path] = digestOf(text);
-    if (present === text) continue;
-    if (path.startsWith(unitsFolder)) writeWhole(path, text);
-    else asUser(account, () => writeWhole(path, text));
-    if (addressesIn(present) !== addressesIn(text)) change = 'port';
-    else if (change === 'none' && path.endsWith('.service')) change = 'service';
-    say(`wrote ${path}`);
+  const files = filesOf(plan).filter((file) => !isChangedByHand(file, installed));
+  const outdated = files.filter(({ path, text }) => readPresent(path) !== text);
+  const isMoved = ({ path, text }: ServiceFile) => addressesIn(readPresent(path)).join() !== addressesIn(text).join();
+  // A socket takes a new address only at its start, and a cluster without one has the port itself.
+  if (outdated.some(isMoved)) units.stop();
+  else if (namesApp || own.needsStop || lacksHome(plan, account)) units.pause();
+
+  own.move();
+  const writesMore = own.openForWriting();
+  if (isCheckedLater) given = check(plan, account);
+  if (plan.hasReleases) allowPushes(plan, account, changes);
+  if (namesApp) forgetDeploy(plan, account, changes);
+  for (const { path } of filesOf(plan).filter((file) => isChangedByHand(file, installed)))
+    changes.say(`warning: ${path} was changed by hand, and stays as it is; --print shows what Limpet would write`);
+  for (const file of outdated) {
+    changes.write(file.path, file.text, (step) => (isUnit(file) ? step() : asUser(account, step)));
+    changes.say(`wrote ${file.path}`);
   }
-  const launcher = formatLauncher(plan, account);
-  writeWhole(recordFileOf(name), `${JSON.stringify({ ...service, digests, launcher }, null, 2)}\n`);
-  const present = readPresent(launcherFile);
-  if (present !== launcher && (present === null || present === installed?.launcher)) {
-    writeWhole(launcherFile, launcher);
-    say(`wrote ${launcherFile}`);
+  const digests = {
+    ...installed?.digests,
+    ...Object.fromEntries(files.map(({ path, text }) => [path, digestOf(text)])),
+  };
+  writeRecord(plan, { digests, launcher }, installed, changes);
+  runProgram(['systemctl', 'daemon-reload']);
+
+  const hasNewUnit = outdated.some(({ path }) => path.endsWith('.service'));
+  const isUpToDate = units.isActive && units.runningNode === realpathSync(plan.node);
+  const journal = hasNewUnit || readsMore || writesMore || !isUpToDate ? units.start() : null;
+  if (journal !== null) throw serviceError(`${plan.name} does not serve. journalctl -u ${plan.name} says:\n${journal}`);
+  const file: string | null = askLimpet(plan, account, ['status', '--json']).appFile ?? null;
+  // The user's home may have changed.
+  const served = { account: findAccount(account.name) ?? account, file, node: units.runningNode ?? plan.node };
+  if (namesApp) assertServes(plan, given, served);
+  // Last, so that an install that is killed does not start at boot.
+  runProgram(['systemctl', 'enable', units.service]);
+  return served;
+}
+
+/** Returns a sentence about the state of the machine. */
+function undoChanges({ name }: ServicePlan, wasWanted: boolean, units: Units, changes: Changes): string {
+  const socketFile = join(unitsFolder, units.socket);
+  const addresses = (): string => addressesIn(readPresent(socketFile)).join();
+  const [tried, isTouched] = [addresses(), units.isTouched];
+  const failures: string[] = [];
+  try {
+    if (isTouched && wasWanted) units.pause();
+    else if (isTouched) units.stop();
+  } catch (error) {
+    failures.push(messageOf(error));
   }
-  startUnits(name, change);
+  failures.push(...changes.undo());
+  if (isTouched && addresses() !== tried) units.stop();
+  tryProgram(['systemctl', 'daemon-reload']);
+  if (isTouched) tryProgram(['systemctl', 'reset-failed', units.service, units.socket]);
+  const isBack = !isTouched || !wasWanted || units.start() === null;
+  if (failures.length > 0) return `Limpet could not undo all of its changes:\n${failures.join('\n')}`;
+  if (!isBack)
+    return `Limpet has undone its changes, but ${name} does not start as it was either: see journalctl -u ${name}`;
+  return isTouched && wasWanted
+    ? `Limpet has undone its changes, and ${name} serves as before.`
+    : 'Nothing was changed. Repair the cause, and run the command again.';
+}
+
+/** The user who has run the service so far, if the plan has another. */
+function findFormerUser(plan: ServicePlan, installed: InstalledService | undefined): Account | null {
+  const name = installed === undefined ? plan.name : userOf(installed);
+  const account = name === userOf(plan) ? null : findAccount(name);
+  const isOwner = account !== null && statOf(stateFolderOf(plan.name))?.uid === account.uid;
+  return isOwner && (installed !== undefined || account.home === stateFolderOf(name)) ? account : null;
 }
 
 /** The name is also that of a user, a folder and two units, none of which may be somebody else's. */
-function assertNameIsFree(plan: ServicePlan, installed: InstalledService | undefined): void {
+function assertNameIsFree(plan: ServicePlan, installed: InstalledService | undefined, former: Account | null): void {
   const { name } = plan;
   const refuse = (why: string) => serviceError(`${why}: choose another name with --name`);
   const other = readServices().find((one) => one.name === name);
   if (other !== undefined && installed === undefined) throw refuse(`${name} is the service of ${other.folder}`);
-  const account = findAccount(name);
-  if (account !== null && (account.uid === 0 || account.uid >= personUidMin))
-    throw refuse(`the service needs a system user of its own, and ${name} is a login`);
-  const state = statSync(stateFolderOf(name), { throwIfNoEntry: false });
-  if (state !== undefined && state.uid !== account?.uid) throw refuse(`${stateFolderOf(name)} belongs to another user`);
-  for (const { path, text } of filesOf(plan).filter((file) => file.path.startsWith(unitsFolder))) {
+  const account = findAccount(userOf(plan));
+  if (plan.user === undefined && account !== null && isLogin(account))
+    throw serviceError(
+      `${name} is a login: run the service as that user with --user ${name}, or choose another --name`,
+    );
+  const state = existsSync(stateFolderOf(name)) ? statOf(realpathSync(stateFolderOf(name))) : undefined;
+  // Most folders in /var/lib are root's, so that proves nothing.
+  const isOwn = former !== null || (state?.uid === account?.uid && (account?.uid !== 0 || existsSync(plan.runDir)));
+  if (state !== undefined && !isOwn) throw refuse(`${stateFolderOf(name)} belongs to another user`);
+  for (const file of filesOf(plan).filter(isUnit)) {
+    const { path } = file;
     const loaded = runProgram(['systemctl', 'show', '--value', '-p', 'FragmentPath', relative(unitsFolder, path)]);
     if (loaded !== '' && loaded !== path) throw refuse(`systemd has ${loaded} already`);
-    if (installed === undefined && (readPresent(path) ?? text) !== text)
+    if ((installed === undefined || former !== null) && isChangedByHand(file, installed))
       throw serviceError(`Limpet has not written ${path}: move it away to replace it, or choose another --name`);
   }
 }
 
-/** Makes the user and its folder, and tries whether it can run the app. If it cannot, what was made is removed again. */
-function prepareAccount(plan: ServicePlan, say: Say): Account {
-  const { name } = plan;
-  const state = stateFolderOf(name);
-  const isNew = findAccount(name) === null;
-  if (isNew) runProgram(['useradd', '--system', '--user-group', '-d', state, '-s', '/usr/sbin/nologin', name]);
-  const account = findAccount(name);
-  if (account === null) throw serviceError(`useradd has not made the user ${name}`);
-  if (mkdirSync(state, { recursive: true }) !== undefined) chownSync(state, account.uid, account.gid);
-  const problem = findStartProblem(plan, account);
-  if (problem !== null) {
-    if (isNew) rmSync(state, { recursive: true });
-    if (isNew) tryProgram(['userdel', name]);
-    throw serviceError(problem);
-  }
-  if (isNew) say(`made the user ${name}, and ${state} for its data`);
-  return account;
+/** Before the first release is made, that is the app's folder. */
+const presentFolderOf = (plan: ServicePlan): string =>
+  existsSync(workingFolderOf(plan)) ? workingFolderOf(plan) : plan.folder;
+
+function runLimpet(plan: ServicePlan, account: Account, words: readonly string[]): ReturnType<typeof tryProgram> {
+  const folder = presentFolderOf(plan);
+  const env = { LIMPET_RUN_DIR: plan.runDir, PWD: folder };
+  return tryProgramAs(account, [plan.node, '--', commandFor(folder), ...words], { cwd: folder, env });
 }
 
-function findStartProblem(plan: ServicePlan, { uid, gid }: Account): string | null {
-  const { name, node, runDir } = plan;
-  const folder = existsSync(workingFolderOf(plan)) ? workingFolderOf(plan) : plan.folder;
+function askLimpet(plan: ServicePlan, account: Account, words: readonly string[]) {
+  const { output } = runLimpet(plan, account, words);
+  // A configuration file may print lines of its own.
+  return JSON.parse(output.split('\n').findLast((line) => line.startsWith('{')) ?? '{}');
+}
+
+function assertCanRun(plan: ServicePlan, account: Account): void {
+  const folder = presentFolderOf(plan);
   const command = commandFor(folder);
-  const options = { uid, gid, cwd: folder, env: { LIMPET_RUN_DIR: runDir, PWD: folder } };
-  if (!existsSync(folder)) return `the app's folder ${folder} is missing`;
-  const closed = [node, folder, command].find((path) => !tryProgram(['test', '-r', path], { uid, gid }).isOk);
+  const closed = [plan.node, plan.folder, folder, command].find((path) => !may(account, '-r', path));
   if (closed !== undefined)
-    return `the user ${name} cannot read ${closed}: install Node for all users, and put the app in a folder such as /srv/${name} that all can read`;
-  if (!tryProgram([node, command, 'service', '--help'], options).isOk)
-    return `${command} is too old for these units, or damaged: install this version of Limpet in the app`;
-  const { isOk, output } = tryProgram([node, command, 'check', ...startArguments(plan)], options);
-  return isOk ? null : `as the user ${name}, limpet check says:\n${output}`;
+    throw serviceError(
+      `the user ${account.name} cannot read ${closed}: install Node for all users, and put the app in a folder such as /srv/${plan.name} that all can read. Or run the service as the login that owns them, with --user`,
+    );
+  if (!runLimpet(plan, account, ['service', '--help']).isOk)
+    throw serviceError(`${command} is too old for these units, or damaged: install this version of Limpet in the app`);
+}
+
+/** Tries the settings as the user. Returns the app's file, relative to the service's folder, or null if there is no app. */
+function check(plan: ServicePlan, account: Account): string | null {
+  const { app } = askLimpet(plan, account, ['check', '--json', ...startArguments(plan)]);
+  if (app !== undefined) return app && relative(realpathSync(presentFolderOf(plan)), realpathSync(app));
+  const { output } = runLimpet(plan, account, ['check', ...startArguments(plan)]);
+  const remedy = /cannot be read|may not read|EACCES/.test(output)
+    ? `\nMove that file into ${plan.folder}, where Limpet lets the user read it.`
+    : '';
+  throw serviceError(`as the user ${account.name}, limpet check says:\n${output}${remedy}`);
+}
+
+/** A unit that was changed by hand, or a setting from `systemctl edit`, may start something else. */
+function assertServes(plan: ServicePlan, given: string | null, { file, node }: Served): void {
+  const wanted = given && join(realpathSync(workingFolderOf(plan)), given);
+  if (node === realpathSync(plan.node) && (wanted === null || (file !== null && realpathSync(file) === wanted))) return;
+  throw serviceError(
+    `${plan.name} starts ${file} with ${node}, and not ${wanted} with ${plan.node}: take back your change of ExecStart, which systemctl cat ${plan.name} shows`,
+  );
 }
 
 /** Makes the repository, and a first release from the app's folder. */
-function prepareReleases({ name, folder }: Service, account: Account, say: Say): void {
+function prepareReleases({ name, folder }: ServicePlan, account: Account, own: OwnFiles, changes: Changes): void {
   const state = stateFolderOf(name);
-  const { uid, gid } = account;
-  const shell = tryProgram(['sh', '-c', 'command -v git-shell']);
-  if (!shell.isOk) throw serviceError('--git needs git: install it, for example with apt-get install git');
-  // This shell lets the user push over SSH, and nothing else.
-  if (/(?:nologin|false)$/.test(account.shell)) runProgram(['usermod', '--shell', shell.output, name]);
-  if (!existsSync(repositoryOf(name)))
+  const remove = (path: string): void => asUser(account, () => rmSync(path, { recursive: true, force: true }));
+  if (!existsSync(repositoryOf(name))) {
+    changes.onUndo(() => remove(repositoryOf(name)));
+    const { uid, gid } = account;
     runProgram(['git', '-c', 'init.defaultBranch=main', 'init', '--bare', repositoryOf(name)], { uid, gid });
+  }
   if (readPresent(join(state, 'current')) !== null) return;
   // The name sorts before the dates of the hook's releases.
   const first = join(state, 'releases/0-installed');
   const source = realpathSync(folder);
-  const filter = (path: string): boolean => !['.git', '.limpet'].includes(relative(source, path));
+  const shared = own.shared.flatMap(({ path }) => ['', ...sqliteEndings].map((ending) => path + ending));
+  const filter = (path: string): boolean => !['.git', '.limpet', ...shared].includes(relative(source, path));
+  changes.makeFolder(dirname(first), account);
+  // Without the link, a release of this name may be all that is left of the app's files.
+  if (statOf(first) !== undefined) changes.move(first, `${first}-${Date.now()}`);
+  changes.onUndo(() => [join(state, 'current'), first].forEach(remove));
   asUser(account, () => {
-    rmSync(first, { recursive: true, force: true });
     cpSync(source, first, { recursive: true, verbatimSymlinks: true, filter });
     symlinkSync(first, join(state, 'current'));
   });
-  say(`made ${repositoryOf(name)}, and copied ${folder} to the first release`);
+  changes.say(`made ${repositoryOf(name)}, and copied ${folder} to the first release`);
 }
 
-/** Root must not run code that the app can change. */
-function formatLauncher({ name, node, folder }: Service, { uid, gid }: Account): string {
-  const command = commandFor(folder);
-  const isWritable = [folder, command].some((path) => tryProgram(['test', '-w', path], { uid, gid }).isOk);
-  const line = formatCommand([...(isWritable ? ['runuser', '-u', name, '--'] : []), node, command]);
-  return `#!/bin/sh\n# Written by limpet service install.\nexec ${line} "$@"\n`;
+/** Otherwise the next start would serve what was deployed last, and not the app that the command line names. */
+function forgetDeploy({ runDir }: ServicePlan, account: Account, changes: Changes): void {
+  const file = join(runDir, 'wishes.json');
+  const text = asUser(account, () => (existsSync(file) ? readFileSync(file, 'utf8') : ''));
+  if (!text.includes('isDeployed')) return;
+  const { isDeployed, ...rest } = JSON.parse(text);
+  changes.write(file, JSON.stringify(rest), (step) => asUser(account, step));
 }
 
-function startUnits(name: string, change: Change): void {
-  const [service, socket] = [`${name}.service`, `${name}.socket`];
-  // A socket takes a new address only at its start, and a cluster without one has the port itself.
-  if (change === 'port') for (const unit of [service, socket]) tryProgram(['systemctl', 'stop', unit]);
-  runProgram(['systemctl', 'daemon-reload']);
-  runProgram(['systemctl', 'enable', service]);
-  const since = `--since=@${(Date.now() / 1_000).toFixed(3)}`;
-  if (change === 'none' && tryProgram(['systemctl', 'is-active', service]).isOk) return;
-  // `start` would share the fate of an attempt that systemd has begun before the repair.
-  if (tryProgram(['systemctl', 'restart', service]).isOk) return;
-  const { output } = tryProgram(['journalctl', '-u', service, '-u', socket, since, '-n', '1000', '-o', 'cat']);
-  // Each node fails several times with the same words.
-  const said = new Set(
-    output.split('\n').map((line) => parseJsonLine(line)?.reason ?? parseJsonLine(line)?.msg ?? line),
-  );
-  throw serviceError(
-    `${name} is installed, but does not serve. Repair the cause and run this again, or remove it with limpet service uninstall. journalctl -u ${name} says:\n${[...said].slice(-journalLines).join('\n')}`,
-  );
+function writeRecord(
+  { addresses, stopSeconds, defaults, ...service }: ServicePlan,
+  written: Pick<InstalledService, 'digests' | 'launcher'>,
+  installed: InstalledService | undefined,
+  changes: Changes,
+): void {
+  const record = recordFileOf(service.name);
+  for (const file of [record, launcherFile]) changes.makeFolder(dirname(file));
+  changes.write(record, `${JSON.stringify({ ...service, ...written }, null, 2)}\n`);
+  const present = readPresent(launcherFile);
+  if (present === written.launcher || (present !== null && present !== installed?.launcher)) return;
+  changes.write(launcherFile, written.launcher);
+  changes.say(`wrote ${launcherFile}`);
 }
 
 /** Stops the service, which saves its sessions, and removes the units that Limpet has written. */
@@ -212,6 +305,8 @@ export function uninstallService({ name, digests, launcher }: InstalledService, 
     if (next === undefined) rmSync(launcherFile);
     else writeWhole(launcherFile, next.launcher);
   }
+  const copy = copyFolderOf(name);
+  if (!readServices().some((other) => isInside(other.command, copy))) rmSync(copy, { recursive: true, force: true });
   runProgram(['systemctl', 'daemon-reload']);
   tryProgram(['systemctl', 'reset-failed', ...units]);
 }

@@ -7,9 +7,15 @@ import { clientOptions, type ExitCode, type Invocation } from '../command-line/c
 import { packageFiles } from '../package-files.ts';
 import { findAccount, isRoot, serviceError } from './machine.ts';
 
-/** What `limpet service install` was asked for. Its user and units have its name. */
+/** What `limpet service install` was asked for. Its units have its name. */
 export interface Service {
   readonly name: string;
+  /** The login that runs it. Without one, it has a system user of its own name. */
+  readonly user?: string;
+  /** What the app may write, relative to `folder`. */
+  readonly writable?: readonly string[];
+  /** Null if the admin port is not fixed. */
+  readonly adminAddress?: string | null;
   /** The folder of the app, with its links, in which the service was installed. */
   readonly folder: string;
   /** Whether it runs the release that a git hook has made, instead of `folder`. */
@@ -34,7 +40,9 @@ const recordsFolder = '/etc/limpet';
 
 export const recordFileOf = (name: string): string => join(recordsFolder, `${name}.service.json`);
 
-/** The home of the service's user, with the run directory, the repository and the releases. */
+export const userOf = ({ name, user = name }: Pick<Service, 'name' | 'user'>): string => user;
+
+/** Has the run directory, the repository, the releases and what they share. It is the home of a system user. */
 export const stateFolderOf = (name: string): string => `/var/lib/${name}`;
 
 export const workingFolderOf = (service: Pick<Service, 'name' | 'folder' | 'hasReleases'>): string =>
@@ -92,14 +100,14 @@ export async function findAddressedService(call: Invocation): Promise<Service | 
  * changed the code, and must own what the command leaves in the run directory.
  */
 export async function runInService(service: Service, [verb = '', ...others]: readonly string[]): Promise<ExitCode> {
-  const account = isRoot() ? findAccount(service.name) : null;
+  const account = isRoot() ? findAccount(userOf(service)) : null;
   if (isRoot() && account === null)
-    throw serviceError(`the user ${service.name} is missing: run limpet service install again`);
+    throw serviceError(`the user ${userOf(service)} is missing: run limpet service install again`);
   const command = existsSync(service.command) ? service.command : packageFiles.command;
   // `check` reads what the service would read. Other commands may name files relative to the working directory.
   const cwd = verb === 'check' ? workingFolderOf(service) : undefined;
   const given = verb === 'check' ? startArguments({ start: { ...service.start, rest: [] } }) : [];
-  const child = spawn(service.node, [command, verb, ...given, ...others], {
+  const child = spawn(service.node, ['--', command, verb, ...given, ...others], {
     cwd,
     stdio: 'inherit',
     env: { ...process.env, LIMPET_RUN_DIR: service.runDir },

@@ -3,10 +3,18 @@ import { existsSync, realpathSync } from 'node:fs';
 import { LimpetError } from '@limpet/core';
 import { formatCommand } from '../command-line/shell-line.ts';
 
-export interface Account {
+export interface Owner {
   readonly uid: number;
   readonly gid: number;
+}
+
+export interface Account extends Owner {
+  readonly name: string;
+  readonly home: string;
   readonly shell: string;
+  readonly groups: readonly number[];
+  /** Whether nobody else is in the group `gid`. */
+  readonly hasOwnGroup: boolean;
 }
 
 /** systemd's PATH for services. `su` and cron may leave out the folders of useradd. */
@@ -17,13 +25,13 @@ export const serviceError = (problem: string): LimpetError => new LimpetError('L
 export const isRoot = (): boolean => process.getuid?.() === 0;
 
 /** Throws LIMPET_SERVICE unless this process can change the machine's services. */
-export function assertSystemd(): void {
+export function assertSystemd(remedy = 'use sudo'): void {
   // The test of sd_booted(3).
   if (!existsSync('/run/systemd/system'))
     throw serviceError(
       'this machine does not run systemd: have its service manager or container run limpet start, or see the units with --print',
     );
-  if (!isRoot()) throw serviceError('only root can change services: use sudo, or see the files with --print');
+  if (!isRoot()) throw serviceError(`only root can change services: ${remedy}, or see the files with --print`);
 }
 
 /** Runs a program of the system to its end, without this process's environment. */
@@ -47,15 +55,30 @@ export function runProgram(words: readonly string[], options: SpawnSyncOptions =
   return output;
 }
 
-export function findAccount(name: string): Account | null {
-  const { isOk, output } = tryProgram(['getent', 'passwd', name]);
-  const [, , uid, gid, , , shell = ''] = output.split(':');
-  return isOk ? { uid: Number(uid), gid: Number(gid), shell } : null;
+/** Runs a program with the groups and variables that systemd gives the user. */
+export function tryProgramAs(
+  { name, uid, gid, home, shell }: Account,
+  words: readonly string[],
+  options: SpawnSyncOptions = {},
+): ReturnType<typeof tryProgram> {
+  const env = { HOME: home, USER: name, LOGNAME: name, SHELL: shell, ...options.env };
+  return tryProgram(['setpriv', `--reuid=${uid}`, `--regid=${gid}`, '--init-groups', ...words], { ...options, env });
+}
+
+/** `user` is a name or a number. */
+export function findAccount(user: string): Account | null {
+  const { isOk, output } = tryProgram(['getent', 'passwd', '--', user]);
+  if (!isOk) return null;
+  const [name = '', , uid, gid = '', , home = '', shell = ''] = output.split(':');
+  const [group, , , members] = tryProgram(['getent', 'group', gid]).output.split(':');
+  const groups = tryProgram(['id', '-G', name]).output.split(' ').map(Number);
+  const hasOwnGroup = group === name && (members === '' || members === name);
+  return { name, uid: Number(uid), gid: Number(gid), home, shell, groups, hasOwnGroup };
 }
 
 /** Works with the files of a user as that user, so that a link among them cannot redirect root's writes. */
-export function asUser<Result>({ uid, gid }: Account, act: () => Result): Result {
-  process.setgroups?.([]);
+export function asUser<Result>({ uid, gid, groups }: Account, act: () => Result): Result {
+  process.setgroups?.(groups);
   process.setegid?.(gid);
   process.seteuid?.(uid);
   try {
@@ -66,8 +89,8 @@ export function asUser<Result>({ uid, gid }: Account, act: () => Result): Result
   }
 }
 
-/** This Node, by a link in the system's PATH if there is one: the link outlasts an upgrade, and a versioned folder does not. */
-export const findNode = (): string =>
+/** A Node, by a link in the system's PATH if there is one: the link outlasts an upgrade, and a versioned folder does not. */
+export const findNode = (file = process.execPath): string =>
   ['/usr/bin/node', '/usr/local/bin/node'].find(
-    (path) => existsSync(path) && realpathSync(path) === realpathSync(process.execPath),
-  ) ?? process.execPath;
+    (path) => existsSync(path) && realpathSync(path) === realpathSync(file),
+  ) ?? file;

@@ -1,10 +1,13 @@
 import { lookup } from 'node:dns/promises';
-import { existsSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
-import { loadSettings, planPools, type Settings } from '@limpet/config';
+import { existsSync, realpathSync } from 'node:fs';
+import { basename, dirname, join, resolve } from 'node:path';
+import { loadSettings, planPools, type ResolvedOptions, type Settings } from '@limpet/config';
 import { type Invocation, usageError } from '../command-line/command.ts';
 import { packageFiles } from '../package-files.ts';
+import { resolveApp } from '../start/app-command.ts';
 import { logicalFolder } from '../start/release-link.ts';
+import { findLoginNode, isLogin } from './account.ts';
+import { isInside, pathBelow } from './app-files.ts';
 import {
   findServiceAt,
   type InstalledService,
@@ -12,17 +15,27 @@ import {
   stateFolderOf,
   workingFolderOf,
 } from './installed-services.ts';
-import { findNode } from './machine.ts';
+import { isInCopy } from './launcher.ts';
+import { findAccount, findNode, isRoot, systemPath } from './machine.ts';
+import type { NamedFiles } from './own-files.ts';
 import { repositoryOf, type ServicePlan } from './service-files.ts';
 
 /** Valid for a user and for a unit. */
 const namePattern = /^[a-z][a-z0-9_-]{0,30}$/;
-const ownFlags: readonly string[] = ['--name', '--git', '--print'];
+const ownFlags: readonly string[] = ['--name', '--git', '--print', '--user', '--shared', '--writable'];
 /** The time that running requests have at a stop, unless the user has set one. */
 const requestSeconds = 60;
 /** What a stop may take besides the time that requests and the app's own shutdown have. */
 const saveSeconds = 90;
 const commandInApp = 'node_modules/limpet/bin/limpet.js';
+
+export interface InstallRequest {
+  readonly plan: ServicePlan;
+  readonly settings: Settings;
+  readonly named: NamedFiles;
+  /** Whether the command line says what to serve. Otherwise it only changes options. */
+  readonly namesApp: boolean;
+}
 
 /** The installed service that the command line means: by `--name`, by its folder, or, unless it names an app, the only one. */
 export function findInstalled(call: Invocation, services: readonly InstalledService[]): InstalledService | undefined {
@@ -40,10 +53,7 @@ export const commandFor = (folder: string, workingFolder = folder): string =>
   existsSync(join(folder, commandInApp)) ? join(workingFolder, commandInApp) : packageFiles.command;
 
 /** Changes nothing. Without an app, the command line adds to what is `installed`. Throws LIMPET_USAGE or LIMPET_OPTIONS. */
-export async function planService(
-  call: Invocation,
-  installed: InstalledService | undefined,
-): Promise<{ readonly plan: ServicePlan; readonly settings: Settings }> {
+export async function planService(call: Invocation, installed: InstalledService | undefined): Promise<InstallRequest> {
   const former = namesApp(call) ? undefined : installed;
   const folder = former?.folder ?? logicalFolder(call);
   const name = call.flags.get('--name')?.[0] ?? installed?.name ?? nameOf(folder);
@@ -55,7 +65,9 @@ export async function planService(
   const flags = { ...former?.start.flags, ...given };
   // The service will not have the variables of this shell.
   const sources = { flags: new Map(Object.entries(flags)), environment: {}, folder, problems: call.problems };
-  const { settings, origins, file } = await loadSettings(sources);
+  if (!existsSync(folder)) throw usageError(`the app's folder ${folder} is missing`);
+  const resolved = await loadSettings(sources);
+  const { settings, origins, file } = resolved;
   // The deploy hook needs the app's name, relative to the service's folder.
   const words = typed.length === 0 && file?.app !== undefined && file.folder === folder ? [file.app] : typed;
   const hasApp = words.length + rest.length > 0;
@@ -72,22 +84,110 @@ export async function planService(
     throw usageError('with --git, each release has its own folder: name the app relative to this one');
   const drainSeconds = origins.drainTime === 'default' ? 0 : Math.ceil(settings.drainTime / 1_000);
   const stopMs = settings.stopTimeout ?? 1_000 * Math.max(requestSeconds, drainSeconds);
-  const isLogSet = origins.log === 'flag' || origins.log === 'file';
+  if (!hasReleases && call.flags.has('--shared'))
+    throw usageError('--shared is for the releases of --git. To let the app write a path, use --writable');
   const place = { name, folder, hasReleases };
+  const user = chooseUser(call, name, installed);
+  const appFile = hasApp ? findAppFile({ words, rest, folder: realpathSync(folder), environment: {} }, settings) : null;
+  const pathsOf = (flag: string): readonly string[] =>
+    (call.flags.get(flag) ?? []).map((path) => readOwnPath(flag, path, folder, appFile));
+  const writable = [...new Set([...(installed?.writable ?? []), ...pathsOf('--writable')])];
+  const named = { shared: pathsOf('--shared'), ...findNamedFiles(resolved, file?.path ?? null, folder) };
+  const command = commandFor(folder, workingFolderOf(place));
   const plan: ServicePlan = {
     ...place,
+    ...(user !== undefined && { user }),
+    ...(writable.length > 0 && { writable }),
     runDir: origins.runDir === 'default' ? join(stateFolderOf(name), 'limpet') : settings.runDir,
-    node: findNode(),
-    command: commandFor(folder, workingFolderOf(place)),
+    node: chooseNode(call, installed),
+    command: isInCopy(command) ? (installed?.command ?? command) : command,
     start: { words, flags, rest },
     addresses: await addressesOf(settings),
+    adminAddress:
+      settings.adminPort === 0 ? null : await addressOf('--admin-host', settings.adminHost, settings.adminPort),
     stopSeconds: saveSeconds + Math.ceil((stopMs + settings.killTimeout) / 1_000),
-    defaults: [
-      ...(isLogSet ? [] : ['LIMPET_LOG=raw']),
-      ...(settings.stopTimeout === null ? [`LIMPET_STOP_TIMEOUT=${stopMs / 1_000}s`] : []),
-    ],
+    defaults: settings.stopTimeout === null ? [`LIMPET_STOP_TIMEOUT=${stopMs / 1_000}s`] : [],
   };
-  return { plan, settings };
+  return { plan, settings, named, namesApp: former === undefined };
+}
+
+/** Undefined for the service's own system user. */
+function chooseUser({ flags }: Invocation, name: string, installed: InstalledService | undefined): string | undefined {
+  const [given] = flags.get('--user') ?? [];
+  if (given === undefined) return installed?.user;
+  const account = findAccount(given);
+  if (account === null && given !== name)
+    throw usageError(`there is no user "${given}": name an existing login, or leave out --user to get a system user`);
+  return account === null || (account.name === name && !isLogin(account)) ? undefined : account.name;
+}
+
+/** The Node that runs this command. sudo and the launcher put another in place of a login's own, so then the login's counts. */
+function chooseNode({ flags }: Invocation, installed: InstalledService | undefined): string {
+  const node = findNode();
+  const isChosen = !isInCopy(node) && !systemPath.split(':').includes(dirname(node));
+  const [user] = flags.get('--user') ?? [];
+  const account = user === undefined || !isRoot() ? null : findAccount(user);
+  // A Node in root's home is root's choice for itself.
+  if (isChosen && !(account !== null && account.uid !== 0 && isInside(node, '/root'))) return node;
+  const own = account === null ? null : findLoginNode(account);
+  if (own !== null) return findNode(own);
+  const isKept = installed !== undefined && (isInCopy(node) || (installed.user !== undefined && account === null));
+  return isKept && existsSync(installed.node) ? installed.node : node;
+}
+
+/** Null if there is none: `limpet check` says why. */
+function findAppFile(...args: Parameters<typeof resolveApp>): string | null {
+  try {
+    return resolveApp(...args).file;
+  } catch {
+    return null;
+  }
+}
+
+/** A path of `--writable` or `--shared`, relative to the app's folder. */
+function readOwnPath(flag: string, text: string, folder: string, appFile: string | null): string {
+  const real = realpathSync(folder);
+  const whole = resolve(folder, text);
+  const path = whole === folder || whole === real ? '.' : (pathBelow(folder, whole) ?? pathBelow(real, whole));
+  if (path === null)
+    throw usageError(
+      `${flag} takes a path in ${folder}. To let the app write ${whole}, give that to its user with chown -R`,
+    );
+  if (/\p{Cc}|^[?\s]|\s$/u.test(path)) throw usageError(`${flag} cannot take ${JSON.stringify(text)}: rename it`);
+  const isCode =
+    /^(?:\.|\.git|package(?:-lock)?\.json|node_modules(?:\/(?!\.cache).*)?)$/.test(path) ||
+    (appFile !== null && isInside(appFile, join(real, path))) ||
+    (flag === '--writable' && /^limpet\.config\./i.test(path));
+  if (isCode)
+    throw usageError(
+      `${flag} ${text} would include the app's code: name only its own files and folders, such as uploads or app.db`,
+    );
+  return path;
+}
+
+/** Root opens a file outside the app's folder only if a flag names it, because the app may have changed the configuration file. */
+function findNamedFiles(
+  { settings, origins }: ResolvedOptions,
+  configFile: string | null,
+  folder: string,
+): Omit<NamedFiles, 'shared'> {
+  const options = ['config', 'envFile', 'secretFile', 'tlsCert', 'tlsKey', 'upstreamCa', 'errorPages'] as const;
+  const files = options.flatMap((option) =>
+    [option === 'config' ? configFile : settings[option]]
+      .flat()
+      .flatMap((path) => (path === null ? [] : [{ option, path, inside: pathBelow(folder, path) }]))
+      .filter(({ inside }) => inside !== null || origins[option] === 'flag'),
+  );
+  const secret = files.find(({ option }) => option === 'secretFile');
+  const isTrusted =
+    secret !== undefined &&
+    existsSync(secret.path) &&
+    (origins.secretFile === 'flag' || isInside(realpathSync(secret.path), realpathSync(folder)));
+  return {
+    inside: files.flatMap(({ inside }) => inside ?? []),
+    outside: files.flatMap(({ path, inside }) => (inside === null ? path : [])),
+    secretFile: isTrusted ? secret.path : null,
+  };
 }
 
 /** `/srv/shop` and `/srv/shop/current` give `shop`. */
@@ -98,9 +198,13 @@ const nameOf = (folder: string): string =>
 
 async function addressesOf({ host, port, redirectPort }: Settings): Promise<readonly string[]> {
   if (port === 0 || redirectPort === 0) throw usageError('a service needs a fixed port, not 0');
-  const { address, family } = await lookup(host).catch(() => {
-    throw usageError(`--host is ${host}, which has no address`);
-  });
   const ports = redirectPort === null ? [port] : [port, redirectPort];
-  return ports.map((one) => `${family === 6 ? `[${address}]` : address}:${one}`);
+  return await Promise.all(ports.map((one) => addressOf('--host', host, one)));
+}
+
+async function addressOf(flag: string, host: string, port: number): Promise<string> {
+  const { address, family } = await lookup(host).catch(() => {
+    throw usageError(`${flag} is ${host}, which has no address`);
+  });
+  return `${family === 6 ? `[${address}]` : address}:${port}`;
 }

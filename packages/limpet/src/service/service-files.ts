@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { formatCommand } from '../command-line/shell-line.ts';
 import { packageFiles } from '../package-files.ts';
-import { type Service, startArguments, stateFolderOf, workingFolderOf } from './installed-services.ts';
+import { type Service, startArguments, stateFolderOf, userOf, workingFolderOf } from './installed-services.ts';
 import { systemPath } from './machine.ts';
 
 /* The texts of a service's files. docs/limpet.service and docs/limpet.socket are made from them. */
@@ -12,7 +12,7 @@ export interface ServicePlan extends Service {
   /** For the socket unit: the public port, and then the one that redirects. */
   readonly addresses: readonly string[];
   readonly stopSeconds: number;
-  /** Variables for options whose default does not suit a service, and which the user has not set. */
+  /** Variables for options whose default does not suit a service, and which the user has not set. Every Limpet from 0.2.0 on must accept them. */
   readonly defaults: readonly string[];
 }
 
@@ -40,22 +40,28 @@ const header = (name: string): string =>
 /** A supervisor that has ended in good order leaves no process table. */
 const ifOrphans = '[ -e "$$LIMPET_RUN_DIR/processes.json" ] || exit 0';
 
+/** systemd has the codes from 200 on for a program that it could not start. */
+const ifNotRun =
+  '[ ! -e "$$LIMPET_RUN_DIR/processes.json" ] || exit 0; case $$EXIT_STATUS in 2??) ;; 1) [ ! -e "$$1" ] || exit 0 ;; *) exit 0 ;; esac';
+
 export function formatServiceUnit(plan: ServicePlan): string {
   const { name, runDir, node, command } = plan;
-  const limpet = (...words: readonly string[]): string => commandLine([node, command, ...words]);
+  // Without the dashes, Node takes an --env-file for its own, and ends before Limpet can refuse the waiting requests.
+  const limpet = (...words: readonly string[]): string => commandLine([node, '--', command, ...words]);
   const folder = workingFolderOf(plan);
   const hasOwnPath = !systemPath.split(':').includes(dirname(node));
   const variables = [
     'NODE_ENV=production',
     `LIMPET_RUN_DIR=${runDir}`,
     'LIMPET_KEEP_DEPLOY=true',
+    `LIMPET_SERVICE_NAME=${name}`,
     `PWD=${folder}`,
     ...(hasOwnPath ? [`PATH=${dirname(node)}:${systemPath}`] : []),
   ];
   const defaults =
     plan.defaults.length === 0
       ? ''
-      : `# If you set one of these options in the configuration file, run limpet service install again.\nEnvironment=${plan.defaults.join(' ')}\n`;
+      : `# If you set this option in the configuration file, run limpet service install again.\nEnvironment=${plan.defaults.join(' ')}\n`;
   return `${header(name)}
 [Unit]
 Description=${name}, on Limpet
@@ -69,8 +75,8 @@ StartLimitIntervalSec=0
 Type=notify
 NotifyAccess=all
 TimeoutStartSec=10min
-# A system user: logind deletes the shared memory of other users when they log out, and with it the session log.
-User=${name}
+# A system user, or a login that lingers: logind deletes the shared memory of others when they log out, and with it the session log.
+User=${userOf(plan)}
 RemoveIPC=no
 StateDirectory=${name}
 WorkingDirectory=${literal(folder)}
@@ -91,6 +97,8 @@ NonBlocking=yes
 ExecStopPost=/bin/sh -c '[ "$$SERVICE_RESULT" = success ] || sleep 1'
 # If systemctl has asked for a stop or a restart, this ends the processes of a dead supervisor, and saves their sessions.
 ExecStopPost=/bin/sh -c '${ifOrphans}; ! systemctl list-jobs %n | grep -qE " (stop|restart) " || exec "$$@"' - ${limpet('stop')}
+# Limpet fails the waiting requests when its start fails. If Node or Limpet itself could not run, closing the port does that.
+ExecStopPost=+/bin/sh -c '${ifNotRun}; PATH=${systemPath}; systemctl --job-mode=ignore-dependencies stop %N.socket' - ${commandLine([command])}
 # One worker that the kernel ends for its memory is replaced; the others are not to be stopped for it.
 OOMPolicy=continue
 
@@ -104,7 +112,7 @@ WantedBy=multi-user.target
 `;
 }
 
-export const formatSocketUnit = ({ name, runDir, node, command, addresses }: ServicePlan): string =>
+export const formatSocketUnit = ({ name, user = name, runDir, node, command, addresses }: ServicePlan): string =>
   `${header(`${name}.socket`)}
 [Unit]
 Description=The port of ${name}, which stays open during a restart
@@ -117,7 +125,7 @@ FreeBind=yes
 # Clients wait here during a restart. The kernel lowers it to net.core.somaxconn.
 Backlog=65535
 # For a stop that comes just between two starts of the service, when its own ExecStopPost does not run.
-User=${name}
+User=${user}
 Environment=${quoted(`LIMPET_RUN_DIR=${runDir}`)}
 ExecStopPost=-/bin/sh -c '${ifOrphans}; exec "$$@"' - ${commandLine([node, command, 'stop'])}
 `;

@@ -166,7 +166,12 @@ export function watchFileWrites(files: OverwrittenFiles, ignored: readonly strin
   }
 }
 
-function wrap(module: object, name: string, through: (call: (args: unknown[]) => unknown, args: unknown[]) => unknown) {
+/** Replaces a function of `module`. `through` gets each call, and a function that passes it on. */
+export function wrap(
+  module: object,
+  name: string,
+  through: (call: (args: unknown[]) => unknown, args: unknown[]) => unknown,
+) {
   const native = Reflect.get(module, name) as FsFunction;
   const wrapped = function (this: unknown, ...args: unknown[]): unknown {
     return through((given) => Reflect.apply(native, this, given), args);

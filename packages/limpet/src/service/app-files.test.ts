@@ -1,0 +1,91 @@
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir, userInfo } from 'node:os';
+import { dirname, join } from 'node:path';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { findOwnFiles } from './app-files.ts';
+import { Changes } from './changes.ts';
+import { overlaps } from './ports.ts';
+import { SharedFiles } from './shared-files.ts';
+
+function folderWith(files: Readonly<Record<string, string>>): string {
+  const root = realpathSync(mkdtempSync(join(tmpdir(), 'limpet-files-')));
+  onTestFinished(() => rmSync(root, { recursive: true }));
+  for (const [path, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(root, path)), { recursive: true });
+    writeFileSync(join(root, path), text);
+  }
+  return root;
+}
+
+const emptyFiles = (paths: string): Record<string, string> =>
+  Object.fromEntries(paths.split(' ').map((path) => [path, '']));
+
+describe("the search for an app's own files", () => {
+  test('finds secrets, uploads and databases, also a database without an ending', () => {
+    const files = emptyFiles('.env .env.local .env.example public/Uploads/a.js prisma/dev.db storage/a.json');
+    const root = folderWith({ ...files, orders: 'SQLite format 3\0'.padEnd(512, '\0') });
+    expect(findOwnFiles(root, [])).toEqual({
+      data: ['orders', 'prisma/dev.db', 'public/Uploads', 'storage'],
+      envFiles: ['.env', '.env.local'],
+    });
+  });
+
+  test('leaves out folders with code or with files of the repository, but not the databases in them', () => {
+    const root = folderWith(
+      emptyFiles('src/uploads/route.ts db/index.js db/app.sqlite data/cities.json logs/.gitkeep node_modules/a/b.db'),
+    );
+    expect(findOwnFiles(root, ['data/cities.json', 'logs/.gitkeep']).data).toEqual(['db/app.sqlite', 'logs']);
+  });
+});
+
+describe('the move to the shared place', () => {
+  const files = {
+    'app/data/old': 'old',
+    'app/data/a.db': 'stale',
+    'app/data/a.db-wal': 'stale journal',
+    'state/releases/1/data/old': 'old',
+    'state/releases/1/data/new': 'new',
+    'state/releases/1/data/a.db': 'in use',
+  };
+  function gather() {
+    const [root, changes] = [folderWith(files), new Changes()];
+    const current = join(root, 'state/releases/1');
+    const places = { state: join(root, 'state'), folder: join(root, 'app'), releases: [current], current };
+    new SharedFiles(places, userInfo(), changes).gather({ path: 'data', isFallback: false }, true);
+    const read = (folder: string): Record<string, string> =>
+      Object.fromEntries(
+        readdirSync(join(root, folder)).map((name) => [name, readFileSync(join(root, folder, name), 'utf8')]),
+      );
+    return { root, changes, read };
+  }
+
+  test("merges folders, and keeps another copy of a database together with that copy's journal", () => {
+    const { root, changes, read } = gather();
+    changes.commit();
+    for (const folder of ['app/data', 'state/releases/1/data'])
+      expect(read(folder)).toEqual({ old: 'old', new: 'new', 'a.db': 'in use' });
+    const [left] = readdirSync(join(root, 'state/left'));
+    expect(read(`state/left/${left}/data`)).toEqual({ 'a.db': 'stale', 'a.db-wal': 'stale journal' });
+  });
+
+  test('is undone to the last file', () => {
+    const { root, changes } = gather();
+    expect(changes.undo()).toEqual([]);
+    const entries = readdirSync(root, { recursive: true, withFileTypes: true }).filter((one) => !one.isDirectory());
+    const paths = entries.map(({ parentPath, name }) => join(parentPath, name));
+    expect(Object.fromEntries(paths.map((path) => [path.slice(root.length + 1), readFileSync(path, 'utf8')]))).toEqual(
+      files,
+    );
+  });
+});
+
+test.each([
+  ['127.0.0.1:80', '0.0.0.0:80', true],
+  ['[::]:80', '10.0.0.1:80', true],
+  ['80', '[::1]:80', true],
+  ['[::1]:80', '0.0.0.0:80', false],
+  ['127.0.0.1:80', '127.0.0.2:80', false],
+  ['127.0.0.1:80', '127.0.0.1:8080', false],
+])('%s and %s exclude each other: %s', (one, other, expected) => {
+  expect(overlaps(one, other)).toBe(expected);
+});

@@ -1,0 +1,142 @@
+import {
+  chmodSync,
+  lchownSync,
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmdirSync,
+  rmSync,
+  type Stats,
+  symlinkSync,
+  unlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname } from 'node:path';
+import { messageOf } from '../output/units.ts';
+import { type Owner, runProgram } from './machine.ts';
+
+/** Describes the path itself, also if it is a link. Undefined if nothing is there. */
+export function statOf(path: string): Stats | undefined {
+  try {
+    return lstatSync(path);
+  } catch (error) {
+    if (/^(?:ENOENT|ENOTDIR)$/.test((error as NodeJS.ErrnoException).code ?? '')) return undefined;
+    throw error;
+  }
+}
+
+/** Null if there is no file. A link, such as that of a masked unit, is a person's work, and equals no text. */
+export function readPresent(path: string): string | null {
+  const stat = statOf(path);
+  return stat === undefined ? null : stat.isFile() ? readFileSync(path, 'utf8') : '';
+}
+
+/** Replaces the file at once. Its mode does not depend on the umask. */
+export function writeWhole(path: string, text: string): void {
+  writeFileSync(`${path}.new`, text, { flush: true });
+  chmodSync(`${path}.new`, text.startsWith('#!') ? 0o755 : 0o644);
+  renameSync(`${path}.new`, path);
+}
+
+function move(from: string, to: string): void {
+  try {
+    renameSync(from, to);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'EXDEV') throw error;
+    // mv copies to another file system, with owners and modes, and deletes only what it has copied.
+    runProgram(['mv', '-T', from, to]);
+  }
+}
+
+/** Runs a step with other rights than root's. */
+type RunAs = (step: () => void) => void;
+
+/** What an install has changed on the machine, so that it can take all of it back. */
+export class Changes {
+  /** What to tell the operator when the install has succeeded. */
+  readonly lines: string[] = [];
+  readonly #undoSteps: ((isUndoneSoFar: boolean) => unknown)[] = [];
+  readonly #lastSteps: (() => unknown)[] = [];
+
+  say(line: string): void {
+    this.lines.push(line);
+  }
+
+  /** `isUndoneSoFar`: all later changes have been taken back. */
+  onUndo(step: (isUndoneSoFar: boolean) => unknown): void {
+    this.#undoSteps.push(step);
+  }
+
+  /** For a step that cannot be undone, such as a deletion. */
+  onCommit(step: () => unknown): void {
+    this.#lastSteps.push(step);
+  }
+
+  commit(): void {
+    for (const step of this.#lastSteps) step();
+  }
+
+  /** Undoes the changes, the latest first. It goes on after a failure, and returns the failures' messages. */
+  undo(): readonly string[] {
+    const failures: string[] = [];
+    for (const step of this.#undoSteps.toReversed()) {
+      try {
+        step(failures.length === 0);
+      } catch (error) {
+        failures.push(messageOf(error));
+      }
+    }
+    return failures;
+  }
+
+  /** Also makes the folders above it. An undo leaves a folder in which the app has put files. */
+  makeFolder(path: string, owner?: Owner, mode = 0o755): void {
+    if (statOf(path) !== undefined) return;
+    this.makeFolder(dirname(path), owner, mode);
+    mkdirSync(path);
+    chmodSync(path, mode);
+    if (owner !== undefined) lchownSync(path, owner.uid, owner.gid);
+    this.onUndo(() => statOf(path) && readdirSync(path).length === 0 && rmdirSync(path));
+  }
+
+  write(path: string, text: string, runAs: RunAs = (step) => step()): void {
+    runAs(() => {
+      const before = readPresent(path);
+      writeWhole(path, text);
+      this.onUndo(() => runAs(() => (before === null ? rmSync(path) : writeWhole(path, before))));
+    });
+  }
+
+  /** Moves what is there, in both directions. */
+  move(from: string, to: string): void {
+    if (statOf(from) !== undefined) move(from, to);
+    this.onUndo(() => statOf(to) && move(to, from));
+  }
+
+  link(path: string, target: string): void {
+    symlinkSync(target, path);
+    this.onUndo(() => unlinkSync(path));
+  }
+
+  /** Deletes the path when the install has succeeded. Until then it only has another name. */
+  remove(path: string): void {
+    const hidden = `${path}.removed-by-limpet-${process.pid}`;
+    this.move(path, hidden);
+    this.onCommit(() => rmSync(hidden, { recursive: true, force: true }));
+  }
+
+  /** Never follows a link. */
+  setAccess(path: string, wanted: Partial<Pick<Stats, 'uid' | 'gid' | 'mode'>>): void {
+    const set = ({ uid, gid, mode }: Pick<Stats, 'uid' | 'gid' | 'mode'>): void => {
+      const stat = statOf(path);
+      if (stat === undefined) return;
+      lchownSync(path, uid, gid);
+      if (!stat.isSymbolicLink()) chmodSync(path, mode & 0o7777);
+    };
+    const { uid, gid, mode } = lstatSync(path);
+    set({ uid, gid, mode, ...wanted });
+    this.onUndo(() => set({ uid, gid, mode }));
+  }
+}

@@ -1,0 +1,82 @@
+import { once } from 'node:events';
+import { existsSync, readdirSync } from 'node:fs';
+import { createServer } from 'node:net';
+import { join } from 'node:path';
+import { options } from '@limpet/config';
+import { readPresent } from './changes.ts';
+import { type InstalledService, workingFolderOf } from './installed-services.ts';
+import { serviceError } from './machine.ts';
+import { type ServicePlan, unitsFolder } from './service-files.ts';
+
+/* An address is `127.0.0.1:8080` or `[::1]:8080`, as in a socket unit. */
+
+export const addressesIn = (unit: string | null): readonly string[] =>
+  [...(unit ?? '').matchAll(/^ListenStream=(.+)$/gm)].map(([, address = '']) => address);
+
+function split(address: string): { readonly host: string; readonly port: number } {
+  const [, host = '', port] = /^\[?(.*?)\]?:?(\d*)$/.exec(address) ?? [];
+  return { host: host === '' ? '::' : host, port: Number(port) };
+}
+
+/** Whether only one of the two can be listened on at a time. */
+export function overlaps(one: string, other: string): boolean {
+  const covers = (wide: string, host: string): boolean =>
+    wide === host || wide === '::' || (wide === '0.0.0.0' && !host.includes(':'));
+  const [first, second] = [split(one), split(other)];
+  return first.port === second.port && (covers(first.host, second.host) || covers(second.host, first.host));
+}
+
+/** Records of 0.2.0 lack the admin port. Their flags have it, unless a configuration file may set it. */
+function adminAddressOf(service: InstalledService): string | null {
+  if (service.adminAddress !== undefined) return service.adminAddress;
+  const [folder, { flags }] = [workingFolderOf(service), service.start];
+  const hasFile =
+    '--config' in flags || (existsSync(folder) && readdirSync(folder).some((name) => /^limpet\.config\./i.test(name)));
+  const port = flags['--admin-port']?.[0] ?? (hasFile ? null : options.adminPort.byDefault);
+  return port === null ? null : `${options.adminHost.byDefault}:${port}`;
+}
+
+const addressesOf = (service: InstalledService): readonly string[] => [
+  ...addressesIn(readPresent(join(unitsFolder, `${service.name}.socket`))),
+  ...[adminAddressOf(service) ?? []].flat(),
+];
+
+async function isInUse(address: string): Promise<boolean> {
+  const server = createServer().listen(split(address));
+  try {
+    await once(server, 'listening');
+    await once(server.close(), 'close');
+    return false;
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === 'EADDRINUSE';
+  }
+}
+
+/**
+ * Throws LIMPET_SERVICE if the plan takes a port of another service, even of a stopped one, or of another program. `isRunning`: a unit of
+ * this name runs, and may have ports that no record names.
+ */
+export async function assertPortsAreFree(
+  plan: ServicePlan,
+  services: readonly InstalledService[],
+  isRunning: boolean,
+): Promise<void> {
+  const installed = services.find(({ name }) => name === plan.name);
+  const own = installed === undefined ? [] : addressesOf(installed);
+  const wanted = [
+    ...plan.addresses.map((address, at) => [address, at === 0 ? '--port' : '--redirect-port']),
+    [plan.adminAddress, '--admin-port'],
+  ];
+  const problems = [];
+  for (const [address, flag] of wanted) {
+    if (typeof address !== 'string' || own.includes(address)) continue;
+    const other = services.find((one) => one !== installed && addressesOf(one).some((its) => overlaps(its, address)));
+    const mayBeOwn =
+      isRunning &&
+      (installed === undefined || adminAddressOf(installed) === null || own.some((its) => overlaps(its, address)));
+    if (other !== undefined) problems.push(`${address} belongs to the service ${other.name}: choose another ${flag}`);
+    else if (!mayBeOwn && (await isInUse(address)))
+      problems.push(`another program listens on ${address}: stop it, or choose another ${flag}`);
+  }
+  if (problems.length > 0) throw serviceError(problems.join('\n'));
+}

@@ -1,0 +1,63 @@
+import fs from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
+import { dirname, relative, resolve, sep } from 'node:path';
+import { printable } from '@limpet/core';
+import { warnOnce } from '@limpet/session';
+import { wrap } from './overwritten-files.ts';
+
+/** Streams and most other functions of `node:fs` call one of these. */
+const watched = ['open', 'readFile', 'writeFile', 'appendFile', 'mkdir', 'mkdtemp', 'rename', 'copyFile', 'unlink'];
+
+const quote = (path: string): string => (/^[\w./-]+$/.test(path) ? path : `'${path.replaceAll("'", "'\\''")}'`);
+
+function isDenied(path: string): boolean {
+  try {
+    fs.accessSync(path, fs.constants.R_OK);
+    return false;
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === 'EACCES';
+  }
+}
+
+function report(service: string, folder: string, error: unknown): void {
+  const { code, syscall, path, dest = path } = Object(error) as NodeJS.ErrnoException & { dest?: string };
+  if ((code !== 'EACCES' && code !== 'EROFS') || typeof dest !== 'string') return;
+  const file = relative(folder, resolve(dest));
+  if (file.split(sep)[0] === '..') return;
+  const install = `limpet service install --name ${service}`;
+  if (isDenied(dest)) {
+    warnOnce('LIMPET_FILE_CLOSED', printable(`the app may not read ${file}. To let it, run as root: ${install}`));
+    return;
+  }
+  const wanted = syscall === 'mkdir' || dirname(file) === '.' ? file : dirname(file);
+  const text = `the app may not write ${file}. To let it, run as root: ${install} --writable ${quote(wanted)}`;
+  warnOnce('LIMPET_FILE_READ_ONLY', printable(text));
+}
+
+/** Warns with the remedy when the system first refuses the app a file in its folder. Many packages, such as dotenv, hide that error. */
+export function reportRefusedFiles(service: string, folder: string): void {
+  const rethrow = (error: unknown): never => {
+    report(service, folder, error);
+    throw error;
+  };
+  for (const name of watched) {
+    wrap(fs, `${name}Sync`, (call, args) => {
+      try {
+        return call(args);
+      } catch (error) {
+        return rethrow(error);
+      }
+    });
+    wrap(fs.promises, name, (call, args) => (call(args) as Promise<unknown>).catch(rethrow));
+    wrap(fs, name, (call, args) => {
+      const callback = args.at(-1);
+      if (typeof callback !== 'function') return call(args);
+      const reported = function (this: unknown, ...results: unknown[]): unknown {
+        if (results[0]) report(service, folder, results[0]);
+        return Reflect.apply(callback, this, results);
+      };
+      return call([...args.slice(0, -1), reported]);
+    });
+  }
+  syncBuiltinESMExports();
+}

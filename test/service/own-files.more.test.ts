@@ -1,0 +1,280 @@
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { setupMs, TestHost, tarballName } from './host.ts';
+
+/* Services of apps with a private .env, uploads and SQLite, on one host. Each has its own name and ports. */
+
+const host = new TestHost();
+beforeAll(() => host.boot().then(() => host.run('apt-get install -y git')), setupMs);
+afterAll(() => host.remove());
+
+/** The app of test/service/shop.mjs, in a folder of the host. */
+function appAt(folder: string, port: number) {
+  const name = folder.split('/').at(-1);
+  const inFolder = (lines: string): string => `cd ${folder}\n${lines}`;
+  const curl = (path: string, flags = ''): Promise<string> =>
+    host.run(`curl -sS -m 60 -b ~/${name}.jar -c ~/${name}.jar ${flags} http://127.0.0.1:${port}${path}`);
+  return {
+    install: `npx limpet service install app.mjs --nodes 1 --port ${port} --admin-port ${port + 1}`,
+    create(tarball = `/srv/shop/${tarballName}`): Promise<string> {
+      host.writeShop(folder);
+      return host.run(inFolder(`cp ${tarball} limpet.tgz\nnpm install ./limpet.tgz express express-session`));
+    },
+    run: (lines: string): Promise<string> => host.run(inFolder(lines)),
+    async refusal(lines: string): Promise<string> {
+      const { code, stdout, stderr } = await host.attempt(inFolder(lines));
+      expect(code, stdout + stderr).not.toBe(0);
+      return stderr;
+    },
+    get: (path: string): Promise<string> => curl(path),
+    put: (path: string): Promise<string> => curl(path, `-X PUT -d 'bytes of ${path}'`),
+    /** Commits what `change` does to a clone of the app, and pushes it as the service's user, as sshd would. */
+    push(change: string, branch = 'main'): Promise<string> {
+      const work = `/srv/${name}-work`;
+      const git = `git -c user.name=test -c user.email=test@localhost`;
+      return host.run(
+        [
+          `[ -e ${work} ] || { git init -qb main ${work} && cp app.mjs package*.json limpet.tgz .gitignore ${work} && cp -a /srv/npm ~${name}/.npm; }`,
+          `cd ${work}\n${change}\nchown -R ${name}: . ~${name}/.npm`,
+          `runuser -u ${name} -- sh -c 'git add -A && ${git} commit -q --allow-empty -m change'`,
+          `runuser -u ${name} -- env OVER=0s git push /var/lib/${name}/repo.git HEAD:refs/heads/${branch} 2>&1`,
+        ]
+          .map((line, at) => (at === 0 ? inFolder(line) : line))
+          .join('\n'),
+      );
+    },
+  };
+}
+
+/** The names, owners and modes of all that an install may change. */
+const machineState = (folder: string): Promise<string> =>
+  host.run(
+    `find /etc/systemd/system /etc/limpet /usr/local ${folder} -name node_modules -prune -o -printf '%p %u %g %m %l\\n' | sort\nls /var/lib\ncat /etc/passwd /etc/systemd/system/*.socket`,
+  );
+
+describe('an app with files of its own', () => {
+  const blog = appAt('/srv/blog', 8100);
+
+  test('reads its private files, which stay closed to other users', async () => {
+    await blog.create();
+    await blog.run(
+      'umask 077\necho "idle: 1h" >limpet.config.yaml\necho A=1 >/etc/blog.env\nopenssl rand -hex 32 >keys',
+    );
+    const output = await blog.run(`${blog.install} --env-file /etc/blog.env --secret-file keys`);
+    expect(output).toContain(
+      'uploads is read-only for the app. If it writes there, run: limpet service install --name blog --writable uploads',
+    );
+    expect(await blog.get('/secret')).toBe('private');
+    for (const file of ['.env', 'limpet.config.yaml', '/etc/blog.env', 'keys'])
+      await blog.run(`! runuser -u nobody -- test -r ${file}`);
+  });
+
+  test('has the remedy in the journal when a write is refused', async () => {
+    await host.attempt('curl -X PUT -d a http://127.0.0.1:8100/uploads/a');
+    await host.until('journalctl -u blog -p warning | grep "may not write uploads/a.*--name blog --writable uploads"');
+  });
+
+  test('writes what --writable names, and nothing of its code', async () => {
+    for (const path of ['.', 'app.mjs', 'node_modules', '/etc', '../shop'])
+      expect(await blog.refusal(`limpet service install --writable ${path}`)).toContain('--writable');
+    await blog.run('limpet service install --writable uploads/ --writable shop.db');
+    expect([await blog.put('/uploads/a'), await blog.put('/rows/a'), await blog.get('/rows')]).toEqual([
+      'saved',
+      'saved',
+      'a',
+    ]);
+    expect(await blog.run('runuser -u blog -- find . -writable ! -path "./uploads*" | sort')).toBe('./keys\n./shop.db');
+  });
+
+  test('has the remedy in the journal when a private file was replaced, or SQLite is refused', async () => {
+    await blog.run('chown root: .env\nchmod a-w shop.db\nsystemctl restart blog');
+    await host.until('journalctl -u blog -p warning | grep "may not read .env.*limpet service install"');
+    await blog.put('/rows/refused');
+    await host.until('journalctl -u blog -p warning | grep "SQLite cannot write.*--writable"');
+    await blog.run('limpet service install');
+    expect([await blog.get('/secret'), await blog.put('/rows/b'), await blog.get('/rows')]).toEqual([
+      'private',
+      'saved',
+      'a b',
+    ]);
+  });
+
+  test('is as it was after an install that fails, with its sessions and files', async () => {
+    expect(await blog.get('/')).toBe('visit 1');
+    await blog.run('echo \'throw new Error("broken")\' >broken.mjs');
+    const before = await machineState('/srv/blog');
+    const said = await blog.refusal(
+      'limpet service install broken.mjs --git --port 8102 --admin-port 8103 --writable logs',
+    );
+    expect(said).toMatch(/does not serve.*broken.*blog serves as before/s);
+    expect(await machineState('/srv/blog')).toBe(before);
+    expect([await blog.get('/'), await blog.get('/uploads/a'), await blog.get('/rows')]).toEqual([
+      'visit 2',
+      'bytes of /uploads/a',
+      'a b',
+    ]);
+    expect(await host.run('ls -A /var/lib/blog')).toBe('limpet\nshared');
+  });
+
+  test('keeps its ports from another service, also while it is stopped', async () => {
+    const second = appAt('/srv/second', 8100);
+    await second.create();
+    await host.run('systemctl stop blog');
+    const before = await machineState('/srv/second');
+    const said = await second.refusal(`${second.install} --host 0.0.0.0`);
+    expect(said).toContain('0.0.0.0:8100 belongs to the service blog: choose another --port');
+    expect(said).toContain('127.0.0.1:8101 belongs to the service blog: choose another --admin-port');
+    expect(await second.refusal(`${second.install} --port 22 --admin-port 8105`)).toContain('another program listens');
+    await second.run('echo \'throw new Error("broken")\' >app.mjs');
+    const broken = `${second.install} --port 8104 --admin-port 8105 --git`;
+    expect(await second.refusal(broken)).toMatch(/broken.*Nothing was changed/s);
+    expect(await machineState('/srv/second')).toBe(before);
+    await host.run('systemctl start blog');
+  });
+
+  test('serves the file that the install names, and not an earlier deploy', async () => {
+    await blog.run("sed s/'visit '/'deployed '/ app.mjs >new.mjs\nlimpet deploy new.mjs --over 0s");
+    expect(await blog.run('limpet service install --session-sync 1s')).toContain('runs   /srv/blog/new.mjs');
+    expect(await blog.get('/')).toBe('deployed 3');
+    expect(await blog.run(`${blog.install} --env-file /etc/blog.env --secret-file keys`)).toContain(
+      'runs   /srv/blog/app.mjs',
+    );
+    expect(await blog.get('/')).toBe('visit 4');
+  });
+
+  test('runs with a Node that was replaced, after the next install', async () => {
+    await blog.run('cp /usr/bin/node /usr/bin/node.new\nmv /usr/bin/node.new /usr/bin/node\nlimpet service install');
+    expect(await host.run('readlink /proc/$(systemctl show --value -p MainPID blog)/exe')).toBe('/usr/bin/node');
+  });
+
+  test.each(['/etc/blog.env', '/srv/blog/node_modules/limpet', '/usr/bin/node'])(
+    'fails waiting requests while %s is missing, and serves when it is back',
+    async (path) => {
+      await host.run(`mv ${path} /srv/away\n! systemctl restart blog`);
+      // curl's own limit has the code 28.
+      const { code } = await host.attempt('curl -m 100 http://127.0.0.1:8100/secret');
+      await host.run(`mv /srv/away ${path}`);
+      expect([7, 52, 56]).toContain(code);
+      expect(await host.until('curl -fsS http://127.0.0.1:8100/secret')).toBe('private');
+    },
+  );
+
+  test('lets root change flags when the app owns its code, and root runs none of that code', async () => {
+    await blog.run('chown -R blog .\nlimpet service install');
+    await blog.run(`echo 'if (process.getuid() === 0) process.exit(77);' >>node_modules/limpet/bin/limpet.js`);
+    expect(await blog.run('limpet service install --session-sync 2s\nlimpet status')).toContain('blog serves on');
+    await blog.run('limpet service uninstall\ntest ! -e /usr/local/lib/limpet/blog');
+  });
+});
+
+describe('a service with --git that 0.2.0 has installed', () => {
+  const wiki = appAt('/srv/wiki', 8110);
+
+  test('gets all uploads, its database and its secret back from the next install', async () => {
+    await wiki.create('/srv/0.2.0.tgz');
+    await wiki.run(`chmod 644 .env\necho before >uploads/before\n${wiki.install} --git --env-file .env`);
+    expect([await wiki.put('/uploads/first'), await wiki.put('/rows/first')]).toEqual(['saved', 'saved']);
+    await wiki.push('mkdir uploads\ntouch uploads/.keep');
+    expect([await wiki.put('/uploads/second'), await wiki.put('/rows/second')]).toEqual(['saved', 'saved']);
+    expect(await wiki.get('/')).toBe('visit 1');
+
+    const output = await wiki.run(`npm install /srv/shop/${tarballName}\nnpx limpet service install`);
+    expect(output).toContain('all releases share .env, shop.db, uploads in /var/lib/wiki/shared');
+    expect(await Promise.all(['before', 'first', 'second'].map((name) => wiki.get(`/uploads/${name}`)))).toEqual([
+      'before',
+      'bytes of /uploads/first',
+      'bytes of /uploads/second',
+    ]);
+    expect([await wiki.get('/secret'), await wiki.get('/rows'), await wiki.get('/')]).toEqual([
+      'private',
+      'second',
+      'visit 2',
+    ]);
+    // The first release had a database of its own.
+    const [, other] = /the other is now (\S+shop\.db)/.exec(output) ?? [];
+    const read = `console.log(new (require('libsql'))('${other}').prepare('select name from files').get().name)`;
+    expect(await wiki.run(`node -e "${read}"`)).toBe('first');
+    expect(await wiki.run('limpet service install')).not.toMatch(/wrote|warning/);
+  });
+
+  test('says that a push to another branch deploys nothing', async () => {
+    expect(await wiki.push('true', 'master')).toContain('Nothing was deployed: this push has changed master');
+  });
+
+  test('names the files that a release lacks, and shares them when it is told to', async () => {
+    await host.run('install -D -o wiki /etc/hostname /var/lib/wiki/current/pictures/ann');
+    const output = await wiki.push('echo SECRET=pushed >.env\ngit -c safe.directory=* add -f .env');
+    expect(output).toMatch(/The new release lacks these files.*\n.* pictures\/ann/);
+    expect(output).toContain('The pushed .env is not used');
+    await wiki.run('limpet service install --shared pictures');
+    expect([await host.run('cat /var/lib/wiki/current/pictures/ann'), await wiki.get('/secret')]).toEqual([
+      'host',
+      'private',
+    ]);
+  });
+
+  test('refuses a push after which it could not start again', async () => {
+    const before = await host.run('readlink /var/lib/wiki/current');
+    expect(
+      await wiki.push('echo "envFile: lost.env" >limpet.config.yaml\necho "errorPages: lost" >>limpet.config.yaml'),
+    ).toContain('could not start in this release');
+    expect(await host.run('systemctl restart wiki\nreadlink /var/lib/wiki/current')).toBe(before);
+    await wiki.run('limpet service uninstall');
+  });
+});
+
+describe('the user of a service', () => {
+  const ssh = (user: string, command: string): string =>
+    `ssh -i ~/key -o StrictHostKeyChecking=no -o BatchMode=yes ${user}@localhost "${command}"`;
+  beforeAll(() => host.run("ssh-keygen -q -t ed25519 -N '' -f ~/key"));
+
+  test("can be a login, with that user's home and Node, who may log out", async () => {
+    const notes = appAt('/home/ann/notes', 8120);
+    const node = '/home/ann/.nvm/bin/node';
+    await host.run(
+      `useradd -m -s /bin/bash ann\ninstall -D /usr/bin/node ${node}\ninstall -D ~/key.pub ~ann/.ssh/authorized_keys`,
+    );
+    await notes.create();
+    await host.run(`echo 'PATH=~/.nvm/bin:$PATH' >>~ann/.bashrc\nchown -R ann: ~ann\nchmod 700 ~ann`);
+    expect(await notes.refusal(notes.install)).toContain('--user');
+    expect(await notes.refusal(`${notes.install} --user anne`)).toContain('there is no user "anne"');
+    expect(await notes.run(`${notes.install} --user ann`)).not.toContain('warning');
+    expect([await notes.get('/process'), await notes.put('/rows/a'), await notes.get('/')]).toEqual([
+      `/home/ann ${node}`,
+      'saved',
+      'visit 1',
+    ]);
+    expect(await host.run(`cd /\nlimpet service install --session-sync 1s\n${ssh('ann', 'limpet status')}`)).toContain(
+      `with ${node}, as the user ann`,
+    );
+    expect(await host.run('cat /usr/local/bin/limpet')).not.toContain('/home/ann');
+    await host.until('test "$(loginctl show-user ann --value -p State)" = lingering');
+    expect(await notes.get('/')).toBe('visit 2');
+    await notes.run('limpet service uninstall');
+  });
+
+  test('can change, with the sessions and the data', async () => {
+    const mail = appAt('/srv/mail2', 8130);
+    await mail.create();
+    await mail.run(`${mail.install} --writable uploads --writable shop.db`);
+    expect([await mail.put('/rows/a'), await mail.get('/')]).toEqual(['saved', 'visit 1']);
+    await mail.run('useradd -m bob\nlimpet service install --user bob');
+    expect([await mail.put('/rows/b'), await mail.put('/uploads/b'), await mail.get('/')]).toEqual([
+      'saved',
+      'saved',
+      'visit 2',
+    ]);
+    await mail.run('pgrep -u bob -f app.mjs\nlimpet service uninstall');
+  });
+
+  test('takes pushes with a key in the file that the install names, also if useradd has made no home', async () => {
+    const docs = appAt('/srv/docs', 8140);
+    await docs.create();
+    await host.run(
+      `useradd --system docs\necho 'AuthorizedKeysFile %h/keys-of-%u' >/etc/ssh/sshd_config.d/keys.conf\nsystemctl restart ssh`,
+    );
+    const [, file] = /SSH key into (\S+),/.exec(await docs.run(`${docs.install} --git`)) ?? [];
+    await host.run(
+      `install -m 644 ~/key.pub ${file}\n${ssh('docs', "git-upload-pack '/var/lib/docs/repo.git'")} <<<0000`,
+    );
+  });
+});
