@@ -10,7 +10,7 @@ import { operate } from '../support/operate.ts';
 import { isRunning } from '../support/processes.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
-const app = fileURLToPath(new URL('../apps/settings.cjs', import.meta.url));
+const app = fileURLToPath(new URL('../apps/from-pm2/settings.cjs', import.meta.url));
 let cluster: SpawnedCluster;
 
 const setEnv = (value: string, folder = cluster.folder): void =>

@@ -71,7 +71,7 @@ async function restoreRedis(stored: Stored): Promise<string[]> {
   return ['--store', `redis://127.0.0.1:${port}`];
 }
 
-describe('what commit ec1c2bc4 has stored', () => {
+describe('the sessions that an earlier release has stored', () => {
   const stored = storedBy('ec1c2bc4');
 
   async function expectUsers(cluster: SpawnedCluster, name: string): Promise<void> {
@@ -126,7 +126,7 @@ describe('what commit ec1c2bc4 has stored', () => {
   });
 });
 
-describe('the adopted sessions that commit 6861805b has stored', () => {
+describe('the adopted sessions that an earlier release has stored', () => {
   const stored = storedBy('6861805b');
   const app = fileURLToPath(new URL('../apps/sessions/unchanged.cjs', import.meta.url));
 

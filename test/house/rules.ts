@@ -3,7 +3,7 @@ import { isCode, type SourceFile } from './tree.ts';
 
 /** One broken house rule, as a person should read it. */
 export interface Breach {
-  readonly rule: 'length' | 'name' | 'console' | 'only-skip' | 'removal' | 'machine-path' | 'registry';
+  readonly rule: 'length' | 'name' | 'console' | 'only-skip' | 'title' | 'removal' | 'machine-path' | 'registry';
   readonly file: string;
   readonly what: string;
 }
@@ -17,6 +17,11 @@ const mayPrint =
   /^(?:packages\/(?:limpet|demo)\/|packages\/[^/]+\/(?:fixtures|testing)\/|scripts\/|test\/(?:fixtures|apps)\/)/;
 const onlyOrSkip = /\b(?:describe|suite|test|it|bench)(?:\s*\.\s*\w+)*\s*\.\s*(?:only|skip|todo)\b/;
 
+/** A title in the source whose strings are numbered marks: the first argument of `test`, or of what `test.each` returns. */
+const titleMark = /(?:\b(?:describe|test|it)(?:\.\w+)*|\))\(\s*"(\d+)"\s*,/g;
+/** `D17: …`, or a commit's hash. A reader knows neither. */
+const codeInTitle = /^[A-Z]\d+[a-z]?[:,]|\b(?=[a-f]*\d)(?=\d*[a-f])[0-9a-f]{7,40}\b/;
+
 // If a path variable is still empty, its parent resolves relative to the working directory.
 const removesAbove = /\brm(?:dir)?(?:Sync)?\([^;]*['"]\.\./;
 
@@ -27,7 +32,7 @@ const isMedia = (path: string): boolean => /\.(?:png|jpe?g|gif|ico|svg|woff2?|we
 
 function breachesInCode({ path, text }: SourceFile): readonly Breach[] {
   const breaches: Breach[] = [];
-  const { code } = readSource(text);
+  const { code, strings } = readSource(text);
   const lines = text.split('\n').length - 1;
   if (lines > linesMax) breaches.push({ rule: 'length', file: path, what: `${lines} lines, more than ${linesMax}` });
   if (/\bconsole\s*\./.test(code) && !mayPrint.test(path)) {
@@ -35,6 +40,9 @@ function breachesInCode({ path, text }: SourceFile): readonly Breach[] {
   }
   const focused = onlyOrSkip.exec(code);
   if (focused) breaches.push({ rule: 'only-skip', file: path, what: `leaves tests out: ${focused[0]}` });
+  const titles = path.includes('.test') ? [...code.matchAll(titleMark)].map(([, at]) => strings[Number(at)] ?? '') : [];
+  for (const title of titles.filter((one) => codeInTitle.test(one)))
+    breaches.push({ rule: 'title', file: path, what: `begins with a code or names a commit: ${title}` });
   if (removesAbove.test(text)) {
     breaches.push({ rule: 'removal', file: path, what: 'removes a folder above another: name the one that is meant' });
   }

@@ -11,7 +11,7 @@ import { killAll, pidsMarked } from '../support/processes.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 export const suiteFolder = fileURLToPath(new URL('.', import.meta.url));
-const app = join(suiteFolder, '../apps/from-pm2.cjs');
+const app = join(suiteFolder, '../apps/from-pm2/shop.cjs');
 const pm2Bin = (name: string): string => join(suiteFolder, 'node_modules/pm2/bin', name);
 
 /** A process manager that runs two processes of the app in the foreground, as in a container. */

@@ -4,7 +4,7 @@ import { ask, connectHttp2, startHttp2Rig } from '../rig/http2-rig.ts';
 import { type Rig, until } from '../rig/rig.ts';
 
 /**
- * D30: header lists and bodies that no honest client sends, as raw frames. Nothing of them reaches the worker, the stream is
+ * Header lists and bodies that no honest client sends, as raw frames. Nothing of them reaches the worker, the stream is
  * refused, and, unless the connection itself cannot be trusted any more, the next request on it is served.
  */
 

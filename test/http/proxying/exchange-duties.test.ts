@@ -13,10 +13,10 @@ import type { ReadRequest } from '../rig/strict-reader.ts';
 
 const rig = await rigOfFile();
 
-describe('exchanges', () => {
+describe('the balancer', () => {
   const withBody = (got: ReadRequest) => (got.body.length > 0 ? `${got.body.length}` : 'none');
 
-  test('D17: Expect, short body: 100, then the body goes with the request and without Expect', async () => {
+  test('sends 100 for Expect, and forwards a short body with its request, without Expect', async () => {
     rig.upstream.script = (got, connection) => connection.send(responseTo(got, withBody(got)));
     const client = rig.client();
     client.send(request('/d17', ['Content-Length: 3', 'expect: 100-Continue'], 'POST'));
@@ -27,7 +27,7 @@ describe('exchanges', () => {
     expect(rig.upstream.bytes).not.toMatch(/expect/i);
   });
 
-  test('D17: Expect, no worker to take it: 503 at the deadline, and the body was never asked for', async () => {
+  test('responds with 503 at the deadline if no worker takes a request with Expect, and never asks for its body', async () => {
     const lonely = await Rig.start({ welcome: { deadlineMs: 100 } });
     lonely.cluster.publishWithout([nodeIdAt(1)]);
     lonely.cluster.tell({ kind: 'probe', node: nodeIdAt(1), sequence: 1 });
@@ -37,7 +37,7 @@ describe('exchanges', () => {
     await lonely.close();
   });
 
-  test('D17: Expect in HTTP/1.0: ignored; anything else expected: 417', async () => {
+  test('ignores Expect in HTTP/1.0, and responds with 417 to an unknown expectation', async () => {
     const old = await rig.ask(request('/d17', ['Content-Length: 1', 'Expect: 100-continue'], 'POST', 'x', '1.0'));
     expect(old.text).toMatch(/^HTTP\/1\.1 200 /);
     for (const expectation of ['200-ok', '100-continue, x', 'x;100-continue', '']) {
@@ -47,7 +47,7 @@ describe('exchanges', () => {
     }
   });
 
-  test('D21: POST whose connection breaks: sent once; GET: twice, no more', async () => {
+  test('sends a POST only once when its connection breaks, and a GET twice at most', async () => {
     rig.upstream.script = (_, connection) => connection.socket.destroy();
     for (const [method, times] of [
       ['POST', 1],
@@ -59,7 +59,7 @@ describe('exchanges', () => {
     }
   });
 
-  test('D24: an early answer to 10 MB: the client reads it, the upstream connection is not used again', async () => {
+  test("lets the client read an early response to 10 MB, and does not reuse the worker's connection", async () => {
     let refusing = '';
     rig.upstream.onBytes = (connection) => {
       if (refusing !== '') return;
@@ -76,7 +76,7 @@ describe('exchanges', () => {
     expect((await rig.ask(request('/after'))).response?.body).toBe('GET /after');
   });
 
-  test("D25: close of the worker: not the client's; close of the client: not the worker's", async () => {
+  test("keeps one side's connection open when the other side closes its own", async () => {
     rig.upstream.script = (got, connection) => {
       connection.send(responseTo(got, 'ok', ['Connection: close']));
       connection.socket.end();
@@ -106,7 +106,7 @@ describe('exchanges', () => {
     expect(rig.upstream.connections.length).toBe(connections);
   });
 
-  test('D25: HTTP/1.0, whatever it asks for: closed after the answer', async () => {
+  test('closes an HTTP/1.0 connection after the response, whatever it asks for', async () => {
     const client = await rig.ask(
       request('/d25', ['Connection: keep-alive'], 'GET', '', '1.0') + request('/ignored', [], 'GET', '', '1.0'),
     );
@@ -115,7 +115,7 @@ describe('exchanges', () => {
     expect(client.text).not.toMatch(/connection: keep-alive/i);
   });
 
-  test('D25: close in a trailer: what comes behind it does not run, and does not wait for ever either', async () => {
+  test('neither runs a request behind a close in a trailer, nor lets it wait for ever', async () => {
     const chunks = '0\r\nConnection: close\r\n\r\n';
     const first = request('/first', ['Transfer-Encoding: chunked'], 'POST', chunks);
     const client = await rig.ask(first + request('/behind'));
@@ -127,7 +127,7 @@ describe('exchanges', () => {
     expect(later.responses.finals.map(({ body }) => body)).toEqual(['POST /first']);
   });
 
-  test('D26: pipelined: one after the other, answered in order', async () => {
+  test('runs pipelined requests one after the other, and responds in order', async () => {
     const held: (() => void)[] = [];
     rig.upstream.script = (got, connection) => held.push(() => respondWithTarget(got, connection));
     const client = rig.client();
@@ -141,7 +141,7 @@ describe('exchanges', () => {
     expect((await client.finals(3)).map(({ body }) => body)).toEqual(['GET /1', 'GET /2', 'GET /3']);
   });
 
-  test('D26: garbage, a websocket or a CONNECT behind a running request: its answer first, then theirs', async () => {
+  test('responds to a running request first, and then to the garbage, WebSocket or CONNECT behind it', async () => {
     for (const [behind, status] of [
       ['\x16\x03\x01garbage', 400],
       ['CONNECT b:443 HTTP/1.1\r\nHost: b\r\n\r\n', 405],
@@ -168,7 +168,7 @@ describe('exchanges', () => {
     }
   });
 
-  test('D26: a hundred requests behind a running one: all are served; one more: the connection is closed', async () => {
+  test('serves a hundred requests behind a running one, and closes the connection at one more', async () => {
     for (const [count, served] of [
       [100, 101],
       [101, 1],
@@ -192,7 +192,7 @@ describe('exchanges', () => {
     }
   });
 
-  test('D26: a websocket behind a large answer that is read slowly: all of the answer, then the refusal', async () => {
+  test('sends all of a large response to a slow reader before it refuses the WebSocket behind it', async () => {
     const body = 'x'.repeat(5_000_000);
     rig.upstream.script = (got, connection) => connection.send(responseTo(got, body));
     const client = rig.client();
@@ -214,7 +214,7 @@ describe('exchanges', () => {
     ['a refused coding', request('/', ['Transfer-Encoding: ,chunked'], 'POST', '0\r\n\r\n'), 400],
     ['TRACE', request('/', [], 'TRACE'), 405],
     ['HTTP/1.0', request('/', ['Connection: keep-alive'], 'GET', '', '1.0'), 200],
-  ])('D26: requests behind %s: none of them runs', async (_, first, status) => {
+  ])('runs no request behind %s', async (_, first, status) => {
     const before = rig.upstream.requests.length;
     const client = rig.client();
     client.send(first + request('/smuggled').repeat(3));
@@ -223,7 +223,7 @@ describe('exchanges', () => {
     expect(rig.upstream.requests.slice(before).map(({ target }) => target)).toEqual(status === 200 ? ['/'] : []);
   });
 
-  test('D26: bytes behind an answer: the connection is not used again', async () => {
+  test('does not reuse a connection that has bytes behind its response', async () => {
     const extra = 'HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nEVIL';
     rig.upstream.script = (got, connection) => connection.send(responseTo(got, 'ok') + extra);
     const client = await rig.ask(request('/d26?extra'));

@@ -10,7 +10,7 @@ import { rigOfFile } from '../rig/rig-of-file.ts';
 const rig = await rigOfFile();
 
 describe('fields', () => {
-  test('D1: listed by Connection, or for one connection: removed; unlisted: kept as it is', async () => {
+  test('are removed if Connection lists them or they apply to one connection, and kept otherwise', async () => {
     const lines = [
       'Connection: close, X-Listed, TE',
       'x-LISTED: 1',
@@ -25,12 +25,12 @@ describe('fields', () => {
     expect(await received(rig, request('/d1', lines))).toBe(forwarded('GET /d1 HTTP/1.1', ['X-Kept: 1']));
   });
 
-  test('D1: what is no name beside one in Connection: names nothing', async () => {
+  test('are not removed by a part of Connection that is no name', async () => {
     const lines = ['Connection: \xa0X-Kept, \x85x-kept', 'X-Kept: 1'];
     expect(await received(rig, request('/d1', lines))).toBe(forwarded('GET /d1 HTTP/1.1', ['X-Kept: 1']));
   });
 
-  test('D1: trailers, listed or not: none is forwarded', async () => {
+  test('in trailers are never forwarded, listed or not', async () => {
     const lines = ['Connection: x-listed', 'Transfer-Encoding: chunked', 'Trailer: X-Listed, X-Other'];
     const body = '3\r\nabc\r\n0\r\nX-Listed: 1\r\nX-Other: 2\r\n\r\n';
     expect(await received(rig, request('/d1', lines, 'POST', body))).toBe(
@@ -38,7 +38,7 @@ describe('fields', () => {
     );
   });
 
-  test('D3: Via: appended to what came, with the version it came by', async () => {
+  test("get a Via that names the request's version, after the Via that came", async () => {
     expect(await received(rig, request('/d3', ['Via: 1.0 fred, 1.1 p.example (x)']))).toBe(
       forwarded('GET /d3 HTTP/1.1', [], { via: '1.0 fred, 1.1 p.example (x), 1.1 <cluster>' }),
     );
@@ -47,7 +47,7 @@ describe('fields', () => {
     );
   });
 
-  test('D4: own name in Via five times: 508; the name of another cluster: forwarded', async () => {
+  test("with the cluster's own name five times in Via cause 508, and another cluster's name is forwarded", async () => {
     await received(rig, request('/d4'));
     const own = /Via: 1\.1 (limpet-[0-9a-f]{8})\r/.exec(rig.upstream.bytes)?.[1] ?? '';
     const four = `Via: ${Array(4).fill(`1.1 ${own}`).join(', ')}`;
@@ -63,7 +63,7 @@ describe('fields', () => {
     expect(await received(rig, request('/d4', [other, `X-Via: ${own}`]))).toContain('1.1 limpet, 1.1 <cluster>\r\n');
   });
 
-  test('D29: fields of the app: forwarded byte for byte, in their order, spelling and number', async () => {
+  test('of the app are forwarded byte for byte, in their order, spelling and number', async () => {
     const lines = [
       'AuthoriZation: Basic  dTpw',
       'x-dup: 2',
@@ -84,15 +84,15 @@ describe('fields', () => {
     expect(await received(rig, request('/d29', lines))).toBe(forwarded('GET /d29 HTTP/1.1', seen));
   });
 
-  test('D31: several Cookie lines: one, at the place of the first', async () => {
+  test('named Cookie are joined at the place of the first', async () => {
     expect(await received(rig, request('/d31', ['Cookie: a=1', 'X: 1', 'cookie: b="2"; c']))).toBe(
       forwarded('GET /d31 HTTP/1.1', ['Cookie: a=1; b="2"; c', 'X: 1']),
     );
   });
 });
 
-describe('start line', () => {
-  test('D5: the version of the client: never forwarded', async () => {
+describe('a request', () => {
+  test("is forwarded without the client's HTTP version", async () => {
     expect(await received(rig, request('/d5', [], 'GET', '', '1.0'))).toMatch(/^GET \/d5 HTTP\/1\.1\r\n/);
     for (const version of ['0.9', '1.2', '2.0', '3.0']) {
       expect([400, 505], version).toContain((await refusal(rig, request('/d5', [], 'GET', '', version))).status);
@@ -111,7 +111,7 @@ describe('start line', () => {
     ['an address with a zone', 'GET / HTTP/1.1\r\nHost: [fe80::1%25eth0]\r\n\r\n'],
     ['a list', 'GET / HTTP/1.1\r\nHost: a, b\r\n\r\n'],
     ['invalid beside an absolute target', 'GET http://b/ HTTP/1.1\r\nHost: a b\r\n\r\n'],
-  ])('D6: Host: %s: 400', async (_, text) => {
+  ])('is refused with 400 for this Host: %s', async (_, text) => {
     expect((await refusal(rig, text)).status).toBe(400);
   });
 
@@ -119,7 +119,7 @@ describe('start line', () => {
     ['GET http://b.example/p?q=/../ HTTP/1.1', 'GET /p?q=/../ HTTP/1.1', 'b.example'],
     ['GET HTTP://B.example:81 HTTP/1.1', 'GET / HTTP/1.1', 'B.example:81'],
     ['GET https://[::1]:443?q HTTP/1.1', 'GET /?q HTTP/1.1', '[::1]:443'],
-  ])('D7: %s: origin form, Host from the target', async (line, seen, host) => {
+  ])('gets the origin form, and Host from its target: %s', async (line, seen, host) => {
     expect(await received(rig, `${line}\r\nHost: a\r\n\r\n`)).toBe(forwarded(seen, [], { host }));
   });
 
@@ -135,11 +135,11 @@ describe('start line', () => {
     ['a relative target', 'GET foo HTTP/1.1\r\nHost: a\r\n\r\n', 400],
     ['another scheme', 'GET ftp://a/ HTTP/1.1\r\nHost: a\r\n\r\n', 400],
     ['user information in the target', 'GET http://u@a/ HTTP/1.1\r\nHost: a\r\n\r\n', 400],
-  ])('D8: %s: %# answered here', async (_, text, status) => {
+  ])('is answered by the balancer itself: %s', async (_, text, status) => {
     expect((await refusal(rig, text)).status).toBe(status);
   });
 
-  test('D9: path and query: not one byte is changed', async () => {
+  test('keeps every byte of path and query', async () => {
     for (const target of [
       '//evil.com/%2e%2e/a//b/../c;x=1?q=%20+&&a[]=|^`{}"<>\\',
       '/%zz/%00/%c3%28',
@@ -152,7 +152,7 @@ describe('start line', () => {
     }
   });
 
-  test('D18: Max-Forwards: 0 is answered here for OPTIONS and TRACE, more is one less, others do not count', async () => {
+  test('with Max-Forwards 0 is answered by the balancer for OPTIONS and TRACE, and only these count it down', async () => {
     const zero = await refusal(rig, request('/d18', ['Max-Forwards: 0'], 'OPTIONS'));
     expect([zero.status, zero.fields.find(([name]) => name === 'Allow')?.[1]]).toEqual([
       204,
@@ -169,7 +169,7 @@ describe('start line', () => {
     }
   });
 
-  test('D32: too much of something: 414, 431, 501', async () => {
+  test('is refused with 414, 431 or 501 if it has too much of something', async () => {
     const line = 'GET  HTTP/1.1'.length;
     expect(await received(rig, request(`/${'x'.repeat(8_191)}`))).toContain('xxx HTTP/1.1\r\n');
     expect((await refusal(rig, request(`/${'x'.repeat(8_192)}`))).status).toBe(414);
@@ -196,24 +196,24 @@ describe('framing', () => {
     ['chunked twice', ['Transfer-Encoding: chunked', 'Transfer-Encoding: chunked'], '1.1'],
     ['two lengths', ['Content-Length: 5', 'Content-Length: 5'], '1.1'],
     ['a list of lengths', ['Content-Length: 5, 5'], '1.1'],
-  ])('D10: %s: 400 and the connection is closed', async (_, lines, version) => {
+  ])('is refused with 400, and the connection is closed: %s', async (_, lines, version) => {
     const text = request('/d10', lines, 'POST', '0\r\n\r\nGET /smuggled HTTP/1.1\r\nHost: a\r\n\r\n', version);
     expect((await refusal(rig, text)).status).toBe(400);
   });
 
   test.each([
-    ['D11: a folded line', 'X: a\r\n b'],
-    ['D11: a folded first line', ' X: a'],
-    ['D12: a space before the colon', 'X : a'],
-    ['D12: a tab before the colon', 'Content-Length\t: 0'],
-    ['D13: a bare CR', 'X: a\rY: b'],
-    ['D13: a bare LF', 'X: a\nY: b'],
-    ['D13: a CR at the end', 'X: a\r'],
-  ])('%s: 400', async (_, line) => {
-    expect((await refusal(rig, request('/d11', [line]))).status).toBe(400);
+    ['a folded line', 'X: a\r\n b'],
+    ['a folded first line', ' X: a'],
+    ['a space before the colon', 'X : a'],
+    ['a tab before the colon', 'Content-Length\t: 0'],
+    ['a bare CR', 'X: a\rY: b'],
+    ['a bare LF', 'X: a\nY: b'],
+    ['a CR at the end', 'X: a\r'],
+  ])('is refused with 400 if a header has %s', async (_, line) => {
+    expect((await refusal(rig, request('/line', [line]))).status).toBe(400);
   });
 
-  test('D14: chunk sizes: any spelling, extensions dropped; too large, signed or prefixed: 400', async () => {
+  test('accepts chunk sizes in any spelling, drops extensions, and refuses sizes that are too large, signed or prefixed', async () => {
     const chunked = (body: string) => request('/d14', ['Transfer-Encoding: chunked'], 'POST', body);
     const seen = forwarded('POST /d14 HTTP/1.1', [], { framing: ['content-length: 10'], body: '0123456789' });
     for (const body of [
@@ -229,7 +229,7 @@ describe('framing', () => {
     expect((await refusal(rig, chunked(`3;${'a'.repeat(20_000)}\r\nabc\r\n0\r\n\r\n`))).status).toBe(413);
   });
 
-  test('D15: trailers: never become headers; those that would frame a message: 400', async () => {
+  test('never turns trailers into headers, and refuses those that would frame a message', async () => {
     const chunked = (trailer: string) =>
       request('/d15', ['Transfer-Encoding: chunked', 'Cookie: a=1'], 'POST', `3\r\nabc\r\n0\r\n${trailer}\r\n\r\n`);
     for (const trailer of [

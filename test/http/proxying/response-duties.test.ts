@@ -11,8 +11,8 @@ import { valuesOf } from '../rig/strict-reader.ts';
 
 const rig = await rigOfFile();
 
-describe('answers', () => {
-  test('D16: interim answers: forwarded with their fields, in order, 100 and internal lines excepted', async () => {
+describe('the balancer', () => {
+  test('forwards interim responses in order with their fields, except 100 and internal lines', async () => {
     rig.upstream.script = (got, connection) =>
       connection.send(
         'HTTP/1.1 102 Processing\r\n\r\n' +
@@ -29,7 +29,7 @@ describe('answers', () => {
     expect(client.response?.body).toBe('ok');
   });
 
-  test('D16: interim answers to HTTP/1.0: none; ten thousand: sixteen', async () => {
+  test('forwards no interim response to HTTP/1.0, and sixteen of ten thousand otherwise', async () => {
     const flood = 'HTTP/1.1 102 Processing\r\n\r\n'.repeat(10_000);
     rig.upstream.script = (got, connection) => connection.send(flood + responseTo(got, 'ok'));
     const old = await rig.ask(request('/d16', [], 'GET', '', '1.0'));
@@ -38,7 +38,7 @@ describe('answers', () => {
     expect([client.responses.interims.length, client.response?.body]).toEqual([16, 'ok']);
   });
 
-  test('D22: the worker answers nonsense: 502; not at all: 503 with Retry-After; 421 is never let out', async () => {
+  test("responds with 502 to a worker's nonsense and with 503 to its silence, and never lets a 421 out", async () => {
     rig.upstream.script = (_, connection) => connection.send('SSH-2.0-x\r\n');
     expect((await rig.ask(request('/d22', [], 'POST'))).response?.status).toBe(502);
     const before = rig.upstream.requests.length;
@@ -53,7 +53,7 @@ describe('answers', () => {
     ['a length', ['Content-Length: 100000'], 'x'.repeat(70_000)],
     ['chunks', ['Transfer-Encoding: chunked'], '3\r\nabc\r\n5\r\nde'],
     ['chunks without the last', ['Transfer-Encoding: chunked'], '3\r\nabc\r\n'],
-  ])('D23: an answer cut in its middle, by %s: incomplete for the client too', async (_, lines, body) => {
+  ])('leaves a response incomplete that is cut in its middle, framed by %s', async (_, lines, body) => {
     rig.upstream.script = (got, connection) => {
       connection.send(responseHead(got, lines) + body);
       setImmediate(() => connection.socket.end());
@@ -65,7 +65,7 @@ describe('answers', () => {
     expect(client.text).toMatch(/^HTTP\/1\.1 200 OK\r\n/);
   });
 
-  test('D23: an answer that ends with its connection: ends so for the client', async () => {
+  test("ends the client's connection with a response that ends with the worker's", async () => {
     rig.upstream.script = (got, connection) => {
       connection.send(`${responseHead(got, [])}all of it`);
       connection.socket.end();
@@ -88,7 +88,7 @@ describe('answers', () => {
       ['Content-Length: 5', 'ETag: "a"'],
       ['Content-Length: 5', 'ETag: "a"'],
     ],
-  ])('D27: %s: no body, no framing but what may be there', async (_, method, status, lines, seen) => {
+  ])('sends no body, and only the framing that is allowed: %s', async (_, method, status, lines, seen) => {
     rig.upstream.script = (got, connection) => connection.send(responseHead(got, lines, status));
     const client = await rig.ask(request('/d27', [], method));
     expect(seenHead(client)).toEqual([`HTTP/1.1 ${status}`, ...seen]);
@@ -108,13 +108,13 @@ describe('answers', () => {
     ],
     ['HEAD, lengths that differ', 'HEAD', '200 OK', ['Content-Length: 5', 'Content-Length: 6'], []],
     ['304', 'GET', '304 Not Modified', ['Content-Length: 5', 'Transfer-Encoding: chunked'], []],
-  ])('D27: %s with several framings: none of them misleads', async (_, method, status, lines, seen) => {
+  ])('lets none of several framings mislead the client: %s', async (_, method, status, lines, seen) => {
     rig.upstream.script = (got, connection) => connection.send(responseHead(got, lines, status));
     const client = await rig.ask(request('/d27', [], method));
     expect(seenHead(client)).toEqual([`HTTP/1.1 ${status}`, ...seen]);
   });
 
-  test('D10: an answer to an upload with a length beside its chunks, after another on its connection: framed by the chunks', async () => {
+  test('frames a response to an upload by its chunks if it also has a length, on a reused connection', async () => {
     const both = ['Content-Length: 999', 'Transfer-Encoding: chunked'];
     rig.upstream.script = (got, connection) => connection.send(`${responseHead(got, both)}3\r\nabc\r\n0\r\n\r\n`);
     for (let times = 0; times < 2; times += 1) {
@@ -138,7 +138,7 @@ describe('answers', () => {
     }
   });
 
-  test('D28: no Date: added; one: kept as it is', async () => {
+  test('adds a missing Date, and keeps one that is there', async () => {
     answering(rig, []);
     const without = await rig.ask(request('/d28'));
     expect(Math.abs(Date.parse(valuesOf(without.response?.fields ?? [], 'date')[0] ?? '') - Date.now())).toBeLessThan(
@@ -149,7 +149,7 @@ describe('answers', () => {
     expect(valuesOf(own.response?.fields ?? [], 'date')).toEqual(['yesterday']);
   });
 
-  test('D1, D29, D31: fields of the answer: byte for byte, thirty Set-Cookie apart, those for one connection removed', async () => {
+  test('forwards fields byte for byte and thirty Set-Cookie apart, and removes those for one connection', async () => {
     const kept = [
       'x-DUP: 2',
       ...Array.from({ length: 30 }, (_, at) => `Set-Cookie: c${at}=1, Expires=x`),
@@ -178,7 +178,7 @@ describe('answers', () => {
     expect(seenHead(await rig.ask(request('/d31')))).toEqual(['HTTP/1.1 200 OK', ...kept, 'Content-Length: 2']);
   });
 
-  test('D15: trailers of the answer: never become fields', async () => {
+  test('never turns the trailers of a response into fields', async () => {
     rig.upstream.script = (got, connection) =>
       connection.send(
         `${responseHead(got, ['Transfer-Encoding: chunked'])}3\r\nabc\r\n0\r\nSet-Cookie: late=1\r\n\r\n`,
@@ -188,7 +188,7 @@ describe('answers', () => {
     expect(client.text).not.toContain('late');
   });
 
-  test('D12: a reason phrase: kept, or left out when it holds more than ASCII', async () => {
+  test('keeps a reason phrase, unless it has more than ASCII', async () => {
     for (const [status, seen] of [
       ['201 All is well', '201 All is well'],
       ['200 Tr\xe8s bien', '200 OK'],

@@ -10,7 +10,7 @@ import { agree, asking, handshake, opened, tunnelsOf } from '../rig/upgrades.ts'
 
 const rig = await rigOfFile();
 
-test('D20: the head that the worker gets: built anew, names as spelled, several of a name stay several', async () => {
+test('the worker gets a new head, with the names as they were spelled and as often as they came', async () => {
   rig.upstream.script = agree();
   const seen = await receivedByTunnel(
     handshake(['__proto__: x', 'X-Two: 1', 'x-two: 2', 'Sec-WebSocket-Protocol: chat', 'Keep-Alive: 1'], '/a//../b?c'),
@@ -23,7 +23,7 @@ test('D20: the head that the worker gets: built anew, names as spelled, several 
 });
 
 test.each(['POST', 'PUT', 'DELETE', 'OPTIONS', 'PROPFIND', 'HEAD'])(
-  'D20: a websocket asked for with %s: 400, nothing reaches the worker, bytes behind it are read by nobody',
+  'a WebSocket that is asked for with %s gets 400, and neither it nor the bytes behind it reach the worker',
   async (method) => {
     const text = request('/ws', asking, method) + request('/smuggled');
     const response = await refusal(rig, text);
@@ -42,27 +42,30 @@ test.each([
   ['the same protocol twice', ['Upgrade: websocket'], '', 400],
   ['its key taken away by Connection', ['Connection: Sec-WebSocket-Key'], '', 400],
   ['its version taken away by Connection', ['Connection: sec-websocket-version'], '', 426],
-])('D20: a websocket asked for with %s: refused, nothing reaches the worker', async (_, lines, body, status) => {
-  expect((await refusal(rig, handshake(lines) + body)).status).toBe(status);
-});
+])(
+  'a WebSocket that is asked for with %s is refused, and nothing reaches the worker',
+  async (_, lines, body, status) => {
+    expect((await refusal(rig, handshake(lines) + body)).status).toBe(status);
+  },
+);
 
-test('D20: another version: 426 that names the one that is spoken', async () => {
+test('another version of WebSocket gets a 426 that names the supported one', async () => {
   const response = await refusal(rig, handshake().replace('Version: 13', 'Version: 8'));
   expect([response.status, valuesOf(response.fields, 'sec-websocket-version')]).toEqual([426, ['13']]);
 });
 
-test('D20: a length of nothing is no body', async () => {
+test('a length of 0 does not count as a body', async () => {
   rig.upstream.script = agree();
   expect(await receivedByTunnel(handshake(['Content-Length: 0']))).not.toMatch(/content-length/i);
 });
 
-test('D19: an upgrade in HTTP/1.0: ignored, and served as a plain request', async () => {
+test('an upgrade in HTTP/1.0 is ignored, and served as a plain request', async () => {
   const seen = await received(rig, request('/old', asking, 'GET', '', '1.0'));
   expect(seen).not.toMatch(/upgrade/i);
   expect(seen).toMatch(/^GET \/old HTTP\/1\.1\r\n/);
 });
 
-test('D19: h2c: stripped, served as HTTP/1.1; what is listed beside it is removed, close stays', async () => {
+test('h2c is served as HTTP/1.1, without the fields that Connection lists beside it, and close still applies', async () => {
   const lines = [
     'Connection: Upgrade, HTTP2-Settings, X-Listed, close',
     'Upgrade: h2c',
@@ -80,7 +83,7 @@ test.each([
   ['chunks', ['Transfer-Encoding: chunked'], '3\r\nabc\r\n2;x=y\r\nde\r\n0\r\n\r\n', 'abcde'],
   ['a large body', [`Content-Length: ${large.length}`], large, large],
   ['a websocket beside it', ['Content-Length: 2', ...asking.slice(2)], 'ok', 'ok'],
-])('D19: h2c with a POST and %s: the same request without the upgrade, the last of its connection', async (...row) => {
+])('h2c with a POST and %s is served without the upgrade, as the last request of its connection', async (...row) => {
   const [name, lines, body, meant] = row;
   const protocol = name === 'a websocket beside it' ? 'websocket, h2c' : 'h2c';
   rig.upstream.script = (got, connection) => connection.send(responseTo(got, got.body));
@@ -102,13 +105,13 @@ test.each([
   expect(rig.upstream.bytes.slice(before)).not.toMatch(/upgrade|http2/i);
 });
 
-test('D19: HTTP2-Settings without an upgrade, an upgrade without Connection: not for the worker', async () => {
+test('neither HTTP2-Settings without an upgrade nor an upgrade without Connection reaches the worker', async () => {
   expect(await received(rig, request('/s', ['HTTP2-Settings: AAMAAABk', 'Upgrade: h2c']))).not.toMatch(
     /upgrade|http2/i,
   );
 });
 
-test('D26: a websocket behind a running request: its turn comes, and bytes behind it are the tunnel', async () => {
+test('a WebSocket behind a running request gets its turn, and the bytes behind it belong to the tunnel', async () => {
   let respond = (): void => {};
   rig.upstream.script = (got, connection) => {
     if (got.target === '/ws') agree('')(got, connection);

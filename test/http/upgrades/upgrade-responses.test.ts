@@ -37,7 +37,7 @@ describe('what the worker answers', () => {
     ['304 with a length', headOnly(['Content-Length: 7'], '304 Not Modified'), [304, '']],
     ['chunks', headOnly(['Transfer-Encoding: chunked'], '401 Unauthorized', '2\r\nno\r\n0\r\n\r\n'), [401, 'no']],
     ['a long body', answered('x'.repeat(100_000), [], '500 x'), [500, 'x'.repeat(100_000)]],
-  ] as const)('D19: %s: an answer like any other, and the last of both connections', async (_, script, expected) => {
+  ] as const)('is a response like any other, and the last of both connections: %s', async (_, script, expected) => {
     rig.upstream.script = script;
     const before = rig.upstream.requests.length;
     const client = await rig.ask(handshake() + request('/smuggled'));
@@ -53,7 +53,7 @@ describe('what the worker answers', () => {
     await expectVictimUnharmed();
   });
 
-  test('D19: an answer that ends with its connection: so it does for the client', async () => {
+  test("ends the client's connection if it ends with the worker's", async () => {
     rig.upstream.script = (got, { socket }) => socket.end(`${responseHead(got, [], '403 Forbidden')}no`, 'latin1');
     const client = await rig.ask(handshake());
     await client.closed();
@@ -61,7 +61,7 @@ describe('what the worker answers', () => {
     expect(client.text).not.toMatch(/transfer-encoding|content-length/i);
   });
 
-  test('D29: several Set-Cookie and a strange reason in a refusal: several, and none', async () => {
+  test('keeps several Set-Cookie in a refusal, and loses a strange reason phrase', async () => {
     rig.upstream.script = answered('', ['Set-Cookie: a=1', 'X-Odd: 1', 'set-cookie: b=2'], '401 a\x07b');
     const { response } = await rig.ask(handshake());
     expect(response?.reason).toBe('Unauthorized');
@@ -72,7 +72,7 @@ describe('what the worker answers', () => {
     ]);
   });
 
-  test('D19: refused while the client sends on: it sees the whole answer, no reset, and what it sent is read by nobody', async () => {
+  test('reaches a client that goes on sending, whole and without a reset, and nobody reads what the client has sent', async () => {
     rig.upstream.script = answered('no', [], '403 Forbidden');
     const client = rig.client();
     const errors: unknown[] = [];
@@ -89,7 +89,7 @@ describe('what the worker answers', () => {
     expect(rig.upstream.bytes.slice(before)).not.toContain('/smuggled');
   });
 
-  test('D19: refused with a large answer that the client reads slowly: the worker is held back', async () => {
+  test('is held back if it is a large refusal that the client reads slowly', async () => {
     const body = 'x'.repeat(30_000_000);
     let poured: { readonly taken: number } | null = null;
     rig.upstream.script = (got, connection) => {
@@ -111,7 +111,7 @@ describe('what the worker answers', () => {
     ['two lengths', ['Content-Length: 2', 'Content-Length: 3']],
     ['a coding of several words', ['Transfer-Encoding: ,chunked']],
     ['another request id beside its own', ['limpet-request: 00000000000000000000000000000000', 'Content-Length: 2']],
-  ])('D22: a refusal with %s: 502, nothing of it is seen', async (_, lines) => {
+  ])('becomes a 502 that shows nothing of it, if it is a refusal with %s', async (_, lines) => {
     rig.upstream.script = (got, connection) => connection.send(`${responseHead(got, lines, '403 EVIL')}no`);
     const client = await rig.ask(handshake());
     await client.closed();
@@ -124,7 +124,7 @@ describe('what the worker answers', () => {
   test.each([
     ['a length beside its chunks', ['Content-Length: 9', 'Transfer-Encoding: chunked'], '2\r\nno\r\n0\r\n\r\n'],
     ['the same length twice', ['Content-Length: 2', 'Content-Length: 2'], 'no'],
-  ])('D19: a refusal with %s: an answer like any other', async (_, lines, body) => {
+  ])('is a response like any other, if it is a refusal with %s', async (_, lines, body) => {
     rig.upstream.script = (got, connection) => connection.send(`${responseHead(got, lines, '403 Forbidden')}${body}`);
     const { response } = await rig.ask(handshake());
     expect([response?.status, response?.body]).toEqual([403, 'no']);
@@ -134,14 +134,14 @@ describe('what the worker answers', () => {
     ['no HTTP at all', 'SSH-2.0-evil\r\n\r\n'],
     ['no request id', 'HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nEVIL'],
     ['a head that does not end', `HTTP/1.1 200 OK\r\nX: ${'x'.repeat(70_000)}`],
-  ])('D22: %s as the answer to an upgrade: 502', async (_, text) => {
+  ])('becomes a 502 if it is %s', async (_, text) => {
     rig.upstream.script = (_got, connection) => connection.send(text);
     expect((await rig.ask(handshake())).response?.status).toBe(502);
     await expectClosedBehind('/ws');
     await expectVictimUnharmed();
   });
 
-  test('D22: what Limpet says in the worker instead of the app: its own page, with the outcome', async () => {
+  test("becomes Limpet's own page with the outcome, if Limpet has responded in the worker instead of the app", async () => {
     rig.upstream.script = answered('', ['limpet-verdict: not-executed'], '503 Service Unavailable');
     const { response } = await rig.ask(handshake());
     expect(response?.status).toBe(503);
@@ -149,7 +149,7 @@ describe('what the worker answers', () => {
     expect(response?.body).toContain('LIMPET_NOT_EXECUTED');
   });
 
-  test('D23: a refusal that breaks off while it is relayed: the client sees that it is cut', async () => {
+  test('is visibly cut for the client if it is a refusal that breaks off', async () => {
     rig.upstream.script = (got, { socket }) => {
       socket.write(`${responseHead(got, ['Content-Length: 100000'], '403 Forbidden')}part`, 'latin1', () =>
         socket.destroy(),
@@ -161,7 +161,7 @@ describe('what the worker answers', () => {
     expect(client.responses).toMatchObject({ finals: [], rest: 'incomplete' });
   });
 
-  test('D21: a short refusal that breaks off is asked for once more', async () => {
+  test('is asked for once more if it is a short refusal that breaks off', async () => {
     let count = 0;
     rig.upstream.script = (got, connection) => {
       count += 1;
@@ -186,7 +186,7 @@ describe('a 101', () => {
     ['without Connection', ['Upgrade: websocket', `Sec-WebSocket-Accept: ${proof}`]],
     ['for another request', [...agreeing, 'limpet-request: 00000000000000000000000000000000']],
     ['with a framing that can be read in two ways', [...agreeing, 'Content-Length: 4', 'Transfer-Encoding: chunked']],
-  ])('D20: %s: 502 at once, no tunnel in either direction', async (_, lines) => {
+  ])('causes a 502 at once, and opens no tunnel in either direction: %s', async (_, lines) => {
     rig.upstream.script = agree('EVIL', lines);
     const client = await rig.ask(`${handshake()}smuggled`);
     await client.closed();
@@ -196,7 +196,7 @@ describe('a 101', () => {
     await expectVictimUnharmed();
   });
 
-  test('D16: 103 before it: relayed; more than 16 interim answers: the rest is dropped', async () => {
+  test('may follow a 103, which is relayed, as are 16 interim responses at most', async () => {
     rig.upstream.script = (got, connection) => {
       connection.send(`HTTP/1.1 103 Early Hints\r\nLink: </a>\r\nlimpet-view: 1.1\r\n\r\n`.repeat(20));
       agree()(got, connection);
@@ -207,7 +207,7 @@ describe('a 101', () => {
     expect(client.text).toBe(`${'HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\n'.repeat(16)}${opened}`);
   });
 
-  test('D1, D27: with framing and fields of one connection: none of them is relayed, all others are', async () => {
+  test('is relayed with all its fields, except framing and those for one connection', async () => {
     const lines = ['Content-Length: 4', 'Keep-Alive: timeout=5', 'X-Of-It: 1', 'Proxy-Authenticate: x'];
     rig.upstream.script = agree('data', ['Connection: Upgrade, X-Of-It', ...agreeing.slice(1), ...lines, 'X-Kept: 1']);
     const client = rig.client();
@@ -216,7 +216,7 @@ describe('a 101', () => {
     expect(client.text).toBe(`${opened.slice(0, -2)}X-Kept: 1\r\n\r\ndata`);
   });
 
-  test('D20: the worker sends a second one: that is bytes of the tunnel, as they are', async () => {
+  test("is a part of the tunnel's bytes if the worker sends it a second time", async () => {
     const second = 'HTTP/1.1 101 Switching Protocols\r\nUpgrade: h2c\r\nlimpet-request: x\r\n\r\n';
     rig.upstream.script = agree(second);
     const client = rig.client();
@@ -225,7 +225,7 @@ describe('a 101', () => {
     expect(client.text).toBe(opened + second);
   });
 
-  test('D20: with the first frames in one piece, or byte by byte: they follow the head', async () => {
+  test('is followed by the first frames, whether they come with it or byte by byte', async () => {
     for (const isWhole of [true, false]) {
       rig.upstream.script = (got, connection) => {
         connection.isTunnel = true;
@@ -239,7 +239,7 @@ describe('a 101', () => {
     }
   });
 
-  test('D19: bytes that the client sends ahead of it: bounded, none reaches the worker before, all of them after', async () => {
+  test('lets the bytes that the client has sent ahead, which are bounded, reach the worker only after it', async () => {
     const pattern = Array.from({ length: 5_000 }, (_, at) => `${at};`).join('');
     const early = pattern.repeat(700);
     let agreeNow = (): void => {};
@@ -263,7 +263,7 @@ describe('a 101', () => {
     rig.upstream.forget();
   });
 
-  test('D19: the client resets before it: the worker is left, and the next upgrade is served', async () => {
+  test('is not waited for if the client resets, and the next upgrade is served', async () => {
     const client = rig.client();
     await holdUpgrade(client);
     client.socket.resetAndDestroy();
@@ -274,7 +274,7 @@ describe('a 101', () => {
     await until(() => next.text === opened);
   });
 
-  test('D19: the client ends its half before it: the tunnel opens, and the worker learns of the end behind all bytes', async () => {
+  test('opens the tunnel to a client that has ended its half, and the worker gets that end after all bytes', async () => {
     const client = rig.client();
     client.socket.allowHalfOpen = true;
     const respond = await holdUpgrade(client, 'early');
@@ -286,7 +286,7 @@ describe('a 101', () => {
     expect(worker?.bytes).toMatch(/\r\n\r\nearlylast$/);
   });
 
-  test('D21: the worker breaks off within it: nothing is out, and the upgrade is tried once more', async () => {
+  test('is tried once more if the worker breaks off within it, and the client sees nothing of that', async () => {
     let count = 0;
     rig.upstream.script = (got, connection) => {
       count += 1;
