@@ -53,7 +53,9 @@ test('a worker stops for good: suspect, no new sessions, killed, its users go on
   expect(load.otherFailures).toBe(0);
   expect(said('suspect', 'n2', since)).toHaveLength(1);
   expect(said('kill', 'n2', since)).toHaveLength(1);
-  expect(status.lastDeaths.at(-1)?.how).toMatch(/^killed, its process has been silent for (?:[3-9]|\d{2,})\.\d s$/);
+  expect(status.lastDeaths.at(-1)?.how).toMatch(
+    /^killed, its process has been silent for (?:[3-9]|\d{2,})\.\d s, and --hang-timeout allows 2 s$/,
+  );
 });
 
 test('POSTs that a hung worker has not read run once on another node, unless they are too long to be sure', async () => {

@@ -10,7 +10,7 @@ const all = ['n1', 'n2', 'n3'];
 let cluster: SpawnedCluster;
 
 beforeAll(async () => {
-  cluster = await startClusterForFile({ app, nodes: 3, balancers: 2 });
+  cluster = await startClusterForFile({ flags: ['--log-level', 'debug'], app, nodes: 3, balancers: 2 });
 });
 afterAll(endClusters);
 
@@ -70,7 +70,7 @@ test('an app with its own sessions: socket.io without cookies, over two balancer
   }
 });
 
-test('an app with its own sessions: a node drains, dies, starts anew: its users find another one, once, and the log says so', async () => {
+test('an app with its own sessions: a node drains, dies, starts anew: its users find another one, once, and the debug output says so', async () => {
   const clients = Array.from({ length: 45 }, newUser);
   const homes = new Map<Client, string>();
   const look = async (): Promise<readonly Client[]> => {

@@ -36,6 +36,8 @@ interface Derived {
   readonly stopMs: number;
   /** The operator has set `--deadline`, so it also bounds the wait for a worker that is starting. */
   readonly hasDeadline: boolean;
+  /** The operator has set `--hang-timeout`, so it also applies to the only node. */
+  readonly hasHangTimeout: boolean;
   /** The options that the operator has set, of those for which the app's server has a setting too. */
   readonly givenLimits: readonly (typeof serverOptions)[number][];
 }
@@ -109,6 +111,7 @@ export function buildConfig(
     adoptSessions:
       settings.adoptSessions === 'on' ? { hasIdle: isGiven('idle'), hasAbsolute: isGiven('absolute') } : null,
     hasDeadline: isGiven('deadline'),
+    hasHangTimeout: isGiven('hangKill'),
     givenLimits: serverOptions.filter(isGiven),
     inspectPort: settings.inspect ? settings.inspectPort : null,
     // An operator who gives requests more time in a drain wants that in a stop too.
@@ -154,12 +157,16 @@ export interface Welcome extends WelcomeKeys, SharedConfig {
   readonly startWaitMs?: number;
   /** Balancer: changes when the app's code may have changed. That lifts the refusals of requests that have crashed workers. */
   readonly codeChanges?: number;
+  /** Balancer: the app is known to keep users' data in the memory of each worker. */
+  readonly keepsUsersInMemory?: boolean;
   /** Balancer: which version of the app new users see. */
   readonly versions?: VersionPlan;
   /** Balancer and port holder: descriptor 4 is a second listening socket, which redirects plain HTTP to TLS on port `to`. */
   readonly redirect?: { readonly to: number };
   /** Balancer: 48 bytes that TLS session tickets are sealed with, the same for all; each has its own when absent. */
   readonly ticketKey?: Uint8Array;
+  /** Worker: the file in which workers record which of the app's ports is the site. */
+  readonly appPortsFile?: string;
   /** Balancer: the file to which all balancers append their access log. */
   readonly accessLogFile?: string;
 }

@@ -175,6 +175,7 @@ function startTasks(cluster: ClusterContext): () => void {
     pace.every(beatMs, () => cluster.health.tick()),
     pace.every(tickMs, () => {
       stepMembership(cluster, { kind: 'tick' });
+      cluster.earlyErrors.sample(workers.all, performance.now());
       advanceRestarts(cluster);
       advanceVersions(cluster);
       workers.sendInstanceNumbers();

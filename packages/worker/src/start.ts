@@ -16,7 +16,6 @@ import { MemoryFindings } from './app-memory/memory-findings.ts';
 import { watchAppMemory } from './app-memory/watch-app-memory.ts';
 import { startAppReports } from './app-reports.ts';
 import { prepareLazyFramework } from './app-sessions/lazy-frameworks.ts';
-import { isAdopted } from './app-sessions/memory-stores.ts';
 import { adoptSessions } from './app-sessions/middleware-hooks.ts';
 import { SessionFindings } from './app-sessions/session-findings.ts';
 import { type ControlClient, connectControl, ViewFeed } from './control/control-client.ts';
@@ -28,9 +27,11 @@ import type { ServerInterceptor } from './http/app-server.ts';
 import { WebSockets } from './http/websockets.ts';
 import { AppSocketPath } from './listen/app-socket.ts';
 import { shareDatagramPorts } from './listen/datagram-ports.ts';
-import { ExtraPorts } from './listen/extra-ports.ts';
+import { ExtraPorts, PortMarker } from './listen/extra-ports.ts';
 import { patchListen } from './listen/listen-patch.ts';
 import { PortNotices, Readiness } from './listen/readiness.ts';
+import { awaitReadyPath } from './listen/ready-check.ts';
+import { appReadsPort, SiteChoice } from './listen/site-choice.ts';
 import { AppPeers } from './peers/peers.ts';
 import { SiteConnection } from './peers/site.ts';
 import { flushCompileCache } from './process/compile-cache.ts';
@@ -50,6 +51,8 @@ const orphanGraceMs = 10_000;
 const flushIdleMs = 1_000;
 /** How long the app may open more servers before the first is chosen to receive requests. */
 const graceMs = 300;
+/** The same time if the app is expected to open a better one. */
+const longWaitMs = 10_000;
 
 /** Turns this process into a worker. Resolves when the app may run, and exits if there is no supervisor. */
 export async function startWorker(run: WorkerIdentity): Promise<void> {
@@ -159,17 +162,20 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
     }
   });
   const ownFolders = [run.sockets, welcome.sessionLog?.folder ?? run.sockets];
-  const findEsModules = watchAppMemory(memory, (store) => isAdopted(store) || findings.isImported, ownFolders);
+  // The app may share the client that a store module exports.
+  const ownsEarlyConnections = welcome.store.includes('://');
+  const findEsModules = watchAppMemory(memory, findings, { ownFolders, ownsEarlyConnections });
   const notes = new PortNotices();
   const announce = (text: string): void => {
     notes.add(text);
-    // Goes to the node's output, next to the app's own line about its port.
-    process.stdout.write(`limpet: ${text}\n`);
+    print(text);
   };
+  let startMemoryBytes: number | undefined;
   const readiness = new Readiness(welcome.waitReady, () => {
     findEsModules();
     flushCompileCache();
-    control.send({ kind: 'ready', notes: notes.all });
+    startMemoryBytes ??= process.memoryUsage.rss();
+    control.send({ kind: 'ready', memoryBytes: startMemoryBytes, notes: notes.all });
   });
   // `ready` is lost while no supervisor runs, so it is repeated at each welcome. A worker that a former supervisor told to stop must not
   // join again.
@@ -189,19 +195,37 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
     ownPorts.close();
     peers.leave();
   });
+  const port = readPort(process.env.PORT);
+  let isChecking = false;
+  const checkReadyPath = async (path: string): Promise<void> => {
+    isChecking = true;
+    const { path: socketPath, server } = await listener.openForReadyCheck();
+    await awaitReadyPath({ path, host: `localhost:${port}`, socketPath, report: print });
+    server.close();
+    readiness.listens();
+  };
   const listener = patchListen({
     appSocket: endpoint,
     interceptor: frontOf(admission, welcome.drillEndpoint, formatAddress({ id: node, incarnation })),
-    port: readPort(process.env.PORT),
+    port,
     publicHost: welcome.host,
     hasTls: welcome.tls.length > 0,
     graceMs,
+    longWaitMs: Math.min(longWaitMs, welcome.readyTimeoutMs / 2),
+    choice: new SiteChoice({
+      publicPort: port,
+      appPort: welcome.appPort,
+      file: welcome.appPortsFile,
+      readsPort: appReadsPort,
+    }),
     report: announce,
+    reportOnce: (subject, text) => new PortMarker(run.sockets, `said-${subject}`).make() && print(text),
     ownPorts,
     configured: startAppReports(control),
     chosen: (server) => {
       stopper.serves(server);
-      readiness.listens();
+      if (!welcome.readyPath) readiness.listens();
+      else if (!isChecking) void checkReadyPath(welcome.readyPath);
     },
     closed: () => {
       const report = (): void => void (stopper.stopping || control.send({ kind: 'closed' }));
@@ -222,6 +246,9 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
   clearInterval(alive);
   prepareLazyFramework();
 }
+
+/** Goes to the node's output, next to the app's own line about its port. */
+const print = (text: string): void => void process.stdout.write(`limpet: ${text}\n`);
 
 const frontOf = (admission: AppRequestHandler, token: string | null, address: string): ServerInterceptor =>
   token === null ? admission : new DrillEndpoint(admission, token, address);

@@ -8,9 +8,11 @@ import { throttle } from '../log/log.ts';
  * same time.
  */
 export class AffinityMissLog {
-  readonly #log: Pick<Logger, 'warn'>;
+  /** The app is known to keep users' data in the memory of each worker. Otherwise a move to another node loses nothing known. */
+  losesMemory = false;
+  readonly #log: Pick<Logger, 'debug' | 'warn'>;
 
-  constructor(log: Pick<Logger, 'warn'>) {
+  constructor(log: Pick<Logger, 'debug' | 'warn'>) {
     this.#log = log;
   }
 
@@ -20,11 +22,11 @@ export class AffinityMissLog {
     this.#warn(keyOf(pool, from, why), { pool, from, to, why, by }, text, nowMs);
   }
 
-  /** A miss at a node: its users lose the state that the app kept in memory. */
+  /** A miss at a node. It is a warning only if users are known to lose something by it. */
   logNodeMiss({ by, from, why }: AffinityMiss, to: string | null, nowMs: number): void {
-    const text =
-      'users are sent to another process than before, which has nothing of what the app kept in memory for them';
-    this.#warn(keyOf(nodePool, from, why), { from, to, why, by }, text, nowMs);
+    const loss = this.losesMemory ? ', which has nothing of what the app kept in memory for them' : '';
+    const text = `users are sent to another process than before${loss}`;
+    this.#warn(keyOf(nodePool, from, why), { from, to, why, by }, text, nowMs, this.losesMemory ? 'warn' : 'debug');
   }
 
   /** No upstream of `version` can take a user who is assigned to that version. */
@@ -33,9 +35,9 @@ export class AffinityMissLog {
     this.#warn(`${pool} version ${version}`, { pool, version, to }, text, nowMs);
   }
 
-  #warn(key: string, fields: object, text: string, nowMs: number): void {
+  #warn(key: string, fields: object, text: string, nowMs: number, level: 'debug' | 'warn' = 'warn'): void {
     const suppressed = throttle(this, key, { most: 1, everyMs: affinityMissLogMs }, nowMs);
-    if (suppressed !== null) this.#log.warn({ ...fields, requests: suppressed + 1 }, text);
+    if (suppressed !== null) this.#log[level]({ ...fields, requests: suppressed + 1 }, text);
   }
 }
 

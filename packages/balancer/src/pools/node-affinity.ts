@@ -68,6 +68,10 @@ export class NodeAffinity {
     this.#pins = null;
   }
 
+  setLosesMemory(losesMemory: boolean): void {
+    this.#misses.losesMemory = losesMemory;
+  }
+
   /** Takes pins from other balancers. */
   learn(pins: readonly Pin[]): void {
     if (this.#hasIds || !pins.some(({ pool, isLearned }) => pool === nodePool && isLearned)) return;

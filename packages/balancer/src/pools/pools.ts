@@ -30,7 +30,7 @@ interface PoolsEvents {
 /** All pools of external upstreams, with their state in this balancer. */
 export class Pools {
   readonly #events: PoolsEvents;
-  readonly #log: Pick<Logger, 'warn' | 'error'>;
+  readonly #log: Pick<Logger, 'debug' | 'warn' | 'error'>;
   readonly #budget: ConnectionBudget;
   readonly misses: AffinityMissLog;
   /** Affinity for requests that match no pool. */
@@ -43,7 +43,7 @@ export class Pools {
   #timer: NodeJS.Timeout | null = null;
 
   /** `budget` limits all upstream connections of this process. */
-  constructor(log: Pick<Logger, 'warn' | 'error'>, events: PoolsEvents, budget = new ConnectionBudget()) {
+  constructor(log: Pick<Logger, 'debug' | 'warn' | 'error'>, events: PoolsEvents, budget = new ConnectionBudget()) {
     this.#log = log;
     this.#budget = budget;
     this.misses = new AffinityMissLog(log);

@@ -142,4 +142,4 @@ async function serve(context: BalancerContext, incoming: IncomingRequest): Promi
 }
 
 /** Whether any node or upstream can take requests. */
-const isServing = ({ cluster, pools }: BalancerContext): boolean => cluster.hasReadyNodes || pools.isServing;
+const isServing = ({ cluster, pools }: BalancerContext): boolean => cluster.hasResponsiveNodes || pools.isServing;

@@ -90,6 +90,12 @@ export class ClusterState {
     return (this.view?.ring.length ?? 0) > 0;
   }
 
+  /** Whether some member can be given a request, and does not hang. */
+  get hasResponsiveNodes(): boolean {
+    const { ring = [], members = {} } = this.view ?? {};
+    return ring.some((id) => members[id] !== undefined && !this.#suspects.has(formatAddress(members[id])));
+  }
+
   get view(): View | null {
     return this.table?.view ?? null;
   }

@@ -335,7 +335,8 @@ const table = {
     takes: 'takeover',
     means:
       'A node or balancer whose event loop is blocked for this long is replaced. The buddies take over the sessions of a node.',
-    effect: 'Users of a hung node wait this long. No node is killed with 0, or while a debugger is open.',
+    effect:
+      'Users of a hung node wait this long. No node is killed with 0, or while a debugger is open. The only node is killed only if you set this option, because its memory may be all that the app has.',
   },
   orphanTimeout: {
     field: 'orphanMs' as const,

@@ -1,4 +1,4 @@
-import { choice, duration, paths, share, sizeOrAny, toggle, whole } from '../parsing/option-readers.ts';
+import { choice, duration, paths, share, sizeOrAny, text, toggle, whole } from '../parsing/option-readers.ts';
 import { hour, mib, second } from '../parsing/quantities.ts';
 import type { OptionTable } from '../parsing/reader.ts';
 
@@ -24,7 +24,7 @@ export const lifecycleOptions = {
     takes: 'now',
     means:
       'Nodes that use more memory than this are drained and restarted one at a time. No request or session is lost.',
-    effect: 'If a node exceeds the limit again soon after its restart, Limpet logs that and leaves it running.',
+    effect: 'If the app is above the limit from its start, Limpet logs that and leaves it running.',
   },
   waitReady: {
     reader: toggle,
@@ -33,6 +33,21 @@ export const lifecycleOptions = {
     means: "A node counts as ready when it listens and has called process.send('ready'), as with pm2's wait_ready.",
     effect:
       'This lets an app warm up first. By default a node is ready when it listens, and process.send is undefined.',
+  },
+  readyPath: {
+    reader: text('<path>', 'a path such as /health, with a query if need be', /^\/[!-~]{0,1023}$/),
+    byDefault: null,
+    takes: 'restart',
+    means:
+      'A node counts as ready when it listens and responds to a GET of this path with a status from 200 to 399. The first start, restarts and deploys wait for that.',
+    effect: 'Set it for an app that listens before it can serve, as Ghost does while it migrates its database.',
+  },
+  appPort: {
+    reader: whole(1, 65_535),
+    byDefault: null,
+    takes: 'restart',
+    means: "The port on which the app's own code opens the site, if the app opens several servers.",
+    effect: 'By default the site is the server on PORT, or else the first on a fixed port.',
   },
   startTogether: {
     reader: toggle,

@@ -48,7 +48,7 @@ export type KillGuard =
   | 'machine'
   /** Another member is being killed. */
   | 'another'
-  /** The view has no other member. */
+  /** The view has no other member, whose memory may be all that the app has. */
   | 'last'
   /** Its sessions have no buddy, and would end with it. */
   | 'custody';
@@ -73,6 +73,15 @@ type HealthDecision =
   | { readonly kind: 'kill'; readonly clock: SilenceCause; readonly silentMs: number }
   | { readonly kind: 'spare'; readonly clock: SilenceCause; readonly silentMs: number; readonly guard: KillGuard };
 
+interface HealthOptions {
+  /** A loop that is silent for so long is hung; 0: never. */
+  readonly hangKillMs: number;
+  /** False where sessions are in a repository or in cookies. */
+  readonly isHolding?: boolean;
+  /** The operator has set the time, so it also applies to a blocked loop of the last member. */
+  readonly killsLast?: boolean;
+}
+
 interface WatchedMember {
   readonly node: NodeId;
   readonly incarnation: number;
@@ -87,20 +96,21 @@ interface WatchedMember {
 /**
  * Decides which members are suspect and which are killed as hung. Does no I/O.
  *
- * Invariants: at most one kill is in progress; the last member of the ring is never killed; time in which the supervisor could not receive
+ * Invariants: at most one kill is in progress; the last member of the ring is killed only with `killsLast`; time in which the supervisor could not receive
  * heartbeats does not count as silence.
  */
 export class HealthMachine {
   readonly #hangKillMs: number;
   readonly #isHolding: boolean;
+  readonly #killsLast: boolean;
   readonly #watched = new Map<NodeId, WatchedMember>();
   #view: View | null = null;
   /** The time of the last sign of a slow machine. */
   #calmSinceMs = Number.NEGATIVE_INFINITY;
   #killing: WatchedMember | null = null;
 
-  /** `hangKillMs`: a loop silent for so long is hung; 0: never. `isHolding`: false where sessions are in a repository or in cookies. */
-  constructor({ hangKillMs, isHolding = true }: { readonly hangKillMs: number; readonly isHolding?: boolean }) {
+  constructor({ hangKillMs, isHolding = true, killsLast = false }: HealthOptions) {
+    this.#killsLast = killsLast;
     this.#hangKillMs = hangKillMs;
     this.#isHolding = isHolding;
   }
@@ -241,7 +251,8 @@ export class HealthMachine {
     if (nowMs - this.#calmSinceMs < confirmMs) return 'machine';
     if (this.#killing !== null) return 'another';
     // A leaving member counts: it cannot end, and so cannot return, while the silent one has not taken its sessions over.
-    if (this.#view === null || Object.keys(this.#view.members).every((id) => id === member.node)) return 'last';
+    const isLast = Object.keys(this.#view?.members ?? {}).every((id) => id === member.node);
+    if (this.#view === null || (isLast && !(this.#killsLast && clock === 'loop'))) return 'last';
     if (this.#isHolding && silentMs < withoutBuddyMs && this.#view.copies < 2) return 'custody';
     return null;
   }

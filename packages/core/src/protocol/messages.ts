@@ -212,7 +212,7 @@ export type ToSupervisor =
       readonly why: string;
     }
   /** The app is listening. `notes` describes its extra ports. */
-  | { readonly kind: 'ready'; readonly notes: readonly string[] }
+  | { readonly kind: 'ready'; readonly memoryBytes?: number; readonly notes: readonly string[] }
   /** From a worker: what the app has set on its server, and texts about other settings that do not have their effect. */
   | { readonly kind: 'app-settings'; readonly server: ServerSettings; readonly warnings: readonly string[] }
   /** From a worker: all its children that are outside its process group, and must not outlive it. */

@@ -213,6 +213,8 @@ export interface MemoryFinding {
   readonly text: string;
   /** It goes wrong with a single node too, at a restart or a deploy. */
   readonly withOneNode: boolean;
+  /** It is data of users, which they lose when they are sent to another worker. */
+  readonly isUserData?: true;
 }
 
 /** The finding that promises least; of equal ones, the first. Null if there is none. */

@@ -39,12 +39,13 @@ export class AutoRestart {
 
   #checkMemory(limit: MemoryLimit, most: string): void {
     const status = this.#cluster.status();
-    const step = limit.step(status.nodes, isQuiet(status), performance.now());
+    const step = limit.step(status.nodes, isQuiet(status));
     if (step === null) return;
     const what = `${step.node} uses ${Math.round(step.bytes / mib)} MiB, more than --max-memory ${most}`;
     if (step.kind === 'spare') {
-      const since = `${Math.round(step.sinceMs / 1_000)} s`;
-      this.#log(`${what}, ${since} after its last restart for memory: it keeps running; raise the limit`);
+      this.#log(
+        `${what}, and has done so since its start. A restart would not help, so it keeps running: raise the limit`,
+      );
       return;
     }
     this.#log(`${what}: it is drained and restarted`);
@@ -65,50 +66,66 @@ export class AutoRestart {
 
 /** Consecutive samples above the limit. Memory that garbage collection frees a second later is not a leak. */
 const samplesMin = 3;
-/** A node that exceeds the limit again within this time needs that much memory, so further restarts would not help. */
-export const cooldownMs = 600_000;
 
-type NodeMemory = Pick<NodeStatus, 'id' | 'incarnation' | 'health' | 'mode' | 'leaving' | 'memoryBytes'>;
+type NodeMemory = Pick<
+  NodeStatus,
+  'id' | 'incarnation' | 'health' | 'mode' | 'leaving' | 'memoryBytes' | 'startMemoryBytes'
+>;
 
-export type MemoryStep =
-  | { readonly kind: 'restart'; readonly node: string; readonly bytes: number }
-  /** The node is above the limit but was already restarted for that `sinceMs` ago. Reported once per process. */
-  | { readonly kind: 'spare'; readonly node: string; readonly bytes: number; readonly sinceMs: number };
+/** `spare`: the process has never been below the limit. That is reported once. */
+export interface MemoryStep {
+  readonly kind: 'restart' | 'spare';
+  readonly node: string;
+  readonly bytes: number;
+}
 
-/** Selects nodes to restart for their memory use, one at a time and without restart loops. */
+interface MemoryHistory {
+  readonly incarnation: number;
+  samplesOver: number;
+  wasBelow: boolean;
+  isSpared: boolean;
+}
+
+/** Selects nodes to restart for their memory use, one at a time. */
 export class MemoryLimit {
   readonly #maxBytes: number;
-  readonly #samplesOver = new Map<string, number>();
-  readonly #restartedAt = new Map<string, number>();
-  readonly #spared = new Set<string>();
+  readonly #histories = new Map<string, MemoryHistory>();
 
   constructor(maxBytes: number) {
     this.#maxBytes = maxBytes;
   }
 
-  /** Takes one sample. `isQuiet` means that the view is settled and no node is joining, leaving or restarting. */
-  step(nodes: readonly NodeMemory[], isQuiet: boolean, nowMs: number): MemoryStep | null {
-    for (const node of nodes) {
-      const isOver = node.health === 'alive' && node.mode === 'ready' && node.memoryBytes > this.#maxBytes;
-      this.#samplesOver.set(node.id, isOver && !node.leaving ? (this.#samplesOver.get(node.id) ?? 0) + 1 : 0);
-    }
-    if (!isQuiet) return null;
-    const over = nodes.filter(({ id }) => (this.#samplesOver.get(id) ?? 0) >= samplesMin);
-    for (const { id: node, incarnation, memoryBytes: bytes } of over.sort((a, b) => b.memoryBytes - a.memoryBytes)) {
-      const sinceMs = nowMs - (this.#restartedAt.get(node) ?? Number.NEGATIVE_INFINITY);
-      if (sinceMs >= cooldownMs) {
-        this.#restartedAt.set(node, nowMs);
-        this.#samplesOver.set(node, 0);
-        return { kind: 'restart', node, bytes };
-      }
-      const process = `${node}.${incarnation}`;
-      if (this.#spared.has(process)) continue;
-      this.#spared.add(process);
-      return { kind: 'spare', node, bytes, sinceMs };
+  /** Takes one sample. `isQuiet` means that a node can be restarted now. */
+  step(nodes: readonly NodeMemory[], isQuiet: boolean): MemoryStep | null {
+    const serving = nodes.filter(({ health, mode, leaving }) => health === 'alive' && mode === 'ready' && !leaving);
+    const sampled = serving.map((node) => ({ node: node.id, bytes: node.memoryBytes, history: this.#sample(node) }));
+    for (const { node, bytes, history } of isQuiet ? sampled.sort((a, b) => b.bytes - a.bytes) : []) {
+      if (history.samplesOver < samplesMin || (history.isSpared && !history.wasBelow)) continue;
+      history.samplesOver = 0;
+      history.isSpared = !history.wasBelow;
+      return { kind: history.isSpared ? 'spare' : 'restart', node, bytes };
     }
     return null;
   }
+
+  #sample({ id, incarnation, memoryBytes, startMemoryBytes = 0 }: NodeMemory): MemoryHistory {
+    let history = this.#histories.get(id);
+    if (history?.incarnation !== incarnation) {
+      history = { incarnation, samplesOver: 0, wasBelow: startMemoryBytes <= this.#maxBytes, isSpared: false };
+      this.#histories.set(id, history);
+    }
+    history.samplesOver = memoryBytes > this.#maxBytes ? history.samplesOver + 1 : 0;
+    history.wasBelow ||= memoryBytes > 0 && memoryBytes <= this.#maxBytes;
+    return history;
+  }
 }
 
-export const isQuiet = ({ settled, next, restarts, nodes }: Status): boolean =>
-  settled && next === null && restarts.length === 0 && nodes.every(({ health }) => health === 'alive');
+/** The view is settled, no restart is under way, and either another node serves or none is about to start or end. */
+export const isQuiet = ({ settled, restarts, nodes }: Status): boolean =>
+  settled &&
+  restarts.length === 0 &&
+  (nodes.filter(({ health, mode }) => mode === 'ready' && health === 'alive').length > 1 ||
+    nodes.every(
+      ({ health, mode, givenUp }) =>
+        (mode === 'ready' && health === 'alive') || (health === 'dead' && (mode === 'drain' || givenUp)),
+    ));

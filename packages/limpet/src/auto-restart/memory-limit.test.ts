@@ -1,32 +1,47 @@
+import type { Status } from '@limpet/supervisor';
 import { expect, test } from 'vitest';
-import { cooldownMs, MemoryLimit } from './auto-restart.ts';
+import { isQuiet, MemoryLimit } from './auto-restart.ts';
 
+const serving = { incarnation: 1, health: 'alive', mode: 'ready', leaving: false, startMemoryBytes: 50 } as const;
 const nodes = (...sizes: readonly number[]) =>
-  sizes.map((memoryBytes, index) => ({
-    ...({ id: `n${index + 1}`, incarnation: 1, health: 'alive', mode: 'ready', leaving: false, memoryBytes } as const),
-  }));
+  sizes.map((memoryBytes, index) => ({ ...serving, id: `n${index + 1}`, memoryBytes }));
+
+/** The steps for ten equal samples of one node. */
+const stepsOf = (limit: MemoryLimit, node: { memoryBytes: number; incarnation?: number; startMemoryBytes?: number }) =>
+  Array.from({ length: 10 }, () => limit.step([{ ...serving, id: 'n1', ...node }], true)?.kind ?? []).flat();
 
 test('restarts only the largest node after three samples above the limit', () => {
   const limit = new MemoryLimit(100);
-  expect(limit.step(nodes(90, 120, 150), true, 0)).toBeNull();
-  expect(limit.step(nodes(90, 120, 150), true, 1)).toBeNull();
-  expect(limit.step(nodes(90, 120, 150), true, 2)).toEqual({ kind: 'restart', node: 'n3', bytes: 150 });
-  expect(limit.step(nodes(90, 120, 0), false, 3)).toBeNull();
-  expect(limit.step(nodes(90, 120, 50), true, 4)).toEqual({ kind: 'restart', node: 'n2', bytes: 120 });
+  expect(limit.step(nodes(90, 120, 150), true)).toBeNull();
+  expect(limit.step(nodes(90, 120, 150), true)).toBeNull();
+  expect(limit.step(nodes(90, 120, 150), true)).toEqual({ kind: 'restart', node: 'n3', bytes: 150 });
+  expect(limit.step(nodes(90, 120, 0), false)).toBeNull();
+  expect(limit.step(nodes(90, 120, 50), true)).toEqual({ kind: 'restart', node: 'n2', bytes: 120 });
 });
 
 test('ignores a peak that garbage collection frees', () => {
   const limit = new MemoryLimit(100);
-  for (let at = 0; at < 20; at += 1) expect(limit.step(nodes(at % 3 === 0 ? 80 : 130), true, at)).toBeNull();
+  for (let at = 0; at < 20; at += 1) expect(limit.step(nodes(at % 3 === 0 ? 80 : 130), true)).toBeNull();
 });
 
-test('reports a node once that soon exceeds the limit again, and restarts it only much later', () => {
+test('restarts each process that has grown beyond the limit, even before the first sample', () => {
   const limit = new MemoryLimit(100);
-  const sample = (at: number) => limit.step(nodes(130, 50), true, at);
-  const steps = Array.from({ length: 60 }, (_, second) => sample(second * 1_000)).filter((step) => step !== null);
-  expect(steps).toEqual([
-    { kind: 'restart', node: 'n1', bytes: 130 },
-    { kind: 'spare', node: 'n1', bytes: 130, sinceMs: 3_000 },
-  ]);
-  expect(sample(2_000 + cooldownMs)).toEqual({ kind: 'restart', node: 'n1', bytes: 130 });
+  for (const incarnation of [1, 2, 3]) expect(stepsOf(limit, { incarnation, memoryBytes: 130 })[0]).toBe('restart');
+});
+
+test('spares a process that is above the limit from its start, and reports it once, until it has been below', () => {
+  const limit = new MemoryLimit(100);
+  const startMemoryBytes = 120;
+  expect(stepsOf(limit, { startMemoryBytes, memoryBytes: 130 })).toEqual(['spare']);
+  expect(stepsOf(limit, { startMemoryBytes, memoryBytes: 90 })).toEqual([]);
+  expect(stepsOf(limit, { startMemoryBytes, memoryBytes: 130 })[0]).toBe('restart');
+});
+
+test.each([
+  ['drained', { health: 'dead', mode: 'drain' }, true],
+  ['given up', { health: 'dead', givenUp: true }, true],
+  ['starting', { health: 'starting' }, false],
+])('decides whether the last serving node may restart while the other is %s', (_, other, expected) => {
+  const status = { settled: true, restarts: [], nodes: [serving, { ...serving, ...other }] };
+  expect(isQuiet(status as unknown as Status)).toBe(expected);
 });

@@ -35,6 +35,7 @@ export async function runToCompletion<Q extends Query>(
   const asJson = call.flags.has('--json');
   if (operation.question !== undefined) await ask(operation.question, operation.body as QueryBody<Q>);
   let isWarned = asJson || operation.endsWorkers !== true;
+  let hasNamedFailing = asJson || operation.endsWorkers !== true;
   let printed = '';
   let printedAt = Number.NEGATIVE_INFINITY;
   for (;;) {
@@ -42,6 +43,12 @@ export async function runToCompletion<Q extends Query>(
     if (!isWarned && status.appSessions?.warning) {
       call.screen.out(`warning: ${status.appSessions.warning}`);
       isWarned = true;
+    }
+    // A node that serves has a reason only while it fails its first requests.
+    const failing = status.nodes.find(({ health, reason }) => health === 'alive' && reason !== null);
+    if (!hasNamedFailing && failing !== undefined) {
+      call.screen.out(`warning: ${failing.id} is new, and ${failing.reason}`);
+      hasNamedFailing = true;
     }
     const why = operation.failure?.(status) ?? null;
     if (why !== null) throw new LimpetError('LIMPET_BAD_COMMAND', { why });

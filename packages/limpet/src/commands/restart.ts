@@ -28,7 +28,8 @@ export const restart = clientCommand({
       isDone: ({ restarts, settled, next, ring }) =>
         settled && next === null && !isLeft(restarts) && (node === null || ring.includes(node)),
       describe: (status) => `${status.restarts.length} to go · ${describeMove(status)}`,
-      failure: ({ nodes }) => {
+      failure: ({ nodes, abandonedRestart }) => {
+        if (abandonedRestart !== undefined) return abandonedRestart;
         const failed = nodes.find(({ id, givenUp }) => givenUp && (node === null || id === node));
         return failed === undefined ? null : `${failed.id} stays down: ${failed.reason}`;
       },

@@ -5,6 +5,7 @@ import { reasonOf } from '../base/files.ts';
 import { bootId, startTimeOf } from '../base/proc.ts';
 import { defer } from '../base/waiting.ts';
 import { ClusterMetrics } from '../metrics/cluster-metrics.ts';
+import { EarlyErrors } from '../metrics/early-errors.ts';
 import { AppMemoryWatch, AppSessionsWatch, FullNodes } from '../metrics/findings.ts';
 import { Rates } from '../metrics/rates.ts';
 import { VersionTotals } from '../metrics/version-totals.ts';
@@ -94,6 +95,7 @@ export interface ClusterContext
   readonly figures: ClusterMetrics;
   readonly rates: Rates;
   readonly versionTotals: VersionTotals;
+  readonly earlyErrors: EarlyErrors;
   readonly fullNodes: FullNodes;
   readonly appSessions: AppSessionsWatch;
   readonly appMemory: AppMemoryWatch;
@@ -107,6 +109,10 @@ export interface ClusterContext
   longestStartMs: number | null;
   /** Counts the restarts and changes of version that an operator has asked for. */
   codeChanges: number;
+  /** A worker has reported that the app keeps users' data in its memory. */
+  keepsUsersInMemory: boolean;
+  /** Why the last rolling restart has stopped before its end; null if it has not. */
+  abandonedRestart: string | null;
   /** A worker cannot use the repository, as the balancers were last told. */
   isCutOff: boolean;
   readonly appSettings: AppSettings;
@@ -163,6 +169,7 @@ export function createContext(
     figures,
     rates: new Rates(figures),
     versionTotals: new VersionTotals(figures),
+    earlyErrors: new EarlyErrors(figures, options, warn),
     fullNodes: new FullNodes(options, warn),
     appSessions: new AppSessionsWatch(warn, run.appSecrets),
     appMemory: new AppMemoryWatch({ workers, desired }),
@@ -173,6 +180,8 @@ export function createContext(
     reloading: null,
     longestStartMs: null,
     codeChanges: 0,
+    keepsUsersInMemory: false,
+    abandonedRestart: null,
     isCutOff: false,
     appSettings: new AppSettings(),
     deploys: new DeployState(),

@@ -8,7 +8,7 @@ import { advanceRestarts, replaceClosedWorker } from './operations.ts';
 import { pinUserSoon } from './placement.ts';
 import { runQuery } from './queries.ts';
 import { checkServing, joinWorker, stepMembership } from './view-change.ts';
-import { applyServerSettings, renewTicketKey, welcomeOf } from './welcome.ts';
+import { applyServerSettings, renewTicketKey, welcomeBalancers, welcomeOf } from './welcome.ts';
 
 /** After this time without a request, processes are polled less often. */
 const calmFromMs = 5_000;
@@ -82,6 +82,7 @@ function onWorkerMessage(cluster: ClusterContext, { name, incarnation }: Control
   switch (message.kind) {
     case 'ready':
       worker.ports = message.notes;
+      worker.startMemoryBytes ??= message.memoryBytes;
       joinWorker(cluster, worker);
       return;
     case 'closed':
@@ -106,6 +107,7 @@ function onWorkerMessage(cluster: ClusterContext, { name, incarnation }: Control
       worker.stats = stats;
       publishCutOff(cluster);
       cluster.appSessions.record(cluster.workers.all);
+      publishUserMemory(cluster);
       // What is found earlier is in the banner.
       if (cluster.phase === 'ready' && stats.appMemory?.length)
         for (const line of cluster.appMemory.takeNews()) cluster.warn(line);
@@ -127,6 +129,15 @@ function onWorkerMessage(cluster: ClusterContext, { name, incarnation }: Control
       worker.failure = message.message;
       return;
   }
+}
+
+/** It stays true, because the warning about lost data comes when the worker that has reported it is gone. */
+function publishUserMemory(cluster: ClusterContext): void {
+  if (cluster.keepsUsersInMemory) return;
+  cluster.keepsUsersInMemory = cluster.workers.all.some(
+    ({ stats }) => stats.appSessions?.keptIn === 'memory' || stats.appMemory?.some(({ isUserData }) => isUserData),
+  );
+  if (cluster.keepsUsersInMemory) welcomeBalancers(cluster);
 }
 
 function publishCutOff(cluster: ClusterContext): void {

@@ -86,6 +86,7 @@ function stopLastClosedWorker(cluster: ClusterContext, { slot: { id }, running }
 export function restartNodes(cluster: ClusterContext, name: string | null): void {
   const { workers, desired, options } = cluster;
   assertApp(cluster, 'restart');
+  cluster.abandonedRestart = null;
   const chosen = name === null ? workers.slots.filter(({ id }) => desired.wants(id)) : [workers.slotOf(name)];
   const { main } = desired;
   // Only a restart of all nodes follows the link, so that the nodes of a version run the same code.
@@ -122,17 +123,39 @@ export function advanceRestarts(cluster: ClusterContext): NodeId | null {
     else if (slot.incarnation === incarnation) {
       const { worker } = slot;
       if (worker === null || worker.readyAt === null || workers.all.some(({ isRestarting }) => isRestarting)) break;
+      if (cluster.health.isEveryNodeSuspect) {
+        // No node could take over, and this one would not notice a request to stop.
+        cluster.health.killIfHung(worker);
+        break;
+      }
       if (beginRestart(cluster, worker)) break;
       refuseRestart(cluster, worker, 'no other node would serve requests');
       refused = node;
     } else {
       const isBack = views.ring.includes(node) && views.view?.members[node]?.incarnation === slot.incarnation;
-      if (!isBack || !views.settled) break;
+      if (!isBack || !views.settled || awaitsResponses(cluster, slot.worker)) break;
       desired.change({ restarts: restartsWithout(cluster, node) });
       reportOperation(cluster, node, 'restarted', `${node} was restarted (incarnation ${slot.incarnation})`);
     }
   }
   return refused;
+}
+
+/** A rolling restart keeps the remaining old workers until the new one responds as well as they do. After `--ready-timeout` it gives up. */
+function awaitsResponses(cluster: ClusterContext, worker: WorkerProcess | null): boolean {
+  const { desired, earlyErrors, options } = cluster;
+  if (worker === null || worker.readyAt === null || desired.now.restarts.length < 2) return false;
+  // In development, an error of the new code is what its author wants to see.
+  if (options.watch) return false;
+  const nowMs = performance.now();
+  const verdict = earlyErrors.verdictOf(worker, nowMs);
+  if (verdict === 'failing' && nowMs - worker.readyAt >= options.readyTimeoutMs) {
+    const kept = desired.now.restarts.slice(1).map(({ node }) => node);
+    cluster.abandonedRestart = `the restart has stopped at ${worker.slot.id}, and has not reached ${kept.join(' ')}: ${earlyErrors.reasonOf(worker)}`;
+    cluster.warn(cluster.abandonedRestart);
+    desired.change({ restarts: [] });
+  }
+  return verdict !== 'serving';
 }
 
 /** False: no other node serves, although the cluster has others. */
@@ -141,10 +164,16 @@ function beginRestart(cluster: ClusterContext, worker: WorkerProcess): boolean {
   worker.slot.expectsNewCode = true;
   if (leaveRing(cluster, worker.slot.id)) return true;
   if (worker.hasClosedServer) stopLastClosedWorker(cluster, worker);
-  else if (nodesOf(cluster.desired.now).length > 1 || cluster.views.view === null) return false;
+  else if (!isOnlyNode(cluster, worker) || cluster.views.view === null) return false;
   else restartOnlyNode(cluster, worker).catch((error: unknown) => refuseRestart(cluster, worker, reasonOf(error)));
   return true;
 }
+
+/** All other nodes are drained or given up, and their workers have ended. */
+const isOnlyNode = ({ workers, desired }: ClusterContext, { slot }: WorkerProcess): boolean =>
+  workers.slots.every(
+    (other) => other === slot || (other.worker === null && (other.givenUp || !desired.wants(other.id))),
+  );
 
 function refuseRestart(cluster: ClusterContext, worker: WorkerProcess, why: string): void {
   worker.isRestarting = false;
@@ -168,7 +197,10 @@ async function restartOnlyNode(cluster: ClusterContext, worker: WorkerProcess): 
   const term = history.reserveTerm(0, Date.now());
   history.forget();
   views.begin(term, null);
-  stepMembership(cluster, { kind: 'want', nodes: [worker.slot.id] });
+  stepMembership(cluster, { kind: 'want', nodes: nodesOf(cluster.desired.now) });
+  for (const node of cluster.desired.now.drained) stepMembership(cluster, { kind: 'drain', node });
+  for (const { id: node, givenUp } of cluster.workers.slots)
+    if (givenUp) stepMembership(cluster, { kind: 'givenUp', node });
   if (homing !== undefined) stepMembership(cluster, { kind: 'rules', rules: homing });
   worker.leaving = true;
   await stopProcesses(cluster.environment, [worker.running], drainMs, { spreadMs: drainMs, flushes: true });

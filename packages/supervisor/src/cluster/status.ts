@@ -45,6 +45,10 @@ export interface Status {
   readonly exceptions: number;
   /** Nodes that `limpet restart` has yet to restart, in order. */
   readonly restarts: readonly string[];
+  /** Why the last rolling restart has stopped before its end; absent if it has not. */
+  readonly abandonedRestart?: string;
+  /** Present from the moment at which a stop closes the port. */
+  readonly stopping?: true;
   /** Every member has taken over its sessions. */
   readonly settled: boolean;
   /** Always 0: a change is in the session log before its response leaves. */
@@ -127,6 +131,8 @@ export interface NodeStatus {
   readonly log?: Pick<SessionLogStatus, 'bytes' | 'liveBytes'>;
   /** Memory that its process uses, in bytes; 0 while that is not known. */
   readonly memoryBytes: number;
+  /** The memory that its process used when it became ready; absent before, and for a worker of an older release. */
+  readonly startMemoryBytes?: number;
   /** About which part of that memory and of its log its sessions take: 0 to 1. */
   readonly sessionShare: number;
   /** How often it was started. */
@@ -171,9 +177,11 @@ export function describeCluster(cluster: ClusterContext, audience: Audience): St
     next: null,
     ...describeVersions(cluster, nodes, audience),
     restarts: desired.now.restarts.map(({ node }) => node),
+    ...(cluster.abandonedRestart !== null && { abandonedRestart: cluster.abandonedRestart }),
     moving: cluster.moves.get(performance.now()),
     // Without nodes there is nothing to wait for.
     settled: settled || options.app === null,
+    ...(cluster.phase === 'stopping' && { stopping: true }),
     unprotected: 0,
     tight: findTightest(headroomOf(nodes, estimatePairs(view, nodes))),
     lost: losses.total,
@@ -262,13 +270,14 @@ function describeNode(cluster: ClusterContext, slot: NodeSlot, audience: Audienc
     bytes,
     ...(log && { log: { bytes: log.bytes, liveBytes: log.liveBytes } }),
     memoryBytes,
+    ...(worker?.startMemoryBytes && { startMemoryBytes: worker.startMemoryBytes }),
     sessionShare: memoryBytes === 0 ? 0 : Math.min(1, Math.round((1000 * liveBytes) / taken) / 1000),
     starts: slot.incarnation,
     restarts: table.restartsOf(slot.id),
     uptimeMs: worker && table.uptimeMsOf(worker.running.pid, Date.now()),
     cpu: worker === null ? 0 : (rates.current.nodes[slot.id]?.cpu ?? 0),
     ports: worker?.ports ?? [],
-    reason: suspicion ?? slot.reason?.[audience] ?? null,
+    reason: suspicion ?? cluster.earlyErrors.reasonOf(slot.worker) ?? slot.reason?.[audience] ?? null,
     givenUp: slot.givenUp,
     ...(full !== null && { full }),
   };

@@ -2,6 +2,7 @@ import { confirmMs } from '@limpet/core';
 import { idleTurnMs } from '@limpet/transport';
 import { isStopped } from '../base/proc.ts';
 import type { ProcessEnvironment } from './environment.ts';
+import { describeHangLimit } from './health-monitor.ts';
 import type { RunningChild } from './running-child.ts';
 
 /** A balancer reports twice in this time. */
@@ -55,7 +56,7 @@ export class BalancerWatch {
     const isPaused = this.isSuspect && (await isStopped(this.#running.pid)) && this.isSuspect;
     const limitMs = Math.max(options.hangKillMs, this.#hasReported ? 0 : startMs);
     if (!isPaused && (options.hangKillMs === 0 || this.#silentMs < limitMs)) return;
-    this.hung ??= `its ${isPaused ? 'process has been stopped' : 'loop has been blocked'} for ${this.#silentMs / 1_000} s`;
+    this.hung ??= `its ${isPaused ? 'process has been stopped' : 'loop has been blocked'} for ${this.#silentMs / 1_000} s, and ${describeHangLimit(isPaused ? 'process' : 'loop', options.hangKillMs)}`;
     this.#running.kill('SIGKILL');
   }
 }

@@ -2,6 +2,7 @@ import { readdir, readFile, readlink } from 'node:fs/promises';
 import { hasSessionLog } from '@limpet/config';
 import {
   beatMs,
+  confirmMs,
   type HealthEffect,
   type HealthEvent,
   HealthMachine,
@@ -28,6 +29,7 @@ export class HealthMonitor {
   readonly #environment: ProcessEnvironment;
   readonly #workers: Workers;
   #tickedAt = performance.now();
+  #ring: readonly NodeId[] = [];
   /** When each process may be inspected again. */
   readonly #observeAt = new WeakMap<WorkerProcess, number>();
 
@@ -35,7 +37,11 @@ export class HealthMonitor {
     const { options } = environment;
     this.#environment = environment;
     this.#workers = workers;
-    this.#machine = new HealthMachine({ hangKillMs: options.hangKillMs, isHolding: hasSessionLog(options) });
+    this.#machine = new HealthMachine({
+      hangKillMs: options.hangKillMs,
+      isHolding: hasSessionLog(options),
+      killsLast: options.hasHangTimeout,
+    });
   }
 
   /** A member is suspect, or has missed even the heartbeats of an idle cluster. */
@@ -74,11 +80,40 @@ export class HealthMonitor {
   }
 
   step(event: HealthEvent): void {
+    if (event.kind === 'view') this.#ring = event.view.ring;
     const effects = this.#machine.step(event, performance.now());
     for (const effect of effects) this.#perform(effect);
     if (effects.some(({ kind }) => kind === 'suspect' || kind === 'cleared')) {
       for (const balancer of this.#environment.control.of('balancer')) this.sendSuspects(balancer);
     }
+  }
+
+  /** There are nodes in the ring, and all are suspect, so no request is served. */
+  get isEveryNodeSuspect(): boolean {
+    const suspects = this.#machine.suspects(performance.now());
+    return this.#ring.length > 0 && this.#ring.every((id) => suspects.some(({ node }) => node === id));
+  }
+
+  /** For an operator's restart, which a hung worker cannot take part in. A worker that has been silent only briefly may still recover. */
+  killIfHung(worker: WorkerProcess): void {
+    const suspect = this.#machine.suspects(performance.now()).find(({ node }) => node === worker.slot.id);
+    if (suspect !== undefined && suspect.silentMs >= confirmMs && worker.hung === null)
+      this.#kill({ ...suspect, kind: 'kill' }, 'a restart has to replace it');
+  }
+
+  #kill(effect: HealthEffect & { readonly kind: 'kill' }, rule: string): void {
+    const worker = this.#workers.find(effect.node, effect.incarnation);
+    if (worker === null) return;
+    const why = silence(effect.clock, effect.silentMs);
+    worker.hung = { clock: effect.clock, why };
+    this.#report(effect, `${effect.node} is killed for hanging: ${why}, and ${rule}`);
+    worker.running.kill('SIGKILL');
+  }
+
+  /** What follows for users and the operator if no node is left to serve; otherwise empty. */
+  #describeOutage(node: NodeId): string {
+    if (!this.isEveryNodeSuspect) return '';
+    return `. No other node serves, so health checks get 503. limpet restart ${node} replaces it`;
   }
 
   /** Sends a balancer the suspect members. It learns of deaths from the view. */
@@ -95,10 +130,13 @@ export class HealthMonitor {
   }
 
   #perform(effect: HealthEffect): void {
-    const { node, incarnation } = effect;
+    const { node } = effect;
     switch (effect.kind) {
       case 'suspect':
-        this.#report(effect, `${node} is suspect, it gets no new sessions: ${silence(effect.clock, effect.silentMs)}`);
+        this.#report(
+          effect,
+          `${node} is suspect, it gets no new sessions: ${silence(effect.clock, effect.silentMs)}${this.#describeOutage(node)}`,
+        );
         return;
       case 'cleared':
         this.#report(effect, `${node} is healthy again`);
@@ -106,18 +144,12 @@ export class HealthMonitor {
       case 'spared':
         this.#report(
           effect,
-          `${node} is not killed, ${guards[effect.guard]}: ${silence(effect.clock, effect.silentMs)}`,
+          `${node} is not killed, ${guards[effect.guard]}: ${silence(effect.clock, effect.silentMs)}${effect.guard === 'last' && effect.clock === 'loop' ? lastRemedy : ''}`,
         );
         return;
-      case 'kill': {
-        const worker = this.#workers.find(node, incarnation);
-        if (worker === null) return;
-        const why = silence(effect.clock, effect.silentMs);
-        worker.hung = { clock: effect.clock, why };
-        this.#report(effect, `${node} is killed for hanging: ${why}`);
-        worker.running.kill('SIGKILL');
+      case 'kill':
+        this.#kill(effect, describeHangLimit(effect.clock, this.#environment.options.hangKillMs));
         return;
-      }
       default:
         unreachable(effect);
     }
@@ -139,6 +171,14 @@ function silence(clock: SilenceCause, ms: number): string {
     ? `its process has been silent for ${seconds}`
     : `its loop has been blocked for ${seconds}`;
 }
+
+/** The rule by which a hung process is killed. */
+export const describeHangLimit = (clock: SilenceCause, hangKillMs: number): string =>
+  clock === 'loop'
+    ? `--hang-timeout allows ${hangKillMs / 1_000} s`
+    : 'a stopped process is not given the time of --hang-timeout';
+
+const lastRemedy = '. Limpet kills the only node if you start it with --hang-timeout';
 
 const guards: { readonly [guard in KillGuard]: string } = {
   inspector: 'a debugger is open',

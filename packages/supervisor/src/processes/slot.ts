@@ -59,6 +59,8 @@ export class WorkerProcess {
   runsApp = false;
   /** When it was ready, on the monotonic clock; null before. */
   readyAt: number | null = null;
+  /** The memory that it used when it became ready. */
+  startMemoryBytes: number | undefined;
   /** Other ports of its app, and where they went. */
   ports: readonly string[] = [];
   /** Where its debugger would listen; null before its first heartbeat. */

@@ -241,7 +241,7 @@ export class Workers {
 
   /** Kills a worker that is not ready in time. `spentMs`: the part of the ready timeout that is over. */
   #awaitReady(worker: WorkerProcess, spentMs: number): void {
-    const { readyTimeoutMs, waitReady } = this.#environment.options;
+    const { readyTimeoutMs, waitReady, readyPath, appPort } = this.#environment.options;
     const stepMs = Math.min(startStepMs, readyTimeoutMs - spentMs);
     const dueAt = performance.now() + stepMs;
     clearTimeout(worker.readyTimer);
@@ -253,7 +253,12 @@ export class Workers {
       if (spent < readyTimeoutMs) return this.#awaitReady(worker, spent);
       // If the supervisor itself was paused, the worker's messages may be unread, and the worker may have been paused too.
       if (lateMs > lagMsMax) return this.#awaitReady(worker, spent - Math.min(lateMs, spent));
-      const what = waitReady ? "listen on a port and call process.send('ready')" : 'listen on a port';
+      const steps = [
+        appPort === null ? 'listen on a port' : `listen on port ${appPort}`,
+        ...(waitReady ? ["call process.send('ready')"] : []),
+        ...(readyPath === null ? [] : [`respond to ${readyPath} with a status from 200 to 399`]),
+      ];
+      const what = steps.join(' and ');
       worker.failure ??= `it did not ${what} within ${readyTimeoutMs / 1_000} s`;
       worker.running.kill('SIGKILL');
     }, stepMs);

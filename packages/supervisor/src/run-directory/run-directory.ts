@@ -44,6 +44,8 @@ export interface RunDirectory {
   readonly weights: string;
   /** Digests of the secrets with which the only worker has signed its cookies. */
   readonly appSecrets: string;
+  /** Which of the app's ports is the site, if it has several. */
+  readonly appPorts: string;
   readonly adminToken: string;
   /** The folder in which the workers' Node keeps compiled modules. */
   readonly compileCache: string;
@@ -86,6 +88,7 @@ export function runDirectoryAt(path: string): RunDirectory {
     drains: at('drains.json'),
     weights: at('weights.json'),
     appSecrets: at('app-secrets.json'),
+    appPorts: at('app-ports.json'),
     compileCache: at('compile-cache'),
     adminToken: at('admin-token'),
   };

@@ -1,7 +1,7 @@
 import type { ServerResponse } from 'node:http';
 import type { MemoryFindings } from './memory-findings.ts';
 import type { StorageSigns } from './storage-signs.ts';
-import { digestUser, isOtherUser } from './user-digest.ts';
+import { digestUser, isCounter, isOtherUser, namesOf, shareName } from './user-digest.ts';
 
 /** The attribute of a session that says who has signed in. It is not inside `passport`, so that its change cannot undo a sign-out. */
 const attribute = 'limpetUser';
@@ -14,10 +14,14 @@ const remedy =
   'Keep accounts in a database, give them random ids, or end sessions at each restart with --adopt-sessions off';
 const texts = {
   replaced: `an id in a kept session means another person in this process, so that sign-in was ended. ${remedy}`,
+  doubtful: `an id in a kept session has other names in this process than at its sign-in. The user stays signed in, because that may be a rename. But if the app numbers its accounts in memory, users get each other's accounts after a restart or at another node. ${remedy}`,
   failing:
     'deserializeUser keeps failing for users who signed in at another process, who then get errors. Let it give false for an unknown user. If accounts are in memory, keep them in a database, or start with --adopt-sessions off',
   numbered: `a session has a small number as its user, and the app shows no database. If it numbers its accounts in memory, users get each other's accounts after a restart or at another node. ${remedy}`,
 };
+
+/** A table of SQLite that may have accounts. */
+const accountTable = /^[^(]*(?:user|account|member|customer|person|people|admin|auth|login)|password|e_?mail/;
 
 type SessionData = Record<string, unknown>;
 
@@ -43,7 +47,8 @@ type LookupEnd = (error: unknown, user: unknown) => unknown;
 
 /**
  * Sessions outlive a process, and accounts in its memory do not. If their numbers begin anew, a kept session would sign its user in as a
- * stranger. With Passport this is prevented; other apps get a warning.
+ * stranger. With Passport, the guard ends such a sign-in if the accounts can be nowhere but in memory. Otherwise it only warns, because a
+ * renamed user of a database looks the same.
  */
 export class AccountGuard {
   readonly #findings: MemoryFindings;
@@ -55,6 +60,8 @@ export class AccountGuard {
   #failures = 0;
   #othersWork: 'no' | 'before' | 'meanwhile' = 'no';
   #hasCheckedNumber = false;
+  /** A lookup has used a socket or a file, or a user was found in a file. */
+  #hasStoredAccounts = false;
 
   /** `isKept`: whether Limpet keeps the sessions of this store. */
   constructor(findings: MemoryFindings, signs: StorageSigns, isKept: (store: object) => boolean) {
@@ -130,7 +137,7 @@ export class AccountGuard {
     const session = this.#sessionOf(request);
     if (session === null) return null;
     const before = String(session[attribute] ?? '');
-    const isFromStorage = this.#confirmed.has(before) ? null : this.#signs.beginLookup();
+    const isFromStorage = this.#confirmed.has(before) ? null : this.#beginUnconfirmed();
     return (error, user) => {
       if (isFromStorage === null) this.#othersWork = error ? 'no' : this.#failures > 0 ? 'meanwhile' : 'before';
       else if (error) this.#onFailure(error, isFromStorage);
@@ -138,8 +145,8 @@ export class AccountGuard {
       if (error || !user) return user;
       const now = tryDigest(id, user);
       // What comes from a database has outlived the process too. There, other names mean that the user was renamed.
-      if (isFromStorage !== null && now !== null && isOtherUser(before, now) && !isFromStorage()) {
-        this.#findings.add('accounts in memory', { text: texts.replaced, withOneNode: true });
+      const isDoubtful = isFromStorage !== null && !isFromStorage() && now !== null && isOtherUser(before, now);
+      if (isDoubtful && this.#isStranger(id, user, shareName(before, now))) {
         Reflect.deleteProperty(session, attribute);
         return false;
       }
@@ -147,6 +154,25 @@ export class AccountGuard {
       if (request?.res !== undefined && request.method !== 'GET') this.#recordAtEnd(request.res, session, id, user);
       return user;
     };
+  }
+
+  #beginUnconfirmed(): () => boolean {
+    if (this.#hasStoredAccounts) return () => true;
+    const hasLeftProcess = this.#signs.beginCall();
+    return () => (this.#hasStoredAccounts ||= hasLeftProcess());
+  }
+
+  /** For a user whose names have changed. Reports what it finds, and returns true only if no database can be behind the lookup. */
+  #isStranger(id: unknown, user: unknown, sharesName: boolean): boolean {
+    if (!isCounter(id)) return false;
+    const presence = this.#signs.findLocally({ texts: namesOf(user), table: accountTable });
+    this.#hasStoredAccounts = presence === 'found';
+    if (this.#hasStoredAccounts) return false;
+    // Any server may have filled a cache, also before the first lookup.
+    const isCertain = presence === 'absent' && !this.#signs.hasServer && !sharesName;
+    if (isCertain) this.#findings.add('accounts in memory', { text: texts.replaced, withOneNode: true });
+    else this.#findings.add('accounts', { text: texts.doubtful, withOneNode: true });
+    return isCertain;
   }
 
   /** The request may rename its user, and be the last one in this process. The session middleware saves when `end` is called. */

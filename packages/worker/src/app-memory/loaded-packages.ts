@@ -40,6 +40,13 @@ export class LoadedPackages {
     this.#entry = resolve(entry);
   }
 
+  /** The app may itself be a known package, as in a checkout of Ghost. */
+  onEntry(): void {
+    const name = String(manifestAbove(this.#entry).name);
+    const known = knownPackages.get(name);
+    if (known !== undefined && known.uses === undefined) this.#findings.add(name, known.finding);
+  }
+
   onCommonJs(module: LoadedModule, file: string, name: string): void {
     if (name === 'socket.io-adapter') this.#watchAdapter(module.exports);
     else if (name === 'memorystore' && file.endsWith('/memorystore.js')) this.#watchMemorystore(module);
@@ -79,7 +86,7 @@ export class LoadedPackages {
   }
 
   #counts(name: string): boolean {
-    return !knownPackages.get(name)?.isCommon || name in dependenciesAbove(this.#entry);
+    return !knownPackages.get(name)?.isCommon || name in Object(manifestAbove(this.#entry).dependencies);
   }
 
   /** Other adapters extend the default one, and socket.io itself sends to a socket of this node through it. */
@@ -117,7 +124,7 @@ export class LoadedPackages {
   }
 }
 
-function listEsModules(): readonly string[] {
+export function listEsModules(): readonly string[] {
   const urls: string[] = [];
   const session = new Session();
   session.on('Debugger.scriptParsed', ({ params }) => params.isModule && urls.push(params.url));
@@ -127,13 +134,13 @@ function listEsModules(): readonly string[] {
   return urls;
 }
 
-/** The dependencies in the nearest package.json. */
-function dependenciesAbove(path: string): object {
+/** The nearest package.json. */
+function manifestAbove(path: string): { readonly name?: unknown; readonly dependencies?: unknown } {
   const folder = dirname(path);
   if (folder === path) return {};
   try {
-    return { ...JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8').replace(/^\uFEFF/, '')).dependencies };
+    return { ...JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8').replace(/^\uFEFF/, '')) };
   } catch {
-    return dependenciesAbove(folder);
+    return manifestAbove(folder);
   }
 }

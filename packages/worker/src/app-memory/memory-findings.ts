@@ -15,9 +15,9 @@ export class MemoryFindings {
   }
 
   /** Keeps the first finding of each subject. */
-  add(subject: string, { text, withOneNode }: MemoryFinding): void {
+  add(subject: string, finding: MemoryFinding): void {
     if (this.#found.has(subject)) return;
-    this.#found.set(subject, { text: `${subject}: ${text}`, withOneNode });
+    this.#found.set(subject, { ...finding, text: `${subject}: ${finding.text}` });
     this.#changed();
   }
 }

@@ -16,15 +16,23 @@ const scheduler = several(
   'each node runs the jobs, unless they check that NODE_APP_INSTANCE is 0, or on several machines claimJob()',
 );
 const dataFile = always(`each process saves its own copy of the data, and records are lost. ${dataFileRemedy}`);
-const records = several('each node has its own records. Use a database, or --nodes 1');
-const sessions = always(
-  "its sessions and sign-outs exist at one node only, and end with it. Use a database store, or Limpet's sessions",
+const ofUsers = (finding: MemoryFinding): MemoryFinding => ({ ...finding, isUserData: true });
+const records = ofUsers(several('each node has its own records. Use a database, or --nodes 1'));
+const sessions = ofUsers(
+  always(
+    "its sessions and sign-outs exist at one node only, and end with it. Use a database store, or Limpet's sessions",
+  ),
 );
 const messages = (remedy: string): MemoryFinding =>
   several(`messages reach only the clients of the same node. Use ${remedy}, or --nodes 1`);
 const schema = (remedy: string): MemoryFinding =>
   several(
     `each node caches the schema and permissions, and misses changes made at another. Use ${remedy}, or --nodes 1`,
+  );
+
+const revocations = (what: string, remedy: string): MemoryFinding =>
+  always(
+    `${what} is kept in the memory of one worker, but the sessions outlive that worker, so revoked users stay signed in. ${remedy}`,
   );
 
 export const socketAdapter = messages(
@@ -85,6 +93,13 @@ export const knownPackages: ReadonlyMap<string, KnownPackage> = new Map(
     'koa-generic-session': { finding: sessions, uses: ['MemoryStore.prototype.set'] },
     'hono-sessions': { finding: sessions, uses: ['MemoryStore.prototype.createSession'], isEsm: true },
 
+    'keycloak-connect': {
+      finding: revocations(
+        'the "not before" time with which Keycloak signs everybody out',
+        'Give access tokens a short lifespan, or start with --adopt-sessions off --nodes 1',
+      ),
+    },
+
     ws: {
       finding: messages('limpet/broadcast'),
       uses: ['websocket-server.js:prototype.completeUpgrade'],
@@ -96,6 +111,11 @@ export const knownPackages: ReadonlyMap<string, KnownPackage> = new Map(
 
     '@directus/api': { finding: schema('its REDIS setting'), isEsm: true },
     'parse-server': { finding: schema('databaseOptions.enableSchemaHooks') },
+    ghost: {
+      finding: several(
+        'Ghost does not support several processes: each node keeps its own settings and URLs, so a site that you make private stays public at the others. Use --nodes 1',
+      ),
+    },
     '@node-red/runtime': {
       finding: several('each node runs all flows, and a deploy of flows reaches one. Use --nodes 1'),
     },
@@ -106,5 +126,7 @@ export const memorystore = sessions;
 
 /** Clients of databases that run in another process. */
 export const databaseClients: ReadonlySet<string> = new Set(
-  'pg postgres mysql mysql2 mariadb tedious oracledb mongodb redis @redis/client ioredis @prisma/client'.split(' '),
+  'pg postgres mysql mysql2 mariadb tedious oracledb mongodb redis @redis/client ioredis @prisma/client @electric-sql/pglite'.split(
+    ' ',
+  ),
 );

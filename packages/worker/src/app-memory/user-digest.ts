@@ -29,17 +29,29 @@ function textOf(value: unknown): string {
   return typeof json === 'string' ? json.toLowerCase() : '';
 }
 
+const textAt = (user: unknown, path: readonly string[]): string =>
+  textOf(
+    path.reduce((value: unknown, name) => Object(value)[name], typeof user === 'object' ? user : { username: user }),
+  );
+
+/** The user's handles and names, in lower case. */
+export const namesOf = (user: unknown): readonly string[] =>
+  [...fields.handle, ...fields.name].map((path) => textAt(user, path)).filter((text) => text !== '');
+
+/** Whether the id in a session looks like a counter, which begins anew with the process: `3`, `'u3'`, `{ id: 3 }`. */
+export const isCounter = (id: unknown): boolean =>
+  /^\D{0,16}\d{1,6}$/.test(textOf(typeof id === 'object' ? Object(id).id : id));
+
 /**
  * Says who a user is: `<digest of the id in the session> h0:<digest> n1:<digest> …`, with a letter and a number for each field that the user
  * has. Null if none of them names the user.
  */
 export function digestUser(id: unknown, user: unknown): string | null {
-  const record = typeof user === 'object' ? user : { username: user };
   const parts = [digestOf(JSON.stringify(id))];
   for (const [kind, list] of Object.entries(fields)) {
     if (kind === 'proof' && parts.length === 1) return null;
     for (const [at, path] of list.entries()) {
-      const text = textOf(path.reduce((value: unknown, name) => Object(value)[name], record));
+      const text = textAt(user, path);
       if (kind === 'proof' ? unrepeatable.test(text) : text !== '') parts.push(`${kind[0]}${at}:${digestOf(text)}`);
     }
   }
@@ -55,4 +67,10 @@ export function isOtherUser(before: string, now: string): boolean {
   const isKept = (part: string): boolean => now.includes(` ${part}`);
   if (common('p').some(isKept)) return false;
   return common('h').length > 0 ? !common('h').some(isKept) : !common('n').every(isKept);
+}
+
+/** Whether any name is in both digests, in whichever field. */
+export function shareName(before: string, now: string): boolean {
+  const names = (digest: string): string[] => digest.match(/(?<= [hn]\d+:)\S+/g) ?? [];
+  return names(before).some((name) => names(now).includes(name));
 }

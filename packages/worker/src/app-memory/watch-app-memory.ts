@@ -1,30 +1,29 @@
 import { printable } from '@limpet/core';
+import { isAdopted } from '../app-sessions/memory-stores.ts';
+import type { SessionFindings } from '../app-sessions/session-findings.ts';
 import { onModuleLoaded } from '../process/loaded-modules.ts';
 import { OverwrittenFiles, watchFileWrites } from '../process/overwritten-files.ts';
 import { AccountGuard } from './account-guard.ts';
 import { LoadedPackages, observeCalls, packageOf } from './loaded-packages.ts';
 import type { MemoryFindings } from './memory-findings.ts';
+import { checkOwnStore } from './own-store-check.ts';
 import { dataFileRemedy } from './package-table.ts';
-import { StorageSigns } from './storage-signs.ts';
+import { type StorageScope, StorageSigns } from './storage-signs.ts';
 
-/**
- * Call before the app runs, and the returned function when it listens. `isKept`: whether Limpet keeps the sessions of a store of
- * express-session or @fastify/session. `ownFolders` have Limpet's files.
- */
-export function watchAppMemory(
-  findings: MemoryFindings,
-  isKept: (store: object) => boolean,
-  ownFolders: readonly string[],
-): () => void {
+/** Call before the app runs, and the returned function when it listens. */
+export function watchAppMemory(findings: MemoryFindings, sessions: SessionFindings, scope: StorageScope): () => void {
+  const isKept = (store: object): boolean => isAdopted(store) || sessions.isImported;
   const files = new OverwrittenFiles((file) => {
     const text = `${printable(file)} is written by several processes, each over what the others wrote, and records are lost. ${dataFileRemedy} (docs/compatibility.md)`;
     findings.add('data file', { text, withOneNode: true });
   });
-  const signs = new StorageSigns(files);
+  const signs = new StorageSigns(files, scope);
   const guard = new AccountGuard(findings, signs, isKept);
   const packages = new LoadedPackages(findings, process.argv[1] ?? 'app');
-  watchFileWrites(files, [...ownFolders, '/proc', '/sys']);
-  signs.watchConnections();
+  watchFileWrites(files, [...scope.ownFolders, '/proc', '/sys']);
+  signs.watch();
+  sessions.onOwnStore((store, found) => checkOwnStore(store, signs, found));
+  packages.onEntry();
   onModuleLoaded((module, file) => {
     const name = packageOf(file);
     const exports = Object(module.exports);

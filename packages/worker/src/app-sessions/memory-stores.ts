@@ -18,6 +18,9 @@ export type StoreVerdict =
   | { readonly kind: 'refused'; readonly why: string; readonly isCertain: boolean }
   | { readonly kind: 'own' };
 
+/** The id of a readiness check's session. It is not saved, because the worker cannot be a primary yet. */
+export const readyCheckSid = 'limpet-ready-check';
+
 const dayMs = 24 * 3_600_000;
 
 interface MemoryStoreClass {
@@ -209,7 +212,7 @@ function watchField(store: object, adoption: Adoption): void {
 
 /** Limpet cannot keep the id, or the memory store has had the key since before it was adopted. */
 function isInMemory({ own, memory, mayHaveKeys }: Adoption, sid: string): boolean {
-  if (!own.keeps(sid)) return true;
+  if (sid === readyCheckSid || !own.keeps(sid)) return true;
   if (!mayHaveKeys) return false;
   return Object.getPrototypeOf(memory) === null ? sid in memory : inside(() => (memory as Set<string>).has(sid));
 }
@@ -236,6 +239,7 @@ const methods = {
     });
   },
   set({ adoption, inMemory }: StoreCall, sid: string, session: StoredSession, callback?: AnyCallback): unknown {
+    if (sid === readyCheckSid) return callback && setImmediate(callback);
     if (isInMemory(adoption, sid)) return inMemory(sid, session, callback);
     const skipped = (why: string): void => {
       if (why !== 'foreign') return;

@@ -8,10 +8,11 @@ import type { RunningRequests } from '../admission/admission.ts';
 import { contextOf } from '../admission/worker-request.ts';
 import type { ViewFeed } from '../control/control-client.ts';
 import type { WorkerIdentity } from '../control/identity.ts';
+import { isReadyCheck } from '../listen/ready-check.ts';
 import { type LoadedModule, onModuleLoaded } from '../process/loaded-modules.ts';
 import type { WorkerStore } from '../store/store.ts';
 import { AdoptedStore } from './adopted-store.ts';
-import { adoptedBy, isAdopted, type MemoryStoreKind, MemoryStores, release } from './memory-stores.ts';
+import { adoptedBy, isAdopted, type MemoryStoreKind, MemoryStores, readyCheckSid, release } from './memory-stores.ts';
 import { PrimaryCalls } from './primary-calls.ts';
 import type { SessionFindings, SessionPackage } from './session-findings.ts';
 import { cookieKeyOf, digestsOf, type IdentifyingOptions, StoreIdentities } from './store-identity.ts';
@@ -181,14 +182,22 @@ class MiddlewareHooks {
       ? adoptedBy(store)
       : this.#adoptStore(from, store, options, limpetStore, isLate);
     if (adopted === undefined) return null;
-    this.#identities.addMiddleware(store, adopted.identity, options, isLate);
-    findings.signs(cookieKeyOf(options), digestsOf(options.secret));
+    // An app may change its list of secrets in place.
+    const secrets: readonly unknown[] | null = Array.isArray(options.secret) ? options.secret : null;
+    let firstSecret: unknown;
+    const addSecrets = (isInRequest: boolean): void => {
+      firstSecret = secrets?.[0];
+      this.#identities.addMiddleware(store, adopted.identity, options, isInRequest);
+      findings.signs(cookieKeyOf(options), digestsOf(options.secret));
+    };
+    addSecrets(isLate);
     // The generator of `limpet()` belongs to the store that this one has replaced.
     const own = typeof genid === 'function' && limpetStore === undefined ? genid : null;
     findings.adopted(name, own === null);
     return {
       store,
       genid(request, given) {
+        if (isReadyCheck(request)) return readyCheckSid;
         if (!isAdopted(store)) return own?.(given) ?? randomBytes(24).toString('base64url');
         if (own === null) return adopted.generateId(request);
         const sid = adopted.generateOwnId(request, () => own(given));
@@ -197,6 +206,7 @@ class MiddlewareHooks {
         return sid;
       },
       run(exchange, middleware) {
+        if (secrets !== null && secrets[0] !== firstSecret) addSecrets(true);
         adopted.identity.meet?.(options, exchange.request);
         adopted.sessions.enter(exchange);
         // Earlier middleware may have lost the async context, or entered another request's.
@@ -218,7 +228,7 @@ class MiddlewareHooks {
     const [calls, { name }] = [this.#calls, options];
     const verdict = this.#stores.classify(store);
     if (verdict.kind === 'own') {
-      if (limpetStore === undefined) findings.inOwnStore(name);
+      if (limpetStore === undefined) findings.inOwnStore(from, name, store);
       else if (limpetStore !== store) findings.replaced();
       return undefined;
     }

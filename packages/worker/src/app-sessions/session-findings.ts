@@ -24,6 +24,12 @@ const mayHaveId = /set-cookie|session|token|sid|authorization/i;
 const sealedId = /^Fe26\.2(?:\*[\w-]*){3}\*[\w-]{64}(?:\*[\w-]*){3}$/;
 const limpetKey = ' limpet';
 
+/** How many secrets of one cookie are reported, the newest first. */
+const secretsMax = 8;
+
+/** Calls `found` if the store turns out to be in memory. */
+type OwnStoreCheck = (store: object, found: (isCertain: boolean) => void) => void;
+
 const shown = (name: string): string => printable(String(name).slice(0, nameCharactersMax));
 const ending = (name: string): string =>
   `the app has sessions of its own (${shown(name)}) in the memory of each worker, and a kill, restart or deploy signs its users out`;
@@ -35,6 +41,8 @@ export class SessionFindings {
   readonly #secrets = new Map<string, readonly string[]>();
   readonly #clusterCookie: string;
   #changed: () => void = () => {};
+  #checkStore: OwnStoreCheck = () => {};
+  readonly #checked = new WeakSet<object>();
 
   constructor(clusterCookie: string) {
     this.#clusterCookie = clusterCookie;
@@ -50,6 +58,10 @@ export class SessionFindings {
     this.#changed = changed;
   }
 
+  onOwnStore(check: OwnStoreCheck): void {
+    this.#checkStore = check;
+  }
+
   /** The app calls `session()` or `limpet()`. */
   imported(): void {
     this.#add(limpetKey, { keptIn: 'limpet', warning: null });
@@ -63,13 +75,22 @@ export class SessionFindings {
     this.#add(name, isKnown ? { keptIn: 'limpet', warning: null } : null);
   }
 
-  /** The first adopted middleware with this cookie has secrets with these digests. */
+  /** An adopted middleware with this cookie has secrets with these digests. The app may change them while it runs. */
   signs(cookie: string, digests: readonly string[]): void {
-    if (this.#secrets.size < namesMax && !this.#secrets.has(cookie)) this.#secrets.set(cookie, digests);
+    const known = this.#secrets.get(cookie);
+    if (known === undefined && this.#secrets.size >= namesMax) return;
+    this.#secrets.set(
+      cookie,
+      [...new Set([...digests, ...(known ?? [])])].slice(0, Math.max(secretsMax, digests.length)),
+    );
   }
 
-  inOwnStore(name: string): void {
+  inOwnStore(from: SessionPackage, name: string, store: object): void {
     this.#add(name, { keptIn: 'store', warning: null });
+    if (this.#checked.has(store)) return;
+    this.#checked.add(store);
+    const why = 'its store saves and finds sessions without using a file or a connection';
+    this.#checkStore(store, (isCertain) => this.inMemory(from, name, why, isCertain));
   }
 
   inMemory(from: SessionPackage, name: string, why: string, isCertain = true): void {
@@ -131,7 +152,7 @@ export class SessionFindings {
           name,
           'express-session is bundled into the app, or was imported before Limpet could reach it',
         );
-      else if (!this.#found.has(limpetKey)) this.inOwnStore(name);
+      else if (!this.#found.has(limpetKey)) this.inOwnStore('express-session', name, store);
       return;
     }
     const warning = `${unsure(name)}. Sessions in a database are not affected; for the others see docs/sessions.md`;

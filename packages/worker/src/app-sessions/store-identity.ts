@@ -14,7 +14,7 @@ import {
 /*
  * A memory store is an object, and no object outlives its process. So each session is labelled with what the next process can tell its store by:
  *
- * - A middleware that the app makes at its start: its cookie and its secrets.
+ * - A middleware that the app makes at its start: its cookie and its secrets. If the app changes the secret later, the newest and the first.
  * - The app's only store without such a middleware: nothing. Its middlewares may differ from request to request.
  * - Any other store: what its requests have in common. Whatever the app chooses that store by is among that.
  */
@@ -85,12 +85,20 @@ const addNames = (known: string[], names: readonly string[]): void => {
   for (const name of names) if (known.length < namesMax && !known.includes(name)) known.push(name);
 };
 
+const labelsOf = (name: string, former: string | undefined): Labels => [
+  [nameLabel, encode(nameLabel, name)],
+  [formerLabel, former === undefined ? null : encode(formerLabel, former)],
+  [scopeLabel, null],
+];
+
 class NamedIdentity implements StoreIdentity {
   readonly place: string;
   readonly names: string[];
   readonly isExclusive = true;
   readonly #name: Encoded;
-  readonly #labels: Labels;
+  #labels: Labels;
+  /** The name in `#labels`. */
+  #newest: string;
   #options: IdentifyingOptions | null = null;
   #hasClusterCookie = false;
 
@@ -99,17 +107,21 @@ class NamedIdentity implements StoreIdentity {
     this.place = place;
     this.names = [...names];
     this.#name = encode(nameLabel, name);
-    this.#labels = [
-      [nameLabel, this.#name],
-      [formerLabel, former === undefined ? null : encode(formerLabel, former)],
-      [scopeLabel, null],
-    ];
+    this.#newest = name;
+    this.#labels = labelsOf(name, former);
   }
 
   addMiddleware(options: IdentifyingOptions, names: readonly string[]): void {
     this.#options ??= options;
     this.#hasClusterCookie ||= options.name === cookieName();
     addNames(this.names, names);
+    const [[first = ''], [name, former]] = [this.names, names];
+    const isSameCookie = (one: string | undefined): boolean => one?.startsWith(`${this.place} `) === true;
+    if (name === undefined || name === this.#newest || !isSameCookie(name) || !isSameCookie(first)) return;
+    if (!this.names.includes(name)) return;
+    // The next process starts either with the secret that the app has now, or with the one that this process started with.
+    this.#newest = name;
+    this.#labels = labelsOf(name, name === first ? former : first);
   }
 
   owns(attributes: Attributes, request: IncomingMessage | null): boolean {

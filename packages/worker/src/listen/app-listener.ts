@@ -11,9 +11,12 @@ import {
   type ServerInterceptor,
 } from '../http/app-server.ts';
 import { divertSettings } from '../http/server-settings.ts';
+import { presentPeer } from '../http/shared-socket.ts';
 import { type AppSocketPath, nativeListen, openServer } from './app-socket.ts';
 import type { ExtraPortAddress, ExtraPorts } from './extra-ports.ts';
 import type { ListenRequest } from './listen-arguments.ts';
+import { markReadyCheck } from './ready-check.ts';
+import { SiteChoice } from './site-choice.ts';
 
 type RequestedPort = Extract<ListenRequest, { kind: 'port' }>;
 
@@ -37,8 +40,13 @@ export interface AppListenerOptions {
   readonly interceptor: ServerInterceptor;
   /** The public port, null when the environment names none. */
   readonly port: number | null;
-  /** How long the choice waits for another server that asks for the public port. */
+  /** How long the choice waits for a better server, if nothing suggests that one will come. */
   readonly graceMs: number;
+  /** How long it waits if one is expected. */
+  readonly longWaitMs?: number;
+  readonly choice?: SiteChoice;
+  /** Logs a line that one worker of the cluster says for all. `subject`: a word that stands for the line. */
+  readonly reportOnce?: (subject: string, text: string) => void;
   /** Called when a server listens on the node's socket, and again if a better candidate replaces it. */
   readonly chosen: (server: HttpServer) => void;
   /** Called with the settings that the app has chosen for that server, and again when they change. */
@@ -52,12 +60,11 @@ export interface AppListenerOptions {
 }
 
 /**
- * Chooses the server that receives the balancer's requests: the `http.Server` that asks for the public port, else the first that asks for a
- * fixed port, else the first that asks for port 0.
+ * Chooses the site, the server that receives the balancer's requests: the `http.Server` that asks for the public port or for `--app-port`,
+ * else the first that asks for a fixed port, else the first that asks for port 0.
  *
- * A better candidate may follow the first `listen`. So each listens on a private path at once, synchronously as in Node, and the choice is
- * made after `graceMs`, or at once for the public port. A later request for the public port overrides the choice, because an app may open
- * its metrics port first and then wait for its database.
+ * A better candidate may follow the first `listen`, because an app may open its metrics port and then wait for its database. So each listens
+ * on a private path at once, synchronously as in Node, and `SiteChoice` says how long it has to wait.
  */
 export class AppListener {
   readonly #options: AppListenerOptions;
@@ -67,12 +74,16 @@ export class AppListener {
   readonly #fed = new WeakSet<Socket>();
   /** A server stays intercepted when it is closed and reopened. */
   readonly #interceptors = new WeakMap<Server, InterceptedServer>();
+  readonly #choice: SiteChoice;
+  /** The ports of all HTTP servers that have not been closed. */
+  readonly #ports = new Map<Server, number>();
   #app: ServerCandidate | null = null;
   /** A balancer has connected to one of the app's servers. */
   #hasServed = false;
 
   constructor(options: AppListenerOptions) {
     this.#options = options;
+    this.#choice = options.choice ?? new SiteChoice({ publicPort: options.port });
   }
 
   /** The fixed port that the app's server has asked for. Before the choice, that of the first candidate. */
@@ -83,13 +94,34 @@ export class AppListener {
 
   /** Replaces `net.Server.listen` for TCP ports. */
   listen(server: Server, asked: RequestedPort, args: readonly unknown[]): void {
+    const first = [this.#app, ...this.#candidates].find((candidate) => candidate?.asked.port === asked.port);
+    if (server instanceof HttpServer) this.#ports.set(server, asked.port);
     if (asked.port === 0) {
       Reflect.apply(nativeListen, server, args);
       if (server instanceof HttpServer) this.#resort(server, asked);
     } else if (!(server instanceof HttpServer)) this.#move(server, asked);
-    else if (this.#sameAsAnother(asked.port)) this.#hide(server, asked);
-    else if (this.#app !== null && asked.port !== this.#options.port) this.#move(server, asked);
-    else this.#stand(server, asked);
+    else if (first) this.#hide(server, asked, first.server);
+    else if (this.#choice.isSite(asked.port)) this.#stand(server, asked);
+    else if (this.#app !== null) {
+      this.#move(server, asked);
+      this.#publishChoice(this.#app);
+    } else if (this.#choice.isOther(asked.port)) {
+      this.#move(server, asked);
+      this.#later(() => this.#reportWaiting(asked.port), this.#longWaitMs);
+    } else this.#stand(server, asked);
+  }
+
+  /** Opens a socket whose connections reach the site without admission, because the worker is no member yet. */
+  async openForReadyCheck(): Promise<{ readonly path: string; readonly server: Server }> {
+    const path = this.#options.appSocket.makePrivate();
+    const server = await openServer({ path }, (socket) => {
+      if (this.#app === null) return void socket.destroy();
+      this.#direct.add(socket);
+      markReadyCheck(socket);
+      presentPeer(socket, this.#app.asked.port);
+      this.#app.server.emit('connection', socket);
+    });
+    return { path, server };
   }
 
   /**
@@ -98,6 +130,7 @@ export class AppListener {
    */
   closing(server: Server): void {
     const isApp = this.#app?.server === server;
+    this.#ports.delete(server);
     // The port is free from now on, as in Node.
     for (const candidate of [this.#app, ...this.#candidates]) if (candidate?.server === server) this.#leave(candidate);
     if (!isApp) return;
@@ -122,13 +155,53 @@ export class AppListener {
     appSocket.publish(path);
   }
 
-  /** A second server on the port of a candidate: Fastify opens one each for ::1 and 127.0.0.1. The first gets all requests. */
-  #sameAsAnother(port: number): boolean {
-    return this.#app?.asked.port === port || [...this.#candidates].some((candidate) => candidate.asked.port === port);
+  /** A second server on the port of a candidate. Fastify opens one each for ::1 and 127.0.0.1, with the same handler. */
+  #hide(server: HttpServer, asked: RequestedPort, first: HttpServer): void {
+    this.#listenPrivately(server, asked, () => {
+      const [handlers, firstHandlers] = [server.listeners('request'), first.listeners('request')];
+      if (handlers.length > 0 && handlers.every((handler) => firstHandlers.includes(handler))) return;
+      const port = asked.port === this.#options.port ? `PORT (${asked.port})` : `port ${asked.port}`;
+      const text = `two servers of the app listen on ${port}. The first gets all requests, and the second gets none. Give the second a port of its own, or attach it to the first`;
+      this.#reportOnce(`twice-${asked.port}`, text);
+    });
   }
 
-  #hide(server: HttpServer, asked: RequestedPort): void {
-    this.#listenPrivately(server, asked, () => {});
+  get #longWaitMs(): number {
+    return this.#options.longWaitMs ?? this.#options.graceMs;
+  }
+
+  #reportOnce(subject: string, text: string): void {
+    if (this.#options.reportOnce === undefined) this.#options.report(text);
+    else this.#options.reportOnce(subject, text);
+  }
+
+  #reportWaiting(port: number, limit = ''): void {
+    if (this.#app !== null) return;
+    const remedy = port === 0 ? '' : `. If port ${port} is the site, start Limpet with --app-port ${port}`;
+    const text = `the app listens on ${port === 0 ? 'a free port' : `port ${port}`}, and Limpet waits${limit} for its site on ${this.#choice.expected}${remedy}`;
+    this.#reportOnce(`waiting-${port}`, text);
+  }
+
+  /** Calls `choose` after `graceMs`, or after the long wait if a better server than the one on this port is expected. */
+  #chooseLater(port: number, graceMs: number, choose: () => void): void {
+    this.#later(() => {
+      const role = this.#app === null ? this.#choice.roleOf(port) : 'other';
+      if (role === 'likely') choose();
+      if (role !== 'unlikely') return;
+      this.#reportWaiting(port, ` up to ${this.#longWaitMs / 1_000} s`);
+      // Another worker may show the site meanwhile.
+      this.#later(() => this.#choice.isOther(port) || choose(), this.#longWaitMs);
+    }, graceMs);
+  }
+
+  /** Records the choice for later workers, and says so if it is an assumption. */
+  #publishChoice({ asked: { port } }: ServerCandidate): void {
+    const others = [...new Set(this.#ports.values())].filter((other) => other !== port);
+    this.#choice.record(port, others);
+    const fixed = others.filter((other) => other !== 0);
+    if (this.#choice.isSite(port) || port === 0 || fixed.length === 0) return;
+    const text = `the app has servers on the ports ${[port, ...fixed].join(', ')}, and none on PORT. Limpet assumes that port ${port} is the site. To choose another, start Limpet with --app-port ${fixed[0]}`;
+    this.#reportOnce(`site-${port}-${fixed.length}`, text);
   }
 
   #stand(server: HttpServer, asked: RequestedPort): void {
@@ -139,8 +212,11 @@ export class AppListener {
     this.#intercept(server, asked.port, fromBalancerUnless(this.#direct));
     this.#listenPrivately(server, asked, (path) => {
       candidate.privatePath = path;
-      if (asked.port === this.#options.port) this.#choose(candidate);
-      else this.#later(() => this.#chooseFirst(), this.#options.graceMs);
+      const chooseIfFirst = (): void => {
+        if (this.#app === null && this.#candidates.has(candidate)) this.#choose(candidate);
+      };
+      if (this.#choice.isSite(asked.port)) this.#choose(candidate);
+      else this.#chooseLater(asked.port, this.#options.graceMs, chooseIfFirst);
     });
   }
 
@@ -171,20 +247,11 @@ export class AppListener {
     this.#lastResort.add(candidate);
     server.once('close', () => this.#leave(candidate));
     // Wait twice as long: a server that asked for a fixed port is preferred to one on port 0.
-    server.once('listening', () => this.#later(() => this.#chooseLastResort(), 2 * this.#options.graceMs));
+    server.once('listening', () => this.#chooseLater(0, 2 * this.#options.graceMs, () => this.#chooseLastResort()));
   }
 
   #later(act: () => void, ms: number): void {
     setTimeout(act, ms).unref();
-  }
-
-  #chooseFirst(): void {
-    if (this.#app !== null) return;
-    for (const candidate of this.#candidates)
-      if (candidate.privatePath !== null) {
-        this.#choose(candidate);
-        return;
-      }
   }
 
   #choose(candidate: ServerCandidate): void {
@@ -200,6 +267,7 @@ export class AppListener {
     const exposed = [...this.#candidates].map((other) => this.#expose(other));
     this.#candidates.clear();
     if (before !== null) exposed.push(this.#expose(before));
+    this.#publishChoice(candidate);
     void Promise.all(exposed).then(() => chosen(candidate.server));
   }
 
@@ -213,6 +281,7 @@ export class AppListener {
     const port = typeof address === 'object' && address !== null ? address.port : 0;
     this.#intercept(candidate.server, port, (socket) => {
       if (this.#fed.has(socket)) return 'balancer';
+      if (this.#direct.has(socket)) return 'direct';
       // A direct connection would bypass the balancer and admission.
       return this.#app === candidate ? 'refused' : 'direct';
     });

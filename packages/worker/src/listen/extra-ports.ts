@@ -24,11 +24,14 @@ export class PortMarker {
     return existsSync(this.#path);
   }
 
-  make(): void {
+  /** False if another node has made it before. */
+  make(): boolean {
     try {
-      writeFileSync(this.#path, '');
-    } catch {
-      // The disk may be full. At worst another node reports the port as taken.
+      writeFileSync(this.#path, '', { flag: 'wx' });
+      return true;
+    } catch (error) {
+      // The disk may be full. At worst another node reports the same.
+      return (error as NodeJS.ErrnoException).code !== 'EEXIST';
     }
   }
 }

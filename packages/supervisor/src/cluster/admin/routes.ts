@@ -89,11 +89,14 @@ export const routes: readonly AdminRoute[] = [
 ];
 
 /** Throws LIMPET_NOT_READY while no request can be served. */
-function checkReady({ ring, pools, appFile, balancers, repository }: Status): { readonly ready: true } {
+function checkReady(status: Status): { readonly ready: true } {
+  const { ring, nodes, pools, appFile, balancers, repository } = status;
+  if (status.stopping) throw new LimpetError('LIMPET_NOT_READY', { why: 'the cluster is stopping' });
   if (repository?.isCutOff) throw new LimpetError('LIMPET_NOT_READY', { why: 'the session store cannot be used' });
   const upstreams = pools.flatMap((pool) => pool.upstreams);
-  const isServing = ring.length > 0 || upstreams.some(({ health, mode }) => health === 'up' && mode !== 'off');
-  const nobody = appFile === null ? 'no upstream serves' : 'no node serves yet';
+  const hangs = (node: string): boolean => nodes.some(({ id, health }) => id === node && health === 'suspect');
+  const isServing = !ring.every(hangs) || upstreams.some(({ health, mode }) => health === 'up' && mode !== 'off');
+  const nobody = appFile === null ? 'no upstream serves' : ring.length > 0 ? 'every node hangs' : 'no node serves yet';
   if (isServing && balancers.some(({ health }) => health === 'alive')) return { ready: true };
   throw new LimpetError('LIMPET_NOT_READY', { why: isServing ? 'no balancer serves' : nobody });
 }
