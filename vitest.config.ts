@@ -38,31 +38,14 @@ const isolated = readdirSync(join(import.meta.dirname, 'packages'))
       /vi\.mock\(|\bschema: \d/.test(readFileSync(join(import.meta.dirname, file), 'utf8')),
   );
 
-const slow = '*.{more,long}.test.ts';
+/** The tests of these folders need more than CI has, such as a browser or the npm registry. Each is a part of `npm run test:all`. */
+const ownParts = ['backends', 'browser', 'frameworks', 'operator', 'package', 'service'];
 
 /** A test file belongs to the first project that includes it. docs/contributing.md says which command runs which project. */
 const projects = [
-  { name: 'fuzzer', include: ['test/http/parsing/fuzz.more.test.ts'] },
-  { name: 'spellings', include: ['test/http/parsing/coding-spellings.more.test.ts'] },
-  { name: 'frameworks', include: ['test/frameworks/*.test.ts'] },
-  { name: 'operator', include: ['test/operator/*.test.ts'] },
-  { name: 'browser', include: [`test/**/{dashboard,open-tabs,caches}${slow}`] },
-  { name: 'backends', include: [`test/backends/${slow}`] },
-  { name: 'stores', include: [`test/stores/${slow}`, `packages/session/src/{redis,memcached}/${slow}`] },
-  { name: 'service', include: [`test/service/${slow}`] },
-  { name: 'install', include: [`test/install/{package,container,page-commands}${slow}`] },
-  {
-    name: 'promises',
-    include: [
-      'test/{adapters,compatibility,failover,full-stop,parity,retries,session-log,sessions,takeover}/*.more.test.ts',
-      'test/operations/{deploy,ending,keep-old,operations,operations-under-load,scale,single-node,slow-start,versions}.more.test.ts',
-      'test/adapters/store-model/*.more.test.ts',
-      'test/install/signals-under-load.more.test.ts',
-      'test/traffic/websocket.more.test.ts',
-      'packages/{core,session,session-log}/src/**/*.more.test.ts',
-    ],
-  },
-  { name: 'more', include: [`test/**/${slow}`, `packages/*/src/**/${slow}`] },
+  ...ownParts.map((name) => ({ name, include: [`test/${name}/*.test.ts`], isUnit: false, isShared: false })),
+  { name: 'long', include: ['{test,packages/*/src}/**/*.long.test.ts'] },
+  { name: 'more', include: ['{test,packages/*/src}/**/*.more.test.ts'] },
   { name: 'http', include: ['test/http/**/*.test.ts'], isShared: true },
   { name: 'isolated', include: isolated, isUnit: true },
   {

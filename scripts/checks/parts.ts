@@ -18,9 +18,9 @@ export interface Part {
 
 const vitest = 'node node_modules/vitest/vitest.mjs run';
 
-const project = (name: string, about: string, needs: readonly Program[] = [], variables = ''): Part => ({
+const project = (name: string, about: string, needs: readonly Program[] = []): Part => ({
   about,
-  command: `${variables} ${vitest} --project ${name}`.trim(),
+  command: `${vitest} --project ${name}`,
   isVitest: true,
   needs,
 });
@@ -28,7 +28,7 @@ const project = (name: string, about: string, needs: readonly Program[] = [], va
 /** Kills under load, and the tests of what hooks into Node's loaders and servers. */
 const onNode = (node: number, more = ''): Part => ({
   about: `kills, starts and unchanged apps on Node ${node}${more && ', and HTTP in the careful lane'}`,
-  command: `node scripts/smoke.mjs && ${more && 'LIMPET_TEST_LANE=careful LIMPET_FUZZ_CASES=2500 '}${vitest} unchanged-app start-launchers test/parity ${more}`,
+  command: `${more && 'LIMPET_TEST_LANE=careful LIMPET_FUZZ_CASES=2500 '}${vitest} test/failover/failover.test unchanged-app start-launchers test/parity ${more}`,
   isVitest: true,
   node,
 });
@@ -45,7 +45,7 @@ export const ciParts: Readonly<Record<string, Part>> = {
   test: { about: 'npm test', command: 'npm test --', isVitest: true },
   'test-24': { about: 'npm test on Node 24', command: 'npm test --', isVitest: true, node: 24 },
   seeds: { about: 'a short simulation', command: 'node test/sim/dist/main.js --seeds 200', isBackground: true },
-  promises: project('promises --project http', 'kills, stops, deploys, unchanged apps and hostile HTTP', [
+  more: project('more --project http', 'kills, stops, deploys, unchanged apps, Redis and hostile HTTP', [
     'redis-server',
     'memcached',
   ]),
@@ -69,28 +69,27 @@ export const otherParts: Readonly<Record<string, Part>> = {
     needs: ['nginx', 'haproxy'],
     isBackground: true,
   },
-  more: project('more', 'operations, limits, tools and slow failures', [
+  long: project('long', 'operations, limits, tools, slow failures and malformed requests', [
     'nginx',
     'promtool',
     'redis-server',
+    'memcached',
     'tmux',
     'ip',
   ]),
-  stores: project('stores', 'Redis and memcached', ['redis-server', 'memcached']),
   backends: project('backends', 'Tomcat, Jetty, PHP and Django', ['tomcat', 'jetty', 'php', 'django-admin']),
   browser: project('browser', 'the dashboard, and open tabs through deploys, in Chromium', ['chromium', 'nginx']),
-  install: project('install', 'the package, and the commands of the manual; needs the npm registry', ['curl']),
+  package: project('package', 'the package, and the commands of the manual; needs the npm registry', ['curl']),
   operator: project('operator', 'an app under pm2-runtime and under Limpet; needs the npm registry'),
   frameworks: project('frameworks', 'apps of real frameworks; needs the npm registry', ['chromium']),
-  fuzzer: project(
-    'fuzzer --project spellings',
-    '10,000 malformed requests',
-    [],
-    'LIMPET_FUZZ_CASES=10000 LIMPET_SPELLINGS_STRIDE=5',
-  ),
+  careful: {
+    about: 'the retries in the careful lane',
+    command: `LIMPET_LANE=careful ${vitest} test/retries`,
+    isVitest: true,
+  },
   'freed-memory': {
     about: "HTTP/2, with an allocator that overwrites what is freed, so that Node's use of it shows",
-    command: `GLIBC_TUNABLES=glibc.malloc.tcache_count=0:glibc.malloc.mxfast=0:glibc.malloc.perturb=165 ${vitest} http2 uploads.more`,
+    command: `GLIBC_TUNABLES=glibc.malloc.tcache_count=0:glibc.malloc.mxfast=0:glibc.malloc.perturb=165 ${vitest} http2 uploads.long`,
     isVitest: true,
   },
   drill: { about: '25 kills under load', command: 'node bin/limpet.js drill --kills 25 --rate 300 --seconds 600' },
@@ -104,9 +103,5 @@ export const otherParts: Readonly<Record<string, Part>> = {
   },
   'node-22': onNode(22),
   'node-24': onNode(24),
-  // The spellings expect a tab behind `chunked` to be refused. It is valid, and this Node accepts it.
-  'node-26': onNode(
-    26,
-    "test/http apps signals websocket streaming.test test/traffic/tls unsupervised --project '!spellings'",
-  ),
+  'node-26': onNode(26, 'test/http apps signals websocket streaming.test test/traffic/tls unsupervised'),
 };

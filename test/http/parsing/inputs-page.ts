@@ -115,8 +115,8 @@ ${discrepancies()}
 
 What the client gets: 502 of the balancer's own; *cut*: an answer that is visibly incomplete; *its own*: the answer, which can
 be read in one way only. The next request on the same connection and those of others get theirs
-(\`bad-responses.more.test.ts\`, where the others of the ${badResponses.length} kinds are). A worker that says nothing: 504
-(\`silent-worker.more.test.ts\`).
+(\`bad-responses.long.test.ts\`, where the others of the ${badResponses.length} kinds are). A worker that says nothing: 504
+(\`silent-worker.long.test.ts\`).
 
 | | hazard | kinds, and what the client gets |
 |---|---|---|

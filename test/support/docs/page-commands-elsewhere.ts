@@ -29,26 +29,26 @@ const serverSteps = [
   'npx limpet service install app.mjs',
 ];
 
-/** Commands that `test/install/page-commands.more.test.ts` skips, each with the file that runs it. */
+/** Commands that `test/package/page-commands.long.test.ts` skips, each with the file that runs it. */
 export const ranElsewhere: { readonly [command: string]: string } = {
-  ...Object.fromEntries(serverSteps.map((command) => [command, 'test/service/manual.more.test.ts'])),
+  ...Object.fromEntries(serverSteps.map((command) => [command, 'test/service/manual.long.test.ts'])),
   'npm ci': '.ci/run',
   'npm test': parts,
   'npm run test:all': '.ci/run',
-  'npm run test:all -- stores': '.ci/run',
-  'npm start': 'test/tools/tour-page.more.test.ts',
-  'npm run kill -- n2': 'test/tools/tour-page.more.test.ts',
-  'npm run load': 'test/tools/tour-page.more.test.ts',
-  'npx autocannon -c 50 -d 20 http://127.0.0.1:8080/': 'test/tools/tour-page.more.test.ts',
-  'npm install ./limpet-0.2.0.tgz express express-session': 'test/install/package.more.test.ts',
-  'npx limpet start app.mjs': 'test/install/package.more.test.ts',
+  'npm run test:all -- backends': '.ci/run',
+  'npm start': 'test/tools/tour-page.long.test.ts',
+  'npm run kill -- n2': 'test/tools/tour-page.long.test.ts',
+  'npm run load': 'test/tools/tour-page.long.test.ts',
+  'npx autocannon -c 50 -d 20 http://127.0.0.1:8080/': 'test/tools/tour-page.long.test.ts',
+  'npm install ./limpet-0.2.0.tgz express express-session': 'test/package/package.long.test.ts',
+  'npx limpet start app.mjs': 'test/package/package.long.test.ts',
   'npm run drill -- --seed 11 --kills 10': parts,
-  'LIMPET_FUZZ_SEED=7 LIMPET_FUZZ_CASES=2500 npx vitest run test/http/parsing/fuzz.more.test.ts':
-    'test/http/parsing/fuzz.more.test.ts',
-  'limpet canary link --to shop/v2': 'test/upstreams/pool-versions.more.test.ts',
-  'limpet canary recall shop/v2': 'test/upstreams/pool-versions.more.test.ts',
-  'limpet canary link --to home': 'test/upstreams/pool-versions.more.test.ts',
-  'limpet drain n1 --within 2h': 'test/upstreams/upstream-health.more.test.ts',
+  'LIMPET_FUZZ_SEED=7 LIMPET_FUZZ_CASES=2500 npx vitest run test/http/parsing/fuzz.long.test.ts':
+    'test/http/parsing/fuzz.long.test.ts',
+  'limpet canary link --to shop/v2': 'test/upstreams/pool-versions.long.test.ts',
+  'limpet canary recall shop/v2': 'test/upstreams/pool-versions.long.test.ts',
+  'limpet canary link --to home': 'test/upstreams/pool-versions.long.test.ts',
+  'limpet drain n1 --within 2h': 'test/upstreams/upstream-health.long.test.ts',
   'LIMPET_STORE=redis://:password@10.0.0.7 npx limpet start app.mjs': 'test/stores/redis.more.test.ts',
   'npx limpet start app.mjs --host 0.0.0.0 --secret-file session-keys --trust-proxy 10.0.0.0/8 --all-machines':
     'test/stores/two-clusters.more.test.ts',

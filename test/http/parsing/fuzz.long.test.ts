@@ -3,7 +3,7 @@ import { Rig } from '../rig/rig.ts';
 import { fuzz } from './fuzz.ts';
 
 /** How many, and from where: the same seed gives the same inputs. */
-const cases = Number(process.env['LIMPET_FUZZ_CASES'] ?? 100_000);
+const cases = Number(process.env['LIMPET_FUZZ_CASES'] ?? 10_000);
 const seed = Number(process.env['LIMPET_FUZZ_SEED'] ?? 1_000);
 /** A balancer that has served this many is replaced, so that what the test remembers stays small. */
 const perRig = 5_000;

@@ -4,12 +4,12 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import type { Browser, Locator, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { folderWithPool } from '../observability/canary-pool.ts';
 import { openBrowser } from '../support/browser.ts';
 import { fetchOnce } from '../support/client.ts';
 import { endClusters, type SpawnedCluster, startCluster, startClusterForFile } from '../support/cluster.ts';
 import { operate } from '../support/operate.ts';
 import { spanOf, waitUntil } from '../support/wait-until.ts';
-import { folderWithPool } from './canary-pool.ts';
 import { busySnapshot, markup, serveSnapshot } from './mock-admin.ts';
 
 const nodes = 8;

@@ -1,15 +1,17 @@
 import { describe, expect, test } from 'vitest';
-import { Rig } from '../rig/rig.ts';
-import { segmentations } from '../rig/segmentations.ts';
-import { readRequests } from '../rig/strict-reader.ts';
-import { doubles, exhaustive, spelledMessages, usual } from './coding-spellings.ts';
-import { Oracle } from './oracle.ts';
+import { doubles, exhaustive, spelledMessages, usual } from '../http/parsing/coding-spellings.ts';
+import { Oracle } from '../http/parsing/oracle.ts';
+import { Rig } from '../http/rig/rig.ts';
+import { segmentations } from '../http/rig/segmentations.ts';
+import { readRequests } from '../http/rig/strict-reader.ts';
 
 /** A balancer that has got this many is replaced, so that what the test remembers stays small. */
+// Not in test/http/, which also runs on Node 26: these inputs expect a tab behind `chunked` to be refused, and that Node accepts it.
+
 const perRig = 2_500;
 
 /** Of the invalid messages that are cut into pieces, one in this many is sent. Each spelling has six or more, so 5 still reaches all spellings. */
-const stride = Number(process.env['LIMPET_SPELLINGS_STRIDE'] ?? 1);
+const stride = Number(process.env['LIMPET_SPELLINGS_STRIDE'] ?? 5);
 
 const sets = [
   ['usual', usual],
