@@ -1,4 +1,4 @@
-// The load of the `sessions`, `stack` and `buddy` benchmarks: closed loops of requests that each add 1 to a counter in their session.
+// The load of the benchmarks of costs: closed loops of requests that each add 1 to a counter in their session.
 import { Agent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { cpuOf, exchange } from './cluster.mjs';
@@ -15,10 +15,6 @@ const afterRoundMs = 150;
 /** Rounds with one request at a time are shorter, because they take longer. */
 const perLightRound = perRound / 5;
 
-/** Throughput follows the machine's speed, which can change within a second. So its rounds are short and many. */
-const [shortRounds, perShortRound] = [120, 400];
-
-export const throughputText = `${users} users, ${shortRounds} rounds of ${perShortRound} requests`;
 export const loadText = `${users} users, ${rounds} rounds of ${perRound} requests, ${connections} at a time`;
 export const lightLoadText = `${rounds} rounds of ${perLightRound} requests, one at a time`;
 
@@ -115,15 +111,4 @@ function costOf(requests, atOnce) {
     await sleep(afterRoundMs);
     return (spent() - before) / requests;
   };
-}
-
-/** Gives the requests per second of each setup (`{ url }`). */
-export async function compareThroughput(setups) {
-  const timeRound = async (_, run) => {
-    const from = performance.now();
-    await run(perShortRound);
-    return performance.now() - from;
-  };
-  const sums = await sumOfRounds(setups, shortRounds, [timeRound]);
-  return new Map(sums.map(([name, [ms]]) => [name, (1_000 * shortRounds * perShortRound) / ms]));
 }

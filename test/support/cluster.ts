@@ -24,7 +24,7 @@ export interface SpawnedClusterOptions {
   /** Further flags of `limpet start`. */
   readonly flags?: readonly string[];
   readonly appArguments?: readonly string[];
-  readonly env?: { readonly [name: string]: string };
+  readonly env?: { readonly [name: string]: string | undefined };
   /** Working directory; a fresh temporary one unless given. */
   readonly folder?: string;
   /** Wraps the command in another one, such as a terminal or a package runner. */
@@ -133,7 +133,7 @@ export async function startCluster(options: SpawnedClusterOptions = {}): Promise
   const [program = '', ...args] = options.through ? options.through(plain) : plain;
   const supervisor = spawn(program, args, {
     cwd: folder,
-    env: { ...process.env, ...options.env, LIMPET_TEST_MARK: mark, NODE_ENV: 'production' },
+    env: { ...process.env, NODE_ENV: 'production', ...options.env, LIMPET_TEST_MARK: mark },
     stdio: ['ignore', 'pipe', 'pipe'],
   });
 
