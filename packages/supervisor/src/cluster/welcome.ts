@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { shareConfig, type Welcome } from '@limpet/config';
 import type { ControlRole, ServerSettings, VersionPlan } from '@limpet/core';
-import { planLimits } from '../settings/app-settings.ts';
+import { explainInstanceVariable, planLimits } from '../settings/app-settings.ts';
 import { keptOf } from '../settings/kept-versions.ts';
 import { digestOf } from '../settings/releases.ts';
 import type { ClusterContext } from './context.ts';
@@ -57,9 +57,11 @@ export function applyServerSettings(cluster: ClusterContext, worker: string, ser
   appSettings.record(worker, server);
   const { limits, notes } = planLimits(options, appSettings.servers);
   if (!isDeepStrictEqual(limits, before)) welcomeBalancers(cluster);
-  for (const { isApplied, text } of notes.filter(({ text }) => appSettings.isNews(text))) {
-    if (isApplied) cluster.emit({ kind: 'operation', node: null, change: 'version', message: text });
-    else cluster.warn(text);
+  for (const { isWarning, text } of [...notes, ...explainInstanceVariable(options)].filter(({ text }) =>
+    appSettings.isNews(text),
+  )) {
+    if (isWarning) cluster.warn(text);
+    else cluster.emit({ kind: 'operation', node: null, change: 'version', message: text });
   }
 }
 

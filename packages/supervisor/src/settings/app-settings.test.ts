@@ -1,7 +1,7 @@
 import { type Config, defaultConfig } from '@limpet/config';
 import type { ServerSettings } from '@limpet/core';
 import { describe, expect, test } from 'vitest';
-import { planLimits } from './app-settings.ts';
+import { explainInstanceVariable, planLimits } from './app-settings.ts';
 
 function plan(servers: readonly ServerSettings[], options: Partial<Config> = {}) {
   const { limits, notes } = planLimits({ ...defaultConfig(), ...options }, servers);
@@ -18,26 +18,26 @@ describe("a setting of the app's server", () => {
   ])('applies: %j', (server, limits, flag) => {
     expect(plan([server])).toMatchObject({
       ...limits,
-      notes: [{ isApplied: true, text: expect.stringContaining(flag) }],
+      notes: [{ isWarning: false, text: expect.stringContaining(flag) }],
     });
   });
 
   test.each([
-    [{ keepAliveTimeout: 65_000 }, 'set --keep-alive 65s'],
-    [{ headersTimeout: 2_000 }, 'set --head-time 2s'],
-    [{ maxHeadersCount: 50 }, 'set --header-lines 50'],
-    [{ maxRequestsPerSocket: 10 }, 'has no option for it'],
-  ])('does not apply, and Limpet says so: %j', (server, remedy) => {
+    [{ keepAliveTimeout: 65_000 }, 'set --keep-alive 65s', false],
+    [{ headersTimeout: 2_000 }, 'set --head-time 2s', true],
+    [{ maxHeadersCount: 50 }, 'set --header-lines 50', true],
+    [{ maxRequestsPerSocket: 10 }, 'has no option for it', true],
+  ])('does not apply, and Limpet says so: %j', (server, remedy, isWarning) => {
     expect(plan([server])).toEqual({
       ...plan([]),
-      notes: [{ isApplied: false, text: expect.stringContaining(remedy) }],
+      notes: [{ isWarning, text: expect.stringContaining(remedy) }],
     });
   });
 
   test('yields to an option that the operator has given', () => {
     expect(plan([{ keepAliveTimeout: 620_000 }], { keepAliveMs: 5_000, givenLimits: ['keepAlive'] })).toMatchObject({
       keepAliveMs: 5_000,
-      notes: [{ isApplied: false, text: expect.stringMatching(/because --keep-alive is 5s$/) }],
+      notes: [{ isWarning: true, text: expect.stringMatching(/because --keep-alive is 5s$/) }],
     });
   });
 
@@ -48,4 +48,10 @@ describe("a setting of the app's server", () => {
   test('counts with the longest time of two versions', () => {
     expect(plan([{ keepAliveTimeout: 100_000 }, {}, { keepAliveTimeout: 200_000 }]).keepAliveMs).toBe(200_000);
   });
+});
+
+test('Limpet warns that it replaces a NODE_APP_INSTANCE which the user has set', () => {
+  const appWith = (env: object) => ({ app: { env } as Config['app'] });
+  expect(explainInstanceVariable(appWith({ NODE_APP_INSTANCE: 'blue' }))).toMatchObject([{ isWarning: true }]);
+  expect(explainInstanceVariable(appWith({}))).toEqual([]);
 });

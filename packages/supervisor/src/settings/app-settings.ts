@@ -8,7 +8,8 @@ type LimitOption = Config['givenLimits'][number];
 
 /** A line for the operator about one setting of the app. */
 export interface SettingNote {
-  readonly isApplied: boolean;
+  /** The app's clients may notice that the setting does not apply. */
+  readonly isWarning: boolean;
   readonly text: string;
 }
 
@@ -48,7 +49,12 @@ export function planLimits(
     const outcome = isApplied
       ? `Limpet applies it as ${flag} ${format(wanted)}`
       : `Limpet does not apply it, because ${flag} is ${format(own)}${isGiven ? '' : ` by default. To apply it, set ${flag} ${format(wanted)}`}`;
-    notes.push({ isApplied, text: `the app has set server.${name} to ${value}. ${outcome}` });
+    // A connection that stays open longer than the app has asked for harms no client.
+    const isHarmless = name === 'keepAliveTimeout' && wanted < own;
+    notes.push({
+      isWarning: !isApplied && !isHarmless,
+      text: `the app has set server.${name} to ${value}. ${outcome}`,
+    });
     return isApplied ? wanted : own;
   };
   const headTimeMs = choose('headersTimeout', clientLimits.headTimeMs);
@@ -67,9 +73,17 @@ export function planLimits(
   if (servers.some(({ maxRequestsPerSocket }) => maxRequestsPerSocket !== undefined)) {
     const text =
       'the app has set server.maxRequestsPerSocket. Limpet does not apply it and has no option for it: it balances requests, not connections';
-    notes.push({ isApplied: false, text });
+    notes.push({ isWarning: true, text });
   }
   return { limits, notes };
+}
+
+/** Users of the package `config` choose a set of files with this variable. */
+export function explainInstanceVariable({ app }: Pick<Config, 'app'>): readonly SettingNote[] {
+  if ((app?.env.NODE_APP_INSTANCE ?? process.env.NODE_APP_INSTANCE) === undefined) return [];
+  const text =
+    'NODE_APP_INSTANCE is set, but the app gets the number of its node in that variable, as under pm2. To choose files of the package config, use NODE_CONFIG_ENV';
+  return [{ isWarning: true, text }];
 }
 
 /** What the running apps have set, and what the operator has been told about it. */
