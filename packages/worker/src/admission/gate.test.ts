@@ -128,6 +128,16 @@ test.each<[name: string, app: App, bytes: number]>([
   socket.destroy();
 });
 
+test('does not blame the app for a whole response whose connection closes while it is held', async () => {
+  const app: App = (req, res) => {
+    res.setHeader('content-length', 5).end('whole');
+    req.socket.destroy();
+  };
+  await raw(await serve(app, new Scripted(() => safe)));
+  await vi.waitUntil(() => missing.length > 0);
+  expect(missing).toEqual([0]);
+});
+
 describe('the gate with each kind of response', () => {
   const five = 'x'.repeat(5 * 1024 * 1024);
   const kinds: [name: string, app: App, expected: Partial<Got>, method?: string][] = [

@@ -161,7 +161,9 @@ export class Gate {
   get missingBytes(): number {
     const response = this.#gated?.response as FramedResponse | null | undefined;
     const length = response?._contentLength ?? null;
-    if (this.#cut || response?._hasBody !== true || response.chunkedEncoding || length === null) return 0;
+    // A closed connection has not taken the bytes that the app wrote.
+    if (this.#cut || this.#socket.destroyed) return 0;
+    if (response?._hasBody !== true || response.chunkedEncoding || length === null) return 0;
     return Math.max(0, length - (this.#socket.bytesWritten - this.#bytesBefore - (response._header?.length ?? 0)));
   }
 
