@@ -55,7 +55,7 @@ test('--session-log in a folder with other files: found by a takeover with anoth
   const { folder } = first;
   const users = await createUsers(first.url, 20);
   const { stdout } = await runLimpet(['sessions', '--top', '--run-dir', first.runDir]);
-  expect(stdout).toMatch(new RegExp(`session log: [\\d,]+ bytes, [\\d,]+ live, in ${place}/limpet-log-`));
+  expect(stdout).toMatch(new RegExp(`session log: [\\d.]+ \\w+, [\\d.]+ \\w+ live, in ${place}/limpet-log-`));
   await killSupervisor(first);
   const second = await startCluster({ folder, nodes: 2, flags: ['--session-log', join(folder, 'other')] });
   expect(eventOf(second, 'adopted')?.differences).toContainEqual(

@@ -301,6 +301,7 @@ export class Balancer {
       case 'renew-sockets':
       case 'run':
       case 'instance':
+      case 'create':
       case 'heaviest':
       case 'find':
       case 'flush':

@@ -36,6 +36,21 @@ test('prints the version and the help on standard output, and exits 0', () => {
   expect(stdout).toContain('\nDeploy a version\n  deploy ');
 });
 
+test.each([
+  ['start app.mjs -p 3000', 'unknown option -p: did you mean --port?'],
+  ['start app.mjs -i 4', 'unknown option -i: did you mean --nodes?'],
+  ['start app.mjs -d', 'use `limpet service install`, or `nohup limpet start … &`'],
+  ['start app.mjs -x', 'unknown option -x ['],
+  ['start app.mjs --preset dev', 'did you mean development?'],
+  ['logs -n 5', 'did you mean --lines?'],
+  ['ls', 'did you mean limpet status?'],
+  ['app.mjs', 'did you mean limpet start app.mjs?'],
+])('names the right spelling for limpet %s, and nothing else', (line, advice) => {
+  const { status, stderr } = limpet(...line.split(' '));
+  expect([status, stderr]).toEqual([2, expect.stringContaining(advice)]);
+  expect(stderr.match(/^ {2}- /gm)?.length ?? 1).toBe(1);
+});
+
 test('has examples in the help of every command', () => {
   for (const command of commands) {
     const { name, examples } = command;

@@ -1,10 +1,13 @@
+import { existsSync } from 'node:fs';
 import type { OptionReader } from '@limpet/config';
 import { flagOf, namesOf, options } from '@limpet/config';
-import { didYouMean, type ErrorCode, LimpetError } from '@limpet/core';
+import { type ErrorCode, LimpetError } from '@limpet/core';
 import { type FlagKind, parseArguments } from './command-line/arguments.ts';
 import type { Command, ExitCode, Invocation } from './command-line/command.ts';
-import { clientOptions, usageError } from './command-line/command.ts';
+import { clientOptions, connect, usageError } from './command-line/command.ts';
 import { type CommandGroups, formatCommandHelp, formatHelp } from './command-line/help.ts';
+import { adviseCommand } from './command-line/other-spellings.ts';
+import { findRunDirAbove } from './command-line/run-dir-above.ts';
 import { canary } from './commands/canary.ts';
 import { compare } from './commands/compare.ts';
 import { completionOf } from './commands/completion.ts';
@@ -23,7 +26,8 @@ import { start } from './commands/start.ts';
 import { status } from './commands/status.ts';
 import { stop } from './commands/stop.ts';
 import { top } from './commands/top.ts';
-import { findAddressedService, runInService } from './service/installed-services.ts';
+import { count } from './output/units.ts';
+import { findAddressedService, findServiceAt, readServices, runInService } from './service/installed-services.ts';
 import { ownInstallation } from './start/installation.ts';
 import { assertPlatform } from './start/plan-start.ts';
 import { formatError, openScreen, printableLines, type Screen } from './terminal/screen.ts';
@@ -92,11 +96,36 @@ async function runCommand(argv: readonly string[], screen: Screen): Promise<Exit
   const isForCluster =
     call.command.options === clientOptions ||
     (call.command === check && call.words.length === 0 && !call.flags.has('--config'));
-  const addressed = isForCluster ? await findAddressedService(invocation) : undefined;
+  const above = call.command.options === clientOptions ? await findRunDirAbove(invocation) : null;
+  // A running cluster above comes before the machine's only service, but not before a service of this very folder.
+  const isAboveFirst = above?.isRunning && findServiceAt(readServices(), invocation.folder) === undefined;
+  const addressed = isForCluster && !isAboveFirst ? await findAddressedService(invocation) : undefined;
   if (addressed !== undefined) return await runInService(addressed, argv);
+  const placed =
+    above === null ? invocation : { ...invocation, flags: new Map(call.flags).set('--run-dir', [above.runDir]) };
+  if (call.words.length < call.command.words[0] && call.command.wordName.startsWith('a node'))
+    await refuseWithNodes(call.command, placed);
   screen.progress(`limpet ${name} is working`);
-  return await call.command.run(invocation);
+  return await call.command.run(placed);
 }
+
+/** For a command that lacks its node: throws the usage error with the names to choose from, if a cluster runs. */
+async function refuseWithNodes({ name, wordName }: Command, call: Invocation): Promise<void> {
+  const status = await connect({ ...call, problems: [] })
+    .then((ask) => ask('status', null))
+    .catch(() => null);
+  const [first] = status?.nodes ?? [];
+  if (status === null || first === undefined) return;
+  const nodes = status.nodes.map(
+    ({ id, health, sessions }) => `${id} (${health === 'alive' ? count(sessions.primary, 'session') : health})`,
+  );
+  const example = formatOwnCommand(call.environment, name, [first.id]);
+  throw usageError(`limpet ${name} needs ${wordName}, as in \`${example}\`. The nodes are ${nodes.join(', ')}`);
+}
+
+/** A command as the user has to type it: through npm's script of that name if this one came through it. */
+const formatOwnCommand = (environment: Invocation['environment'], name: string, words: readonly string[]): string =>
+  [environment.npm_lifecycle_event === name ? `npm run ${name} --` : `limpet ${name}`, ...words].join(' ');
 
 /** Parses `argv` and collects its problems, but does not validate option values. Throws LIMPET_USAGE for an unknown command. */
 export function readCommandLine([name = 'help', ...others]: readonly string[]): Pick<
@@ -116,12 +145,8 @@ function findCommand(name: string): Command {
   const found = commands.find((one) => one.name === name);
   if (found !== undefined) return found;
   const what = name.startsWith('-') ? 'option' : 'command';
-  const suggestion = didYouMean(
-    name,
-    commands.map((one) => one.name),
-  );
-  const problem = `unknown ${what} ${name}${suggestion}${suggestion === '' ? '; limpet help lists the commands' : ''}`;
-  throw usageError(problem);
+  const known = commands.map((one) => one.name);
+  throw usageError(`unknown ${what} ${name}${adviseCommand(name, known, existsSync(name))}`);
 }
 
 export function knownFlags(command: Command): ReadonlyMap<string, FlagKind> {

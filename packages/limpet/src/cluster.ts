@@ -62,7 +62,7 @@ export async function startCluster(options: StartOptions): Promise<RunningCluste
   if (planner.notice !== null) warn(planner.notice);
   const { startCluster: start } = await import('@limpet/supervisor');
   const cluster = await start(planner.plan(wanted), onEvent, signal);
-  if (wanted.app !== null) new AutoRestart(cluster, wanted.app.file, warn).applySettings(wanted.settings);
+  if (wanted.app !== null) new AutoRestart(cluster, wanted.app.file, warn).applySettings(wanted);
   return cluster;
 }
 

@@ -48,8 +48,8 @@ export interface Cluster {
    * LIMPET_NODE_DOWN, or LIMPET_STILL_ALIVE when its app handles the signal and goes on.
    */
   kill(node: string, signal?: NodeJS.Signals): Promise<DeathReport>;
-  /** Begins a rolling restart of one node, or with `null` of all. `status` shows its progress. */
-  restart(node: string | null): void;
+  /** Begins a rolling restart of one node, or with `null` of all. `status` shows its progress. `drainMs` replaces `--drain-time`. */
+  restart(node: string | null, drainMs?: number | null): void;
   /** Applies a changed configuration and returns the differences. Rejects without any change if it is invalid. */
   reload(): Promise<readonly OptionDifference[]>;
   /** Reopens the access log after a rotation. */
@@ -98,7 +98,7 @@ export async function startCluster(
       stop: () => stopCluster(cluster),
       abort: () => abortCluster(cluster),
       kill: (node, name = 'SIGKILL') => killNode(cluster, node, name),
-      restart: (node) => restartNodes(cluster, node),
+      restart: (node, drainMs) => restartNodes(cluster, node, drainMs),
       reload: () => reloadCluster(cluster),
       reopenLogs: () => cluster.balancers.reopenLogs(),
       stopped: cluster.stop.saved.promise,

@@ -42,7 +42,7 @@ import { beforeOwnSignal, isFatal } from './process/own-signals.ts';
 import { lowerHelperPriority } from './process/thread-priority.ts';
 import { startReports } from './reports.ts';
 import { GracefulStop } from './stop.ts';
-import { findHeaviest, findSession, SessionLocator } from './store/inspect.ts';
+import { createEmptySession, findHeaviest, findSession, SessionLocator } from './store/inspect.ts';
 import { openExternalStore, openLogStore, type StoreOptions, type WorkerStore } from './store/store.ts';
 
 /** How long requests may finish when a worker stops without a supervisor. */
@@ -110,6 +110,7 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
   });
   tracer.watch(admission, views);
   const placement = new SessionLocator(views, rank);
+  let readsOwnCookie = false;
   const runtime: Runtime = {
     contract,
     version,
@@ -121,7 +122,8 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
     secureCookie,
     endAll: (attribute, value) => store.endAll(attribute, value),
     sizeLimits: welcome.sessionLimits,
-    noteSessions: () => {
+    noteSessions: (layer) => {
+      readsOwnCookie ||= layer !== 'store';
       admission.hasSessions = true;
       findings.imported();
     },
@@ -132,6 +134,7 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
     ids: () => [...store.sessions.ids()].filter((id) => id !== null),
     placement: (req) => placement.of(req),
     diedAgoMs: (node) => placement.diedAgoMs(node),
+    runDir: run.runDir,
   };
   Object.defineProperty(globalThis, runtimeSymbol, { value: runtime });
   const calls = await adoptSessions({ run, welcome, views, rank, store, findings, running });
@@ -156,6 +159,12 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
         .catch(() => null)
         .then((session) => control.send({ kind: 'found', sequence, session }));
     }
+    if (message.kind === 'create') {
+      const { sequence, id } = message;
+      void (readsOwnCookie ? createEmptySession(store.engine, id) : Promise.resolve(false))
+        .catch(() => false)
+        .then((isCreated) => control.send({ kind: 'created', sequence, isCreated }));
+    }
     if (message.kind === 'stop') {
       const last = () => Promise.all([message.flushes ? store.flush() : store.leave(), peers.close()]);
       void stopper.stop(message.graceMs, { ...message, last });
@@ -175,7 +184,7 @@ export async function startWorker(run: WorkerIdentity): Promise<void> {
     findEsModules();
     flushCompileCache();
     startMemoryBytes ??= process.memoryUsage.rss();
-    control.send({ kind: 'ready', memoryBytes: startMemoryBytes, notes: notes.all });
+    control.send({ kind: 'ready', memoryBytes: startMemoryBytes, notes: notes.all, askedPort: listener.askedPort });
   });
   // `ready` is lost while no supervisor runs, so it is repeated at each welcome. A worker that a former supervisor told to stop must not
   // join again.

@@ -8,7 +8,7 @@ export const lifecycleOptions = {
     byDefault: 'false',
     takes: 'now',
     means:
-      "Restarts the nodes one at a time when a code, JSON or .env file of the app's package changes, except in node_modules, the run directory and hidden paths. Sessions are kept. If a changed file has a syntax error, nothing is restarted.",
+      "Restarts the nodes one at a time when a code, JSON or .env file of the app's package changes, except in node_modules, the run directory and hidden paths. Sessions are kept. If a changed file has a syntax error, nothing is restarted. Unless you set --drain-time, running requests get 100 ms.",
     effect: 'Use it in development. With one node, requests wait while it restarts.',
   },
   watchIgnore: {

@@ -1,7 +1,7 @@
 /** Characters that a terminal interprets: control characters except tab, and bidirectional overrides. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is looked for
 const controls = /[\x00-\x08\x0a-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]/g;
-/** Loggers write colours into files, too. */
+/** Colour codes, which many loggers write even when their output is a file. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: it begins each of them
 const colours = /\x1b\[[\d;:]*m/g;
 
@@ -19,7 +19,8 @@ const comparedLengthMax = 64;
 
 /** The known word nearest to a misspelt one, or null when none is near: at most a third of its letters differ. */
 export function suggest(word: string, known: Iterable<string>): string | null {
-  if (word.length > comparedLengthMax) return null;
+  // Any two flags of one letter are one edit apart, and still have nothing in common.
+  if (word.length > comparedLengthMax || /^-[^-]$/.test(word)) return null;
   let best: string | null = null;
   let bestDistance = Math.max(1, Math.floor(word.length / 3)) + 1;
   for (const candidate of known) {
@@ -32,9 +33,13 @@ export function suggest(word: string, known: Iterable<string>): string | null {
   return best;
 }
 
-/** `: did you mean X?`, or nothing. */
+/** `: did you mean X?`, or nothing. X is near the word, or else the only known word that begins with it. */
 export function didYouMean(word: string, known: Iterable<string>): string {
-  const suggestion = suggest(word, known);
+  const all = [...known];
+  const [longer = null, another] = /[a-z]{3}/i.test(word)
+    ? all.filter((one) => one.startsWith(word.toLowerCase()))
+    : [];
+  const suggestion = suggest(word, all) ?? (another === undefined ? longer : null);
   return suggestion === null ? '' : `: did you mean ${suggestion}?`;
 }
 

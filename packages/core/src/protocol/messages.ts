@@ -176,6 +176,8 @@ export type FromSupervisor =
   | { readonly kind: 'heaviest'; readonly sequence: number; readonly count: number }
   /** To a worker: show the session of this id or short hash; answered by `found`. */
   | { readonly kind: 'find'; readonly sequence: number; readonly name: string }
+  /** To a worker: create an empty session with this new id; answered by `created`. */
+  | { readonly kind: 'create'; readonly sequence: number; readonly id: string }
   /**
    * Finish running requests within `graceMs`, then exit 0. A worker spreads the closing of its WebSockets over `spreadMs` of that time, and
    * its app gets another `ownEndMs` for its own shutdown. `flushes`: end with a `flush`, because no other worker remains.
@@ -212,7 +214,12 @@ export type ToSupervisor =
       readonly why: string;
     }
   /** The app is listening. `notes` describes its extra ports. */
-  | { readonly kind: 'ready'; readonly memoryBytes?: number; readonly notes: readonly string[] }
+  | {
+      readonly kind: 'ready';
+      readonly memoryBytes?: number;
+      readonly notes: readonly string[];
+      readonly askedPort?: number | null;
+    }
   /** From a worker: what the app has set on its server, and texts about other settings that do not have their effect. */
   | { readonly kind: 'app-settings'; readonly server: ServerSettings; readonly warnings: readonly string[] }
   /** From a worker: all its children that are outside its process group, and must not outlive it. */
@@ -275,6 +282,8 @@ export type ToSupervisor =
   | { readonly kind: 'heaviest'; readonly sequence: number; readonly sessions: readonly HeavySession[] }
   /** Null: it is not primary of such a session. */
   | { readonly kind: 'found'; readonly sequence: number; readonly session: HeldSession | null }
+  /** False: the app does not use Limpet's own sessions, or the store has not taken the new one. */
+  | { readonly kind: 'created'; readonly sequence: number; readonly isCreated: boolean }
   /** `unsaved`: sessions with changes that the repository did not take; 0 and null when there are none. */
   | { readonly kind: 'flushed'; readonly unsaved: number; readonly why: string | null }
   /** From a balancer: a connection to this member broke, so check now whether it has died. */

@@ -16,6 +16,27 @@ import {
 const nodesMax = 256;
 const minuteMs = 60_000;
 const drainChoicesMs = [0, 5, 30, 120, 1_440].map((minutes) => minutes * minuteMs);
+const downChoicesMs = [0, 10_000, 30_000, 2 * minuteMs];
+
+interface DelayChoiceProps {
+  readonly label: string;
+  readonly choicesMs: readonly number[];
+  readonly ms: number;
+  readonly choose: (ms: number) => void;
+}
+
+const DelayChoice = ({ label, choicesMs, ms, choose }: DelayChoiceProps) => (
+  <label>
+    {label}{' '}
+    <select value={ms} onChange={({ currentTarget }) => choose(Number(currentTarget.value))}>
+      {choicesMs.map((choice) => (
+        <option key={choice} value={choice}>
+          {choice === 0 ? 'now' : `in ${formatDuration(choice)}`}
+        </option>
+      ))}
+    </select>
+  </label>
+);
 
 export function ActionDialog({
   asked,
@@ -25,9 +46,16 @@ export function ActionDialog({
   const { status } = snapshot;
   const [nodes, setNodes] = useState((status.versions[0] ?? status).nodes.length);
   const [withinMs, setWithinMs] = useState(30 * minuteMs);
+  const [downMs, setDownMs] = useState(0);
   switch (asked.kind) {
     case 'node':
-      return <ConfirmDialog {...context} preview={previewAction(asked.action, asked.node, snapshot)} />;
+      return (
+        <ConfirmDialog {...context} preview={previewAction(asked.action, asked.node, snapshot, downMs)}>
+          {asked.action === 'kill' && (
+            <DelayChoice label="Start it again" choicesMs={downChoicesMs} ms={downMs} choose={setDownMs} />
+          )}
+        </ConfirmDialog>
+      );
     case 'recall':
       return <ConfirmDialog {...context} preview={previewRecall(asked, status)} />;
     case 'rolling-restart':
@@ -40,16 +68,7 @@ export function ActionDialog({
       return (
         <ConfirmDialog {...context} preview={previewUpstream(asked, withinMs, status)}>
           {asked.action === 'drain' && (
-            <label>
-              Deadline{' '}
-              <select value={withinMs} onChange={({ currentTarget }) => setWithinMs(Number(currentTarget.value))}>
-                {drainChoicesMs.map((ms) => (
-                  <option key={ms} value={ms}>
-                    {ms === 0 ? 'now' : `in ${formatDuration(ms)}`}
-                  </option>
-                ))}
-              </select>
-            </label>
+            <DelayChoice label="Deadline" choicesMs={drainChoicesMs} ms={withinMs} choose={setWithinMs} />
           )}
         </ConfirmDialog>
       );

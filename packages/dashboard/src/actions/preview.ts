@@ -64,14 +64,14 @@ export const signInPreview: ActionPreview = {
   request: null,
 };
 
-export function previewAction(action: NodeAction, id: string, snapshot: Snapshot): ActionPreview {
+export function previewAction(action: NodeAction, id: string, snapshot: Snapshot, downMs = 0): ActionPreview {
   const node = snapshot.status.nodes.find((one) => one.id === id);
   return {
     ...confirmationOf(action, id),
     says: node === undefined ? [`${id} has been removed.`] : saysOf(action, node, snapshot),
     warning: node === undefined ? null : warningOf(action, node, snapshot),
     isDestructive: action === 'kill',
-    request: { path: `/api/nodes/${id}/${action}` },
+    request: { path: `/api/nodes/${id}/${action}`, ...(action === 'kill' && { body: { downMs } }) },
   };
 }
 

@@ -51,10 +51,10 @@ function Report({ death, hasBuddies }: { death: DeathReport; hasBuddies: boolean
   const steps: readonly (readonly [string, number | null])[] = [
     // Only a kill by the supervisor has a known start.
     ...(death.detectedMs === null ? [] : [['Death detected', death.detectedMs] as const]),
-    [`View ${death.view.term}.${death.view.number} published`, (death.detectedMs ?? 0) + death.publishedMs],
+    [hasBuddies ? 'Buddies promoted' : 'Other nodes informed', (death.detectedMs ?? 0) + death.publishedMs],
     ['Users served again', death.servedAfterMs],
     ...(hasBuddies ? [['Takeover complete', death.copiesAfterMs] as const] : []),
-    [`${node} is back`, death.backAfterMs],
+    death.downMs === undefined ? [`${node} is back`, death.backAfterMs] : [`${node} is kept down for`, death.downMs],
   ];
   return (
     <>

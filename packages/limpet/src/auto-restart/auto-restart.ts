@@ -1,12 +1,10 @@
-import { formatSize, type Settings } from '@limpet/config';
+import { formatSize, type ResolvedOptions } from '@limpet/config';
 import type { Cluster, NodeStatus, Status } from '@limpet/supervisor';
 import { messageOf } from '../output/units.ts';
 import { AppWatch } from './watch-app.ts';
 
 const sampleMs = 1_000;
 const mib = 1024 ** 2;
-
-type AutoRestartSettings = Pick<Settings, 'watch' | 'watchIgnore' | 'maxMemory' | 'runDir'>;
 
 /** Implements --watch and --max-memory until the cluster stops. `log` receives messages for the operator. */
 export class AutoRestart {
@@ -25,13 +23,15 @@ export class AutoRestart {
   }
 
   /** Applies the settings. If they have changed, the history of restarts is reset. */
-  applySettings({ watch, watchIgnore, maxMemory, runDir }: AutoRestartSettings): void {
-    const wanted = JSON.stringify([watch, watchIgnore, maxMemory]);
+  applySettings({ settings, origins }: Pick<ResolvedOptions, 'settings' | 'origins'>): void {
+    const { watch, watchIgnore, maxMemory, runDir } = settings;
+    const hasDrainTime = origins.drainTime !== 'default';
+    const wanted = JSON.stringify([watch, watchIgnore, maxMemory, hasDrainTime]);
     if (wanted === this.#applied) return;
     this.#applied = wanted;
     this.#close();
     const [cluster, appFile, log] = [this.#cluster, this.#appFile, this.#log];
-    if (watch) this.#watch = new AppWatch({ cluster, appFile, ignored: [runDir, ...watchIgnore], log });
+    if (watch) this.#watch = new AppWatch({ cluster, appFile, ignored: [runDir, ...watchIgnore], hasDrainTime, log });
     if (maxMemory === 0) return;
     const limit = new MemoryLimit(maxMemory);
     this.#timer = setInterval(() => this.#checkMemory(limit, formatSize(maxMemory)), sampleMs);

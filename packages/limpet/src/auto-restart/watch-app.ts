@@ -16,10 +16,15 @@ function packageFolderOf(file: string): string {
   return findPackageFolder(own) ?? own;
 }
 
+/** The time that running requests get after a change. With more, an open stream or a long poll would keep the old code running. */
+const drainMs = 100;
+
 export interface AppWatchOptions {
   readonly cluster: Pick<Cluster, 'restart' | 'reload'>;
   readonly appFile: string;
   readonly ignored: readonly string[];
+  /** The user has set `--drain-time`, which then applies to these restarts too. */
+  readonly hasDrainTime: boolean;
   readonly log: (message: string) => void;
 }
 
@@ -39,8 +44,9 @@ export class AppWatch {
       this.#last = this.#last.then(() => this.#restart(paths));
     };
     this.#files = new FileWatch({ folder: this.#folder, ignored: options.ignored, changed });
+    const cut = options.hasDrainTime ? '' : `, and cuts requests that still run after ${drainMs} ms (--drain-time)`;
     options.log(
-      `watching ${this.#folder} (${count(this.#files.folders, 'folder')}): a change restarts the nodes one by one`,
+      `watching ${this.#folder} (${count(this.#files.folders, 'folder')}): a change restarts the nodes one by one${cut}`,
     );
   }
 
@@ -49,7 +55,7 @@ export class AppWatch {
   }
 
   async #restart(paths: ReadonlySet<string>): Promise<void> {
-    const { cluster, log } = this.#options;
+    const { cluster, hasDrainTime, log } = this.#options;
     const checked = [...new Set([...this.#broken, ...paths])].slice(0, checkedMax);
     const errors = await Promise.all(checked.map(findSyntaxError));
     this.#broken = new Set(checked.filter((_, at) => errors[at] !== null));
@@ -64,11 +70,32 @@ export class AppWatch {
       const [one = ''] = paths;
       const what = paths.size === 1 ? relative(this.#folder, one) : `${paths.size} files`;
       log(`${what} changed: the nodes are restarted, one after the other`);
-      cluster.restart(null);
+      cluster.restart(null, hasDrainTime ? null : drainMs);
     } catch (error) {
       log(`the change was not applied: ${messageOf(error)}`);
     }
   }
+}
+
+/** Watches the app's files from now on. `changed` resolves at the first change, or when `signal` aborts. */
+export function watchForChange(
+  appFile: string,
+  ignored: readonly string[],
+  signal: AbortSignal,
+): { readonly changed: Promise<void>; close(): void } {
+  let onChange = (): void => {};
+  const changed = new Promise<void>((resolve) => {
+    onChange = resolve;
+  });
+  const files = new FileWatch({ folder: packageFolderOf(appFile), ignored, changed: () => onChange() });
+  signal.addEventListener('abort', onChange);
+  return {
+    changed,
+    close() {
+      files.close();
+      signal.removeEventListener('abort', onChange);
+    },
+  };
 }
 
 const scripts = new Set(['.js', '.mjs', '.cjs']);

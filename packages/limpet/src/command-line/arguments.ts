@@ -1,4 +1,5 @@
-import { didYouMean, suggest } from '@limpet/core';
+import { suggest } from '@limpet/core';
+import { adviseFlag, findOwnFlag } from './other-spellings.ts';
 
 /**
  * `switch` takes no value. `toggle` also accepts `=false` or a word such as `no`, to override a file. `value` takes one, and the last wins. `values` may be
@@ -36,7 +37,7 @@ export function parseArguments(argv: readonly string[], known: ReadonlyMap<strin
     const kind = known.get(flag);
     let value = equals < 0 ? null : argument.slice(equals + 1);
     if (kind === undefined) {
-      problems.push(`unknown option ${flag}${didYouMean(flag, known.keys())}`);
+      problems.push(`unknown option ${flag}${adviseFlag(flag, known)}`);
       // Skip the unknown flag's value, or it would be reported again as an extra argument.
       const next = own[i + 1];
       if (equals < 0 && next !== undefined && !next.startsWith('-') && nearIsValued(flag, known)) i++;
@@ -68,7 +69,7 @@ export function parseArguments(argv: readonly string[], known: ReadonlyMap<strin
 }
 
 function nearIsValued(flag: string, known: ReadonlyMap<string, FlagKind>): boolean {
-  const suggestion = suggest(flag, known.keys());
+  const suggestion = findOwnFlag(flag, known) ?? suggest(flag, known.keys());
   const kind = suggestion === null ? undefined : known.get(suggestion);
   return kind !== undefined && kind !== 'switch' && kind !== 'toggle';
 }

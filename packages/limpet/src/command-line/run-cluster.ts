@@ -3,8 +3,10 @@ import type { Config } from '@limpet/config';
 import { LimpetError } from '@limpet/core';
 import type { Cluster, ClusterEvent } from '@limpet/supervisor';
 import { AutoRestart } from '../auto-restart/auto-restart.ts';
+import { watchForChange } from '../auto-restart/watch-app.ts';
 import { type ClusterLog, isUnsaved } from '../output/cluster-log.ts';
 import { formatReason } from '../output/format-events.ts';
+import { watchSlowStart } from '../output/start-progress.ts';
 import { messageOf } from '../output/units.ts';
 import type { StartPlanner, StartRequest } from '../start/plan-start.ts';
 import type { Screen } from '../terminal/screen.ts';
@@ -112,11 +114,13 @@ export async function runCluster(
     }
   });
 
+  const hintAtListen = watchSlowStart(first.settings, log.info);
   const onEvent = (event: ClusterEvent): void => {
     // From its first event on, the log owns the terminal.
     screen.progress(null);
     log.event(event);
-    if (event.kind === 'reloaded') autoRestart?.applySettings(wanted.settings);
+    hintAtListen(event);
+    if (event.kind === 'reloaded') autoRestart?.applySettings(wanted);
     if (event.kind === 'ready') notifyReady(process.env, warn);
     // systemd and Docker learn the outcome of a stop only from the exit code.
     if (event.kind === 'sessions-saved' && isUnsaved(event)) code ||= 1;
@@ -133,14 +137,40 @@ export async function runCluster(
     return planner.plan(wanted);
   };
 
-  try {
-    cluster = await startCluster(planner.plan(first), onEvent, stopping.signal, planAgain)
+  /** Resolves with undefined if a signal has ended the start. */
+  const start = async (): Promise<Cluster | undefined> => {
+    failure = undefined;
+    return await startCluster(planner.plan(wanted), onEvent, stopping.signal, planAgain)
       .catch((error: unknown) => (stopping.signal.aborted ? undefined : Promise.reject(failure ?? error)))
       .finally(() => screen.progress(null));
+  };
+  /** As `node --watch` does, waits for a change when the app cannot start, and then tries again. */
+  const startWhenFixed = async (appFile: string): Promise<Cluster | undefined> => {
+    for (let isFirst = true; !stopping.signal.aborted; isFirst = false) {
+      const { runDir, watchIgnore } = wanted.settings;
+      const watch = watchForChange(appFile, [runDir, ...watchIgnore], stopping.signal);
+      try {
+        if (!isFirst) wanted = await readAgain();
+        return await start();
+      } catch (error) {
+        if (!(error instanceof LimpetError) || (isFirst && error.code !== 'LIMPET_ALL_NODES_FAILED')) throw error;
+        log.fail(error);
+        log.info('Limpet waits until a file of the app changes, and then starts the app again. Ctrl-C ends it.');
+        failure = undefined;
+        await watch.changed;
+      } finally {
+        watch.close();
+      }
+    }
+    return undefined;
+  };
+
+  try {
+    cluster = await (first.settings.watch && first.app !== null ? startWhenFixed(first.app.file) : start());
     if (stopping.signal.aborted) void cluster?.stop();
     else if (cluster !== undefined && first.app !== null) {
       autoRestart = new AutoRestart(cluster, first.app.file, log.info);
-      autoRestart.applySettings(first.settings);
+      autoRestart.applySettings(wanted);
     }
     if (isReloadDue && !stopping.signal.aborted) reload();
     if (cluster !== undefined) await stopped;

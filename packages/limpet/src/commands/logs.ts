@@ -18,6 +18,7 @@ export const logs = clientCommand({
   wordName: 'a node',
   flags: [
     flag('-f', 'Follows new output until Ctrl-C.'),
+    flag('--follow', 'The same as -f.'),
     flag('--lines <n>', `Lines of each file; ${linesUsual} unless given.`),
     flag('--raw', 'Leaves out time, level and name.'),
     jsonFlag,
@@ -50,7 +51,7 @@ export const logs = clientCommand({
     };
     call.screen.progress(null);
     for (const name of choose(wanted, listLogs(runDir), runDir)) open(name, lines);
-    while (call.flags.has('-f')) {
+    while (call.flags.has('-f') || call.flags.has('--follow')) {
       flush();
       await sleep(pollMs);
       for (const file of files.values()) file.readNew();

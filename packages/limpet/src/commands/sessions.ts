@@ -5,23 +5,27 @@ import { formatHeaviest, formatSessionLog, formatSessions } from '../output/form
 import { ago, count, formatWhole } from '../output/units.ts';
 import { formatTable } from '../terminal/layout.ts';
 
+const noSessionCreated =
+  'This cookie selects a node, but no session has its id: Limpet can create one only for an app that uses session(), and not in sealed cookies. Sign in and use the cookie that the app sets: docs/load-tests.md shows how.';
+
 export const session = clientCommand({
   name: 'session',
   usage: 'session [cookie, id or short hash] [options]',
-  summary: 'prints a new session cookie, or describes a session',
+  summary: 'creates a session and prints its cookie, or describes a session',
   about:
-    "Without an argument, prints a cookie with a new session id for a random node; the first write creates the session. With an argument, prints the session's node, age, size and attribute names, but no values. Logs identify sessions by the short hash. A session id gives access to the session: pass - to read it from standard input and keep it out of the process list.",
+    "Without an argument, creates an empty session on a random node and prints its cookie. That works for apps that use Limpet's session(); express-session and @fastify/session accept only cookies that the app has signed. With an argument, prints the session's node, age, size and attribute names, but no values. The output identifies sessions by the short hash. A session id gives access to the session: pass - to read it from standard input and keep it out of the process list.",
   words: [0, 1],
   wordName: 'a cookie, an id or a short hash',
   examples: [
     ['limpet session', 'JSESSIONID=…'],
-    ['curl -b "$(limpet session)" http://127.0.0.1:8080/', 'a request that is pinned from the start'],
+    ['curl -b "$(limpet session)" http://127.0.0.1:8080/', 'a request in that session'],
     ['limpet session 629011ec', 'a session that a log line names'],
   ],
   async run(call) {
     const ask = await connect(call);
     if (call.words.length === 0) {
-      const made = await ask('session', null);
+      const made = await ask('session', { create: true });
+      if (!made.isCreated) call.screen.err(noSessionCreated);
       return printResult(call, made, [made.cookie]);
     }
     const name = await readSecretArgument(call);

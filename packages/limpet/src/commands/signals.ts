@@ -1,22 +1,31 @@
 import { constants } from 'node:os';
+import { duration } from '@limpet/config';
 import { confirmMs, didYouMean, parseNodeId, withoutBuddyMs } from '@limpet/core';
 import type { DeathReport, NodeStatus, Status } from '@limpet/supervisor';
 import { clientCommand, connect, flag, type Invocation, jsonFlag, printResult } from '../command-line/command.ts';
-import { readNode } from '../command-line/flag-values.ts';
+import { readFlag, readNode } from '../command-line/flag-values.ts';
 import { formatKill } from '../output/format-events.ts';
 import { ago, formatAge } from '../output/units.ts';
 
 export const kill = clientCommand({
   name: 'kill',
-  usage: 'kill <node> [--signal KILL]',
+  usage: 'kill <node> [--for <time>] [--signal KILL]',
   summary: 'kills the worker of a node and reports the failover',
   about:
-    'Sends a signal to the worker of a node and reports the failover: when the death was detected, the buddies were promoted, a probe request was served again and the takeover was complete, and how many sessions went to each node. The supervisor restarts the node.',
+    'Sends a signal to the worker of a node and reports the failover: when the death was detected, the buddies were promoted, a probe request was served again and the takeover was complete, and how many sessions went to each node. The supervisor restarts the node at once, unless you give --for.',
   words: [1, 1],
   wordName: 'a node',
-  flags: [flag('--signal <name>', 'The signal: KILL (default), TERM, ABRT, …'), jsonFlag],
+  flags: [
+    flag(
+      '--for <time>',
+      'Keeps the node down for this long, so that you can watch its buddies serve. limpet restart <node> ends the wait.',
+    ),
+    flag('--signal <name>', 'The signal: KILL (default), TERM, ABRT, …'),
+    jsonFlag,
+  ],
   examples: [
     ['limpet kill n2', 'kill -9 for the worker of n2'],
+    ['limpet kill n2 --for 30s', 'the same, and n2 stays down for half a minute'],
     ['limpet kill n2 --signal TERM --json', 'another signal; the figures as JSON'],
   ],
   async run(call) {
@@ -26,8 +35,9 @@ export const kill = clientCommand({
     if (word !== undefined && node === null) wrong.push(`"${word}" is not a node: nodes are called n1, n2, …`);
     const signal = readSignal(call, wrong);
     const ask = await connect({ ...call, problems: wrong });
-    call.screen.progress(`waiting for the failover and the restart of ${node}`);
-    const report = await ask('kill', { node, signal });
+    const downMs = readFlag(call, '--for', duration(0, 24 * 3_600_000), 0);
+    call.screen.progress(`waiting for the failover of ${node}`);
+    const report = await ask('kill', { node, signal, downMs });
     return printResult(call, report, formatKill(report));
   },
 });

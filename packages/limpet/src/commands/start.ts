@@ -99,7 +99,7 @@ async function readWanted(typed: Invocation): Promise<StartRequest> {
 
 async function openLog(
   call: Invocation,
-  { settings, origins, app }: StartRequest,
+  { settings, origins, app, env }: StartRequest,
   version: string,
 ): Promise<ClusterLog> {
   const { balancers, store, copies } = settings;
@@ -113,7 +113,8 @@ async function openLog(
     nodes,
   });
   const writer = new LineWriter(1);
-  const facts: StartFacts = { version, upstreams, balancers, store: String(store), copies, tries };
+  const portVariable = app === null ? undefined : { ...env, ...call.environment, ...app.env }.PORT;
+  const facts: StartFacts = { version, upstreams, balancers, store: String(store), copies, tries, portVariable };
   const service = call.environment.LIMPET_SERVICE_NAME;
   // A unit must not set `raw` itself: after a rollback it may start an earlier Limpet, which would refuse that.
   const isRaw = service !== undefined && /^(?:default|preset)/.test(origins.log);

@@ -101,16 +101,15 @@ const head = ['node', 'pid', 'status', 'uptime', 'restarts', 'cpu', 'memory', 's
 /** Lines of `limpet status`. */
 export function formatStatus(status: ShownStatus): readonly string[] {
   const { view, nodes, supervisor, balancers, lastRecall, refusals = [] } = status;
-  const shownView = view === null ? 'no view yet' : `view ${view.term}.${view.number}`;
   return [
     ...(status.admin.url.includes('#')
       ? [`app ${status.url}`, `admin ${status.admin.url}`]
       : [`app ${status.url}   admin ${status.admin.url}`]),
     [
-      ...(nodes.length === 0 ? [] : [shownView, status.settled ? 'settled' : 'sessions are moving']),
+      ...(nodes.length === 0 ? [] : [view === null ? 'starting' : status.settled ? 'settled' : 'sessions are moving']),
       `supervisor pid ${supervisor.pid}`,
       ...balancers.map(({ id, pid, health }) => `${id} pid ${pid ?? '-'}${health === 'suspect' ? ' hangs' : ''}`),
-      `${status.lane === 'careful' ? 'careful' : 'fast'} lane`,
+      ...(status.lane === 'careful' ? ["Node's HTTP parser (--lane careful)"] : []),
     ].join(' · '),
     ...(status.appFile === null ? [] : [`version ${status.versions[0]?.name ?? '-'} · ${status.appFile}`]),
     ...(nodes.length === 0 ? [] : ['', ...formatTable(head, nodes.map(cellsOf))]),

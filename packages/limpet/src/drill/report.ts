@@ -1,4 +1,4 @@
-import { formatWhole as whole } from '../output/units.ts';
+import { count, formatWhole as whole } from '../output/units.ts';
 import { formatMarkdownTable } from '../terminal/layout.ts';
 import type { Percentiles } from './counters.ts';
 import { faultTable } from './fault-kinds.ts';
@@ -73,18 +73,18 @@ function verdict(report: DrillReport): string {
     return `NOT PASSED: only ${whole(requests)} of ${whole(requestsWanted)} requests were made in the given time`;
   if (!report.passed) return 'NOT PASSED';
   const most =
-    report.ruleOfThree === null
+    report.ruleOfThree === null || report.ruleOfThree >= 1
       ? ''
       : `; with 95 % confidence, a kill causes one with a probability below ${report.ruleOfThree.toFixed(4)}`;
-  return `passed: no anomaly in ${whole(report.kills)} kills${most}`;
+  return `passed: no anomaly in ${count(report.kills, 'kill')}${most}`;
 }
 
 const about = ({ cluster, load, seconds, seed, machine }: DrillReport): string =>
-  `${cluster.nodes} nodes, ${cluster.balancers} balancers, ${cluster.copies} copies; ${load.sessions} sessions over ${load.connections} connections, at most ${load.rate} requests/s; ${seconds.toFixed(0)} s; seed ${seed}; Node ${machine.node}, ${machine.processors} processors, ${machine.platform}`;
+  `${count(cluster.nodes, 'node')}, ${count(cluster.balancers, 'balancer')}${cluster.copies === 1 ? ', no buddies' : ''}; ${load.sessions} sessions over ${load.connections} connections, at most ${load.rate} requests/s; ${seconds.toFixed(0)} s; seed ${seed}; Node ${machine.node}, ${machine.processors} processors, ${machine.platform}`;
 
 const endingLine = ({ endings }: DrillReport): string => {
   const parts = Object.entries(endings).sort(([, a], [, b]) => b - a);
-  return `how the workers ended: ${parts.map(([how, count]) => `${how} ${whole(count)}`).join(' · ') || 'none did'}`;
+  return `how the workers ended: ${parts.map(([how, times]) => `${how} ${whole(times)}`).join(' · ') || 'none did'}`;
 };
 
 const memoryLine = ({ memoryBytes, sessions }: DrillReport): string =>
@@ -161,5 +161,5 @@ export const formatProgress = (
     counters.doubledEffects +
     counters.lostSessions +
     counters.otherAnomalies;
-  return `${seconds.toFixed(0).padStart(4)} s · ${whole(kills)} kills · ${whole(counters.requests)} requests · ${bad === 0 ? 'nothing lost' : `${bad} WRONG`} · ${last.kind} ${last.victims.join(' ')}${first} · settled ${ms(last.settledMs)} ms`;
+  return `${seconds.toFixed(0).padStart(4)} s · ${count(kills, 'kill')} · ${whole(counters.requests)} requests · ${bad === 0 ? 'nothing lost' : `${bad} WRONG`} · ${last.kind} ${last.victims.join(' ')}${first} · settled ${ms(last.settledMs)} ms`;
 };

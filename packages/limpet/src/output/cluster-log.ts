@@ -32,10 +32,9 @@ export type StartFacts = Omit<BannerFacts, 'nodes' | 'wanted' | 'url' | 'redirec
 /** Node counts come from the event, because an inherited cluster may differ from the options of this start. */
 export const readyLines = (
   facts: StartFacts,
-  { nodes, wanted, url, redirectUrl, adminUrl, appSessions, appMemory }: ClusterEvent & { readonly kind: 'ready' },
+  event: ClusterEvent & { readonly kind: 'ready' },
   columns?: number,
-): readonly string[] =>
-  formatBanner({ ...facts, nodes: nodes.length, wanted, url, redirectUrl, adminUrl, appSessions, appMemory }, columns);
+): readonly string[] => formatBanner({ ...facts, ...event, nodes: event.nodes.length }, columns);
 
 /** The progress line after each of these events. */
 const waitsFor: { readonly [kind in ClusterEvent['kind']]?: string | null } = {
@@ -101,9 +100,7 @@ function formatEvent(
       return [screen.paint('yellow', formatDeath(event.report))];
     case 'start-failed':
       return [
-        printable(
-          `${event.node} ended before it was ready (${formatReason(event.reason)}), next start in ${ms(event.retryMs)}`,
-        ),
+        printable(`${event.node} did not start: ${formatReason(event.reason)}; next try in ${ms(event.retryMs)}`),
       ];
     case 'node-failed':
       return [screen.paint('red', `${event.node} stays down: ${formatReason(event.reason)}`)];

@@ -16,6 +16,10 @@ export interface BannerFacts {
   readonly appSessions?: AppSessions | null | undefined;
   /** What else the app keeps in each process. */
   readonly appMemory?: readonly string[] | undefined;
+  /** The variable PORT that the app would have got without Limpet. */
+  readonly portVariable?: string | undefined;
+  /** The port that the app has passed to `listen`. */
+  readonly askedPort?: number | undefined;
   readonly url: string;
   /** URL of the port that redirects to HTTPS, or null. */
   readonly redirectUrl: string | null;
@@ -35,16 +39,35 @@ export function formatBanner(facts: BannerFacts, columns = Number.POSITIVE_INFIN
   ];
   return [
     head.join(' · '),
-    ...formatAddresses(facts.url, facts.adminUrl),
+    ...formatAddresses(facts),
     ...(facts.redirectUrl === null ? [] : [`  http   ${facts.redirectUrl} redirects to https`]),
     ...(tries.length <= columns ? [tries] : facts.tries.map((command) => `  try    ${command}`)),
     ...(facts.appMemory ?? []).map((line) => `  note   ${line}`),
   ];
 }
 
-/** A link with the token is long, so it gets its own line and stays clickable. */
-const formatAddresses = (url: string, adminUrl: string): readonly string[] =>
-  adminUrl.includes('#') ? [`  app    ${url}`, `  admin  ${adminUrl}`] : [`  app    ${url}     admin  ${adminUrl}`];
+function formatAddresses(facts: BannerFacts): readonly string[] {
+  const { url, adminUrl } = facts;
+  const unserved = explainUnservedPort(facts);
+  if (unserved !== null) return [`  app    ${url}`, `         ${unserved}`, `  admin  ${adminUrl}`];
+  // A link with the token is long, so it gets its own line and stays clickable.
+  return adminUrl.includes('#')
+    ? [`  app    ${url}`, `  admin  ${adminUrl}`]
+    : [`  app    ${url}     admin  ${adminUrl}`];
+}
+
+/** Says why the address that the app has under `node` refuses connections. Null if Limpet serves that address. */
+export function explainUnservedPort({
+  url,
+  askedPort,
+  portVariable = '',
+}: Pick<BannerFacts, 'url' | 'askedPort' | 'portVariable'>): string | null {
+  const [wanted, served] = [Number(portVariable), Number(/:(\d+)$/.exec(url)?.[1])];
+  if (askedPort !== undefined && askedPort !== served)
+    return `The app asks for port ${askedPort}, but Limpet does not open that port. To serve the app there, start with --port ${askedPort}.`;
+  if (!Number.isInteger(wanted) || wanted < 1 || wanted > 65_535 || wanted === served) return null;
+  return `PORT is ${wanted}, but Limpet does not read PORT. To serve the app there, start with --port ${wanted}.`;
+}
 
 /** `4 nodes`; `1 of 4 nodes` while the others have not joined. */
 export const countNodes = (nodes: number, wanted = nodes): string =>
@@ -90,5 +113,5 @@ export function suggestCommands({ environment, scripts, runDir, nodes }: HintCon
   };
   const load = isScript && scripts.includes('load') ? ['npm run load'] : [];
   if (nodes === 0) return [line('status', [])];
-  return [line('kill', [victim]), ...load, line('status', [])];
+  return [line('kill', nodes > 1 ? [victim, '--for', '20s'] : [victim]), ...load, line('status', [])];
 }

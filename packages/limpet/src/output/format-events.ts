@@ -1,7 +1,7 @@
 import { flagOf, formatValue, namesOf, type OptionName, options } from '@limpet/config';
 import type { ClusterEvent, DeathReport } from '@limpet/supervisor';
 import { ownSessionsText } from './format-banner.ts';
-import { count, formatWhole, ms } from './units.ts';
+import { count, formatAge, formatWhole, ms } from './units.ts';
 
 /** The log line for a node's death. */
 export function formatDeath(death: DeathReport): string {
@@ -11,6 +11,7 @@ export function formatDeath(death: DeathReport): string {
     ...(death.servedAfterMs === null ? [] : [`served again after ${ms(death.servedAfterMs)}`]),
     ...(death.copiesAfterMs === null ? [] : [`takeover complete after ${ms(death.copiesAfterMs)}`]),
     ...(death.backAfterMs === null ? [] : [`${death.node} back after ${ms(death.backAfterMs)}`]),
+    ...(death.downMs === undefined ? [] : [`${death.node} stays down for ${formatAge(death.downMs)}`]),
   ].join(' · ');
 }
 
@@ -29,7 +30,9 @@ export function formatKill(death: DeathReport): readonly string[] {
     ...(death.complete && death.copiesAfterMs === null
       ? []
       : [time('takeover complete after', death.copiesAfterMs, 'not yet')]),
-    time(`${death.node} back after`, death.backAfterMs, 'not back yet'),
+    death.downMs === undefined
+      ? time(`${death.node} back after`, death.backAfterMs, 'not back yet')
+      : line(`${death.node} stays down for`, formatAge(death.downMs)),
   ];
 }
 
@@ -93,6 +96,8 @@ export function formatReload(differences: readonly ShownDifference[]): readonly 
 }
 
 function formatChange({ option, running, given }: ShownDifference): string {
+  // Only a digest of some values is recorded.
+  if (running === 'as it was') return `${option in options ? flagOf(option) : `the app's ${option}`} has changed`;
   if (!(option in options)) return `${option}: was ${running}, now ${given}`;
   const { reader } = options[option as OptionName];
   const format = (value: string): string => (/^[1-9]\d*$/.test(value) ? formatValue(reader, Number(value)) : value);

@@ -1,6 +1,6 @@
 import type { HeaviestResult, NodeStatus, Status } from '@limpet/supervisor';
 import { formatTable } from '../terminal/layout.ts';
-import { formatShare, formatWhole } from './units.ts';
+import { formatBytes, formatShare, formatWhole } from './units.ts';
 
 type NodeSessionsRow = Pick<NodeStatus, 'id' | 'sessions' | 'bytes' | 'memoryBytes' | 'sessionShare'>;
 
@@ -36,10 +36,10 @@ export function formatSessionLog(log: Status['sessionLog']): readonly string[] {
   if (log === null) return [];
   const { folder, bytes, liveBytes, limitBytes, refused, evicted, problems } = log;
   const refusals = refused === 0 ? '' : `; changes refused: ${refused}`;
-  const limit = limitBytes > 0 ? `; limit: ${formatWhole(limitBytes)} bytes` : '';
+  const limit = limitBytes > 0 ? `; limit: ${formatBytes(limitBytes)}` : '';
   const evictions = evicted > 0 ? `; sessions without a lifetime ended to make room: ${evicted}` : '';
   return [
-    `session log: ${formatWhole(bytes)} bytes, ${formatWhole(liveBytes)} live, in ${folder}${refusals}${limit}${evictions}`,
+    `session log: ${formatBytes(bytes)}, ${formatBytes(liveBytes)} live, in ${folder}${refusals}${limit}${evictions}`,
     ...problems,
   ];
 }

@@ -19,7 +19,7 @@ const facts = {
   url: 'http://127.0.0.1:8080',
   redirectUrl: null,
   adminUrl: 'http://127.0.0.1:9090',
-  tries: ['npm run kill -- n2', 'npm run load', 'npm run status'],
+  tries: ['npm run kill -- n2 --for 20s', 'npm run load', 'npm run status'],
 } as const;
 
 const death: DeathReport = {
@@ -48,7 +48,7 @@ test('prints the banner of four nodes', () => {
   expect([...formatBanner(facts), formatReady(912)].join('\n')).toBe(
     `limpet 0.1.0 · 4 nodes · 1 balancer · sessions survive the death of any node
   app    http://127.0.0.1:8080     admin  http://127.0.0.1:9090
-  try    npm run kill -- n2   ·   npm run load   ·   npm run status
+  try    npm run kill -- n2 --for 20s   ·   npm run load   ·   npm run status
 ready in 0.9 s`,
   );
 });
@@ -56,6 +56,14 @@ ready in 0.9 s`,
 test('prints a link with a token whole, on its own line', () => {
   const lines = formatBanner({ ...facts, adminUrl: 'http://127.0.0.1:9090/#token=abc' });
   expect(lines.slice(1, 3)).toEqual(['  app    http://127.0.0.1:8080', '  admin  http://127.0.0.1:9090/#token=abc']);
+});
+
+test('says below the address when the port that the app would have under node is not served', () => {
+  const below = (changed: object) => formatBanner({ ...facts, ...changed })[2];
+  expect(below({ portVariable: '3000', askedPort: 8080 })).toMatch(/^ +PORT is 3000, .* --port 3000\.$/);
+  expect(below({ portVariable: '3000', askedPort: 4000 })).toMatch(/^ +The app asks for port 4000, .* --port 4000\.$/);
+  for (const portVariable of ['8080', '', '0', 'socket', '70000'])
+    expect(below({ portVariable, askedPort: 8080 })).toMatch(/^ {2}try /);
 });
 
 test('says in the banner what fewer copies mean', () => {
@@ -83,13 +91,15 @@ test('suggests commands in the style in which the cluster was started', () => {
   expect(suggestCommands({ environment: npm, scripts: ['kill', 'load', 'status'], runDir: null, nodes: 4 })).toEqual(
     facts.tries,
   );
-  expect(suggestCommands({ environment: npm, scripts: [], runDir: null, nodes: 4 })[0]).toBe('npx limpet kill n2');
+  expect(suggestCommands({ environment: npm, scripts: [], runDir: null, nodes: 4 })[0]).toBe(
+    'npx limpet kill n2 --for 20s',
+  );
   expect(suggestCommands({ environment: npm, scripts: ['kill'], runDir: '/srv/a b', nodes: 1 })).toEqual([
     'npm run kill -- n1 --run-dir "/srv/a b"',
     'npx limpet status --run-dir "/srv/a b"',
   ]);
   expect(suggestCommands({ environment: {}, scripts: ['kill'], runDir: null, nodes: 4 })).toEqual([
-    'npx limpet kill n2',
+    'npx limpet kill n2 --for 20s',
     'npx limpet status',
   ]);
 });
@@ -255,7 +265,7 @@ test('prints below the table why a node is down', () => {
     ],
   });
   expect(lines.join('\n')).toBe(`app http://127.0.0.1:8080   admin http://127.0.0.1:9090
-view 1.7 · sessions are moving · supervisor pid 1 · b1 pid 2 · careful lane
+sessions are moving · supervisor pid 1 · b1 pid 2 · Node's HTTP parser (--lane careful)
 
 node  pid  status  uptime  restarts  cpu   memory  sessions  in flight
 n1    10   alive   3 min   0         12 %  64 MiB  12        0
@@ -290,11 +300,7 @@ test('escapes control sequences in the output and the error of an app', () => {
   log.event({ kind: 'output', node: 'n1', line: text });
   log.event({ kind: 'start-failed', node: 'n1', incarnation: 1, reason: text, retryMs: 100 });
   log.event({ kind: 'operation', change: 'version', node: null, message: text });
-  expect(written).toEqual([
-    `n1 ${shown}\n`,
-    `n1 ended before it was ready (${shown}), next start in 100 ms\n`,
-    `${shown}\n`,
-  ]);
+  expect(written).toEqual([`n1 ${shown}\n`, `n1 did not start: ${shown}; next try in 100 ms\n`, `${shown}\n`]);
 });
 
 test('prints when a paused node will be killed, and when a resumed one was', () => {

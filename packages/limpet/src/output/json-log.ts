@@ -2,6 +2,7 @@ import { printable } from '@limpet/core';
 import pino from 'pino';
 import type { LineWriter } from '../terminal/line-writer.ts';
 import { type ClusterLog, levelOf, readyLines, type StartFacts } from './cluster-log.ts';
+import { explainUnservedPort } from './format-banner.ts';
 import {
   formatDeath,
   formatDifferences,
@@ -62,8 +63,10 @@ export function openJsonLog(writer: LineWriter, facts: StartFacts): ClusterLog {
         return log.info({ event: kind, ...fields }, formatReload(event.differences).join('\n'));
       }
       if (event.kind === 'ready') {
-        const { tries, ...known } = facts;
+        const { tries, portVariable, ...known } = facts;
         const [head] = readyLines(facts, event);
+        const unserved = explainUnservedPort({ ...facts, ...event });
+        if (unserved !== null) log.info(unserved);
         return log.info({ event: kind, ...known, ...fields }, `${head} · ready`);
       }
       const text = 'message' in event ? event.message : (formatPersistence(event) ?? kind);

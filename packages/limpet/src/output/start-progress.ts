@@ -1,9 +1,31 @@
+import type { Settings } from '@limpet/config';
 import type { ClusterEvent } from '@limpet/supervisor';
 import { countNodes } from './format-banner.ts';
-import { count } from './units.ts';
+import { count, formatAge } from './units.ts';
 
 /** A start that takes longer prints its progress. */
 const printMs = 1_000;
+
+const hintAfterMs = 4_000;
+
+/** Returns a listener for events, which says once what Limpet waits for if no worker is ready after a few seconds. */
+export function watchSlowStart(
+  { waitReady, readyPath, readyTimeout }: Pick<Settings, 'waitReady' | 'readyPath' | 'readyTimeout'>,
+  print: (line: string) => void,
+): (event: ClusterEvent) => void {
+  const what = [
+    'calls listen(process.env.PORT) on an HTTP server',
+    ...(waitReady ? ["calls process.send('ready')"] : []),
+    ...(readyPath === null ? [] : [`responds to ${readyPath} without an error`]),
+  ].join(' and ');
+  const hint = `the app is not ready yet: Limpet waits until it ${what}, for ${formatAge(readyTimeout)} at most (--ready-timeout)`;
+  let timer: NodeJS.Timeout | undefined;
+  return (event) => {
+    if (event.kind === 'starting' && event.nodes > 0) timer = setTimeout(print, hintAfterMs, hint).unref();
+    else if (['node-ready', 'ready', 'start-failed', 'all-failed', 'stopping'].includes(event.kind))
+      clearTimeout(timer);
+  };
+}
 
 /** Prints changes in the progress of a slow start once a second, and the nodes that join afterwards. */
 export class StartProgress {

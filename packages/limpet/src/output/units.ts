@@ -23,4 +23,10 @@ export const formatShare = (share: number): string => `${Math.round(100 * share)
 /** `1,204`. */
 export const formatWhole = (value: number): string => Math.round(value).toLocaleString('en');
 
+/** `512 bytes`, `3.4 MiB`. */
+export function formatBytes(bytes: number): string {
+  const power = Math.min(3, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
+  return power === 0 ? `${bytes} bytes` : `${(bytes / 1024 ** power).toFixed(1)} ${'KMG'[power - 1]}iB`;
+}
+
 export const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));

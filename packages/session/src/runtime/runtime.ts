@@ -138,8 +138,8 @@ export interface Runtime {
   endAll(attribute: string, value: Encoded): Promise<number>;
   /** Default: `sessionLimitsDefault`. */
   readonly sizeLimits?: SizeLimits;
-  /** Tells the worker that the app uses Limpet's sessions. */
-  readonly noteSessions?: () => void;
+  /** Tells the worker that the app uses Limpet's sessions. `store`: through another middleware, which has its own cookie. */
+  readonly noteSessions?: (layer?: 'store') => void;
   /** Tells the worker that another store has taken the place of Limpet's in the app's session middleware. */
   readonly reportReplacedStore?: () => void;
   /** Null for a request that did not come through admission. */
@@ -153,6 +153,8 @@ export interface Runtime {
   placement(req: IncomingMessage): SessionLocation | null;
   /** Milliseconds since the node last died, null when no death of it is known here. */
   diedAgoMs(node: string): number | null;
+  /** The cluster's run directory, in which the demo finds the admin API. */
+  readonly runDir?: string | undefined;
 }
 
 export const runtimeSymbol: unique symbol = Symbol.for('limpet.runtime') as never;

@@ -52,7 +52,7 @@ export class ExplicitStore extends EventEmitter {
     super();
     checkSchemaOptions(options);
     declareSchema(options);
-    currentRuntime()?.noteSessions?.();
+    currentRuntime()?.noteSessions?.('store');
     this.#store = new SessionStore(rules);
   }
 

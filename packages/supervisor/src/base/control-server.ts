@@ -46,6 +46,7 @@ export const noStats: WorkerStats = {
 interface Replies {
   readonly heaviest: 'heaviest';
   readonly find: 'found';
+  readonly create: 'created';
   readonly spawn: 'spawned';
   readonly probe: 'probed';
 }

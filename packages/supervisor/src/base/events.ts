@@ -46,6 +46,8 @@ export interface DeathReport {
   readonly copiesAfterMs: number | null;
   /** From the proof until the node's next incarnation was in the ring. */
   readonly backAfterMs: number | null;
+  /** How long `limpet kill --for` keeps the node down. The report then does not wait for the node's return. */
+  readonly downMs?: number;
   /** Nothing more will become known. */
   readonly complete: boolean;
 }
@@ -104,6 +106,8 @@ export type ClusterEvent =
       readonly appSessions?: AppSessions | null;
       /** What else the app keeps in each process. */
       readonly appMemory?: readonly string[];
+      /** The port that the app has passed to `listen`; absent for port 0. */
+      readonly askedPort?: number;
     }
   /** A worker died that was in the cluster. */
   | { readonly kind: 'died'; readonly report: DeathReport }

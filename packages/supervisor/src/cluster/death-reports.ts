@@ -23,7 +23,7 @@ interface OpenReport {
 /** What is known of a death in the turn that proves it. Times are on the monotonic clock. */
 interface ProvenDeath {
   readonly death: Death;
-  readonly facts: Pick<DeathReport, 'pid' | 'error' | 'lost' | 'lostIsExact' | 'ownSessions'>;
+  readonly facts: Pick<DeathReport, 'pid' | 'error' | 'lost' | 'lostIsExact' | 'ownSessions' | 'downMs'>;
   /** The view without the dead node, and the time that writing it took. */
   readonly view: View;
   readonly diskMs: number;
@@ -120,11 +120,11 @@ export class DeathReports {
     }
   }
 
-  /** The node has died too, or is not started again. */
-  stopAwaiting(node: string, isGivenUp = false): void {
+  /** The node has died too. If it `staysDown`, the report of its own death does not wait for its return. */
+  stopAwaiting(node: string, staysDown = false): void {
     for (const open of this.#open) {
       open.awaited.delete(node);
-      if (isGivenUp && open.draft.node === node) open.isReturnKnown = true;
+      if (staysDown && open.draft.node === node) open.isReturnKnown = true;
       this.#finishIfComplete(open);
     }
   }

@@ -1,3 +1,4 @@
+import { formatDuration } from '@limpet/config';
 import { type Death, formatAddress, LimpetError, type Member, type NodeId } from '@limpet/core';
 import { appReason, type DeathReport, ownReason, type Reason } from '../base/events.ts';
 import { attempt } from '../base/files.ts';
@@ -55,7 +56,7 @@ export function onWorkerEnd(cluster: ClusterContext, end: WorkerEnd): void {
   workers.detach(worker);
   onNodeDown(cluster, slot, worker);
   workers.advance();
-  if (worker.leaving || !desired.wants(slot.id)) {
+  if ((worker.leaving && worker.downMs === 0) || !desired.wants(slot.id)) {
     slot.reason = null;
     if (desired.wants(slot.id)) workers.start(slot);
   } else restartNode(cluster, slot, worker, explainFailure(cluster, worker, observed));
@@ -98,6 +99,7 @@ function failOver(cluster: ClusterContext, worker: WorkerProcess, observed: Obse
   if (published === undefined) return;
   const report = openDeathReport(cluster, observed, worker, published, provenAt);
   if (cluster.phase !== 'stopping') cluster.emit({ kind: 'died', report });
+  if (worker.downMs > 0) cluster.deaths.stopAwaiting(death.node, true);
 }
 
 /** Publishes this supervisor's first view, without the members that died while there was none. Returns a report for each. */
@@ -141,6 +143,7 @@ function openDeathReport(
       error: thrown ?? outOfMemory,
       ...cluster.losses.count(death, worker?.stats.primary ?? null, view),
       ...(keptIn !== 'limpet' && { ownSessions: keptIn }),
+      ...(worker !== null && worker.downMs > 0 && { downMs: worker.downMs }),
     },
   });
   void final.then((report) => cluster.phase !== 'stopping' && cluster.emit({ kind: 'death', report }));
@@ -163,9 +166,10 @@ function removeSocketsOf({ environment }: ClusterContext, { node: id, incarnatio
 /** Why the node is down. For a failed start it also shows the remedy, if one is known. */
 function explainFailure(
   { workers }: ClusterContext,
-  { slot, readyAt, hung, failure, startOutput }: WorkerProcess,
+  { slot, readyAt, hung, failure, startOutput, downMs }: WorkerProcess,
   { death, thrown, outOfMemory }: ObservedDeath,
 ): Reason {
+  if (downMs > 0) return ownReason(`limpet kill keeps it down for ${formatDuration(downMs)}`);
   const own = hung?.why ?? failure ?? (thrown === null ? outOfMemory : null);
   const ofApp = thrown ?? startOutput.reason();
   // The output may have the error of a child process, of which the app's own only says that it has failed.
@@ -188,16 +192,26 @@ function restartNode(cluster: ClusterContext, slot: NodeSlot, worker: WorkerProc
   cluster.serving.reject(new LimpetError('LIMPET_ALL_NODES_FAILED', { app: cluster.options.app?.file ?? '', reason }));
 }
 
-/** Signals a node's worker, and resolves with its final report. Rejects with LIMPET_UNKNOWN_NODE, LIMPET_NODE_DOWN or LIMPET_STILL_ALIVE. */
-export async function killNode(cluster: ClusterContext, node: string, signal: NodeJS.Signals): Promise<DeathReport> {
+/**
+ * Signals a node's worker, and resolves with its final report. The node's next worker starts after `downMs`. Rejects with
+ * LIMPET_UNKNOWN_NODE, LIMPET_NODE_DOWN or LIMPET_STILL_ALIVE.
+ */
+export async function killNode(
+  cluster: ClusterContext,
+  node: string,
+  signal: NodeJS.Signals,
+  downMs = 0,
+): Promise<DeathReport> {
   const { worker } = cluster.workers.slotOf(node);
   if (worker === null || worker.readyAt === null) throw new LimpetError('LIMPET_NODE_DOWN', { node });
   cluster.environment.pace.markActive();
   worker.signalAt = performance.now();
+  worker.downMs = downMs;
   worker.running.kill(signal);
   await within(killWaitMs, worker.running.ended, null);
   if (!worker.running.dead) {
     worker.signalAt = null;
+    worker.downMs = 0;
     throw new LimpetError('LIMPET_STILL_ALIVE', { node, signal, ms: killWaitMs });
   }
   const report = await worker.deathReport.promise;

@@ -83,6 +83,7 @@ function onWorkerMessage(cluster: ClusterContext, { name, incarnation }: Control
     case 'ready':
       worker.ports = message.notes;
       worker.startMemoryBytes ??= message.memoryBytes;
+      worker.askedPort = message.askedPort ?? null;
       joinWorker(cluster, worker);
       return;
     case 'closed':

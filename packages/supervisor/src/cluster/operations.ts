@@ -82,8 +82,11 @@ function stopLastClosedWorker(cluster: ClusterContext, { slot: { id }, running }
   void stopProcesses(cluster.environment, [running], lastNodeGraceMs);
 }
 
-/** Restarts a node, or with `null` all, one after the other. Every process that runs now is replaced, also one that has just begun. */
-export function restartNodes(cluster: ClusterContext, name: string | null): void {
+/**
+ * Restarts a node, or with `null` all, one after the other. Every process that runs now is replaced, also one that has just begun. `drainMs`
+ * replaces `--drain-time` for these processes.
+ */
+export function restartNodes(cluster: ClusterContext, name: string | null, drainMs: number | null = null): void {
   const { workers, desired, options } = cluster;
   assertApp(cluster, 'restart');
   cluster.abandonedRestart = null;
@@ -104,6 +107,7 @@ export function restartNodes(cluster: ClusterContext, name: string | null): void
     if (slot.worker === null) workers.queueStart(slot);
     else {
       slot.expectsNewCode = true;
+      slot.worker.drainMs = drainMs;
       const runs = former(slot.id);
       queue.set(slot.id, { node: slot.id, incarnation: slot.incarnation, ...(runs !== undefined && { folder: runs }) });
     }
@@ -117,6 +121,9 @@ export function restartNodes(cluster: ClusterContext, name: string | null): void
 export function advanceRestarts(cluster: ClusterContext): NodeId | null {
   const { desired, workers, views } = cluster;
   let refused: NodeId | null = null;
+  // The change that --watch has seen may be the fix for an endless loop, and a blocked worker would hold up every drain.
+  for (const worker of workers.all)
+    if (worker.drainMs !== null && !isEnding(cluster)) cluster.health.killIfHung(worker);
   for (const { node, incarnation } of isEnding(cluster) ? [] : desired.now.restarts) {
     const slot = workers.findSlot(node);
     if (slot === undefined || slot.givenUp) desired.change({ restarts: restartsWithout(cluster, node) });
@@ -135,7 +142,7 @@ export function advanceRestarts(cluster: ClusterContext): NodeId | null {
       const isBack = views.ring.includes(node) && views.view?.members[node]?.incarnation === slot.incarnation;
       if (!isBack || !views.settled || awaitsResponses(cluster, slot.worker)) break;
       desired.change({ restarts: restartsWithout(cluster, node) });
-      reportOperation(cluster, node, 'restarted', `${node} was restarted (incarnation ${slot.incarnation})`);
+      reportOperation(cluster, node, 'restarted', `${node} was restarted`);
     }
   }
   return refused;
@@ -191,7 +198,7 @@ const restartsWithout = ({ desired }: ClusterContext, node: NodeId): DesiredStat
 async function restartOnlyNode(cluster: ClusterContext, worker: WorkerProcess): Promise<void> {
   if (worker.leaving) return;
   const { history, views, sessionLog } = cluster;
-  const { drainMs } = cluster.options;
+  const drainMs = worker.drainMs ?? cluster.options.drainMs;
   const homing = views.view?.homing;
   // The next process is the first of a new term, as after a full stop: it takes the sessions from the retired logs.
   const term = history.reserveTerm(0, Date.now());

@@ -26,6 +26,12 @@ interface NodeBody {
   readonly node: string;
 }
 
+interface KillBody {
+  readonly node: string | null;
+  readonly signal?: string | undefined;
+  readonly downMs?: number;
+}
+
 interface VersionBody {
   readonly version?: string | null;
   readonly program: Omit<AppProgram, 'cwd'> & { readonly cwd?: string | null };
@@ -33,8 +39,8 @@ interface VersionBody {
   readonly errorsMax?: number | null;
 }
 
-/** A drain of an upstream may take a week. */
-const withinMsMax = 7 * 24 * 60 * 60_000;
+/** A drain of an upstream may take a week, and a killed node may stay down as long. */
+const delayMsMax = 7 * 24 * 60 * 60_000;
 const linkMsMax = 30 * 24 * 3_600_000;
 
 /**
@@ -43,11 +49,11 @@ const linkMsMax = 30 * 24 * 3_600_000;
  */
 const queries = {
   status: (cluster) => describeCluster(cluster, 'text'),
-  kill: (cluster, { node, signal }: { readonly node: string | null; readonly signal?: string | undefined }) =>
-    killNode(cluster, readName('kill', node), signal === undefined ? 'SIGKILL' : readSignal(signal)),
+  kill: (cluster, { node, signal = 'SIGKILL', downMs = 0 }: KillBody) =>
+    killNode(cluster, readName('kill', node), readSignal(signal), readDelayMs('downMs', downMs)),
   drain(cluster, { node, withinMs }: NodeBody & { readonly withinMs?: number | null }) {
     const name = readName('drain', node);
-    const forMs = readWithinMs(withinMs ?? sessionIdleMs);
+    const forMs = readDelayMs('withinMs', withinMs ?? sessionIdleMs);
     return isNode(cluster, name) ? drainNode(cluster, name) : cluster.upstreams.drain(name, forMs);
   },
   undrain: (cluster, { node }: NodeBody) =>
@@ -104,9 +110,14 @@ const queries = {
     return { path: formatPinLink({ to, untilMs: Date.now() + forMs }, signingKeyOf(cluster.keys)) };
   },
 
-  /** The placement of the id or cookie in `id`, or of a new id. */
-  session: ({ keys, views, options }, { id }: { readonly id?: string }) =>
-    placeSession(keys, views.view, options.cookieName, id),
+  /** The placement of the id or cookie in `id`, or of a new id. With `create`, a new id gets an empty session. */
+  async session({ keys, views, options, finder }, { id, create }: { readonly id?: string; readonly create?: boolean }) {
+    const placed = placeSession(keys, views.view, options.cookieName, id);
+    const { primary } = placed;
+    const isCreated =
+      create === true && id === undefined && primary !== null && (await finder.create(placed.id, primary));
+    return { ...placed, isCreated };
+  },
   sessions: ({ finder }, { count, ids }: { readonly count?: number; readonly ids?: boolean }) =>
     finder.findHeaviest(count, ids === true),
   find: ({ finder, options }, { name }: { readonly name: string }) =>
@@ -162,9 +173,9 @@ function readNumber(name: string, value: unknown): number {
   throw badCommand(`${name} is ${JSON.stringify(value)}: it has to be a number, 0 or more`);
 }
 
-function readWithinMs(value: unknown): number {
-  if (typeof value === 'number' && value >= 0 && value <= withinMsMax) return value;
-  throw badCommand(`withinMs is ${JSON.stringify(value)}: it has to be a number of milliseconds, a week at most`);
+function readDelayMs(name: string, value: unknown): number {
+  if (typeof value === 'number' && value >= 0 && value <= delayMsMax) return value;
+  throw badCommand(`${name} is ${JSON.stringify(value)}: it has to be a number of milliseconds, a week at most`);
 }
 
 /** Signals that end a process. Stopping one without ending it is another command. */

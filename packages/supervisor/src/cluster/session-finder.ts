@@ -75,6 +75,12 @@ export class SessionFinder {
     throw new LimpetError('LIMPET_NO_SUCH_SESSION', { name: name.length > 8 ? `${name.slice(0, 4)}…` : name });
   }
 
+  /** Has the primary create an empty session with a new id. Resolves with whether the session exists now. */
+  async create(id: string, primary: string): Promise<boolean> {
+    const [peer] = this.#control.of('app', primary);
+    return peer !== undefined && (await this.#control.ask(peer, { kind: 'create', id }, searchMs))?.isCreated === true;
+  }
+
   /** Rejects if the worker does not have the session. */
   async #findAt(peer: ControlPeer, name: string): Promise<Found> {
     const session = (await this.#control.ask(peer, { kind: 'find', name }, searchMs))?.session;

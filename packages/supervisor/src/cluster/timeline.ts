@@ -114,10 +114,7 @@ function happeningOf(event: ClusterEvent): TimelineInput | null {
     case 'adopted':
       return { kind: 'restart', node: null, text: `a new supervisor has taken over ${event.nodes.join(', ')}` };
     case 'start-failed':
-      return warning(
-        event.node,
-        `${event.node} ended before it was ready: ${event.openReason ?? kindOfError(event.reason)}`,
-      );
+      return warning(event.node, `${event.node} did not start: ${event.openReason ?? kindOfError(event.reason)}`);
     case 'node-failed':
       return warning(event.node, `${event.node} stays down: ${event.openReason ?? kindOfError(event.reason)}`);
     case 'sessions-set-aside':

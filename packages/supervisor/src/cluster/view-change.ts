@@ -29,7 +29,7 @@ export function stepMembership(cluster: ClusterContext, event: MembershipEvent):
         const worker = cluster.workers.find(effect.node, effect.incarnation);
         if (worker === null || worker.leaving) break;
         reportOperation(cluster, effect.node, 'drained', `${effect.node} has handed its sessions over`);
-        void dismissWorker(cluster, worker, cluster.options.drainMs);
+        void dismissWorker(cluster, worker, worker.drainMs ?? cluster.options.drainMs);
         break;
       }
       case 'refused':
@@ -99,6 +99,7 @@ export function checkServing(cluster: ClusterContext): void {
   if (cluster.phase !== 'starting' || !hasBalancers || (ring.length === 0 && options.app !== null)) return;
   cluster.phase = 'ready';
   recordAddresses(cluster);
+  const askedPort = workers.all.find(({ readyAt }) => readyAt !== null)?.askedPort ?? null;
   cluster.emit({
     kind: 'ready',
     ms: Math.round(performance.now() - cluster.startedAt),
@@ -109,6 +110,7 @@ export function checkServing(cluster: ClusterContext): void {
     wanted: workers.slots.filter(({ id }) => desired.wants(id)).length,
     appSessions: cluster.appSessions.current,
     appMemory: cluster.appMemory.current,
+    ...(askedPort !== null && { askedPort }),
   });
   cluster.appMemory.takeNews();
   cluster.serving.resolve();

@@ -78,7 +78,8 @@ export class AppSessionsWatch {
   }
 }
 
-const ownMemory = 'each node has its own memory: if the app needs one for all users, start with --nodes 1';
+const ownMemory =
+  "each node has its own memory: if all users must share data in the app's variables, start with --nodes 1";
 /** Lines that are remembered as warned of. Some have the name of a file. */
 const warnedMax = 200;
 

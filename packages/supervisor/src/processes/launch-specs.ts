@@ -80,6 +80,7 @@ export function workerLaunch(
         ...who,
         flags: [...before, ...after],
         compileCache: environment.run.compileCache,
+        runDir: environment.run.path,
       }),
     },
     logFd: slot.output.fd,

@@ -63,6 +63,8 @@ export class WorkerProcess {
   startMemoryBytes: number | undefined;
   /** Other ports of its app, and where they went. */
   ports: readonly string[] = [];
+  /** The port that its app has passed to `listen`; null for port 0. */
+  askedPort: number | null = null;
   /** Where its debugger would listen; null before its first heartbeat. */
   debuggerPort: number | null = null;
   stats: WorkerStats = noStats;
@@ -88,6 +90,10 @@ export class WorkerProcess {
   hung: { readonly clock: SilenceCause; readonly why: string } | null = null;
   /** When `limpet kill` last signalled it. */
   signalAt: number | null = null;
+  /** How long `limpet kill --for` keeps its node down. */
+  downMs = 0;
+  /** Replaces `--drain-time` for the restart that it waits for. */
+  drainMs: number | null = null;
 
   constructor(slot: NodeSlot, running: RunningChild, startOutput: BufferedOutput) {
     this.slot = slot;

@@ -224,11 +224,17 @@ export class Workers {
   restartLater(slot: NodeSlot, worker: WorkerProcess | null, why: Reason): 'scheduled' | 'givenUp' | 'unwanted' {
     slot.reason = why;
     if (this.#isStopping || !this.#desired.wants(slot.id)) return 'unwanted';
-    const { emit } = this.#environment;
+    if (worker !== null && worker.downMs > 0) {
+      slot.restarts.schedule(worker.downMs, () => this.start(slot));
+      return 'scheduled';
+    }
+    const { emit, options } = this.#environment;
     const about = { node: slot.id, reason: why.text, openReason: why.open };
     const readyAt = worker?.readyAt ?? null;
     const decision = slot.restarts.decide(readyAt);
-    if (decision.kind === 'giveUp' || worker?.isHopeless) {
+    // In watch mode, an app that no node could start is not tried again until a file changes.
+    const awaitsChange = options.watch && !this.slots.some(({ restarts }) => restarts.everReady);
+    if (decision.kind === 'giveUp' || worker?.isHopeless || awaitsChange) {
       slot.givenUp = true;
       emit({ kind: 'node-failed', ...about });
       return 'givenUp';

@@ -10,6 +10,7 @@ export interface WorkerIdentity {
   readonly flags?: readonly string[];
   /** The folder for Node's compile cache. */
   readonly compileCache?: string;
+  readonly runDir?: string;
 }
 
 const variable = 'LIMPET_RUN';
@@ -31,7 +32,9 @@ export function consumeIdentity(env: NodeJS.ProcessEnv): WorkerIdentity | null {
 function parseRun(text: string): WorkerIdentity | 'other' | null {
   const found: unknown = parseJson(text);
   if (typeof found !== 'object' || found === null) return null;
-  const { role, name, incarnation, sockets, flags, compileCache } = found as { readonly [key: string]: unknown };
+  const { role, name, incarnation, sockets, flags, compileCache, runDir } = found as {
+    readonly [key: string]: unknown;
+  };
   if (role !== 'worker') return 'other';
   assertStarter(found);
   const node = typeof name === 'string' ? parseNodeId(name) : null;
@@ -42,6 +45,7 @@ function parseRun(text: string): WorkerIdentity | 'other' | null {
     sockets,
     flags: Array.isArray(flags) ? flags.map(String) : [],
     ...(typeof compileCache === 'string' && { compileCache }),
+    ...(typeof runDir === 'string' && { runDir }),
   };
 }
 

@@ -16,7 +16,9 @@ export interface ListenPatchOptions extends AppListenerOptions, PublicAddress {
 }
 
 /** Takes over every `listen` of a TCP port in this process, and refuses what cannot work behind the balancer. */
-export function patchListen(options: ListenPatchOptions): Pick<AppListener, 'openForReadyCheck' | 'renew'> {
+export function patchListen(
+  options: ListenPatchOptions,
+): Pick<AppListener, 'openForReadyCheck' | 'renew' | 'askedPort'> {
   const listener = new AppListener(options);
   const refuse = (error: LimpetError): never => {
     options.refused(error);

@@ -3,6 +3,7 @@ import {
   assign,
   attributeBytes,
   type Death,
+  emptyInput,
   type HeavySession,
   type HeldSession,
   type Rank,
@@ -11,6 +12,7 @@ import {
   type WorkingRecord,
 } from '@limpet/core';
 import type { SessionLocation } from '@limpet/session';
+import { type Engine, randomRequestId } from '@limpet/session';
 import { eachInSlices, type SessionSource } from '@limpet/session-log';
 import { contextOf } from '../admission/worker-request.ts';
 import type { ViewFeed } from '../control/control-client.ts';
@@ -52,6 +54,20 @@ export async function findSession(source: SessionSource, name: string): Promise<
   const { mark, createdAt } = record;
   const buddies = source.buddiesOf(record.id);
   return { ...describeSession(record, foundAttributesMax), version: mark.version, createdAt, buddies };
+}
+
+/** For `limpet session`. Resolves with whether the session is stored. A sealed session exists only in its cookie, so none is created. */
+export async function createEmptySession(engine: Engine, text: string): Promise<boolean> {
+  const id = engine.sealer === undefined ? engine.parse(text) : null;
+  if (id === null) return false;
+  const request = randomRequestId();
+  try {
+    // `open` rejects if this worker is no longer the primary.
+    if ((await engine.open(id, request)) !== null) return false;
+    return (await engine.commit(engine.create(id, request), request, emptyInput)).kind === 'safe';
+  } finally {
+    engine.close(id, request);
+  }
 }
 
 async function findHash(source: SessionSource, hash: string): Promise<SessionId | null> {

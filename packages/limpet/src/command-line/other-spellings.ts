@@ -1,0 +1,58 @@
+import { didYouMean } from '@limpet/core';
+
+/** What pm2, docker, systemctl and frameworks call Limpet's commands. */
+const commands: Readonly<Record<string, readonly string[]>> = {
+  status: ['list', 'ls', 'ps', 'l', 'show', 'describe', 'info'],
+  top: ['monit', 'dashboard'],
+  logs: ['log', 'tail'],
+  start: ['run', 'serve', 'up'],
+  stop: ['delete', 'down', 'quit', 'shutdown'],
+  'service install': ['startup', 'install', 'enable'],
+  'start <file> --preset development': ['dev', 'watch'],
+  '--version': ['version', '-V'],
+};
+
+/** The same for flags. A spelling may stand for several flags; the first that the command has is named. */
+const flags: Readonly<Record<string, readonly string[]>> = {
+  '--port': ['-p'],
+  '--host': ['-H', '--hostname', '--bind', '--listen'],
+  '--lines': ['-n', '--tail'],
+  '--nodes': ['-i', '-n', '--instances', '--workers'],
+  '--watch': ['-w'],
+  '--watch-ignore': ['--ignore-watch'],
+  '--config': ['-c'],
+  '--env-file': ['-e', '--env'],
+  '--max-memory': ['--max-memory-restart'],
+  '--ready-timeout': ['--listen-timeout'],
+  '--node-args': ['-r', '--require', '--import', '--interpreter-args'],
+  '--signal': ['-s', '-9'],
+  '--for': ['--down', '--duration'],
+};
+
+const backgroundFlags = ['-d', '--daemon', '--detach', '--background'];
+
+const findOwn = (table: typeof flags, written: string): readonly string[] =>
+  Object.keys(table).filter((own) => table[own]?.includes(written));
+
+/** The flag of this command that other tools spell as `written`, if any. */
+export const findOwnFlag = (written: string, known: ReadonlyMap<string, unknown>): string | undefined =>
+  findOwn(flags, written).find((own) => known.has(own));
+
+/** What follows "unknown option -p" in the message. */
+export function adviseFlag(written: string, known: ReadonlyMap<string, unknown>): string {
+  if (backgroundFlags.includes(written) && known.has('--nodes'))
+    return ': Limpet stays in the foreground. To run it in the background, use `limpet service install`, or `nohup limpet start … &`';
+  const own = findOwnFlag(written, known);
+  return own === undefined ? didYouMean(written, known.keys()) : `: did you mean ${own}?`;
+}
+
+/** What follows "unknown command ls" in the message. `isPath`: a file or folder has that name. */
+export function adviseCommand(written: string, known: readonly string[], isPath: boolean): string {
+  const [own] = findOwn(commands, written);
+  if (own !== undefined) return `: did you mean limpet ${own}?`;
+  const isApp = isPath || /\.[cm]?[jt]sx?$|^(?:npm|node)$/.test(written);
+  return (
+    didYouMean(written, known) ||
+    (isApp ? `: did you mean limpet start ${written}?` : '; limpet help lists the commands')
+  );
+}
