@@ -37,7 +37,7 @@ test('demo: signed in, overview from the ledger, the node is killed: the next an
   const after = (await client.get('/api/balance')).json<Facts & { [key: string]: unknown }>();
   expect([after.warm, after.balanceCents]).toEqual([true, cold.balanceCents]);
   expect(after.node).not.toBe(warm.node);
-  expect(after.moved).toMatch(new RegExp(`^${warm.node} died .*you are on ${after.node} now$`));
+  expect(after.moved).toMatch(new RegExp(`^${warm.node} died .*Its buddy ${after.node} serves you now\\.$`));
   client.close();
 });
 

@@ -42,7 +42,8 @@ async function look() {
   }
   const me = await answer.json();
   show('node', 'answered by ', me.node ?? 'this process');
-  show('copy', 'copy on ', me.buddy);
+  show('buddy', 'If it dies, its buddy takes over: ', me.buddy, '.');
+  for (const name of document.querySelectorAll('[data-node]')) name.textContent = me.node;
   show(
     'session',
     'session version ',

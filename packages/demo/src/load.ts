@@ -1,8 +1,9 @@
 #!/usr/bin/env node
+import { formatKill, killLater, refuseKill } from './load/kill.ts';
 import { findTarget, loadHelp, readOptions, refuseTarget } from './load/options.ts';
-import { formatJson, formatReport, isIntact } from './load/report.ts';
+import { formatJson, formatPlan, formatReport, isIntact } from './load/report.ts';
 import { runLoad } from './load/run.ts';
-import { print, showProgress } from './terminal.ts';
+import { print, printTable, showProgress } from './terminal.ts';
 
 async function main(): Promise<number> {
   const read = readOptions(process.argv.slice(2));
@@ -16,15 +17,27 @@ async function main(): Promise<number> {
   }
   const { options } = read;
   const url = await findTarget(options.url, options.runDir);
-  const refused = await refuseTarget(url);
+  const { kill, runDir, duration } = options;
+  const refused = (await refuseTarget(url)) ?? (kill === undefined ? null : await refuseKill(runDir, kill));
   if (refused !== null) {
     console.error(`load: ${refused}`);
     return 1;
   }
-  const result = await runLoad(options, url, stopOnInterrupt, options.json ? undefined : showProgress);
-  if (options.json) console.log(formatJson(result));
-  else print(formatReport(result));
-  return isIntact(result.tally) ? 0 : 1;
+  if (!options.json) print(formatPlan(options, url));
+  const ended = new AbortController();
+  const killing = kill === undefined ? null : killLater(runDir, kill, duration * 500, ended.signal);
+  const result = await runLoad(options, url, stopOnInterrupt, options.json ? undefined : showProgress, () =>
+    ended.abort(),
+  );
+  const killed = await killing;
+  if (typeof killed === 'string') console.error(`load: ${killed}`);
+  const report = typeof killed === 'string' ? null : killed;
+  if (options.json) console.log(formatJson(result, report));
+  else {
+    printTable(result.table);
+    print([...(report === null ? [] : [formatKill(report)]), formatReport(result)].join('\n'));
+  }
+  return isIntact(result.tally) && typeof killed !== 'string' ? 0 : 1;
 }
 
 /** Ctrl-C ends the load and prints the report; a second one exits at once. Under npm each signal arrives twice within a millisecond. */

@@ -12,6 +12,11 @@ export function print(text: string): void {
   stdout.write(`${eraseLine}${lines.join('\n')}\n`);
 }
 
+/** Prints lines that must not be wrapped. */
+export function printTable(text: string): void {
+  stdout.write(`${eraseLine}${text}\n`);
+}
+
 function wrap(line: string, columns: number): readonly string[] {
   const indent = line.length - line.trimStart().length;
   const end = line.lastIndexOf(' ', columns);

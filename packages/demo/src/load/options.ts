@@ -13,6 +13,8 @@ export interface LoadOptions {
   readonly url: string | null;
   readonly runDir: string;
   readonly json: boolean;
+  /** The node to kill when half of the time is over. */
+  readonly kill?: string | undefined;
 }
 
 interface NumberOption {
@@ -31,12 +33,13 @@ const numbers = {
 
 export const loadHelp = `usage: npm run load -- [options]
 
-Counts up a number in many sessions and compares every answer with what was acknowledged.
+Loads the demo with autocannon. Each request counts up a number in one of many sessions, and each response is compared with the writes that were acknowledged.
 Exit code 0: nothing lost, nothing doubled. 1: something was, or could not be checked. 2: wrong usage.
 
 ${Object.entries(numbers)
   .map(([name, option]) => `${`  --${name} <number>`.padEnd(26)}${option.help} (${option.default})`)
   .join('\n')}
+  --kill <node>           kills this node, such as n3, when half of the time is over
   --url <url>             the app (that of the run directory, else http://127.0.0.1:8080)
   --run-dir <folder>      where the cluster keeps its files (LIMPET_RUN_DIR, else .limpet)
   --json                  one JSON object instead of the table
@@ -67,7 +70,11 @@ export function readOptions(args: readonly string[]): ReadOptions {
   const url = typeof values.url === 'string' ? values.url : null;
   if (url !== null && !/^https?:$/.test(URL.canParse(url) ? new URL(url).protocol : ''))
     problems.push(`--url must be an http or https URL, not "${url}"`);
+  const kill = typeof values.kill === 'string' ? values.kill : undefined;
+  if (kill !== undefined && !/^n[1-9]\d*$/.test(kill))
+    problems.push(`--kill must name a node, such as n3, not "${kill}"`);
   const options: LoadOptions = {
+    ...(kill !== undefined && { kill }),
     sessions: number('sessions'),
     connections: number('connections'),
     duration: number('duration'),
@@ -90,6 +97,7 @@ function parse(args: readonly string[]): Record<string, string | boolean | undef
       duration: text,
       requests: text,
       url: text,
+      kill: text,
       'run-dir': text,
       json: flag,
       help: { ...flag, short: 'h' },

@@ -1,4 +1,6 @@
+import type { KillReport } from '../limpet-command.ts';
 import type { Finding } from './history.ts';
+import type { LoadOptions } from './options.ts';
 
 export interface LoadCounters {
   requests: number;
@@ -57,33 +59,33 @@ export interface LoadResult {
   readonly seconds: number;
   readonly requestsPerSecond: number;
   readonly latencyMs: { readonly p50: number; readonly p99: number };
+  /** autocannon's own tables of latency and throughput. */
+  readonly table: string;
   readonly tally: Readonly<LoadCounters>;
 }
 
 const whole = (value: number): string => Math.round(value).toLocaleString('en');
 
-export function formatReport(result: LoadResult): string {
-  const { tally, latencyMs } = result;
-  const rows: readonly (readonly [name: string, value: string, note?: string])[] = [
-    ['requests/s', whole(result.requestsPerSecond)],
-    ['latency p50', `${latencyMs.p50.toFixed(1)} ms`],
-    ['latency p99', `${latencyMs.p99.toFixed(1)} ms`],
-    ['requests', whole(tally.requests)],
-    ['errors', whole(tally.errors), 'no answer'],
-    ['non-2xx', whole(tally.non2xx)],
-    ['uncertain', whole(tally.uncertain), 'may have run or not'],
-    ['moved', whole(tally.moved), 'answered by another node than before'],
-    ['lost', whole(tally.lost), `acknowledged additions gone; whole sessions: ${whole(tally.lostSessions)}`],
-    ['doubled', whole(tally.doubled), 'additions that no request made'],
-    ['checked', whole(tally.checked), 'sessions looked at after the load'],
-    ...(tally.unchecked > 0 ? [['unchecked', whole(tally.unchecked), 'sessions without an answer'] as const] : []),
+export function formatPlan({ sessions, connections, duration, kill }: LoadOptions, url: string): string {
+  const over = `${whole(sessions)} sessions over ${Math.min(connections, sessions)} connections`;
+  return `autocannon loads ${url} for ${duration} s: ${over}${kill === undefined ? '' : `; ${kill} is killed after ${duration / 2} s`}`;
+}
+
+/** The counts that follow autocannon's table. */
+export function formatReport({ tally }: LoadResult): string {
+  const failed = tally.errors + tally.non2xx;
+  const uncertain = `${whole(tally.uncertain)} may have run, so Limpet did not repeat them`;
+  const rows: readonly (readonly [name: string, count: number, note?: string])[] = [
+    ['failed requests', failed, `of ${whole(tally.requests)}${tally.uncertain > 0 ? `; ${uncertain}` : ''}`],
+    ['lost sessions', tally.lostSessions],
+    ['lost writes', tally.lost],
+    ...(tally.doubled > 0 ? [['doubled writes', tally.doubled] as const] : []),
+    ...(tally.unchecked > 0 ? [['not checked', tally.unchecked, 'sessions that gave no answer'] as const] : []),
   ];
-  const width = Math.max(...rows.map(([, value]) => value.length));
-  const sessions = `${whole(result.sessions)} sessions over ${result.connections} connections`;
+  const width = Math.max(...rows.map(([, count]) => whole(count).length));
   return [
-    `${sessions}, ${result.seconds.toFixed(1)} s, ${result.url}`,
-    ...rows.map(([name, value, note]) => `  ${name.padEnd(12)}${value.padStart(width)}${note ? `   ${note}` : ''}`),
     formatVerdict(tally),
+    ...rows.map(([name, count, note = '']) => `  ${name.padEnd(17)}${whole(count).padStart(width)} ${note}`.trimEnd()),
   ].join('\n');
 }
 
@@ -93,5 +95,5 @@ function formatVerdict(counters: Readonly<LoadCounters>): string {
   return isWrong ? 'NOT every session holds what was acknowledged' : 'NOT every session could be checked';
 }
 
-export const formatJson = ({ tally, ...result }: LoadResult): string =>
-  JSON.stringify({ ok: isIntact(tally), ...result, ...tally });
+export const formatJson = ({ tally, table: _, ...result }: LoadResult, kill: KillReport | null): string =>
+  JSON.stringify({ ok: isIntact(tally), ...result, ...tally, ...(kill !== null && { kill }) });

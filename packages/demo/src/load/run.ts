@@ -15,13 +15,14 @@ const checkMs = 30_000;
 
 /**
  * Loads the app's counter over many sessions for `duration` seconds or `requests` requests, then verifies each session within `checkMs`.
- * `onStop` receives a function that ends the load early, `onProgress` a line several times a second.
+ * `onStop` receives a function that ends the load early, `onProgress` a line each second. `onLoadEnd` is called before the verification.
  */
 export async function runLoad(
   options: LoadOptions,
   url: string,
   onStop: (stop: () => void) => void = () => {},
   onProgress: (line: string) => void = () => {},
+  onLoadEnd: () => void = () => {},
 ): Promise<LoadResult> {
   const tally = newCounters();
   // In microseconds: autocannon's own histogram resolves only whole milliseconds.
@@ -31,7 +32,7 @@ export async function runLoad(
   const drivers: ReturnType<typeof driveConnection>[] = [];
 
   const startedAt = performance.now();
-  await new Promise<void>((resolve, reject) => {
+  const measured = await new Promise<autocannon.Result>((resolve, reject) => {
     const instance = autocannon(
       {
         url,
@@ -41,14 +42,13 @@ export async function runLoad(
         timeout: responseWaitSeconds,
         maxOverallRequests: Math.max(options.requests, connections),
         bailout: errorsMax,
-        sampleInt: 250,
         setupClient: (client) => {
           const first = drivers.length;
           const own = users.filter((_, index) => index % connections === first);
           drivers.push(driveConnection(client, own, latency));
         },
       },
-      (error) => (error ? reject(error) : resolve()),
+      (error, result) => (error ? reject(error) : resolve(result)),
     );
     instance.on('tick', () => {
       const time = `${Math.floor((performance.now() - startedAt) / 1000)} of ${options.duration} s`;
@@ -57,6 +57,7 @@ export async function runLoad(
     onStop(() => instance.stop());
   });
   const seconds = (performance.now() - startedAt) / 1000;
+  onLoadEnd();
   for (const driver of drivers) driver.finish();
   const answered = tally.requests - tally.errors;
 
@@ -69,6 +70,7 @@ export async function runLoad(
     seconds,
     requestsPerSecond: answered / seconds,
     latencyMs: { p50: latency.percentile(50) / 1_000, p99: latency.percentile(99) / 1_000 },
+    table: autocannon.printResult(measured, { outputStream: process.stdout }),
     tally,
   };
 }

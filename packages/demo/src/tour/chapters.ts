@@ -1,7 +1,8 @@
 import { randomUUID } from 'node:crypto';
+import type { KillReport } from '../limpet-command.ts';
 import { isIntact, type LoadResult } from '../load/report.ts';
 import { runLoad } from '../load/run.ts';
-import type { KillReport, TourCluster } from './cluster.ts';
+import type { TourCluster } from './cluster.ts';
 import type { BankResponse, Customer, PollResults } from './customer.ts';
 import { type TourOutput, time } from './output.ts';
 
@@ -26,7 +27,9 @@ export async function meet({ output, customer }: Tour): Promise<BankResponse> {
   await customer.signIn();
   const cold = await customer.balance();
   const warm = await customer.balance();
-  output.say(`${warm.node} answers, and writes the session to its log; ${warm.buddy} follows that log.`);
+  output.say(
+    `${warm.node} answers, and writes the session to the session log, which its buddy ${warm.buddy} can read.`,
+  );
   output.figure('first look at the balance', time(cold.ms), 'cold: a slow ledger is added up');
   output.figure('second look', time(warm.ms), 'warm: from the session');
   output.claim(warm.warm && warm.node === cold.node, 'The same node answers, and it is warm.');

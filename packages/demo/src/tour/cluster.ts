@@ -1,28 +1,13 @@
-import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
+import { limpetBin, type NodeList, runLimpet } from '../limpet-command.ts';
 
-const bin = fileURLToPath(new URL('./bin/limpet.js', import.meta.resolve('limpet/package.json')));
 const app = fileURLToPath(new URL('../app.js', import.meta.url));
 const readyMs = 60_000;
-const commandMs = 90_000;
-
-/** The fields of `limpet kill --json` that the tour prints. */
-export interface KillReport {
-  readonly sessions: number | null;
-  readonly took: Readonly<Record<string, number>>;
-  readonly detectedMs: number | null;
-  readonly publishedMs: number;
-  readonly copiesAfterMs: number | null;
-  readonly backAfterMs: number | null;
-}
-
-interface TourStatus {
-  readonly nodes: readonly { readonly id: string; readonly pid: number | null }[];
-}
 
 /** Runs the demo app on four nodes, using only the public commands. */
 export class TourCluster {
@@ -34,7 +19,7 @@ export class TourCluster {
   /** Resolves when the cluster serves; otherwise rejects with its output. */
   async open(): Promise<void> {
     const args = ['start', app, '--nodes', '4', '--port', '0', '--admin-port', '0', '--log', 'json'];
-    const child = spawn(process.execPath, [bin, ...args, '--run-dir', this.#folder], {
+    const child = spawn(process.execPath, [limpetBin, ...args, '--run-dir', this.#folder], {
       // Ctrl-C must reach only the tour, which then stops the cluster.
       detached: true,
       stdio: ['ignore', 'pipe', 'inherit'],
@@ -57,17 +42,11 @@ export class TourCluster {
 
   /** Runs `limpet <words> --json` on this cluster. Rejects with the output if it fails. */
   command<T>(...words: readonly string[]): Promise<T> {
-    return new Promise((resolve, reject) => {
-      const args = [bin, ...words, '--json', '--run-dir', this.#folder];
-      execFile(process.execPath, args, { timeout: commandMs }, (error, stdout, stderr) => {
-        if (error === null) resolve(JSON.parse(stdout));
-        else reject(new Error(`limpet ${words.join(' ')} failed: ${stdout}${stderr}`));
-      });
-    });
+    return runLimpet(this.#folder, ...words);
   }
 
   async pidOf(node: string): Promise<number> {
-    const { nodes } = await this.command<TourStatus>('status');
+    const { nodes } = await this.command<NodeList>('status');
     const pid = nodes.find(({ id }) => id === node)?.pid;
     if (!pid) throw new Error(`${node} has no process`);
     return pid;

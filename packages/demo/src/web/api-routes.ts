@@ -3,6 +3,7 @@ import { type Request, type Response, Router } from 'express';
 import type { Ledger, Summary } from '../bank/ledger.ts';
 import { emptyTransferHistory } from '../bank/transfer.ts';
 import { readAccount, readPreferences, transfer } from './input.ts';
+import { resetPageCount } from './page-count.ts';
 import { type DataSource, recordMove, responseMetaOf, summaryOf } from './response-meta.ts';
 import { nodeName } from './session-location.ts';
 import { defaultPreferences, endSession, sessionOf, startSession } from './state.ts';
@@ -46,6 +47,7 @@ export function apiRoutes(ledger: Ledger): Router {
     }
     const session = await startSession(req);
     session.account = account;
+    resetPageCount(req, res);
     if (nodeName !== null) session.seen = { node: nodeName, at: Date.now() };
     send(req, res, 'session', {});
   });

@@ -10,6 +10,7 @@ import express, {
 import { session } from 'limpet';
 import { type Ledger, openLedger } from '../bank/ledger.ts';
 import { apiRoutes, counterRoutes } from './api-routes.ts';
+import { killRoutes } from './kill-routes.ts';
 import { html, openPage } from './layout.ts';
 import { pageRoutes } from './page-routes.ts';
 import { startClock } from './response-meta.ts';
@@ -89,7 +90,7 @@ export function createApp(ledger: Ledger = openLedger()): Express {
   app.use(express.json({ limit: '16kb' }), express.urlencoded({ extended: false, limit: '16kb' }));
   app.use(session());
   app.use('/api', counterRoutes(), apiRoutes(ledger));
-  app.use(pageRoutes(ledger));
+  app.use(killRoutes(), pageRoutes(ledger));
   app.use(notFound, failed);
   return app;
 }

@@ -1,3 +1,4 @@
+import { downSeconds } from './kill-routes.ts';
 import type { ResponseMeta } from './response-meta.ts';
 import { appVersion, nodeName } from './session-location.ts';
 import type { Preferences } from './state.ts';
@@ -78,10 +79,24 @@ export const openPage = (title: string, content: Html): string =>
 
 const formatBytes = (bytes: number): string => (bytes < 1024 ? `${bytes} B` : `${(bytes / 1024).toFixed(1)} KB`);
 
-/** Shows where the response came from. `live.js` keeps the first three chips up to date. */
+export interface PageFacts extends ResponseMeta {
+  readonly mayKill: boolean;
+}
+
+/** Names the visitor's node and its buddy, and says how to kill the node. `live.js` keeps the names up to date. */
+const nodePanel = ({ node, buddy, mayKill }: PageFacts): Html | null =>
+  node === null
+    ? null
+    : html`<section class="cluster" aria-label="Your node">
+<div><p>Node <b data-node>${node}</b> serves you.
+<span data-fact="buddy"${buddy === null ? html` hidden` : null}>If it dies, its buddy takes over: <b>${buddy}</b>.</span></p>
+<p><code>npm run kill -- <span data-node>${node}</span> --for ${downSeconds}s</code></p></div>
+${mayKill ? html`<form method="post" action="/kill"><button class="quiet">Kill <span data-node>${node}</span> for ${downSeconds} s</button></form>` : null}
+</section>`;
+
+/** Shows where the response came from. `live.js` keeps the first two chips up to date. */
 const chips = (facts: ResponseMeta): Html => html`<p class="chips" id="chips">
 <span class="chip" data-fact="node">answered by <b>${facts.node ?? 'this process'}</b></span>
-<span class="chip" data-fact="copy"${facts.buddy === null ? html` hidden` : null}>copy on <b>${facts.buddy}</b></span>
 <span class="chip" data-fact="session"${facts.version === null ? html` hidden` : null}>session version <b>${facts.version}</b>${
   facts.bytes === null ? null : html`, ${formatBytes(facts.bytes)}`
 }</span>
@@ -94,7 +109,7 @@ export const page = (
   path: string,
   account: string,
   preferences: Preferences,
-  facts: ResponseMeta,
+  facts: PageFacts,
   content: Html,
 ): string =>
   frame(
@@ -108,6 +123,7 @@ export const page = (
     )}</nav>
 <form method="post" action="/sign-out"><span class="who">${account}</span><button class="quiet">Sign out</button></form>
 </header>
+${nodePanel(facts)}
 <p class="banner" id="banner" role="status"${facts.moved === null ? html` hidden` : null}>${facts.moved}</p>
 <main id="main"><h1>${title}</h1>${content}</main>
 <footer>${chips(facts)}</footer>

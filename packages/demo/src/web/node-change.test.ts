@@ -10,11 +10,11 @@ test('reports no move when the node is the same and has not died', () => {
 });
 
 test('says when the node died and which one serves now', () => {
-  expect(told(decideMove(seen, null, 'n4', now, now - 3_100))).toBe('n2 died 3 s ago, you are on n4 now');
+  expect(told(decideMove(seen, null, 'n4', now, now - 3_100))).toBe('n2 died 3 s ago. Its buddy n4 serves you now.');
 });
 
 test('names both nodes when no death is known', () => {
-  expect(told(decideMove(seen, null, 'n4', now, null))).toBe('you moved from n2 to n4');
+  expect(told(decideMove(seen, null, 'n4', now, null))).toBe('You have moved from n2 to n4.');
 });
 
 test('does not report a death before the last response again', () => {
@@ -23,14 +23,14 @@ test('does not report a death before the last response again', () => {
 
 test('reports both the death and the restart when they happened between two clicks', () => {
   expect(told(decideMove(seen, null, 'n2', now, now - 3_000))).toBe(
-    'n2 died 3 s ago and runs again, you are on n2 now',
+    'n2 died 3 s ago, and was back before your next request.',
   );
 });
 
-test('still reports the death after the session has moved back', () => {
+test('names the buddy after the session has moved back', () => {
   const away = { from: 'n2', to: 'n4', at: now - 2_000, diedAt: now - 3_000 };
   expect(told(decideMove({ node: 'n4', at: now - 2_000 }, away, 'n2', now, null))).toBe(
-    'n2 died 3 s ago and runs again, you are on n2 now',
+    'n2 died 3 s ago. Its buddy n4 served you until n2 was back.',
   );
 });
 

@@ -3,14 +3,22 @@ import { type Request, type Response, Router } from 'express';
 import type { Ledger, Summary } from '../bank/ledger.ts';
 import { emptyTransferHistory, type TransferHistory } from '../bank/transfer.ts';
 import { readAccount, readPreferences, transfer } from './input.ts';
-import type { Html } from './layout.ts';
+import { mayKill } from './kill-routes.ts';
+import type { Html, PageFacts } from './layout.ts';
 import { openPage, page } from './layout.ts';
+import { countPage, resetPageCount } from './page-count.ts';
 import { balancePage, overviewPage, preferencesPage, signInPage, transactionsPage, transferPage } from './pages.ts';
-import { recordMove, responseMetaOf, summaryOf } from './response-meta.ts';
+import { type DataSource, recordMove, responseMetaOf, summaryOf } from './response-meta.ts';
 import { nodeName } from './session-location.ts';
 import { defaultPreferences, endSession, type Preferences, sessionOf, startSession } from './state.ts';
 
 type Render = (summary: Summary, purse: TransferHistory, preferences: Preferences) => Html;
+
+function factsOf(req: Request, res: Response, source: DataSource): PageFacts {
+  const facts = { ...responseMetaOf(req, res, source), mayKill: mayKill(req) };
+  countPage(req, res);
+  return facts;
+}
 
 export function pageRoutes(ledger: Ledger): Router {
   const routes = Router();
@@ -24,7 +32,7 @@ export function pageRoutes(ledger: Ledger): Router {
     const { summary, source } = await summaryOf(session, account, ledger);
     const preferences = session.preferences ?? defaultPreferences;
     const content = render(summary, session.purse ?? emptyTransferHistory, preferences);
-    res.send(page(title, path, account, preferences, responseMetaOf(req, res, source), content));
+    res.send(page(title, path, account, preferences, factsOf(req, res, source), content));
   }
 
   routes.get('/', (req, res) => {
@@ -39,6 +47,7 @@ export function pageRoutes(ledger: Ledger): Router {
     }
     const session = await startSession(req);
     session.account = account;
+    resetPageCount(req, res);
     if (nodeName !== null) session.seen = { node: nodeName, at: Date.now() };
     res.redirect(303, '/overview');
   });
@@ -70,7 +79,7 @@ export function pageRoutes(ledger: Ledger): Router {
   routes.get('/preferences', (req, res) => {
     const { account, preferences = defaultPreferences } = sessionOf(req);
     if (account === undefined) return res.redirect(303, '/');
-    const facts = responseMetaOf(req, res, 'session');
+    const facts = factsOf(req, res, 'session');
     res.send(page('Preferences', '/preferences', account, preferences, facts, preferencesPage(preferences)));
   });
   routes.post('/preferences', (req, res) => {

@@ -20,7 +20,7 @@ ${problem === null ? null : html`<p class="problem" role="alert">${problem}</p>`
 <input id="account" name="account" required maxlength="${accountMax}" autocomplete="username" autocapitalize="none" autofocus>
 <button>Sign in</button>
 </form>
-<p class="note">Then kill the node that answers you, with <code>npm run kill -- n2</code>, and click on.</p>`;
+<p class="note">The next page names the node that serves you, and shows how to kill that node.</p>`;
 
 const amount = (cents: number, preferences: Preferences): Html =>
   html`<td class="amount${cents < 0 ? '' : ' in'}">${formatCents(cents, preferences.amounts)}</td>`;

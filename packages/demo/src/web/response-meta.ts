@@ -1,5 +1,6 @@
 import type { NextFunction, Request, Response } from 'express';
 import type { Ledger, Summary } from '../bank/ledger.ts';
+import { describePageCount } from './page-count.ts';
 import {
   decideMove,
   diedAt,
@@ -21,7 +22,7 @@ export interface ResponseMeta extends ShownLocation {
   readonly warm: boolean;
   /** `warm: 2 ms, from the session`. */
   readonly told: string;
-  /** `n2 died 3 s ago, you are on n4 now`; null when nothing moved lately. */
+  /** `n2 died 3 s ago. Its buddy n4 serves you now. …`; null when nothing moved lately. */
   readonly moved: string | null;
 }
 
@@ -45,7 +46,7 @@ export function responseMetaOf(req: Request, res: Response, source: DataSource):
     source,
     warm,
     told: `${warm ? 'warm' : 'cold'}: ${formatMs(ms)} ms, from the ${source}`,
-    moved: moved && !isOver(moved, now) ? formatMove(moved, now) : null,
+    moved: moved && !isOver(moved, now) ? `${formatMove(moved, now)} ${describePageCount(req) ?? ''}`.trim() : null,
   };
 }
 

@@ -14,6 +14,7 @@ export interface ShownLocation {
 interface RuntimeApi {
   readonly placement?: (req: Request) => ShownLocation | null;
   readonly diedAgoMs?: (node: string) => number | null;
+  readonly runDir?: string;
 }
 
 const runtime = (): RuntimeApi =>
@@ -24,6 +25,9 @@ export const nodeName: string | null = process.env.LIMPET_NODE ?? null;
 
 /** Which of several versions of the app runs here: `v1` also outside a cluster. */
 export const appVersion: string = process.env.LIMPET_APP_VERSION ?? 'v1';
+
+/** The cluster's run directory, null outside a cluster. */
+export const runDir = (): string | null => runtime().runDir ?? null;
 
 /** Where the session of `req` lives; parts that are not known are null. */
 export function locationOf(req: Request): ShownLocation {
@@ -56,6 +60,8 @@ export interface NodeChange {
   readonly at: number;
   /** When `from` died, null when nothing is known of a death. */
   readonly diedAt: number | null;
+  /** The node that served the session while `from` was down. */
+  readonly buddy?: string;
 }
 
 /** How long pages show a move. */
@@ -73,19 +79,20 @@ export function decideMove(
   if (seen.node === node) return died === null ? null : { from: node, to: node, at: now, diedAt: died };
   // When the session returns to the restarted node, keep reporting the death rather than the return.
   const backHome = earlier !== null && earlier.diedAt !== null && earlier.from === node && !isOver(earlier, now);
-  if (died === null && backHome) return { from: node, to: node, at: now, diedAt: earlier.diedAt };
+  if (died === null && backHome) return { from: node, to: node, at: now, diedAt: earlier.diedAt, buddy: seen.node };
   return { from: seen.node, to: node, at: now, diedAt: died };
 }
 
 export const isOver = (moved: NodeChange, now: number): boolean => now - moved.at > moveShownMs;
 
-/** `n2 died 3 s ago, you are on n4 now`. */
+/** `n2 died 3 s ago. Its buddy n4 serves you now.` */
 export function formatMove(moved: NodeChange, now: number): string {
-  if (moved.diedAt === null) return `you moved from ${moved.from} to ${moved.to}`;
+  if (moved.diedAt === null) return `You have moved from ${moved.from} to ${moved.to}.`;
   const died = `${moved.from} died ${formatAgo(now - moved.diedAt)} ago`;
-  return moved.from === moved.to
-    ? `${died} and runs again, you are on ${moved.to} now`
-    : `${died}, you are on ${moved.to} now`;
+  if (moved.from !== moved.to) return `${died}. Its buddy ${moved.to} serves you now.`;
+  return moved.buddy === undefined
+    ? `${died}, and was back before your next request.`
+    : `${died}. Its buddy ${moved.buddy} served you until ${moved.to} was back.`;
 }
 
 const formatAgo = (ms: number): string =>

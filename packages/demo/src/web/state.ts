@@ -19,6 +19,8 @@ export interface DemoAttributes {
   preferences?: Preferences;
   seen?: LastNode;
   moved?: NodeChange;
+  /** How many pages the user has opened. */
+  pages?: number;
   /** `marker` and `counter` are used by `npm run load`. */
   marker?: string;
   counter?: number;

@@ -1,0 +1,35 @@
+import type { Request, Response } from 'express';
+import { sessionOf } from './state.ts';
+
+/**
+ * Shows that a session is whole. The session counts the pages that its user has opened, and the browser keeps the last count that it was sent
+ * in a cookie of its own. A session that had lost a change would count fewer pages than the browser.
+ */
+const cookieName = 'demo-pages';
+
+/** Counts one more page, in the session and in the browser. */
+export function countPage(req: Request, res: Response): void {
+  const session = sessionOf(req);
+  session.pages = (session.pages ?? 0) + 1;
+  res.cookie(cookieName, String(session.pages), { httpOnly: true, sameSite: 'lax' });
+}
+
+/** Call at a sign-in, because the new session counts from 0. */
+export function resetPageCount(req: Request, res: Response): void {
+  if (readCount(req) !== null) res.clearCookie(cookieName);
+}
+
+function readCount(req: Request): number | null {
+  const found = new RegExp(`(?:^|;) *${cookieName}=(\\d{1,9})(?:;|$)`).exec(req.headers.cookie ?? '')?.[1];
+  return found === undefined ? null : Number(found);
+}
+
+/** Compares the two counts. Null for a client that has none. Call it before `countPage`. */
+export function describePageCount(req: Request): string | null {
+  const [inBrowser, inSession] = [readCount(req), sessionOf(req).pages ?? 0];
+  if (inBrowser === null) return null;
+  if (inSession < inBrowser)
+    return `Your session has lost changes: your browser has counted ${inBrowser} pages, and the session only ${inSession}.`;
+  const pages = inBrowser === 1 ? 'the 1 page' : `all ${inBrowser} pages`;
+  return `Your session is whole: you are still signed in, and it has counted ${pages} that you had opened.`;
+}

@@ -1,0 +1,92 @@
+import { mkdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { Client, fetchOnce } from '../support/client.ts';
+import { endClusters, type SpawnedCluster, startCluster, startClusterForFile } from '../support/cluster.ts';
+import { runLimpet } from '../support/command.ts';
+import { waitUntil } from '../support/wait-until.ts';
+
+const app = fileURLToPath(new URL('../../packages/demo/dist/app.js', import.meta.url));
+
+let cluster: SpawnedCluster;
+beforeAll(async () => {
+  cluster = await startClusterForFile({ app, nodes: 2, env: { PORT: '3000' } });
+});
+afterAll(endClusters);
+
+const limpet = (...words: string[]) => runLimpet(words, { folder: cluster.folder });
+
+async function signIn(url: string): Promise<Client> {
+  const user = new Client(url);
+  onTestFinished(() => user.close());
+  await user.post('/api/sign-in', '{"account":"ann"}', { headers: { 'content-type': 'application/json' } });
+  return user;
+}
+
+test('says that PORT is not the port that is served', () => {
+  expect(cluster.output()).toMatch(/PORT is 3000, .*--port 3000/);
+});
+
+test('finds the cluster from a subfolder, and lists the nodes when kill names none', async () => {
+  const folder = join(cluster.folder, 'src/routes');
+  mkdirSync(folder, { recursive: true });
+  expect(await runLimpet(['status'], { folder })).toMatchObject({
+    code: 0,
+    stdout: expect.stringContaining(cluster.url),
+  });
+  expect(await runLimpet(['kill'], { folder })).toMatchObject({
+    code: 2,
+    stderr: expect.stringMatching(/`limpet kill n1`\. The nodes are n1 \(\d+ sessions?\), n2 /),
+  });
+});
+
+test('prints a cookie whose requests share one session', async () => {
+  const { stdout, stderr } = await limpet('session');
+  const add = async () =>
+    (await fetchOnce(`${cluster.url}/api/counter`, { method: 'POST', headers: { cookie: stdout.trim() } })).json()
+      .counter;
+  expect([stderr, await add(), await add(), await add()]).toEqual(['', 1, 2, 3]);
+});
+
+test('keeps a killed node down until its time is over or limpet restart starts it', async () => {
+  expect(JSON.parse((await limpet('kill', 'n2', '--for', '1h', '--json')).stdout)).toMatchObject({
+    downMs: 3_600_000,
+    backAfterMs: null,
+    complete: true,
+  });
+  expect((await limpet('status')).stdout).toContain('limpet kill keeps it down for 1h');
+  expect((await limpet('restart', 'n2')).code).toBe(0);
+  await cluster.settled();
+  expect((await limpet('kill', 'n2', '--for', '1s')).code).toBe(0);
+  await cluster.settled();
+  expect(await limpet('kill', 'n2', '--for', 'long')).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining('--for is long'),
+  });
+});
+
+test("the demo's button kills the visitor's node, and the next page comes from the buddy", async () => {
+  const user = await signIn(cluster.url);
+  const [, node] = /Kill <span data-node>(n\d)/.exec((await user.get('/overview')).body) ?? [];
+  // A visitor who comes through another proxy has that proxy's host name.
+  const headers = { host: 'shop.example' };
+  expect((await user.get('/overview', { headers })).body).not.toContain('action="/kill"');
+  expect((await user.post('/kill', '', { headers })).status).toBe(404);
+
+  const waited = await user.get((await user.post('/kill')).headers.location ?? '');
+  expect(waited.headers.location).toBe('/overview');
+  await waitUntil(async () => (await user.get('/api/me')).json().node !== node);
+  expect((await user.get('/overview')).body).toMatch(
+    new RegExp(`${node} died .* Its buddy n\\d serves you now\\. Your session is whole`),
+  );
+  user.cookies.set('demo-pages', '9');
+  expect((await user.get('/overview')).body).toContain('Your session has lost changes');
+});
+
+test('the demo has no such button when other machines can connect', async () => {
+  const open = await startCluster({ app, nodes: 1, flags: ['--host', '0.0.0.0'] });
+  const user = await signIn(open.url.replace('0.0.0.0', '127.0.0.1'));
+  expect((await user.get('/overview')).body).not.toContain('action="/kill"');
+  expect((await user.post('/kill')).status).toBe(404);
+});
