@@ -23,6 +23,7 @@ export function readersFolder(): { readonly folder: string; readonly path: strin
   mkdirSync(join(folder, 'dist'));
   for (const name of ['app.mjs', 'app.js', 'new.mjs', 'new.js', 'dist/server.js'])
     writeFileSync(join(folder, name), `import ${JSON.stringify(counterApp)};\n`);
+  writeFileSync(join(folder, '.env'), 'GREETING=hello\n');
   const about = { name: 'shop', version: '1.0.0' };
   writeFileSync(join(folder, 'package.json'), JSON.stringify({ ...about, type: 'module', scripts: { build: 'true' } }));
   const lock = { ...about, lockfileVersion: 3, packages: { '': about } };

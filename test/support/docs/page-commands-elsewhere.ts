@@ -29,6 +29,18 @@ const serverSteps = [
   'npx limpet service install app.mjs',
 ];
 
+/** The README's quick start, the tutorial, and the load tests. */
+const firstSteps = [
+  'npm ci && npm start',
+  'npm run kill -- n2 --for 20s',
+  'npm run load -- --kill n3',
+  'curl -b cookies -c cookies http://127.0.0.1:8080/',
+  'npx limpet kill n2 --for 20s',
+  'npx limpet stop',
+  `npx autocannon -d 5 -H "Cookie: $(curl -si -d account=ann http://127.0.0.1:8080/sign-in | grep -o 'JSESSIONID=[^;]*')" http://127.0.0.1:8080/overview`,
+  `npx autocannon -d 5 -H "Cookie: $(curl -si http://127.0.0.1:8080/ | grep -o 'connect.sid=[^;]*')" http://127.0.0.1:8080/`,
+];
+
 /** Commands that `test/package/page-commands.long.test.ts` skips, each with the file that runs it. */
 export const ranElsewhere: { readonly [command: string]: string } = {
   ...Object.fromEntries(serverSteps.map((command) => [command, 'test/service/manual.long.test.ts'])),
@@ -36,10 +48,7 @@ export const ranElsewhere: { readonly [command: string]: string } = {
   'npm test': parts,
   'npm run test:all': '.ci/run',
   'npm run test:all -- backends': '.ci/run',
-  'npm start': 'test/tools/tour-page.long.test.ts',
-  'npm run kill -- n2': 'test/tools/tour-page.long.test.ts',
-  'npm run load': 'test/tools/tour-page.long.test.ts',
-  'npx autocannon -c 50 -d 20 http://127.0.0.1:8080/': 'test/tools/tour-page.long.test.ts',
+  ...Object.fromEntries(firstSteps.map((command) => [command, 'test/tools/quick-start.more.test.ts'])),
   'npm install ./limpet-0.2.0.tgz express express-session': 'test/package/package.long.test.ts',
   'npx limpet start app.mjs': 'test/package/package.long.test.ts',
   'npm run drill -- --seed 11 --kills 10': parts,
